@@ -1,7 +1,7 @@
 import { type Clock, must, systemClock, systemRandom } from "@steppe/shared";
 import { createClient, type Client, type ClientStats } from "@steppe/client";
 import { CONSUL_API_VERSION } from "@steppe/consul";
-import { AuditLog } from "@steppe/pipeline";
+import { AuditLog, type Middleware } from "@steppe/pipeline";
 import { openDataDirectory } from "@steppe/storage";
 import type { Logger } from "winston";
 
@@ -15,6 +15,8 @@ import { NOMAD_VERSION, version } from "./version.js";
 /** An agent that has been started. */
 export interface RunningAgent {
   readonly roles: readonly ("server" | "client")[];
+  /** Nomad's API of this agent, to mount in an Express app. The agent's own port stays open: other agents use it. */
+  readonly middleware: Middleware;
   /** Resolves when the client, if there is one, is registered and ready. */
   readonly ready: Promise<void>;
   /** Puts into force what may change while the agent runs: the certificates and the log level. Rejects, and changes nothing, where it cannot. */
@@ -99,6 +101,7 @@ export async function startAgent(configuration: Configuration, options: AgentOpt
     );
     return {
       roles: roles as ("server" | "client")[],
+      middleware: must(server ?? gateway, "one of both has been started").middleware,
       ready: client?.ready ?? Promise.resolve(),
       metrics: () => must(server?.context.metrics ?? gateway?.metrics, "one of both has been started").prometheus(),
       clientStats: () => (client?.started === true ? client.stats() : undefined),

@@ -8,10 +8,12 @@ import {
   type ApiResponse,
   bodyResponse,
   closeServer,
+  createGuestMiddleware,
   createHttpServer,
   errorResponse,
   JSON_TYPE,
   listen,
+  type Middleware,
   nomadDialect,
   Query,
   RegionForwarder,
@@ -22,7 +24,6 @@ import {
   type StreamResult,
   withChanges,
 } from "@steppe/pipeline";
-import { must } from "@steppe/shared";
 
 import type { AgentParts } from "./parts.js";
 import { ClusterAccess } from "./cluster-access.js";
@@ -49,7 +50,8 @@ export class ClientGateway implements RequestServer {
     this.#forwarder.forward(request, this.#parts.configuration.region);
   /** What concerns this very agent, for those who may read such things. */
   readonly #local: Readonly<Record<string, () => ApiResponse>>;
-  #server: Server | undefined;
+  readonly #server: Server;
+  readonly middleware: Middleware;
   #consul: NodeConsulApi | undefined;
 
   private constructor(parts: AgentParts, client: Client) {
@@ -75,17 +77,14 @@ export class ClientGateway implements RequestServer {
         }),
       [AGENT_SERVERS]: () => this.#json(this.#servers()),
     };
+    const api = { ...parts.listener, pipeline: parts.audit?.wrap(this) ?? this, logger: parts.logger };
+    this.#server = createHttpServer({ ...api, mounts: webInterface() });
+    this.middleware = createGuestMiddleware(api);
   }
 
   static async start(parts: AgentParts, client: Client): Promise<ClientGateway> {
     const gateway = new ClientGateway(parts, client);
     const { host, port } = parts.configuration.bind.http;
-    gateway.#server = createHttpServer({
-      ...parts.listener,
-      pipeline: parts.audit?.wrap(gateway) ?? gateway,
-      logger: parts.logger,
-      mounts: webInterface(),
-    });
     await listen(gateway.#server, host, port);
     void client.ready.then(() => gateway.#access.warn()).catch(() => undefined);
     return gateway;
@@ -98,7 +97,7 @@ export class ClientGateway implements RequestServer {
 
   async stop(): Promise<void> {
     await this.#consul?.stop();
-    await closeServer(must(this.#server, "start has set it"));
+    await closeServer(this.#server);
     this.#forwarder.close();
     this.metrics.stop();
   }

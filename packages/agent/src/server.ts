@@ -7,9 +7,11 @@ import {
   type ApiRequest,
   Apis,
   closeServer,
+  createGuestMiddleware,
   createHttpServer,
   fromWireRequest,
   listen,
+  type Middleware,
   Pipeline,
   regionCalls,
   RegionForwarder,
@@ -54,6 +56,7 @@ import { type Disk, openDisk } from "./server-disk.js";
 /** A server that has been started. */
 export interface RunningServer {
   readonly context: ServerContext;
+  readonly middleware: Middleware;
   stop(options: StopOptions): Promise<void>;
 }
 
@@ -76,7 +79,7 @@ export async function startServer(given: AgentParts, client: () => Client | unde
     const assembled = assemble(parts, disk, client);
     const { context, raft, membership, metrics, loops, forwarder, nodeAgents, operations, reconciler, http, consul } =
       assembled;
-    const { controller } = assembled;
+    const { controller, middleware } = assembled;
     stops.push(() => {
       clock.stop();
       metrics.stop();
@@ -110,7 +113,7 @@ export async function startServer(given: AgentParts, client: () => Client | unde
     });
     await bootstrap.start();
     reconciler.start();
-    return { context, stop };
+    return { context, middleware, stop };
   } catch (error) {
     await stop({ leave: false });
     throw error;
@@ -201,7 +204,7 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
     keyring: new Keyring(disk.state, disk.keys),
     askRegion: forwardToRegion,
   });
-  const { consul, controller, apis, http } = makeApis(parts, client, {
+  const { consul, controller, apis, http, middleware } = makeApis(parts, client, {
     context,
     access: makeAccess(parts, { state: disk.state, raft, verifier: context.identities }),
     callLeader: (request) => transport.call(raft.leaderId(), toWireRequest(request), request.signal),
@@ -214,7 +217,7 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
   late.apis = apis;
   late.http = http;
   const own = { context, raft, membership, metrics, loops, operations, reconciler };
-  return { ...own, forwarder, nodeAgents, http, consul, controller };
+  return { ...own, forwarder, nodeAgents, http, middleware, consul, controller };
 }
 
 /** The three APIs, and the HTTP server before them. */
@@ -232,13 +235,13 @@ function makeApis(parts: AgentParts, client: () => Client | undefined, roads: Ro
     { [CONSUL_AGENT_PREFIX]: consul.door },
   );
   const requests = withDoor(apis, client, parts.configuration.region);
-  const http = createHttpServer({
+  const api = {
     ...parts.listener,
     pipeline: parts.audit?.wrap(requests, roads.access) ?? requests,
     logger: parts.logger,
-    mounts: webInterface(),
-  });
-  return { consul, controller, apis, http };
+  };
+  const http = createHttpServer({ ...api, mounts: webInterface() });
+  return { consul, controller, apis, http, middleware: createGuestMiddleware(api) };
 }
 
 /** Requests for this process' own node stay in it. Whatever another server hands over with the node's secret goes there, too. */

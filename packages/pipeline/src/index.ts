@@ -39,6 +39,7 @@ export {
   type StreamResult,
   type WriteResult,
 } from "./http/handler.js";
+export { createGuestMiddleware, type Middleware } from "./http/api-middleware.js";
 export { closeServer, createHttpServer, type HttpServerOptions, listen } from "./http/http-server.js";
 export { LeaderCalls } from "./http/leader-calls.js";
 export { parseJsonBody, parseJsonText } from "./http/json-body.js";

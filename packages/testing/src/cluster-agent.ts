@@ -57,6 +57,12 @@ export class ClusterAgent {
     return new ApiClient({ address: this.address, token: this.#parts.token() });
   }
 
+  /** The HTTP API, for `app.use(...)` of an Express app. It passes all requests on while the agent is stopped. */
+  readonly middleware: RunningAgent["middleware"] = (request, response, next) => {
+    if (this.#running === undefined) next();
+    else this.#running.middleware(request, response, next);
+  };
+
   /** `http://127.0.0.1:PORT` of the Controller API; undefined where `controller_api` is not enabled. */
   get controllerAddress(): string | undefined {
     return addressOf(this.#configuration?.controllerApi);

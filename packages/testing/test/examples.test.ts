@@ -37,6 +37,11 @@ test("the README's: both allocations are there when it has waited for them", asy
   expect(await run(["--input-type=module", "--eval", script])).toEqual({ code: 0, text: "2\n" });
 });
 
+test("the one for Express", async () => {
+  const text = '/ my own page\n/steppe/v1/regions ["global"]\n';
+  expect(await run(["packages/testing/examples/express.mjs"])).toEqual({ code: 0, text });
+});
+
 test("the one for jest", async () => {
   const config = JSON.stringify({ rootDir: "packages/testing/examples", testMatch: ["**/*.test.mjs"], transform: {} });
   const { code, text } = await run(["node_modules/jest/bin/jest.js", "--config", config]);

@@ -18,6 +18,11 @@ export const httpErrors = defineErrors({
   emptyBody: { message: "Request body is empty", status: 400 },
   invalidBody: { message: "{reason}", status: 400 },
   bodyTooLarge: { message: "Request body is larger than {limitBytes} bytes", status: 413 },
+  bodyConsumed: {
+    message:
+      "Another middleware has already read the request body. Mount Steppe's API before body parsers such as express.json()",
+    status: 500,
+  },
   invalidMethod: { message: "Invalid method", status: 405 },
   foreignOrigin: {
     message: "A page of another site may change nothing here; a proxy in front must hand on `Host` as it came",
