@@ -5,8 +5,11 @@ export function yieldToEventLoop(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 
-/** How long is computed before the event loop gets its turn. */
-const SLICE_MS = 5;
+/**
+ * The budget of one turn of the event loop, by kind of work. The sum stays below 50 ms, so that Raft's heartbeats leave
+ * in time when all kinds meet in one turn. Each kind has its own share, so that readers cannot starve the log.
+ */
+export const TURN_BUDGET_MS = { requests: 10, lists: 10, entries: 10, events: 10, computation: 5 } as const;
 
 /** Runs long computations a few milliseconds at a time, so that Raft's heartbeats and requests get in between. */
 export class EventLoopSlices {
@@ -26,7 +29,7 @@ export class EventLoopSlices {
   async run<T>(steps: Generator<void, T>): Promise<T> {
     for (;;) {
       const step = steps.next();
-      if (this.#clock.monotonicMs() - this.#beganMs > SLICE_MS) {
+      if (this.#clock.monotonicMs() - this.#beganMs > TURN_BUDGET_MS.computation) {
         await yieldToEventLoop();
         this.begin();
       }

@@ -1,6 +1,6 @@
 import { Readable } from "node:stream";
 
-import type { Clock, Timer } from "@steppe/shared";
+import { type Clock, type Timer, TURN_BUDGET_MS } from "@steppe/shared";
 
 import type { EventBroker, EventCursor } from "./event-broker.js";
 import type { Subscription } from "./subscription.js";
@@ -40,8 +40,6 @@ export const serverSentEvents: EventFormat = {
 const HEARTBEAT_MS = 10_000;
 /** Bytes that are kept for a client that does not read; more is not made for it. */
 const BUFFER_BYTES = 64 * 1024;
-/** The longest turn that making lines may take. */
-const TURN_MS = 10;
 
 /** The events of a subscription, as fast as the client takes them. Ends when what comes next is no longer kept. */
 export class EventStream extends Readable {
@@ -79,7 +77,7 @@ export class EventStream extends Readable {
     if (this.destroyed) return;
     const { broker, subscription, clock, format, allowed } = this.#options;
     const startMs = clock.monotonicMs();
-    const outOfTime = (): boolean => clock.monotonicMs() - startMs > TURN_MS;
+    const outOfTime = (): boolean => clock.monotonicMs() - startMs > TURN_BUDGET_MS.events;
     for (;;) {
       const batch = this.#cursor.peek();
       if (batch === "lost") return void this.push(null);

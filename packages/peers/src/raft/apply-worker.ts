@@ -1,10 +1,8 @@
-import type { Clock } from "@steppe/shared";
+import { type Clock, TURN_BUDGET_MS } from "@steppe/shared";
 import { type Entry, EntryType, type Message } from "raft-ts";
 
 import type { RaftStateMachine } from "./state-machine.js";
 
-/** How long entries are applied before the event loop gets its turn. */
-const SLICE_MS = 10;
 /** How many entries are applied between two looks at the clock. */
 const SLICE_ENTRIES = 32;
 const NO_BYTES = new Uint8Array(0);
@@ -57,13 +55,13 @@ export class ApplyWorker {
     this.#busy = true;
     const { stateMachine } = this.#options;
     try {
-      let sliceEndMs = this.#options.clock.monotonicMs() + SLICE_MS;
+      let sliceEndMs = this.#options.clock.monotonicMs() + TURN_BUDGET_MS.entries;
       while (this.#queue.length > 0) {
         const { entries, responses } = this.#queue[0]!;
         for (let at = 0; at < entries.length;) {
           if (this.#options.clock.monotonicMs() >= sliceEndMs) {
             await new Promise<void>((resolve) => this.#options.clock.immediate(resolve));
-            sliceEndMs = this.#options.clock.monotonicMs() + SLICE_MS;
+            sliceEndMs = this.#options.clock.monotonicMs() + TURN_BUDGET_MS.entries;
           }
           if (this.#stopped) return;
           const entry = entries[at]!;

@@ -1,7 +1,5 @@
-import type { Clock } from "@steppe/shared";
+import { type Clock, TURN_BUDGET_MS } from "@steppe/shared";
 
-/** How long work on long lists may hold one turn of the event loop, all requests of the turn together. */
-const SLICE_MS = 10;
 /** How many get on with their work in one turn; each does at least a little. */
 const RESUMED_PER_TURN = 8;
 
@@ -22,7 +20,7 @@ export class Turns {
   /** Until when, on the monotonic clock, work may go on in this turn. */
   untilMs(): number {
     if (this.#untilMs === undefined) {
-      this.#untilMs = this.#clock.monotonicMs() + SLICE_MS;
+      this.#untilMs = this.#clock.monotonicMs() + TURN_BUDGET_MS.lists;
       setImmediate(() => (this.#untilMs = undefined));
     }
     return this.#untilMs;
