@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
-import { ClassicLevel } from "classic-level";
+import { Level } from "level";
 
 import { pause } from "./api.mjs";
 import { Connection, openConnections, requestOnce } from "./connection.mjs";
@@ -73,7 +73,7 @@ export async function syncedAppends(directory, { writers, seconds }) {
   mkdirSync(place, { recursive: true });
   const value = Buffer.alloc(ENTRY_BYTES, "x");
   try {
-    const database = new ClassicLevel(join(place, "level"), { keyEncoding: "utf8", valueEncoding: "buffer" });
+    const database = new Level(join(place, "level"), { keyEncoding: "utf8", valueEncoding: "buffer" });
     await database.open();
     let key = 0;
     const level = await perSecond(writers, seconds, () => {

@@ -1,5 +1,5 @@
 import { errorMessage } from "@steppe/shared";
-import { ClassicLevel } from "classic-level";
+import { Level } from "level";
 
 import type { Database, DatabaseTuning } from "./database.js";
 import { storageErrors } from "./errors.js";
@@ -10,7 +10,7 @@ import { makePrivateDirectory } from "./private-directory.js";
  * releases when the process ends, however it ends. Throws `databaseInUse`, `databaseDamaged` or `databaseUnusable`.
  */
 export async function openDatabase(path: string, tuning: DatabaseTuning): Promise<Database> {
-  const database = new ClassicLevel<Uint8Array, Uint8Array>(path, {
+  const database = new Level<Uint8Array, Uint8Array>(path, {
     keyEncoding: "buffer",
     valueEncoding: "buffer",
     writeBufferSize: tuning.writeBufferBytes,
@@ -27,7 +27,8 @@ export async function openDatabase(path: string, tuning: DatabaseTuning): Promis
     if (damaged) throw storageErrors.databaseDamaged({ path, reason: errorMessage(cause) }, error);
     throw storageErrors.databaseUnusable({ path, reason: errorMessage(cause) }, error);
   }
-  return database;
+  // The types of `level` name only what browsers have too. In Node it is LevelDB, which can also compact.
+  return database as typeof database & Pick<Database, "compactRange">;
 }
 
 function isLocked(error: unknown): boolean {

@@ -48,10 +48,10 @@ describe("openDataDirectory", () => {
   test("is free again after its holder was killed", () =>
     withDirectory(async (path) => {
       await (await openDataDirectory(path)).close();
-      const level = import.meta.resolve?.("classic-level") ?? "classic-level";
+      const level = import.meta.resolve?.("level") ?? "level";
       const script = `
-        const { ClassicLevel } = (await import(${JSON.stringify(level)})).default;
-        const db = new ClassicLevel(${JSON.stringify(join(path, "lock"))});
+        const { Level } = (await import(${JSON.stringify(level)})).default;
+        const db = new Level(${JSON.stringify(join(path, "lock"))});
         await db.open();
         console.log("locked");
         setInterval(() => {}, 1000);`;

@@ -2,7 +2,7 @@ import { readdir, readFile, truncate, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
 import { describe, expect, test } from "@jest/globals";
-import { ClassicLevel } from "classic-level";
+import { Level } from "level";
 import { type Entry, EntryType } from "raft-ts";
 
 import type { Database, OpenDatabase } from "../src/database.js";
@@ -33,8 +33,8 @@ async function reopened(store: LogStore, options = {}): Promise<LogStore> {
 }
 
 /** Edits LevelDB directly, as damage does. */
-async function damage(path: string, edit: (db: ClassicLevel<Uint8Array, Uint8Array>) => Promise<void>): Promise<void> {
-  const db = new ClassicLevel<Uint8Array, Uint8Array>(path, { keyEncoding: "buffer", valueEncoding: "buffer" });
+async function damage(path: string, edit: (db: Level<Uint8Array, Uint8Array>) => Promise<void>): Promise<void> {
+  const db = new Level<Uint8Array, Uint8Array>(path, { keyEncoding: "buffer", valueEncoding: "buffer" });
   await db.open();
   await edit(db);
   await db.close();

@@ -2,7 +2,7 @@ import { cp, readdir, readFile, stat, truncate, writeFile } from "node:fs/promis
 import { join } from "node:path";
 
 import { describe, expect, test } from "@jest/globals";
-import { ClassicLevel } from "classic-level";
+import { Level } from "level";
 
 import { openRowStore, type RowStore, type RowWrite } from "../src/row-store.js";
 import { withDirectory } from "./temporary-directory.js";
@@ -79,7 +79,7 @@ describe("RowStore", () => {
       expect(store.appliedIndex).toBe(5);
       expect(await contents(store)).toEqual(["jobs/old=1"]);
       await store.close();
-      const database = new ClassicLevel(path);
+      const database = new Level(path);
       expect(await database.keys().all()).toHaveLength(2);
       await database.close();
     }));
@@ -140,7 +140,7 @@ describe("RowStore", () => {
       const store = await openRowStore(path);
       await store.write([], 5, {});
       await store.close();
-      const database = new ClassicLevel(path);
+      const database = new Level(path);
       await database.put("!meta", "{");
       await database.close();
       await expect(openRowStore(path)).rejects.toMatchObject({ code: "rowsCorrupt" });

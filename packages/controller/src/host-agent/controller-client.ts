@@ -1,9 +1,8 @@
-import http from "node:http";
 import https from "node:https";
-import { text as textOf } from "node:stream/consumers";
 import type { ConnectionOptions } from "node:tls";
 
 import { errorMessage } from "@steppe/shared";
+import got, { type Got, RequestError } from "got";
 
 import { errors } from "./errors.js";
 
@@ -17,12 +16,21 @@ export interface ControllerAnswer {
 /** Speaks to one of the controllers, and to the next one where that does not answer. */
 export class ControllerClient {
   readonly #addresses: string[];
-  readonly #tls: ConnectionOptions;
+  readonly #got: Got;
 
   /** `tls`: whom to trust, and what to show, where an address begins with `https:`. */
   constructor(addresses: readonly string[], tls: ConnectionOptions = {}) {
     this.#addresses = addresses.map((address) => address.replace(/\/+$/, ""));
-    this.#tls = tls;
+    this.#got = got.extend({
+      // No connection is kept: the controller would close it between two reports, perhaps just as it is used again.
+      agent: { http: false, https: new https.Agent({ ...tls, keepAlive: false }) },
+      headers: { "user-agent": "steppe" },
+      timeout: { request: TIMEOUT_MS },
+      retry: { limit: 0 },
+      // A redirect would be followed with the token attached.
+      followRedirect: false,
+      throwHttpErrors: false,
+    });
   }
 
   /** The controller that answered last. */
@@ -39,31 +47,17 @@ export class ControllerClient {
         if (answer.status !== 429 && answer.status !== 503) return answer;
         reason = `${this.address} answered ${answer.status}`;
       } catch (error) {
-        reason = `${this.address}: ${reasonOf(error)}`;
+        reason = `${this.address}: ${reasonOf(error instanceof RequestError ? error.cause : error)}`;
       }
       this.#addresses.push(this.#addresses.shift() ?? "");
     }
     throw errors.noController({ reason });
   }
 
-  #send(url: string, body: unknown, token: string): Promise<ControllerAnswer> {
-    const bytes = Buffer.from(JSON.stringify(body));
-    const headers = {
-      ...{ "content-type": "application/json", "content-length": bytes.length },
-      ...(token === "" ? {} : { authorization: `Bearer ${token}` }),
-    };
-    // Between two reports the controller would close a connection that is kept, perhaps just as it is used again.
-    const options = { method: "POST", headers, agent: false, signal: AbortSignal.timeout(TIMEOUT_MS) } as const;
-    return new Promise((resolve, reject) => {
-      const receive = (response: http.IncomingMessage): void => {
-        const answered = (text: string) => resolve({ status: response.statusCode ?? 0, body: parsed(text) });
-        textOf(response).then(answered, reject);
-      };
-      const request = url.startsWith("https:")
-        ? https.request(url, { ...options, ...this.#tls }, receive)
-        : http.request(url, options, receive);
-      request.on("error", reject).end(bytes);
-    });
+  async #send(url: string, json: unknown, token: string): Promise<ControllerAnswer> {
+    const headers = token === "" ? {} : { authorization: `Bearer ${token}` };
+    const { statusCode, body } = await this.#got.post(url, { json, headers });
+    return { status: statusCode, body: parsed(body) };
   }
 }
 
