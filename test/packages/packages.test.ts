@@ -24,7 +24,13 @@ const packed = join(directory, "packed");
 beforeAll(() => {
   mkdirSync(packed);
   const workspaces = [...LIBRARIES, "@steppe/cli"].map((name) => `--workspace=${name}`);
-  run("npm", ["pack", "--silent", ...workspaces, "--pack-destination", packed], ROOT);
+  // Packing adds files to each library's `dist` and removes them again. Other tests load from there meanwhile.
+  const checkout = join(directory, "checkout");
+  mkdirSync(checkout);
+  const configurations = readdirSync(ROOT).filter((name) => name.endsWith(".json"));
+  run("cp", ["-a", "packages", "scripts", ...configurations, checkout], ROOT);
+  symlinkSync(join(ROOT, "node_modules"), join(checkout, "node_modules"));
+  run("npm", ["pack", "--silent", ...workspaces, "--pack-destination", packed], checkout);
 });
 
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
