@@ -39,7 +39,7 @@ export default {
     "^@steppe/hcl/json$": "<rootDir>/packages/hcl/src/json.ts",
     "^@steppe/agent/version$": "<rootDir>/packages/agent/src/version.ts",
     "^@steppe/api/client$": "<rootDir>/packages/api/src/client/index.ts",
-    "^@steppe/structs/defaults$": "<rootDir>/packages/structs/src/defaults.ts",
+    "^@steppe/structs/(defaults|fields|setting)$": "<rootDir>/packages/structs/src/$1.ts",
     ...Object.fromEntries(packages.map((p) => [`^@steppe/${p}$`, `<rootDir>/packages/${p}/src/index.ts`])),
   },
   testMatch: ["<rootDir>/packages/*/test/**/*.test.ts", "<rootDir>/test/**/*.test.ts"],

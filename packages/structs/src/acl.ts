@@ -1,9 +1,6 @@
 import type { Static } from "@sinclair/typebox";
 import { always, any, bool, list, map, nanos, omit, ptr, str, struct, time, uint } from "./schema.js";
 
-/** How long the descriptions of policies, namespaces and the like may be. */
-export const DESCRIPTION_CHARACTERS_MAX = 256;
-
 /** The rules of one policy, as they are written: the answer's `RulesJSON`. Capabilities are those that `Policy` stands for, and its own. */
 export interface PolicyRules {
   Agent: { Policy: string } | null;

@@ -59,3 +59,4 @@ export { COUNT_MAX } from "./validate-group.js";
 export { type UnknownKey, unknownKeys } from "./unknown-keys.js";
 export { type JobVerdict, validateJob } from "./validate.js";
 export { formatErrors, formatWarnings } from "./validate-text.js";
+export { DESCRIPTION_CHARACTERS_MAX } from "./fields.js";

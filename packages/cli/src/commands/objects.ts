@@ -1,3 +1,5 @@
+import { NAMESPACE_FIELDS, selectFields } from "@steppe/structs/fields";
+
 import { type Command, EXAMPLE_FLAGS, flag, OUTPUT_FLAGS, PAGE_FLAGS, VERBOSE } from "../command.js";
 import type { FlagSpecs } from "../flags.js";
 import type { ResourceName } from "../handlers/resources.js";
@@ -179,7 +181,10 @@ export const objectCommands: readonly Command[] = [
     name: "namespace apply",
     arguments: "NAME_OR_FILE",
     summary: "creates or changes a namespace",
-    flags: { ...FILE_IS_JSON, description: flag.text("description"), quota: flag.text("its quota") },
+    flags: {
+      ...FILE_IS_JSON,
+      ...Object.fromEntries(selectFields(NAMESPACE_FIELDS, "help").map(({ key, help }) => [key, flag.text(help)])),
+    },
     run: async (invocation) => (await import("../handlers/namespaces.js")).applyNamespace(invocation),
   },
   ...common("node pool", "pool", "node pool"),

@@ -1,7 +1,9 @@
+import { nameFields } from "@steppe/structs/fields";
+
 import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
 import { applyResource, pathOfFirst, printObject } from "./resources.js";
-import { apiBody, parseRow, plain, type Row } from "./specification.js";
+import { apiBody, parseRow, type Row } from "./specification.js";
 
 async function show(invocation: Invocation, row: Row): Promise<number> {
   if (!(await invocation.printed(row))) printObject(invocation, row);
@@ -124,7 +126,7 @@ async function methodConfiguration(invocation: Invocation, given: string): Promi
   const names = Object.keys(AuthMethodConfigSchema.properties);
   const path = given.startsWith("@") ? given.slice(1) : "-config";
   const text = given.startsWith("@") ? invocation.readFile(path) : given;
-  return apiBody(await parseRow(path, text), plain(Object.fromEntries(names.map((name) => [name, name]))), path);
+  return apiBody(await parseRow(path, text), nameFields(Object.fromEntries(names.map((name) => [name, name]))), path);
 }
 
 export async function writeBindingRule(invocation: Invocation): Promise<number> {

@@ -1,10 +1,12 @@
+import { type Fields, NODE_POOL_FIELDS } from "@steppe/structs/fields";
+
 import { errors } from "../errors.js";
 import { idText } from "../formatting.js";
 import type { Invocation } from "../invocation.js";
 import { type JobStub, printJobs } from "./job-status.js";
 import { listPage } from "./paging.js";
 import { applyResource, simple } from "./resources.js";
-import { fileFormat, type Keys, plain, readSpecification, type Row } from "./specification.js";
+import { fileFormat, readSpecification, type Row } from "./specification.js";
 
 const HEADINGS: Readonly<Record<string, string>> = {
   ...{ Datacenter: "DC", NodeClass: "Class", SchedulingEligibility: "Eligibility" },
@@ -42,20 +44,11 @@ export async function listPoolJobs(invocation: Invocation): Promise<number> {
   return 0;
 }
 
-export const POOL: Keys = {
-  ...plain({ name: "Name", description: "Description", meta: "Meta", node_identity_ttl: "NodeIdentityTTL" }),
-  ...plain({ namespaces: "Namespaces" }),
-  scheduler_config: {
-    name: "SchedulerConfiguration",
-    keys: plain({
-      scheduler_algorithm: "SchedulerAlgorithm",
-      memory_oversubscription_enabled: "MemoryOversubscriptionEnabled",
-    }),
-  },
-};
-
 /** In files a pool is a block with its name, `node_pool "NAME" { ... }`; in the API's own JSON it is the whole. */
-const POOL_FILE: Keys = { ...POOL, node_pool: { name: "NodePool", keys: POOL, label: "name" } };
+const POOL_FILE: Fields = {
+  ...NODE_POOL_FIELDS,
+  NodePool: { key: "node_pool", block: NODE_POOL_FIELDS, label: "name" },
+};
 
 export async function applyPool(invocation: Invocation): Promise<number> {
   const path = invocation.arg(0);

@@ -1,7 +1,9 @@
+import { QUOTA_FIELDS } from "@steppe/structs/fields";
+
 import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
 import { applyResource } from "./resources.js";
-import { fileFormat, type Keys, plain, readSpecification } from "./specification.js";
+import { fileFormat, readSpecification } from "./specification.js";
 
 interface Resources {
   readonly CPU: number;
@@ -29,33 +31,9 @@ interface Usage {
   readonly Used: Readonly<Record<string, Limit>>;
 }
 
-const REGION_LIMIT: Keys = {
-  ...plain({ cpu: "CPU", cores: "Cores", memory: "MemoryMB", memory_max: "MemoryMaxMB" }),
-  device: { name: "Devices", many: true, label: "name", keys: plain({ name: "Name", count: "Count" }) },
-  storage: {
-    name: "Storage",
-    keys: {
-      variables: { name: "VariablesMB", value: megabytes },
-      host_volumes: { name: "HostVolumesMB", value: megabytes },
-    },
-  },
-};
-
-export const QUOTA: Keys = {
-  ...plain({ name: "Name", description: "Description" }),
-  limit: {
-    name: "Limits",
-    many: true,
-    keys: {
-      ...plain({ region: "Region", variables_limit: "VariablesLimit" }),
-      region_limit: { name: "RegionLimit", keys: REGION_LIMIT },
-    },
-  },
-};
-
 export async function applyQuota(invocation: Invocation): Promise<number> {
   const path = invocation.arg(0);
-  const body = await readSpecification(invocation, path, QUOTA, fileFormat(invocation));
+  const body = await readSpecification(invocation, path, QUOTA_FIELDS, fileFormat(invocation));
   const name = body["Name"];
   if (typeof name !== "string" || name === "") throw errors.file({ path, reason: "it has no name" });
   await warnOfUnknownRegions(invocation, body["Limits"]);
@@ -67,26 +45,9 @@ async function warnOfUnknownRegions(invocation: Invocation, limits: unknown): Pr
   const named = (Array.isArray(limits) ? (limits as Partial<Limit>[]) : []).flatMap(({ Region }) => Region || []);
   const regions = named.length === 0 ? [] : await invocation.api.get<string[]>("/v1/regions");
   for (const region of named.filter((one) => !regions.includes(one)))
-    invocation.note(`Warning: no region is called "${region}" (${regions.join(", ")}): this limit has no effect there.`);
-}
-
-const UNITS_MB: Readonly<Record<string, number>> = {
-  MB: 1,
-  MIB: 1,
-  GB: 1024,
-  GIB: 1024,
-  TB: 1024 ** 2,
-  TIB: 1024 ** 2,
-};
-
-/** A number of MB, or a text with a unit. */
-function megabytes(value: unknown, path: string): number {
-  if (typeof value === "number") return value;
-  const [, amount, unit = "MB"] = /^\s*(-?\d+)\s*([A-Za-z]*)\s*$/.exec(typeof value === "string" ? value : "") ?? [];
-  const factor = UNITS_MB[(unit || "MB").toUpperCase()];
-  if (amount === undefined || factor === undefined)
-    throw errors.file({ path, reason: `${JSON.stringify(value)} is not a size: write 1000, or "10 GiB"` });
-  return Number(amount) * factor;
+    invocation.note(
+      `Warning: no region is called "${region}" (${regions.join(", ")}): this limit has no effect there.`,
+    );
 }
 
 /** A quota with what is taken of it in the region that is asked. */

@@ -1,4 +1,12 @@
 import { formatDuration, isUUID } from "@steppe/shared";
+import {
+  type Fields,
+  HOST_VOLUME_FIELDS,
+  NAMESPACE_FIELDS,
+  NODE_POOL_FIELDS,
+  QUOTA_FIELDS,
+  selectFields,
+} from "@steppe/structs/fields";
 
 import { shortId, timeText } from "../formatting.js";
 import type { Invocation } from "../invocation.js";
@@ -28,15 +36,25 @@ interface Resource {
 const column = (heading: string, field: string): Column => ({ heading, value: (row) => simple(row[field]) });
 const name = column("Name", "Name");
 const description = column("Description", "Description");
-const id = (field: string): Column => ({ heading: "ID", value: (row) => shortId(String(row[field])) });
+const id = (field: string, heading = "ID"): Column => ({
+  heading,
+  value: (row) => shortId(cellText(simple(row[field]))),
+});
+const listColumns = (fields: Fields): Column[] =>
+  selectFields(fields, "heading").map(({ name, heading, isId }) => (isId ? id(name, heading) : column(heading, name)));
 
 /** False also for what never ends. */
 const isPast = (time: unknown): boolean =>
   typeof time === "string" && !time.startsWith("0001") && Date.parse(time) < Date.now();
 
 export const RESOURCES = {
-  namespace: { noun: "namespace", list: "/v1/namespaces", one: "/v1/namespace/{}", columns: [name, description] },
-  pool: { noun: "node pool", list: "/v1/node/pools", one: "/v1/node/pool/{}", columns: [name, description] },
+  namespace: {
+    noun: "namespace",
+    list: "/v1/namespaces",
+    one: "/v1/namespace/{}",
+    columns: listColumns(NAMESPACE_FIELDS),
+  },
+  pool: { noun: "node pool", list: "/v1/node/pools", one: "/v1/node/pool/{}", columns: listColumns(NODE_POOL_FIELDS) },
   policy: { noun: "ACL policy", list: "/v1/acl/policies", one: "/v1/acl/policy/{}", columns: [name, description] },
   token: {
     noun: "ACL token",
@@ -69,7 +87,7 @@ export const RESOURCES = {
     one: "/v1/acl/binding-rule/{}",
     columns: [column("ID", "ID"), column("Auth Method", "AuthMethod"), description],
   },
-  quota: { noun: "quota", list: "/v1/quotas", one: "/v1/quota/{}", columns: [name, description] },
+  quota: { noun: "quota", list: "/v1/quotas", one: "/v1/quota/{}", columns: listColumns(QUOTA_FIELDS) },
   variable: {
     noun: "variable",
     list: "/v1/vars",
@@ -97,15 +115,7 @@ export const RESOURCES = {
     noun: "volume",
     list: "/v1/volumes?type=host",
     one: "/v1/volume/host/{}",
-    columns: [
-      id("ID"),
-      name,
-      column("Namespace", "Namespace"),
-      column("Plugin ID", "PluginID"),
-      { heading: "Node ID", value: (row) => shortId(cellText(simple(row["NodeID"]))) },
-      column("Node Pool", "NodePool"),
-      column("State", "State"),
-    ],
+    columns: [...listColumns(HOST_VOLUME_FIELDS), column("State", "State")],
   },
   volumeClaim: {
     noun: "volume claim",

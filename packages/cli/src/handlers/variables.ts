@@ -1,16 +1,18 @@
+import { nameFields } from "@steppe/structs/fields";
+
 import { StatusError } from "../connection.js";
 import { errors } from "../errors.js";
 import { keyAndValue } from "../flags.js";
 import type { Invocation } from "../invocation.js";
 import { listPage } from "./paging.js";
 import { listResource } from "./resources.js";
-import { plain, readSpecification, type Row } from "./specification.js";
+import { readSpecification, type Row } from "./specification.js";
 import { outputFormat, printedAs, printVariable, type Variable } from "./variable-formats.js";
 
 export const variablePath = (path: string): string => `/v1/var/${path.split("/").map(encodeURIComponent).join("/")}`;
 
 /** What a file of a variable holds. */
-export const VARIABLE = plain({
+export const VARIABLE = nameFields({
   ...{ namespace: "Namespace", path: "Path", items: "Items" },
   // What a file that was made of a variable has besides.
   ...{ modify_index: "ModifyIndex", create_index: "CreateIndex", create_time: "CreateTime", modify_time: "ModifyTime" },

@@ -1,7 +1,6 @@
 import { errorMessage } from "@steppe/shared";
 import { type ReadView, stateErrors } from "@steppe/state";
 import {
-  DESCRIPTION_CHARACTERS_MAX,
   BUILT_IN_NODE_POOLS,
   decode,
   EVERY_NODE_POOL,
@@ -16,6 +15,7 @@ import {
 
 import { contentHash, secretOf, type ServerContext } from "@steppe/access";
 import { listSource, type ParsedRequest, type WriteResult } from "@steppe/pipeline";
+import { checkLengths, NAMESPACE_FIELDS, NODE_POOL_FIELDS } from "@steppe/structs/fields";
 import type { Handlers } from "./nomad-context.js";
 import { errors } from "./errors.js";
 
@@ -138,8 +138,7 @@ async function putNamespace(
   const { Name: name } = namespace;
   const refuse = (reason: string): Error => errors.namespaceInvalid({ name, reason });
   if (!NAMESPACE_NAME.test(name)) throw refuse(`invalid name "${name}". Must match regex ^[a-zA-Z0-9-]{1,128}$`);
-  if (namespace.Description.length > DESCRIPTION_CHARACTERS_MAX)
-    throw refuse(`description longer than ${DESCRIPTION_CHARACTERS_MAX}`);
+  checkLengths(NAMESPACE_FIELDS, namespace, refuse);
   const pools = namespace.NodePoolConfiguration as { Allowed?: string[] | null; Denied?: string[] | null } | null;
   if ((pools?.Allowed?.length ?? 0) > 0 && (pools?.Denied?.length ?? 0) > 0)
     throw refuse("node pools may be allowed or denied, not both");
@@ -190,8 +189,7 @@ async function putPool(
   const refuse = (reason: string): Error => errors.poolInvalid({ name, reason });
   if (!POOL_NAME.test(name)) throw refuse(`invalid name "${name}", must match regex ^[a-zA-Z0-9-_]{1,128}$`);
   if (BUILT_IN_NODE_POOLS.has(name)) throw refuse(`modifying built-in node pool "${name}" is not allowed`);
-  if (pool.Description.length > DESCRIPTION_CHARACTERS_MAX)
-    throw refuse(`description longer than ${DESCRIPTION_CHARACTERS_MAX}`);
+  checkLengths(NODE_POOL_FIELDS, pool, refuse);
   if (!identity.allowsPool("write", name)) throw errors.permissionDenied();
   const { CreateIndex: _created, ModifyIndex: _modified, Hash: _hash, ...content } = pool;
   const row = { ...pool, Hash: contentHash(content), CreateIndex: 0, ModifyIndex: 0 };

@@ -1,16 +1,9 @@
 import type { ReadView } from "@steppe/state";
-import {
-  DESCRIPTION_CHARACTERS_MAX,
-  decode,
-  type QuotaLimit,
-  type QuotaSpec,
-  QuotaSpecSchema,
-  type QuotaUsage,
-  devicesOf,
-} from "@steppe/structs";
+import { decode, type QuotaLimit, type QuotaSpec, QuotaSpecSchema, type QuotaUsage, devicesOf } from "@steppe/structs";
 
 import { contentHash, type ServerContext } from "@steppe/access";
 import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
+import { checkLengths, QUOTA_FIELDS } from "@steppe/structs/fields";
 import type { Handlers } from "./nomad-context.js";
 import { errors } from "./errors.js";
 
@@ -95,8 +88,7 @@ async function putQuota(
   if (pathName !== undefined && Name !== pathName) throw errors.quotaMismatch();
   const refuse = (reason: string): Error => errors.quotaInvalid({ name: Name, reason });
   if (!QUOTA_NAME.test(Name)) throw refuse(`invalid name "${Name}". Must match regex ^[a-zA-Z0-9-]{1,128}$`);
-  if (Description.length > DESCRIPTION_CHARACTERS_MAX)
-    throw refuse(`description longer than ${DESCRIPTION_CHARACTERS_MAX}`);
+  checkLengths(QUOTA_FIELDS, quota, refuse);
   if (Limits.length === 0) throw refuse("must provide at least one quota limit");
   if (Limits.length > REGIONS_MAX) throw refuse(`more than ${REGIONS_MAX} limits`);
   const regions = new Set<string>();

@@ -1,9 +1,11 @@
 import type { Namespace } from "@steppe/structs";
+import { NAMESPACE_FIELDS } from "@steppe/structs/fields";
 import { useState } from "preact/hooks";
 
 import { May } from "../../components/may.js";
 import { ActionDialog } from "../../components/dialog.js";
 import { editColumn } from "../../components/edit-column.js";
+import { FieldInputs, listColumns } from "../../components/fields.js";
 import { NameField } from "../../components/name-field.js";
 import { Page } from "../../components/page.js";
 import { Empty, WhenKnown } from "../../components/states.js";
@@ -70,12 +72,7 @@ const columns = (edit: Choose, remove: Choose): readonly Column<NamespaceRow>[] 
     ),
     order: (row) => row.Name,
   },
-  {
-    title: "Description",
-    width: "minmax(120px, 2fr)",
-    render: (row) => <span class="muted">{row.Description}</span>,
-    wideOnly: true,
-  },
+  ...listColumns(NAMESPACE_FIELDS),
   {
     title: "Quota",
     width: "minmax(80px, 1fr)",
@@ -88,23 +85,17 @@ const columns = (edit: Choose, remove: Choose): readonly Column<NamespaceRow>[] 
 
 function EditDialog({ namespace, onClose }: { namespace: NamespaceRow; onClose: () => void }) {
   const [name, setName] = useState(namespace.Name);
-  const [description, setDescription] = useState(namespace.Description);
+  const [row, setRow] = useState(namespace);
   const isNew = namespace.Name === "";
   return (
     <ActionDialog
       title={isNew ? "New namespace" : `Edit ${namespace.Name}`}
       action="Save"
-      // What is not shown here is kept as it is.
-      run={() =>
-        request("/v1/namespace", { method: "PUT", body: { ...namespace, Name: name, Description: description } })
-      }
+      run={() => request("/v1/namespace", { method: "PUT", body: { ...row, Name: name } })}
       onClose={onClose}
     >
       {isNew && <NameField value={name} onChange={setName} />}
-      <label class="field">
-        Description
-        <input value={description} onInput={(event) => setDescription(event.currentTarget.value)} />
-      </label>
+      <FieldInputs fields={NAMESPACE_FIELDS} row={row} onChange={setRow} />
     </ActionDialog>
   );
 }

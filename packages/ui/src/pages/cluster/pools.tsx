@@ -1,9 +1,11 @@
 import type { NodePool } from "@steppe/structs";
+import { NODE_POOL_FIELDS } from "@steppe/structs/fields";
 import { useMemo, useState } from "preact/hooks";
 
 import { May } from "../../components/may.js";
 import { ActionDialog } from "../../components/dialog.js";
 import { editColumn } from "../../components/edit-column.js";
+import { FieldInputs, listColumns } from "../../components/fields.js";
 import { NameField } from "../../components/name-field.js";
 import { Page } from "../../components/page.js";
 import { Empty, WhenKnown } from "../../components/states.js";
@@ -77,12 +79,7 @@ const poolColumns = (edit: (row: Pool) => void, remove: (row: Pool) => void): re
     render: (row) => <strong>{row.Name}</strong>,
     order: (row) => row.Name,
   },
-  {
-    title: "Description",
-    width: "minmax(120px, 2fr)",
-    render: (row) => <span class="muted">{row.Description}</span>,
-    wideOnly: true,
-  },
+  ...listColumns(NODE_POOL_FIELDS),
   {
     title: "Placement",
     width: "110px",
@@ -103,14 +100,13 @@ const poolColumns = (edit: (row: Pool) => void, remove: (row: Pool) => void): re
 
 function EditDialog({ pool, onClose }: { pool: Pool; onClose: () => void }) {
   const [name, setName] = useState(pool.Name);
-  const [description, setDescription] = useState(pool.Description);
+  const [row, setRow] = useState(pool);
   const isNew = pool.Name === "";
   return (
     <ActionDialog
       title={isNew ? "New node pool" : `Edit ${pool.Name}`}
       action="Save"
-      // What is not shown here is kept as it is.
-      run={() => request("/v1/node/pools", { method: "PUT", body: { ...pool, Name: name, Description: description } })}
+      run={() => request("/v1/node/pools", { method: "PUT", body: { ...row, Name: name } })}
       onClose={onClose}
     >
       {isNew && (
@@ -119,10 +115,7 @@ function EditDialog({ pool, onClose }: { pool: Pool; onClose: () => void }) {
           A node joins it by <code>node_pool</code> in its configuration, a job asks for it by the same.
         </NameField>
       )}
-      <label class="field">
-        Description
-        <input value={description} maxLength={256} onInput={(event) => setDescription(event.currentTarget.value)} />
-      </label>
+      <FieldInputs fields={NODE_POOL_FIELDS} row={row} onChange={setRow} />
     </ActionDialog>
   );
 }
