@@ -3,7 +3,7 @@ import type { Allocation, Node } from "@steppe/structs";
 import { terminalStatus } from "@steppe/structs";
 import fc from "fast-check";
 import { allocationHolding, NodeUsage } from "../src/nodes/resources.js";
-import { UsageCache } from "../src/nodes/usage.js";
+import { UsageCache, UsageMap } from "../src/nodes/usage.js";
 import { makeJob, TestState } from "./fixtures.js";
 
 type View = ReturnType<TestState["store"]["snapshotView"]>;
@@ -81,4 +81,12 @@ test("whatever views are looked at after whatever changes, nobody is given what 
     }),
     { numRuns: 50 },
   );
+});
+
+test("an evaluation reads a node once, also where the node has changed since its view", () => {
+  const { state, node, allocs } = setUp(3);
+  const usages = new UsageMap(state.store.snapshotView(), undefined, state.usages());
+  state.report(allocs[0] as Allocation, "complete");
+  expect(usages.of(node).allocs).toBe(3);
+  expect(usages.of(node)).toBe(usages.of(node));
 });

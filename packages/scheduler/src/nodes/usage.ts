@@ -31,7 +31,8 @@ export class UsageMap {
     const own = this.#byNode.get(node.ID);
     if (own) return own;
     const placed = this.#placed.get(node.ID);
-    const shared = this.#relieved.has(node.ID) ? undefined : this.#shared?.of(this.#view, node);
+    const isShared = !this.#relieved.has(node.ID) && this.#shared?.keeps(this.#view, node) === true;
+    const shared = isShared ? this.#shared?.of(this.#view, node) : undefined;
     if (shared && !placed) return shared;
     const usage = shared?.copy() ?? new NodeUsage(node);
     for (const holding of (shared && placed) ?? this.holdingsOn(node)) usage.add(holding);
@@ -125,9 +126,13 @@ export class UsageCache {
     const usage = new NodeUsage(node);
     for (const alloc of view.byIndex("allocations", "byNode", node.ID))
       if (!terminalStatus(alloc)) usage.add(allocationHolding(alloc));
-    // What an older view shows is of use to nobody else.
-    if (this.#changedAt(node.ID) <= view.index) this.#byNode.set(node.ID, { usage, index: view.index });
+    if (this.keeps(view, node)) this.#byNode.set(node.ID, { usage, index: view.index });
     return usage;
+  }
+
+  /** False where the node has changed since the view. Nobody else needs that usage, so its reader must keep it. */
+  keeps(view: ReadView, node: Node): boolean {
+    return this.#changedAt(node.ID) <= view.index;
   }
 
   /** Whether two views show the same allocations of a node: nothing has changed since the older one. */
