@@ -1,4 +1,5 @@
 import { parseDuration } from "@steppe/shared";
+import { ITEMS_MAX } from "@steppe/structs";
 
 import { errors } from "./errors.js";
 
@@ -53,6 +54,7 @@ export class Fields {
   list(name: string): unknown[] {
     const value = this.raw(name) ?? [];
     if (!Array.isArray(value)) throw this.#wrong(name, "a list");
+    if (value.length > ITEMS_MAX) throw this.#wrong(name, `a list of at most ${ITEMS_MAX} items`);
     return value;
   }
 
@@ -69,8 +71,9 @@ export class Fields {
   textMap(name: string): Record<string, string> {
     const value = this.raw(name) ?? {};
     if (typeof value !== "object" || Array.isArray(value)) throw this.#wrong(name, "an object");
-    for (const text of Object.values(value))
-      if (typeof text !== "string") throw this.#wrong(name, "an object of strings");
+    const texts = Object.values(value);
+    if (texts.length > ITEMS_MAX) throw this.#wrong(name, `an object of at most ${ITEMS_MAX} keys`);
+    for (const text of texts) if (typeof text !== "string") throw this.#wrong(name, "an object of strings");
     return value as Record<string, string>;
   }
 

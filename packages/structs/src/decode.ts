@@ -1,4 +1,5 @@
 import type { Static, TSchema } from "@sinclair/typebox";
+import { checkItems } from "./item-limits.js";
 import { JobSchema, type JobInput } from "./job.js";
 import { fill, normalize } from "./normalize.js";
 import type { Input } from "./schema.js";
@@ -6,11 +7,12 @@ import { checkTypes } from "./type-check.js";
 
 /**
  * Reads a value as a client sent it: keys in any case, unknown keys dropped, null as if not sent.
- * Throws SteppeError 400 with Go's text, which names the field, where a type is wrong.
+ * Throws SteppeError 400 with Go's text, which names the field, where a type is wrong or a list too long.
  */
 export function decodeInput<S extends TSchema>(schema: S, value: unknown): Input<Static<S>> {
   const input = normalize(schema, value);
   checkTypes(schema, input);
+  checkItems(schema, input);
   return input as Input<Static<S>>;
 }
 

@@ -70,6 +70,11 @@ function placeOf(text: string, end: number): string {
     else if (char === OPEN_OBJECT) steps.push("");
     else if (char === CLOSE_LIST || char === CLOSE_OBJECT) steps.pop();
   }
+  return formatPlace(steps);
+}
+
+/** Writes keys and positions as `Job.TaskGroups[0].Meta`. */
+export function formatPlace(steps: readonly (string | number)[]): string {
   const shown = steps.slice(0, PLACE_STEPS_MAX).map((step) => (typeof step === "number" ? `[${step}]` : `.${step}`));
   return `${shown.join("").replace(/^\./, "")}${steps.length > shown.length ? "..." : ""}` || "the body";
 }
