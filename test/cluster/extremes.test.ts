@@ -1,14 +1,15 @@
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 import { seededRandom } from "@steppe/shared";
 
-import { extremeRequest, type ExtremeRequest } from "./extremes/requests.js";
+import { EXAMPLES } from "./extremes/examples.js";
+import { Objects, type Send } from "./extremes/objects.js";
+import { listLargest, makeExtreme, makeRequest, pickRequest, type Request, textOf } from "./extremes/requests.js";
 import { Processes } from "./processes.js";
-import { until } from "../until.js";
+import { PATIENCE_MS, until } from "../until.js";
 
 /** How long extreme requests are sent; STEPPE_EXTREMES_SECONDS=3600 is a search by hand, with another STEPPE_EXTREMES_SEED. */
 const SECONDS = Number(process.env["STEPPE_EXTREMES_SECONDS"] ?? 60);
 const SEED = Number(process.env["STEPPE_EXTREMES_SEED"] ?? 1);
-const REQUESTS_PER_ROUND = 20;
 /** How soon a small job must have its place. */
 const PLACED_WITHIN_MS = 5_000;
 const SERVERS = ["one", "two", "three"] as const;
@@ -27,54 +28,90 @@ beforeAll(async () => {
       // Small jobs have a node of their own: extreme ones may take all room that there is, as they should.
       { name: "quiet", region: "global", role: "client", config: { datacenter: "quiet" } },
     ],
-    { client: { ...client, network_interface: "lo" } },
+    { config: { acl: { enabled: true } }, client: { ...client, network_interface: "lo" } },
   );
   for (const name of SERVERS) cluster.start(name, { flags: NARROW });
   await cluster.waitForLeader("global");
+  cluster.token = (await cluster.json<{ SecretID: string }>("one", "/v1/acl/bootstrap", { method: "PUT" })).SecretID;
   for (const name of ["node", "quiet"]) cluster.start(name);
   await cluster.waitForNodes("one", 2);
 });
 afterAll(() => cluster.dispose());
 
-async function send({ api, method, path, body }: ExtremeRequest, server: string): Promise<string> {
-  const response = await fetch(`http://${cluster.agent(server)[api]}${path}`, {
+let sent = 0;
+
+const send: Send = async ({ api, method, path, body, capability }, secret = cluster.token) => {
+  const server = cluster.agent(SERVERS[sent++ % SERVERS.length] as string);
+  // The secret of the examples' nodes is their ID.
+  const node = capability === "none" ? /^\/v1\/node\/([\w-]{36})\//.exec(path)?.[1] : undefined;
+  const response = await fetch(`http://${server[api]}${path}`, {
     method,
+    headers: {
+      "Content-Type": "application/json",
+      ...(node === undefined ? { Authorization: `Bearer ${secret}` } : { "X-Steppe-Node-Secret": node }),
+    },
     signal: AbortSignal.timeout(60_000),
-    ...(body === undefined ? {} : { body }),
+    ...(body === undefined ? {} : { body: textOf(body) }),
   });
-  return `${response.status} ${(await response.text()).slice(0, 2000)}`;
-}
+  return { status: response.status, text: (await response.text()).slice(0, 20_000) };
+};
 
 /** A fault of the program, and no refusal. */
 const FAULT =
-  /call stack|Cannot (read|set) prop|is not a function|is not iterable|Invalid array length|Invalid string length/;
+  /call stack|Cannot (read|set) prop|is not a function|is not iterable|Invalid array length|Invalid string length|Invalid time value|TimeoutError/;
 
-/** Registers a small job, waits for its allocation, and forgets it; returns how long it took. */
-async function placeSmallJob(number: number): Promise<number> {
-  const ID = `small-${number}`;
+/** Asks until there is an answer: a server that is short of processor time may lose its leader for a moment. */
+const ask = async <T>(path: string, options?: { method: string; body?: unknown }): Promise<T> =>
+  (await until(async () => ({ data: await cluster.json<T>("one", path, options) }), path)).data;
+
+/** Registers a small job and waits for its allocation; returns how long that took. */
+async function placeSmallJob(): Promise<number> {
+  const ID = `small-${sent}`;
   const task = { Name: "t", Driver: "mock_driver", Config: { run_for: "1h" }, Resources: { CPU: 1, MemoryMB: 10 } };
   const group = { Name: "g", EphemeralDisk: { SizeMB: 110 }, Tasks: [task] };
+  const Job = { ID, Name: ID, Type: "service", Priority: 100, Datacenters: ["quiet"], TaskGroups: [group] };
   const beganMs = performance.now();
-  await cluster.json("one", "/v1/jobs", {
-    method: "PUT",
-    body: { Job: { ID, Name: ID, Type: "service", Priority: 100, Datacenters: ["quiet"], TaskGroups: [group] } },
-  });
-  await until(
-    async () => (await cluster.json<[]>("two", `/v1/job/${ID}/allocations`)).length > 0,
-    `${ID} to be placed`,
-  );
-  const tookMs = performance.now() - beganMs;
-  await cluster.json("one", `/v1/job/${ID}?purge=true`, { method: "DELETE" });
-  return tookMs;
+  await ask("/v1/jobs", { method: "PUT", body: { Job } });
+  await until(async () => (await ask<[]>(`/v1/job/${ID}/allocations`)).length > 0, `${ID} to be placed`);
+  return performance.now() - beganMs;
 }
 
-/** Forgets what the round has left running, so that there is room for the next. */
+/** Purges all jobs, so that there is room for the next. */
 async function clear(): Promise<void> {
-  const jobs = await cluster.json<{ ID: string; Namespace: string }[]>("one", "/v1/jobs?namespace=*");
-  for (const { ID, Namespace } of jobs)
+  for (const { ID, Namespace } of await ask<{ ID: string; Namespace: string }[]>("/v1/jobs?namespace=*"))
     await cluster.request("one", `/v1/job/${encodeURIComponent(ID)}?purge=true&namespace=${Namespace}`, {
       method: "DELETE",
     });
+}
+
+interface Outcome {
+  readonly title: string;
+  readonly status: number;
+  readonly text: string;
+  readonly placedMs: number;
+}
+
+/** Sends one request about fresh objects. Afterwards all agents must run, and a small job is placed. */
+async function attempt(ordinary: Request, change = (request: Request) => request): Promise<Outcome> {
+  const objects = new Objects(send);
+  const request = change(await objects.fill(ordinary));
+  const { title } = request;
+  // Sent twice, a deep value is compared with the stored one.
+  if (title.includes(": depth")) await objects.send(request).catch(() => undefined);
+  const { status, text } = await objects.send(request).catch((error: unknown) => ({ status: 0, text: String(error) }));
+  const placedMs = await placeSmallJob().catch((cause: unknown) => Promise.reject(new Error(title, { cause })));
+  const stopped = cluster.agents.filter(({ name }) => !cluster.isRunning(name));
+  expect(stopped.map(({ name }) => `${name} stopped after ${title}: ${cluster.log(name).slice(-2000)}`)).toEqual([]);
+  await clear();
+  return { title, status, text: text.slice(0, 300), placedMs };
+}
+
+function report(what: string, outcomes: readonly Outcome[]): void {
+  const accepted = outcomes.filter(({ status }) => status >= 200 && status < 300).length;
+  const slowestMs = Math.round(outcomes.reduce((most, { placedMs }) => Math.max(most, placedMs), 0));
+  process.stdout.write(
+    `${what}: ${outcomes.length} requests, ${accepted} accepted; a small job was placed after ${slowestMs} ms at most\n`,
+  );
 }
 
 const states = () =>
@@ -85,39 +122,60 @@ const states = () =>
     }),
   );
 
-test(`requests that are legal and extreme end, stall and mislead no server (seed ${SEED}, ${SECONDS} s)`, async () => {
-  const random = seededRandom(SEED);
-  const next = (): number => random.next();
-  const faults: string[] = [];
-  let [sent, slowestMs] = [0, 0];
-  const endMs = performance.now() + SECONDS * 1000;
-  for (let round = 0; performance.now() < endMs; round++) {
-    const requests = Array.from({ length: REQUESTS_PER_ROUND }, () => extremeRequest(next));
-    for (const request of requests) {
-      const server = SERVERS[sent++ % SERVERS.length] as string;
-      const answer = await send(request, server).catch((error: unknown) => String(error));
-      if (FAULT.test(answer))
-        faults.push(`${request.method} ${request.path.slice(0, 100)} (${request.extreme}): ${answer}`);
-    }
-    const told = requests.map(({ name, extreme }) => `${name}: ${extreme}`).join("\n");
-    expect([told, ...SERVERS.filter((name) => !cluster.isRunning(name))]).toEqual([told]);
-    slowestMs = Math.max(slowestMs, await placeSmallJob(round));
-    await clear();
-  }
-  process.stdout.write(
-    `extremes (seed ${SEED}): ${sent} requests; a small job had its place after ${Math.round(slowestMs)} ms at most\n`,
-  );
-  expect(faults).toEqual([]);
-  expect(slowestMs).toBeLessThan(PLACED_WITHIN_MS);
+test("the examples are accepted as they are", async () => {
+  const outcomes: Outcome[] = [];
+  for (const title of Object.keys(EXAMPLES)) outcomes.push(await attempt(makeRequest(title)));
+  expect(outcomes.filter(({ status }) => status < 200 || status >= 300)).toEqual([]);
+});
+
+test(
+  `requests that are legal and extreme end, stall and mislead no server (seed ${SEED}, ${SECONDS} s)`,
+  async () => {
+    const random = seededRandom(SEED);
+    const next = (): number => random.next();
+    const outcomes: Outcome[] = [];
+    const endMs = performance.now() + SECONDS * 1000;
+    while (performance.now() < endMs)
+      outcomes.push(await attempt(pickRequest(next), (request) => makeExtreme(request, next)));
+    report(`extremes (seed ${SEED})`, outcomes);
+    expect(outcomes.filter(({ text, placedMs }) => FAULT.test(text) || placedMs >= PLACED_WITHIN_MS)).toEqual([]);
+  },
+  SECONDS * 1000 + 2 * PATIENCE_MS,
+);
+
+test("each list and map of the examples, at its longest and deepest, is applied or refused", async () => {
+  const outcomes: Outcome[] = [];
+  for (const [title, body] of Object.entries(EXAMPLES))
+    for (const changes of listLargest(body))
+      for (const change of changes) {
+        const outcome = await attempt(makeRequest(title), change);
+        outcomes.push(outcome);
+        if (outcome.status === 400 || outcome.status === 413) break;
+      }
+  report("largest inputs", outcomes);
+  expect(outcomes.filter(({ text }) => FAULT.test(text))).toEqual([]);
 });
 
 test("a restart of all servers changes nothing", async () => {
   await until(async () => new Set(await states()).size === 1, "equal states on all servers");
-  const keys = async () => (await fetch(`http://${cluster.agent("one").consul}/v1/kv/?recurse`)).text();
-  const before = await keys();
+  const lists = [
+    "/consul/v1/kv/?recurse",
+    "/consul/v1/acl/roles",
+    "/v1/namespaces",
+    "/v1/node/pools",
+    "/v1/vars",
+    "/v1/acl/roles",
+  ];
+  const headers = { Authorization: `Bearer ${cluster.token}` };
+  const readList = async (path: string) => {
+    const answer = await fetch(`http://${cluster.agent("one").http}${path}`, { headers });
+    return answer.ok && answer.text();
+  };
+  const read = () => Promise.all(lists.map((path) => until(() => readList(path), path)));
+  const before = await read();
   for (const name of SERVERS) await cluster.kill(name, "SIGKILL");
   for (const name of SERVERS) cluster.start(name, { flags: NARROW });
   await cluster.waitForLeader("global");
   await until(async () => new Set(await states()).size === 1, "equal states on all servers, again");
-  expect(await keys()).toBe(before);
+  expect(await read()).toEqual(before);
 });

@@ -4,22 +4,23 @@ import type { TSchema } from "@sinclair/typebox";
 import { consulEndpointEntries } from "../../../packages/consul/src/endpoints/index.js";
 import { controllerEndpointEntries } from "../../../packages/controller/src/endpoints/index.js";
 import { jsonText } from "../../../packages/state/src/json-text.js";
+import { EXAMPLES, PARAMETERS } from "./examples.js";
 
-export interface ExtremeRequest {
+export interface Request {
   readonly api: "http" | "consul" | "controller";
-  readonly name: string;
   readonly method: string;
   readonly path: string;
-  readonly body: string | undefined;
-  /** What is extreme, and where. */
-  readonly extreme: string;
+  readonly capability: string;
+  readonly body: unknown;
+  /** The endpoint, and what is extreme where. */
+  readonly title: string;
 }
 
 type Random = () => number;
 
-/** What ends servers, or stops all placements, because that is what it is for. */
+/** Endpoints whose purpose is to stop servers or placements, to end our token, to stream, or to call any address. */
 const ON_PURPOSE =
-  /leave|peer|transferLeadership|snapshot|restore|schedul|gossip|bootstrap|maintenance|streamEvents|monitor|profil/i;
+  /join|leave|peer|transfer|snapshot|restore|schedul|gossip|bootstrap|maintenance|logout|streamEvents|monitor|profil/i;
 
 const APIS = [
   ["http", endpointEntries],
@@ -30,50 +31,10 @@ const APIS = [
 const TARGETS = APIS.flatMap(([api, entries]) =>
   (entries as readonly (readonly [string, Endpoint])[])
     .filter(([name, { kind }]) => kind !== "unsupported" && kind !== "stream" && !ON_PURPOSE.test(name))
-    .map(([name, endpoint]) => ({ api, name, endpoint })),
+    .map(([name, endpoint]) => ({ api, title: `${api} ${name}`, endpoint })),
 );
 
 const ID = "00000000-0000-4000-8000-000000000001";
-const Job = {
-  ...{ ID: "a", Name: "a", Type: "service", Priority: 50, Datacenters: ["dc1"], Meta: { k: "v" } },
-  Constraints: [{ LTarget: "${attr.kernel.name}", RTarget: "linux", Operand: "=" }],
-  TaskGroups: [
-    {
-      ...{
-        Name: "g",
-        Count: 1,
-        Meta: { k: "v" },
-        RestartPolicy: { Attempts: 1, Interval: 5e9, Delay: 1e9, Mode: "fail" },
-      },
-      Update: { MaxParallel: 1, Canary: 0 },
-      Networks: [{ DynamicPorts: [{ Label: "http" }] }],
-      Services: [{ Name: "s", PortLabel: "http", Tags: ["t"], Provider: "nomad" }],
-      Tasks: [
-        {
-          ...{ Name: "t", Driver: "mock_driver", Config: { run_for: "1h", args: ["a"] }, Env: { K: "v" } },
-          Resources: { CPU: 1, MemoryMB: 10 },
-        },
-      ],
-    },
-  ],
-};
-const service = { ID: "s", Service: "s", Name: "s", Port: 80, Tags: ["t"], Meta: { k: "v" } };
-const check = { CheckID: "c", Name: "c", Status: "passing", ServiceID: "s" };
-
-/** Bodies that do something, for endpoints whose schema says too little of that. The first that fits counts. */
-const BODIES: readonly (readonly [RegExp, unknown])[] = [
-  [/^http (register|update|plan|validate)Job$/, { Job, JobHCL: "", Diff: true }],
-  [/^http parseJob/, { JobHCL: 'job "a" { group "g" { task "t" { driver = "mock_driver" } } }', Canonicalize: true }],
-  [/^http scaleJob$/, { Count: 1, Target: { Group: "g" }, Message: "m", Meta: { k: "v" } }],
-  [/^http putVariable$/, { Items: { k: "v" } }],
-  [/^consul transact$/, [{ KV: { Verb: "set", Key: "k", Value: "dg==" } }, { KV: { Verb: "get-tree", Key: "" } }]],
-  [/^consul writeKey$/, "value"],
-  [/^consul .*(register|catalog)/i, { ...service, Node: "n", Address: "127.0.0.1", Service: service, Check: check }],
-  [/^consul .*session/i, { Name: "s", TTL: "30s", Behavior: "delete", LockDelay: "1s" }],
-  [/^consul .*quer/i, { Name: "q", Service: { Service: "s", Tags: ["t"], Failover: { NearestN: 1 } } }],
-  [/^consul .*config/i, { Kind: "service-defaults", Name: "s", Protocol: "http", Meta: { k: "v" } }],
-  [/^consul /, { Name: "a", Description: "d", Rules: 'key_prefix "" { policy = "read" }', Policies: [{ Name: "a" }] }],
-];
 
 interface Node {
   readonly type?: string;
@@ -99,15 +60,34 @@ function sample(node: Node, name: string, random: Random, depth = 0): unknown {
 const nested = (open: string, close: string, depth: number): unknown =>
   JSON.parse(open.repeat(depth) + "1" + close.repeat(depth)) as unknown;
 
+/** Around the limits that servers have, and then more than a call takes arguments. */
+const COUNTS = [60, 2490, 9990, 10_010, 130_000];
+/** A little below the limits of a request. */
+const [DEPTH, VALUES_MAX, BYTES_MAX] = [245, 900_000, 15e6];
+
+/** Gives an item a name of its own: a list with one name twice is often refused at once. */
+function rename(item: unknown, number: number): unknown {
+  if (typeof item === "string") return `${item}${number}`;
+  if (typeof item !== "object" || item === null) return item;
+  const names = Object.entries(item).filter(([key]) => /^(Name|ServiceName|Label|CheckID|taskID)$/.test(key));
+  return { ...item, ...Object.fromEntries(names.map(([key, name]) => [key, rename(name, number)])) };
+}
+
+/** Grows a list or an object to `wanted` items like its first, or to as many as a request may have. */
+function grow(before: unknown, wanted: number): unknown {
+  const isContainer = typeof before === "object" && before !== null;
+  const item: unknown = (isContainer ? Object.values(before)[0] : before) ?? "a";
+  const length = Math.min(wanted, VALUES_MAX / placesIn(item).length, BYTES_MAX / (jsonText(item).length + 20));
+  const items = Array.from({ length }, (_, number) => (number === 0 ? item : rename(item, number)));
+  if (!isContainer || Array.isArray(before)) return items;
+  return { ...before, ...Object.fromEntries(items.map((one, number) => [`k${number}`, one])) };
+}
+
 /** Each dimension: values that are far out in it, made out of what was there. */
 const DIMENSIONS: Readonly<Record<string, readonly ((before: unknown) => unknown)[]>> = {
-  depth: [() => nested("[", "]", 245), () => nested('{"a":', "}", 245), () => nested("[", "]", 5000)],
+  depth: [() => nested("[", "]", DEPTH), () => nested('{"a":', "}", DEPTH), () => nested("[", "]", 5000)],
   length: [() => "x".repeat(1024), () => "x".repeat(60_000), () => "é".repeat(1_000_000)],
-  count: [
-    (before) => Array<unknown>(1000).fill(Array.isArray(before) ? before[0] : before),
-    (before) => Array<unknown>(130_000).fill(typeof before === "object" ? 1 : before),
-    () => Object.fromEntries(Array.from({ length: 20_000 }, (_, i) => [`k${i}`, "v"])),
-  ],
+  count: COUNTS.map((wanted) => (before) => grow(before, wanted)),
   number: [0, -1, 0.5, 1e5, 1e6, 1e9, 2 ** 53 - 1, 1e18, 1e300].map((value) => () => value),
   name: ["", " ", "\0", "../..", "a/b//c", "*", "__proto__", "constructor", "\u{1d4b3}\u200d", "-", "%00"].map(
     (value) => () => value,
@@ -133,28 +113,56 @@ function changed(value: unknown, [key, ...rest]: readonly string[], change: (bef
 }
 
 /** JSON of what is no text already: String() is recursive, and ends at nested lists. */
-const textOf = (value: unknown): string => (typeof value === "string" ? value : jsonText(value));
+export const textOf = (value: unknown): string => (typeof value === "string" ? value : jsonText(value));
 
-/** A request that is legal in its form, and extreme in one place of its body or its path. The same random numbers give the same request. */
-export function extremeRequest(random: Random): ExtremeRequest {
-  const { api, name, endpoint } = pick(TARGETS, random);
+/** An ordinary request to an endpoint, such as "http registerJob". */
+export function makeRequest(title: string, random: Random = () => 0): Request {
+  const { api, endpoint } = pick(
+    TARGETS.filter((target) => target.title === title),
+    random,
+  );
+  const { method, capability } = endpoint;
+  const [, first = "a"] = PARAMETERS.find(([pattern]) => pattern.test(`${api} ${endpoint.path}`)) ?? [];
+  const path = endpoint.path.replace(/:\w+\+?/, first).replace(/:\w+\+?/g, "a");
+  const schema = (endpoint as { bodySchema?: TSchema }).bodySchema as Node | undefined;
+  const example = EXAMPLES[title] ?? EXAMPLES[title.replace(/ (update|put)/, " create")];
+  const body = endpoint.body && (example ?? (schema ? sample(schema, "", random) : { k: "v" }));
+  return { api, method, path, capability, body, title };
+}
+
+/** Any endpoint's ordinary request. Every second one is an example, because those reach the log. */
+export const pickRequest = (random: Random): Request =>
+  makeRequest(random() < 0.5 ? pick(Object.keys(EXAMPLES), random) : pick(TARGETS, random).title, random);
+
+/** Makes one place of a request's body, path or query extreme. The same random numbers give the same request. */
+export function makeExtreme(request: Request, random: Random): Request {
   const dimension = pick(Object.keys(DIMENSIONS), random);
   const change = pick(DIMENSIONS[dimension] ?? [], random);
-  const hasBody = endpoint.body !== undefined;
-  const inPath = endpoint.path.includes(":") && (!hasBody || random() < 0.1);
-  const extremeName = textOf(inPath ? change("a") : "a").slice(0, 4000);
-  const path = endpoint.path.replace(/:(\w+)\+?/g, (_, parameter: string) =>
-    encodeURIComponent(inPath && extremeName !== "" ? extremeName : parameter === "id" && random() < 0.3 ? ID : "a"),
-  );
-  const query = hasBody
-    ? ""
-    : `?wait=1ms&${pick(["prefix", "filter", "per_page", "index", "recurse"], random)}=${encodeURIComponent(textOf(change("a")).slice(0, 4000))}`;
-  const request = { api, name, method: endpoint.method, path: path + query };
-  if (!hasBody) return { ...request, body: undefined, extreme: `${dimension} in the ${inPath ? "path" : "query"}` };
-  const known = BODIES.find(([pattern]) => pattern.test(`${api} ${name}`))?.[1];
-  const schema = (endpoint as { bodySchema?: TSchema }).bodySchema as Node | undefined;
-  const base = known ?? (schema ? sample(schema, "", random) : { k: "v" });
-  const place = inPath ? undefined : pick(placesIn(base), random);
-  const value = place === undefined ? base : changed(base, place, change);
-  return { ...request, body: textOf(value), extreme: `${dimension} in ${place?.join(".") ?? "the path"}` };
+  const title = `${request.title}: ${dimension} in`;
+  if (request.body !== undefined && random() < 0.9) {
+    const place = pick(placesIn(request.body), random);
+    return { ...request, body: changed(request.body, place, change), title: `${title} ${place.join(".")}` };
+  }
+  const text = encodeURIComponent(textOf(change("a")).slice(0, 2000));
+  const parameter = /(?<=\/)(a|[\da-f-]{36})(?=\/|$)/;
+  if (parameter.test(request.path) && random() < 0.5)
+    return { ...request, path: request.path.replace(parameter, text), title: `${title} the path` };
+  const name = pick(["prefix", "filter", "per_page", "index", "recurse", "cas", "flags"], random);
+  return { ...request, path: `${request.path}?wait=1ms&${name}=${text}`, title: `${title} ?${name}` };
+}
+
+/** For each list and map of a body the changes that make it longer and longer; for each map also a deep one. */
+export function listLargest(body: unknown): ((request: Request) => Request)[][] {
+  // The examples' lists have the key "0", and their maps the key "k".
+  return placesIn(body).flatMap((way) => {
+    const [place, key] = [way.slice(0, -1), way.at(-1)?.toLowerCase()];
+    const apply = (what: string, change: (before: unknown) => unknown) => (request: Request) => ({
+      ...request,
+      body: changed(request.body, place, change),
+      title: `${request.title}: ${what} in ${place.join(".")}`,
+    });
+    const long = COUNTS.map((count) => apply(`count ${count}`, (before) => grow(before, count)));
+    if (key === "k") return [long, [apply("depth", () => ({ k: nested("[", "]", DEPTH) }))]];
+    return key === "0" ? [long] : [];
+  });
 }
