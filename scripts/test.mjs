@@ -36,11 +36,17 @@ function needsBuild(asked) {
 
 // Where a test fails it may leave something open: CI is to say so, and not to wait for it.
 const ending = process.env.CI === undefined ? [] : ["--forceExit"];
-const { status } = spawnSync(process.execPath, [...jestArguments, ...ending, ...process.argv.slice(2)], {
-  cwd: root,
-  stdio: "inherit",
-  env: { ...process.env, STEPPE_TEST_RESULTS: results },
-});
+const asked = process.argv.slice(2);
+// Chromium cancels its requests when an address of the machine changes, and tests of containers and bridges change them.
+const runs = asked.length > 0 ? [asked] : [["--testPathIgnorePatterns=<rootDir>/test/ui/"], ["./test/ui/"]];
+const statuses = runs.map(
+  (words) =>
+    spawnSync(process.execPath, [...jestArguments, ...ending, ...words], {
+      cwd: root,
+      stdio: "inherit",
+      env: { ...process.env, STEPPE_TEST_RESULTS: results },
+    }).status,
+);
 try {
   const all = Object.values(JSON.parse(readFileSync(results, "utf8")));
   console.log(
@@ -50,4 +56,4 @@ try {
   console.error("\nJest ended before it had run the tests.");
 }
 rmSync(directory, { recursive: true, force: true });
-process.exit(status ?? 1);
+process.exit(statuses.every((status) => status === 0) ? 0 : 1);

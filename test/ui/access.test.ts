@@ -3,7 +3,7 @@ import type { Browser, Page } from "playwright-core";
 
 import { IdentityProvider } from "../../packages/nomad/test/handlers/identity-provider.js";
 import { type AgentPlan, Processes } from "../cluster/processes.js";
-import { complaintsOf, executablePath, launch, picture, seriousFaults } from "./browser.js";
+import { complaintsOf, executablePath, launch, picture, findAxeFaults } from "./browser.js";
 import { PATIENCE_MS, until } from "../until.js";
 
 /** A cluster where access is controlled; the page comes from the server. */
@@ -67,7 +67,7 @@ describeWithBrowser("the web interface where access is controlled", () => {
     await field.fill("11111111-2222-3333-4444-555555555555");
     await page.getByRole("button", { name: "Sign in" }).click();
     await page.getByText("This token is not valid").waitFor({ timeout: PATIENCE_MS });
-    expect(await seriousFaults(page)).toEqual([]);
+    expect(await findAxeFaults(page)).toEqual([]);
     await field.fill(secret);
     await page.getByRole("button", { name: "Sign in" }).click();
     // It leads back to the page that asked for it.
@@ -108,20 +108,20 @@ describeWithBrowser("the web interface where access is controlled", () => {
     await rules.fill('namespace "default" {\n  policy = "read"\n}\n');
     await page.getByRole("button", { name: "Save" }).click();
     await page.getByText("read-job", { exact: true }).waitFor({ timeout: PATIENCE_MS });
-    expect(await seriousFaults(page)).toEqual([]);
+    expect(await findAxeFaults(page)).toEqual([]);
     await picture(page, "policy");
     await page.getByRole("link", { name: "Roles" }).click();
     await page.getByRole("button", { name: "New role" }).click({ timeout: PATIENCE_MS });
     await page.getByLabel("Name", { exact: false }).first().fill("on-call");
     await page.getByRole("checkbox", { name: /readers/ }).check({ timeout: PATIENCE_MS });
-    expect(await seriousFaults(page)).toEqual([]);
+    expect(await findAxeFaults(page)).toEqual([]);
     await page.getByRole("button", { name: "Create the role" }).click();
     await page.getByRole("row", { name: /on-call/ }).waitFor({ timeout: PATIENCE_MS });
     await page.getByRole("link", { name: "Tokens" }).click();
     await page.getByRole("button", { name: "New token" }).click({ timeout: PATIENCE_MS });
     await page.getByLabel("Name", { exact: false }).first().fill("alice");
     await page.getByRole("checkbox", { name: /on-call/ }).check({ timeout: PATIENCE_MS });
-    expect(await seriousFaults(page)).toEqual([]);
+    expect(await findAxeFaults(page)).toEqual([]);
     await page.getByRole("button", { name: "Create the token" }).click();
     const made = await page.locator(".secret").innerText({ timeout: PATIENCE_MS });
     await page.getByRole("button", { name: "Done" }).click();

@@ -33,20 +33,17 @@ const axe = (): string => readFileSync(createRequire(import.meta.url).resolve("a
 interface AxeResult {
   readonly violations: readonly {
     readonly id: string;
-    readonly impact: string;
     readonly nodes: readonly { readonly html: string; readonly failureSummary: string }[];
   }[];
 }
 
-/** The serious and critical faults that axe finds on the page as it is, each as one line. */
-export async function seriousFaults(page: Page): Promise<string[]> {
+/** All faults that axe finds on the page as it is, each as one line. */
+export async function findAxeFaults(page: Page): Promise<string[]> {
   await page.evaluate(`${axe()};0`);
   const result = (await page.evaluate("axe.run(document, { resultTypes: ['violations'] })")) as AxeResult;
-  return result.violations
-    .filter(({ impact }) => impact === "serious" || impact === "critical")
-    .flatMap(({ id, nodes }) =>
-      nodes.slice(0, 3).map((node) => `${id}: ${node.html.slice(0, 160)} ${node.failureSummary}`),
-    );
+  return result.violations.flatMap(({ id, nodes }) =>
+    nodes.slice(0, 3).map((node) => `${id}: ${node.html.slice(0, 160)} ${node.failureSummary}`),
+  );
 }
 
 /** Keeps a picture where STEPPE_UI_PICTURES names a folder: for docs/ui.md, and for whoever wants to look. */

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
 import type { Browser, Page } from "playwright-core";
 
 import { type AgentPlan, Processes } from "../cluster/processes.js";
-import { complaintsOf, executablePath, launch, picture, seriousFaults } from "./browser.js";
+import { complaintsOf, executablePath, launch, picture, findAxeFaults } from "./browser.js";
 import { PATIENCE_MS, until } from "../until.js";
 
 /** The page comes from a client's agent, so that each of the servers may be lost. */
@@ -169,7 +169,7 @@ describeWithBrowser("the web interface of a cluster", () => {
     await sees("Why it is pending");
     await sees(/plan9/);
     await picture(page, "why");
-    expect(await seriousFaults(page)).toEqual([]);
+    expect(await findAxeFaults(page)).toEqual([]);
     await page.getByRole("navigation", { name: "Areas" }).getByRole("link", { name: "Evaluations" }).click();
     await page
       .getByRole("row", { name: /greeter.*cannot place greeters/ })
@@ -178,7 +178,7 @@ describeWithBrowser("the web interface of a cluster", () => {
     await sees("Why it was not placed");
     await sees("${attr.kernel.name} = plan9");
     await picture(page, "evaluation");
-    expect(await seriousFaults(page)).toEqual([]);
+    expect(await findAxeFaults(page)).toEqual([]);
     await page.getByRole("link", { name: "The job", exact: true }).click();
     await sees("Why it is pending");
   });
@@ -199,7 +199,7 @@ describeWithBrowser("the web interface of a cluster", () => {
     await page.locator(".tbody .tr", { hasText: "running" }).first().press("Enter");
     await sees("Task started by client");
     await picture(page, "allocation");
-    expect(await seriousFaults(page)).toEqual([]);
+    expect(await findAxeFaults(page)).toEqual([]);
     await follow("Logs");
     await page.getByRole("log").getByText("hello from").first().waitFor({ timeout: PATIENCE_MS });
     await follow("Files");
@@ -410,7 +410,7 @@ describeWithBrowser("the web interface of a cluster", () => {
     await page.setViewportSize({ width: 1280, height: 800 });
   });
 
-  test("no page has a serious fault for those who cannot see it, in light and dark, on a phone and on a desk", async () => {
+  test("no page has a fault for those who cannot see it, in light and dark, on a phone and on a desk", async () => {
     const faults: Record<string, string[]> = {};
     let dark = false;
     const pages = [
@@ -444,7 +444,7 @@ describeWithBrowser("the web interface of a cluster", () => {
       const colorScheme = dark ? "dark" : "light";
       dark = !dark;
       await page.emulateMedia({ colorScheme });
-      const found = await seriousFaults(page);
+      const found = await findAxeFaults(page);
       if (found.length > 0) faults[`${path} ${colorScheme}`] = found;
       if (["/jobs", "/topology", "/events"].includes(path)) await picture(page, path.slice(1));
     }
@@ -463,7 +463,7 @@ describeWithBrowser("the web interface of a cluster", () => {
       await page.waitForTimeout(400);
       expect([path, await page.evaluate(tooWide)]).toEqual([path, []]);
       await picture(page, `phone${path.replaceAll(/[^a-z]+/g, "-")}`);
-      expect(await seriousFaults(page)).toEqual([]);
+      expect(await findAxeFaults(page)).toEqual([]);
     }
     expect(complaints).toEqual([]);
   });

@@ -3,7 +3,7 @@ import type { Browser, Page } from "playwright-core";
 
 import { Processes } from "../cluster/processes.js";
 import { PATIENCE_MS, until } from "../until.js";
-import { complaintsOf, executablePath, launch, picture, seriousFaults } from "./browser.js";
+import { complaintsOf, executablePath, launch, picture, findAxeFaults } from "./browser.js";
 
 /** The queues of the Controller API's engines, as who runs a fleet meets them. */
 let cluster: Processes;
@@ -66,7 +66,7 @@ describeWithBrowser("queues in the web interface", () => {
       next = await turn([{ internalTaskID, taskStatus: "failed", failureReason: "bad_data", errorDetails: "no sum" }]);
     }
     await sees("bad_data");
-    expect(await seriousFaults(page)).toEqual([]);
+    expect(await findAxeFaults(page)).toEqual([]);
     await picture(page, "queue");
     await page.getByRole("button", { name: "Try failed work again" }).click();
     await sees("Try 3 failed items again?");

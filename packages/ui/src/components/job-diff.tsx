@@ -7,7 +7,7 @@ import { duration } from "../format.js";
 export function JobDiffView({ diff }: { diff: JobDiff }) {
   if (diff.Type === "None") return <p class="muted">No differences.</p>;
   return (
-    <div class="diff" role="region" aria-label="What changes" tabIndex={0}>
+    <div class="diff" role="group" aria-label="What changes" tabIndex={0}>
       <Fields fields={diff.Fields} />
       <Objects objects={diff.Objects} />
       {(diff.TaskGroups ?? []).map((group) => (
