@@ -143,8 +143,6 @@ async function live(runtime: string, flags: readonly string[], build: object, st
   expect(await exitCodeOf(second.process)).toBe(0);
   // What is terminated stays so, whoever starts an agent on that machine: the next test does.
   await ask(`/host/${hostID}/resume`, {});
-  // Its agent has ended: until its silence tells, launches would wait for it.
-  await ask(`/host/${hostID}/pause`, {});
 }
 
 test("a host agent runs an engine as a process: it works, ends with the agent, and is started anew", () =>
