@@ -126,7 +126,8 @@ export function makeRequest(title: string, random: Random = () => 0): Request {
   const path = endpoint.path.replace(/:\w+\+?/, first).replace(/:\w+\+?/g, "a");
   const schema = (endpoint as { bodySchema?: TSchema }).bodySchema as Node | undefined;
   const example = EXAMPLES[title] ?? EXAMPLES[title.replace(/ (update|put)/, " create")];
-  const body = endpoint.body && (example ?? (schema ? sample(schema, "", random) : { k: "v" }));
+  const hasBody = endpoint.body !== undefined && method !== "GET";
+  const body = hasBody ? (example ?? (schema ? sample(schema, "", random) : { k: "v" })) : undefined;
   return { api, method, path, capability, body, title };
 }
 
