@@ -80,8 +80,8 @@ export function freshRowHash(tables: TableSet, table: (typeof tableNames)[number
   return content.lanes();
 }
 
-/** 16 hexadecimal digits over all rows in key order and the tables' indexes. */
-export function stateHash(tables: TableSet): string {
+/** 16 hexadecimal digits over all rows in key order and the tables' indexes. It yields after each row. */
+export function* hashState(tables: TableSet): Generator<void, string> {
   const whole = new ContentHash();
   whole.value(tables.tableIndexes());
   for (const name of tableNames) {
@@ -90,6 +90,7 @@ export function stateHash(tables: TableSet): string {
       const { low, high } = rowHash(tables, name, row);
       whole.text(key);
       whole.text(`${low},${high}`);
+      yield;
     }
   }
   const { low, high } = whole.lanes();

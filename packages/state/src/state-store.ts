@@ -1,7 +1,7 @@
 import { assert, InvariantError, must, SteppeError } from "@steppe/shared";
 import { commandIdOf, decodeCommand } from "./command-codec.js";
 import { commandById, type CommandName } from "./commands/index.js";
-import { stateHash } from "./content-hash.js";
+import { hashState } from "./content-hash.js";
 import { JobTally } from "./job-tally.js";
 import { Persistence } from "./persistence.js";
 import type { RangeOptions, ReadView } from "./read-view.js";
@@ -260,7 +260,16 @@ export class StateStore implements ReadView {
 
   /** Equal on all servers that have applied the same entries, whichever way they came by them. For tests and simulations. */
   hash(): string {
-    return stateHash(this.live);
+    const steps = hashState(this.live);
+    for (;;) {
+      const step = steps.next();
+      if (step.done) return step.value;
+    }
+  }
+
+  /** The same in steps, between which entries may be applied: it is the hash of the state at the time of this call. */
+  hashInSteps(): Generator<void, string> {
+    return hashState(this.freezePicture());
   }
 
   get index(): number {

@@ -26,3 +26,15 @@ test("a transaction reads more keys than a call takes arguments", () => {
   store.run("transaction", { operations, nowMs: 0 });
   expect(store.run("transaction", { operations: [step("get-tree", "app/")], nowMs: 0 })).toHaveLength(130_000);
 });
+
+test("a hash that is computed in steps ignores what is written meanwhile", () => {
+  const store = new TestStore();
+  store.run("jobRegister", { job: job(), evaluation: evaluation() });
+  const [before, steps] = [store.hash(), store.hashInSteps()];
+  let step = steps.next();
+  expect(step.done).toBe(false);
+  store.run("jobRegister", { job: job({ Priority: 70 }), evaluation: evaluation() });
+  while (step.done !== true) step = steps.next();
+  expect(step.value).toBe(before);
+  expect(store.hash()).not.toBe(before);
+});

@@ -1,3 +1,4 @@
+import { EventLoopSlices } from "@steppe/shared";
 import { regionsOf } from "@steppe/peers";
 
 import type { Handlers } from "./nomad-context.js";
@@ -16,7 +17,9 @@ export const clusterHandlers: Pick<
       .map((peer) => peer.address),
   }),
 
-  getStateHash: ({ state }) => ({ data: { Index: state.appliedIndex, Hash: state.hash() } }),
+  getStateHash: async ({ state, clock }) => ({
+    data: { Index: state.appliedIndex, Hash: await new EventLoopSlices(clock).run(state.hashInSteps()) },
+  }),
 
   listRegions: ({ members }) => ({ data: regionsOf(members) }),
 
