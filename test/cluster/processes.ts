@@ -235,10 +235,16 @@ function endTasksOf(directory: string): void {
   }
 }
 
+const PORTS_OF_A_WORKER = 1_100;
+/** Ranges follow each other: one that was handed out looks free until its agents have started. */
+let nextOffset = Math.floor(Math.random() * PORTS_OF_A_WORKER);
+
 /** A range of ports that nobody listens on, outside of those that the kernel and the schedulers of clusters hand out. */
 export async function freePorts(count: number): Promise<number> {
   for (let attempt = 0; attempt < 50; attempt++) {
-    const base = 11_000 + 1_100 * (WORKER % 8) + Math.floor(Math.random() * (1_100 - count));
+    if (nextOffset + count > PORTS_OF_A_WORKER) nextOffset = 0;
+    const base = 11_000 + PORTS_OF_A_WORKER * (WORKER % 8) + nextOffset;
+    nextOffset += count;
     const ports = Array.from({ length: count }, (_, offset) => base + offset);
     const free = await Promise.all(ports.map(isFree));
     if (free.every(Boolean)) return base;

@@ -56,7 +56,7 @@ export class Transcript {
     this.#masks = [
       ...masks,
       [/[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}/g, "00000000-0000-0000-0000-000000000000"],
-      [/\b(?=[0-9a-f]*\d)(?=[0-9a-f]*[a-f])[0-9a-f]{8}\b|\b\d{8}\b(?!-|T)/g, "00000000"],
+      [/\b(?!f{8})(?=[0-9a-f]*[a-f])[0-9a-f]{8}\b|\b\d{8}\b(?!-|T)/g, "00000000"],
       [/eyJ[\w-]+\.[\w-]+\.[\w-]+/g, "JSON.WEB.TOKEN"],
       [/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)/g, "2006-01-02T15:04:05Z"],
       // In a narrow column the day and the hour stand below each other.
@@ -75,8 +75,11 @@ export class Transcript {
       [/reset index: \d+/g, "reset index: 4"],
       [/(Driver Status +=) .*/g, "$1 raw_exec,mock_driver"],
       [/(Uptime +=) .*/g, "$1 17h2m25s"],
-      // What a task is using now.
-      [/\b\d\/(100 MHz +)\d\.\d( MiB\/32 MiB)/g, "0/$11.6$2"],
+      // What a task is using now, which also decides how wide the columns are.
+      [
+        /CPU +Memory +Disk\n\d+\/100 MHz +[\d.]+ \w*B\/32 MiB +/g,
+        "CPU        Memory          Disk\n0/100 MHz  1.6 MiB/32 MiB  ",
+      ],
       [/(arch =) \S+/g, "$1 amd64"],
       [/(alive .* 0s +)\d+/g, "$142"],
       [/(ID +=) \d+-\d+-\d{13}/g, "$1 2-42-1136214245000"],
