@@ -24,7 +24,7 @@ const packages = [
   ...["consul", "controller", "ui", "agent", "testing", "cli", "sim"],
 ];
 export default {
-  testEnvironment: "node",
+  testEnvironment: "<rootDir>/scripts/test-environment.mjs",
   extensionsToTreatAsEsm: [".ts"],
   transform: {
     "^.+\\.ts$": [
@@ -45,6 +45,8 @@ export default {
   testMatch: ["<rootDir>/packages/*/test/**/*.test.ts", "<rootDir>/test/**/*.test.ts"],
   // Tests with real processes wait for most of their time: a second worker pays on two processors too.
   maxWorkers: Math.max(2, availableParallelism() - 1),
+  // Node never frees the modules of a test file. A worker would grow to gigabytes, and spend its time collecting garbage.
+  workerIdleMemoryLimit: "500MB",
   testSequencer: "<rootDir>/scripts/longest-first.mjs",
   reporters: ["default", "<rootDir>/scripts/summary-reporter.mjs"],
   // Tests with real processes wait on conditions; the bound is generous, for machines that do other things too.
