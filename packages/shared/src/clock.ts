@@ -20,6 +20,9 @@ export interface Clock {
   every(intervalMs: number, fn: () => void, background?: boolean): Timer;
 }
 
+/** The longest delay of Node's timers, about 25 days. One with a longer delay fires after a millisecond. */
+const DELAY_MAX_MS = 2 ** 31 - 1;
+
 /** The machine's clock. */
 export const systemClock: Clock = {
   nowMs: () => Date.now(),
@@ -28,11 +31,24 @@ export const systemClock: Clock = {
     setImmediate(fn);
   },
   after(delayMs, fn, background = false) {
+    if (delayMs > DELAY_MAX_MS) {
+      const waitForRest = () => void (timer = systemClock.after(delayMs - DELAY_MAX_MS, fn, background));
+      let timer = systemClock.after(DELAY_MAX_MS, waitForRest, background);
+      return { clear: () => timer.clear() };
+    }
     const handle = setTimeout(fn, delayMs);
     if (background) handle.unref();
     return { clear: () => clearTimeout(handle) };
   },
   every(intervalMs, fn, background = false) {
+    if (intervalMs > DELAY_MAX_MS) {
+      const repeat = (): void => {
+        timer = systemClock.after(intervalMs, repeat, background);
+        fn();
+      };
+      let timer = systemClock.after(intervalMs, repeat, background);
+      return { clear: () => timer.clear() };
+    }
     const handle = setInterval(fn, intervalMs);
     if (background) handle.unref();
     return { clear: () => clearInterval(handle) };
