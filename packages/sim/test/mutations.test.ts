@@ -26,7 +26,7 @@ describe("the mutation suite", () => {
     const output = await new Promise<string>((resolve, reject) => {
       const script = join(root, "scripts/sim/mutants.mjs");
       const code = `const { runMutants } = await import(${JSON.stringify(script)});
-        const good = await runMutants(${JSON.stringify(mutations)}, { only: new RegExp(${JSON.stringify(only)}), budgetMs: 30_000 });
+        const good = await runMutants(${JSON.stringify(mutations)}, { only: new RegExp(${JSON.stringify(only)}) });
         process.exit(good ? 0 : 1);`;
       const args = ["--no-warnings", "--input-type=module", "-e", code];
       execFile(process.execPath, args, { cwd: root, timeout: 500_000 }, (error, stdout, stderr) =>
