@@ -3,7 +3,15 @@ import { seededRandom } from "@steppe/shared";
 
 import { EXAMPLES } from "./extremes/examples.js";
 import { Objects, type Send } from "./extremes/objects.js";
-import { listLargest, makeExtreme, makeRequest, pickRequest, type Request, textOf } from "./extremes/requests.js";
+import {
+  listInheritedNames,
+  listLargest,
+  makeExtreme,
+  makeRequest,
+  pickRequest,
+  type Request,
+  textOf,
+} from "./extremes/requests.js";
 import { Processes } from "./processes.js";
 import { PATIENCE_MS, until } from "../until.js";
 
@@ -142,6 +150,21 @@ test(
   },
   SECONDS * 1000 + 2 * PATIENCE_MS,
 );
+
+test("names that every JavaScript object has are stored or refused like others", async () => {
+  const outcomes: Outcome[] = [];
+  for (const [title, body] of Object.entries(EXAMPLES))
+    for (const change of listInheritedNames(body)) outcomes.push(await attempt(makeRequest(title), change));
+  report("inherited names", outcomes);
+  expect(outcomes.filter(({ text }) => FAULT.test(text))).toEqual([]);
+  const catalog = {
+    ...makeRequest("consul registerEntity"),
+    method: "GET",
+    path: "/v1/catalog/services",
+    body: undefined,
+  };
+  await until(async () => (await send(catalog)).text.includes('"constructor":["t"]'), "the service called constructor");
+});
 
 test("each list and map of the examples, at its longest and deepest, is applied or refused", async () => {
   const outcomes: Outcome[] = [];

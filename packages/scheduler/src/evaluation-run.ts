@@ -12,6 +12,7 @@ import {
   NodeStatus,
   serverTerminal,
   type TaskGroup,
+  makeRecord,
 } from "@steppe/structs";
 import { SchedulerCache, type SchedulerContext, type SchedulerResult } from "./context.js";
 import { awaitedBy } from "./reconciliation/dependencies.js";
@@ -35,12 +36,12 @@ export class EvaluationRun {
   readonly allocs: readonly Allocation[];
   readonly builder: PlanBuilder;
   readonly created: Evaluation[] = [];
-  readonly queued: Record<string, number> = {};
+  readonly queued = makeRecord<number>();
   readonly usage: UsageMap;
   readonly placements: JobPlacements;
   readonly settings: PlacementSettings;
   deploymentID = "";
-  readonly #failed: Record<string, AllocMetric> = {};
+  readonly #failed = makeRecord<AllocMetric>();
   #failures = 0;
   #placed = 0;
   #unfinished = false;

@@ -61,3 +61,4 @@ export { type UnknownKey, unknownKeys } from "./unknown-keys.js";
 export { type JobVerdict, validateJob } from "./validate.js";
 export { formatErrors, formatWarnings } from "./validate-text.js";
 export { DESCRIPTION_CHARACTERS_MAX } from "./fields.js";
+export { makeRecord } from "./names.js";

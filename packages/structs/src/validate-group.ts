@@ -1,5 +1,6 @@
 import { formatDuration } from "@steppe/shared";
 import type { Job } from "./job.js";
+import { isReservedName } from "./names.js";
 import type { Service } from "./service.js";
 import { JobType } from "./status.js";
 import type { TaskGroup } from "./task-group.js";
@@ -14,6 +15,7 @@ export const COUNT_MAX = 1_000_000;
 export function validateGroup(job: Job, group: TaskGroup): string[] {
   const errors: string[] = [];
   if (group.Name === "") errors.push("Missing task group name");
+  else if (isReservedName(group.Name)) errors.push(`Task group name "${group.Name}" is reserved: choose another`);
   else if (group.Name.includes("\0")) errors.push("Task group name contains null character");
   if (group.Name.length > NAME_CHARACTERS_MAX)
     errors.push(`Task group name is longer than ${NAME_CHARACTERS_MAX} characters`);

@@ -1,4 +1,5 @@
 import type { Job } from "./job.js";
+import { isReservedName } from "./names.js";
 import type { TaskGroup } from "./task-group.js";
 import type { Task } from "./task.js";
 import { validateConstraints } from "./validate-constraint.js";
@@ -11,6 +12,7 @@ const HOOKS: readonly string[] = ["prestart", "poststart", "poststop"];
 export function validateTask(job: Job, group: TaskGroup, task: Task): string[] {
   const errors: string[] = [];
   if (task.Name === "") errors.push("Missing task name");
+  else if (isReservedName(task.Name)) errors.push(`Task name "${task.Name}" is reserved: choose another`);
   // The name is a directory, and a path of the file-system API.
   if (/[/\\]/.test(task.Name)) errors.push("Task name cannot include slashes");
   else if (task.Name.includes("\0")) errors.push("Task name cannot include null characters");

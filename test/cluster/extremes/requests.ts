@@ -167,3 +167,18 @@ export function listLargest(body: unknown): ((request: Request) => Request)[][] 
     return key === "0" ? [long] : [];
   });
 }
+
+/** For each text of a body that names something, the changes to names that every JavaScript object already has. */
+export function listInheritedNames(body: unknown): ((request: Request) => Request)[] {
+  return placesIn(body)
+    .filter((place) =>
+      /(Name|Label|Service|Node|Datacenter|Kind|Type|Driver|Operand|Target|Status|Verb|^ID)$/.test(place.at(-1) ?? ""),
+    )
+    .flatMap((place) =>
+      ["__proto__", "constructor"].map((name) => (request: Request) => ({
+        ...request,
+        body: changed(request.body, place, () => name),
+        title: `${request.title}: ${name} in ${place.join(".")}`,
+      })),
+    );
+}

@@ -1,6 +1,6 @@
 import { compileFilter, type RowSchema } from "@steppe/api";
 import type { ReadView } from "@steppe/state";
-import type { AuthMethod, AuthMethodConfig, BindingRule, RoleLink } from "@steppe/structs";
+import { type AuthMethod, type AuthMethodConfig, type BindingRule, type RoleLink, makeRecord } from "@steppe/structs";
 
 /** What a provider says of somebody, under the names that the auth method gives it: what selectors and bind names see. */
 export interface MappedClaims {
@@ -27,12 +27,12 @@ const CLAIMS_SCHEMA: RowSchema = {
 
 /** Claims that a mapping names and the provider does not give are left out. */
 export function mapClaims(claims: Claims, config: AuthMethodConfig): MappedClaims {
-  const value: Record<string, string> = {};
+  const value = makeRecord<string>();
   for (const [claim, name] of Object.entries(config.ClaimMappings ?? {})) {
     const text = textOf(claimAt(claims, claim));
     if (text !== undefined) value[name] = text;
   }
-  const list: Record<string, string[]> = {};
+  const list = makeRecord<string[]>();
   for (const [claim, name] of Object.entries(config.ListClaimMappings ?? {})) {
     const found = claimAt(claims, claim);
     if (found === undefined || found === null) continue;

@@ -1,7 +1,7 @@
 import type { HandlersOf, ServerContext } from "@steppe/access";
 import type { ParsedRequest, ReadResult } from "@steppe/pipeline";
 import { caselessName, type Operation, type ReadView } from "@steppe/state";
-import { type CatalogCheck, type CatalogNode, type CatalogService, CheckStatus } from "@steppe/structs";
+import { type CatalogCheck, type CatalogNode, type CatalogService, CheckStatus, makeRecord } from "@steppe/structs";
 
 import { demand, visible } from "../acl/identity.js";
 import type { catalogEndpoints } from "../endpoints/catalog.js";
@@ -88,7 +88,7 @@ export const catalogHandlers: HandlersOf<typeof catalogEndpoints> = {
       const node = view.get("catalogNodes", row.Node);
       return node === undefined ? row : serviceNodeView(node, row);
     });
-    const services: Record<string, Set<string>> = {};
+    const services = makeRecord<Set<string>>();
     for (const row of rows) {
       const tags = (services[row.ServiceName] ??= new Set());
       for (const tag of row.ServiceTags) tags.add(tag);

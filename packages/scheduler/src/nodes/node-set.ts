@@ -1,6 +1,14 @@
 import { type Random, shuffle } from "@steppe/shared";
 import type { ReadView } from "@steppe/state";
-import { type Job, type Node, NODE_POOL_ALL, NODE_POOL_DEFAULT, nodeReady, poolServes } from "@steppe/structs";
+import {
+  type Job,
+  type Node,
+  NODE_POOL_ALL,
+  NODE_POOL_DEFAULT,
+  nodeReady,
+  poolServes,
+  makeRecord,
+} from "@steppe/structs";
 import { matchesGlob } from "./patterns.js";
 
 const NODES_PER_SLICE = 256;
@@ -76,7 +84,7 @@ function* buildNodeSet(
   const pool = job.NodePool || NODE_POOL_DEFAULT;
   const datacenters = job.Datacenters ?? [];
   const nodes: Node[] = [];
-  const availableByDatacenter: Record<string, number> = {};
+  const availableByDatacenter = makeRecord<number>();
   let nodesInPool = 0;
   let seen = 0;
   for (const node of view.scan("nodes")) {

@@ -1,4 +1,4 @@
-import type { AllocMetric, Node, NodeScore } from "@steppe/structs";
+import { type AllocMetric, type Node, type NodeScore, makeRecord } from "@steppe/structs";
 import type { NodeSet } from "../nodes/node-set.js";
 
 /** How many scored nodes an allocation remembers. */
@@ -36,11 +36,11 @@ export function countRejection(metric: AllocMetric, node: Node, { kind, reason }
   if (kind === "filtered") {
     metric.NodesFiltered++;
     count((metric.ConstraintFiltered ??= {}), reason);
-    if (node.NodeClass !== "") count((metric.ClassFiltered ??= {}), node.NodeClass);
+    if (node.NodeClass !== "") count((metric.ClassFiltered ??= makeRecord()), node.NodeClass);
   } else {
     metric.NodesExhausted++;
     count((metric.DimensionExhausted ??= {}), reason);
-    if (node.NodeClass !== "") count((metric.ClassExhausted ??= {}), node.NodeClass);
+    if (node.NodeClass !== "") count((metric.ClassExhausted ??= makeRecord()), node.NodeClass);
   }
 }
 

@@ -11,7 +11,7 @@ import type {
   Plan,
   TaskGroup,
 } from "@steppe/structs";
-import { AllocClientStatus, allocListStub } from "@steppe/structs";
+import { AllocClientStatus, allocListStub, makeRecord } from "@steppe/structs";
 import { ResourceTemplate } from "../reconciliation/allocation-row.js";
 import { clientStatusState } from "../reconciliation/disconnection.js";
 import type { Choice } from "../placement/placer.js";
@@ -50,7 +50,7 @@ export class PlanBuilder {
   readonly #nowNs: number;
   readonly #oversubscription: boolean;
   readonly #templates = new Map<string, ResourceTemplate>();
-  readonly #updates: Record<string, DesiredUpdates> = {};
+  readonly #updates = makeRecord<DesiredUpdates>();
   #empty = true;
 
   constructor(evaluation: Evaluation, snapshotIndex: number, nowMs: number, options: PlanOptions) {

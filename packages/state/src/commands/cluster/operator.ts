@@ -1,4 +1,4 @@
-import type { SchedulerConfig, TaskGroupSummary } from "@steppe/structs";
+import { type SchedulerConfig, type TaskGroupSummary, makeRecord } from "@steppe/structs";
 import { SUMMARY_COUNTERS } from "../../derived.js";
 import { countChildren, emptyGroup } from "../../job-summary.js";
 import { type Job, jobKey, SCHEDULER_CONFIG_KEY } from "../../rows.js";
@@ -31,7 +31,7 @@ export const reconcileSummaries = command<Record<string, never>, { index: number
 function reconcileSummary(txn: Txn, job: Job): void {
   const key = jobKey(job.Namespace, job.ID);
   const old = txn.get("jobSummaries", key);
-  const groups: Record<string, TaskGroupSummary> = {};
+  const groups = makeRecord<TaskGroupSummary>();
   for (const { Name } of job.TaskGroups) groups[Name] = { ...emptyGroup(), Queued: old?.Summary[Name]?.Queued ?? 0 };
   for (const alloc of txn.byIndex("allocations", "byJob", key)) {
     if (alloc.Job.CreateIndex !== job.CreateIndex) continue;
