@@ -22,10 +22,13 @@ export interface Scope {
   readonly budget: Budget;
 }
 
+const VALUES_MAX = 4_000_000;
+
 /** Bounds what a file may make the evaluator do: loops in loops, texts that double. */
 export class Budget {
   #steps = 2_000_000;
   #characters = 64 * 1024 * 1024;
+  readonly #sizes = new WeakMap<object, number>();
 
   step(range: Range): void {
     if (--this.#steps < 0)
@@ -37,6 +40,24 @@ export class Budget {
     if (this.#characters < 0)
       fail(range, "Too much text", "The file's templates make too much text; make them smaller.");
     return text;
+  }
+
+  /** Refuses a value that is too large to be written out. `[local.a, local.a]` takes three steps, and doubles that size. */
+  bound(value: Value, range: Range): Value {
+    if (this.#measure(value) > VALUES_MAX)
+      fail(range, "Value too large", `A list or object may hold ${VALUES_MAX} values in all; make it smaller.`);
+    return value;
+  }
+
+  #measure(value: Value): number {
+    if (typeof value !== "object" || value === null) return 1;
+    let size = this.#sizes.get(value);
+    if (size === undefined) {
+      const parts = isObject(value) ? Object.values(value) : (elementsOf(value) ?? []);
+      size = parts.reduce<number>((sum, part) => sum + this.#measure(part), 1);
+      this.#sizes.set(value, size);
+    }
+    return size;
   }
 }
 
@@ -56,10 +77,16 @@ export function evaluate(expression: Expression, scope: Scope): Value {
     case "template":
       return evaluateTemplate(expression.parts, expression.range, scope);
     case "tuple":
-      return expression.items.map((item) => evaluate(item, scope));
+      return scope.budget.bound(
+        expression.items.map((item) => evaluate(item, scope)),
+        expression.range,
+      );
     case "object":
-      return makeObject(
-        expression.items.map(({ key, value }) => [keyText(evaluate(key, scope), key.range), evaluate(value, scope)]),
+      return scope.budget.bound(
+        makeObject(
+          expression.items.map(({ key, value }) => [keyText(evaluate(key, scope), key.range), evaluate(value, scope)]),
+        ),
+        expression.range,
       );
     case "reference":
       return evaluateReference(expression.name, expression, scope);
@@ -77,7 +104,7 @@ export function evaluate(expression: Expression, scope: Scope): Value {
     case "call":
       return evaluateCall(expression, scope);
     case "for":
-      return evaluateFor(expression, scope);
+      return scope.budget.bound(evaluateFor(expression, scope), expression.range);
     case "parentheses":
       return evaluate(expression.inner, scope);
   }
