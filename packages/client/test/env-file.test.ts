@@ -52,7 +52,7 @@ describe("variables from a template", () => {
 
 const recorded = path.resolve(import.meta.dirname, "../../../../shared/cases/files/public/env-files.jsonl");
 
-(existsSync(recorded) ? describe : describe.skip)("go-envparse (needs the recorded answers beside the project)", () => {
+(existsSync(recorded) ? describe : describe.skip)("go-envparse (needs ../shared)", () => {
   const rows = (existsSync(recorded) ? readFileSync(recorded, "utf8").trimEnd().split("\n") : []).map(
     (line) => JSON.parse(line) as { in: string; out: Record<string, string> | null; err?: string },
   );

@@ -30,17 +30,14 @@ interface Recorded {
 
 const recorded = path.resolve(import.meta.dirname, "../../../../shared/cases/files/public/durations.jsonl");
 
-(existsSync(recorded) ? describe : describe.skip)(
-  "Go's time.ParseDuration (needs the recorded answers beside the project)",
-  () => {
-    const lines = existsSync(recorded) ? readFileSync(recorded, "utf8").trimEnd().split("\n") : [];
-    test.each(lines.map((line) => JSON.parse(line) as Recorded))("$in", ({ in: text, ns, str, err }) => {
-      const found = parseDuration(text);
-      if (err !== undefined) return expect(found).toBeUndefined();
-      // Beyond 104 days a number has no single nanoseconds.
-      const isExact = Number.isSafeInteger(Number(ns));
-      expect(Math.abs((found ?? NaN) - Number(ns))).toBeLessThanOrEqual(isExact ? 1 : 1024);
-      if (isExact && found === Number(ns)) expect(formatDuration(found)).toBe(str);
-    });
-  },
-);
+(existsSync(recorded) ? describe : describe.skip)("Go's time.ParseDuration (needs ../shared)", () => {
+  const lines = existsSync(recorded) ? readFileSync(recorded, "utf8").trimEnd().split("\n") : [];
+  test.each(lines.map((line) => JSON.parse(line) as Recorded))("$in", ({ in: text, ns, str, err }) => {
+    const found = parseDuration(text);
+    if (err !== undefined) return expect(found).toBeUndefined();
+    // Beyond 104 days a number has no single nanoseconds.
+    const isExact = Number.isSafeInteger(Number(ns));
+    expect(Math.abs((found ?? NaN) - Number(ns))).toBeLessThanOrEqual(isExact ? 1 : 1024);
+    if (isExact && found === Number(ns)) expect(formatDuration(found)).toBe(str);
+  });
+});

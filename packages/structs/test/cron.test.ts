@@ -128,7 +128,7 @@ describe("a job's launches", () => {
 
 const recorded = path.resolve(import.meta.dirname, "../../../../shared/cases/files/public/cron.jsonl");
 
-(existsSync(recorded) ? describe : describe.skip)("cronexpr (needs the recorded answers beside the project)", () => {
+(existsSync(recorded) ? describe : describe.skip)("cronexpr (needs ../shared)", () => {
   const rows = (existsSync(recorded) ? readFileSync(recorded, "utf8").trimEnd().split("\n") : []).map(
     (line) => JSON.parse(line) as { expr: string; from: string; tz: string; next: string[] | null; err: string },
   );

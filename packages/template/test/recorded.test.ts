@@ -56,13 +56,10 @@ const recorded = path.resolve(import.meta.dirname, "../../../../shared/cases/fil
 /** Complex numbers, methods and a function of the library's own tests: no template of a job can have them. */
 const OTHERWISE = /\di\b|TrueFalse|Method[01]|\(add 4 |range \$i = \.AI/;
 
-(existsSync(recorded) ? describe : describe.skip)(
-  "Go's text/template (needs the recorded answers beside the project)",
-  () => {
-    const rows = existsSync(recorded) ? read(recorded) : [];
-    test.each(rows.filter(({ in: source }) => !OTHERWISE.test(source)))("$in", ({ in: source, out, err }) => {
-      if (err === undefined) expect(render(source, DATA)).toBe(out);
-      else expect(() => render(source, DATA)).toThrow();
-    });
-  },
-);
+(existsSync(recorded) ? describe : describe.skip)("Go's text/template (needs ../shared)", () => {
+  const rows = existsSync(recorded) ? read(recorded) : [];
+  test.each(rows.filter(({ in: source }) => !OTHERWISE.test(source)))("$in", ({ in: source, out, err }) => {
+    if (err === undefined) expect(render(source, DATA)).toBe(out);
+    else expect(() => render(source, DATA)).toThrow();
+  });
+});
