@@ -76,7 +76,7 @@ One run of commit ${commit} on ${date}. Three servers and the load generator sha
 ${rows.join("\n")}
 
 - Servers run with default settings. A registration is answered when a majority has synced it to disk.
-- Nomad was measured on the same kind of machine.
+- Nomad was measured in a separate run, on another machine with two cores. Such machines differ in speed by a factor of three, so only larger differences count.
 - The bare machine is a plain \`node:http\` server with the same answer, or synced appends to LevelDB, in the same run. Compare shares of it across machines, not the figures themselves.
 
 To repeat this on an idle machine, run \`npm run bench -- --page --write\`. It takes about ten minutes and writes this page. \`npm run bench -- --help\` lists other measurements; all results are in
