@@ -96,11 +96,8 @@ export async function startAgent(configuration: Configuration, options: AgentOpt
         must(client, "it has just been started").stop({ leaveTasksRunning: !killTasks }),
       );
     }
-    const roles = [configuration.server && "server", configuration.client && "client"].filter(
-      (role) => role !== undefined,
-    );
     return {
-      roles: roles as ("server" | "client")[],
+      roles: (["server", "client"] as const).filter((role) => configuration[role] !== undefined),
       middleware: must(server ?? gateway, "one of both has been started").middleware,
       ready: client?.ready ?? Promise.resolve(),
       metrics: () => must(server?.context.metrics ?? gateway?.metrics, "one of both has been started").prometheus(),
