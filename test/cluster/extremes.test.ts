@@ -28,7 +28,13 @@ const NARROW = ["--stack-size=492", "--no-opt"];
 let cluster: Processes;
 beforeAll(async () => {
   const limits = { http_max_conns_per_client: 0 };
-  const client = { options: { "driver.mock_driver.enable": "true" } };
+  // No other driver: generated jobs must not start anything real, nor pull images.
+  const client = { options: { "driver.mock_driver.enable": "true", "driver.allowlist": "mock_driver" } };
+  // The examples' nodes and hosts never report, and must not be lost while a request is about them.
+  const patience = {
+    server: { heartbeat_grace: "24h" },
+    controller: { heartbeat_interval: "1h", silence_timeout: "24h" },
+  };
   cluster = await Processes.layOut(
     [
       ...SERVERS.map((name) => ({ name, region: "global", role: "server" as const, config: { limits } })),
@@ -36,7 +42,7 @@ beforeAll(async () => {
       // Small jobs have a node of their own: extreme ones may take all room that there is, as they should.
       { name: "quiet", region: "global", role: "client", config: { datacenter: "quiet" } },
     ],
-    { config: { acl: { enabled: true } }, client: { ...client, network_interface: "lo" } },
+    { ...patience, config: { acl: { enabled: true } }, client: { ...client, network_interface: "lo" } },
   );
   for (const name of SERVERS) cluster.start(name, { flags: NARROW });
   await cluster.waitForLeader("global");
