@@ -172,21 +172,8 @@ test("names that every JavaScript object has are stored or refused like others",
   await until(async () => (await send(catalog)).text.includes('"constructor":["t"]'), "the service called constructor");
 });
 
-test("each list and map of the examples, at its longest and deepest, is applied or refused", async () => {
-  const outcomes: Outcome[] = [];
-  for (const [title, body] of Object.entries(EXAMPLES))
-    for (const changes of listLargest(body))
-      for (const change of changes) {
-        const outcome = await attempt(makeRequest(title), change);
-        outcomes.push(outcome);
-        if (outcome.status === 400 || outcome.status === 413) break;
-      }
-  report("largest inputs", outcomes);
-  expect(outcomes.filter(({ text }) => FAULT.test(text))).toEqual([]);
-});
-
-test("a restart of all servers changes nothing", async () => {
-  await until(async () => new Set(await states()).size === 1, "equal states on all servers");
+/** Kills and starts all servers. They must answer as before. */
+async function restartAll(): Promise<void> {
   const lists = [
     "/consul/v1/kv/?recurse",
     "/consul/v1/acl/roles",
@@ -205,6 +192,26 @@ test("a restart of all servers changes nothing", async () => {
   for (const name of SERVERS) await cluster.kill(name, "SIGKILL");
   for (const name of SERVERS) cluster.start(name, { flags: NARROW });
   await cluster.waitForLeader("global");
-  await until(async () => new Set(await states()).size === 1, "equal states on all servers, again");
   expect(await read()).toEqual(before);
+}
+
+test("a restart of all servers changes nothing", async () => {
+  await until(async () => new Set(await states()).size === 1, "equal states on all servers");
+  await restartAll();
+  await until(async () => new Set(await states()).size === 1, "equal states on all servers, again");
+});
+
+// This comes last: the hashes above can be compared only while nothing is written, and these requests leave minutes of work.
+test("each list and map of the examples, at its longest and deepest, is applied or refused", async () => {
+  const outcomes: Outcome[] = [];
+  for (const [title, body] of Object.entries(EXAMPLES))
+    for (const changes of listLargest(body))
+      for (const change of changes) {
+        const outcome = await attempt(makeRequest(title), change);
+        outcomes.push(outcome);
+        if (outcome.status === 400 || outcome.status === 413) break;
+      }
+  report("largest inputs", outcomes);
+  expect(outcomes.filter(({ text }) => FAULT.test(text))).toEqual([]);
+  await restartAll();
 });
