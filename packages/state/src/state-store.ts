@@ -260,11 +260,7 @@ export class StateStore implements ReadView {
 
   /** Equal on all servers that have applied the same entries, whichever way they came by them. For tests and simulations. */
   hash(): string {
-    const steps = hashState(this.live);
-    for (;;) {
-      const step = steps.next();
-      if (step.done) return step.value;
-    }
+    return allAtOnce(hashState(this.live));
   }
 
   /** The same in steps, between which entries may be applied: it is the hash of the state at the time of this call. */
