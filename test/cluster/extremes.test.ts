@@ -105,6 +105,8 @@ interface Outcome {
   readonly placedMs: number;
 }
 
+const isFailure = ({ text, placedMs }: Outcome): boolean => FAULT.test(text) || placedMs >= PLACED_WITHIN_MS;
+
 /** Sends one request about fresh objects. Afterwards all agents must run, and a small job is placed. */
 async function attempt(ordinary: Request, change = (request: Request) => request): Promise<Outcome> {
   const objects = new Objects(send);
@@ -117,7 +119,10 @@ async function attempt(ordinary: Request, change = (request: Request) => request
   const stopped = cluster.agents.filter(({ name }) => !cluster.isRunning(name));
   expect(stopped.map(({ name }) => `${name} stopped after ${title}: ${cluster.log(name).slice(-2000)}`)).toEqual([]);
   await clear();
-  return { title, status, text: text.slice(0, 300), placedMs };
+  const outcome = { title, status, text: text.slice(0, 300), placedMs };
+  // A search of an hour says at once what it finds.
+  if (isFailure(outcome)) process.stdout.write(`${JSON.stringify(outcome)}\n`);
+  return outcome;
 }
 
 function report(what: string, outcomes: readonly Outcome[]): void {
@@ -152,7 +157,7 @@ test(
     while (performance.now() < endMs)
       outcomes.push(await attempt(pickRequest(next), (request) => makeExtreme(request, next)));
     report(`extremes (seed ${SEED})`, outcomes);
-    expect(outcomes.filter(({ text, placedMs }) => FAULT.test(text) || placedMs >= PLACED_WITHIN_MS)).toEqual([]);
+    expect(outcomes.filter(isFailure)).toEqual([]);
   },
   SECONDS * 1000 + 2 * PATIENCE_MS,
 );

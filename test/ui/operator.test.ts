@@ -265,7 +265,10 @@ describeWithBrowser("the web interface at work", () => {
   });
 
   test("a log stays where one scrolls to, and Back goes up a folder", async () => {
-    const [allocation] = await cluster.json<{ ID: string }[]>("s", "/v1/job/chatty/allocations");
+    // The list is in the order of the random IDs, and has the stopped allocations of earlier versions too.
+    await untilDeployed("chatty");
+    const allocations = await cluster.json<{ ID: string; DesiredStatus: string }[]>("s", "/v1/job/chatty/allocations");
+    const allocation = allocations.find(({ DesiredStatus }) => DesiredStatus === "run");
     await page.goto(url(`/allocations/${allocation?.ID}/logs`));
     const log = page.getByRole("log");
     await log.getByText("more").first().waitFor({ timeout: PATIENCE_MS });
