@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { readArguments } from "./bench/arguments.mjs";
 import { agentScript } from "./bench/cluster.mjs";
 import { Context, Skipped } from "./bench/context.mjs";
+import * as comparison from "./bench/measures/comparison.mjs";
 import * as endurance from "./bench/measures/endurance.mjs";
 import * as failover from "./bench/measures/failover.mjs";
 import * as kv from "./bench/measures/kv.mjs";
@@ -21,10 +22,11 @@ import * as watchers from "./bench/measures/watchers.mjs";
 import { terminalTable, writeReport } from "./bench/report.mjs";
 import { prepare, root, steppe } from "./prepare.mjs";
 
-const measures = [reads, lists, registrations, raft, watchers, kv, placements, failover, start, endurance];
+const measures = [reads, lists, registrations, raft, watchers, kv, placements, failover, start, endurance, comparison];
 const options = readArguments(process.argv.slice(2), measures);
 // Agents from elsewhere need no build of this checkout.
-if (options.addresses === undefined && agentScript === steppe) await prepare();
+if (options.addresses === undefined && (agentScript === steppe || options.only.includes(comparison.name)))
+  await prepare();
 
 const directory = join(root, `data/bench-${process.pid}`);
 mkdirSync(directory, { recursive: true });

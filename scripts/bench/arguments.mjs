@@ -4,7 +4,8 @@ import { parseArgs } from "node:util";
 export const USAGE = `Usage: npm run bench -- [options]
 
   --only NAME[,NAME]   only these: reads, lists, registrations, raft, watchers, kv, placements, failover, start;
-                       endurance (ten minutes of full load) runs only where it is named
+                       only where they are named: endurance (ten minutes of full load), and comparison
+                       (this checkout against BENCH_AGENT, both at the same time)
   --quick              small sizes and one repetition: a check that all works, not a measurement
   --addr URL[,URL]     measure running agents of the same API instead of starting some; what needs
                        processes of its own (placements, failover, start) is left out

@@ -20,7 +20,7 @@ export class Cluster {
   /** @type {Server[]} */
   servers = [];
 
-  /** @param {{ name: string, region?: string, count: number, basePort: number, directory: string, join?: string[], settings?: object, consul?: boolean }} options `settings` go into the server block; with `consul`
+  /** @param {{ name: string, region?: string, count: number, basePort: number, directory: string, join?: string[], settings?: object, consul?: boolean, script?: string }} options `settings` go into the server block; with `consul`
    * the Consul-compatible API is on */
   constructor({
     name,
@@ -31,7 +31,9 @@ export class Cluster {
     join: others = [],
     settings = {},
     consul = false,
+    script = agentScript,
   }) {
+    this.script = script;
     this.consul = consul;
     this.settings = settings;
     this.directory = join(directory, name);
@@ -65,7 +67,7 @@ export class Cluster {
   }
 
   startServer(server) {
-    server.process = startProcess(process.execPath, [agentScript, "agent", `-config=${server.file}`], server.log);
+    server.process = startProcess(process.execPath, [this.script, "agent", `-config=${server.file}`], server.log);
   }
 
   async kill(server, signal = "SIGKILL") {

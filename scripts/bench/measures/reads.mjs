@@ -42,7 +42,7 @@ export async function run(context) {
 }
 
 /** The regions need a moment until they know each other. */
-async function waitForRegion(address, path) {
+export async function waitForRegion(address, path) {
   for (let attempt = 0; attempt < 200; attempt++) {
     const answer = await requestOnce(address, "GET", path).catch(() => undefined);
     if (answer?.status === 200) return;
