@@ -45,8 +45,8 @@ console.log(`
   API         http://${address}/v1/jobs
 
 Try next, in another terminal:
-  curl http://${address}/v1/job/hello?pretty                what was registered, with every default
-  curl http://${address}/v1/job/hello/allocations?pretty    where it runs, and what happened to it
+  curl 'http://${address}/v1/job/hello?pretty'              what was registered, with every default
+  curl 'http://${address}/v1/job/hello/allocations?pretty'  where it runs, and what happened to it
   curl 'http://${address}/v1/jobs?index=${job.ModifyIndex}&wait=60s'          answers when a job changes
   curl -X DELETE http://${address}/v1/job/hello             stops it
   npm run cluster                                         two regions, seven processes
