@@ -1,12 +1,13 @@
 #!/usr/bin/env node
-// `npm run check`: everything that is looked at before a change is taken, the quick things first. It goes on after a fault and lists all of them
-// at the end. `npm run check -- format arrows` does only these steps.
-import { spawn } from "node:child_process";
+// `npm run check`: everything that is looked at before a change is taken. Files that changed since the last commit come
+// first. It goes on after a fault and lists all of them at the end. `npm run check -- format arrows` does only these
+// steps, and `npm run check -- changed` only the quick ones.
+import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 
 import { root } from "./prepare.mjs";
 
-/** In the order in which they start. Those below `build` read what it has made, and run side by side. */
+/** Those below `build` read what it has made. */
 const steps = {
   format: "prettier --check --cache --log-level warn .",
   build: "npm run --silent build",
@@ -23,19 +24,33 @@ const remedies = {
   generated: "npm run generate",
 };
 
+/** The steps that can look at single files, as they do it. */
+const stepsForFiles = {
+  format: "prettier --check --ignore-unknown --log-level warn",
+  lint: "eslint --no-warn-ignored",
+};
+
+/** Lists the files that are new or changed since the last commit; none outside of a clone. */
+function listChangedFiles() {
+  return ["diff -z --name-only --diff-filter=d HEAD", "ls-files -z --others --exclude-standard"]
+    .flatMap((words) => spawnSync("git", words.split(" "), { cwd: root, encoding: "utf8" }).stdout?.split("\0"))
+    .filter(Boolean);
+}
+
 const wanted = process.argv.slice(2);
-const unknown = wanted.find((name) => !(name in steps));
+const isWanted = (name) => wanted.length === 0 || wanted.includes(name);
+const unknown = wanted.find((name) => name !== "changed" && !(name in steps));
 if (unknown !== undefined) {
-  console.error(`There is no step "${unknown}"; there are: ${Object.keys(steps).join(", ")}`);
+  console.error(`There is no step "${unknown}"; there are: changed, ${Object.keys(steps).join(", ")}`);
   process.exit(1);
 }
-const failed = [];
+const failed = new Set();
 /** Runs a step, and prints what it has to say once it has ended. */
-async function run(name) {
-  if (wanted.length > 0 && !wanted.includes(name)) return;
+async function run(name, files = []) {
+  const [command, title] = files.length > 0 ? [stepsForFiles[name], `${name} of changed files`] : [steps[name], name];
   const startedMs = Date.now();
   const output = [];
-  const child = spawn("npx", ["--no-install", ...steps[name].split(" ")], {
+  const child = spawn("npx", ["--no-install", ...command.split(" "), ...files], {
     cwd: root,
     stdio: ["ignore", "pipe", "pipe"],
   });
@@ -43,23 +58,24 @@ async function run(name) {
   const [status] = await once(child, "close");
   const seconds = Math.round((Date.now() - startedMs) / 1000);
   if (status !== 0) process.stdout.write(Buffer.concat(output));
-  console.log(`${status === 0 ? "ok    " : "FAILED"} ${name} (${seconds} s)`);
-  if (status !== 0) failed.push(name);
+  console.log(`${status === 0 ? "ok    " : "FAILED"} ${title} (${seconds} s)`);
+  if (status !== 0) failed.add(name);
 }
 
-const [format, build, ...afterwards] = Object.keys(steps);
-await run(format);
-await run(build);
-if (!failed.includes(build)) {
+async function runWanted(names) {
+  for (const name of names.filter(isWanted)) await run(name);
+}
+
+const changed = isWanted("changed") ? listChangedFiles() : [];
+if (changed.length > 0) await run("format", changed);
+if (isWanted("build") || isWanted("changed")) await run("build");
+if (failed.has("build")) await runWanted(["format"]);
+else {
+  if (changed.length > 0) await run("lint", changed);
   // The linter needs one processor for as long as the others together need another.
-  const [longest, ...others] = afterwards;
-  await Promise.all([
-    run(longest),
-    (async () => {
-      for (const name of others) await run(name);
-    })(),
-  ]);
+  const others = Object.keys(steps).filter((name) => name !== "build" && name !== "lint");
+  await Promise.all([runWanted(["lint"]), runWanted(others)]);
 }
 for (const name of failed) console.log(`check: ${name} failed${name in remedies ? `: ${remedies[name]}` : ""}`);
-if (failed.includes("build")) console.log("check: what needs the build was not looked at");
-process.exit(failed.length === 0 ? 0 : 1);
+if (failed.has("build")) console.log("check: what needs the build was not looked at");
+process.exit(failed.size === 0 ? 0 : 1);
