@@ -15,7 +15,7 @@ const COMMA = storedPart(",");
 const CLOSE = storedPart("]");
 const EMPTY_LIST: ListBytes = { pieces: [Buffer.from("[]")], lengthBytes: 2 };
 const OPEN_BYTES = Buffer.from("[");
-const COMMA_BYTES = Buffer.from(",");
+const COMMA_BYTE = 0x2c;
 const CLOSE_BYTES = Buffer.from("]");
 /** Lists up to this length are one piece. */
 const ONE_PIECE_MAX = 64 * 1024;
@@ -219,7 +219,7 @@ export class ListCache {
     const known = old.rows.length === 0 ? undefined : new Map(old.rows.map((row, position) => [row, position]));
     const joined: (AnyRow | undefined)[] = [];
     const bounds = new Uint32Array(rows.length * 2);
-    const pieces: Buffer[] = [];
+    const entries: (Buffer | string)[] = [];
     let length = 0;
     for (let step = 0; step < rows.length; step++) {
       const at = shape.reverse ? rows.length - 1 - step : step;
@@ -228,12 +228,12 @@ export class ListCache {
       const entry = this.#entry(view, row, old, before, joined, at);
       bounds[2 * at] = bounds[2 * at + 1] = length;
       if (entry === undefined) continue;
-      pieces.push(COMMA_BYTES, entry);
+      entries.push(entry);
       bounds[2 * at] = length + 1;
-      length += 1 + entry.length;
+      length += 1 + Buffer.byteLength(entry);
       bounds[2 * at + 1] = length;
     }
-    return { startKey, dirty: false, rows, joined, bounds, block: Buffer.concat(pieces, length), part: undefined };
+    return { startKey, dirty: false, rows, joined, bounds, block: joinEntries(entries, length), part: undefined };
   }
 
   /** The bytes of a row's entry: copied where row and joined row are those that they were made of. */
@@ -244,7 +244,7 @@ export class ListCache {
     before: number | undefined,
     joined: (AnyRow | undefined)[],
     at: number,
-  ): Buffer | undefined {
+  ): Buffer | string | undefined {
     const { shape } = this;
     if (before !== undefined) {
       const start = old.bounds[2 * before] ?? 0;
@@ -256,8 +256,22 @@ export class ListCache {
       if (!shape.includes(row)) return undefined;
       joined[at] = shape.joinedRow(view, row);
     }
-    return Buffer.from(JSON.stringify(shape.source.stub(row, joined[at])));
+    return JSON.stringify(shape.source.stub(row, joined[at]));
   }
+}
+
+/**
+ * Writes entries into one block, a comma before each. They get no buffers of their own: V8 collects the whole heap after
+ * every 64 MB of new buffers, and the heap is large where lists are long.
+ */
+function joinEntries(entries: readonly (Buffer | string)[], lengthBytes: number): Buffer {
+  const block = Buffer.allocUnsafe(lengthBytes);
+  let end = 0;
+  for (const entry of entries) {
+    block[end++] = COMMA_BYTE;
+    end += typeof entry === "string" ? block.write(entry, end) : entry.copy(block, end);
+  }
+  return block;
 }
 
 function dirtySegment(startKey: string): Segment {

@@ -106,6 +106,7 @@ export class Lists {
   async #refreshInSlices(cache: ListCache): Promise<ListBody> {
     do await this.#turns.next();
     while (!this.#refresh(cache));
+    this.#evict();
     // In the same turn as the last refresh: nothing has been written in between.
     return bodyOf(cache);
   }
@@ -124,7 +125,7 @@ export class Lists {
 
   #evict(): void {
     let bytes = 0;
-    if (this.#caches.size > KEPT_LISTS_MAX) deleteOldest(this.#caches);
+    while (this.#caches.size > KEPT_LISTS_MAX) deleteOldest(this.#caches);
     for (const cache of this.#caches.values()) bytes += cache.sizeBytes;
     while (bytes > KEPT_BYTES_MAX && this.#caches.size > 1) bytes -= deleteOldest(this.#caches)?.sizeBytes ?? 0;
   }

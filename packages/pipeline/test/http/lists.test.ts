@@ -2,10 +2,12 @@ import zlib from "node:zlib";
 
 import { afterEach, beforeEach, describe, expect, test } from "@jest/globals";
 import fc from "fast-check";
+import { systemClock } from "@steppe/shared";
 import type { RowOf } from "@steppe/state";
 
 import { openAccess } from "../../src/http/access.js";
 import { makeRequest } from "../../src/http/api-message.js";
+import { listSource } from "../../src/http/list-source.js";
 import { Cluster, idsOf, jobsSource, run, type Running } from "./fixture.js";
 
 let server: Running;
@@ -185,4 +187,21 @@ describe("lists", () => {
     expect(idsOf(await limited.get("/v1/evaluations?namespace=*&per_page=5"))).toEqual([uuid(2)]);
     await limited.stop();
   });
+});
+
+test("lists that take several turns to make are not kept without limit", async () => {
+  // Every look at this clock ends a turn.
+  let [timeMs, stubs] = [0, 0];
+  const clock = { ...systemClock, monotonicMs: () => (timeMs += 100) };
+  const source = listSource({ table: "jobs", order: "namespace", stub: () => ++stubs });
+  await server.stop();
+  server = await run({ clock, handlers: { listJobs: () => source } });
+  for (let n = 0; n < 300; n++) server.cluster.register(`job-${n}`);
+  const countStubs = async (n: number): Promise<number> => {
+    stubs = 0;
+    await server.get(`/v1/jobs?filter=${encodeURIComponent(`Name != "${n}"`)}`);
+    return stubs;
+  };
+  for (let n = 0; n < 70; n++) await countStubs(n);
+  expect([await countStubs(0), await countStubs(69)]).toEqual([300, 0]);
 });
