@@ -21,7 +21,7 @@ export interface Clock {
 }
 
 /** The longest delay of Node's timers, about 25 days. One with a longer delay fires after a millisecond. */
-const DELAY_MAX_MS = 2 ** 31 - 1;
+export const DELAY_MAX_MS = 2 ** 31 - 1;
 
 /** The machine's clock. */
 export const systemClock: Clock = {

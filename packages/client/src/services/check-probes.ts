@@ -1,5 +1,5 @@
 import type { ProbeFinding } from "@steppe/probes";
-import { errorMessage } from "@steppe/shared";
+import { errorMessage, systemClock } from "@steppe/shared";
 
 import type { TaskHandle } from "../drivers/driver.js";
 
@@ -53,12 +53,12 @@ export async function runBeside(
   started.stdout.on("data", collect);
   started.stderr?.on("data", collect);
   let timedOut = false;
-  const timer = setTimeout(() => {
+  const timer = systemClock.after(timeoutMs, () => {
     timedOut = true;
     started.kill();
-  }, timeoutMs);
+  });
   const code = await started.exited;
-  clearTimeout(timer);
+  timer.clear();
   return timedOut
     ? { output: `the command did not end within ${timeoutMs} ms`, code: undefined }
     : { output: output.slice(0, OUTPUT_BYTES), code };

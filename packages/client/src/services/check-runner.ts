@@ -1,5 +1,5 @@
 import type { Clock, Random, Timer } from "@steppe/shared";
-import { errorMessage } from "@steppe/shared";
+import { DELAY_MAX_MS, errorMessage } from "@steppe/shared";
 import type { ServiceCheck } from "@steppe/structs";
 
 import type { ProbeResult } from "./check-probes.js";
@@ -124,7 +124,7 @@ export class CheckRunner {
 
   async #look(): Promise<void> {
     const { check, probe, clock, random } = this.#options;
-    const timeoutMs = Math.max(MIN_TIMEOUT_MS, check.Timeout / 1e6);
+    const timeoutMs = Math.min(DELAY_MAX_MS, Math.max(MIN_TIMEOUT_MS, check.Timeout / 1e6));
     let result: ProbeResult;
     try {
       result = await probe(timeoutMs, this.#stop.signal);

@@ -1,7 +1,7 @@
 import { execFile } from "node:child_process";
 
 import { type ProbeFinding, probeGrpc, probeHttp, probeHttp2, probeTcp, probeUdp } from "@steppe/probes";
-import { errorMessage } from "@steppe/shared";
+import { DELAY_MAX_MS, errorMessage } from "@steppe/shared";
 import { type CatalogCheck, CheckStatus } from "@steppe/structs";
 
 import type { CheckDefinition } from "./check-definition.js";
@@ -13,7 +13,8 @@ export interface ProbeResult {
 
 /** Looks once at what a check is about. Rejects or says `critical` where that fails; gives up after the check's time-out. */
 export function probe(definition: CheckDefinition, signal: AbortSignal): Promise<ProbeResult> {
-  const { http: target, grpc, http2, osService, args = [], dockerContainerID, timeoutMs = 10_000 } = definition;
+  const { http: target, grpc, http2, osService, args = [], dockerContainerID } = definition;
+  const timeoutMs = Math.min(DELAY_MAX_MS, Math.ceil(definition.timeoutMs ?? 10_000));
   const { tcp, tcpTls, udp, outputBytesMax } = definition;
   if (target !== undefined) return probeWeb(target, timeoutMs, outputBytesMax, signal);
   if (tcp !== undefined)

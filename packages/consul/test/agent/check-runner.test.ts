@@ -4,6 +4,7 @@ import { seededRandom } from "@steppe/shared";
 import { ManualClock } from "../../../shared/test/manual-clock.js";
 import { parseCheck } from "../../src/agent/check-definition.js";
 import { CheckRunner } from "../../src/agent/check-runner.js";
+import { probe } from "../../src/agent/probes.js";
 import { Fields } from "../../src/fields.js";
 import { until } from "../../../../test/until.js";
 
@@ -19,4 +20,9 @@ test("failures in a row make a check warn first, and critical later", async () =
   }
   check.stop();
   expect(statuses).toEqual(["passing", "warning", "warning", "critical"]);
+});
+
+test.each(["1000h", "1m0.0005s"])("a check with a timeout of %s waits for its command", async (Timeout) => {
+  const definition = parseCheck(new Fields({ Name: "c", Args: ["sleep", "0.1"], Interval: "1s", Timeout }), "", "", "");
+  expect((await probe(definition, new AbortController().signal)).status).toBe("passing");
 });
