@@ -1,6 +1,7 @@
 import type { TSchema } from "@sinclair/typebox";
 import { defineErrors } from "@steppe/shared";
 
+import { limitJobCheckCopies } from "./check-copies.js";
 import { formatPlace } from "./json-limits.js";
 import { type Shape, shapeOf } from "./shape.js";
 
@@ -32,8 +33,9 @@ export function checkItems(schema: TSchema, value: unknown): void {
 function walk(shape: Shape, value: unknown, place: Place, job: Totals | undefined): void {
   if (shape.kind === "scalar" || typeof value !== "object" || value === null) return;
   const keys = Array.isArray(value) ? [...value.keys()] : Object.keys(value);
+  const isJob = shape.kind === "struct" && shape.byName.get("TaskGroups")?.shape.kind === "list";
   if (shape.kind !== "struct") countItems(keys.length, place, job);
-  else if (shape.byName.has("TaskGroups")) job = { groups: 0, tasks: 0, "items in lists and maps": 0 };
+  else if (isJob) job = { groups: 0, tasks: 0, "items in lists and maps": 0 };
   for (const key of keys) {
     const inner = findInner(shape, key);
     if (inner === undefined || inner.kind === "scalar") continue;
@@ -41,6 +43,7 @@ function walk(shape: Shape, value: unknown, place: Place, job: Totals | undefine
     walk(inner, (value as Record<string, unknown>)[key], place, job);
     place.pop();
   }
+  if (isJob) limitJobCheckCopies(value);
 }
 
 function findInner(shape: Exclude<Shape, { kind: "scalar" }>, key: string | number): Shape | undefined {

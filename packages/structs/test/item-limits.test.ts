@@ -41,3 +41,14 @@ test("free-form values may be longer", () => {
   const job = { TaskGroups: [{ Tasks: [{ Config: { args: repeat(60_000, 1) } }] }] };
   expect(decodeJob(job)).toEqual(job);
 });
+
+test("a job is refused if its checks would repeat too many tags", () => {
+  const read = (checks: number) => {
+    const Services = [{ Tags: repeat(1000, "a-tag"), Checks: repeat(checks, {}) }];
+    return decodeInput(JobPlanRequestSchema, {
+      Job: { TaskGroups: [null, { Services, Tasks: [null, { Services }] }] },
+    });
+  };
+  expect(read(200).Job?.TaskGroups).toHaveLength(2);
+  expect(() => read(300)).toThrow("Use fewer checks or tags");
+});

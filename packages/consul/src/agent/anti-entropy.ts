@@ -18,6 +18,10 @@ const GATHER_MS = 20;
 /** How often everything is compared, in case something went wrong on the way. */
 const FULL_INTERVAL_MS = 60_000;
 const RETRY_MS = 500;
+/** Far below the limit of a list in a request. */
+const CHECKS_PER_REQUEST = 1000;
+/** The catalog removes one thing for each request. Those that arrive together share a sync of the log. */
+const REMOVALS_AT_ONCE = 32;
 
 type View = Readonly<Record<string, unknown>>;
 
@@ -34,6 +38,8 @@ interface Told {
 export class AntiEntropy {
   readonly #options: AntiEntropyOptions;
   readonly #told = new Map<string, Told>();
+  /** Services whose last registration failed, the longest ago first. They come last, so that they block no other. */
+  readonly #failed = new Set<string>();
   #timer: Timer | undefined;
   #full: Timer | undefined;
   /** Everything is to be compared, not only what has changed here. */
@@ -100,8 +106,9 @@ export class AntiEntropy {
     );
     this.#told.clear();
     if (found === null) return;
+    const byService = groupByService(checks);
     const note = (id: string, view: View): void => {
-      const own = checks.filter(({ ServiceID }) => ServiceID === id).map((check) => this.#asReported(check));
+      const own = (byService.get(id) ?? []).map((check) => this.#asReported(check));
       this.#note(id, view, own);
     };
     note("", found.Node);
@@ -120,12 +127,14 @@ export class AntiEntropy {
     const own = this.#options.agent.checks.get(check["CheckID"] as string)?.reported;
     if (own === undefined) return check;
     const { Output, ServiceName, ServiceTags } = own;
-    return textOf({ ...check, Output, ServiceName, ServiceTags }) === textOf(checkView(own)) ? checkView(own) : check;
+    return textOf([{ ...check, Output, ServiceName, ServiceTags }]) === textOf([checkView(own)])
+      ? checkView(own)
+      : check;
   }
 
   #note(id: string, view: View, checks: readonly View[]): void {
     const ids = checks.map(({ CheckID }) => CheckID as string);
-    this.#told.set(id, { text: textOf(view, ...checks), checks: ids });
+    this.#told.set(id, { text: textOf([view, ...checks]), checks: ids });
   }
 
   /** Tells what the catalog was not told yet, and takes away what is no more. */
@@ -137,15 +146,28 @@ export class AntiEntropy {
       const what = gone
         ? [{ ServiceID: id }]
         : checks.filter((one) => !agent.checks.has(one)).map((CheckID) => ({ CheckID }));
-      for (const one of what) await ask("PUT", "/v1/catalog/deregister", { Node: node.Node, ...one });
+      for (const some of split<object>(what, REMOVALS_AT_ONCE))
+        await Promise.all(some.map((one) => ask("PUT", "/v1/catalog/deregister", { Node: node.Node, ...one })));
       if (gone) this.#told.delete(id);
     }
     const place = { ...nodeView(node), NodeMeta: node.Meta };
-    await this.#tell("", nodeView(node), place);
-    for (const service of [...agent.services.values()]) await this.#tellService(service, place);
+    // Services and checks of one moment: a service without its checks would count as healthy.
+    const services = new Map(agent.services);
+    const checks = groupByService([...agent.checks.values()].map(({ reported }) => checkView(reported)));
+    await this.#tell("", nodeView(node), checks.get("") ?? [], place);
+    for (const id of [...[...services.keys()].filter((one) => !this.#failed.has(one)), ...this.#failed]) {
+      const service = services.get(id);
+      this.#failed.delete(id);
+      try {
+        if (service !== undefined) await this.#tellService(service, checks.get(id) ?? [], place);
+      } catch (error) {
+        this.#failed.add(id);
+        throw error;
+      }
+    }
   }
 
-  async #tellService(service: CatalogService, place: object): Promise<void> {
+  async #tellService(service: CatalogService, checks: readonly View[], place: object): Promise<void> {
     const { registered, services } = this.#options.agent;
     const id = service.ServiceID;
     const isNew = registered.has(id);
@@ -153,18 +175,31 @@ export class AntiEntropy {
     // Where others may change the tags, the service is told of when it is registered, and later on only its checks are.
     const whole = isNew || !service.ServiceEnableTagOverride || !this.#told.has(id);
     const view = serviceView(service);
-    await this.#tell(id, view, { ...place, SkipNodeUpdate: true, ...(whole ? { Service: view } : {}) });
+    await this.#tell(id, view, checks, { ...place, SkipNodeUpdate: true, ...(whole ? { Service: view } : {}) });
     // It may have been registered once more meanwhile.
     if (services.get(id) === service) registered.delete(id);
   }
 
-  async #tell(id: string, view: View, body: object): Promise<void> {
-    const checks = [...this.#options.agent.checks.values()].map(({ reported }) => reported);
-    const own = checks.filter((check) => check.ServiceID === id).map(checkView);
-    if (this.#told.get(id)?.text === textOf(view, ...own)) return;
-    await this.#options.ask("PUT", "/v1/catalog/register", { ...body, Checks: own });
-    this.#note(id, view, own);
+  async #tell(id: string, view: View, checks: readonly View[], body: object): Promise<void> {
+    if (this.#told.get(id)?.text === textOf([view, ...checks])) return;
+    for (const Checks of checks.length === 0 ? [[]] : split(checks, CHECKS_PER_REQUEST))
+      await this.#options.ask("PUT", "/v1/catalog/register", { ...body, Checks });
+    this.#note(id, view, checks);
   }
+}
+
+function* split<Item>(items: readonly Item[], length: number): Generator<Item[]> {
+  for (let start = 0; start < items.length; start += length) yield items.slice(start, start + length);
+}
+
+function groupByService(checks: readonly View[]): Map<unknown, View[]> {
+  const groups = new Map<unknown, View[]>();
+  for (const check of checks) {
+    const group = groups.get(check["ServiceID"]) ?? [];
+    group.push(check);
+    groups.set(check["ServiceID"], group);
+  }
+  return groups;
 }
 
 interface NodeServices {
@@ -175,7 +210,7 @@ interface NodeServices {
 const INDEXES: ReadonlySet<string> = new Set(["CreateIndex", "ModifyIndex"]);
 
 /** Equal for equal rows, in whatever order the checks come; the indexes are the catalog's own. */
-function textOf(...views: readonly View[]): string {
+function textOf(views: readonly View[]): string {
   return views
     .map((view) => JSON.stringify(view, (key, value: unknown) => (INDEXES.has(key) ? undefined : value)))
     .sort()

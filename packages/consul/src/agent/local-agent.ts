@@ -1,7 +1,14 @@
 import type { Clock, Timer } from "@steppe/shared";
-import { type CatalogCheck, type CatalogNode, type CatalogService, CheckStatus } from "@steppe/structs";
+import {
+  type CatalogCheck,
+  type CatalogNode,
+  type CatalogService,
+  CheckStatus,
+  limitCheckCopies,
+} from "@steppe/structs";
 
 import { errors } from "../errors.js";
+import { listCopiedFields } from "../handlers/catalog-rows.js";
 import { Waiters } from "../waiters.js";
 import type { CheckDefinition } from "./check-definition.js";
 import type { CheckRunner, RunningCheck } from "./check-runner.js";
@@ -68,9 +75,10 @@ export class LocalAgent {
 
   registerService(service: CatalogService, checks: readonly CheckDefinition[], replaceChecks: boolean): void {
     const id = service.ServiceID;
+    const wanted = new Set(checks.map((check) => check.id));
+    this.#limitChecks(service, wanted, replaceChecks);
     this.services.set(id, service);
     this.registered.add(id);
-    const wanted = new Set(checks.map((check) => check.id));
     if (replaceChecks)
       for (const check of this.#checksOf(id))
         if (!wanted.has(check.row.CheckID) && check.row.CheckID !== maintenanceOf(id)) this.#remove(check);
@@ -95,8 +103,9 @@ export class LocalAgent {
 
   /** @throws `unknownService` */
   registerCheck(definition: CheckDefinition): void {
-    if (definition.serviceID !== "" && !this.services.has(definition.serviceID))
-      throw errors.unknownService({ id: definition.serviceID });
+    const service = this.services.get(definition.serviceID);
+    if (service !== undefined) this.#limitChecks(service, [definition.id], false);
+    else if (definition.serviceID !== "") throw errors.unknownService({ id: definition.serviceID });
     this.#install(this.#rowOf(definition), definition);
     this.#changed();
   }
@@ -163,6 +172,12 @@ export class LocalAgent {
 
   #checksOf(serviceID: string): LocalCheck[] {
     return [...this.checks.values()].filter((check) => check.row.ServiceID === serviceID);
+  }
+
+  /** Refuses now what the catalog would refuse later, when the client has gone. */
+  #limitChecks(service: CatalogService, added: Iterable<string>, replaceChecks: boolean): void {
+    const kept = replaceChecks ? [] : this.checksOf(service.ServiceID).map(({ CheckID }) => CheckID);
+    limitCheckCopies(new Set([...kept, ...added]), () => listCopiedFields(service.Node, service));
   }
 
   #rowOf(definition: CheckDefinition): CatalogCheck {
@@ -236,7 +251,7 @@ export class LocalAgent {
 
   #changed(): void {
     this.#waiters.wake();
-    this.#options.file.write(this.#stored());
+    this.#options.file.write(() => this.#stored());
     this.#options.onChange();
   }
 

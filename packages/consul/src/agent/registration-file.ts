@@ -13,7 +13,7 @@ export interface StoredRegistrations {
 export class RegistrationFile {
   readonly #path: string;
   readonly #logger: Logger;
-  #next: StoredRegistrations | undefined;
+  #next: (() => StoredRegistrations) | undefined;
   #writing: Promise<void> | undefined;
 
   constructor(path: string, logger: Logger) {
@@ -26,8 +26,9 @@ export class RegistrationFile {
     return text === undefined ? { services: [], checks: [] } : (JSON.parse(text) as StoredRegistrations);
   }
 
-  write(registrations: StoredRegistrations): void {
-    this.#next = registrations;
+  /** `collect` is called when the write begins: thousands of checks can change in one moment. */
+  write(collect: () => StoredRegistrations): void {
+    this.#next = collect;
     this.#writing ??= this.#writeAll().finally(() => (this.#writing = undefined));
   }
 
@@ -38,10 +39,10 @@ export class RegistrationFile {
 
   async #writeAll(): Promise<void> {
     while (this.#next !== undefined) {
-      const text = JSON.stringify(this.#next);
+      const collect = this.#next;
       this.#next = undefined;
       try {
-        await writeDurably(this.#path, text);
+        await writeDurably(this.#path, JSON.stringify(collect()));
       } catch (error) {
         this.#logger.error(`consul: registrations cannot be stored in ${this.#path}: ${errorMessage(error)}`);
       }

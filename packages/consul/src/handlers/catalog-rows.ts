@@ -1,5 +1,11 @@
-import type { Operation } from "@steppe/state";
-import { type CatalogCheck, type CatalogNode, type CatalogService, CheckStatus } from "@steppe/structs";
+import { catalogServiceKey, type Operation, type ReadView } from "@steppe/state";
+import {
+  type CatalogCheck,
+  type CatalogNode,
+  type CatalogService,
+  CheckStatus,
+  limitCheckCopies,
+} from "@steppe/structs";
 
 import { errors } from "../errors.js";
 import type { Fields } from "../fields.js";
@@ -69,6 +75,27 @@ export function checkRow(fields: Fields, node: string): CatalogCheck {
     Definition: (fields.raw("Definition") ?? {}) as Record<string, unknown>,
     ...INDEXES,
   };
+}
+
+/** What the row of a check repeats of its node and its service. */
+export const listCopiedFields = (node: string, service: CatalogService | undefined): unknown[] => [
+  node,
+  service?.ServiceID,
+  service?.ServiceName,
+  service?.ServiceTags,
+];
+
+/** Limits the checks of one request. Their services are in the same request, or stored. @throws 400 */
+export function limitChecks(
+  view: ReadView,
+  services: readonly CatalogService[],
+  checks: readonly CatalogCheck[],
+): void {
+  limitCheckCopies(checks, ({ Node, ServiceID }) => {
+    const given = services.filter((service) => service.Node === Node && service.ServiceID === ServiceID);
+    const found = given.length > 0 ? given : [view.get("catalogServices", catalogServiceKey(Node, ServiceID))];
+    return found.flatMap((service) => listCopiedFields(Node, service));
+  });
 }
 
 /** The name of a status, which may be empty for the usual one. @throws `invalidStatus` */

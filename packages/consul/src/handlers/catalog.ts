@@ -11,6 +11,7 @@ import { byDistance } from "./coordinates.js";
 import {
   checkRow,
   checkView,
+  limitChecks,
   nodeRow,
   nodeView,
   serviceNodeView,
@@ -44,6 +45,7 @@ export const catalogHandlers: HandlersOf<typeof catalogEndpoints> = {
     const checks = [...(single === undefined ? [] : [single]), ...fields.objects("Checks")].map((check) => ({
       ...checkRow(check, node.Node),
     }));
+    limitChecks(context.state, row === undefined ? [] : [row], checks);
     requireRegistration(context.state, request, node, row, checks, fields.bool("SkipNodeUpdate"));
     const former = formerNode(context.state, node);
     if (former !== undefined) {

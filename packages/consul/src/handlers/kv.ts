@@ -16,7 +16,7 @@ import { demand, visible, type Visible } from "../acl/identity.js";
 import type { kvEndpoints } from "../endpoints/kv.js";
 import { errors } from "../errors.js";
 import { Fields } from "../fields.js";
-import { catalogOperation, checkView, nodeView, serviceView } from "./catalog-rows.js";
+import { catalogOperation, checkView, limitChecks, nodeView, serviceView } from "./catalog-rows.js";
 import { requireBelow, requireOperation, seesResult } from "./registration-rights.js";
 import { formerNode, spelledNode } from "./service-instances.js";
 
@@ -98,6 +98,10 @@ async function transacted(context: ServerContext, operations: readonly Operation
   for (const operation of operations)
     if (operation.type === "KV" && operation.verb === "get-tree" && isLargeTree(context.state, operation.key))
       throw errors.treeTooLarge({ key: operation.key, limit: TREE_KEYS_MAX });
+  const checks = operations.flatMap((step) => (step.type === "Check" ? [step.row] : []));
+  const services = operations.flatMap((step) => (step.type === "Service" ? [step.row] : []));
+  // A check gets the tags of the stored service, or those of an earlier step.
+  for (const given of [[], services]) limitChecks(context.state, given, checks);
   const payload = { operations: [...operations], nowMs: context.clock.nowMs() };
   return (await context.propose("transaction", payload)).result;
 }

@@ -99,3 +99,49 @@ test("a new output wakes nobody while the status is the same; a new status does"
   await until(async () => (await look()).text === "[]");
   web.close();
 });
+
+const makeChecks = (count: number, first = 0) =>
+  Array.from({ length: count }, (_, at) => ({ CheckID: `c${first + at}`, Name: "c", ServiceID: "big", TTL: "1h" }));
+
+test("a service with more checks than one request can carry reaches the catalog", async () => {
+  await consul.api.start();
+  const countChecks = async () => (await consul.json<unknown[]>("GET", "/v1/health/checks/big")).length;
+  for (const first of [0, 5100])
+    await consul.ask("PUT", "/v1/agent/service/register", { Name: "big", Checks: makeChecks(5100, first) });
+  await until(async () => (await countChecks()) === 10_200, "all checks");
+  await consul.ask("PUT", "/v1/agent/service/register?replace-existing-checks", { Name: "big", Checks: makeChecks(1) });
+  await until(async () => (await countChecks()) === 1, "the one check that is left");
+});
+
+test("a service that the catalog refuses keeps no other out of it", async () => {
+  for (const Name of ["refused", "accepted"]) await consul.ask("PUT", "/v1/agent/service/register", { Name });
+  const told: string[] = [];
+  const ask = (_: string, path: string, body?: unknown): Promise<unknown> => {
+    const id = (body as Partial<Instance> | undefined)?.Service?.ID;
+    if (id === "refused") return Promise.reject(new Error("Permission denied"));
+    if (id !== undefined) told.push(id);
+    return Promise.resolve(path.includes("health") ? [] : null);
+  };
+  const { logger } = consul.server.context;
+  const antiEntropy = new AntiEntropy({ agent: consul.api.agent, ask, clock: systemClock, logger });
+  antiEntropy.start();
+  await until(() => told.length > 0, "a service in the catalog").finally(() => antiEntropy.stop());
+  expect(told).toEqual(["accepted"]);
+});
+
+test("many checks of a service with many tags are refused by the agent, the catalog and transactions", async () => {
+  const Service = { Name: "big", Tags: Array.from({ length: 5000 }, (_, at) => `tag-${at}`) };
+  const [place, Checks] = [{ Node: "far", Address: "127.0.0.1" }, makeChecks(100)];
+  await consul.json("PUT", "/v1/catalog/register", { ...place, Service, Checks: makeChecks(10) });
+  for (const [path, body] of [
+    ["/v1/agent/service/register", { ...Service, Checks }],
+    ["/v1/catalog/register", { ...place, Node: "new", Service, Checks }],
+    ["/v1/catalog/register", { ...place, Checks }],
+    ["/v1/txn", Checks.map((check) => ({ Check: { Verb: "set", Check: { ...check, Node: "far" } } }))],
+  ] as const)
+    expect(await consul.ask("PUT", path, body)).toMatchObject({
+      status: 400,
+      text: expect.stringContaining("Use fewer checks or tags"),
+    });
+  expect(consul.api.agent.services.size).toBe(0);
+});
