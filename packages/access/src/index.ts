@@ -30,3 +30,4 @@ export type {
 } from "./server-context.js";
 export type { HandlersOf } from "./server-handlers.js";
 export type { SideApiOptions } from "./side-api.js";
+export { SERVER_SETTINGS } from "./server-settings.js";

@@ -7,6 +7,7 @@ import type { Keyring } from "./keyring/keyring.js";
 import type { NodeIdentities } from "./keyring/node-identities.js";
 import type { WorkloadIdentities } from "./keyring/workload-identities.js";
 import type { OidcRequests } from "./login/oidc-requests.js";
+import type { SERVER_SETTINGS } from "./server-settings.js";
 import type { GossipAnswer, GossipOperation, Members, ServerHealth } from "@steppe/peers";
 
 /** How the ACL system is set up. */
@@ -43,14 +44,9 @@ export interface ServerConfig {
   /** `host:port` as others reach it. */
   readonly httpAddress: string;
   readonly rpcAddress: string;
-  readonly minHeartbeatTTLMs: number;
-  readonly maxHeartbeatsPerSecond: number;
-  readonly heartbeatGraceMs: number;
-  /** The issuer of the cluster's signed identities; "" where none is set. */
-  readonly oidcIssuer: string;
+  /** The block `server` as it is in force: with defaults, and durations in milliseconds. */
+  readonly settings: ReturnType<typeof SERVER_SETTINGS.settle>;
   readonly introduction: IntroductionSettings;
-  /** How old the active root key gets before another takes its place. */
-  readonly keyRotationMs: number;
   /** The agent's whole configuration with secrets blanked, as `/v1/agent/self` shows it. */
   readonly agent: Readonly<Record<string, unknown>>;
 }

@@ -88,7 +88,6 @@ function serverConfig(
   { configuration, directory }: AgentParts,
   { introduction }: ServerConfiguration,
 ): ServerContext["config"] {
-  const { server } = configuration.settings;
   return {
     name: configuration.name,
     id: directory.nodeId,
@@ -97,12 +96,8 @@ function serverConfig(
     version: version(),
     httpAddress: configuration.advertise.http,
     rpcAddress: configuration.advertise.rpc,
-    minHeartbeatTTLMs: server.min_heartbeat_ttl,
-    maxHeartbeatsPerSecond: server.max_heartbeats_per_second,
-    heartbeatGraceMs: server.heartbeat_grace,
-    oidcIssuer: server.oidc_issuer,
+    settings: configuration.settings.server,
     introduction,
-    keyRotationMs: server.root_key_rotation_threshold,
     agent: describeConfiguration(configuration),
   };
 }

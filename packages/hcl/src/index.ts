@@ -1,6 +1,7 @@
 export type { Attribute, Block, Body, Expression } from "./ast.js";
 export { decodeHcl } from "./decode.js";
 export { type Diagnostic, HclError } from "./errors.js";
+export type { Values } from "./job/block.js";
 export { JobParser, type ParseRequest } from "./job/job-parser.js";
 export { type JobFileOptions, parseJobFile } from "./job/job-file.js";
 export type { VariableSources } from "./job/variables.js";

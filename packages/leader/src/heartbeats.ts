@@ -63,10 +63,10 @@ export class Heartbeats implements LeaderLoop {
    */
   beat(nodeID: string): number {
     const { config, clock, random } = this.#context;
-    const spreadMs = (this.#deadlines.size / config.maxHeartbeatsPerSecond) * 1000;
-    const baseMs = Math.max(config.minHeartbeatTTLMs, spreadMs);
+    const spreadMs = (this.#deadlines.size / config.settings.max_heartbeats_per_second) * 1000;
+    const baseMs = Math.max(config.settings.min_heartbeat_ttl, spreadMs);
     const ttlMs = Math.round(baseMs * (1 + random.next()));
-    this.#setDeadline(nodeID, clock.monotonicMs() + ttlMs + config.heartbeatGraceMs);
+    this.#setDeadline(nodeID, clock.monotonicMs() + ttlMs + config.settings.heartbeat_grace);
     return ttlMs;
   }
 

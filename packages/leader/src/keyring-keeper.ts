@@ -52,7 +52,7 @@ export class KeyringKeeper implements LeaderLoop {
     if (!this.#context.keyring.canOpen(active)) return this.#handOver(active);
     await this.#share(keys);
     const nowMs = this.#context.clock.nowMs();
-    const rotationMs = this.#context.config.keyRotationMs;
+    const rotationMs = this.#context.config.settings.root_key_rotation_threshold;
     for (const key of keys) {
       const createdMs = key.CreateTime / 1e6;
       if (key.State === KeyState.prepublished && key.PublishTime / 1e6 <= nowMs) await this.#activate(key);

@@ -3,7 +3,7 @@ import type { Change } from "@steppe/state";
 
 /** What the leader loops use of the server. `ServerContext` is one; tests make do with less. */
 export type LeaderContext = Pick<ServerContext, "state" | "clock" | "random" | "logger" | "metrics" | "propose"> & {
-  readonly config: Pick<ServerConfig, "minHeartbeatTTLMs" | "maxHeartbeatsPerSecond" | "heartbeatGraceMs">;
+  readonly config: Pick<ServerConfig, "settings">;
 };
 
 /** Runs only on the leader; `start` rebuilds everything from state. */

@@ -1,3 +1,4 @@
+import { SERVER_SETTINGS } from "@steppe/access";
 import { type Clock, type Random, seededRandom, systemClock } from "@steppe/shared";
 import { type CommandName, encodeCommand, jobKey, type PayloadOf, StateStore } from "@steppe/state";
 import type { Allocation, Evaluation, Job, Node } from "@steppe/structs";
@@ -10,7 +11,7 @@ export { makeJob } from "../../scheduler/test/fixtures.js";
 export class TestLeader implements LeaderContext {
   readonly state = new StateStore();
   readonly random: Random = seededRandom(7);
-  readonly config = { minHeartbeatTTLMs: 10_000, maxHeartbeatsPerSecond: 50, heartbeatGraceMs: 10_000 };
+  readonly config = { settings: SERVER_SETTINGS.settle({}) };
   readonly warnings: string[] = [];
   readonly logger: LeaderContext["logger"] = {
     debug: () => undefined,

@@ -44,7 +44,7 @@ export { closeServer, createHttpServer, type HttpServerOptions, listen } from ".
 export { LeaderCalls } from "./http/leader-calls.js";
 export { parseJsonBody, parseJsonText } from "./http/json-body.js";
 export { answerLocally, type LocalRoad, parseRequest } from "./http/local-road.js";
-export { listSource, type ListSource } from "./http/list-source.js";
+export { type AnyRow, listSource, type ListSource } from "./http/list-source.js";
 export { type Metrics, ofNoJob, seriesFor, shownMetrics, type ShowsSeries } from "./http/metrics.js";
 export type { ConsistencyMode, ParsedRequest } from "./http/parsed-request.js";
 export { followedRegion, type PipelineContext } from "./http/pipeline-context.js";

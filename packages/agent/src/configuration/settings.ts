@@ -1,3 +1,4 @@
+import { SERVER_SETTINGS } from "@steppe/access";
 import { CLIENT } from "@steppe/client";
 import { CONTROLLER_API } from "@steppe/controller";
 import {
@@ -17,7 +18,6 @@ import {
 } from "@steppe/structs/setting";
 
 import { CONSUL_API } from "./consul-settings.js";
-import { SERVER } from "./server-settings.js";
 
 const NAME = { maxLength: 128, pattern: "^[a-zA-Z0-9_.-]+$" };
 const JOURNAL = "a systemd unit's standard output is in the journal, and log_file writes a file";
@@ -169,7 +169,7 @@ export const SETTINGS = block({
     disable_allocation_hook_metrics: unused("toggle", METRICS, { quiet: true }),
   }),
   tls: TLS,
-  server: SERVER,
+  server: SERVER_SETTINGS,
   client: CLIENT,
   leave_on_interrupt: toggle(false, "Leave the cluster on SIGINT"),
   leave_on_terminate: toggle(false, "Leave the cluster on SIGTERM"),

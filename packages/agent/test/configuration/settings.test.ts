@@ -23,7 +23,7 @@ function* settings(block: Setting, path: readonly string[] = []): Iterable<{ nam
 }
 
 test("every setting is read, and says what it does", () => {
-  const sources = ["agent", "client", "controller", "consul"].flatMap((name) => {
+  const sources = ["agent", "client", "controller", "consul", "leader", "nomad"].flatMap((name) => {
     const directory = join(PACKAGES, name, "src");
     return readdirSync(directory, { recursive: true, encoding: "utf8" })
       .filter((file) => file.endsWith(".ts"))

@@ -20,19 +20,7 @@ import type { Handlers } from "./nomad-context.js";
 import { requireAcl } from "./acl-tokens.js";
 
 /** Auth methods and binding rules: what the operator says of how people log in. */
-export const aclAuthMethodHandlers: Pick<
-  Handlers,
-  | "listAuthMethods"
-  | "createAuthMethod"
-  | "getAuthMethod"
-  | "updateAuthMethod"
-  | "deleteAuthMethod"
-  | "listBindingRules"
-  | "createBindingRule"
-  | "getBindingRule"
-  | "updateBindingRule"
-  | "deleteBindingRule"
-> = {
+export const aclAuthMethodHandlers = {
   listAuthMethods: (view, _request, context) => {
     requireAcl(context);
     return { rows: [...view.scan("authMethods")], render: methodStub, index: view.tableIndex("authMethods") };
@@ -78,7 +66,7 @@ export const aclAuthMethodHandlers: Pick<
     const { index } = await context.propose("bindingRuleDelete", { ids: [params.id] });
     return { index };
   },
-};
+} satisfies Partial<Handlers>;
 
 function methodStub({ Name, Type, Default, Hash, CreateIndex, ModifyIndex }: AuthMethod) {
   return { Name, Type, Default, Hash, CreateIndex, ModifyIndex };

@@ -11,7 +11,7 @@ import { requireAcl } from "./acl-tokens.js";
 import { passedOn } from "./passed-on.js";
 
 /** Logging in, as Nomad's API spells it. */
-export const aclLoginHandlers: Pick<Handlers, "getOidcAuthUrl" | "completeOidcAuth" | "logIn"> = {
+export const aclLoginHandlers = {
   getOidcAuthUrl: async (context, request) => {
     requireAcl(context);
     const input = decode(OidcAuthUrlRequestSchema, request.body ?? {});
@@ -45,4 +45,4 @@ export const aclLoginHandlers: Pick<Handlers, "getOidcAuthUrl" | "completeOidcAu
     const { token, index } = await logInByJwt(context, name, jwt);
     return { data: token, index };
   },
-};
+} satisfies Partial<Handlers>;

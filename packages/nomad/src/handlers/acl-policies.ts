@@ -18,20 +18,7 @@ const POLICY_NAME = /^[a-zA-Z0-9-]{1,128}$/;
 const ROLE_NAME = /^[a-zA-Z0-9-]{1,128}$/;
 
 /** Policies and roles: lists show each caller what that one has. */
-export const aclPolicyHandlers: Pick<
-  Handlers,
-  | "listAclPolicies"
-  | "getOwnAclPolicies"
-  | "getAclPolicy"
-  | "putAclPolicy"
-  | "deleteAclPolicy"
-  | "listAclRoles"
-  | "createAclRole"
-  | "getAclRoleByName"
-  | "getAclRole"
-  | "updateAclRole"
-  | "deleteAclRole"
-> = {
+export const aclPolicyHandlers = {
   listAclPolicies: (view, { identity, query }, context) => {
     requireAcl(context);
     const prefix = query.get("prefix") ?? "";
@@ -94,7 +81,7 @@ export const aclPolicyHandlers: Pick<
     const { index } = await context.propose("aclRoleDelete", { ids: [params.id] });
     return { index };
   },
-};
+} satisfies Partial<Handlers>;
 
 const hasPolicy = (identity: Identity, name: string): boolean =>
   identity.management || identity.policies.includes(name);

@@ -4,7 +4,7 @@ import { aclErrors, REPLICATED_TABLES, type ReplicationAnswer, type Row } from "
 import type { Handlers } from "./nomad-context.js";
 
 /** What other regions copy: whole rows, secrets included, for whoever shows a management token. */
-export const aclReplicationHandlers: Pick<Handlers, "readReplicated"> = {
+export const aclReplicationHandlers = {
   readReplicated: (view: ReadView, { params, query }) => {
     const replicated = Object.hasOwn(REPLICATED_TABLES, params.table) ? REPLICATED_TABLES[params.table] : undefined;
     if (replicated === undefined) throw aclErrors.notReplicated({ table: params.table });
@@ -19,4 +19,4 @@ export const aclReplicationHandlers: Pick<Handlers, "readReplicated"> = {
     const data: ReplicationAnswer = { Rows: rows, Keys: keys };
     return { data, index: view.tableIndex(replicated.table) };
   },
-};
+} satisfies Partial<Handlers>;

@@ -3,7 +3,7 @@ import { endpointEntries } from "@steppe/api";
 import type { Handlers } from "./nomad-context.js";
 
 /** What a caller may do, so that an interface offers that and nothing else. */
-export const aclRightHandlers: Pick<Handlers, "getOwnRights"> = {
+export const aclRightHandlers = {
   getOwnRights: (view, { identity, namespace }) => {
     // In all namespaces: what is allowed in some of them.
     const where = namespace === "*" ? undefined : namespace;
@@ -18,4 +18,4 @@ export const aclRightHandlers: Pick<Handlers, "getOwnRights"> = {
     const index = view.tableIndex("aclPolicies", "aclRoles", "aclTokens");
     return { data: { Management: identity.management, Operations }, index };
   },
-};
+} satisfies Partial<Handlers>;

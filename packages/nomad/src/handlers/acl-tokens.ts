@@ -40,18 +40,7 @@ const [ALL_TOKENS, GLOBAL_TOKENS] = [false, true].map((onlyGlobal) =>
 ) as [ReturnType<typeof listSource>, ReturnType<typeof listSource>];
 
 /** Tokens: making, reading, changing and deleting them. */
-export const aclTokenHandlers: Pick<
-  Handlers,
-  | "bootstrapAcl"
-  | "listAclTokens"
-  | "createAclToken"
-  | "getOwnAclToken"
-  | "createOneTimeToken"
-  | "exchangeOneTimeToken"
-  | "getAclToken"
-  | "updateAclToken"
-  | "deleteAclToken"
-> = {
+export const aclTokenHandlers = {
   bootstrapAcl: async (context, { body }) => {
     requireAcl(context);
     const { BootstrapSecret: secret } = decode(AclBootstrapRequestSchema, body ?? {});
@@ -124,7 +113,7 @@ export const aclTokenHandlers: Pick<
     const { index } = await context.propose("aclTokenDelete", { accessorIDs: [accessor] });
     return { index };
   },
-};
+} satisfies Partial<Handlers>;
 
 /** Makes a token, or changes the one that the body or the path names. */
 async function putToken(

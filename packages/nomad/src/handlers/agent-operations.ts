@@ -21,20 +21,7 @@ const SERF_PORT = 4648;
 const PROFILE_SECONDS_MAX = 60;
 
 /** What operators ask of and do to this very agent. */
-export const agentOperationHandlers: Pick<
-  Handlers,
-  | "listAgentServers"
-  | "setAgentServers"
-  | "joinServers"
-  | "forceLeave"
-  | "streamLogs"
-  | "exportLogs"
-  | "getHost"
-  | "reloadAgent"
-  | "getCommandLine"
-  | "getProfile"
-  | "getLicense"
-> = {
+export const agentOperationHandlers = {
   listAgentServers: (context) => ({
     data: context.client?.servers() ?? context.raft.configuration().map((peer) => peer.address),
   }),
@@ -100,7 +87,7 @@ export const agentOperationHandlers: Pick<
   },
 
   getLicense: () => ({ status: 204 }),
-};
+} satisfies Partial<Handlers>;
 
 /** What this agent answers, or the one that the query names. */
 function ofAgent(

@@ -10,7 +10,7 @@ import type { Handlers } from "./nomad-context.js";
 import type { Member } from "@steppe/peers";
 
 /** The agent that is asked: what it is, whom it knows, how it is. */
-export const agentHandlers: Pick<Handlers, "getAgent" | "listMembers" | "getAgentHealth" | "getMetrics"> = {
+export const agentHandlers = {
   getAgent: (context) => {
     const data: AgentSelf = {
       config: { ...context.config.agent },
@@ -43,7 +43,7 @@ export const agentHandlers: Pick<Handlers, "getAgent" | "listMembers" | "getAgen
   },
 
   getMetrics: ({ metrics }, { source, identity }) => shownMetrics(metrics, source, seriesFor(identity)),
-};
+} satisfies Partial<Handlers>;
 
 const health = ({ ok, message }: { ok: boolean; message: string }) => ({ message, ok });
 

@@ -49,7 +49,7 @@ const LISTS = new Map(
 );
 
 /** Allocations: listing, reading and stopping them. */
-export const allocationHandlers: Pick<Handlers, "listAllocations" | "getAllocation" | "stopAllocation"> = {
+export const allocationHandlers = {
   listAllocations: (_view, { query }) => {
     checkIDPrefix("alloc", query.get("prefix"));
     const { resources, taskStates } = stubOptions(query);
@@ -88,4 +88,4 @@ export const allocationHandlers: Pick<Handlers, "listAllocations" | "getAllocati
     });
     return { data: { EvalID: evaluation.ID, Index: index }, index };
   },
-};
+} satisfies Partial<Handlers>;

@@ -20,14 +20,14 @@ interface Kept {
 const kept = new WeakMap<ServerContext, Kept>();
 
 /** What all nodes use together. Each keeps its own history; a server adds them up when somebody looks. */
-export const clusterUsageHandlers: Pick<Handlers, "getClusterUsageHistory"> = {
+export const clusterUsageHandlers = {
   getClusterUsageHistory: async (context) => {
     const atMs = context.clock.monotonicMs();
     let known = kept.get(context);
     if (known === undefined || atMs - known.atMs > KEPT_MS) kept.set(context, (known = { atMs, answer: sum(context) }));
     return { data: await known.answer };
   },
-};
+} satisfies Partial<Handlers>;
 
 async function sum(context: ServerContext): Promise<ClusterUsageHistory> {
   const { state, clock } = context;

@@ -4,10 +4,7 @@ import { regionsOf } from "@steppe/peers";
 import type { Handlers } from "./nomad-context.js";
 
 /** The cluster: who leads, who votes, which regions there are, and housekeeping. */
-export const clusterHandlers: Pick<
-  Handlers,
-  "getLeader" | "listPeers" | "getStateHash" | "listRegions" | "collectGarbage" | "reconcileSummaries"
-> = {
+export const clusterHandlers = {
   getLeader: ({ raft }) => ({ data: raft.leader()?.address ?? "" }),
 
   listPeers: ({ raft }) => ({
@@ -32,4 +29,4 @@ export const clusterHandlers: Pick<
     await context.propose("reconcileSummaries", {});
     return {};
   },
-};
+} satisfies Partial<Handlers>;

@@ -21,10 +21,7 @@ import { errors } from "./errors.js";
 import { wholeID } from "./ids.js";
 
 /** What people decide about a deployment. */
-export const deploymentWriteHandlers: Pick<
-  Handlers,
-  "failDeployment" | "pauseDeployment" | "promoteDeployment" | "setDeploymentHealth" | "unblockDeployment"
-> = {
+export const deploymentWriteHandlers = {
   failDeployment: async (context, request) => {
     const deployment = activeDeployment(context, request, "fail");
     const reason = DeploymentStatusDescription.failedByUser;
@@ -123,7 +120,7 @@ export const deploymentWriteHandlers: Pick<
     });
     return answer(index, evaluation);
   },
-};
+} satisfies Partial<Handlers>;
 
 /** The body, whose DeploymentID must be that of the path where the body is about one. @throws 400 */
 function bodyOf(request: ParsedRequest<"id">): DeploymentRequest {

@@ -8,7 +8,7 @@ import { checkIDPrefix, wholeID } from "./ids.js";
 const LIST = listSource({ table: "deployments", order: "created", stub: shownDeployment });
 
 /** Deployments: listing and reading them. */
-export const deploymentHandlers: Pick<Handlers, "listDeployments" | "getDeployment" | "listDeploymentAllocations"> = {
+export const deploymentHandlers = {
   listDeployments: (_view, { query }) => {
     checkIDPrefix("deployment", query.get("prefix"));
     return LIST;
@@ -26,4 +26,4 @@ export const deploymentHandlers: Pick<Handlers, "listDeployments" | "getDeployme
     const id = wholeID("deployment", request.params.id);
     return allocationsOf(view, request, "byDeployment", id, view.get("deployments", id));
   },
-};
+} satisfies Partial<Handlers>;

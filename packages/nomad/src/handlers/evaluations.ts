@@ -23,10 +23,7 @@ const RELATED_MAX = 500;
 const DELETED_PER_ENTRY = 5000;
 
 /** Evaluations: listing, counting and reading them. */
-export const evaluationHandlers: Pick<
-  Handlers,
-  "listEvaluations" | "deleteEvaluations" | "countEvaluations" | "getEvaluation" | "listEvaluationAllocations"
-> = {
+export const evaluationHandlers = {
   listEvaluations: (_view, { query }) => {
     const job = query.get("job") ?? "";
     const status = query.get("status") ?? "";
@@ -83,7 +80,7 @@ export const evaluationHandlers: Pick<
     const id = wholeID("eval", request.params.id);
     return allocationsOf(view, request, "byEval", id, view.get("evaluations", id));
   },
-};
+} satisfies Partial<Handlers>;
 
 /** The id, if its evaluation may go. @throws 400, 404, 409 */
 function deletable(view: ReadView, text: string): string {

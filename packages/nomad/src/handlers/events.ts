@@ -8,7 +8,7 @@ import { errors } from "./errors.js";
 const MANAGEMENT = "management";
 
 /** What happens in this region, from this server's own state. */
-export const eventHandlers: Pick<Handlers, "streamEvents"> = {
+export const eventHandlers = {
   streamEvents: (context, request) => {
     if (context.events === undefined) throw errors.eventsOff();
     const { query, namespace, identity } = request;
@@ -24,7 +24,7 @@ export const eventHandlers: Pick<Handlers, "streamEvents"> = {
     });
     return { stream, contentType: format.contentType, headers: { "Cache-Control": "no-cache" } };
   },
-};
+} satisfies Partial<Handlers>;
 
 /** All topics need their capability; `*` and topics that nobody knows need the right to everything. */
 function mayRead(request: ParsedRequest, subscription: Subscription, identity: ParsedRequest["identity"]): boolean {

@@ -6,16 +6,13 @@ import type { Handlers } from "./nomad-context.js";
 import { type GossipAnswer, gossipErrors, type GossipOperation } from "@steppe/peers";
 
 /** The keys of the exchange of members, on all servers at once. */
-export const gossipKeyHandlers: Pick<
-  Handlers,
-  "listGossipKeys" | "installGossipKey" | "useGossipKey" | "removeGossipKey"
-> = {
+export const gossipKeyHandlers = {
   // A server that does not answer is no reason to show nothing of the others: `Messages` says so.
   listGossipKeys: async ({ agent }) => ({ data: shown(await agent.gossipKeys("list", "")) }),
   installGossipKey: (context, { body }) => change(context, "install", body),
   useGossipKey: (context, { body }) => change(context, "use", body),
   removeGossipKey: (context, { body }) => change(context, "remove", body),
-};
+} satisfies Partial<Handlers>;
 
 /** @throws `gossipFailed` where not every server has done it: trying again does no harm */
 async function change({ agent }: ServerContext, operation: GossipOperation, body: unknown): Promise<LocalResult> {

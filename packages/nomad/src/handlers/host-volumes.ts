@@ -26,10 +26,7 @@ const PLUGIN = "mkdir";
 const ANSWER_BYTES_MAX = 1024 * 1024;
 
 /** Volumes that are made on a node, or made known, while the cluster runs. The leader orders, the node's agent does it. */
-export const hostVolumeHandlers: Pick<
-  Handlers,
-  "getHostVolume" | "createHostVolume" | "registerHostVolume" | "deleteHostVolume"
-> = {
+export const hostVolumeHandlers = {
   getHostVolume: (view, request) => {
     const row = view.get("hostVolumes", request.params.id.toLowerCase());
     if (row === undefined) return { missing: "volume not found", index: view.tableIndex("hostVolumes") };
@@ -59,7 +56,7 @@ export const hostVolumeHandlers: Pick<
     const { index } = await context.propose("hostVolumeDelete", { id: volume.ID });
     return { data: {}, index };
   },
-};
+} satisfies Partial<Handlers>;
 
 /** What lists show of a volume. */
 export function hostVolumeStub(volume: DynamicHostVolume) {

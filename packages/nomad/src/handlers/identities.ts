@@ -10,7 +10,7 @@ import { errors } from "./errors.js";
 const REQUESTS_MAX = 10_000;
 
 /** What a node agent asks for in the name of its tasks: proofs of who they are. */
-export const identityHandlers: Pick<Handlers, "signIdentities"> = {
+export const identityHandlers = {
   signIdentities: async (context, request) => {
     const node = provenNode(context.state, request);
     const { Requests: requests } = decode(IdentitiesRequestSchema, request.body ?? {});
@@ -28,4 +28,4 @@ export const identityHandlers: Pick<Handlers, "signIdentities"> = {
     }
     return { data: { Identities } };
   },
-};
+} satisfies Partial<Handlers>;

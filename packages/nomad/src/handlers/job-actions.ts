@@ -9,7 +9,7 @@ import { errors } from "./errors.js";
 import { wholeID } from "./ids.js";
 
 /** The commands that a job's authors have prepared for its tasks, and running them. */
-export const jobActionHandlers: Pick<Handlers, "listJobActions" | "runJobAction"> = {
+export const jobActionHandlers = {
   listJobActions: (view, { params, namespace }) => {
     const job = view.get("jobs", jobKey(namespace, params.id));
     if (!job) throw errors.unknownJob({ jobID: params.id });
@@ -38,7 +38,7 @@ export const jobActionHandlers: Pick<Handlers, "listJobActions" | "runJobAction"
     const url = `/v1/client/allocation/${alloc.ID}/exec?${query.toString()}`;
     return await context.nodeAgents.serve(node, readdressed(request.source, url));
   },
-};
+} satisfies Partial<Handlers>;
 
 const actionsOf = (job: Job) =>
   job.TaskGroups.flatMap((group) =>

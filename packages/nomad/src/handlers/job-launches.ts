@@ -31,7 +31,7 @@ interface Dispatch {
 }
 
 /** Launches of periodic and parameterized jobs. */
-export const jobLaunchHandlers: Pick<Handlers, "forcePeriodicJob" | "dispatchJob" | "dispatchJobPayload"> = {
+export const jobLaunchHandlers = {
   forcePeriodicJob: async (context, { params, namespace }) => {
     const job = context.state.get("jobs", jobKey(namespace, params.id));
     if (!job) throw errors.jobNotFound();
@@ -56,7 +56,7 @@ export const jobLaunchHandlers: Pick<Handlers, "forcePeriodicJob" | "dispatchJob
     const payload = rawBody && rawBody.length > 0 ? rawBody.toString("base64") : null;
     return dispatch(context, request, { payload, meta: {}, idPrefix: "", priority: 0 });
   },
-};
+} satisfies Partial<Handlers>;
 
 async function dispatch(
   context: ServerContext,

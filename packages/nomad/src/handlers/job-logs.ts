@@ -25,7 +25,7 @@ interface Output {
 }
 
 /** What all tasks of a job write, over one connection. */
-export const jobLogHandlers: Pick<Handlers, "streamJobLogs"> = {
+export const jobLogHandlers = {
   streamJobLogs: async (context, request) => {
     // Any server may be asked, also one that has not heard of the job yet.
     await context.raft.readIndex();
@@ -36,7 +36,7 @@ export const jobLogHandlers: Pick<Handlers, "streamJobLogs"> = {
     void joined.run(query.get("follow") === "true").finally(() => stream.end());
     return { stream, contentType: "application/json", headers: { "Cache-Control": "no-cache" } };
   },
-};
+} satisfies Partial<Handlers>;
 
 class JoinedLogs {
   readonly #context: ServerContext;

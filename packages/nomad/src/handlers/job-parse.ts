@@ -13,7 +13,7 @@ const errors = defineErrors({
 const parser = new JobParser();
 
 /** Job files in HCL. They are parsed in a thread of their own: no file holds up what else the server does. */
-export const jobParseHandlers: Pick<Handlers, "parseJob"> = {
+export const jobParseHandlers = {
   parseJob: async (_context, request) => {
     const body = decodeInput(JobParseRequestSchema, request.body ?? {});
     if (!body.JobHCL) throw errors.empty();
@@ -32,4 +32,4 @@ export const jobParseHandlers: Pick<Handlers, "parseJob"> = {
       throw errors.unparsable({ reason: error.message }, error);
     }
   },
-};
+} satisfies Partial<Handlers>;

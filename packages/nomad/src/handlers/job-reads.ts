@@ -12,10 +12,7 @@ import { pageOf } from "./pages.js";
 const placeOf = ({ CreateIndex, ID }: Allocation): string => `${String(CreateIndex).padStart(16, "0")}.${ID}`;
 
 /** What is known about one job. */
-export const jobReadHandlers: Pick<
-  Handlers,
-  "getJob" | "listJobAllocations" | "listJobEvaluations" | "getJobSummary" | "listJobDeployments" | "getJobDeployment"
-> = {
+export const jobReadHandlers = {
   getJob: (view, { params, namespace }) => {
     const key = jobKey(namespace, params.id);
     const row = view.get("jobs", key);
@@ -73,4 +70,4 @@ export const jobReadHandlers: Pick<
     if (row) return { row, render: shownDeployment, index: row.ModifyIndex };
     return { data: null, index: view.valueIndex("deployments", "byJob", key) };
   },
-};
+} satisfies Partial<Handlers>;

@@ -26,10 +26,10 @@ import { healthOf } from "../job-health.js";
 import { nextTokenHeader } from "./pages.js";
 
 /** Jobs with what a page about them shows: the ones that changed last first. */
-export const jobStatusHandlers: Pick<Handlers, "listJobStatuses" | "queryJobStatuses"> = {
+export const jobStatusHandlers = {
   listJobStatuses: (view, request, { clock }) => statuses(view, request, clock.nowMs()),
   queryJobStatuses: (view, request, { clock }) => statuses(view, request, clock.nowMs()),
-};
+} satisfies Partial<Handlers>;
 
 interface Wanted {
   readonly keys: ReadonlySet<string>;

@@ -23,10 +23,7 @@ import { errors } from "./errors.js";
 import { jobEvaluation } from "@steppe/leader";
 
 /** A job's versions: what differs between them, their names, their sources, and going back to one. */
-export const jobVersionHandlers: Pick<
-  Handlers,
-  "listJobVersions" | "revertJob" | "setJobStability" | "tagJobVersion" | "untagJobVersion" | "getJobSubmission"
-> = {
+export const jobVersionHandlers = {
   listJobVersions: (view, { params, namespace, query }) => {
     const key = jobKey(namespace, params.id);
     const versions = versionsOf(view, key);
@@ -116,7 +113,7 @@ export const jobVersionHandlers: Pick<
     if (!row) return { missing: "job source not found", index: view.rowIndex("jobSubmissions", key) };
     return { row, index: row.JobModifyIndex };
   },
-};
+} satisfies Partial<Handlers>;
 
 /** The versions that are kept, the current one first. */
 function versionsOf(view: ReadView, key: string): Job[] {

@@ -47,10 +47,7 @@ const JOB_LISTS = [
 ] as const;
 
 /** Jobs: listing, registering, checking, stopping and evaluating them. */
-export const jobHandlers: Pick<
-  Handlers,
-  "listJobs" | "registerJob" | "updateJob" | "validateJob" | "deregisterJob" | "evaluateJob"
-> = {
+export const jobHandlers = {
   listJobs: (_view, { query }) => JOB_LISTS[query.bool("counts") ? 1 : 0][query.bool("meta") ? 1 : 0],
 
   registerJob: (context, request) => register(context, request),
@@ -125,7 +122,7 @@ export const jobHandlers: Pick<
     };
     return { data, index };
   },
-};
+} satisfies Partial<Handlers>;
 
 function evaluableJob({ state }: ServerContext, { params, namespace }: ParsedRequest<"id">): Job {
   const job = state.get("jobs", jobKey(namespace, params.id));

@@ -5,10 +5,7 @@ import type { Handlers } from "./nomad-context.js";
 import { keyringErrors, KeyState, sealingKeys } from "@steppe/access";
 
 /** Root keys: which there are, rotation, and the public halves that others verify identities with. */
-export const keyringHandlers: Pick<
-  Handlers,
-  "listRootKeys" | "rotateRootKey" | "deleteRootKey" | "getSigningKeys" | "getOidcConfiguration"
-> = {
+export const keyringHandlers = {
   listRootKeys: (view) => ({
     rows: [...view.scan("rootKeys")],
     render: keyMetadata,
@@ -45,7 +42,7 @@ export const keyringHandlers: Pick<
     const keys = [...view.scan("rootKeys")];
     const active = keys.find((key) => key.State === KeyState.active);
     // A new key is to be known everywhere before the next rotation.
-    const endMs = (active?.CreateTime ?? 0) / 1e6 + config.keyRotationMs;
+    const endMs = (active?.CreateTime ?? 0) / 1e6 + config.settings.root_key_rotation_threshold;
     const maxAge = Math.max(60, Math.floor((endMs - clock.nowMs()) / 2000));
     return {
       data: { keys: keys.map((key) => key.PublicKey) },
@@ -55,7 +52,7 @@ export const keyringHandlers: Pick<
   },
 
   getOidcConfiguration: ({ config }) => {
-    const { oidcIssuer: issuer } = config;
+    const issuer = config.settings.oidc_issuer;
     if (issuer === "") throw keyringErrors.issuerDisabled();
     return {
       data: {
@@ -67,7 +64,7 @@ export const keyringHandlers: Pick<
       },
     };
   },
-};
+} satisfies Partial<Handlers>;
 
 /** What is no secret, not even sealed. */
 function keyMetadata({ KeyID, Algorithm, CreateTime, CreateIndex, ModifyIndex, State, PublishTime }: RootKey) {

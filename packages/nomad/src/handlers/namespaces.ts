@@ -31,21 +31,7 @@ const POOLS = listSource({
 });
 
 /** Namespaces and node pools. */
-export const namespaceHandlers: Pick<
-  Handlers,
-  | "listNamespaces"
-  | "createNamespace"
-  | "getNamespace"
-  | "putNamespace"
-  | "deleteNamespace"
-  | "listNodePools"
-  | "createNodePool"
-  | "getNodePool"
-  | "putNodePool"
-  | "deleteNodePool"
-  | "listNodePoolNodes"
-  | "listNodePoolJobs"
-> = {
+export const namespaceHandlers = {
   listNamespaces: (view, { identity, query }) => {
     const prefix = query.get("prefix") ?? "";
     const rows = [...view.scan("namespaces", { prefix })].filter((row) => identity.knowsNamespace(row.Name));
@@ -118,7 +104,7 @@ export const namespaceHandlers: Pick<
       variant: pool,
     });
   },
-};
+} satisfies Partial<Handlers>;
 
 /** The pool whose nodes or jobs are listed. @throws 400, 403, 404 */
 function listedPool(view: ReadView, { identity, params, query }: ParsedRequest<"name">): string {

@@ -34,10 +34,7 @@ import { checkIntroduction, newIdentity } from "./node-introductions.js";
 const REPORTED: readonly string[] = [NodeStatus.initializing, NodeStatus.ready, NodeStatus.down];
 
 /** What node agents call, authorized by their node's secret. */
-export const nodeAgentHandlers: Pick<
-  Handlers,
-  "registerNode" | "heartbeatNode" | "listNodeAssignments" | "updateNodeAllocations"
-> = {
+export const nodeAgentHandlers = {
   registerNode: async (context, request) => {
     const body = decode(NodeRegisterRequestSchema, request.body ?? {});
     const node = checkedNode(request, body.Node);
@@ -116,7 +113,7 @@ export const nodeAgentHandlers: Pick<
     });
     return written(index, {});
   },
-};
+} satisfies Partial<Handlers>;
 
 /** What a drain says of itself that a node asked for as its agent stopped. */
 const SHUTDOWN = { message: "the agent stops" };

@@ -9,7 +9,7 @@ const NAME = /^[^\u0000-\u001f]{0,256}$/;
 const DEFAULT_POOL = "default";
 
 /** How new nodes are let in. */
-export const introductionHandlers: Pick<Handlers, "createIntroductionToken"> = {
+export const introductionHandlers = {
   createIntroductionToken: async (context, request) => {
     const body = decode(IntroductionTokenRequestSchema, request.body ?? {});
     if (!NAME.test(body.NodeName) || !NAME.test(body.NodePool)) throw errors.introductionName();
@@ -21,7 +21,7 @@ export const introductionHandlers: Pick<Handlers, "createIntroductionToken"> = {
     const nodePool = body.NodePool === "" ? DEFAULT_POOL : body.NodePool;
     return { data: { JWT: await context.nodeIdentities.introduce({ nodeName: body.NodeName, nodePool, lifetimeMs }) } };
   },
-};
+} satisfies Partial<Handlers>;
 
 /** In milliseconds: undefined where none is given, NaN for what is none. */
 function lifetimeOf(ttl: unknown): number | undefined {
@@ -58,6 +58,6 @@ export async function newIdentity(context: ServerContext, node: Node): Promise<s
   const { state, keyring, nodeIdentities, config } = context;
   if (!keyring.hasActive()) return undefined;
   const ttlNs = state.get("nodePools", node.NodePool)?.NodeIdentityTTL ?? 0;
-  const lifetimeMs = ttlNs > 0 ? ttlNs / 1e6 : config.keyRotationMs;
+  const lifetimeMs = ttlNs > 0 ? ttlNs / 1e6 : config.settings.root_key_rotation_threshold;
   return await nodeIdentities.identify(node, lifetimeMs);
 }

@@ -37,10 +37,7 @@ const LISTS = new Map(
 );
 
 /** Nodes: listing, reading, draining and forgetting them. */
-export const nodeHandlers: Pick<
-  Handlers,
-  "listNodes" | "getNode" | "listNodeAllocations" | "setNodeEligibility" | "drainNode" | "evaluateNode" | "purgeNode"
-> = {
+export const nodeHandlers = {
   listNodes: (_view, { query }) => {
     checkIDPrefix("node", query.get("prefix"));
     const key = `${fieldFlag(query, "resources")},${fieldFlag(query, "os")},${query.bool("meta") ?? false}`;
@@ -120,7 +117,7 @@ export const nodeHandlers: Pick<
     const { index } = await context.propose("nodeDelete", { nodeIDs: [node.ID], evaluations });
     return { data: { ...updateAnswer(context, index, evaluations, ""), NodeModifyIndex: index }, index };
   },
-};
+} satisfies Partial<Handlers>;
 
 /** A flag among the fields that a list may add. @throws 400 with the list's own text */
 function fieldFlag(query: Query, name: string): boolean {

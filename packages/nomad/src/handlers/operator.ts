@@ -23,20 +23,7 @@ import { errors } from "./errors.js";
 import type { Handlers } from "./nomad-context.js";
 
 /** The cluster itself: Raft's configuration, the scheduler's, the autopilot's, and snapshots. */
-export const operatorHandlers: Pick<
-  Handlers,
-  | "getRaftConfiguration"
-  | "removeRaftPeer"
-  | "transferLeadership"
-  | "checkVaultUpgrade"
-  | "getSchedulerConfiguration"
-  | "setSchedulerConfiguration"
-  | "getAutopilotConfiguration"
-  | "setAutopilotConfiguration"
-  | "getAutopilotHealth"
-  | "saveSnapshot"
-  | "restoreSnapshot"
-> = {
+export const operatorHandlers = {
   getRaftConfiguration: (view, _request, { raft, config }) => {
     const leader = raft.leader()?.id;
     const servers = raft.configuration().map((peer) => ({
@@ -83,7 +70,7 @@ export const operatorHandlers: Pick<
   getAutopilotHealth: readAutopilotHealth,
   saveSnapshot,
   restoreSnapshot,
-};
+} satisfies Partial<Handlers>;
 
 /** The configuration in a body; what is absent is off, or the default algorithm. @throws 400 */
 function schedulerConfig(body: unknown): SchedulerConfig {

@@ -25,7 +25,7 @@ import { jobEvaluation } from "@steppe/leader";
 import { admit, checkedInput, keepResources } from "./registration.js";
 
 /** What would be if a job were registered. */
-export const planHandlers: Pick<Handlers, "planJob"> = {
+export const planHandlers = {
   planJob: async (context, request) => {
     const body = decodeInput(JobPlanRequestSchema, request.body ?? {});
     const input = checkedInput(body.Job, request.params.id);
@@ -59,7 +59,7 @@ export const planHandlers: Pick<Handlers, "planJob"> = {
     };
     return { data, index };
   },
-};
+} satisfies Partial<Handlers>;
 
 function nothingToDo(job: Job): PlanAnnotations {
   const updates = job.TaskGroups.map(({ Name }) => [Name, decode(DesiredUpdatesSchema, {})] as const);

@@ -7,7 +7,7 @@ import { errors } from "./errors.js";
 import { wholeID } from "./ids.js";
 
 /** What reaches a node agent from the disk of another: through a server, which knows whose allocation replaces whose. */
-export const previousDiskHandlers: Pick<Handlers, "fetchPreviousDisk"> = {
+export const previousDiskHandlers = {
   /** 409: ask again. 404: there is nothing to be had any more. */
   fetchPreviousDisk: async (context, request) => {
     // The agent may have heard of its allocation from a server that is ahead of this one.
@@ -35,4 +35,4 @@ export const previousDiskHandlers: Pick<Handlers, "fetchPreviousDisk"> = {
       throw errors.diskOutOfReach({ name: owner.Name }, error);
     }
   },
-};
+} satisfies Partial<Handlers>;

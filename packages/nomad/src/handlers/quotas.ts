@@ -13,10 +13,7 @@ const DEVICES_MAX = 64;
 const BYTES_PER_MB = 1024 * 1024;
 
 /** Quotas and what is taken of them. */
-export const quotaHandlers: Pick<
-  Handlers,
-  "listQuotas" | "createQuota" | "getQuota" | "putQuota" | "deleteQuota" | "listQuotaUsages" | "getQuotaUsage"
-> = {
+export const quotaHandlers = {
   listQuotas: (view, request) => ({
     rows: [...view.scan("quotas", { prefix: request.query.get("prefix") ?? "" })].filter(readableIn(view, request)),
     index: view.tableIndex("quotas"),
@@ -52,7 +49,7 @@ export const quotaHandlers: Pick<
     const index = Math.max(view.rowIndex("quotaUsages", name), view.rowIndex("quotas", name));
     return row ? { data: usageAnswer(view, row, request.region), index } : { missing: "Quota not found", index };
   },
-};
+} satisfies Partial<Handlers>;
 
 /** Who may read quotas may read all; others those of the namespaces in which they have some right. */
 function readableIn(view: ReadView, { identity }: ParsedRequest): (row: { Name: string }) => boolean {

@@ -41,7 +41,7 @@ let document: string | undefined;
 const files = new Map<string, string>();
 
 /** The API's own description, and a page to read it, which needs nothing from elsewhere. */
-export const referenceHandlers: Pick<Handlers, "getOpenApi" | "getReference" | "getReferenceFile"> = {
+export const referenceHandlers = {
   getOpenApi: ({ config }) => {
     document ??= JSON.stringify(
       openApiDocument(endpointEntries, {
@@ -63,7 +63,7 @@ export const referenceHandlers: Pick<Handlers, "getOpenApi" | "getReference" | "
     if (text === undefined) files.set(file, (text = readFileSync(join(agent.referenceDirectory, file), "utf8")));
     return page(text, TYPES[file.slice(file.lastIndexOf(".") + 1)] ?? "text/plain");
   },
-};
+} satisfies Partial<Handlers>;
 
 function page(text: string, contentType: string): LocalResult {
   const headers = { "Content-Security-Policy": POLICY, "X-Content-Type-Options": "nosniff" };

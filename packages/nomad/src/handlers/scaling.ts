@@ -22,88 +22,85 @@ import { errors } from "./errors.js";
 import { jobEvaluation } from "@steppe/leader";
 
 /** Counts of groups, the bounds of them, and what was done to them. */
-export const scalingHandlers: Pick<Handlers, "getJobScale" | "scaleJob" | "listScalingPolicies" | "getScalingPolicy"> =
-  {
-    getJobScale: (view, { params, namespace }) => {
-      const key = jobKey(namespace, params.id);
-      const job = view.get("jobs", key);
-      if (!job) return { missing: "job not found", index: view.rowIndex("jobs", key) };
-      const events = view.get("scalingEvents", key);
-      const allocs = view.byIndex("allocations", "byJob", key);
-      const index = allocs
-        .map((alloc) => alloc.ModifyIndex)
-        .reduce((most, each) => Math.max(most, each), Math.max(job.ModifyIndex, events?.ModifyIndex ?? 0));
-      const groups = job.TaskGroups.map((group) => [
-        group.Name,
-        { ...groupScale(job, group, allocs), Events: events?.ScalingEvents[group.Name] ?? null },
-      ]);
-      const data = {
-        JobID: job.ID,
-        Namespace: job.Namespace,
-        JobCreateIndex: job.CreateIndex,
-        JobModifyIndex: job.ModifyIndex,
-        JobStopped: job.Stop,
-        TaskGroups: Object.fromEntries(groups) as unknown,
-      };
-      return { data, index };
-    },
+export const scalingHandlers = {
+  getJobScale: (view, { params, namespace }) => {
+    const key = jobKey(namespace, params.id);
+    const job = view.get("jobs", key);
+    if (!job) return { missing: "job not found", index: view.rowIndex("jobs", key) };
+    const events = view.get("scalingEvents", key);
+    const allocs = view.byIndex("allocations", "byJob", key);
+    const index = allocs
+      .map((alloc) => alloc.ModifyIndex)
+      .reduce((most, each) => Math.max(most, each), Math.max(job.ModifyIndex, events?.ModifyIndex ?? 0));
+    const groups = job.TaskGroups.map((group) => [
+      group.Name,
+      { ...groupScale(job, group, allocs), Events: events?.ScalingEvents[group.Name] ?? null },
+    ]);
+    const data = {
+      JobID: job.ID,
+      Namespace: job.Namespace,
+      JobCreateIndex: job.CreateIndex,
+      JobModifyIndex: job.ModifyIndex,
+      JobStopped: job.Stop,
+      TaskGroups: Object.fromEntries(groups) as unknown,
+    };
+    return { data, index };
+  },
 
-    scaleJob: async (context, { params, namespace, body }) => {
-      const asked = decode(JobScaleRequestSchema, body ?? {});
-      if (params.id === "") throw errors.jobIDMissing();
-      const name = asked.Target?.["Group"] ?? "";
-      if (name === "") throw errors.scaleGroupMissing();
-      if (asked.Target?.["Job"] && asked.Target["Job"] !== params.id) throw errors.jobIDMismatch();
-      const job = context.state.get("jobs", jobKey(namespace, params.id));
-      if (!job) throw errors.namedJobNotFound({ jobID: params.id });
-      const group = job.TaskGroups.find((other) => other.Name === name);
-      if (!group) throw errors.scaleGroupUnknown({ group: name });
-      checkCount(job, group, asked);
-      const changes = asked.Count !== null;
-      const evaluation = changes && needsEvaluation(job) ? jobEvaluation(context, job, EvalTrigger.jobScaling) : null;
-      const timeNs = nowNs(context.clock);
-      const { Message, Error, Meta, Count } = asked;
-      const { index, result } = await context.propose("jobScale", {
-        namespace,
-        jobID: job.ID,
-        group: name,
-        count: Count,
-        event: { Time: timeNs, Count, Message, Error, Meta, EvalID: evaluation?.ID ?? null },
-        evaluation,
-        enforceIndex: asked.EnforceIndex ? asked.JobModifyIndex : null,
-        submitTimeNs: timeNs,
-      });
-      const data = {
-        EvalID: evaluation?.ID ?? "",
-        EvalCreateIndex: evaluation ? index : 0,
-        JobModifyIndex: result.jobModifyIndex,
-        Warnings: "",
-        ...readMeta(index),
-      };
-      return { data, index };
-    },
+  scaleJob: async (context, { params, namespace, body }) => {
+    const asked = decode(JobScaleRequestSchema, body ?? {});
+    if (params.id === "") throw errors.jobIDMissing();
+    const name = asked.Target?.["Group"] ?? "";
+    if (name === "") throw errors.scaleGroupMissing();
+    if (asked.Target?.["Job"] && asked.Target["Job"] !== params.id) throw errors.jobIDMismatch();
+    const job = context.state.get("jobs", jobKey(namespace, params.id));
+    if (!job) throw errors.namedJobNotFound({ jobID: params.id });
+    const group = job.TaskGroups.find((other) => other.Name === name);
+    if (!group) throw errors.scaleGroupUnknown({ group: name });
+    checkCount(job, group, asked);
+    const changes = asked.Count !== null;
+    const evaluation = changes && needsEvaluation(job) ? jobEvaluation(context, job, EvalTrigger.jobScaling) : null;
+    const timeNs = nowNs(context.clock);
+    const { Message, Error, Meta, Count } = asked;
+    const { index, result } = await context.propose("jobScale", {
+      namespace,
+      jobID: job.ID,
+      group: name,
+      count: Count,
+      event: { Time: timeNs, Count, Message, Error, Meta, EvalID: evaluation?.ID ?? null },
+      evaluation,
+      enforceIndex: asked.EnforceIndex ? asked.JobModifyIndex : null,
+      submitTimeNs: timeNs,
+    });
+    const data = {
+      EvalID: evaluation?.ID ?? "",
+      EvalCreateIndex: evaluation ? index : 0,
+      JobModifyIndex: result.jobModifyIndex,
+      Warnings: "",
+      ...readMeta(index),
+    };
+    return { data, index };
+  },
 
-    listScalingPolicies: (view, { namespace, query, identity, endpoint }) => {
-      const [job, type] = [query.get("job") ?? "", query.get("type") ?? ""];
-      const capabilities = endpoint.capability.split("|");
-      const seen = (space: string): boolean =>
-        namespace === "*" ? capabilities.some((capability) => identity.allows(capability, space)) : space === namespace;
-      const rows = [...view.scan("scalingPolicies")].filter(
-        ({ Target, Type }) =>
-          seen(namespaceOf(Target)) &&
-          (job === "" || Target?.["Job"] === job) &&
-          (type === "" || Type.startsWith(type)),
-      );
-      return { data: rows.map(policyStub), index: view.tableIndex("scalingPolicies") };
-    },
+  listScalingPolicies: (view, { namespace, query, identity, endpoint }) => {
+    const [job, type] = [query.get("job") ?? "", query.get("type") ?? ""];
+    const capabilities = endpoint.capability.split("|");
+    const seen = (space: string): boolean =>
+      namespace === "*" ? capabilities.some((capability) => identity.allows(capability, space)) : space === namespace;
+    const rows = [...view.scan("scalingPolicies")].filter(
+      ({ Target, Type }) =>
+        seen(namespaceOf(Target)) && (job === "" || Target?.["Job"] === job) && (type === "" || Type.startsWith(type)),
+    );
+    return { data: rows.map(policyStub), index: view.tableIndex("scalingPolicies") };
+  },
 
-    getScalingPolicy: (view, request) => {
-      const row = view.get("scalingPolicies", request.params.id);
-      if (!row) return { missing: "policy not found", index: view.rowIndex("scalingPolicies", request.params.id) };
-      requireNamespace(request, namespaceOf(row.Target));
-      return { row, index: row.ModifyIndex };
-    },
-  };
+  getScalingPolicy: (view, request) => {
+    const row = view.get("scalingPolicies", request.params.id);
+    if (!row) return { missing: "policy not found", index: view.rowIndex("scalingPolicies", request.params.id) };
+    requireNamespace(request, namespaceOf(row.Target));
+    return { row, index: row.ModifyIndex };
+  },
+} satisfies Partial<Handlers>;
 
 /** What a group wants and has: allocations that are not over count. */
 function groupScale(job: Job, group: TaskGroup, allocs: readonly Allocation[]): Record<string, number> {

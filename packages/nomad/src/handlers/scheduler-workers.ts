@@ -9,29 +9,28 @@ import { errors } from "./errors.js";
 const CORE = "_core";
 
 /** What schedules on this server. There is one loop, of the leader's, for all kinds of jobs that are switched on here. */
-export const schedulerWorkerHandlers: Pick<Handlers, "listSchedulers" | "getSchedulerWorkers" | "setSchedulerWorkers"> =
-  {
-    listSchedulers: (context) => {
-      const { state, raft, config, members, duties } = context;
-      const paused = state.get("schedulerConfig", "config")?.PauseEvalBroker === true;
-      const status = !raft.isLeader() ? "Stopped" : paused ? "Paused" : "Started";
-      const worker = { id: config.id, enabled_schedulers: enabled(context), status, workload_status: status };
-      return {
-        data: { server_id: members.self().name, schedulers: duties.schedulerKinds().length === 0 ? [] : [worker] },
-      };
-    },
+export const schedulerWorkerHandlers = {
+  listSchedulers: (context) => {
+    const { state, raft, config, members, duties } = context;
+    const paused = state.get("schedulerConfig", "config")?.PauseEvalBroker === true;
+    const status = !raft.isLeader() ? "Stopped" : paused ? "Paused" : "Started";
+    const worker = { id: config.id, enabled_schedulers: enabled(context), status, workload_status: status };
+    return {
+      data: { server_id: members.self().name, schedulers: duties.schedulerKinds().length === 0 ? [] : [worker] },
+    };
+  },
 
-    getSchedulerWorkers: (context) => ({ data: workers(context) }),
+  getSchedulerWorkers: (context) => ({ data: workers(context) }),
 
-    setSchedulerWorkers: (context, { body }) => {
-      const { num_schedulers: count, enabled_schedulers: names } = decode(SchedulerWorkersRequestSchema, body);
-      if (count < 0) throw errors.schedulerCount();
-      const stranger = names?.find((name) => name !== CORE && !SCHEDULER_KINDS.includes(name));
-      if (stranger !== undefined) throw errors.schedulerKind({ name: stranger });
-      context.duties.setSchedulerKinds(count === 0 ? [] : (names ?? []));
-      return { data: workers(context) };
-    },
-  };
+  setSchedulerWorkers: (context, { body }) => {
+    const { num_schedulers: count, enabled_schedulers: names } = decode(SchedulerWorkersRequestSchema, body);
+    if (count < 0) throw errors.schedulerCount();
+    const stranger = names?.find((name) => name !== CORE && !SCHEDULER_KINDS.includes(name));
+    if (stranger !== undefined) throw errors.schedulerKind({ name: stranger });
+    context.duties.setSchedulerKinds(count === 0 ? [] : (names ?? []));
+    return { data: workers(context) };
+  },
+} satisfies Partial<Handlers>;
 
 const enabled = ({ duties }: ServerContext): string[] => [CORE, ...duties.schedulerKinds()];
 

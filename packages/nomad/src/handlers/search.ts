@@ -14,7 +14,7 @@ const FUZZY_TEXT_MIN = 2;
 const NAMES_MAX = 100_000;
 
 /** Search by the beginning of ids, and by parts of names. */
-export const searchHandlers: Pick<Handlers, "search" | "fuzzySearch"> = {
+export const searchHandlers = {
   search: (view, request) => {
     const { Prefix: prefix, Context, Namespace } = decode(SearchRequestSchema, request.body ?? {});
     const namespace = namespaceOf(request, Namespace);
@@ -47,7 +47,7 @@ export const searchHandlers: Pick<Handlers, "search" | "fuzzySearch"> = {
     }
     return answer(view, contexts, matches, truncations);
   },
-};
+} satisfies Partial<Handlers>;
 
 function answer(
   view: ReadView,

@@ -28,10 +28,7 @@ const LIST = listSource({
 });
 
 /** Variables: their items are encrypted before they are proposed, and decrypted for who may read them. */
-export const variableHandlers: Pick<
-  Handlers,
-  "listVariables" | "getVariable" | "getUnnamedVariable" | "putVariable" | "deleteVariable"
-> = {
+export const variableHandlers = {
   listVariables: () => LIST,
 
   getUnnamedVariable: () => {
@@ -76,7 +73,7 @@ export const variableHandlers: Pick<
     if (result.conflict) return conflict(context, request, result, index);
     return { status: 204, index };
   },
-};
+} satisfies Partial<Handlers>;
 
 type VariableRequest = ParsedRequest<"path">;
 

@@ -8,16 +8,7 @@ import { hostVolumeHandlers, hostVolumeStub } from "./host-volumes.js";
 const NONE: ReadResult = { data: [], index: 1 };
 
 /** Volumes and the plugins that make them: host volumes, and true answers about a cluster without CSI. */
-export const volumeHandlers: Pick<
-  Handlers,
-  | "listVolumes"
-  | "getCSIVolume"
-  | "listVolumeClaims"
-  | "deleteVolumeClaim"
-  | "listPlugins"
-  | "getPlugin"
-  | keyof typeof hostVolumeHandlers
-> = {
+export const volumeHandlers = {
   ...hostVolumeHandlers,
   listVolumes: (_view, { query, identity, namespace }) => {
     const type = query.get("type") ?? "csi";
@@ -42,4 +33,4 @@ export const volumeHandlers: Pick<
   deleteVolumeClaim: () => Promise.reject(errors.claimNotFound()),
   listPlugins: () => NONE,
   getPlugin: () => ({ missing: "plugin not found", index: 1 }),
-};
+} satisfies Partial<Handlers>;

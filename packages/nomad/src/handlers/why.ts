@@ -42,7 +42,7 @@ const WhatIfSchema = struct("WhatIf", {
 });
 
 /** Why allocations are where they are, or nowhere. Answered by the server that is asked, from its state, with or without a leader. */
-export const whyHandlers: Pick<Handlers, "explainJob" | "explainEvaluation"> = {
+export const whyHandlers = {
   explainJob: async (context, request) => {
     const view = context.state.snapshotView();
     const job = view.get("jobs", jobKey(request.namespace, request.params.id));
@@ -69,7 +69,7 @@ export const whyHandlers: Pick<Handlers, "explainJob" | "explainEvaluation"> = {
     const now = job ? await explained(context, request, view, job, id) : goneJob(view, evaluation);
     return { data: { ...recorded, ...now } };
   },
-};
+} satisfies Partial<Handlers>;
 
 /** Of a job that was purged only what the evaluation noted is left. */
 function goneJob(view: ReadView, { JobID, Namespace }: { JobID: string; Namespace: string }): Explanation {

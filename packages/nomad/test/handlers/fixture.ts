@@ -31,6 +31,7 @@ import {
   type ServerContext,
   type ServerKeys,
   WorkloadIdentities,
+  SERVER_SETTINGS,
 } from "@steppe/access";
 import { handlers } from "../../src/handlers/index.js";
 import type { NomadContext } from "../../src/handlers/nomad-context.js";
@@ -123,12 +124,8 @@ export class TestServer {
         version: "0.1.0",
         httpAddress: SELF.httpAddress,
         rpcAddress: SELF.rpcAddress,
-        minHeartbeatTTLMs: 10_000,
-        maxHeartbeatsPerSecond: 50,
-        heartbeatGraceMs: 10_000,
-        oidcIssuer: "",
+        settings: SERVER_SETTINGS.settle({}),
         introduction: { enforcement: "none", defaultTTLMs: 5 * 60_000, maxTTLMs: 30 * 60_000 },
-        keyRotationMs: 720 * 3600_000,
         agent: { Region: "global" },
       },
       state: this.state,

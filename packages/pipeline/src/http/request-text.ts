@@ -1,5 +1,7 @@
 import { STATUS_CODES, validateHeaderValue } from "node:http";
 
+import { makeRecord } from "@steppe/structs";
+
 import type { ApiRequest, ApiResponse } from "./api-message.js";
 import { EMPTY_QUERY, type Query } from "./query.js";
 
@@ -60,7 +62,7 @@ export function parsePlainRequest(bytes: Buffer, remoteAddress: string): PlainRe
   const [first = "", ...lines] = bytes.toString("latin1", 0, end).split("\r\n");
   const [, method, path] = REQUEST_LINE.exec(first) ?? [];
   if (method === undefined || path === undefined || path.includes("?")) return undefined;
-  const headers = Object.create(null) as Record<string, string>;
+  const headers = makeRecord<string>();
   for (const line of lines) {
     const [, name, value = ""] = HEADER.exec(line) ?? [];
     if (name === undefined) return undefined;

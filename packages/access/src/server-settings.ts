@@ -32,8 +32,8 @@ const SCHEDULER = block(
   "For a new cluster. Later use `steppe operator scheduler set-config`",
 );
 
-/** The block `server`. */
-export const SERVER = block({
+/** The block `server`. It is below the APIs and the leader, so that they read a new row without any wiring. */
+export const SERVER_SETTINGS = block({
   enabled: toggle(undefined, "Run a server", { otherwise: "`true` with `-dev`" }),
   bootstrap_expect: integer(0, "Servers that must be present before the first election", {
     ...{ minimum: 0, maximum: 15, otherwise: "1 with `-dev`" },
