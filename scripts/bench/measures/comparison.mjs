@@ -15,6 +15,8 @@ import { waitForRegion } from "./reads.mjs";
 export const name = "comparison";
 export const onlyByName = true;
 const JOBS = 1000;
+/** Many short rounds: their median ignores one with a large garbage collection. */
+const [ROUNDS, SECONDS] = [9, 2];
 
 const listJobPaths = (query) => Array.from({ length: 500 }, (_, i) => `/v1/job/${seededId(i)}${query}`);
 const FILTERS = Array.from({ length: 4000 }, (_, i) => encodeURIComponent(`Name matches "seed-[0-9]+(99|x${i})$"`));
@@ -54,16 +56,17 @@ export async function run(context) {
     for (const script of [agentScript, steppe]) sides.push(await startSide(context, script, clusters));
     printRow("requests per processor second", "other", "this", "ratio (range)");
     for (const [label, load] of Object.entries(LOADS)) {
-      const measureBoth = () => Promise.all(sides.map((side) => measure(side, load, context.sizes.seconds)));
+      const measureBoth = () => Promise.all(sides.map((side) => measure(side, load, SECONDS)));
       // V8 optimizes during the first round.
       await measureBoth();
-      const rounds = await context.repeat(label, measureBoth);
+      const rounds = [];
+      while (rounds.length < ROUNDS) rounds.push(await measureBoth());
       const ratios = rounds.map(([other, own]) => own / other);
       const rates = sides.map((_, side) => formatFigure(median(rounds.map((round) => round[side])), ""));
       const [ratio, low, high] = [median(ratios), Math.min(...ratios), Math.max(...ratios)].map((one) =>
         one.toFixed(2),
       );
-      context.say("");
+
       printRow(label, ...rates, `${ratio} (${low} to ${high})`);
     }
   } finally {
