@@ -1,7 +1,7 @@
 import type { Timer } from "@steppe/shared";
 import { parseTimestampMs } from "@steppe/scheduler";
 import { type Change, jobKey } from "@steppe/state";
-import { type Allocation, EvalTrigger, JobType, type Node, terminalStatus } from "@steppe/structs";
+import { type Allocation, EvalTrigger, findGroup, JobType, type Node, terminalStatus } from "@steppe/structs";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
 import { moveAllocations } from "./rules/move-allocations.js";
 
@@ -105,7 +105,7 @@ export class Drainer implements LeaderLoop {
   #chooseInTurn(allocs: readonly Allocation[], moves: Map<string, Allocation>): void {
     for (const alloc of allocs) {
       if (alloc.Job.Type !== JobType.service || alloc.DesiredTransition?.Migrate) continue;
-      const group = alloc.Job.TaskGroups.find(({ Name }) => Name === alloc.TaskGroup);
+      const group = findGroup(alloc.Job, alloc.TaskGroup);
       const maxParallel = group?.Migrate?.MaxParallel ?? 1;
       if (this.#away(alloc, group?.Count ?? 0, moves) < maxParallel) this.#choose(alloc, moves);
     }
@@ -135,7 +135,7 @@ export class Drainer implements LeaderLoop {
 
 /** Where nobody judges health, running has to do. */
 function countsAsHealthy(alloc: Allocation): boolean {
-  const group = alloc.Job.TaskGroups.find(({ Name }) => Name === alloc.TaskGroup);
+  const group = findGroup(alloc.Job, alloc.TaskGroup);
   const judged = alloc.Job.Type === JobType.service && group?.Migrate && group.Migrate.HealthCheck !== "manual";
   return judged ? alloc.DeploymentStatus?.Healthy === true : alloc.ClientStatus === "running";
 }

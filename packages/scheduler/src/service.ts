@@ -5,6 +5,7 @@ import {
   DeploymentStatus,
   DeploymentStatusDescription,
   EvalTrigger,
+  findGroup,
   type Job,
   type TaskGroup,
 } from "@steppe/structs";
@@ -45,7 +46,7 @@ export function* scheduleService(run: EvaluationRun): Generator<void, SchedulerR
   const job = run.wantedJob;
   const groups = job?.TaskGroups ?? [];
   for (const [name, allocs] of byGroup) {
-    if (!groups.some((group) => group.Name === name)) stopRemovedGroup(run, name, allocs);
+    if (findGroup(job, name) === undefined) stopRemovedGroup(run, name, allocs);
   }
   if (!job) return run.finish();
 
@@ -127,7 +128,7 @@ function updateJudge(run: EvaluationRun, job: Job, group: TaskGroup): UpdateJudg
 /** A new version that wants allocations apart cannot leave them as they lie. */
 function gainsDistinct(feasibility: GroupFeasibility, oldJob: Job, groupName: string): boolean {
   if (!feasibility.distinctHosts && feasibility.distinctProperties.length === 0) return false;
-  const oldGroup = oldJob.TaskGroups.find(({ Name }) => Name === groupName);
+  const oldGroup = findGroup(oldJob, groupName);
   const before = oldGroup && new GroupFeasibility(oldJob, oldGroup);
   const distinct = ({ distinctHosts, distinctProperties }: GroupFeasibility): unknown => [
     distinctHosts,

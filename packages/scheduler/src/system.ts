@@ -2,6 +2,7 @@ import {
   type Allocation,
   deploymentActive,
   DeploymentStatus,
+  findGroup,
   type Job,
   JobType,
   type Node,
@@ -242,7 +243,7 @@ function placeOn(
   { node, previous, canary, job }: NodeWork,
   updates: ReturnType<typeof noUpdates>,
 ): void {
-  const group = job.TaskGroups.find(({ Name }) => Name === newestGroup.Name) ?? newestGroup;
+  const group = findGroup(job, newestGroup.Name) ?? newestGroup;
   const running = previous !== null && mayStillRun(previous) && previous.ClientStatus !== "failed";
   if (running) run.usage.stop(previous);
   const chosen = run.placer(job, group).chooseOn(node);

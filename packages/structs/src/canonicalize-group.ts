@@ -1,4 +1,5 @@
 import { must } from "@steppe/shared";
+import { findGroup } from "./find-group.js";
 import { canonicalNetwork } from "./canonicalize-network.js";
 import { canonicalService } from "./canonicalize-service.js";
 import { canonicalTask } from "./canonicalize-task.js";
@@ -80,7 +81,7 @@ function canonicalScaling(input: Input<TaskGroup>, group: TaskGroup, { job, cont
   if (!policy) return;
   if (input.Scaling?.Min === null || input.Scaling?.Min === undefined) policy.Min = group.Count;
   policy.Target = { Namespace: job.Namespace, Job: job.ID, Group: group.Name };
-  const before = context.existing?.TaskGroups.find((other) => other.Name === group.Name)?.Scaling;
+  const before = findGroup(context.existing, group.Name)?.Scaling;
   policy.ID = before?.ID || policy.ID || (context.uuid?.() ?? "");
 }
 

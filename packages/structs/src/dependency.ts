@@ -1,4 +1,5 @@
 import type { Static } from "@sinclair/typebox";
+import { findGroup } from "./find-group.js";
 import { str, struct } from "./schema.js";
 
 export const DependencyCondition = { started: "started", healthy: "healthy", complete: "complete" } as const;
@@ -44,7 +45,7 @@ export function canonicalDependencies(job: Dependent): void {
 
 /** What a group waits for: its job's dependencies and its own. */
 export function dependenciesOf(job: Dependent, groupName: string): readonly Dependency[] {
-  const own = job.TaskGroups.find(({ Name }) => Name === groupName)?.DependsOn;
+  const own = findGroup(job, groupName)?.DependsOn;
   if (!own) return job.DependsOn ?? [];
   return job.DependsOn ? [...job.DependsOn, ...own] : own;
 }

@@ -55,6 +55,7 @@ export { launchesItself, nextPeriodicLaunch } from "./periodic.js";
 export * from "./job-requests.js";
 export * from "./stubs.js";
 export { limitCheckCopies } from "./check-copies.js";
+export { findGroup } from "./find-group.js";
 export { ITEMS_MAX } from "./item-limits.js";
 export { JSON_DEPTH_MAX, parseOutsideJson } from "./json-limits.js";
 export { COUNT_MAX } from "./validate-group.js";

@@ -4,8 +4,9 @@ import {
   type Deployment,
   type DeploymentState,
   DeploymentStatus,
-  type Evaluation,
   EvalTrigger,
+  type Evaluation,
+  findGroup,
   newEvaluation,
 } from "@steppe/structs";
 
@@ -77,7 +78,7 @@ export function cannotSucceed(view: ReadView, deployment: Deployment, nowMs: num
   return view.byIndex("allocations", "byDeployment", deployment.ID).some((alloc) => {
     if (!behind.includes(alloc.TaskGroup) || alloc.DeploymentStatus?.Healthy !== false) return false;
     if (alloc.DesiredStatus !== "run" || alloc.NextAllocation) return false;
-    const policy = alloc.Job.TaskGroups.find(({ Name }) => Name === alloc.TaskGroup)?.ReschedulePolicy ?? null;
+    const policy = findGroup(alloc.Job, alloc.TaskGroup)?.ReschedulePolicy ?? null;
     return rescheduleDecision(alloc, policy, nowMs, "").kind === "never";
   });
 }

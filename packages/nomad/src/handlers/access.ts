@@ -1,5 +1,5 @@
 import type { ReadView } from "@steppe/state";
-import type { Allocation, Job, Node } from "@steppe/structs";
+import { type Allocation, findGroup, type Job, type Node } from "@steppe/structs";
 
 import { NODE_SECRET_HEADER, type ParsedRequest, sameSecret } from "@steppe/pipeline";
 import { errors } from "./errors.js";
@@ -32,7 +32,7 @@ const UNCONFINED: ReadonlySet<string> = new Set(["raw_exec"]);
  * @throws 403
  */
 export function requireExec(request: ParsedRequest, alloc: Allocation, taskName: string): void {
-  const group = alloc.Job.TaskGroups.find((other) => other.Name === alloc.TaskGroup);
+  const group = findGroup(alloc.Job, alloc.TaskGroup);
   const driver = group?.Tasks.find((task) => task.Name === taskName)?.Driver ?? "";
   if (UNCONFINED.has(driver) && !request.identity.allows("alloc-node-exec", alloc.Namespace))
     throw errors.permissionDenied();

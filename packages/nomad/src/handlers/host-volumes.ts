@@ -7,9 +7,10 @@ import {
   clientTerminal,
   decode,
   type DynamicHostVolume,
-  HostVolumeRequestSchema,
+  findGroup,
   type HostVolumeOrder,
   type HostVolumeReport,
+  HostVolumeRequestSchema,
   type Node,
   NodeEligibility,
   NodeStatus,
@@ -72,7 +73,7 @@ export function hostVolumeStub(volume: DynamicHostVolume) {
 function usersOf(view: ReadView, { Name, NodeID, Namespace }: DynamicHostVolume): Allocation[] {
   return view.byIndex("allocations", "byNode", NodeID).filter((alloc) => {
     if (alloc.Namespace !== Namespace || clientTerminal(alloc)) return false;
-    const group = alloc.Job?.TaskGroups.find(({ Name: name }) => name === alloc.TaskGroup);
+    const group = findGroup(alloc.Job, alloc.TaskGroup);
     return Object.values(group?.Volumes ?? {}).some(
       ({ Type, Source }) => Type === "host" && (Source === Name || Name.startsWith(`${Source}[`)),
     );

@@ -1,19 +1,20 @@
 import { nowNs } from "@steppe/shared";
 import {
+  type Allocation,
   AllocClientStatus,
   AllocDesiredStatus,
-  type Allocation,
   AllocUpdateRequestSchema,
   clientTerminal,
   decode,
-  type Evaluation,
   EvalTrigger,
+  type Evaluation,
+  findGroup,
   JobType,
   type Node,
   type NodeContactResponse,
+  NodeEligibility,
   NodeHeartbeatRequestSchema,
   NodeRegisterRequestSchema,
-  NodeEligibility,
   NodeStatus,
   serverTerminal,
 } from "@steppe/structs";
@@ -201,7 +202,7 @@ function needsReplacing(alloc: Allocation, status: string): boolean {
   if (status === AllocClientStatus.complete)
     return alloc.Job.Type === JobType.service || alloc.Job.Type === JobType.system;
   if (status !== AllocClientStatus.failed || alloc.FollowupEvalID) return false;
-  const group = alloc.Job.TaskGroups.find((other) => other.Name === alloc.TaskGroup);
+  const group = findGroup(alloc.Job, alloc.TaskGroup);
   return group?.ReschedulePolicy !== null;
 }
 

@@ -5,8 +5,9 @@ import {
   decodeInput,
   DesiredUpdatesSchema,
   diffJobs,
-  type Evaluation,
   EvalTrigger,
+  type Evaluation,
+  findGroup,
   formatWarnings,
   type Job,
   JobPlanRequestSchema,
@@ -78,7 +79,7 @@ function nextVersion(job: Job, existing: Job | undefined): Job {
   if (!existing.Stop && jobSpecEqual(existing, job)) return existing;
   const { CreateIndex, ModifyIndex, JobModifyIndex } = existing;
   const TaskGroups = job.TaskGroups.map((group) => {
-    const before = existing.TaskGroups.find(({ Name }) => Name === group.Name)?.Scaling;
+    const before = findGroup(existing, group.Name)?.Scaling;
     // When a scaling policy was written is no part of what its author changes.
     return group.Scaling && before
       ? { ...group, Scaling: { ...group.Scaling, CreateIndex: before.CreateIndex, ModifyIndex: before.ModifyIndex } }

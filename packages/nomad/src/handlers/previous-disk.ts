@@ -1,4 +1,4 @@
-import { keepsDisk, NodeStatus } from "@steppe/structs";
+import { findGroup, keepsDisk, NodeStatus } from "@steppe/structs";
 
 import type { Handlers } from "./nomad-context.js";
 import { makeRequest } from "@steppe/pipeline";
@@ -16,7 +16,7 @@ export const previousDiskHandlers = {
     const id = wholeID("alloc", request.params.alloc);
     const heirs = context.state.byIndex("allocations", "byNode", node.ID);
     const heir = heirs.find((alloc) => alloc.PreviousAllocation === id);
-    const group = heir?.Job.TaskGroups.find((other) => other.Name === heir.TaskGroup);
+    const group = heir && findGroup(heir.Job, heir.TaskGroup);
     if (!group || !keepsDisk(group)) throw errors.permissionDenied();
     const previous = context.state.get("allocations", id);
     if (!previous) throw errors.unknownAllocation({ id });

@@ -4,12 +4,13 @@ import {
   canonicalizeJob,
   decodeInput,
   EvalTrigger,
+  findGroup,
   formatErrors,
   formatWarnings,
   type Job,
+  JOB_MAX_PRIORITY,
   type JobInput,
   JobRegisterRequestSchema,
-  JOB_MAX_PRIORITY,
   JobType,
   needsEvaluation,
   validateJob,
@@ -66,7 +67,7 @@ export async function register(context: ServerContext, request: ParsedRequest, p
 export function keepResources(job: Job, running: Job | undefined): void {
   for (const group of job.TaskGroups)
     for (const task of group.Tasks) {
-      const old = running?.TaskGroups.find(({ Name }) => Name === group.Name);
+      const old = findGroup(running, group.Name);
       task.Resources = old?.Tasks.find(({ Name }) => Name === task.Name)?.Resources ?? task.Resources;
     }
 }

@@ -5,6 +5,7 @@ import {
   COUNT_MAX,
   decode,
   EvalTrigger,
+  findGroup,
   type Job,
   type JobScaleRequest,
   JobScaleRequestSchema,
@@ -55,7 +56,7 @@ export const scalingHandlers = {
     if (asked.Target?.["Job"] && asked.Target["Job"] !== params.id) throw errors.jobIDMismatch();
     const job = context.state.get("jobs", jobKey(namespace, params.id));
     if (!job) throw errors.namedJobNotFound({ jobID: params.id });
-    const group = job.TaskGroups.find((other) => other.Name === name);
+    const group = findGroup(job, name);
     if (!group) throw errors.scaleGroupUnknown({ group: name });
     checkCount(job, group, asked);
     const changes = asked.Count !== null;

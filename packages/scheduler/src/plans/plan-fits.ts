@@ -1,5 +1,5 @@
 import type { ReadView } from "@steppe/state";
-import { type Allocation, type Node, NodeStatus, terminalStatus } from "@steppe/structs";
+import { type Allocation, findGroup, type Node, NodeStatus, terminalStatus } from "@steppe/structs";
 import { nameIndex } from "../reconciliation/allocation-row.js";
 import { GroupFeasibility } from "../nodes/feasibility.js";
 import { allocationHolding, NodeUsage } from "../nodes/resources.js";
@@ -77,7 +77,7 @@ function usageAround(
 
 function infeasible(node: Node, allocs: readonly Allocation[]): string | null {
   for (const alloc of allocs) {
-    const group = alloc.Job.TaskGroups.find(({ Name }) => Name === alloc.TaskGroup);
+    const group = findGroup(alloc.Job, alloc.TaskGroup);
     const reason = group && new GroupFeasibility(alloc.Job, group).infeasible(node, Math.max(nameIndex(alloc), 0));
     if (reason) return reason;
   }

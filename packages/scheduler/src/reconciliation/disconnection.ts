@@ -1,5 +1,5 @@
 import { formatTimestamp } from "@steppe/state";
-import type { Allocation, AllocState } from "@steppe/structs";
+import { type Allocation, type AllocState, findGroup } from "@steppe/structs";
 import { parseTimestampMs } from "../timestamps.js";
 
 const NS_PER_MS = 1e6;
@@ -20,7 +20,7 @@ const NO_POLICY: DisconnectPolicy = { lostAfterMs: 0, stopAfterMs: undefined, re
 
 /** The policy that an allocation was placed with. */
 export function disconnectPolicy(alloc: Pick<Allocation, "Job" | "TaskGroup">): DisconnectPolicy {
-  const group = alloc.Job.TaskGroups.find(({ Name }) => Name === alloc.TaskGroup);
+  const group = findGroup(alloc.Job, alloc.TaskGroup);
   if (!group) return NO_POLICY;
   const { Disconnect: block } = group;
   const stopAfterNs = block ? block.StopOnClientAfter : group.StopAfterClientDisconnect;

@@ -1,4 +1,4 @@
-import { type Job, keepsDisk, NodeStatus, type TaskGroup } from "@steppe/structs";
+import { findGroup, type Job, keepsDisk, NodeStatus, type TaskGroup } from "@steppe/structs";
 import { nameIndex } from "./allocation-row.js";
 import { groupRolls } from "./deployments.js";
 import { type EvaluationRun, isChoice } from "../evaluation-run.js";
@@ -43,8 +43,7 @@ function* placeOne(
   placement: Placement,
 ): Generator<void, void> {
   const { name, previous, cause, job = newest } = placement;
-  const group =
-    job === newest ? newestGroup : (job.TaskGroups.find(({ Name }) => Name === newestGroup.Name) ?? newestGroup);
+  const group = job === newest ? newestGroup : (findGroup(job, newestGroup.Name) ?? newestGroup);
   const running = previous !== null && GIVES_WAY.has(cause) && previous.ClientStatus !== "failed";
   // A draining node's deadline does not wait for room elsewhere, an update does.
   const leaves = running && cause === "migrate";

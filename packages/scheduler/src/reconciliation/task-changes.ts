@@ -1,4 +1,4 @@
-import type { Job, Task, TaskGroup } from "@steppe/structs";
+import { findGroup, type Job, type Task, type TaskGroup } from "@steppe/structs";
 
 /**
  * Whether allocations of the old version can go on as they are under the new one (false), or must be replaced (true): the tasks,
@@ -7,8 +7,8 @@ import type { Job, Task, TaskGroup } from "@steppe/structs";
  */
 export function needsReplacement(oldJob: Job, newJob: Job, groupName: string): boolean {
   if (oldJob === newJob) return false;
-  const before = oldJob.TaskGroups.find(({ Name }) => Name === groupName);
-  const after = newJob.TaskGroups.find(({ Name }) => Name === groupName);
+  const before = findGroup(oldJob, groupName);
+  const after = findGroup(newJob, groupName);
   if (!before || !after || before.Tasks.length !== after.Tasks.length) return true;
   if (!jsonEqual(groupEssence(before), groupEssence(after))) return true;
   return after.Tasks.some((task) => {
@@ -20,7 +20,7 @@ export function needsReplacement(oldJob: Job, newJob: Job, groupName: string): b
 /** Whether one task's change is what makes it necessary. A task that is new or gone makes it so, too. */
 export function taskNeedsReplacement(oldJob: Job, newJob: Job, groupName: string, taskName: string): boolean {
   const [before, after] = [oldJob, newJob].map((job) => {
-    const group = job.TaskGroups.find(({ Name }) => Name === groupName);
+    const group = findGroup(job, groupName);
     const task = group?.Tasks.find(({ Name }) => Name === taskName);
     return group && task && taskEssence(job, group, task);
   });

@@ -1,10 +1,11 @@
 import {
   dependencyCycle,
+  findGroup,
   isParameterized,
   isPeriodic,
+  jobSpecEqual,
   JobStatus,
   JobType,
-  jobSpecEqual,
   type ScalingPolicy,
 } from "@steppe/structs";
 import { errors } from "../../errors.js";
@@ -110,7 +111,7 @@ export function checkEnforceIndex(existing: Job | undefined, enforceIndex: numbe
 /** Groups that exist already go on with the counts that they have. */
 export function keepCounts(job: Job, existing: Job): void {
   for (const group of job.TaskGroups) {
-    const old = existing.TaskGroups.find(({ Name }) => Name === group.Name);
+    const old = findGroup(existing, group.Name);
     if (old) group.Count = old.Count;
   }
 }
@@ -119,7 +120,7 @@ export function keepCounts(job: Job, existing: Job): void {
 function stampScaling(index: number, job: Job, existing: Job | undefined): void {
   job.TaskGroups = job.TaskGroups.map((group) => {
     if (!group.Scaling) return group;
-    const old = existing?.TaskGroups.find(({ Name }) => Name === group.Name)?.Scaling;
+    const old = findGroup(existing, group.Name)?.Scaling;
     return { ...group, Scaling: { ...group.Scaling, CreateIndex: old?.CreateIndex ?? index, ModifyIndex: index } };
   });
 }

@@ -1,4 +1,4 @@
-import { deploymentActive, type ScalingEvent } from "@steppe/structs";
+import { deploymentActive, findGroup, type ScalingEvent } from "@steppe/structs";
 import { errors } from "../../errors.js";
 import { type Evaluation, type Job, jobKey, versionKey } from "../../rows.js";
 import type { Txn } from "../../txn.js";
@@ -32,7 +32,7 @@ export const jobScale = command<JobScalePayload, JobScaleResult>({
     const { namespace, jobID, group: name, count, event, evaluation, enforceIndex, submitTimeNs } = payload;
     const key = jobKey(namespace, jobID);
     const job = txn.get("jobs", key);
-    const group = job?.TaskGroups.find(({ Name }) => Name === name);
+    const group = findGroup(job, name);
     if (!job || !group) throw errors.jobNotFound();
     checkEnforceIndex(job, enforceIndex);
     let written = job;
