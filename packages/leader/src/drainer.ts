@@ -107,7 +107,9 @@ export class Drainer implements LeaderLoop {
       if (alloc.Job.Type !== JobType.service || alloc.DesiredTransition?.Migrate) continue;
       const group = findGroup(alloc.Job, alloc.TaskGroup);
       const maxParallel = group?.Migrate?.MaxParallel ?? 1;
-      if (this.#away(alloc, group?.Count ?? 0, moves) < maxParallel) this.#choose(alloc, moves);
+      // A task that waits for its next restart serves nobody. It would hold the drain until the deadline.
+      if (waitsForRestart(alloc) || this.#away(alloc, group?.Count ?? 0, moves) < maxParallel)
+        this.#choose(alloc, moves);
     }
   }
 
@@ -132,6 +134,9 @@ export class Drainer implements LeaderLoop {
     if (!alloc.DesiredTransition?.Migrate) moves.set(alloc.ID, alloc);
   }
 }
+
+const waitsForRestart = ({ ClientStatus, TaskStates }: Allocation): boolean =>
+  ClientStatus === "pending" && Object.values(TaskStates ?? {}).some(({ Restarts }) => Restarts > 0);
 
 /** Where nobody judges health, running has to do. */
 function countsAsHealthy(alloc: Allocation): boolean {
