@@ -37,13 +37,18 @@ interface AxeResult {
   }[];
 }
 
-/** All faults that axe finds on the page as it is, each as one line. */
+/** All faults that axe finds on the page in both themes, each as one line. The page is left in the light one. */
 export async function findAxeFaults(page: Page): Promise<string[]> {
   await page.evaluate(`${axe()};0`);
-  const result = (await page.evaluate("axe.run(document, { resultTypes: ['violations'] })")) as AxeResult;
-  return result.violations.flatMap(({ id, nodes }) =>
-    nodes.slice(0, 3).map((node) => `${id}: ${node.html.slice(0, 160)} ${node.failureSummary}`),
-  );
+  const faults: string[] = [];
+  for (const colorScheme of ["dark", "light"] as const) {
+    await page.emulateMedia({ colorScheme });
+    const { violations } = (await page.evaluate("axe.run(document, { resultTypes: ['violations'] })")) as AxeResult;
+    for (const { id, nodes } of violations)
+      for (const { html, failureSummary } of nodes.slice(0, 3))
+        faults.push(`${id} (${colorScheme}): ${html.slice(0, 160)} ${failureSummary}`);
+  }
+  return faults;
 }
 
 /** Keeps a picture where STEPPE_UI_PICTURES names a folder: for docs/ui.md, and for whoever wants to look. */

@@ -219,8 +219,7 @@ describeWithBrowser(`the list of ${JOBS} jobs of a real server, ten changes a se
       const after = { server: residentMiB(), page: await pageHeapMiB() };
       const figures = { jobs: JOBS, changes: CHANGES, seconds, loadedBytes, bytes, frames, before, after };
       process.stderr.write(`${JSON.stringify(figures)}\n`);
-      if (process.env["STEPPE_UI_SCALE"] === undefined || SCALE > 0)
-        expect(bytes / CHANGES).toBeLessThan(BYTES_OF_A_CHANGE_MAX);
+      expect(bytes / CHANGES).toBeLessThan(BYTES_OF_A_CHANGE_MAX);
     },
     FILL_MS * 2 + CHANGES * CHANGE_EVERY_MS,
   );
