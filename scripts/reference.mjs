@@ -15,7 +15,11 @@ import { format } from "prettier";
 
 const DIRECTORY = fileURLToPath(new URL("../docs/reference/", import.meta.url));
 const NOTE = "<!-- Written by scripts/reference.mjs: change the tables, not this page. -->";
-const escaped = (text) => String(text).replaceAll("|", "\\|").replaceAll("<", "&lt;");
+/** Markdown shows `&lt;` as it is between backticks. */
+const escaped = (text) =>
+  String(text)
+    .replaceAll("|", "\\|")
+    .replaceAll(/`[^`]*`|</g, (found) => (found === "<" ? "&lt;" : found));
 const table = (headings, rows) =>
   [headings, headings.map(() => "---"), ...rows].map((row) => `| ${row.map(escaped).join(" | ")} |`).join("\n");
 
@@ -58,6 +62,13 @@ function methodRow(endpoint) {
   ];
 }
 
+/** Where the methods of a path do different things, each sentence names its method. */
+function describeMethods(methods) {
+  const [[, first]] = methods;
+  if (methods.every(([, text]) => text === first)) return first;
+  return methods.flatMap(([method, text]) => (text === "" ? [] : `${/^\w+/.exec(method)}: ${text}`)).join(" ");
+}
+
 /** Paths by their first word, a row each. */
 function apiPage() {
   const endpoints = endpointEntries.map(([, endpoint]) => endpoint);
@@ -81,7 +92,7 @@ function apiPage() {
     "# The HTTP API",
     NOTE,
     "The API is on port 4646. `/v1/openapi.json` of every agent describes all parameters, bodies and answers, and `/docs` shows them as a page.",
-    "- The token goes into the header `X-Nomad-Token`. The right that it needs stands beside the method; `a|b` means one of them, `a+b` both. `any` is any valid token. Without a right, no token is needed, or only a node's own secret.\n- PUT can be POST too. `?region=` and `?namespace=` choose where.\n- GET↻ waits for a change after `index`, for `wait` at most.\n- Lists take `prefix`, `filter`, `per_page`, `next_token` and `reverse`.\n- GET↻± can send [only the rows that have changed](#changes-to-a-list).\n- `:id+` can contain slashes.",
+    "- The token goes into the header `X-Nomad-Token`. The right that it needs stands beside the method; `a|b` means one of them, `a+b` both. `any` is any valid token. Without a right, no token is needed, or only a node's own secret.\n- Unless the table says more, GET reads, PUT creates or changes, and DELETE deletes. PUT can be POST too. `?region=` and `?namespace=` choose where.\n- GET↻ waits for a change after `index`, for `wait` at most.\n- Lists take `prefix`, `filter`, `per_page`, `next_token` and `reverse`.\n- GET↻± can send [only the rows that have changed](#changes-to-a-list).\n- `:id+` can contain slashes.",
     CHANGES,
     ...texts.map(([title, areas]) => {
       const paths = groupBy(
@@ -94,7 +105,7 @@ function apiPage() {
         const names = [...rights].map(
           ([right, same]) => `${same.map(([method]) => method.split(" ")[0]).join(" ")}${right}`,
         );
-        return [`\`${path}\``, names.join(", "), [...new Set(methods.map(([, text]) => text))].join(" ").trim()];
+        return [`\`${path}\``, names.join(", "), describeMethods(methods)];
       });
       return `## ${title}\n\n${table(["Path", "Method, right", "Meaning"], rows)}`;
     }),
@@ -108,7 +119,7 @@ const flagName = (name, kind) =>
   `\`-${name}${kind === "switch" ? "" : kind === "list" ? "=VALUE…" : `=${kind.toUpperCase()}`}\``;
 /** Flags that mean the same share a row. */
 const flagRows = (flags) =>
-  [...groupBy(flags, ([name, { help }]) => (saysMore({ name, summary: help }) ? help : ""))].map(([help, same]) => [
+  [...groupBy(flags, ([, { help }]) => help)].map(([help, same]) => [
     same.map(([name, { kind }]) => flagName(name, kind)).join(", "),
     help,
   ]);
@@ -140,7 +151,7 @@ function commandRows(command, general, explained) {
   const repeated = flags.filter(isKnown).map(([name]) => `\`-${name}\``);
   for (const [name, { help }] of own) explained.set(name, help);
   const text = [
-    saysMore(command) && `${command.summary[0].toUpperCase()}${command.summary.slice(1)}.`,
+    (saysMore(command) || flags.length > 0) && `${command.summary[0].toUpperCase()}${command.summary.slice(1)}.`,
     repeated.length > 0 && `Also ${repeated.join(", ")}.`,
   ];
   const name = [command.name, command.arguments].filter(Boolean).join(" ");
@@ -163,7 +174,7 @@ function cliPage() {
     NOTE,
     "`steppe COMMAND -help` shows a command with all its flags, and `steppe -help` all commands. Flags take one dash or two, before or after the arguments; those with `…` may be repeated. Defaults are in brackets. Some flags of Nomad's are accepted without effect.",
     "An error is one line, and exit code 1; `STEPPE_DEBUG=1` adds the stack. `job plan` exits with 1 if something would change, and 255 for an error. `job run` exits with 2 if something cannot be placed. `alloc exec`, `job action` and `var lock` exit as their command does.",
-    "`run`, `plan`, `stop`, `status`, `validate`, `inspect`, `init`, `logs`, `exec` and `fs` work without their first word.",
+    "`run`, `plan`, `stop`, `status`, `validate`, `inspect`, `init`, `logs`, `exec` and `fs` work without their first word. `steppe agent -config=FILE_OR_DIRECTORY` starts an agent, and `steppe agent -dev` one with temporary state. Its other flags override [settings](configuration.md).",
     "## Common flags",
     table(
       ["Flag", "Meaning"],
@@ -174,7 +185,13 @@ function cliPage() {
       const rows = areas.flatMap(([, commands]) =>
         commands.flatMap((command) => commandRows(command, shared, explained)),
       );
-      return `## ${title}\n\n${table(["Command, flag", "Meaning"], rows)}`;
+      const plain = rows.filter(([, meaning]) => meaning === "");
+      const others = table(
+        ["Command, flag", "Meaning"],
+        rows.filter((row) => !plain.includes(row)),
+      );
+      const names = plain.map(([name]) => name.replaceAll("**", "")).join(", ");
+      return `## ${title}\n\n${others}${names && `\n\nWith common flags only: ${names}.`}`;
     }),
   ].join("\n\n");
 }

@@ -72,7 +72,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     about: "What the node reserves for the task.",
     fields: {
       cpu: ["`100`", "Processor share in MHz. It can use idle time too."],
-      cores: ["", "Whole processors for this task alone, instead of `cpu`."],
+      cores: ["", "Whole processors to reserve, instead of `cpu`."],
       memory: ["`300`", "Memory in MB. A task that needs more is killed."],
       memory_max: ["", "The most memory in MB, if the operator allows oversubscription."],
       secrets: ["", "The size of the secrets directory in MB."],
