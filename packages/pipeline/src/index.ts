@@ -45,6 +45,7 @@ export { LeaderCalls } from "./http/leader-calls.js";
 export { parseJsonBody, parseJsonText } from "./http/json-body.js";
 export { answerLocally, type LocalRoad, parseRequest } from "./http/local-road.js";
 export { type AnyRow, listSource, type ListSource } from "./http/list-source.js";
+export { Turns } from "./http/turns.js";
 export { type Metrics, ofNoJob, seriesFor, shownMetrics, type ShowsSeries } from "./http/metrics.js";
 export type { ConsistencyMode, ParsedRequest } from "./http/parsed-request.js";
 export { followedRegion, type PipelineContext } from "./http/pipeline-context.js";

@@ -1,3 +1,5 @@
+import { Turns } from "@steppe/pipeline";
+import { systemClock, TURN_BUDGET_MS } from "@steppe/shared";
 import type { Change, CommandName, StateStore } from "@steppe/state";
 
 import { EventBatch } from "./event-batch.js";
@@ -18,6 +20,8 @@ const CACHED_BYTES_MAX = 32 * 1024 * 1024;
  * what it should read next is gone.
  */
 export class EventBroker {
+  /** One budget for all readers. With one for each, a turn would grow with their number. */
+  readonly turns = new Turns(systemClock, TURN_BUDGET_MS.events);
   readonly #state: EventBrokerOptions["state"];
   readonly #entriesMax: number;
   #batches: EventBatch[] = [];

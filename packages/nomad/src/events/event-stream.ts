@@ -1,6 +1,6 @@
 import { Readable } from "node:stream";
 
-import { type Clock, type Timer, TURN_BUDGET_MS } from "@steppe/shared";
+import type { Clock, Timer } from "@steppe/shared";
 
 import type { EventBroker, EventCursor } from "./event-broker.js";
 import type { Subscription } from "./subscription.js";
@@ -61,7 +61,7 @@ export class EventStream extends Readable {
   }
 
   override _read(): void {
-    if (this.#stopWaiting === undefined && !this.#pumping) this.#pump();
+    if (this.#stopWaiting === undefined && !this.#pumping) this.#pumpInTurn();
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
@@ -71,18 +71,24 @@ export class EventStream extends Readable {
     done(error);
   }
 
+  #pumpInTurn(): void {
+    if (this.#options.broker.turns.isOver()) this.#pumpLater();
+    else this.#pump();
+  }
+
+  /** Takes at least one step, also where the turn is over: a reader that has waited must get on. */
   #pump(): void {
     this.#stopWaiting = undefined;
     this.#pumping = false;
     if (this.destroyed) return;
     const { broker, subscription, clock, format, allowed } = this.#options;
     const startMs = clock.monotonicMs();
-    const outOfTime = (): boolean => clock.monotonicMs() - startMs > TURN_BUDGET_MS.events;
+    const outOfTime = (): boolean => broker.turns.isOver();
     for (;;) {
       const batch = this.#cursor.peek();
       if (batch === "lost") return void this.push(null);
       if (batch === undefined) {
-        this.#stopWaiting = broker.wait(() => this.#pump());
+        this.#stopWaiting = broker.wait(() => this.#pumpInTurn());
         return;
       }
       const line = batch.line(subscription, outOfTime);
@@ -100,7 +106,7 @@ export class EventStream extends Readable {
   /** Others get their turn first. */
   #pumpLater(): void {
     this.#pumping = true;
-    setImmediate(() => this.#pump());
+    void this.#options.broker.turns.next().then(() => this.#pump());
   }
 
   /** Says that the stream lives; a client that has not read the last of it needs none, and is cut when it is too far behind. */

@@ -3,6 +3,7 @@ import type { Readable } from "node:stream";
 import { afterEach, describe, expect, test } from "@jest/globals";
 import { systemClock } from "@steppe/shared";
 
+import { until } from "../../../../test/until.js";
 import { EventBroker } from "../../src/events/event-broker.js";
 import { EventStream, jsonLines } from "../../src/events/event-stream.js";
 import { parseTopics, Subscription } from "../../src/events/subscription.js";
@@ -237,4 +238,23 @@ describe("a slow reader", () => {
     await server.state.restore(other.state.snapshotChunks());
     await expect(reader.next()).rejects.toThrow("ended");
   });
+});
+
+test("all readers together get one share of a turn of the event loop", async () => {
+  const server = new TestServer();
+  const broker = new EventBroker({ state: server.state });
+  const subscription = new Subscription(parseTopics([]) as ReadonlyMap<string, ReadonlySet<string>>, "default");
+  let [served, inTurn, mostInTurn] = [0, 0, 0];
+  const allowed = (): boolean => {
+    // Each reader takes two milliseconds.
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2);
+    if (inTurn++ === 0) setImmediate(() => (inTurn = 0));
+    mostInTurn = Math.max(mostInTurn, inTurn);
+    return ++served > 0;
+  };
+  const options = { broker, subscription, fromIndex: 0, clock: systemClock, format: jsonLines, allowed };
+  for (let count = 0; count < 200; count++) open.push(new EventStream(options).resume());
+  await register(server, "web");
+  await until(() => served >= 200, "an event for each reader");
+  expect(mostInTurn).toBeLessThan(50);
 });

@@ -9,21 +9,28 @@ const RESUMED_PER_TURN = 8;
  */
 export class Turns {
   readonly #clock: Clock;
+  readonly #budgetMs: number;
   #untilMs: number | undefined;
   readonly #waiting: (() => void)[] = [];
   #scheduled = false;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, budgetMs: number = TURN_BUDGET_MS.lists) {
+    this.#budgetMs = budgetMs;
     this.#clock = clock;
   }
 
   /** Until when, on the monotonic clock, work may go on in this turn. */
   untilMs(): number {
     if (this.#untilMs === undefined) {
-      this.#untilMs = this.#clock.monotonicMs() + TURN_BUDGET_MS.lists;
+      this.#untilMs = this.#clock.monotonicMs() + this.#budgetMs;
       setImmediate(() => (this.#untilMs = undefined));
     }
     return this.#untilMs;
+  }
+
+  /** Whether the time of this turn is used up. */
+  isOver(): boolean {
+    return this.untilMs() < this.#clock.monotonicMs();
   }
 
   /** Resolves in a later turn; those who came first go first. */
