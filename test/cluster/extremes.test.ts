@@ -206,7 +206,7 @@ test("a restart of all servers changes nothing", async () => {
   await until(async () => new Set(await states()).size === 1, "equal states on all servers, again");
 });
 
-// This comes last: the hashes above can be compared only while nothing is written, and these requests leave minutes of work.
+// This comes last: the hashes above can be compared only while nothing is written, and these requests leave much to do.
 test("each list and map of the examples, at its longest and deepest, is applied or refused", async () => {
   const outcomes: Outcome[] = [];
   for (const [title, body] of Object.entries(EXAMPLES))
