@@ -186,9 +186,13 @@ export const SETTINGS = block({
         ...{ minimum: 0, otherwise: "`250`" },
       }),
       min_quorum: integer(undefined, "Never remove servers below this number", { minimum: 0 }),
-      server_stabilization_time: duration(undefined, "How long a new server must be healthy before it votes", {
-        otherwise: "`10s`",
-      }),
+      server_stabilization_time: duration(
+        undefined,
+        "How long a new server must be healthy before it votes. A third voter does not wait",
+        {
+          otherwise: "`10s`",
+        },
+      ),
       enable_redundancy_zones: toggle(undefined, "No effect"),
       disable_upgrade_migration: toggle(undefined, "No effect"),
       enable_custom_upgrades: toggle(undefined, "No effect"),

@@ -137,6 +137,8 @@ export class ServerReconciler {
     // A server that came back with another id has taken its record's place: nobody will ever say that the old one has failed.
     if (replaced !== undefined && mayRemove(replaced, servers, config))
       return { what: `server ${replaced.name} has come back as another one`, run: () => this.#remove(replaced) };
+    // Two voters need each other. A third leaves the quorum at two, so it can only help, however unstable it is.
+    const probationMs = servers.filter(({ voter }) => voter).length === 2 ? 0 : stableMs;
     for (const member of members) {
       const server = known.get(member.id);
       const address = { id: member.id, name: member.name, address: member.rpcAddress };
@@ -147,7 +149,7 @@ export class ServerReconciler {
       if (member.status !== "alive") continue;
       if (server === undefined)
         return { what: `server ${member.name} is added and gets the log`, run: () => raft.addLearner(address) };
-      if (!server.voter && server.healthy && server.stableMs >= stableMs)
+      if (!server.voter && server.healthy && server.stableMs >= probationMs)
         return { what: `server ${member.name} has caught up and may vote`, run: () => raft.addVoter(address) };
     }
     return undefined;

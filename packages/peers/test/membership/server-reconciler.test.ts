@@ -159,3 +159,11 @@ test("who does not lead does nothing, and forgets what it saw as a leader", asyn
   expect(await cluster.pass(STABLE_MS)).toEqual([]);
   expect(await cluster.pass(1000)).toEqual(["remove 3", "left s3"]);
 });
+
+test("beside two voters, a new server votes as soon as it is healthy", async () => {
+  [cluster.voters, cluster.learners] = [[1, 2], [3]];
+  cluster.silentMs.set(3, 300);
+  expect(await cluster.pass(STABLE_MS)).toEqual([]);
+  cluster.silentMs.clear();
+  expect(await cluster.pass(1000)).toEqual(["voter 3"]);
+});
