@@ -21,9 +21,12 @@ function look(shape: Shape, value: unknown, path: string, warnings: string[]): v
     for (const item of (value ?? []) as { Name?: unknown }[])
       if (shape.items.kind !== "scalar") look(shape.items, item, named(path, item.Name), warnings);
   } else if (typeof value === "object" && value !== null) {
-    for (const [key, child] of Object.entries(value)) {
+    for (const key in value) {
+      const child = (value as Record<string, unknown>)[key];
+      // Most fields are texts, flags, null or 0. Every registration comes here, so they get no path.
+      if (!child || typeof child === "string" || child === true) continue;
       const inner = shape.kind === "map" ? shape.values : shape.byName.get(key)?.shape;
-      if (inner !== undefined && child !== null) look(inner, child, path === "" ? key : `${path}.${key}`, warnings);
+      if (inner !== undefined) look(inner, child, path === "" ? key : `${path}.${key}`, warnings);
     }
   }
 }

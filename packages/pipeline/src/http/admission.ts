@@ -14,7 +14,7 @@ export class Admission {
   /** Calls `serve` now, or in one of the next turns. `connection` tells clients apart. */
   enter(connection: object, serve: () => void): void {
     const waiting = this.#served.has(connection) ? this.#others : this.#newcomers;
-    this.#served.add(connection);
+    if (waiting === this.#newcomers) this.#served.add(connection);
     const waits = this.#newcomers.length + this.#others.length > 0;
     if (!waits && performance.now() < this.#endOfTurn()) return serve();
     waiting.push(serve);

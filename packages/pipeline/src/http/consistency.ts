@@ -39,7 +39,7 @@ export class Consistency {
   }
 
   /** For a read that is not stale. `clientSignal` is watched by those that may wait long. */
-  async forRead(mode: ConsistencyMode, request: ApiRequest, clientSignal: AbortSignal | undefined): Promise<Verdict> {
+  forRead(mode: ConsistencyMode, request: ApiRequest, clientSignal: AbortSignal | undefined): Promise<Verdict> {
     const { raft } = this.#options;
     return this.#untilLeader(request, async (remainingMs) => {
       if (mode === "consistent" || raft.isLeader()) {
@@ -55,7 +55,7 @@ export class Consistency {
    * For a write. A leader without a lease confirms that it leads and has applied everything that was acknowledged before, so that
    * the handler checks the request against the state as it is.
    */
-  async forWrite(request: ApiRequest): Promise<Verdict> {
+  forWrite(request: ApiRequest): Promise<Verdict> {
     const { raft } = this.#options;
     return this.#untilLeader(request, async (remainingMs) => {
       if (!raft.isLeader()) return this.#askLeader(request, true, undefined);
@@ -94,7 +94,7 @@ export class Consistency {
   #within(promise: Promise<void>, timeoutMs: number): Promise<void> {
     return new Promise((resolve, reject) => {
       const timer = this.#options.clock.after(timeoutMs, () => reject(httpErrors.noLeader()), true);
-      promise.then(resolve, reject).finally(() => timer.clear());
+      void promise.then(resolve, reject).then(() => timer.clear());
     });
   }
 }

@@ -1,3 +1,5 @@
+import { Readable } from "node:stream";
+
 import { type Clock, errorMessage, SteppeError, type Timer } from "@steppe/shared";
 
 import type { Raft } from "@steppe/peers";
@@ -14,6 +16,7 @@ export type CallLeader = (request: ApiRequest) => Promise<ApiResponse>;
 const LOOK_MS = 100;
 /** How long a write's answer may still come from a server that leads no more. */
 const WRITE_GRACE_MS = 3000;
+const SPARE_CONTROLLERS_MAX = 256;
 
 interface Call {
   readonly leaderId: number;
@@ -29,6 +32,8 @@ export class LeaderCalls {
   readonly #raft: Raft;
   readonly #clock: Clock;
   readonly #calls = new Set<Call>();
+  /** Controllers of calls that were answered whole, and so never aborted. A new one costs a tenth of a forwarded read. */
+  readonly #spareControllers: AbortController[] = [];
   #timer: Timer | undefined;
 
   constructor(callLeader: CallLeader, raft: Raft, clock: Clock) {
@@ -43,7 +48,7 @@ export class LeaderCalls {
    */
   call(request: ApiRequest, write: boolean, clientSignal: AbortSignal | undefined): Promise<ApiResponse> {
     return new Promise((resolve, reject) => {
-      const controller = new AbortController();
+      const controller = this.#spareControllers.pop() ?? new AbortController();
       const finish = (settle: () => void): void => {
         if (!this.#calls.delete(call)) return;
         clientSignal?.removeEventListener("abort", cancel);
@@ -65,7 +70,13 @@ export class LeaderCalls {
       this.#startLooking();
       // With a signal of ours: the client's is made only for those who wait long.
       this.#callLeader(withChanges(request, { signal: controller.signal, forwarded: true })).then(
-        (response) => finish(() => resolve(response)),
+        (response) =>
+          finish(() => {
+            // A stream still listens to its signal.
+            if (!(response.body instanceof Readable) && this.#spareControllers.length < SPARE_CONTROLLERS_MAX)
+              this.#spareControllers.push(controller);
+            resolve(response);
+          }),
         (error: unknown) => finish(() => reject(failure(error, write))),
       );
     });

@@ -33,13 +33,17 @@ export class Lists {
   readonly #turns: Turns;
   readonly #caches = new Map<string, ListCache>();
   readonly #filters = new Map<string, Filter>();
+  #newest: ListCache | undefined;
 
   constructor(state: StateStore, clock: Clock, turns: Turns) {
     this.#state = state;
     this.#clock = clock;
     this.#turns = turns;
     // State was replaced as a whole: nothing that is kept holds.
-    state.onRestore(() => this.#caches.clear());
+    state.onRestore(() => {
+      this.#caches.clear();
+      this.#newest = undefined;
+    });
   }
 
   /** The list that a request asks for; a promise where it takes longer than one turn. */
@@ -88,11 +92,12 @@ export class Lists {
 
   #whole(source: ListSource, request: ParsedRequest): ListBody | Promise<ListBody> {
     const key = listKey(source, request);
-    let cache = this.#caches.get(key);
-    // The one asked for last goes to the end: Map keeps the order of insertion.
-    if (cache !== undefined) this.#caches.delete(key);
-    else cache = new ListCache(this.shape(source, request), this.#state.index);
-    this.#caches.set(key, cache);
+    const cache = this.#caches.get(key) ?? new ListCache(this.shape(source, request), this.#state.index);
+    if (cache !== this.#newest) {
+      // The one asked for last goes to the end: Map keeps the order of insertion.
+      this.#caches.delete(key);
+      this.#caches.set(key, (this.#newest = cache));
+    }
     if (!this.#refresh(cache)) return this.#refreshInSlices(cache);
     this.#evict();
     return bodyOf(cache);
