@@ -55,11 +55,17 @@ export class Nemesis {
   }
 
   #repeat(random: Random, meanMs: number, act: Action): void {
-    const { world, faults } = this.#around;
-    world.after(exponential(random, meanMs), () => {
-      if (faults.quiet) return;
-      if (++this.#actions > faults.options.skipActions) act(this, random);
+    this.#injectLater(exponential(random, meanMs), () => {
+      if (++this.#actions > this.#around.faults.options.skipActions) act(this, random);
       this.#repeat(random, meanMs, act);
+    });
+  }
+
+  /** No fault begins after the faults have ended: from then on, the cluster must recover and keep its leader. */
+  #injectLater(delayMs: number, inject: () => void): void {
+    const { world, faults } = this.#around;
+    world.after(delayMs, () => {
+      if (!faults.quiet) inject();
     });
   }
 
@@ -152,8 +158,8 @@ export class Nemesis {
     if (!overtaken || leader === undefined || leader === follower) return;
     const { world } = this.#around;
     const alone = (from: number, to: number): boolean => from === leader.raftId && to !== follower.raftId;
-    world.after(heardMs, () => this.#cut(alone, killMs - heardMs));
-    world.after(killMs, () => this.#crash(leader, downMs, "killed"));
+    this.#injectLater(heardMs, () => this.#cut(alone, killMs - heardMs));
+    this.#injectLater(killMs, () => this.#crash(leader, downMs, "killed"));
     // It ends soon after the successor's first entries came.
     const look = (): void => {
       const successor = this.#leader;

@@ -52,6 +52,15 @@ describe("the simulator itself", () => {
     expect(await traceOf()).toEqual(first);
   });
 
+  test("kills no server after the faults have ended", async () => {
+    // This seed stalls a disk just before the end, and plans to kill the leader just after it.
+    const seed = 924836261;
+    const { violation, trace } = await simulate(seed, optionsOf(seed, { seconds: 10 }));
+    expect(trace.join("\n")).toMatch(/the disk stands still.*\n.*the faults end/);
+    expect(trace.join("\n")).not.toMatch(/the faults end.*is killed/s);
+    expect(violation).toBeUndefined();
+  });
+
   test("without faults elects once and refuses nothing", async () => {
     const calm = Object.fromEntries(faultNames.map((name) => [name, 0]));
     const { violation, counts } = await simulate(1, { ...standardOptions, ...calm, seconds: 5 });
