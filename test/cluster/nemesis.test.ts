@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
+import { seededRandom } from "@steppe/shared";
 
 import { Clients } from "./nemesis/clients.js";
 import { Arena, type Fault, FAULTS, SERVERS } from "./nemesis/faults.js";
@@ -14,7 +15,8 @@ const PROGRESS_WRITES = 5;
 const REGISTERS = ["r0", "r1", "r2", "r3"];
 
 const seed = Number(process.env["STEPPE_NEMESIS_SEED"] ?? Math.floor(Math.random() * 2 ** 31));
-const random = generator(seed);
+const source = seededRandom(seed);
+const random = (): number => source.next();
 
 let arena: Arena;
 let clients: Clients;
@@ -43,17 +45,6 @@ afterAll(async () => {
   await clients.stop();
   await arena.close();
 });
-
-/** A seeded generator (mulberry32): the faults' choices can be had again; when they meet which request cannot. */
-function generator(start: number): () => number {
-  let state = start | 0;
-  return () => {
-    state = (state + 0x6d2b79f5) | 0;
-    let mixed = Math.imul(state ^ (state >>> 15), 1 | state);
-    mixed = (mixed + Math.imul(mixed ^ (mixed >>> 7), 61 | mixed)) ^ mixed;
-    return ((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32;
-  };
-}
 
 function progress(what: string): Promise<unknown> {
   const before = clients.writes;

@@ -14,7 +14,9 @@ import { Processes } from "./processes.js";
 const SECONDS = Number(process.env["STEPPE_REGIONS_SECONDS"] ?? 30);
 const seed = Number(process.env["STEPPE_REGIONS_SEED"] ?? 1);
 const random = seededRandom(seed);
-const pick = <T>(items: readonly T[]): T => items[Math.floor(random.next() * items.length)] as T;
+/** The clients draw as often as the machine lets them. With a source of their own, the seed alone decides the faults. */
+const clientRandom = seededRandom(seed + 1);
+const pick = <T>(items: readonly T[], from = random): T => items[Math.floor(from.next() * items.length)] as T;
 
 /** Where a server is, in the order of its agents; whoever lives there may have another name by now. */
 const REGIONS = { eu: ["eu-1", "eu-2", "eu-3"], us: ["us-1", "us-2", "us-3"] } as const;
@@ -30,6 +32,7 @@ let cluster: Processes;
 let network: Network;
 const frozen = new Set<string>();
 const dataDirs = new Map<string, string>();
+const currentNames = new Map<string, string>();
 let started = 0;
 
 const wait = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -68,6 +71,7 @@ const connect = (): void =>
 async function restartRenamed(place: string, empty: boolean): Promise<void> {
   await cluster.kill(place, empty ? "SIGKILL" : "SIGTERM");
   const name = `${place}-${++started}`;
+  currentNames.set(place, name);
   if (empty) dataDirs.set(place, `${cluster.agent(place).dataDir}-${started}`);
   connect();
   const { config, file } = cluster.agent(place);
@@ -102,12 +106,23 @@ const FAULTS: Readonly<Record<string, (region: Region, place: string) => Promise
   "a server that is renamed": (_, place) => restartRenamed(place, false),
 };
 
-/** Resolves when the region has three servers that are well and vote, and no others. */
+/**
+ * Resolves when the region's three current servers are well and vote, and it has no others. The names matter: a killed server counts
+ * as healthy until `last_contact_threshold` has passed, and no region survives the loss of a second disk in that time.
+ */
 function recovered(region: Region, after: string): Promise<unknown> {
+  const names = REGIONS[region].map((place) => `${currentNames.get(place) ?? place}.${region}`);
   return until(async () => {
-    const answer = await cluster.request(REGIONS[region][0], "/v1/operator/autopilot/health", { timeoutMs: 5000 });
-    const { Healthy, Servers } = JSON.parse(answer.text) as { Healthy: boolean; Servers: { Voter: boolean }[] };
-    return Healthy && Servers.length === 3 && Servers.every(({ Voter }) => Voter);
+    for (const place of REGIONS[region]) {
+      const answer = await cluster.request(place, "/v1/operator/autopilot/health", { timeoutMs: 5000 });
+      const { Healthy, Servers } = JSON.parse(answer.text) as {
+        Healthy: boolean;
+        Servers: { Name: string; Voter: boolean }[];
+      };
+      expect(Servers.map(({ Name }) => Name).sort()).toEqual(names);
+      if (!Healthy || !Servers.every(({ Voter }) => Voter)) return false;
+    }
+    return true;
   }, `three voters that are well in ${region} after ${after} (seed ${seed})`);
 }
 
@@ -125,8 +140,11 @@ let ended = false;
 /** Dispatches work through any server to any region, each piece once, whatever comes of it. */
 async function work(client: number): Promise<void> {
   for (let count = 0; !ended; count++) {
-    const entry = pick(PLACES.filter((place) => !frozen.has(place)));
-    const region = pick(Object.keys(REGIONS) as Region[]);
+    const entry = pick(
+      PLACES.filter((place) => !frozen.has(place)),
+      clientRandom,
+    );
+    const region = pick(Object.keys(REGIONS) as Region[], clientRandom);
     const id = `c${client}n${count}x`;
     const beganMs = performance.now();
     const options = { method: "PUT", body: { IdPrefixTemplate: id }, timeoutMs: LIMIT_MS };
