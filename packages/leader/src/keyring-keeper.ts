@@ -1,7 +1,7 @@
 import { errorMessage, type Timer, yieldToEventLoop } from "@steppe/shared";
 import type { EncryptedVariable, RootKey } from "@steppe/structs";
 
-import { KeyState, sealingKeys, type ServerContext, variableContext } from "@steppe/access";
+import { keyringErrors, KeyState, sealingKeys, type ServerContext, variableContext } from "@steppe/access";
 import { fingerprintOf } from "@steppe/peers";
 import type { LeaderLoop } from "./leader-context.js";
 
@@ -22,6 +22,8 @@ const CLOCK_SKEW_MS = 3600e3;
 export class KeyringKeeper implements LeaderLoop {
   readonly #context: KeeperContext;
   #timer: Timer | undefined;
+  /** The key that this server cannot open and has warned of. The warning would otherwise fill the log. */
+  #warnedKeyId: string | undefined;
   #running: Promise<void> | undefined;
 
   constructor(context: KeeperContext) {
@@ -83,7 +85,9 @@ export class KeyringKeeper implements LeaderLoop {
     function isAble({ sealingKey = "" }: { sealingKey?: string }): boolean {
       return sealingKey !== "" && Object.hasOwn(active.Wrapped, fingerprintOf(sealingKey));
     }
-    logger.warn(`keyring: root key ${active.KeyID} is not sealed for this server`);
+    if (this.#warnedKeyId !== active.KeyID)
+      logger.warn(`keyring: ${keyringErrors.keyUnavailable({ id: active.KeyID }).message}`);
+    this.#warnedKeyId = active.KeyID;
     if (able !== undefined) await operations.transferLeadership(able.id);
   }
 

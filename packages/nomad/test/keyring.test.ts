@@ -65,6 +65,25 @@ describe("the keeper", () => {
     expect(((await server.get("/v1/var/app/7")).json as { Items: object }).Items).toEqual({ n: "7" });
     keeper.stop();
   });
+
+  test("warns once of a key that it cannot open, and says what to do", async () => {
+    const server = new TestServer();
+    await server.makeRootKey();
+    const [own] = [...server.state.scan("rootKeys")] as [RootKey];
+    await server.context.propose("rootKeyUpsert", {
+      key: { ...own, KeyID: "foreign", Wrapped: {} },
+      previous: "inactive",
+    });
+    const warnings: string[] = [];
+    const logger = { ...server.context.logger, warn: (text: string) => void warnings.push(text) };
+    const keeper = new KeyringKeeper({ ...server.context, logger });
+    for (let round = 0; round < 3; round++) {
+      keeper.start();
+      await new Promise(setImmediate);
+      keeper.stop();
+    }
+    expect(warnings).toEqual([expect.stringMatching(/root key foreign .* to keystore\/old.key/)]);
+  });
 });
 
 describe("the endpoints", () => {

@@ -5,7 +5,7 @@ export const keyringErrors = defineErrors({
   noActiveKey: { message: "keyring has not been initialized yet", status: 503 },
   keyUnavailable: {
     message:
-      "root key {id} is not sealed for this server: put the key file (keystore/server.key) of a server that has it beside its own, or wait until the leader has shared it",
+      "root key {id} is not sealed for this server. A new server gets it from the leader within seconds. After a restore into a new cluster, copy an old server's keystore/server.key to keystore/old.key here, and restart this server",
     status: 503,
   },
   keyNotFound: { message: "root key not found", status: 404 },
