@@ -340,6 +340,8 @@ function driversPage() {
     "## Nodes: `plugin`",
     'These are settings of the agent: `plugin "docker" { config { ... } }`. To offer only some drivers, set `client { options { "driver.allowlist" = "docker,exec" } }`, or `driver.denylist`.',
     ...driverTables("plugin", (driver) => `plugin ${driver}`),
+    "## Differences from Nomad",
+    driverDifferences(),
   ].join("\n\n");
 }
 
@@ -355,7 +357,7 @@ const PAGES = {
   "job-file.md": jobPage,
 };
 
-/** Where fields of drivers are not as Nomad's, for the page on compatibility. */
+/** Where fields of drivers are not as Nomad's. */
 function driverDifferences() {
   const rows = Object.entries(DRIVER_FIELDS).flatMap(([driver, { task, plugin }]) =>
     [task, plugin].flatMap((fields) =>

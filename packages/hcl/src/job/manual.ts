@@ -105,6 +105,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       options: ["the node's", "Options of `resolv.conf`."],
     },
   },
+  cni: { stands: "`network`", about: "For CNI plugins.", fields: { args: ["", "Added to `CNI_ARGS`."] } },
   service: {
     stands: "`group`, `task`",
     about: "Registers the group's address while it runs.",
@@ -488,6 +489,5 @@ export const JOB_FILE_WITHOUT: Readonly<Record<string, string>> = {
   consul: "There is one catalog, this cluster's own.",
   schedule: "Tasks are not paused by a clock.",
   numa: "Processors are not chosen by their memory.",
-  cni: "Arguments for CNI plugins are handed on as they are.",
-  mount_options: "They are those of the volume.",
+  mount_options: "They are for CSI volumes.",
 };
