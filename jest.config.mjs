@@ -25,6 +25,7 @@ const packages = [
 ];
 export default {
   testEnvironment: "<rootDir>/scripts/test-environment.mjs",
+  setupFiles: ["<rootDir>/scripts/test-seed.mjs"],
   extensionsToTreatAsEsm: [".ts"],
   transform: {
     "^.+\\.ts$": [
