@@ -1,4 +1,4 @@
-import { type Clock, sleep, SteppeError } from "@steppe/shared";
+import { type Clock, sleep, SteppeError, yieldToEventLoop } from "@steppe/shared";
 
 import type { Raft } from "@steppe/peers";
 import type { ApiRequest, ApiResponse } from "./api-message.js";
@@ -27,6 +27,8 @@ export interface ConsistencyOptions {
  */
 export class Consistency {
   readonly #options: ConsistencyOptions;
+  /** The verdict for the consistent reads of this turn. Raft has not been asked for it yet. */
+  #sharedVerdict: Promise<Verdict> | undefined;
 
   constructor(options: ConsistencyOptions) {
     this.#options = options;
@@ -40,6 +42,15 @@ export class Consistency {
 
   /** For a read that is not stale. `clientSignal` is watched by those that may wait long. */
   forRead(mode: ConsistencyMode, request: ApiRequest, clientSignal: AbortSignal | undefined): Promise<Verdict> {
+    if (mode !== "consistent" || request.forwarded) return this.#decideRead(mode, request, clientSignal);
+    // Raft is asked after the last sharer has arrived, so each sees every write that was acknowledged before it.
+    return (this.#sharedVerdict ??= yieldToEventLoop().then(() => {
+      this.#sharedVerdict = undefined;
+      return this.#decideRead(mode, request, undefined);
+    }));
+  }
+
+  #decideRead(mode: ConsistencyMode, request: ApiRequest, clientSignal: AbortSignal | undefined): Promise<Verdict> {
     const { raft } = this.#options;
     return this.#untilLeader(request, async (remainingMs) => {
       if (mode === "consistent" || raft.isLeader()) {

@@ -84,6 +84,18 @@ describe("consistency of reads", () => {
     expect(raft.readIndexes).toBe(1);
   });
 
+  test("consistent: a read never shares a confirmation that began before it arrived", async () => {
+    const { get, raft, cluster } = await start();
+    raft.follow();
+    const asked = new Promise<() => void>((tell) => (raft.onReadIndex = () => new Promise((confirm) => tell(confirm))));
+    const early = get("/v1/jobs?consistent");
+    const confirmEarly = await asked;
+    raft.onReadIndex = async () => void cluster.register("acknowledged-between-the-reads");
+    expect(idsOf(await get("/v1/jobs?consistent"))).toHaveLength(1);
+    confirmEarly();
+    expect([(await early).status, raft.readIndexes]).toEqual([200, 2]);
+  });
+
   test("stale and consistent together, and what is neither true nor false, are refused", async () => {
     const { get } = await start();
     expect((await get("/v1/jobs?stale&consistent")).status).toBe(400);
