@@ -68,11 +68,6 @@ export class ListCache {
     return this.#lengthBytes;
   }
 
-  /** No segment is dirty: the list can be sent as it is. */
-  get isFresh(): boolean {
-    return this.#dirtyCount === 0;
-  }
-
   /** About how much memory it takes. */
   get sizeBytes(): number {
     return this.#lengthBytes + (this.#gzip?.length ?? 0) * 2 + this.#segments.length * 4096;
@@ -98,7 +93,7 @@ export class ListCache {
    * @throws what a filter's evaluation throws; the segment stays dirty
    */
   refresh(view: ReadView, monotonicMs: () => number, untilMs: number): boolean {
-    if (this.isFresh) return true;
+    if (this.#dirtyCount === 0) return true;
     this.#drop();
     for (let at = 0; at < this.#segments.length; at++) {
       const segment = must(this.#segments[at], "position within segments");
@@ -116,7 +111,7 @@ export class ListCache {
       if (dirty) this.#dirtyCount++;
       this.#lengthBytes += block.length;
     }
-    return this.isFresh;
+    return this.#dirtyCount === 0;
   }
 
   /** The list as JSON; all segments must be fresh. */

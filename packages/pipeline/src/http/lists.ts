@@ -98,8 +98,6 @@ export class Lists {
       this.#caches.delete(key);
       this.#caches.set(key, (this.#newest = cache));
     }
-    this.#catchUp(cache);
-    if (cache.isFresh) return bodyOf(cache);
     if (!this.#refresh(cache)) return this.#refreshInSlices(cache);
     this.#evict();
     return bodyOf(cache);
