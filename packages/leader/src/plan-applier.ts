@@ -1,4 +1,4 @@
-import { planFits, QuotaBudget, quotaOf, type SchedulerResult, type UsageCache } from "@steppe/scheduler";
+import { type PlanFit, planFits, QuotaBudget, quotaOf, type SchedulerResult, type UsageCache } from "@steppe/scheduler";
 import { SteppeError, timestampNs, yieldToEventLoop } from "@steppe/shared";
 import type { PlanPayload } from "@steppe/state";
 import {
@@ -6,9 +6,11 @@ import {
   type Allocation,
   allocationAmounts,
   type AllocationChange,
+  type Evaluation,
   noAmounts,
   type Plan,
   type QuotaAmounts,
+  serverTerminal,
 } from "@steppe/structs";
 import { InFlightPlans, type QuotaShare } from "./in-flight-plans.js";
 import type { LeaderContext } from "./leader-context.js";
@@ -28,6 +30,12 @@ const NODES_PER_SLICE = 64;
 /** What became of a result that was handed in. */
 export type PlanOutcome = "applied" | "partial" | "failed";
 
+interface Admission {
+  /** No node was rejected. */
+  readonly complete: boolean;
+  readonly committed: Promise<boolean>;
+}
+
 interface Part {
   readonly payload: PlanPayload;
   readonly stopped: { nodeID: string; allocID: string }[];
@@ -37,8 +45,14 @@ interface Part {
 }
 
 /**
- * The one place through which plans enter the log. A plan was made on a snapshot: every node of it is checked again against the newest
- * state and against the plans that are on their way, by the scheduler's own rules. What does not fit any more is left out.
+ * The one place through which plans enter the log. A plan was made on a snapshot, so each of its nodes is checked
+ * again, by the scheduler's rules, against the newest state and the plans in flight. What no longer fits is left out.
+ *
+ * Two invariants keep a resource from being given out twice:
+ * - Plans are checked and reserved one at a time. A large check yields to the event loop, but no other plan can take
+ *   the room that it has found. Only the commits overlap.
+ * - A plan may count on room that an earlier command frees. So when the log refuses a command, all queued commands are
+ *   dropped with it, and a check in progress starts again.
  */
 export class PlanApplier {
   readonly #context: LeaderContext;
@@ -48,6 +62,12 @@ export class PlanApplier {
   #commandsInFlight = 0;
   #flushQueued = false;
   #generation = 0;
+  /** Settles when the last submitted plan has been checked and queued. */
+  #lastCheck: Promise<unknown> = Promise.resolve();
+  #uncheckedPlans = 0;
+  /** Counted across plans, so that many small plans behind a large one also yield. */
+  #nodesSinceYield = 0;
+  #refusals = 0;
   #wakeups: (() => void)[] = [];
 
   /** `usages` is told of every change. */
@@ -67,7 +87,7 @@ export class PlanApplier {
 
   /** How much waits to be committed, and is on its way. */
   get depth(): number {
-    return this.#parts.length + this.#commandsInFlight;
+    return this.#uncheckedPlans + this.#parts.length + this.#commandsInFlight;
   }
 
   /** Resolves when the queue is short enough to take more. */
@@ -86,39 +106,66 @@ export class PlanApplier {
       payload.evaluations = [evaluation, ...createdEvaluations];
       return (await this.#propose([{ payload, stopped: [] }])) ? "applied" : "failed";
     }
-    const rejected = await this.#verify(plan);
+    const generation = this.#generation;
+    this.#uncheckedPlans++;
+    const admission = this.#lastCheck.then(() => this.#admit(plan, [evaluation, ...createdEvaluations], generation));
+    const next = (): void => {
+      if (--this.#uncheckedPlans === 0) this.#nodesSinceYield = 0;
+      this.#wake();
+    };
+    this.#lastCheck = admission.then(next, next);
+    const { complete, committed } = await admission;
+    if (!(await committed)) return "failed";
+    return complete ? "applied" : "partial";
+  }
+
+  /** Checks a plan, reserves what fits and queues it. Resolves without waiting for the commit. */
+  async #admit(plan: Plan, evaluations: Evaluation[], generation: number): Promise<Admission> {
+    let rejected: Set<string>;
+    let refusals: number;
+    do {
+      refusals = this.#refusals;
+      rejected = await this.#verify(plan);
+    } while (refusals !== this.#refusals);
+    if (generation !== this.#generation) return { complete: false, committed: Promise.resolve(false) };
+    // Nothing below may wait: limits that span nodes are checked and reserved in one step.
     this.#rejectOverQuota(plan, rejected);
-    const all = rejected.size === 0;
-    if (!all) this.#context.metrics.increment("nomad.plan.node_rejected", rejected.size);
-    const parts = plan.allAtOnce && !all ? [] : splitPlan(plan, rejected);
+    const complete = rejected.size === 0;
+    if (!complete) this.#context.metrics.increment("nomad.plan.node_rejected", rejected.size);
+    const parts = plan.allAtOnce && !complete ? [] : splitPlan(plan, rejected);
     const last = parts[parts.length - 1];
-    if (all && last) last.payload.evaluations = [evaluation, ...createdEvaluations];
+    if (complete && last) last.payload.evaluations = evaluations;
     for (const part of parts) this.#reserve(part);
-    const applied = await this.#propose(parts);
-    if (!applied) return "failed";
-    return all ? "applied" : "partial";
+    return { complete, committed: this.#propose(parts) };
   }
 
   /** The nodes that do not take what the plan has for them. */
   async #verify(plan: Plan): Promise<Set<string>> {
     const rejected = new Set<string>();
-    let checked = 0;
     for (const [nodeID, proposed] of plan.placed) {
-      const { state } = this.#context;
-      const inFlight = this.#inFlight.on(nodeID);
-      const stopping = (plan.changed.get(nodeID) ?? []).filter((change) => change.DesiredStatus !== undefined);
-      const stopped =
-        stopping.length === 0 ? inFlight.stopped : new Set([...inFlight.stopped, ...stopping.map(({ ID }) => ID)]);
-      const { snapshotIndex } = plan;
-      const around = { placed: inFlight.placed, stopped, snapshotIndex, usages: this.#usages };
-      const fit = planFits(state, state.get("nodes", nodeID), proposed, around);
+      const fit = this.#fits(plan, nodeID, proposed);
       if (!fit.ok) {
         rejected.add(nodeID);
         this.#context.logger.debug("plan for node rejected", { nodeID, evalID: plan.evalID, reason: fit.reason });
       }
-      if (++checked % NODES_PER_SLICE === 0) await yieldToEventLoop();
+      if (++this.#nodesSinceYield % NODES_PER_SLICE === 0) await yieldToEventLoop();
     }
     return rejected;
+  }
+
+  #fits(plan: Plan, nodeID: string, proposed: readonly Allocation[]): PlanFit {
+    const { state } = this.#context;
+    const inFlight = this.#inFlight.on(nodeID);
+    // An in-place update writes the whole row, which would undo a preemption since the snapshot.
+    const revives = (alloc: Allocation): boolean =>
+      !serverTerminal(alloc) &&
+      (inFlight.stopped.has(alloc.ID) || serverTerminal(state.get("allocations", alloc.ID) ?? alloc));
+    if (proposed.some(revives)) return { ok: false, reason: "an updated allocation was stopped meanwhile" };
+    const stopping = (plan.changed.get(nodeID) ?? []).filter((change) => change.DesiredStatus !== undefined);
+    const stopped =
+      stopping.length === 0 ? inFlight.stopped : new Set([...inFlight.stopped, ...stopping.map(({ ID }) => ID)]);
+    const around = { placed: inFlight.placed, stopped, snapshotIndex: plan.snapshotIndex, usages: this.#usages };
+    return planFits(state, state.get("nodes", nodeID), proposed, around);
   }
 
   /**
@@ -217,14 +264,19 @@ export class PlanApplier {
       const level = error instanceof SteppeError && error.code === "stopped" ? "debug" : "warn";
       this.#context.logger[level]("plan was not applied", { error: String(error), plans: batch.length });
     }
+    let settled = batch;
     if (generation === this.#generation) {
       this.#commandsInFlight--;
-      for (const part of batch) {
+      if (!applied) {
+        this.#refusals++;
+        settled = [...batch, ...this.#parts.splice(0)];
+      }
+      for (const part of settled) {
         this.#inFlight.remove(part.payload, part.stopped);
         if (part.quota) this.#inFlight.returnQuota(part.quota);
       }
     }
-    for (const part of batch) part.done(applied);
+    for (const part of settled) part.done(applied);
     if (this.#parts.length > 0) this.#queueFlush();
     this.#wake();
   }

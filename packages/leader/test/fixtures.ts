@@ -27,12 +27,18 @@ export class TestLeader implements LeaderContext {
   };
   /** Proposals are refused while this is set. */
   broken = false;
+  /** How many of the next proposals are refused at once, as a full log refuses them. */
+  refusals = 0;
   #index = 100;
 
   constructor(readonly clock: Clock = systemClock) {}
 
   readonly propose: LeaderContext["propose"] = async (name, payload) => {
     const data = encodeCommand(name, payload as never);
+    if (this.refusals > 0) {
+      this.refusals--;
+      throw new Error("the log is full");
+    }
     await new Promise((resolve) => setImmediate(resolve));
     if (this.broken) throw new Error("No cluster leader");
     return this.#apply(data) as never;
