@@ -60,7 +60,9 @@ test("two clusters whose region has the same name stay two, over restarts too, a
   }
   const join = `/v1/agent/join?address=${encodeURIComponent(b.agent("s1").serf)}`;
   const answer = await a.request("s1", join, { method: "PUT" });
-  expect(answer.text).toContain("another cluster of region global: give one of them another name");
+  expect(answer.text).toContain(
+    "another cluster of region global: to add that server here, stop it, move its data_dir",
+  );
   for (const cluster of [a, b, a]) {
     await cluster.kill("s1", "SIGTERM");
     cluster.start("s1");

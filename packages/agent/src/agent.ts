@@ -92,7 +92,7 @@ export async function startAgent(configuration: Configuration, options: AgentOpt
       }
       await client.start();
       await gateway?.startConsulApi();
-      stops.push(({ killTasks = configuration.devMode }) =>
+      stops.push(({ killTasks = configuration.devMode || configuration.settings.client.stop_tasks_on_shutdown }) =>
         must(client, "it has just been started").stop({ leaveTasksRunning: !killTasks }),
       );
     }

@@ -156,6 +156,7 @@ export const CLIENT = block({
   max_dynamic_user: unused("integer", WITHOUT_SUCH),
   min_dynamic_user: unused("integer", WITHOUT_SUCH),
   nomad_service_discovery: unused("toggle", "the services of tasks are always registered", { quiet: true }),
+  stop_tasks_on_shutdown: toggle(false, "Stop the tasks when the agent stops, as `-dev` does"),
   disable_remote_exec: toggle(false, "Forbid `alloc exec`"),
   drivers: unused("anything", WITHOUT_SUCH),
 });

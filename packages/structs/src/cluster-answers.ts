@@ -101,6 +101,7 @@ export const ServerMembersSchema = struct("ServerMembers", {
   ServerRegion: str(),
   ServerDC: str(),
   Members: always(list(AgentMemberSchema), []),
+  Warning: omit(str()),
 });
 export interface ServerMembers extends Static<typeof ServerMembersSchema> {}
 export const AgentSelfSchema = struct("AgentSelf", {
@@ -189,6 +190,7 @@ export const AutopilotHealthSchema = struct("OperatorHealthReply", {
     }),
   ),
   Voters: list(str()),
+  Warning: omit(str()),
 });
 
 export const KeyRotationSchema = struct("KeyringRotateResponse", { Key: RootKeyMetaSchema, Index: uint() });

@@ -27,7 +27,8 @@ interface Member {
 
 export async function listMembers(invocation: Invocation): Promise<number> {
   const { api, out } = invocation;
-  const answer = await api.get<{ Members: Member[] }>("/v1/agent/members");
+  const answer = await api.get<{ Members: Member[]; Warning?: string }>("/v1/agent/members");
+  if (answer.Warning !== undefined) invocation.note(`Warning: ${answer.Warning}\n`);
   if (await invocation.printed(answer.Members)) return 0;
   const leaders = new Map<string, string>();
   for (const region of new Set(answer.Members.map((member) => member.Tags["region"] ?? "")))
@@ -232,15 +233,18 @@ export async function setAutopilot(invocation: Invocation): Promise<number> {
 }
 
 interface AutopilotHealth extends Row {
+  Healthy: boolean;
+  Warning?: string;
   Servers: (Row & { ID: string; Leader: boolean; Voter: boolean; Healthy: boolean; LastIndex: number })[];
 }
 
 export async function autopilotHealth(invocation: Invocation): Promise<number> {
   const { out } = invocation;
   const answer = await invocation.api.get<AutopilotHealth>("/v1/operator/autopilot/health");
+  if (answer.Warning !== undefined) invocation.note(`Warning: ${answer.Warning}\n`);
   if (await invocation.printed(answer)) return 0;
   out.pairs([
-    ["Healthy", answer["Healthy"] as boolean],
+    ["Healthy", answer.Healthy],
     ["FailureTolerance", answer["FailureTolerance"] as number],
   ]);
   out.line();

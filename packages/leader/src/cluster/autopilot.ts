@@ -42,13 +42,15 @@ export async function setAutopilotConfiguration(
 /** How each server is, and how many may fail. */
 export function readAutopilotHealth(context: ServerContext): Promise<WriteResult> {
   const servers = context.operations.serverHealth();
-  const healthy = servers.every((server) => server.healthy);
+  const conflict = context.members.conflict();
+  const healthy = servers.every((server) => server.healthy) && conflict?.unhealthy !== true;
   const data = {
     FailureTolerance: failureTolerance(servers),
     Healthy: healthy,
     Leader: servers.find((server) => server.leader)?.id ?? "",
     Servers: servers.map((server) => healthAnswer(server, context.config.region)),
     Voters: servers.filter((server) => server.voter).map((server) => server.id),
+    ...(conflict && { Warning: conflict.message }),
   };
   return Promise.resolve({ data, status: healthy ? 200 : 429 });
 }

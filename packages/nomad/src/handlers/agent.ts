@@ -22,11 +22,13 @@ export const agentHandlers = {
 
   listMembers: (context) => {
     const { config, members } = context;
+    const conflict = members.conflict();
     const data: ServerMembers = {
       ServerName: config.name,
       ServerRegion: config.region,
       ServerDC: config.datacenter,
       Members: members.members().map((member) => agentMember(member, context)),
+      ...(conflict && { Warning: conflict.message }),
     };
     return { data };
   },
@@ -35,10 +37,7 @@ export const agentHandlers = {
     const type = query.get("type");
     const data: Record<string, { message: string; ok: boolean }> = {};
     if (context.client && type !== "server") data["client"] = health(context.client.health());
-    if (type !== "client") {
-      const ok = context.raft.leader() !== undefined;
-      data["server"] = { message: ok ? "ok" : "No cluster leader", ok };
-    }
+    if (type !== "client") data["server"] = serverHealth(context);
     return { data, status: Object.values(data).every(({ ok }) => ok) ? 200 : 500 };
   },
 
@@ -46,6 +45,13 @@ export const agentHandlers = {
 } satisfies Partial<Handlers>;
 
 const health = ({ ok, message }: { ok: boolean; message: string }) => ({ message, ok });
+
+function serverHealth({ raft, members }: ServerContext): { message: string; ok: boolean } {
+  const conflict = members.conflict();
+  if (raft.leader() === undefined)
+    return { message: conflict ? `No cluster leader. ${conflict.message}` : "No cluster leader", ok: false };
+  return { message: conflict?.message ?? "ok", ok: conflict?.unhealthy !== true };
+}
 
 /** A member in the form that Nomad's clients know. */
 function agentMember(member: Member, context: ServerContext): AgentMember {

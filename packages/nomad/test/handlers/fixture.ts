@@ -168,7 +168,7 @@ export class TestServer {
           }),
         prometheus: () => Promise.resolve(Buffer.from("# none\n")),
       },
-      members: { members: () => [SELF], self: () => SELF },
+      members: { members: () => [SELF], self: () => SELF, conflict: () => undefined },
       duties: {
         renewLock: (namespace, path) => void this.renewed.push(`${namespace} ${path}`),
         heartbeat: (nodeID) => {

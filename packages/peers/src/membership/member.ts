@@ -1,3 +1,5 @@
+import type { ClusterConflict } from "./cluster-conflicts.js";
+
 /**
  * What one server says of itself to all others. Only the owner raises its incarnation, so of two records the one with
  * the higher incarnation is true, whoever it came from.
@@ -43,6 +45,8 @@ export interface Member extends MemberRecord {
 export interface Members {
   members(): readonly Member[];
   self(): Member;
+  /** Set while servers that this one is configured to join belong to another cluster. */
+  conflict(): ClusterConflict | undefined;
 }
 
 /** The regions that there are servers of, by name: those whose servers have all left are none any more. */

@@ -8,6 +8,7 @@ import {
   type Protection,
   type RefusesRegion,
 } from "./exchange.js";
+import { type ClusterConflict, ClusterConflicts } from "./cluster-conflicts.js";
 import { isOfAnotherCluster } from "./cluster-identity.js";
 import { gossipErrors, type GossipKeys, type GossipOperation, isGossipOperation } from "./gossip-keys.js";
 import { type Member, type MemberRecord, parseRecord } from "./member.js";
@@ -18,10 +19,10 @@ const membershipErrors = defineErrors({
   impostor: { message: "The certificate of {address} is not for a server of the region that it names" },
   anotherCluster: {
     message:
-      "{address} is of another cluster of region {region}: give one of them another name, or let a server without data join",
+      "{address} belongs to another cluster of region {region}: to add that server here, stop it, move its data_dir away and start it again; to keep both clusters, give one of them another region",
   },
   regionTaken: {
-    message: "{address} knows another cluster of region {region}: give one of them another name",
+    message: "{address} knows another cluster of region {region}: give one of them another region",
   },
 });
 
@@ -60,6 +61,9 @@ export interface GossipAnswer {
   /** How many servers were asked. */
   readonly count: number;
 }
+
+const FOREIGN_SERVER =
+  "cannot join: it belongs to another cluster of the same region. To make one cluster, stop the server whose data you do not need, move its data_dir away, and start it again";
 
 /** Of strangers, who may call themselves anything. */
 const WARNINGS_MAX = 1000;
@@ -102,6 +106,7 @@ export class Membership {
   readonly #protection: Protection;
   /** Where the others may be found at the start. */
   readonly #joinAddresses: readonly string[];
+  readonly #conflicts = new ClusterConflicts();
   readonly #probing = new Set<string>();
   /** What others said of the log when they were heard last, by their names. */
   readonly #logVersions = new Map<string, number>();
@@ -157,6 +162,12 @@ export class Membership {
 
   self(): Member {
     return this.#list.self();
+  }
+
+  conflict(): ClusterConflict | undefined {
+    const { self, clock } = this.#options;
+    const own = this.#list.withStatus("alive").filter((member) => member.region === self.region);
+    return this.#conflicts.report(self.region, own.length, clock.monotonicMs());
   }
 
   /** Calls `fn` after every change of who is there or what they say. Returns how to end that. */
@@ -267,7 +278,7 @@ export class Membership {
       // At start-up the others may be a few milliseconds behind: quick first tries save a second of waiting.
       const complete = joined === addresses.length || attempt > 20;
       if (joined > 0 && complete) return;
-      if (joined === 0 && attempt === 20) logger.warn(`No server to join has answered yet: ${errors.join("; ")}`);
+      if (joined === 0 && attempt === 20) logger.warn(`No server could be joined yet: ${errors.join("; ")}`);
       const delayMs = attempt < 20 ? 50 + random.next() * 50 : retryIntervalMs * (0.75 + random.next() / 2);
       this.#timers.push(clock.after(delayMs, () => this.#joinUntilAnswered(attempt + 1), true));
     });
@@ -285,6 +296,11 @@ export class Membership {
       this.#probing.add(member.name);
       void this.#probe(member).finally(() => this.#probing.delete(member.name));
     }
+    for (const address of this.#conflicts.addresses()) {
+      if (this.#probing.has(address)) continue;
+      this.#probing.add(address);
+      void this.join([address]).finally(() => this.#probing.delete(address));
+    }
     const failed = this.#list.expire(clock.monotonicMs(), failAfterMs);
     for (const name of failed) logger.warn(`Server ${name} does not answer`);
     if (failed.length > 0) this.#changed();
@@ -294,7 +310,7 @@ export class Membership {
     const message: PushPull = { type: "ping", ...this.#sender, digest: this.#list.digest() };
     try {
       const reply = (await this.#connection(member.serfAddress).request(message, 2000)) as Partial<PushPull>;
-      if (this.#isForeign(reply)) return;
+      if (this.#isForeign(reply)) return this.#noteConflict(reply, member.serfAddress);
       // An address that leads elsewhere, to this server itself for one, says nothing of who is said to be there.
       if (reply.from !== member.name) return this.#replaced(member, reply.from);
       this.#heard(reply);
@@ -319,7 +335,11 @@ export class Membership {
     const connection = this.#connection(address);
     const reply = (await connection.request(message, 3000)) as Partial<PushPull>;
     const { self } = this.#options;
-    if (this.#isForeign(reply)) throw membershipErrors.anotherCluster({ address, region: regionOf(reply.from) });
+    if (this.#isForeign(reply)) {
+      this.#noteConflict(reply, address);
+      throw membershipErrors.anotherCluster({ address, region: regionOf(reply.from) });
+    }
+    this.#conflicts.joined(address);
     if (reply.from === self.name) throw gossipErrors.leadsHere({ address });
     // Who does not say whom it knows has refused.
     if (reply.members === undefined) throw membershipErrors.regionTaken({ address, region: self.region });
@@ -352,6 +372,15 @@ export class Membership {
     if (record.region === self.region && self.cluster === undefined && this.#options.isPeer?.(record.id) === true)
       this.#belongTo(record.cluster ?? "");
     return this.#isOfAnother(record);
+  }
+
+  /** Only servers in `retry_join` count: any other server could otherwise change this server's health by contacting it. */
+  #noteConflict({ sender }: Partial<PushPull>, address: string): void {
+    const { self, retryJoin, clock } = this.#options;
+    const record = parseRecord(sender);
+    // A server without a cluster ID was upgraded a moment ago, and may still turn out to be a member.
+    if (record?.region !== self.region || record.cluster === undefined || !retryJoin.includes(address)) return;
+    this.#conflicts.refused(address, record.name, clock.monotonicMs());
   }
 
   /** Another server answers where that one was: as soon as it counts as failed, it has left. */
@@ -392,8 +421,11 @@ export class Membership {
     if (this.#isImpostor(from, refuses)) return undefined;
     if (this.#isForeign(request)) {
       // One that was upgraded, and was removed meanwhile, cannot say yet whose it is: that is no news.
-      if (parseRecord((request as Partial<PushPull>).sender)?.cluster !== undefined)
-        this.#warnOnce(from, "is not let in: it is of another cluster whose region has the same name");
+      const sender = parseRecord((request as Partial<PushPull>).sender);
+      if (sender?.cluster !== undefined) {
+        this.#warnOnce(from, FOREIGN_SERVER);
+        this.#noteConflict(request, sender.serfAddress);
+      }
       return { type, ...this.#sender, digest: "" } satisfies PushPull;
     }
     if (type === "push-pull") this.#merge(members);

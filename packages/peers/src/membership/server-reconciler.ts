@@ -152,7 +152,18 @@ export class ServerReconciler {
       if (!server.voter && server.healthy && server.stableMs >= probationMs)
         return { what: `server ${member.name} has caught up and may vote`, run: () => raft.addVoter(address) };
     }
-    return undefined;
+    return this.#addressStep();
+  }
+
+  /** Writes a voter's new address to the log, where restarts and `raft info` find it. Adding a voter again changes no vote. */
+  #addressStep(): Step | undefined {
+    const { raft } = this.#options;
+    const moved = raft.configuration().find((peer) => peer.voter && peer.movedFrom !== undefined);
+    if (moved === undefined) return undefined;
+    return {
+      what: `server ${moved.name} has moved from ${moved.movedFrom} to ${moved.address}`,
+      run: () => raft.addVoter(moved),
+    };
   }
 
   /** For how long members have failed, in milliseconds. */

@@ -242,7 +242,7 @@ export class RaftDriver implements Raft {
 
   /** Where a server of this region is now, as the members' exchange has it. It need not be in the configuration yet. */
   updatePeerAddress(id: string, name: string, address: string): void {
-    if (raftIdOf(id) === this.#self || !this.#members.move(id, name, address)) return;
+    if (!this.#members.move(id, name, address)) return;
     if (this.#node !== undefined) this.#connectPeers();
   }
 

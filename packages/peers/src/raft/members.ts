@@ -83,7 +83,12 @@ export class Members {
   get(raftId: number): RaftPeer | undefined {
     const server = this.#servers.get(raftId);
     if (server === undefined) return undefined;
-    return { ...server, ...this.#moved.get(raftId), voter: this.#configuration.confState.voters.includes(raftId) };
+    const peer = {
+      ...server,
+      ...this.#moved.get(raftId),
+      voter: this.#configuration.confState.voters.includes(raftId),
+    };
+    return peer.address === server.address ? peer : { ...peer, movedFrom: server.address };
   }
 
   /** Where to reach a node, in the configuration or not: one that is about to join answers before it knows who is in. */

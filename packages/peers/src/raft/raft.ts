@@ -5,6 +5,8 @@ export interface RaftPeer {
   /** `host:port` of the servers' RPC. */
   readonly address: string;
   readonly voter: boolean;
+  /** The address in the log, if the server has moved since it was written. */
+  readonly movedFrom?: string;
 }
 
 export interface ProposeOptions {
