@@ -57,13 +57,15 @@ export async function request(address, path, { method = "GET", body, timeoutMs =
   return text === "" ? undefined : JSON.parse(text);
 }
 
-/** Tries until `check` gives something; undefined when the time is over. */
-export async function waitFor(check, timeoutMs, intervalMs = 50) {
-  const deadline = Date.now() + timeoutMs;
-  while (Date.now() < deadline) {
+/** Retries `check` until it returns a value. There is no time limit, because a busy machine can take minutes. */
+export async function waitFor(what, check) {
+  const reminder = setInterval(() => console.log(`Still waiting for ${what}. Ctrl-C stops.`), 30_000);
+  for (;;) {
     const value = await check().catch(() => undefined);
-    if (value) return value;
-    await new Promise((resolve) => setTimeout(resolve, intervalMs));
+    if (value) {
+      clearInterval(reminder);
+      return value;
+    }
+    await new Promise((resolve) => setTimeout(resolve, 100));
   }
-  return undefined;
 }

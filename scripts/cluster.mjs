@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 // `npm run cluster`: two federated regions on loopback as separate processes. State is kept in data/cluster, so that a
 // second start finds it; `npm run cluster -- --fresh` begins anew.
-import { rmSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { layOut, TWO_REGIONS } from "../cluster/topology.mjs";
@@ -12,31 +12,35 @@ await prepare();
 
 const directory = join(root, "data/cluster");
 if (process.argv.includes("--fresh")) rmSync(directory, { recursive: true, force: true });
-const agents = layOut(TWO_REGIONS, { directory, basePort: 4700 });
-const stopping = stopOnSignals(() => console.log("\nStopping all agents ..."));
+const agents = layOut(TWO_REGIONS, { directory, basePort: 4700, client: { stop_tasks_on_shutdown: true } });
+const stopping = stopOnSignals(() => console.log("\nStopping all agents and their tasks ..."));
 
 console.log(`Starting ${agents.length} agents; their state is in data/cluster ...`);
+let ready = false;
 for (const agent of agents) {
-  startAgent(["agent", `-config=${agent.file}`], {
+  const pidFile = join(directory, `${agent.name}.pid`);
+  const { pid } = startAgent(["agent", `-config=${agent.file}`], {
     onExit: (code) => {
-      if (!stopping()) console.error(`${agent.name} has ended with code ${code}.`);
+      rmSync(pidFile, { force: true });
+      if (stopping()) return;
+      console.error(code === null ? `${agent.name} was killed.` : `${agent.name} exited with code ${code}.`);
+      if (!ready) void stopAgents().then(() => process.exit(1));
     },
   });
+  writeFileSync(pidFile, `${pid}\n`);
 }
 
 const first = agents[0].http;
 const clients = agents.filter((agent) => agent.role === "client");
-const ready = await waitFor(async () => {
-  const nodes = await Promise.all(["global", "eu"].map((region) => request(first, `/v1/nodes?region=${region}`)));
-  return nodes.flat().filter((node) => node.Status === "ready").length === clients.length;
-}, 30_000);
-if (!ready) {
-  console.error("The cluster did not get ready within 30 s.");
-  await stopAgents();
-  process.exit(1);
-}
-const leader = async (region) => request(first, `/v1/status/leader?region=${region}`);
-const leaders = [await leader("global"), await leader("eu")];
+const inBothRegions = (path) =>
+  Promise.all(["global", "eu"].map((region) => request(first, `${path}?region=${region}`)));
+const leaders = await waitFor("the cluster", async () => {
+  const nodes = (await inBothRegions("/v1/nodes")).flat();
+  return (
+    nodes.filter((node) => node.Status === "ready").length === clients.length && inBothRegions("/v1/status/leader")
+  );
+});
+ready = true;
 
 console.log("\n  REGION  ROLE    NAME             HTTP                    RPC");
 for (const agent of agents) {
@@ -48,8 +52,8 @@ for (const agent of agents) {
 console.log(`
 Try next, in another terminal:
   curl -X PUT -d @cluster/jobs/hello.json http://${first}/v1/jobs
-  curl http://${agents[1].http}/v1/job/hello/allocations?pretty
-  curl http://${first}/v1/nodes?region=eu
+  curl -i 'http://${agents[1].http}/v1/job/hello/allocations?stale&pretty'
+  curl 'http://${first}/v1/nodes?region=eu'
   curl -X PUT -d hello http://${agents[0].consul}/v1/kv/greeting    (the Consul API)
 
-Ctrl-C stops all of them.`);
+The web interface is at http://${first}/ui/. Ctrl-C stops all agents and their tasks.`);

@@ -4,7 +4,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { request, startAgent, stopAgents, stopOnSignals, waitFor } from "./agent-process.mjs";
+import { request, startAgent, stopOnSignals, waitFor } from "./agent-process.mjs";
 import { prepare, root } from "./prepare.mjs";
 
 await prepare();
@@ -21,21 +21,15 @@ startAgent(["agent", "-dev", "-log-level=WARN", ...args], {
   },
 });
 
-const ready = await waitFor(
-  async () => (await request(address, "/v1/nodes")).some((node) => node.Status === "ready"),
-  30_000,
-);
-if (!ready) await giveUp("The agent did not get ready within 30 s.");
+await waitFor("the agent", async () => (await request(address, "/v1/nodes")).some((node) => node.Status === "ready"));
 
 const hello = JSON.parse(readFileSync(join(root, "cluster/jobs/hello.json"), "utf8"));
 await request(address, "/v1/jobs", { method: "PUT", body: hello });
 console.log("Registered cluster/jobs/hello.json; waiting for its process ...");
-const allocation = await waitFor(async () => {
+const allocation = await waitFor(`the job (see http://${address}/ui/)`, async () => {
   const allocations = await request(address, "/v1/job/hello/allocations");
   return allocations.find((candidate) => candidate.ClientStatus === "running");
-}, 30_000);
-if (!allocation)
-  await giveUp(`The job's process did not start within 30 s: see http://${address}/v1/job/hello/allocations`);
+});
 const job = await request(address, "/v1/job/hello");
 
 console.log(`
@@ -52,9 +46,3 @@ Try next, in another terminal:
   npm run cluster                                         two regions, seven processes
 
 Ctrl-C stops the agent and its tasks.`);
-
-async function giveUp(reason) {
-  console.error(reason);
-  await stopAgents();
-  process.exit(1);
-}
