@@ -27,7 +27,7 @@ export const AGENT_SERVERS = "/v1/agent/servers";
 /** What an agent tells of itself rather than of its node's allocations. */
 const OF_THE_AGENT = new Set([AGENT_SERVERS, "/v1/agent/host", "/v1/agent/monitor", "/v1/agent/monitor/export"]);
 
-const RENEWAL = "/v1/client/identity/renew";
+export const RENEWAL = "/v1/client/identity/renew";
 
 /** Whether the request is about the node of this process: its client can answer it. */
 export function concernsNode(client: Client, request: ApiRequest): boolean {

@@ -1,5 +1,6 @@
 import type { Server } from "node:http";
 
+import { endpoints } from "@steppe/api";
 import type { Client } from "@steppe/client";
 import type { NodeConsulApi } from "@steppe/consul";
 import { agentHost, agentLog, agentLogExport, checkHostReader, MetricsRegistry, wantedServers } from "@steppe/nomad";
@@ -15,19 +16,22 @@ import {
   listen,
   type Middleware,
   nomadDialect,
+  parseJsonBody,
   Query,
   RegionForwarder,
   type RequestServer,
+  resolveTarget,
   type Responder,
   ofNoJob,
   shownMetrics,
   type StreamResult,
   withChanges,
+  withoutParameters,
 } from "@steppe/pipeline";
 
 import type { AgentParts } from "./parts.js";
 import { ClusterAccess } from "./cluster-access.js";
-import { AGENT_SERVERS, askClient, concernsNode, handedOver } from "./client-door.js";
+import { AGENT_SERVERS, askClient, concernsNode, handedOver, RENEWAL } from "./client-door.js";
 import { clientHealth, clientStatistics, showClientGauges } from "./client-report.js";
 import { startNodeConsulApi } from "./consul.js";
 import { describeConfiguration } from "./description.js";
@@ -111,11 +115,13 @@ export class ClientGateway implements RequestServer {
   }
 
   #respond(request: ApiRequest): ApiResponse | Promise<ApiResponse> {
-    if (request.path === "/v1/agent/health") return this.#json({ client: clientHealth(this.#client) });
-    return this.#answer(request).catch(errorResponse);
+    if (request.path !== "/v1/agent/health") return this.#answer(request).catch(errorResponse);
+    const client = clientHealth(this.#client);
+    return { ...this.#json({ client }), status: client.ok ? 200 : 500 };
   }
 
-  async #answer(request: ApiRequest): Promise<ApiResponse> {
+  async #answer(source: ApiRequest): Promise<ApiResponse> {
+    const request = await withNodeOfBody(source);
     const local = request.method === "GET" ? this.#local[request.path] : undefined;
     if (local !== undefined) return (await this.#access.refusal(request)) ?? local();
     if (request.path === "/v1/metrics") return await this.#showMetrics(request);
@@ -129,12 +135,11 @@ export class ClientGateway implements RequestServer {
     return concernsNode(this.#client, request) && !(await this.#access.isControlled());
   }
 
-  /** A server that is to consent to a change of this agent must know which agent it is: it would change itself. */
+  /** A request that names no node is about this one. The server that authorizes it would take it for its own node. */
   #named(request: ApiRequest): ApiRequest {
-    if (request.path !== AGENT_SERVERS || request.query.has("node_id") || !this.#client.started) return request;
-    const mark = `node_id=${this.#client.nodeId}`;
-    const text = request.query.text;
-    return withChanges(request, { query: new Query(text === "" ? mark : `${text}&${mark}`) });
+    if (request.query.get("node_id") || !this.#client.started) return request;
+    const aboutNode = request.path === RENEWAL || concernsNode(this.#client, request);
+    return aboutNode ? withNode(request, this.#client.nodeId) : request;
   }
 
   #servers(): string[] {
@@ -176,4 +181,21 @@ export class ClientGateway implements RequestServer {
   #json(value: unknown): ApiResponse {
     return bodyResponse(200, Buffer.from(JSON.stringify(value)), JSON_TYPE);
   }
+}
+
+/** A change of metadata can name its node in the body. This copies the node to the query, which the gateway routes by. */
+async function withNodeOfBody(request: ApiRequest): Promise<ApiRequest> {
+  const { method, path, target } = endpoints.setNodeMetadata;
+  if (request.method !== method || request.path !== path) return request;
+  const bytes = await request.readBody();
+  const body = bytes?.length ? parseJsonBody(bytes) : undefined;
+  const { id } = resolveTarget(target, { query: request.query, params: {}, body });
+  const read = withChanges(request, { body: bytes });
+  return id === undefined ? read : withNode(read, id);
+}
+
+function withNode(request: ApiRequest, nodeID: string): ApiRequest {
+  const others = withoutParameters(request.query.text, ["node_id"]);
+  const text = `node_id=${encodeURIComponent(nodeID)}${others === "" ? "" : "&"}${others}`;
+  return withChanges(request, { query: new Query(text) });
 }

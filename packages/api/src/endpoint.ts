@@ -31,6 +31,17 @@ export interface ListSupport {
   readonly namespaceWildcard: boolean;
 }
 
+/**
+ * The places in which a request can name its target, in order of precedence: the first that is not empty counts.
+ * A place is `?name` for a query parameter, `:name` for a path parameter, or else a field of the body (`Job.Region`).
+ */
+export interface TargetSources {
+  readonly namespace?: readonly string[];
+  readonly region?: readonly string[];
+  /** The handler gets the result as the parameter `id`. */
+  readonly id?: readonly string[];
+}
+
 /** One row of the table of endpoints: everything about it that is data. */
 export interface Endpoint {
   /** PUT answers POST as well, unless `putOnly`. */
@@ -59,10 +70,12 @@ export interface Endpoint {
   /** Tasks may in their own namespace, by nothing but their identity. */
   readonly tasks?: boolean;
   /**
-   * `object`: the capability is needed in the namespace of the object that is asked for (an allocation by its ID) or sent (a job), which
-   * only the handler knows and checks with `requireNamespace`. Default: in the request's.
+   * `object`: the capability is needed in the namespace of the stored object (an allocation by its ID), which only the
+   * handler knows and checks with `requireNamespace`. Default: in the request's.
    */
   readonly namespaceOf?: "request" | "object";
+  /** Set if the body can name the namespace, region or ID. By default only the query and the path do. */
+  readonly target?: TargetSources;
   /** Set for the lists whose paging, filter and order the pipeline does. */
   readonly list?: ListSupport;
   /** The fields that tell the rows of a list apart: it answers `?changes` with those that were written or removed. */

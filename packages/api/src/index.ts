@@ -9,6 +9,7 @@ export {
   type ListSupport,
   methodsOf,
   type PathParams,
+  type TargetSources,
 } from "./endpoint.js";
 export { endpointEntries, type EndpointName, endpoints, type Endpoints } from "./endpoints/index.js";
 export { openApiDocument, openApiPath } from "./openapi.js";

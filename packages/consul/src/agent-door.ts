@@ -2,7 +2,6 @@ import {
   type ApiRequest,
   type ApiResponse,
   type Match,
-  parseJsonBody,
   Query,
   type RequestServer,
   type Responder,
@@ -14,7 +13,6 @@ import { type AgentTokens, tokenOf } from "./acl/agent-tokens.js";
 import type { HomeRegion } from "./acl/home-region.js";
 import { askServer } from "./agent-side.js";
 import type { AgentCache } from "./cache.js";
-import { Fields } from "./fields.js";
 import { type ExecutedQuery, holdsInstance, type InstanceView } from "./handlers/prepared-queries.js";
 import { jsonOf, translated, TRANSLATED_ENDPOINTS, TRANSLATED_HEADER, withJson } from "./translated-addresses.js";
 
@@ -39,9 +37,6 @@ export interface AgentDoorOptions {
 
 /** Failover asks so many regions at most. */
 const REGIONS_MAX = 10;
-
-/** Their bodies may name the region that they mean, as `?dc=` does. */
-const NAMING_REGION: ReadonlySet<string> = new Set(["registerEntity", "deregisterEntity"]);
 
 /**
  * The first that a client's request meets: what depends on which agent it asked is done here, for a server that the request is handed to
@@ -83,7 +78,6 @@ export class AgentDoor implements RequestServer {
     const { server, region, home } = this.#options;
     const nodeName = this.#agentOf(request);
     if (name === "executeQuery") return this.#execute(request, match);
-    if (NAMING_REGION.has(name) && !request.query.has("dc")) return this.#serveWhereNamed(request, match);
     if (home.matters(name, request)) return this.#serveAtHome(request, match, name);
     // A session lives on the node of the agent that was asked, not on that of the leader, with which its locks would be lost.
     const isHere = (request.query.get("dc") || region) === region;
@@ -101,12 +95,6 @@ export class AgentDoor implements RequestServer {
     const { server, home } = this.#options;
     const { request, region } = await home.of(name, match.params, source);
     return server.serve(region === undefined ? request : withQuery(request, { dc: region }), match);
-  }
-
-  async #serveWhereNamed(source: ApiRequest, match: Match): Promise<ApiResponse> {
-    const body = await source.readBody();
-    const [request, dc] = [withChanges(source, { body }), datacenterIn(body)];
-    return this.#options.server.serve(dc === "" ? request : withQuery(request, { dc }), match);
   }
 
   async #execute(request: ApiRequest, match: Match): Promise<ApiResponse> {
@@ -141,15 +129,6 @@ export class AgentDoor implements RequestServer {
       if (Nodes.length > 0) return { ...executed, Nodes, Datacenter: region, Failovers };
     }
     return { ...executed, Failovers };
-  }
-}
-
-/** What cannot be read names none: the endpoint says what is wrong with it. */
-function datacenterIn(body: Buffer | undefined): string {
-  try {
-    return new Fields(body === undefined ? {} : parseJsonBody(body)).text("Datacenter");
-  } catch {
-    return "";
   }
 }
 

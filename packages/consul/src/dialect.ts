@@ -1,4 +1,4 @@
-import { bodyResponse, type Dialect, emptyResponse, errorResponse, TEXT_TYPE } from "@steppe/pipeline";
+import { type ApiRequest, bodyResponse, type Dialect, emptyResponse, errorResponse, TEXT_TYPE } from "@steppe/pipeline";
 import { SteppeError } from "@steppe/shared";
 
 import { consulEndpointEntries } from "./endpoints/index.js";
@@ -10,8 +10,7 @@ const EFFECTIVE = { default: "leader", consistent: "consistent", stale: "stale" 
 export const consulDialect = (aclEnabled: boolean): Dialect => ({
   endpoints: consulEndpointEntries,
   regionParameter: "dc",
-  // Namespaces are an Enterprise notion there; keys and services have none.
-  namespaceOf: () => "default",
+  namespaceOf,
   writeIndexHeader: undefined,
 
   readHeaders(index, meta, contentType, lengthBytes, gzipped) {
@@ -36,6 +35,17 @@ export const consulDialect = (aclEnabled: boolean): Dialect => ({
     bodyResponse(405, Buffer.from(`method ${method} not allowed`), TEXT_TYPE, { Allow: allow.replaceAll(", ", ",") }),
   notFound: () => emptyResponse(404),
 });
+
+/** Keys and services have no namespace or partition. A write that is meant for one would overwrite other data. */
+function namespaceOf(request: ApiRequest): string {
+  if (request.method === "GET") return "default";
+  const { query } = request;
+  const namespace = query.get("ns") || request.header("x-consul-namespace") || "default";
+  if (namespace !== "default") throw errors.tenantUnsupported({ kind: "namespace", name: namespace });
+  const partition = query.get("partition") || request.header("x-consul-partition") || "default";
+  if (partition !== "default") throw errors.tenantUnsupported({ kind: "partition", name: partition });
+  return namespace;
+}
 
 /** Consul's documents promise 500 where no server can be reached, whoever was to pass the request on. */
 function inWords(error: unknown): unknown {

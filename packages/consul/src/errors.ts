@@ -95,6 +95,12 @@ export const errors = defineErrors({
   unknownAgentToken: { message: "Token {type} is unknown", status: 404 },
   invalidRules: { message: "Failed to parse ACL rules: {reason}", status: 400 },
   invalidAcl: { message: "Invalid {kind}: {reason}", status: 400 },
-  aclMissing: { message: "Cannot find {kind} {name}", status: 404 },
+  // Terraform's provider recognizes a deleted object by the words "ACL not found".
+  aclMissing: { message: "Cannot find {kind} {name}: ACL not found", status: 404 },
+  idMismatch: { message: "Bad request: {field} in URL and payload do not match", status: 400 },
+  tenantUnsupported: {
+    message: 'Bad request: cannot write to {kind} "{name}": this API has only the {kind} "default"',
+    status: 400,
+  },
   aclImmutable: { message: "Invalid {kind}: {name} is built in and cannot be changed", status: 400 },
 });

@@ -33,6 +33,13 @@ export class Fields {
     return value;
   }
 
+  /** Checks a field that repeats the ID in the path. @throws `idMismatch` if it is set to another value */
+  matching(name: string, pathID: string): this {
+    const value = this.text(name);
+    if (value !== "" && value !== pathID) throw errors.idMismatch({ field: name });
+    return this;
+  }
+
   number(name: string): number {
     const value = this.raw(name) ?? 0;
     if (typeof value !== "number" || !Number.isFinite(value)) throw this.#wrong(name, "a number");

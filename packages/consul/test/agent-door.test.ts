@@ -119,25 +119,3 @@ test("what a node agent hands over belongs to its node", async () => {
   await put("/v1/session/create?agent=n7");
   expect(served.map(({ query }) => query.text)).toEqual(["agent=n7"]);
 });
-
-test.each([
-  ["/v1/catalog/register", { Node: "n2", datacenter: "eu" }, "eu"],
-  ["/v1/catalog/register?dc=us", { Node: "n2", Datacenter: "eu" }, "us"],
-  ["/v1/catalog/register", { Node: "n2" }, undefined],
-  ["/v1/catalog/register", "no object", undefined],
-])("a registration belongs to the region that its address or its body names: %s %j", async (url, body, region) => {
-  const { served, put } = recorder("registerEntity");
-  const bytes = Buffer.from(JSON.stringify(body));
-  await put(url, bytes);
-  expect(served.map(({ query }) => query.get("dc"))).toEqual([region]);
-  expect(await served[0]?.readBody()).toEqual(bytes);
-});
-
-test.each(["utf8", "utf16le"] as const)(
-  "a registration that Windows sends in %s is for its region, too",
-  async (encoding) => {
-    const { served, put } = recorder("registerEntity");
-    await put("/v1/catalog/register", Buffer.from('\uFEFF{"Node": "n2", "Datacenter": "eu"}\r\n', encoding));
-    expect(served.map(({ query }) => query.get("dc"))).toEqual(["eu"]);
-  },
-);

@@ -12,7 +12,7 @@ const RETRY_AFTER_SECONDS = "1";
 export const controllerDialect: Dialect = {
   endpoints: controllerEndpointEntries,
   regionParameter: "region",
-  namespaceOf: (query) => (query.text === "" ? undefined : query.get("namespace")) || "default",
+  namespaceOf: ({ query }) => query.get("namespace") || "default",
   writeIndexHeader: undefined,
 
   readHeaders(index, meta, contentType, lengthBytes, gzipped) {

@@ -50,8 +50,9 @@ export { type Metrics, ofNoJob, seriesFor, shownMetrics, type ShowsSeries } from
 export type { ConsistencyMode, ParsedRequest } from "./http/parsed-request.js";
 export { followedRegion, type PipelineContext } from "./http/pipeline-context.js";
 export { Pipeline, type PipelineOptions } from "./http/pipeline.js";
-export { Query } from "./http/query.js";
+export { Query, withoutParameters } from "./http/query.js";
 export type { RequestServer, Responder } from "./http/request-server.js";
+export { resolveTarget } from "./http/request-target.js";
 export {
   bodyResponse,
   emptyResponse,

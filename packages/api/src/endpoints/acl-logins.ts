@@ -15,6 +15,7 @@ import {
 } from "@steppe/structs";
 
 import { defineEndpoints } from "../endpoint.js";
+import { REGION_BODY_THEN_QUERY } from "./targets.js";
 
 /** Logging in with a proof of identity that somebody else gave: how (auth methods), and what one gets for it (binding rules). */
 export const aclLoginEndpoints = defineEndpoints({
@@ -125,6 +126,7 @@ export const aclLoginEndpoints = defineEndpoints({
     body: "required",
     bodySchema: OidcAuthUrlRequestSchema,
     responseSchema: OidcAuthUrlResponseSchema,
+    target: REGION_BODY_THEN_QUERY,
     summary: "Starts an OIDC login: the address for the user's browser.",
   },
   completeOidcAuth: {
@@ -136,6 +138,7 @@ export const aclLoginEndpoints = defineEndpoints({
     body: "required",
     bodySchema: OidcCompleteAuthRequestSchema,
     responseSchema: AclTokenSchema,
+    target: REGION_BODY_THEN_QUERY,
     summary: "Completes an OIDC login: exchanges the provider's code for a token.",
   },
   logIn: {
@@ -147,6 +150,7 @@ export const aclLoginEndpoints = defineEndpoints({
     body: "required",
     bodySchema: AclLoginRequestSchema,
     responseSchema: AclTokenSchema,
+    target: REGION_BODY_THEN_QUERY,
     summary: "Exchanges a JWT for a token.",
   },
   readReplicated: {

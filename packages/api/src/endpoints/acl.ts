@@ -18,6 +18,7 @@ import {
 } from "@steppe/structs";
 
 import { defineEndpoints, list } from "../endpoint.js";
+import { REGION_QUERY_THEN_BODY } from "./targets.js";
 
 /** Policies and roles: what may be done. */
 const policyEndpoints = defineEndpoints({
@@ -195,6 +196,7 @@ const tokenEndpoints = defineEndpoints({
     body: "required",
     bodySchema: OneTimeExchangeRequestSchema,
     responseSchema: struct("OneTimeTokenExchangeResponse", { Token: AclTokenSchema, Index: uint() }),
+    target: REGION_QUERY_THEN_BODY,
     summary: "Exchanges a one-time secret for the token.",
   },
   getAclToken: {

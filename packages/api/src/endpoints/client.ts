@@ -193,6 +193,7 @@ export const clientEndpoints = defineEndpoints({
     body: "optional",
     bodySchema: NodeIdentityRenewRequestSchema,
     responseSchema: map(any()),
+    target: { id: ["NodeID", "?node_id"] },
     summary: "Renews a node's identity (`NodeID`) with its next heartbeat.",
   },
   getNodeMetadata: {
@@ -208,8 +209,10 @@ export const clientEndpoints = defineEndpoints({
     path: "/v1/client/metadata",
     kind: "stream",
     capability: "node:write",
+    body: "optional",
     bodySchema: NodeMetadataRequestSchema,
     responseSchema: NodeMetadataSchema,
+    target: { id: ["?node_id", "NodeID"] },
     summary: "Sets keys of a node's metadata; null removes one.",
   },
 });

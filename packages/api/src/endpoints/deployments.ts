@@ -7,6 +7,7 @@ import {
 } from "@steppe/structs";
 
 import { defineEndpoints, list } from "../endpoint.js";
+import { REGION_QUERY_THEN_BODY } from "./targets.js";
 
 export const deploymentEndpoints = defineEndpoints({
   listDeployments: {
@@ -58,6 +59,7 @@ export const deploymentEndpoints = defineEndpoints({
     body: "required",
     bodySchema: DeploymentRequestSchema,
     responseSchema: DeploymentUpdateResponseSchema,
+    target: REGION_QUERY_THEN_BODY,
     summary: "Pauses or resumes a deployment.",
   },
   promoteDeployment: {
@@ -68,6 +70,7 @@ export const deploymentEndpoints = defineEndpoints({
     body: "required",
     bodySchema: DeploymentRequestSchema,
     responseSchema: DeploymentUpdateResponseSchema,
+    target: REGION_QUERY_THEN_BODY,
     summary: "Promotes the canaries of some groups, or of all.",
   },
   setDeploymentHealth: {
@@ -78,6 +81,7 @@ export const deploymentEndpoints = defineEndpoints({
     body: "required",
     bodySchema: DeploymentRequestSchema,
     responseSchema: DeploymentUpdateResponseSchema,
+    target: REGION_QUERY_THEN_BODY,
     summary: "Marks allocations as healthy or unhealthy.",
   },
   unblockDeployment: {
@@ -88,6 +92,7 @@ export const deploymentEndpoints = defineEndpoints({
     body: "required",
     bodySchema: DeploymentRequestSchema,
     responseSchema: DeploymentUpdateResponseSchema,
+    target: REGION_QUERY_THEN_BODY,
     summary: "Completes a multiregion deployment that waits for other regions.",
   },
 });

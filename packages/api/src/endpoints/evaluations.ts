@@ -8,6 +8,7 @@ import {
 } from "@steppe/structs";
 
 import { defineEndpoints, list } from "../endpoint.js";
+import { REGION_QUERY_THEN_BODY } from "./targets.js";
 
 export const evaluationEndpoints = defineEndpoints({
   listEvaluations: {
@@ -29,6 +30,7 @@ export const evaluationEndpoints = defineEndpoints({
     body: "optional",
     bodySchema: EvalDeleteRequestSchema,
     responseSchema: EvalDeleteResponseSchema,
+    target: REGION_QUERY_THEN_BODY,
     summary: "Deletes evaluations by `EvalIDs` or `Filter`, while the evaluation broker is paused.",
   },
   countEvaluations: {

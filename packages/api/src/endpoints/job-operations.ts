@@ -18,6 +18,7 @@ import {
 } from "@steppe/structs";
 
 import { defineEndpoints } from "../endpoint.js";
+import { QUERY_THEN_BODY } from "./targets.js";
 
 /** What is done with a job that exists: launches of it, its versions, its counts. */
 export const jobOperationEndpoints = defineEndpoints({
@@ -38,6 +39,7 @@ export const jobOperationEndpoints = defineEndpoints({
     body: "optional",
     bodySchema: JobDispatchRequestSchema,
     responseSchema: JobDispatchResponseSchema,
+    target: QUERY_THEN_BODY,
     summary: "Runs a parameterized job, only once for the same `idempotency_token`.",
   },
   dispatchJobPayload: {
@@ -57,6 +59,7 @@ export const jobOperationEndpoints = defineEndpoints({
     body: "required",
     bodySchema: JobRevertRequestSchema,
     responseSchema: JobRegisterResponseSchema,
+    target: QUERY_THEN_BODY,
     summary: "Runs an earlier version again, as a new one.",
   },
   setJobStability: {
@@ -67,6 +70,7 @@ export const jobOperationEndpoints = defineEndpoints({
     body: "required",
     bodySchema: JobStabilityRequestSchema,
     responseSchema: IndexResponseSchema,
+    target: QUERY_THEN_BODY,
     summary: "Marks a version as stable or not.",
   },
   tagJobVersion: {

@@ -17,6 +17,7 @@ import {
 } from "@steppe/structs";
 
 import { defineEndpoints, list } from "../endpoint.js";
+import { QUERY_THEN_BODY, REGION_QUERY_THEN_BODY, SUBMITTED_JOB } from "./targets.js";
 
 export const jobEndpoints = defineEndpoints({
   listJobs: {
@@ -35,10 +36,10 @@ export const jobEndpoints = defineEndpoints({
     path: "/v1/jobs",
     kind: "write",
     capability: "register-job|submit-job",
-    namespaceOf: "object",
     body: "required",
     bodySchema: JobRegisterRequestSchema,
     responseSchema: JobRegisterResponseSchema,
+    target: SUBMITTED_JOB,
     summary: "Registers a job.",
   },
   validateJob: {
@@ -46,10 +47,10 @@ export const jobEndpoints = defineEndpoints({
     path: "/v1/validate/job",
     kind: "local",
     capability: "read-job",
-    namespaceOf: "object",
     body: "required",
     bodySchema: JobValidateRequestSchema,
     responseSchema: JobValidateResponseSchema,
+    target: { ...REGION_QUERY_THEN_BODY, namespace: ["Job.Namespace", "?namespace", "Namespace"] },
     summary: "Checks a job without registering it.",
   },
   getJob: {
@@ -66,10 +67,10 @@ export const jobEndpoints = defineEndpoints({
     path: "/v1/job/:id+",
     kind: "write",
     capability: "register-job|submit-job",
-    namespaceOf: "object",
     body: "required",
     bodySchema: JobRegisterRequestSchema,
     responseSchema: JobRegisterResponseSchema,
+    target: SUBMITTED_JOB,
     summary: "Registers a job.",
   },
   deregisterJob: {
@@ -143,6 +144,7 @@ export const jobEndpoints = defineEndpoints({
     body: "optional",
     bodySchema: JobEvaluateRequestSchema,
     responseSchema: JobRegisterResponseSchema,
+    target: QUERY_THEN_BODY,
     summary: "Evaluates a job.",
   },
 });

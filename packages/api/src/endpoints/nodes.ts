@@ -21,6 +21,7 @@ import {
 } from "@steppe/structs";
 
 import { defineEndpoints, list } from "../endpoint.js";
+import { REGION_BODY_THEN_QUERY, REGION_QUERY_THEN_BODY } from "./targets.js";
 
 export const nodeEndpoints = defineEndpoints({
   listNodes: {
@@ -69,6 +70,7 @@ export const nodeEndpoints = defineEndpoints({
     body: "required",
     bodySchema: NodeEligibilityRequestSchema,
     responseSchema: NodeWriteResponseSchema,
+    target: { ...REGION_QUERY_THEN_BODY, id: ["NodeID", ":id"] },
     summary: "Sets whether a node accepts new jobs.",
   },
   drainNode: {
@@ -114,6 +116,7 @@ export const nodeAgentEndpoints = defineEndpoints({
     body: "optional",
     bodySchema: IntroductionTokenRequestSchema,
     responseSchema: IntroductionTokenSchema,
+    target: REGION_BODY_THEN_QUERY,
     summary: "Creates a token that lets a node join: `NodeName`, `NodePool`, `TTL`.",
   },
   registerNode: {

@@ -1,6 +1,7 @@
 import { JobPlanRequestSchema, JobPlanResponseSchema } from "@steppe/structs";
 
 import { defineEndpoints } from "../endpoint.js";
+import { SUBMITTED_JOB } from "./targets.js";
 
 export const planEndpoints = defineEndpoints({
   planJob: {
@@ -11,6 +12,7 @@ export const planEndpoints = defineEndpoints({
     body: "required",
     bodySchema: JobPlanRequestSchema,
     responseSchema: JobPlanResponseSchema,
+    target: SUBMITTED_JOB,
     summary: "Shows what registering a job would do.",
   },
 });

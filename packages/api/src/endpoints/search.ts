@@ -6,6 +6,7 @@ import {
 } from "@steppe/structs";
 
 import { defineEndpoints } from "../endpoint.js";
+import { QUERY_THEN_BODY } from "./targets.js";
 
 export const searchEndpoints = defineEndpoints({
   search: {
@@ -18,6 +19,7 @@ export const searchEndpoints = defineEndpoints({
     body: "required",
     bodySchema: SearchRequestSchema,
     responseSchema: SearchResponseSchema,
+    target: QUERY_THEN_BODY,
     summary: "IDs with a prefix, at most 20 for each context (`jobs`, `allocs`, ..., or `all`).",
   },
   fuzzySearch: {
@@ -29,6 +31,7 @@ export const searchEndpoints = defineEndpoints({
     body: "required",
     bodySchema: FuzzySearchRequestSchema,
     responseSchema: FuzzySearchResponseSchema,
+    target: QUERY_THEN_BODY,
     summary: "Jobs, groups, tasks, services, images, nodes and others whose name contains a text.",
   },
 });

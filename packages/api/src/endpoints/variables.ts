@@ -53,6 +53,7 @@ export const variableEndpoints = defineEndpoints({
     wrongMethodStatus: 400,
     bodySchema: VariableRequestSchema,
     responseSchema: DecryptedVariableSchema,
+    target: { namespace: ["Namespace", "?namespace"] },
     summary:
       "Creates or changes a variable, with `cas` only at this `ModifyIndex`. `lock-acquire`, `lock-renew` and `lock-release` manage its lock.",
   },

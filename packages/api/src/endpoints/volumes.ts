@@ -8,6 +8,7 @@ import {
 } from "@steppe/structs";
 
 import { defineEndpoints, list } from "../endpoint.js";
+import { SUBMITTED_VOLUME } from "./targets.js";
 
 const read = { method: "GET", kind: "read", blocking: true } as const;
 
@@ -42,10 +43,10 @@ export const volumeEndpoints = defineEndpoints({
     path: "/v1/volume/host/create",
     kind: "write",
     capability: "host-volume-create",
-    namespaceOf: "object",
     body: "required",
     bodySchema: HostVolumeRequestSchema,
     responseSchema: HostVolumeWriteResponseSchema,
+    target: SUBMITTED_VOLUME,
     summary: "Creates a volume on a node.",
   },
   registerHostVolume: {
@@ -53,10 +54,10 @@ export const volumeEndpoints = defineEndpoints({
     path: "/v1/volume/host/register",
     kind: "write",
     capability: "host-volume-register+node:write",
-    namespaceOf: "object",
     body: "required",
     bodySchema: HostVolumeRequestSchema,
     responseSchema: HostVolumeWriteResponseSchema,
+    target: SUBMITTED_VOLUME,
     summary: "Registers a node's directory as a volume.",
   },
   deleteHostVolume: {

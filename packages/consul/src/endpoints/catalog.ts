@@ -8,6 +8,7 @@ export const catalogEndpoints = defineEndpoints({
     kind: "write",
     body: "required",
     capability: "node:write@body",
+    target: { region: ["Datacenter", "?dc"] },
     summary: "Puts a node, with a service and checks, into the catalog.",
   },
   deregisterEntity: {
@@ -17,6 +18,7 @@ export const catalogEndpoints = defineEndpoints({
     kind: "write",
     body: "required",
     capability: "node:write@body",
+    target: { region: ["Datacenter", "?dc"] },
     summary: "Takes a node, a service or a check out of the catalog.",
   },
   listDatacenters: {

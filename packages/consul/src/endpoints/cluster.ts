@@ -69,6 +69,7 @@ export const clusterEndpoints = defineEndpoints({
     kind: "write",
     body: "required",
     capability: "node:write@body",
+    target: { region: ["?dc", "Datacenter"] },
     summary: "Sets a node's network coordinates.",
   },
   listQueries: {

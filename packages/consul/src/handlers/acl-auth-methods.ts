@@ -37,7 +37,8 @@ export const aclAuthMethodHandlers: Pick<HandlersOf<typeof aclEndpoints>, Names>
 
   updateConsulAuthMethod: (context, { body, params }) => {
     requireAcl(context);
-    return putMethod(context, new Fields(body), params.name, knownMethod(context.state, params.name));
+    const fields = new Fields(body).matching("Name", params.name);
+    return putMethod(context, fields, params.name, knownMethod(context.state, params.name));
   },
 
   deleteConsulAuthMethod: async (context, { params }) => {
@@ -66,7 +67,8 @@ export const aclAuthMethodHandlers: Pick<HandlersOf<typeof aclEndpoints>, Names>
 
   updateConsulBindingRule: (context, { body, params }) => {
     requireAcl(context);
-    return putRule(context, admitBindingRule(new Fields(body), params.id, knownRule(context.state, params.id)));
+    const fields = new Fields(body).matching("ID", params.id);
+    return putRule(context, admitBindingRule(fields, params.id, knownRule(context.state, params.id)));
   },
 
   deleteConsulBindingRule: async (context, { params }) => {

@@ -42,7 +42,7 @@ export const aclPolicyHandlers: Pick<HandlersOf<typeof aclEndpoints>, Names> = {
     requireAcl(context);
     const { id } = request.params;
     changeable(knownPolicy(context.state, id));
-    const policy = admitPolicy(new Fields(request.body), id);
+    const policy = admitPolicy(new Fields(request.body).matching("ID", id), id);
     const { result } = await context.propose("consulPolicySet", { policy });
     return { data: result.rows[0] };
   },
@@ -81,7 +81,7 @@ export const aclPolicyHandlers: Pick<HandlersOf<typeof aclEndpoints>, Names> = {
   updateConsulRole: async (context, request) => {
     requireAcl(context);
     const { ID } = knownRole(context.state, request.params.id);
-    const role = admitRole(context.state, new Fields(request.body), ID);
+    const role = admitRole(context.state, new Fields(request.body).matching("ID", ID), ID);
     const { result } = await context.propose("consulRoleSet", { role });
     return { data: roleView(context.state, result.rows[0] ?? role) };
   },

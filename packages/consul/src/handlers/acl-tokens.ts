@@ -106,8 +106,13 @@ export const aclTokenHandlers: Pick<HandlersOf<typeof aclEndpoints>, Names> = {
   cloneConsulToken: async (context, request) => {
     requireAcl(context);
     const original = storedToken(context.state, request.params.accessor);
-    const fields = new Fields({ Description: original.Name, ...(request.body as object | undefined) });
-    return makeToken(context, fields, grantsOf(context.state, original), undefined);
+    const { ExpirationTime, Global } = original;
+    if (ExpirationTime !== null && Date.parse(ExpirationTime) <= context.clock.nowMs())
+      throw errors.aclMissing({ kind: "token", name: original.AccessorID });
+    // Only the description can differ: a clone must not outlive its original or be valid in more regions.
+    const Name = descriptionOf(new Fields(request.body ?? {})) || original.Name;
+    const clone = { Name, Global: Global || original === ANONYMOUS_TOKEN, ExpirationTime };
+    return storeNewToken(context, clone, grantsOf(context.state, original));
   },
 
   logoutConsul: async (context, { identity }) => {
@@ -165,30 +170,36 @@ function grantsIn(view: ReadView, fields: Fields): Omit<ConsulTokenGrants, "Acce
 const typeOf = (grants: Pick<ConsulTokenGrants, "Policies">): string =>
   grants.Policies.includes(GLOBAL_MANAGEMENT_ID) ? TokenType.management : TokenType.client;
 
-async function makeToken(
+function makeToken(
   context: ServerContext,
   fields: Fields,
   grants: Omit<ConsulTokenGrants, "AccessorID">,
   accessor: string | undefined,
 ): Promise<WriteResult> {
-  const region = followedRegion(context);
-  if (!fields.bool("Local") && region !== undefined) throw errors.globalToken({ region });
-  const nowMs = context.clock.nowMs();
   const secret = uuidOf(fields, "SecretID");
   const given = {
     ExpirationTTL: fields.durationNs("ExpirationTTL"),
     ExpirationTime: fields.text("ExpirationTime") || null,
   };
-  const token = newToken(
-    context.random,
-    {
-      ...{ Name: descriptionOf(fields), Type: typeOf(grants), Policies: null, Roles: null },
-      ...{ Global: !fields.bool("Local"), ...expirationOf(given, nowMs, context.acl) },
-      ...(accessor === undefined ? {} : { AccessorID: accessor }),
-      ...(secret === undefined ? {} : { SecretID: secret }),
-    },
-    nowMs,
-  );
+  const token = {
+    Name: descriptionOf(fields),
+    Global: !fields.bool("Local"),
+    ...expirationOf(given, context.clock.nowMs(), context.acl),
+    ...(accessor === undefined ? {} : { AccessorID: accessor }),
+    ...(secret === undefined ? {} : { SecretID: secret }),
+  };
+  return storeNewToken(context, token, grants);
+}
+
+async function storeNewToken(
+  context: ServerContext,
+  fields: Omit<Parameters<typeof newToken>[1], "Type" | "Policies" | "Roles">,
+  grants: Omit<ConsulTokenGrants, "AccessorID">,
+): Promise<WriteResult> {
+  const region = followedRegion(context);
+  if (fields.Global && region !== undefined) throw errors.globalToken({ region });
+  const rights = { Type: typeOf(grants), Policies: null, Roles: null };
+  const token = newToken(context.random, { ...fields, ...rights }, context.clock.nowMs());
   const { AccessorID } = token;
   await context.propose("consulTokenSet", { token, grants: { ...grants, AccessorID }, checkIndex: 0 });
   return { data: tokenView(context.state, storedToken(context.state, AccessorID), true) };
@@ -198,8 +209,9 @@ async function makeToken(
 async function changeToken(context: ServerContext, request: ParsedRequest<"accessor">): Promise<WriteResult> {
   const { state } = context;
   const existing = storedToken(state, request.params.accessor);
-  const fields = new Fields(request.body);
   const { AccessorID } = existing;
+  const fields = new Fields(request.body).matching("AccessorID", AccessorID);
+  checkUnchanged(fields, existing);
   const secret = fields.text("SecretID");
   if (secret !== "" && secret !== existing.SecretID)
     throw errors.aclImmutable({ kind: "token", name: `the SecretID of ${AccessorID}` });
@@ -215,6 +227,17 @@ async function changeToken(context: ServerContext, request: ParsedRequest<"acces
     checkIndex: existing.ModifyIndex,
   });
   return { data: tokenView(state, storedToken(state, AccessorID), true) };
+}
+
+/** Ignoring these would let the caller believe that the token now expires, or is local. @throws `invalidAcl` */
+function checkUnchanged(fields: Fields, { AccessorID, Global, ExpirationTime }: AclToken): void {
+  if (AccessorID === ANONYMOUS_ACCESSOR) return;
+  if (fields.has("Local") && fields.bool("Local") === Global)
+    throw errors.invalidAcl({ kind: "token", reason: `cannot toggle local mode of ${AccessorID}` });
+  // Go's zero time is before 1970, and means that the field is not set.
+  const endMs = Date.parse(fields.text("ExpirationTime"));
+  if (endMs > 0 && endMs !== Date.parse(ExpirationTime ?? ""))
+    throw errors.invalidAcl({ kind: "token", reason: `cannot change expiration time of ${AccessorID}` });
 }
 
 /** @throws `invalidAcl` */

@@ -22,6 +22,7 @@ export const engineEndpoints = defineControllerEndpoints({
     body: "required",
     bodySchema: EngineDetailSchema,
     responseSchema: EngineDetailSchema,
+    target: { namespace: ["namespace", "?namespace"] },
     summary: "Makes an engine. 201.",
   },
   listEngines: {

@@ -1,4 +1,4 @@
-import { type Allocation, decode, type Node, NodeIdentityRenewRequestSchema } from "@steppe/structs";
+import type { Allocation, Node } from "@steppe/structs";
 
 import type { ServerContext } from "@steppe/access";
 import type { ApiResponse, ParsedRequest } from "@steppe/pipeline";
@@ -27,9 +27,9 @@ async function locate(
   return { alloc, node };
 }
 
-/** Hands the request to the agent of the node that `node_id` names (or begins), or to the client of this very agent. */
-async function toNode(context: ServerContext, request: ParsedRequest, named = ""): Promise<ApiResponse> {
-  const id = (named || request.query.get("node_id") || context.client?.nodeID()) ?? "";
+/** Hands the request to the agent of the node that the request names by ID or prefix, or to the client of this very agent. */
+async function toNode(context: ServerContext, request: ParsedRequest): Promise<ApiResponse> {
+  const id = (request.params["id"] || request.query.get("node_id") || context.client?.nodeID()) ?? "";
   if (id === "") throw errors.notAClient();
   const node = await upToDate(context, () => findNode(context, id.toLowerCase()));
   if (!node) throw errors.unknownNode({ id });
@@ -84,7 +84,5 @@ export const clientHandlers = {
   getNodeMetadata: toNode,
   setNodeMetadata: toNode,
   getNodeIdentity: toNode,
-  // Unlike its kin it names the node in its body.
-  renewNodeIdentity: (context, request) =>
-    toNode(context, request, decode(NodeIdentityRenewRequestSchema, request.body ?? {}).NodeID),
+  renewNodeIdentity: toNode,
 } satisfies Partial<Handlers>;

@@ -106,6 +106,8 @@ export const deploymentWriteHandlers = {
   },
 
   unblockDeployment: async (context, request) => {
+    const { DeploymentID } = decode(DeploymentRequestSchema, request.body ?? {});
+    if (DeploymentID !== "" && DeploymentID !== request.params.id) throw errors.deploymentIDMismatch();
     const deployment = activeDeployment(context, request, "unblock");
     if (deployment.Status !== DeploymentStatus.blocked) throw errors.deploymentNotBlocked();
     const evaluation = deploymentEvaluation(context, deployment);

@@ -10,7 +10,6 @@ export const errors = defineErrors({
   jobIDMismatch: { message: "Job ID does not match name", status: 400 },
   evalPriority: { message: "Eval priority must be between 1 and 100 inclusively", status: 400 },
   systemScaling: { message: "Task groups with job type {type} do not support scaling blocks", status: 400 },
-  otherRegion: { message: 'Job is for region "{region}": send it with ?region={region}', status: 400 },
   invalidJob: { message: "{text}", status: 400 },
   registrationRejected: { message: "job registration is rejected by the scheduler configuration", status: 403 },
   jobNotFound: { message: "job not found", status: 404 },

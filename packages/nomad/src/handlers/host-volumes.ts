@@ -86,8 +86,7 @@ async function putVolume(
   verb: "create" | "register",
 ): Promise<WriteResult> {
   const { Volume: given } = decode(HostVolumeRequestSchema, request.body ?? {});
-  const namespace = given.Namespace || request.namespace;
-  requireNamespace(request, namespace);
+  const { namespace } = request;
   if (!context.state.get("namespaces", namespace))
     throw errors.volumeInvalid({ reason: `no namespace "${namespace}"` });
   const existing = given.ID === "" ? undefined : context.state.get("hostVolumes", given.ID);

@@ -24,7 +24,6 @@ import { templateProblems } from "@steppe/template";
 import type { ServerContext } from "@steppe/access";
 import type { Handlers } from "./nomad-context.js";
 import { type ListSource, listSource, type ParsedRequest } from "@steppe/pipeline";
-import { requireNamespace } from "./access.js";
 import { writeMeta } from "./answers.js";
 import { errors } from "./errors.js";
 import { deregisterElsewhere } from "./multiregion.js";
@@ -59,9 +58,7 @@ export const jobHandlers = {
     if (!body.Job) throw errors.jobMissing();
     // That it has no ID is part of the verdict.
     const input = body.Job.ID ? checkedInput(body.Job) : body.Job;
-    const namespace = request.query.get("namespace") || input.Namespace || body.Namespace || request.namespace;
-    requireNamespace(request, namespace);
-    const job = canonicalizeJob(input, { namespace, region: context.config.region });
+    const job = canonicalizeJob(input, { namespace: request.namespace, region: context.config.region });
     const { warnings, errors: found } = validateJob(job);
     const wrong = [...found, ...templateProblems(job)];
     const data: JobValidateResponse = {
@@ -109,6 +106,7 @@ export const jobHandlers = {
 
   evaluateJob: async (context, request) => {
     const body = decodeInput(JobEvaluateRequestSchema, request.body ?? {});
+    if (body.JobID && body.JobID !== request.params.id) throw errors.jobIDMismatch();
     const job = evaluableJob(context, request);
     const evaluation = jobEvaluation(context, job, EvalTrigger.jobRegister, { JobModifyIndex: job.ModifyIndex });
     const allocs = body.EvalOptions?.ForceReschedule ? failedAllocations(context, job) : {};

@@ -32,7 +32,7 @@ export const planHandlers = {
     const input = checkedInput(body.Job, request.params.id);
     // Of a job for several regions it is this one's copy that is planned.
     const own = ownCopy(context, input) ?? input;
-    const { job, warnings } = admit(context, request, own, body.Namespace ?? "");
+    const { job, warnings } = admit(context, request, own);
     const view = context.state.snapshotView();
     const existing = view.get("jobs", jobKey(job.Namespace, job.ID));
     // As registering it with the same fields would.

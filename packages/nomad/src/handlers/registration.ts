@@ -19,7 +19,7 @@ import { templateProblems } from "@steppe/template";
 
 import type { ServerContext } from "@steppe/access";
 import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
-import { requireHostVolumes, requireNamespace } from "./access.js";
+import { requireHostVolumes } from "./access.js";
 import { writeMeta } from "./answers.js";
 import { errors } from "./errors.js";
 import { defaultPool, governanceErrors } from "./governance.js";
@@ -39,7 +39,7 @@ export async function register(context: ServerContext, request: ParsedRequest, p
   const spans = spansRegions(request, input);
   const own = spans ? ownCopy(context, input) : input;
   // The other regions' copies are admitted by them; this one's first of all, or the job itself where it has no copy here.
-  const { job, warnings } = admit(context, request, own ?? { ...input, Region: "" }, body.Namespace ?? "");
+  const { job, warnings } = admit(context, request, own ?? input);
   if (body.PreserveResources === true) keepResources(job, context.state.get("jobs", jobKey(job.Namespace, job.ID)));
   if (spans) await registerElsewhere(context, request, input, body, job.Namespace);
   if (own === undefined) return { data: { ...NO_EVALUATION, Warnings: formatWarnings(warnings), ...writeMeta(0) } };
@@ -85,19 +85,14 @@ export function checkedInput(input: unknown, pathID?: string): JobInput {
   return job;
 }
 
-/** The canonical job, if it may be registered. The query's namespace beats the job's, which beats the request's. @throws 4xx */
+/** The canonical job, in the request's namespace and this region, if it may be registered. @throws 4xx */
 export function admit(
   context: ServerContext,
   request: ParsedRequest,
   input: JobInput,
-  bodyNamespace: string,
 ): { job: Job; warnings: string[] } {
   const { state, config, random } = context;
-  if (input.Region && input.Region !== config.region && input.Region !== "global") {
-    throw errors.otherRegion({ region: input.Region });
-  }
-  const namespace = request.query.get("namespace") || input.Namespace || bodyNamespace || request.namespace;
-  requireNamespace(request, namespace);
+  const { namespace } = request;
   const governing = state.get("namespaces", namespace);
   const pool = input.NodePool ? undefined : defaultPool(governing);
   const job = canonicalizeJob(pool === undefined ? input : { ...input, NodePool: pool }, {

@@ -16,8 +16,8 @@ const NAMES_MAX = 100_000;
 /** Search by the beginning of ids, and by parts of names. */
 export const searchHandlers = {
   search: (view, request) => {
-    const { Prefix: prefix, Context, Namespace } = decode(SearchRequestSchema, request.body ?? {});
-    const namespace = namespaceOf(request, Namespace);
+    const { Prefix: prefix, Context } = decode(SearchRequestSchema, request.body ?? {});
+    const { namespace } = request;
     const contexts = contextsOf(request, Context, namespace);
     const matches: Record<string, string[] | null> = {};
     const truncations: Record<string, boolean> = {};
@@ -30,10 +30,10 @@ export const searchHandlers = {
   },
 
   fuzzySearch: (view, request) => {
-    const { Text: text, Context, Namespace } = decode(FuzzySearchRequestSchema, request.body ?? {});
+    const { Text: text, Context } = decode(FuzzySearchRequestSchema, request.body ?? {});
     const length = [...text].length;
     if (length < FUZZY_TEXT_MIN) throw errors.fuzzyShort({ length });
-    const namespace = namespaceOf(request, Namespace);
+    const { namespace } = request;
     const contexts = contextsOf(request, Context, namespace);
     const matches: Record<string, FuzzyMatch[]> = {};
     const truncations: Record<string, boolean> = {};
@@ -59,9 +59,6 @@ function answer(
   const index = view.tableIndex(...tables);
   return { data: { Matches: matches, Truncations: truncations, ...readMeta(index) }, index };
 }
-
-const namespaceOf = (request: ParsedRequest, inBody: string): string =>
-  request.query.has("namespace") || inBody === "" ? request.namespace : inBody;
 
 /** The contexts that are searched: of `all`, those that the caller may see. @throws 400, 403 */
 function contextsOf(request: ParsedRequest, name: string, namespace: string): readonly SearchContext[] {

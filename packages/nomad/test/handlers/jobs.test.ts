@@ -102,11 +102,6 @@ describe("registering", () => {
     const answer = await server.ask("PUT", "/v1/jobs?namespace=default", { Job: jobInput("a", { Namespace: "nope" }) });
     expect(answer.status).toBe(200);
   });
-
-  test("a job of another region is sent back", async () => {
-    const answer = await register(new TestServer(), "web", { Region: "mars" });
-    expect([answer.status, answer.text]).toEqual([400, 'Job is for region "mars": send it with ?region=mars']);
-  });
 });
 
 describe("refusals as recorded", () => {

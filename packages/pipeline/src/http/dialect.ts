@@ -1,8 +1,7 @@
 import { type Endpoint, endpointEntries } from "@steppe/api";
 
-import type { ApiResponse } from "./api-message.js";
+import type { ApiRequest, ApiResponse } from "./api-message.js";
 import { httpErrors } from "./errors.js";
-import type { Query } from "./query.js";
 import { emptyResponse, errorResponse, type ReadMeta, textResponse } from "./response.js";
 
 /** What differs between the APIs that share the pipeline: their tables, and how they spell indexes, errors and regions in HTTP. */
@@ -10,7 +9,8 @@ export interface Dialect {
   readonly endpoints: readonly (readonly [string, Endpoint])[];
   /** The query parameter that names the region which is to answer. */
   readonly regionParameter: string;
-  namespaceOf(query: Query): string;
+  /** The namespace of a request whose body names none. @throws 400 */
+  namespaceOf(request: ApiRequest): string;
   /** The headers of a read's answer, in the order and spelling of Go's. */
   readHeaders(
     index: number,
@@ -31,7 +31,7 @@ export interface Dialect {
 export const nomadDialect: Dialect = {
   endpoints: endpointEntries,
   regionParameter: "region",
-  namespaceOf: (query) => (query.text === "" ? undefined : query.get("namespace")) || "default",
+  namespaceOf: ({ query }) => query.get("namespace") || "default",
   writeIndexHeader: "X-Nomad-Index",
   error: errorResponse,
   wrongMethod: (status, allow) => textResponse(status, httpErrors.invalidMethod().message, { Allow: allow }),

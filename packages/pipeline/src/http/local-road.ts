@@ -29,10 +29,17 @@ const NOBODY_YET: Identity = {
   knowsNamespace: () => false,
 };
 
+/** The endpoint that a request's method and path lead to. */
+export interface Route {
+  readonly name: string;
+  readonly endpoint: Endpoint;
+  readonly params: Readonly<Record<string, string>>;
+}
+
 /** What is asked of an endpoint, before anybody knows who asks. */
 export function parseRequest(
   source: ApiRequest,
-  target: { readonly name: string; readonly endpoint: Endpoint; readonly params: Readonly<Record<string, string>> },
+  target: Route,
   dialect: Dialect,
   region: string,
 ): Mutable<ParsedRequest> {
@@ -42,7 +49,7 @@ export function parseRequest(
     endpoint: target.endpoint,
     params: target.params,
     query,
-    namespace: dialect.namespaceOf(query),
+    namespace: dialect.namespaceOf(source),
     region,
     mode: parseMode(query),
     body: undefined,
@@ -79,7 +86,8 @@ export function setBody(request: Mutable<ParsedRequest>, body: Buffer | undefine
   if (endpoint.body === undefined) return;
   request.rawBody = empty ? undefined : body;
   if (endpoint.body === "raw") return;
-  if (!empty) request.body = parseJsonBody(body);
+  // The pipeline has parsed it already if it can name the target.
+  if (!empty) request.body ??= parseJsonBody(body);
   else if (endpoint.body === "required") throw httpErrors.emptyBody();
 }
 

@@ -13,7 +13,7 @@ export interface ParsedRequest<P extends string = string> {
   /** The parameters of the path, decoded. */
   readonly params: Readonly<Record<P, string>>;
   readonly query: Query;
-  /** `?namespace=`, `default` where absent; `*` is all of them, where an endpoint lists. */
+  /** From `?namespace=` or the endpoint's `target`, else `default`. In a list, `*` is all of them. */
   readonly namespace: string;
   /** The region that was asked for: this one. */
   readonly region: string;

@@ -1,7 +1,7 @@
 import type { Duplex } from "node:stream";
 import { Readable } from "node:stream";
 
-import type { Endpoint } from "@steppe/api";
+import type { TargetSources } from "@steppe/api";
 import { errorMessage, InvariantError, SteppeError } from "@steppe/shared";
 
 import { type AccessControl, openAccess } from "./access.js";
@@ -17,13 +17,15 @@ import { Consistency, isTransient } from "./consistency.js";
 import { type Dialect, nomadDialect } from "./dialect.js";
 import { httpErrors } from "./errors.js";
 import type { AnyHandlers, StreamHandler, WriteHandler, WriteResult } from "./handler.js";
+import { parseJsonBody } from "./json-body.js";
 import { type CallLeader, LeaderCalls } from "./leader-calls.js";
-import { admit, answerLocally, type LocalRoad, type Mutable, parseRequest, setBody } from "./local-road.js";
+import { admit, answerLocally, type LocalRoad, type Mutable, parseRequest, type Route, setBody } from "./local-road.js";
 import type { ParsedRequest } from "./parsed-request.js";
 import { followedRegion, type PipelineContext } from "./pipeline-context.js";
 import { Query, withoutParameters } from "./query.js";
 import { Reads } from "./reads.js";
 import type { RequestServer, Responder } from "./request-server.js";
+import { type RequestTarget, resolveTarget } from "./request-target.js";
 import {
   bodyResponse,
   compressedResponse,
@@ -116,27 +118,46 @@ export class Pipeline implements RequestServer {
         return this.#dialect.wrongMethod(wrongMethodStatus, allow, request.method, request.path);
       }
       const { name, endpoint } = target;
-      const response = this.#dispatch(request, name, endpoint, match.params);
+      const route = { name, endpoint, params: match.params };
+      const response =
+        endpoint.target === undefined
+          ? this.#dispatch(request, route)
+          : this.#dispatchByBody(request, route, endpoint.target);
       return response instanceof Promise ? response.catch((error: unknown) => this.#failed(request, error)) : response;
     } catch (error) {
       return this.#failed(request, error);
     }
   }
 
+  /** The body can name the target, so it is read and parsed before the request is forwarded or authorized. */
+  async #dispatchByBody(unread: ApiRequest, route: Route, sources: TargetSources): Promise<ApiResponse> {
+    const bytes = await unread.readBody();
+    const source = withChanges(unread, { body: bytes });
+    const body = bytes === undefined || bytes.length === 0 ? undefined : parseJsonBody(bytes);
+    const target = resolveTarget(sources, { query: source.query, params: route.params, body });
+    return await this.#dispatch(source, route, { ...target, body });
+  }
+
   #dispatch(
     source: ApiRequest,
-    name: string,
-    endpoint: Endpoint,
-    params: Readonly<Record<string, string>>,
+    route: Route,
+    resolved?: RequestTarget & { readonly body: unknown },
   ): ApiResponse | Promise<ApiResponse> {
     const { query } = source;
+    const { endpoint } = route;
     const { region } = this.#context.config;
-    const asked = query.text === "" ? undefined : query.get(this.#dialect.regionParameter);
+    const inQuery = query.get(this.#dialect.regionParameter);
+    const asked = resolved?.region ?? inQuery;
     if (asked !== undefined && asked !== "" && asked !== region && endpoint.regional !== false)
-      return this.#options.forwardToRegion(source, asked);
+      return this.#options.forwardToRegion(asked === inQuery ? source : this.#withoutRegion(source), asked);
     const followed = endpoint.authoritative === true ? followedRegion(this.#context) : undefined;
     if (followed !== undefined) return this.#options.forwardToRegion(this.#withoutRegion(source), followed);
-    const request = parseRequest(source, { name, endpoint, params }, this.#dialect, region);
+    const request = parseRequest(source, route, this.#dialect, region);
+    if (resolved !== undefined) {
+      request.body = resolved.body;
+      request.namespace = resolved.namespace ?? request.namespace;
+      if (resolved.id !== undefined) request.params = { ...route.params, id: resolved.id };
+    }
     switch (endpoint.kind) {
       case "read":
         return this.#read(request);
