@@ -10,7 +10,7 @@ import type { Allocation } from "@steppe/structs";
 import { ClusterAgent } from "./cluster-agent.js";
 import { errors } from "./errors.js";
 import { type ClusterOptions, countsOf } from "./options.js";
-import { freePorts } from "./ports.js";
+import { type ReservedPorts, reservePorts } from "./ports.js";
 import { TestClock } from "./test-clock.js";
 
 const READY_TIMEOUT_MS = 120_000;
@@ -28,9 +28,11 @@ const OTHER_APIS_PORTS = 3;
  */
 export async function createCluster(options: ClusterOptions = {}): Promise<Cluster> {
   const counts = countsOf(options);
-  const directory = await mkdtemp(join(tmpdir(), "steppe-test-"));
   const ownPorts = 3 * counts.servers + counts.nodes;
-  const ports = await freePorts(ownPorts + OTHER_APIS_PORTS * (counts.servers + counts.nodes));
+  const count = ownPorts + OTHER_APIS_PORTS * (counts.servers + counts.nodes);
+  const reserved = await reservePorts(count);
+  const ports = Array.from({ length: count }, (_, offset) => reserved.first + offset);
+  const directory = await mkdtemp(join(tmpdir(), "steppe-test-"));
   const clock = new TestClock(() => cluster.settle());
   const agents = [...serverFiles(counts.servers, ports), ...nodeFiles(counts, ports)].map((file, index) => {
     const name = must(file.name, "every file has one");
@@ -46,6 +48,7 @@ export async function createCluster(options: ClusterOptions = {}): Promise<Clust
     nodes: agents.slice(counts.servers),
     clock,
     directory,
+    ports: reserved,
   });
   try {
     await cluster.start(options);
@@ -99,6 +102,7 @@ interface ClusterParts {
   readonly nodes: readonly ClusterAgent[];
   readonly clock: TestClock;
   readonly directory: string;
+  readonly ports: ReservedPorts;
 }
 
 /** A running cluster. `await using cluster = await createCluster()` stops it at the end of the block. */
@@ -108,15 +112,17 @@ export class Cluster implements AsyncDisposable {
   /** The time of all agents. */
   readonly clock: TestClock;
   readonly #directory: string;
+  readonly #ports: ReservedPorts;
   #token: string | undefined;
   #stopped: Promise<void> | undefined;
 
   /** @internal Made by `createCluster`. */
-  constructor({ servers, nodes, clock, directory }: ClusterParts) {
+  constructor({ servers, nodes, clock, directory, ports }: ClusterParts) {
     this.servers = servers;
     this.nodes = nodes;
     this.clock = clock;
     this.#directory = directory;
+    this.#ports = ports;
   }
 
   /** The secret of the management token; undefined without ACLs. */
@@ -221,6 +227,7 @@ export class Cluster implements AsyncDisposable {
     // Nodes first: they tell the servers how their tasks ended, which is quick while there are servers.
     await Promise.all(this.nodes.map((node) => node.end()));
     await Promise.all(this.servers.map((server) => server.end()));
+    await this.#ports.release();
     await rm(this.#directory, { recursive: true, force: true });
   }
 }

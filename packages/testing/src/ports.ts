@@ -1,19 +1,64 @@
 import { createServer, type Server } from "node:net";
 
-import { must } from "@steppe/shared";
+import { errors } from "./errors.js";
 
-/** Ports on loopback that nobody has now, all different: they are held until all are known. */
-export async function freePorts(count: number): Promise<number[]> {
-  const servers = await Promise.all(Array.from({ length: count }, listen));
-  const ports = servers.map((server) => must(server.address() as { port: number } | null, "it listens").port);
-  await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
-  return ports;
+/**
+ * Ports come in blocks from 10000 to 19799. That is below the dynamic ports of tasks and below the kernel's ephemeral
+ * ports, so no outgoing connection and no `listen(0)` takes one while an agent starts or restarts.
+ */
+const FIRST_PORT = 10_000;
+const BLOCK_SIZE = 50;
+const BLOCKS = 196;
+/** A process owns a block while it listens on the block's lock port. The kernel releases the lock if the process dies. */
+const FIRST_LOCK_PORT = FIRST_PORT + BLOCKS * BLOCK_SIZE;
+
+/** Each search begins behind the last reservation, so that a new cluster does not get the addresses of a stopped one. */
+let nextBlock = process.pid % BLOCKS;
+
+export interface ReservedPorts {
+  /** The first of the consecutive ports. */
+  readonly first: number;
+  release(): Promise<void>;
 }
 
-function listen(): Promise<Server> {
-  return new Promise((resolve, reject) => {
-    const server = createServer();
-    server.once("error", reject);
-    server.listen(0, "127.0.0.1", () => resolve(server));
+/**
+ * Reserves consecutive free ports on loopback against all other callers on this machine.
+ * @throws `noPorts`
+ */
+export async function reservePorts(count: number): Promise<ReservedPorts> {
+  const blocks = Math.ceil(count / BLOCK_SIZE);
+  for (let attempt = 0; attempt < BLOCKS && blocks <= BLOCKS; attempt++) {
+    const block = nextBlock + blocks > BLOCKS ? 0 : nextBlock;
+    nextBlock = block + blocks;
+    const locks = await listenOnAll(FIRST_LOCK_PORT + block, blocks);
+    if (locks === undefined) continue;
+    const first = FIRST_PORT + block * BLOCK_SIZE;
+    // Other programs know nothing of the locks.
+    const probes = await listenOnAll(first, count);
+    await closeAll(probes ?? locks);
+    if (probes !== undefined) return { first, release: () => closeAll(locks) };
+  }
+  throw errors.noPorts({ count, first: FIRST_PORT, last: FIRST_LOCK_PORT - 1 });
+}
+
+/** Listens on all of these ports, or on none. */
+async function listenOnAll(first: number, count: number): Promise<Server[] | undefined> {
+  const attempts = await Promise.all(Array.from({ length: count }, (_, offset) => listen(first + offset)));
+  const servers = attempts.filter((server) => server !== undefined);
+  if (servers.length === count) return servers;
+  await closeAll(servers);
+  return undefined;
+}
+
+function listen(port: number): Promise<Server | undefined> {
+  return new Promise((resolve) => {
+    const server = createServer((socket) => socket.destroy()).unref();
+    server.once("error", () => resolve(undefined));
+    // In a worker of `node:cluster` the port would otherwise be shared with the other workers.
+    server.listen({ port, host: "127.0.0.1", exclusive: true }, () => resolve(server));
   });
+}
+
+async function closeAll(servers: readonly Server[]): Promise<void> {
+  await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
 }
