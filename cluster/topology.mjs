@@ -19,8 +19,8 @@ export const TWO_REGIONS = [
   { name: "eu-client-1", region: "eu", role: "client" },
 ];
 
-/** How many dynamic ports each node has for its tasks. */
-const DYNAMIC_PORTS = 500;
+/** The ports for tasks: where they begin, and how many each node has. */
+const DYNAMIC_PORTS = { first: 20_000, perNode: 500 };
 
 /** Three servers of one region, and no more. */
 export const THREE_SERVERS = TWO_REGIONS.slice(0, 3);
@@ -29,7 +29,7 @@ export const THREE_SERVERS = TWO_REGIONS.slice(0, 3);
  * Gives every agent its ports on loopback and writes its configuration file into `directory`.
  * @param {readonly { name: string, region: string, role: "server" | "client", config?: object }[]} agents
  * @param {{ directory: string, basePort: number, config?: object, server?: object, client?: object, controller?: object,
- *   dynamicPortBase?: number }} options
+ *   dynamicPorts?: { first: number, perNode: number } }} options
  * @returns {Agent[]}
  */
 export function layOut(agents, options) {
@@ -83,7 +83,7 @@ function configuration(agent, all, options) {
           client: {
             enabled: true,
             servers: own.map((server) => server.http),
-            ...dynamicPorts(agent, all, options.dynamicPortBase),
+            ...dynamicPorts(agent, all, options.dynamicPorts),
             options: { "driver.raw_exec.enable": "true", "driver.mock_driver.enable": "true" },
             ...options.client,
           },
@@ -93,7 +93,7 @@ function configuration(agent, all, options) {
 }
 
 /** Nodes on one machine share its ports: each hands out a range of its own, so that no two of their tasks get the same one. */
-function dynamicPorts(agent, all, base = 20_000) {
-  const first = base + DYNAMIC_PORTS * all.filter((other) => other.role === "client").indexOf(agent);
-  return { min_dynamic_port: first, max_dynamic_port: first + DYNAMIC_PORTS - 1 };
+function dynamicPorts(agent, all, ports = DYNAMIC_PORTS) {
+  const first = ports.first + ports.perNode * all.filter((other) => other.role === "client").indexOf(agent);
+  return { min_dynamic_port: first, max_dynamic_port: first + ports.perNode - 1 };
 }

@@ -15,7 +15,7 @@ const steps = {
   exports: "knip --no-progress",
   arrows: "npm run --silent arrows",
   generated: "node scripts/generate.mjs --check",
-  tests: "tsc -p tsconfig.tests.json",
+  tiers: "node scripts/test/check-tiers.mjs",
 };
 const remedies = {
   format: "npm run format",

@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// Completes package-lock.json with the optional platform packages (native builds of @swc/core, jest's resolver, ...)
+// Completes package-lock.json with the optional platform packages (native builds of esbuild, jest's resolver, ...)
 // that npm leaves out when the registry in use does not serve them. Without these rows `npm ci` refuses the file:
 // "Missing: ... from lock file". Run after every change of dependencies: `npm install && node scripts/complete-lock.mjs`.
 import { readFileSync, writeFileSync } from "node:fs";

@@ -19,7 +19,6 @@ function run(args, environment = {}) {
 
 await prepare();
 const pages = run(["scripts/reference.mjs", ...check]);
-const jest = ["--experimental-vm-modules", "--no-warnings", "node_modules/jest/bin/jest.js"];
-const transcripts =
-  check.length > 0 || run([...jest, "packages/cli/test/transcripts.test.ts"], { STEPPE_UPDATE_TRANSCRIPTS: "1" });
+const transcriptTest = ["scripts/test.mjs", "cluster", "packages/cli/test/transcripts.test.ts"];
+const transcripts = check.length > 0 || run(transcriptTest, { STEPPE_UPDATE_TRANSCRIPTS: "1" });
 process.exit(pages && transcripts ? 0 : 1);

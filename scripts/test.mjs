@@ -1,59 +1,66 @@
 #!/usr/bin/env node
-// `npm test`: installs and builds if that is still to be done, then runs every test. `npm test -- PATTERN` runs some, and builds only if one of
-// them starts processes of what is built: the others run from the sources.
+// `npm test` and `npm run test:TIER`: installs and builds if needed, runs the tiers of the first argument in order, and
+// stops after the first that fails. Further arguments go to Jest: parts of paths select files, `-t NAME` selects tests.
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { randomInt } from "node:crypto";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 
-import { install, prepare, root } from "./prepare.mjs";
+import { prepare, root } from "./prepare.mjs";
+import { readResults } from "./test/summary-reporter.mjs";
+import { summarize } from "./test/summary.mjs";
+import { listTestFiles, tierOf, TIERS } from "./test/tiers.mjs";
+
+const JEST = ["--experimental-vm-modules", "--no-warnings", join(root, "node_modules/jest/bin/jest.js")];
+
+const [tierList, ...jestArguments] = process.argv.slice(2);
+const tiers = tierList.split(",");
+
+/** Exits with the right command if an argument names test files, and none of them is in the tiers to run. */
+function refuseFilesOfOtherTiers() {
+  const files = listTestFiles();
+  for (const argument of jestArguments.filter((word) => word.includes("/"))) {
+    const found = files.filter((file) => file.includes(argument)).map(tierOf);
+    if (found.length === 0 || found.some((tier) => tiers.includes(tier))) continue;
+    const remedy = found[0] === undefined ? "add it to scripts/test/tiers.mjs" : `run ${TIERS[found[0]].command}`;
+    console.error(`${argument} is not in this tier of tests: ${remedy}${found[0] ? ` -- ${argument}` : ""}`);
+    process.exit(1);
+  }
+}
+
+/** The arguments of each run of Jest that a tier needs. */
+function listRuns(tier) {
+  // Chromium cancels its requests when an address of the machine changes, and tests of containers and bridges change them.
+  if (tier === "system" && jestArguments.length === 0)
+    return [["--testPathIgnorePatterns=<rootDir>/test/ui/"], ["./test/ui/"]];
+  return [tiers.length > 1 ? ["--passWithNoTests", ...jestArguments] : jestArguments];
+}
+
+function runTier(tier, directory, resultsFile) {
+  const env = { ...process.env, STEPPE_TEST_TIER: tier, STEPPE_TEST_RESULTS: resultsFile };
+  if (tier === "soak") {
+    env.STEPPE_TEST_SEED ??= String(randomInt(2 ** 30));
+    console.log(`To repeat this search: STEPPE_TEST_SEED=${env.STEPPE_TEST_SEED} ${TIERS.soak.command}\n`);
+  }
+  const statuses = listRuns(tier).map((words) => {
+    const all = [...JEST, `--cacheDirectory=${join(directory, "cache")}`, ...words];
+    return spawnSync(process.execPath, all, { cwd: root, stdio: "inherit", env }).status;
+  });
+  return statuses.every((status) => status === 0);
+}
+
+refuseFilesOfOtherTiers();
+for (const { notice } of tiers.map((tier) => TIERS[tier])) if (notice !== undefined) console.log(`${notice}\n`);
+await prepare();
 
 const directory = mkdtempSync(join(tmpdir(), "steppe-test-"));
-const results = process.env.STEPPE_TEST_RESULTS ?? join(directory, "results.json");
-const jest = join(root, "node_modules/jest/bin/jest.js");
-const jestArguments = ["--experimental-vm-modules", "--no-warnings", jest];
-await install();
-if (needsBuild(process.argv.slice(2))) await prepare();
-
-/** Whether a test that is asked for, or a file that it imports from beside it, names what only a build makes. */
-function needsBuild(asked) {
-  if (asked.length === 0) return true;
-  const { stdout, status } = spawnSync(process.execPath, [...jestArguments, "--listTests", ...asked], { cwd: root });
-  if (status !== 0) return true;
-  const seen = new Set();
-  const uses = (file) => {
-    if (seen.has(file) || !existsSync(file)) return false;
-    seen.add(file);
-    const text = readFileSync(file, "utf8");
-    if (/bin\/steppe\.js|["'`/]dist\/(?!2020)|execPath/.test(text)) return true;
-    const imports = [...text.matchAll(/(?:from|import\()\s*"(\.[^"]+)\.js"/g)].map(([, path]) =>
-      join(dirname(file), `${path}.ts`),
-    );
-    return imports.filter((path) => !path.includes("/src/")).some(uses);
-  };
-  return stdout.toString().split("\n").filter(Boolean).some(uses);
-}
-
-// Where a test fails it may leave something open: CI is to say so, and not to wait for it.
-const ending = process.env.CI === undefined ? [] : ["--forceExit"];
-const asked = process.argv.slice(2);
-// Chromium cancels its requests when an address of the machine changes, and tests of containers and bridges change them.
-const runs = asked.length > 0 ? [asked] : [["--testPathIgnorePatterns=<rootDir>/test/ui/"], ["./test/ui/"]];
-const statuses = runs.map(
-  (words) =>
-    spawnSync(process.execPath, [...jestArguments, ...ending, ...words], {
-      cwd: root,
-      stdio: "inherit",
-      env: { ...process.env, STEPPE_TEST_RESULTS: results },
-    }).status,
-);
-try {
-  const all = Object.values(JSON.parse(readFileSync(results, "utf8")));
-  console.log(
-    `\n${["passed", "failed", "skipped"].map((s) => `${all.filter((one) => one === s).length} ${s}`).join(", ")}`,
-  );
-} catch {
-  console.error("\nJest ended before it had run the tests.");
-}
+// Ctrl-C stops Jest, which is in the same process group. This process goes on, and removes the directory.
+process.on("SIGINT", () => undefined);
+const resultsFile = process.env.STEPPE_TEST_RESULTS ?? join(directory, "results.json");
+const passed = tiers.every((tier) => runTier(tier, directory, resultsFile));
+const { text, ok } = summarize(readResults(resultsFile), { skipsFail: Boolean(process.env.CI) });
 rmSync(directory, { recursive: true, force: true });
-process.exit(statuses.every((status) => status === 0) ? 0 : 1);
+if (!passed && ok) console.error("\nJest failed or was stopped before it had run all tests.");
+console.log(text);
+process.exitCode = passed && ok ? 0 : 1;

@@ -1,16 +1,7 @@
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
-import {
-  copyFileSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from "node:fs";
+import { copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
@@ -18,6 +9,7 @@ import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 
 import { Engine } from "../packages/client/src/drivers/docker/engine.js";
+import { unmountAllIn } from "../scripts/test/leaks.mjs";
 import { until } from "./until.js";
 
 /** Where Debian has a BusyBox that needs no libraries. */
@@ -26,8 +18,10 @@ const BUSYBOX = ["/usr/bin/busybox", "/bin/busybox"].find((file) => existsSync(f
 /** Why containers of engines that a test starts itself cannot be had here; empty where they can. */
 export const missingForEngines =
   process.getuid?.() !== 0
-    ? "it needs root"
-    : (["dockerd", "podman"].find((program) => !isInstalled(program)) ?? (BUSYBOX ? "" : "busybox"));
+    ? "needs root"
+    : ["dockerd", "podman"].every(isInstalled) && BUSYBOX
+      ? ""
+      : "needs dockerd, podman and busybox";
 
 function isInstalled(program: string): boolean {
   return ["/usr/bin", "/usr/sbin"].some((directory) => existsSync(join(directory, program)));
@@ -86,11 +80,7 @@ export class Engines {
     this.#registry?.closeAllConnections();
     this.#registry?.close();
     // dockerd leaves the network namespace of its containers mounted.
-    const mounts = readFileSync("/proc/self/mounts", "utf8")
-      .split("\n")
-      .map((line) => line.split(" ")[1] ?? "");
-    for (const mount of mounts.filter((directory) => directory.startsWith(`${this.#directory}/`)).reverse())
-      execFileSync("umount", [mount]);
+    unmountAllIn(this.#directory);
     rmSync(this.#directory, { recursive: true, force: true });
   }
 

@@ -5,10 +5,11 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
-import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
+import { afterAll, beforeAll, describe, expect } from "@jest/globals";
 
 import { Processes } from "../cluster/processes.js";
 import { until } from "../until.js";
+import { unlessMissing } from "../prerequisite.js";
 
 const directory = mkdtempSync(join(tmpdir(), "steppe-clients-"));
 const tour = join(directory, "tour");
@@ -58,8 +59,7 @@ function agent(config: object): Promise<Processes> {
 
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-describe.each(CLIENTS)("$name", ({ name, missing, run }) => {
-  if (missing !== undefined) console.warn(`The tour of ${name} is skipped: ${missing}`);
+describe.each(CLIENTS)("$name", ({ missing, run }) => {
   const clusters: Processes[] = [];
 
   beforeAll(async () => {
@@ -83,7 +83,7 @@ describe.each(CLIENTS)("$name", ({ name, missing, run }) => {
     await Promise.all(clusters.map((cluster) => cluster.dispose()));
   });
 
-  (missing === undefined ? test : test.skip)("makes its tour, unmodified", async () => {
+  unlessMissing(missing).test("makes its tour, unmodified", async () => {
     const [program = "", ...words] = run(...(clusters.map((cluster) => cluster.agent("one")) as [Placed, Placed]));
     const { stdout } = await promisify(execFile)(program, words, { timeout: 500_000 }).catch((error: unknown) => ({
       stdout: `${(error as { stdout: string }).stdout}${(error as { stderr: string }).stderr}`,

@@ -5,10 +5,11 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
-import { afterAll, beforeAll, expect, test } from "@jest/globals";
+import { afterAll, beforeAll, expect } from "@jest/globals";
 
 import { Processes } from "../cluster/processes.js";
-import { until } from "../until.js";
+import { statusError, until } from "../until.js";
+import { unlessMissing } from "../prerequisite.js";
 
 /** How many requests are made up for each operation: a number and not a time, so that every machine asks the same. */
 const EXAMPLES = process.env["STEPPE_SCHEMATHESIS_EXAMPLES"] ?? "4";
@@ -27,7 +28,6 @@ function fault(program: string, words: readonly string[]): string | undefined {
 
 const missing =
   fault("python3", ["-m", "venv", "python"]) ?? fault(python, ["-m", "pip", "install", "-q", "-r", requirements]);
-if (missing !== undefined) console.warn(`Schemathesis is skipped: ${missing}`);
 
 let cluster: Processes | undefined;
 
@@ -38,7 +38,7 @@ const send = async (method: string, path: string, body?: unknown, token = SECRET
     ...(body === undefined ? {} : { body: JSON.stringify(body) }),
   });
   const text = await response.text();
-  if (!response.ok) throw new Error(`${method} ${path}: ${response.status} ${text}`);
+  if (!response.ok) throw statusError(`${method} ${path}`, response.status, text);
   return text === "" ? undefined : (JSON.parse(text) as unknown);
 };
 
@@ -122,7 +122,7 @@ const CHECKS = [
   "response_schema_conformance",
 ];
 
-(missing === undefined ? test : test.skip)(
+unlessMissing(missing).test(
   "whatever is asked, no answer is a server's error or other than its description says",
   async () => {
     const file = join(directory, "schemathesis.toml");

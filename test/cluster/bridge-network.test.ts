@@ -1,18 +1,18 @@
 import { execFileSync } from "node:child_process";
 import { existsSync, readdirSync, readlinkSync, rmSync } from "node:fs";
 
-import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
+import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
 import { missingForIPv6 } from "../../packages/client/src/network/bridge-ipv6.js";
 import { findNodeNetworks } from "../../packages/client/src/network/node-networks.js";
 import { quietLogger } from "../../packages/client/test/fixtures.js";
 import { until } from "../until.js";
 import { type AgentPlan, Processes } from "./processes.js";
+import { unlessMissing } from "../prerequisite.js";
 
 const { attributes } = await findNodeNetworks({}, quietLogger);
 const missing = attributes["steppe.bridge.missing"] ?? (existsSync("/usr/sbin/ip") ? "" : "iproute2 is not installed");
-if (missing !== "") console.warn(`bridge networks are not tested: ${missing}`);
-const withBridge = missing === "" ? describe : describe.skip;
+const withBridge = unlessMissing(missing).describe;
 
 /** Runs of this test on one machine share its interfaces: each has names and addresses of its own. */
 const NUMBER = process.pid % 250;
@@ -20,7 +20,6 @@ const BRIDGE = `steppe${NUMBER}`;
 const SUBNET = `10.213.${NUMBER}`;
 const SUBNET_IPV6 = `fd6e:6f6d:${NUMBER}:`;
 const missingIPv6 = missing || (await missingForIPv6(`${SUBNET_IPV6}:/64`));
-if (missingIPv6 !== missing) console.warn(`IPv6 addresses on bridge networks are not tested: ${missingIPv6}`);
 /** Another machine, as far as the allocations can tell. It knows no way to their subnet. */
 const WORLD = { name: `steppe-world-${NUMBER}`, gateway: `198.18.${NUMBER}.1`, address: `198.18.${NUMBER}.2` };
 
@@ -167,7 +166,7 @@ withBridge("a group with a bridge network", () => {
     expect(await addresses("inside")).toEqual(rows.map((row) => `${row.NetworkStatus.Address}:8080`).sort());
   });
 
-  (missingIPv6 === "" ? test : test.skip)("has IPv6 addresses where the machine has them", async () => {
+  unlessMissing(missingIPv6).test("has IPv6 addresses where the machine has them", async () => {
     const answers = await Promise.all(
       rows.map(async ({ NetworkStatus: { AddressIPv6: address } }) => {
         expect(address).toContain(SUBNET_IPV6);

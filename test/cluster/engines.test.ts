@@ -5,13 +5,12 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
+import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
 import { Engines, missingForEngines } from "../engines.js";
 import { until } from "../until.js";
 import { type AgentPlan, Processes } from "./processes.js";
-
-if (missingForEngines !== "") console.warn(`Docker's and Podman's engines are not tested: ${missingForEngines}`);
+import { unlessMissing } from "../prerequisite.js";
 
 /** No text in any encoding. */
 const KEY = Buffer.from("cafe0080ff310a", "hex");
@@ -97,7 +96,7 @@ interface Row {
   readonly TaskStates: { readonly web: { readonly Restarts: number; readonly State: string } };
 }
 
-(missingForEngines === "" ? describe : describe.skip)("one job file", () => {
+unlessMissing(missingForEngines).describe("one job file", () => {
   const engines = new Engines();
   const volume = mkdtempSync(join(tmpdir(), "steppe-volume-"));
   const archives = createServer((_request, response) => response.end(packedPage()));

@@ -14,11 +14,11 @@ import {
 } from "./extremes/requests.js";
 import { Processes } from "./processes.js";
 import { PATIENCE_MS, until } from "../until.js";
+import { IS_SOAK, SEARCH_SECONDS, SEED } from "../search.js";
 
-/** How long extreme requests are sent; STEPPE_EXTREMES_SECONDS=3600 is a search by hand, with another STEPPE_EXTREMES_SEED. */
-const SECONDS = Number(process.env["STEPPE_EXTREMES_SECONDS"] ?? 60);
-const SEED = Number(process.env["STEPPE_EXTREMES_SEED"] ?? 1);
-/** How soon a small job must have its place. */
+/** How many extreme requests are sent. The soak tier goes on until its time is over. */
+const REQUESTS = 300;
+/** How soon a small job must have its place, in the soak tier. */
 const PLACED_WITHIN_MS = 5_000;
 const SERVERS = ["one", "two", "three"] as const;
 
@@ -105,7 +105,8 @@ interface Outcome {
   readonly placedMs: number;
 }
 
-const isFailure = ({ text, placedMs }: Outcome): boolean => FAULT.test(text) || placedMs >= PLACED_WITHIN_MS;
+const isFailure = ({ text, placedMs }: Outcome): boolean =>
+  FAULT.test(text) || (IS_SOAK && placedMs >= PLACED_WITHIN_MS);
 
 /** Sends one request about fresh objects. Afterwards all agents must run, and a small job is placed. */
 async function attempt(ordinary: Request, change = (request: Request) => request): Promise<Outcome> {
@@ -148,18 +149,18 @@ test("the examples are accepted as they are", async () => {
 });
 
 test(
-  `requests that are legal and extreme end, stall and mislead no server (seed ${SEED}, ${SECONDS} s)`,
+  `requests that are legal and extreme end, stall and mislead no server (seed ${SEED})`,
   async () => {
     const random = seededRandom(SEED);
     const next = (): number => random.next();
     const outcomes: Outcome[] = [];
-    const endMs = performance.now() + SECONDS * 1000;
-    while (performance.now() < endMs)
+    const endMs = performance.now() + SEARCH_SECONDS * 1000;
+    while (outcomes.length < REQUESTS || performance.now() < endMs)
       outcomes.push(await attempt(pickRequest(next), (request) => makeExtreme(request, next)));
     report(`extremes (seed ${SEED})`, outcomes);
     expect(outcomes.filter(isFailure)).toEqual([]);
   },
-  SECONDS * 1000 + 2 * PATIENCE_MS,
+  SEARCH_SECONDS * 1000 + 4 * PATIENCE_MS,
 );
 
 test("names that every JavaScript object has are stored or refused like others", async () => {

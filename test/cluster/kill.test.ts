@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
 import { THREE_SERVERS } from "../../cluster/topology.mjs";
 import { type AgentPlan, Processes } from "./processes.js";
-import { until } from "../until.js";
+import { NotYet, until } from "../until.js";
 
 const ROUNDS = 20;
 const servers = (THREE_SERVERS as AgentPlan[]).map((server) => server.name);
@@ -98,7 +98,7 @@ interface StateHash {
 async function equalHashes(): Promise<StateHash[]> {
   const hashes = await Promise.all(servers.map((name) => cluster.json<StateHash>(name, "/v1/status/state")));
   if (hashes.some((other) => other.Index !== hashes[0]?.Index))
-    throw new Error(`at different indexes: ${JSON.stringify(hashes)}`);
+    throw new NotYet(`at different indexes: ${JSON.stringify(hashes)}`);
   return hashes;
 }
 

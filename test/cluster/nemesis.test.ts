@@ -5,18 +5,19 @@ import { Clients } from "./nemesis/clients.js";
 import { Arena, type Fault, FAULTS, SERVERS } from "./nemesis/faults.js";
 import { checkHistory } from "./nemesis/register.js";
 import { until } from "../until.js";
+import { unlessMissing } from "../prerequisite.js";
+import { IS_SOAK, SEARCH_SECONDS, SEED } from "../search.js";
 
-/** How long faults are struck in all, each once and then any: STEPPE_NEMESIS_SECONDS=3600 is a soak. */
-const SECONDS = Number(process.env["STEPPE_NEMESIS_SECONDS"] ?? 300);
 /** How long a fault lasts, longer than an election takes. */
 const FAULT_MS = 3_000;
 /** How many writes must succeed after a fault (and during it, where a majority is left) before the test goes on. */
 const PROGRESS_WRITES = 5;
 const REGISTERS = ["r0", "r1", "r2", "r3"];
 
-const seed = Number(process.env["STEPPE_NEMESIS_SEED"] ?? Math.floor(Math.random() * 2 ** 31));
-const source = seededRandom(seed);
-const random = (): number => source.next();
+const faultSource = seededRandom(SEED);
+const random = (): number => faultSource.next();
+/** The clients draw as often as the machine lets them. With a source of their own, the seed alone decides the faults. */
+const clientSource = seededRandom(SEED + 1);
 
 let arena: Arena;
 let clients: Clients;
@@ -35,7 +36,7 @@ beforeAll(async () => {
     registers: REGISTERS,
     count: 9,
     incarnation: (server) => arena.cluster.startsOf(server),
-    random,
+    random: () => clientSource.next(),
     pauseMs: 25,
     patienceMs: 4_000,
   });
@@ -83,26 +84,23 @@ async function evidence(): Promise<string> {
     return [`== ${name}`, ...said, ...arena.cluster.log(name).split("\n").slice(-40)].join("\n");
   });
   const refusals = [...clients.refusals].map(([text, count]) => `${count} x ${text}`).join("\n");
-  return [`seed ${seed}`, refusals, ...(await Promise.all(servers))].join("\n");
+  return [`seed ${SEED}`, refusals, ...(await Promise.all(servers))].join("\n");
 }
 
 for (const fault of FAULTS) {
-  test(`goes on: ${fault.name}`, async () => {
-    const reason = fault.impossible?.(arena);
-    if (reason !== undefined) return process.stdout.write(`SKIPPED: ${fault.name}: ${reason}\n`);
-    await suffer(fault);
-  });
+  unlessMissing(fault.missing).test(`goes on: ${fault.name}`, () => suffer(fault));
 }
 
-test(
-  `goes on under random faults until ${SECONDS} s are over (seed ${seed})`,
-  async () => {
-    const possible = FAULTS.filter((fault) => fault.impossible?.(arena) === undefined);
-    while (performance.now() < beganMs + SECONDS * 1000)
-      await suffer(possible[Math.floor(random() * possible.length)] as Fault);
-  },
-  SECONDS * 1000 + 1_200_000,
-);
+if (IS_SOAK)
+  test(
+    `goes on under random faults until ${SEARCH_SECONDS} s are over (seed ${SEED})`,
+    async () => {
+      const possible = FAULTS.filter((fault) => fault.missing === undefined);
+      while (performance.now() < beganMs + SEARCH_SECONDS * 1000)
+        await suffer(possible[Math.floor(random() * possible.length)] as Fault);
+    },
+    SEARCH_SECONDS * 1000 + 1_200_000,
+  );
 
 test("what the clients saw is linearizable, and their stale reads are explained", async () => {
   if (fatal !== undefined) throw new Error(`nothing to look at after this failed: ${fatal}`);
@@ -114,7 +112,7 @@ test("what the clients saw is linearizable, and their stale reads are explained"
   const { linearized, stale, unknown } = checkHistory(clients.history);
   const refusals = [...clients.refusals].map(([text, count]) => `${count} x ${text}`).join("; ");
   process.stdout.write(
-    `nemesis (seed ${seed}): ${rounds} rounds of faults; ${linearized} reads and compare-and-sets of ${REGISTERS.length} registers are linearizable (${clients.writes} done, ${unknown} without an answer), ${stale} stale reads explained; refused: ${refusals}\n`,
+    `nemesis (seed ${SEED}): ${rounds} rounds of faults; ${linearized} reads and compare-and-sets of ${REGISTERS.length} registers are linearizable (${clients.writes} done, ${unknown} without an answer), ${stale} stale reads explained; refused: ${refusals}\n`,
   );
   expect(clients.writes).toBeGreaterThan(FAULTS.length * PROGRESS_WRITES);
   expect(stale).toBeGreaterThan(FAULTS.length);

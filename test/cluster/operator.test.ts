@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
 import { type AgentPlan, Processes } from "./processes.js";
-import { until } from "../until.js";
+import { jsonOf, until } from "../until.js";
 
 const NAMES = ["one", "two", "three", "four"];
 const FIRST = NAMES.slice(0, 3);
@@ -194,7 +194,7 @@ test("a server that has failed is removed by the autopilot", async () => {
   // Its row in the catalog goes with an entry of its own, a moment later: the next test wants a state at rest.
   await until(async () => {
     const rows = await fetch(`http://${cluster.agent(anybody()).consul}/v1/catalog/nodes`);
-    return ((await rows.json()) as { Node: string }[]).every(({ Node }) => Node !== "four");
+    return (await jsonOf<{ Node: string }[]>(rows)).every(({ Node }) => Node !== "four");
   }, "the catalog to forget four");
 });
 

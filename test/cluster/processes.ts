@@ -1,21 +1,21 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { createWriteStream, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
-import { createServer } from "node:net";
+import { createWriteStream, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 import { layOut } from "../../cluster/topology.mjs";
-import { until, witnesses } from "../until.js";
+import { type ReservedPorts, reservePorts } from "../../packages/testing/src/ports.js";
+import { killProcessesOf } from "../../scripts/test/leaks.mjs";
+import { statusError, until, witnesses } from "../until.js";
 
 const steppe = fileURLToPath(new URL("../../packages/cli/bin/steppe.js", import.meta.url));
 
-/**
- * Which of jest's processes this is, from 0: test files that run beside each other must not meet on a port. Who runs a file by hand beside
- * a whole run gives it another range, 4 to 8.
- */
-const WORKER = Number(process.env["STEPPE_TEST_PORTS"] ?? process.env["JEST_WORKER_ID"] ?? 1) - 1;
+/** `layOut` gives each agent so many ports of its own. */
+const AGENT_PORTS = 10;
+/** The dynamic ports of each node, for its tasks. */
+const TASK_PORTS = 40;
 
 /** How much of an agent's log is shown where a test waited in vain, in characters. */
 const LAST_WORDS = 3000;
@@ -56,6 +56,7 @@ export class Processes {
   readonly directory: string;
   /** Shown with each request, where the cluster has ACLs. */
   token = "";
+  readonly #ports: ReservedPorts;
   readonly #running = new Map<string, ChildProcess>();
   readonly #starts = new Map<string, number>();
   readonly #exitCodes = new Map<string, number | null>();
@@ -68,7 +69,8 @@ export class Processes {
       })
       .join("\n");
 
-  private constructor(agents: readonly Placed[], directory: string) {
+  private constructor(agents: readonly Placed[], directory: string, ports: ReservedPorts) {
+    this.#ports = ports;
     this.agents = agents;
     this.directory = directory;
     witnesses.add(this.#lastWords);
@@ -79,9 +81,11 @@ export class Processes {
     options: { config?: object; server?: object; client?: object; controller?: object } = {},
   ): Promise<Processes> {
     const directory = mkdtempSync(join(tmpdir(), "steppe-cluster-"));
-    const basePort = await freePorts(plan.length * 10);
-    const dynamicPortBase = 20_000 + 3_000 * (WORKER % 4) + 100 * Math.floor(Math.random() * 10);
-    return new Processes(layOut(plan, { directory, basePort, dynamicPortBase, ...options }) as Placed[], directory);
+    const nodes = plan.filter(({ role }) => role === "client").length;
+    const ports = await reservePorts(plan.length * AGENT_PORTS + nodes * TASK_PORTS);
+    const dynamicPorts = { first: ports.first + plan.length * AGENT_PORTS, perNode: TASK_PORTS };
+    const agents = layOut(plan, { directory, basePort: ports.first, dynamicPorts, ...options }) as Placed[];
+    return new Processes(agents, directory, ports);
   }
 
   agent(name: string): Placed {
@@ -106,6 +110,7 @@ export class Processes {
     const log = createWriteStream(join(this.directory, `${name}.log`), { flags: "a" });
     child.stdout.pipe(log, { end: false });
     child.stderr.pipe(log, { end: false });
+    child.on("close", () => log.end());
     this.#running.set(name, child);
     child.on("exit", (code) => {
       this.#exitCodes.set(name, code);
@@ -165,8 +170,10 @@ export class Processes {
     for (const name of this.#running.keys()) this.signal(name, "SIGCONT");
     await Promise.all([...this.#running.keys()].map((name) => this.kill(name, "SIGTERM")));
     witnesses.delete(this.#lastWords);
-    endTasksOf(this.directory);
-    rmSync(this.directory, { recursive: true, force: true });
+    // Tasks outlive their agents, as they should. Those of a test would run for ever, and keep their ports.
+    killProcessesOf(`${this.directory}/`);
+    rmSync(this.directory, { recursive: true, force: true, maxRetries: 5 });
+    await this.#ports.release();
   }
 
   async request(
@@ -187,7 +194,7 @@ export class Processes {
   /** The JSON of a successful answer. */
   async json<T>(name: string, path: string, options?: { method?: string; body?: unknown }): Promise<T> {
     const answer = await this.request(name, path, options);
-    if (answer.status !== 200) throw new Error(`${path} at ${name}: ${answer.status} ${answer.text}`);
+    if (answer.status !== 200) throw statusError(`${path} at ${name}`, answer.status, answer.text);
     return JSON.parse(answer.text) as T;
   }
 
@@ -218,44 +225,4 @@ export class Processes {
 /** The address that its peers know the server by. */
 function rpcAddress({ rpc, config }: Placed): string {
   return (config as { advertise?: { rpc?: string } }).advertise?.rpc ?? rpc;
-}
-
-/**
- * Tasks outlive their agents, as they should; those of a test would go on for ever, keep their ports, and slow down what runs after it.
- * Each is known by its directory, which its supervisor's command line or its own environment names.
- */
-function endTasksOf(directory: string): void {
-  for (const pid of readdirSync("/proc").filter((name) => /^\d+$/.test(name) && Number(name) !== process.pid)) {
-    try {
-      const names = (file: string): boolean => readFileSync(`/proc/${pid}/${file}`, "latin1").includes(`${directory}/`);
-      if (names("cmdline") || names("environ")) process.kill(Number(pid), "SIGKILL");
-    } catch {
-      // It has ended meanwhile, or is none of ours.
-    }
-  }
-}
-
-const PORTS_OF_A_WORKER = 1_100;
-/** Ranges follow each other: one that was handed out looks free until its agents have started. */
-let nextOffset = Math.floor(Math.random() * PORTS_OF_A_WORKER);
-
-/** A range of ports that nobody listens on, outside of those that the kernel and the schedulers of clusters hand out. */
-export async function freePorts(count: number): Promise<number> {
-  for (let attempt = 0; attempt < 50; attempt++) {
-    if (nextOffset + count > PORTS_OF_A_WORKER) nextOffset = 0;
-    const base = 11_000 + PORTS_OF_A_WORKER * (WORKER % 8) + nextOffset;
-    nextOffset += count;
-    const ports = Array.from({ length: count }, (_, offset) => base + offset);
-    const free = await Promise.all(ports.map(isFree));
-    if (free.every(Boolean)) return base;
-  }
-  throw new Error("no free range of ports");
-}
-
-function isFree(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const server = createServer();
-    server.once("error", () => resolve(false));
-    server.listen(port, "127.0.0.1", () => server.close(() => resolve(true)));
-  });
 }

@@ -3,19 +3,17 @@ import { writeFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 import { seededRandom } from "@steppe/shared";
 
-import { until } from "../until.js";
+import { NotYet, statusError, until } from "../until.js";
 import { Network } from "./nemesis/network.js";
 import { Processes } from "./processes.js";
+import { SEARCH_SECONDS, SEED } from "../search.js";
 
 /**
  * Two regions of three servers, of which one after the other is frozen, cut off, replaced or renamed while work is dispatched through both.
- * STEPPE_REGIONS_SECONDS=600 STEPPE_REGIONS_SEED=7 is a long run with other choices.
  */
-const SECONDS = Number(process.env["STEPPE_REGIONS_SECONDS"] ?? 30);
-const seed = Number(process.env["STEPPE_REGIONS_SEED"] ?? 1);
-const random = seededRandom(seed);
+const random = seededRandom(SEED);
 /** The clients draw as often as the machine lets them. With a source of their own, the seed alone decides the faults. */
-const clientRandom = seededRandom(seed + 1);
+const clientRandom = seededRandom(SEED + 1);
 const pick = <T>(items: readonly T[], from = random): T => items[Math.floor(from.next() * items.length)] as T;
 
 /** Where a server is, in the order of its agents; whoever lives there may have another name by now. */
@@ -115,15 +113,17 @@ function recovered(region: Region, after: string): Promise<unknown> {
   return until(async () => {
     for (const place of REGIONS[region]) {
       const answer = await cluster.request(place, "/v1/operator/autopilot/health", { timeoutMs: 5000 });
+      if (answer.status !== 200) throw statusError(place, answer.status, answer.text);
       const { Healthy, Servers } = JSON.parse(answer.text) as {
         Healthy: boolean;
         Servers: { Name: string; Voter: boolean }[];
       };
-      expect(Servers.map(({ Name }) => Name).sort()).toEqual(names);
+      const listed = Servers.map(({ Name }) => Name).sort();
+      if (listed.join() !== names.join()) throw new NotYet(`${place} lists ${listed.join(", ")}`);
       if (!Healthy || !Servers.every(({ Voter }) => Voter)) return false;
     }
     return true;
-  }, `three voters that are well in ${region} after ${after} (seed ${seed})`);
+  }, `three voters that are well in ${region} after ${after} (seed ${SEED})`);
 }
 
 interface Sent {
@@ -159,33 +159,37 @@ async function work(client: number): Promise<void> {
   }
 }
 
-test(`work through two regions whose servers fail for ${SECONDS} s is done once, and both end well`, async () => {
-  const clients = Array.from({ length: CLIENTS }, (_, client) => work(client));
-  const names = Object.keys(FAULTS);
-  const endMs = performance.now() + SECONDS * 1000;
-  // Each kind at least once, in an order of the seed's.
-  const first = names.map((name) => ({ name, order: random.next() })).sort((a, b) => a.order - b.order);
-  for (let round = 0; round < names.length || performance.now() < endMs; round++) {
-    const name = first[round]?.name ?? pick(names);
-    const region = pick(Object.keys(REGIONS) as Region[]);
-    await FAULTS[name]?.(region, pick(REGIONS[region]));
-    await recovered(region, name);
-    rounds.set(name, (rounds.get(name) ?? 0) + 1);
-  }
-  ended = true;
-  await Promise.all(clients);
-  const done = sent.filter((piece) => piece.done).length;
-  process.stdout.write(
-    `regions (seed ${seed}): ${[...rounds].map(([name, times]) => `${times} x ${name}`).join(", ")}; ${sent.length} requests, ${done} done, the slowest answer after ${(slowestMs / 1000).toFixed(1)} s\n`,
-  );
-  for (const region of Object.keys(REGIONS) as Region[]) {
-    await recovered(region, "all faults");
-    const jobs = await cluster.json<{ ID: string }[]>(REGIONS[region][0], "/v1/jobs?prefix=work/dispatch");
-    const times = (id: string): number => jobs.filter((job) => job.ID.includes(`-${id}`)).length;
-    const own = sent.filter((piece) => piece.region === region);
-    expect(own.filter(({ id }) => times(id) > 1)).toEqual([]);
-    expect(own.filter(({ id, done }) => done && times(id) !== 1)).toEqual([]);
-  }
-  expect(done).toBeGreaterThan(10);
-  expect(late).toEqual([]);
-});
+test(
+  `work through two regions whose servers fail is done once, and both end well`,
+  async () => {
+    const clients = Array.from({ length: CLIENTS }, (_, client) => work(client));
+    const names = Object.keys(FAULTS);
+    const endMs = performance.now() + SEARCH_SECONDS * 1000;
+    // Each kind at least once, in an order of the seed's.
+    const first = names.map((name) => ({ name, order: random.next() })).sort((a, b) => a.order - b.order);
+    for (let round = 0; round < names.length || performance.now() < endMs; round++) {
+      const name = first[round]?.name ?? pick(names);
+      const region = pick(Object.keys(REGIONS) as Region[]);
+      await FAULTS[name]?.(region, pick(REGIONS[region]));
+      await recovered(region, name);
+      rounds.set(name, (rounds.get(name) ?? 0) + 1);
+    }
+    ended = true;
+    await Promise.all(clients);
+    const done = sent.filter((piece) => piece.done).length;
+    process.stdout.write(
+      `regions (seed ${SEED}): ${[...rounds].map(([name, times]) => `${times} x ${name}`).join(", ")}; ${sent.length} requests, ${done} done, the slowest answer after ${(slowestMs / 1000).toFixed(1)} s\n`,
+    );
+    for (const region of Object.keys(REGIONS) as Region[]) {
+      await recovered(region, "all faults");
+      const jobs = await cluster.json<{ ID: string }[]>(REGIONS[region][0], "/v1/jobs?prefix=work/dispatch");
+      const times = (id: string): number => jobs.filter((job) => job.ID.includes(`-${id}`)).length;
+      const own = sent.filter((piece) => piece.region === region);
+      expect(own.filter(({ id }) => times(id) > 1)).toEqual([]);
+      expect(own.filter(({ id, done }) => done && times(id) !== 1)).toEqual([]);
+    }
+    expect(done).toBeGreaterThan(10);
+    expect(late).toEqual([]);
+  },
+  SEARCH_SECONDS * 1000 + 1_200_000,
+);

@@ -170,8 +170,8 @@ test("a deleted token ends everywhere, whichever server of its region is frozen"
     return status === 200 || text.includes("already done");
   }, "the first token");
   const leader = await until(async () => {
-    const { text } = await ask("eu-1", "GET", "/v1/status/leader", SECRET);
-    return cluster.agents.find(({ rpc }) => rpc === JSON.parse(text))?.name;
+    const { status, text } = await ask("eu-1", "GET", "/v1/status/leader", SECRET);
+    return status === 200 && cluster.agents.find(({ rpc }) => rpc === JSON.parse(text))?.name;
   }, "the leader of eu");
   for (const frozen of ["eu-1", "eu-2", "eu-3"].filter((name) => name !== leader)) {
     const made = await until(async () => {

@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
 import { findEngine } from "../../packages/client/test/drivers/docker/engine-socket.js";
 import { type AgentPlan, Processes } from "./processes.js";
 import { until } from "../until.js";
+import { unlessMissing } from "../prerequisite.js";
 
 /** The jobs of cluster/jobs, each run for real on one server with two nodes. */
 const DIRECTORY = fileURLToPath(new URL("../../cluster/jobs/", import.meta.url));
@@ -168,9 +169,8 @@ test("configured: waits for its settings, hears of their changes by a signal or 
 });
 
 const engine = await findEngine();
-if ("missing" in engine) console.warn(`jobs with containers are not run: ${engine.missing}`);
 
-("missing" in engine ? describe.skip : describe)("containers", () => {
+unlessMissing("missing" in engine ? engine.missing : undefined).describe("containers", () => {
   test("cache: answers on its port; outlives its agent; its container goes with it", async () => {
     await register(sample("cache"));
     const [alloc] = await running("cache", 1);

@@ -2,11 +2,12 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { afterAll, beforeAll, expect, test } from "@jest/globals";
+import { afterAll, beforeAll, expect } from "@jest/globals";
 
 import { type AgentPlan, Processes } from "./processes.js";
 import { buildReleased, withoutReleased } from "./released.js";
-import { until } from "../until.js";
+import { statusError, until } from "../until.js";
+import { unlessMissing } from "../prerequisite.js";
 
 const SERVERS = ["one", "two", "three"] as const;
 /** Regions of one server each, whose logs have a request that the released version accepts and is ended or stalled by. */
@@ -30,10 +31,7 @@ afterAll(() => {
   if (withoutReleased === undefined) rmSync(directory, { recursive: true, force: true });
 });
 
-function upgradeTest(name: string, run: () => Promise<void>): void {
-  if (withoutReleased === undefined) test(name, run);
-  else test.skip(`${name}: ${withoutReleased}`, run);
-}
+const upgradeTest = unlessMissing(withoutReleased).test;
 
 const jobOf = (
   id: string,
@@ -65,7 +63,7 @@ const runningOf = async (cluster: Processes, server: string, job: string): Promi
 async function send(url: string, method: string, body: unknown): Promise<string> {
   const response = await fetch(url, { method, body: typeof body === "string" ? body : JSON.stringify(body) });
   const text = await response.text();
-  if (response.status !== 200) throw new Error(`${method} ${url}: ${response.status} ${text.slice(0, 300)}`);
+  if (response.status !== 200) throw statusError(`${method} ${url}`, response.status, text.slice(0, 300));
   return text;
 }
 

@@ -3,8 +3,9 @@ import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
-import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
-import { until } from "../until.js";
+import { afterAll, beforeAll, expect, test } from "@jest/globals";
+import { statusError, until } from "../until.js";
+import { unlessMissing } from "../prerequisite.js";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const run = promisify(execFile);
@@ -21,7 +22,6 @@ function findCompose(): { compose?: [string, string[]]; reason: string } {
 }
 
 const { compose, reason } = findCompose();
-if (compose === undefined) process.stderr.write(`test/compose is skipped: ${reason}\n`);
 
 const http: Readonly<Record<string, string>> = {
   "global-1": "127.0.0.1:4646",
@@ -43,7 +43,7 @@ async function request(server: string, path: string, options: { method?: string;
     ...(options.body === undefined ? {} : { body: JSON.stringify(options.body) }),
   });
   const text = await response.text();
-  if (!response.ok) throw new Error(`${path} at ${server}: ${response.status} ${text}`);
+  if (!response.ok) throw statusError(`${path} at ${server}`, response.status, text);
   return { json: JSON.parse(text) as unknown, headers: response.headers };
 }
 
@@ -89,7 +89,7 @@ const job = {
   },
 };
 
-const describeWithEngine = compose === undefined ? describe.skip : describe;
+const describeWithEngine = unlessMissing(reason).describe;
 
 describeWithEngine("two regions in containers", () => {
   beforeAll(async () => {

@@ -5,10 +5,11 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
-import { afterAll, expect, test } from "@jest/globals";
+import { afterAll, expect } from "@jest/globals";
 
 import { Processes } from "../cluster/processes.js";
-import { until } from "../until.js";
+import { jsonOf, until } from "../until.js";
+import { withShared } from "../prerequisite.js";
 
 const here = (path: string): string => fileURLToPath(new URL(path, import.meta.url));
 const recorder = here("../../../shared/conformance/record.mjs");
@@ -49,9 +50,7 @@ async function freshAgent(config: object): Promise<Processes> {
   await agent.waitForLeader("global");
   await until(async () => {
     const nodes = await fetch(`http://${agent.agent("one").http}/v1/nodes`);
-    return (
-      nodes.status === 403 || ((await nodes.json()) as { Status: string }[]).some(({ Status }) => Status === "ready")
-    );
+    return nodes.status === 403 || (await jsonOf<{ Status: string }[]>(nodes)).some(({ Status }) => Status === "ready");
   }, "a ready node");
   return agent;
 }
@@ -61,9 +60,7 @@ afterAll(async () => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-const there = existsSync(recorder) && existsSync(golden);
-
-(there ? test : test.skip)(
+withShared.test(
   "over the recorded requests, every difference is explained in differences.md (needs ../shared)",
   async () => {
     const options = { "driver.raw_exec.enable": "true", "driver.mock_driver.enable": "true" };

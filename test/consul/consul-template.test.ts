@@ -4,10 +4,11 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { afterAll, beforeAll, test } from "@jest/globals";
+import { afterAll, beforeAll } from "@jest/globals";
 
 import { Processes } from "../cluster/processes.js";
-import { until } from "../until.js";
+import { statusError, until } from "../until.js";
+import { unlessMissing } from "../prerequisite.js";
 
 const VERSION = "v0.41.1";
 /** Enough for a machine that has to compile all of it. */
@@ -47,43 +48,35 @@ afterAll(async () => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-if (missing !== undefined) console.warn(`consul-template's tour is skipped: ${missing}`);
-
 const put = async (path: string, body: string): Promise<void> => {
   const answer = await fetch(`http://${cluster.agent("one").consul}${path}`, { method: "PUT", body });
-  if (answer.status !== 200) throw new Error(`${path}: ${answer.status} ${await answer.text()}`);
+  if (answer.status !== 200) throw statusError(path, answer.status, await answer.text());
 };
 
 const shows = (text: string) =>
   until(() => Promise.resolve(readFileSync(rendered, "utf8").trim() === text), `the template to show ${text}`);
 
-(missing === undefined ? test : test.skip)(
-  "consul-template renders keys, trees and services, and follows them",
-  async () => {
-    const source = [
-      '{{ keyOrDefault "app/name" "nobody" }}:',
-      '{{ range ls "app/flags" }}{{ .Key }}={{ .Value }};{{ end }}:',
-      '{{ range service "web" }}{{ .Address }}:{{ .Port }};{{ end }}:',
-      "{{ range nodes }}{{ .Node }};{{ end }}",
-    ].join("");
-    writeFileSync(join(directory, "in.ctmpl"), source);
-    const words = [
-      `-consul-addr=${cluster.agent("one").consul}`,
-      `-template=${join(directory, "in.ctmpl")}:${rendered}`,
-    ];
-    template = spawn(join(directory, "consul-template"), words, { stdio: "ignore" });
-    await shows("nobody:::one;");
-    await put("/v1/kv/app/name", "shop");
-    await put("/v1/kv/app/flags/blue", "1");
-    await shows("shop:blue=1;::one;");
-    const check = { TTL: "60s", Status: "passing" };
-    await put(
-      "/v1/agent/service/register",
-      JSON.stringify({ Name: "web", Port: 80, Address: "127.0.0.1", Check: check }),
-    );
-    await shows("shop:blue=1;:127.0.0.1:80;:one;");
-    await put("/v1/agent/check/fail/service:web", "");
-    await put("/v1/kv/app/flags/red", "2");
-    await shows("shop:blue=1;red=2;::one;");
-  },
-);
+unlessMissing(missing).test("consul-template renders keys, trees and services, and follows them", async () => {
+  const source = [
+    '{{ keyOrDefault "app/name" "nobody" }}:',
+    '{{ range ls "app/flags" }}{{ .Key }}={{ .Value }};{{ end }}:',
+    '{{ range service "web" }}{{ .Address }}:{{ .Port }};{{ end }}:',
+    "{{ range nodes }}{{ .Node }};{{ end }}",
+  ].join("");
+  writeFileSync(join(directory, "in.ctmpl"), source);
+  const words = [`-consul-addr=${cluster.agent("one").consul}`, `-template=${join(directory, "in.ctmpl")}:${rendered}`];
+  template = spawn(join(directory, "consul-template"), words, { stdio: "ignore" });
+  await shows("nobody:::one;");
+  await put("/v1/kv/app/name", "shop");
+  await put("/v1/kv/app/flags/blue", "1");
+  await shows("shop:blue=1;::one;");
+  const check = { TTL: "60s", Status: "passing" };
+  await put(
+    "/v1/agent/service/register",
+    JSON.stringify({ Name: "web", Port: 80, Address: "127.0.0.1", Check: check }),
+  );
+  await shows("shop:blue=1;:127.0.0.1:80;:one;");
+  await put("/v1/agent/check/fail/service:web", "");
+  await put("/v1/kv/app/flags/red", "2");
+  await shows("shop:blue=1;red=2;::one;");
+});

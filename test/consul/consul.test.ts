@@ -3,7 +3,7 @@ import { Resolver } from "node:dns/promises";
 import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
 
 import { type AgentPlan, Processes } from "../cluster/processes.js";
-import { until } from "../until.js";
+import { statusError, until } from "../until.js";
 
 const SERVERS = ["one", "two", "three"];
 const plan: AgentPlan[] = [
@@ -37,7 +37,7 @@ async function ask(name: string, path: string, init: RequestInit = {}): Promise<
 
 async function json<T>(name: string, path: string, init: RequestInit = {}): Promise<T> {
   const answer = await ask(name, path, init);
-  if (answer.status !== 200) throw new Error(`${path} at ${name}: ${answer.status} ${answer.text}`);
+  if (answer.status !== 200) throw statusError(`${path} at ${name}`, answer.status, answer.text);
   return JSON.parse(answer.text) as T;
 }
 

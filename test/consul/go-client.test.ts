@@ -4,10 +4,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-import { afterAll, beforeAll, expect, test } from "@jest/globals";
+import { afterAll, beforeAll, expect } from "@jest/globals";
 
 import { Processes } from "../cluster/processes.js";
-import { until } from "../until.js";
+import { jsonOf, until } from "../until.js";
+import { unlessMissing } from "../prerequisite.js";
 
 const source = fileURLToPath(new URL("go", import.meta.url));
 const directory = mkdtempSync(join(tmpdir(), "steppe-go-"));
@@ -28,7 +29,7 @@ beforeAll(async () => {
   cluster.startAll();
   await cluster.waitForLeader("global");
   const nodes = `http://${cluster.agent("one").consul}/v1/catalog/nodes`;
-  await until(async () => ((await (await fetch(nodes)).json()) as unknown[]).length === 1, "the catalog's node");
+  await until(async () => (await jsonOf<unknown[]>(await fetch(nodes))).length === 1, "the catalog's node");
 });
 
 afterAll(async () => {
@@ -36,12 +37,7 @@ afterAll(async () => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-if (missing !== undefined) console.warn(`The Go client's tour is skipped: ${missing}`);
-
-(missing === undefined ? test : test.skip)(
-  "the official Go client makes its tour: keys, locks, services, watches",
-  () => {
-    const address = cluster?.agent("one").consul ?? "";
-    expect(execFileSync(program, [address], { encoding: "utf8", timeout: 500_000 }).trim()).toBe("ok");
-  },
-);
+unlessMissing(missing).test("the official Go client makes its tour: keys, locks, services, watches", () => {
+  const address = cluster?.agent("one").consul ?? "";
+  expect(execFileSync(program, [address], { encoding: "utf8", timeout: 500_000 }).trim()).toBe("ok");
+});

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
 
 import { Processes } from "../cluster/processes.js";
-import { PATIENCE_MS, until } from "../until.js";
+import { NotYet, PATIENCE_MS, statusError, until } from "../until.js";
 
 /** Writes down what its file holds, at first and whenever it is told that the file is another one. */
 const SCRIPT =
@@ -32,7 +32,7 @@ class Cluster {
       ...(method === "GET" ? {} : { body: typeof body === "string" ? body : JSON.stringify(body) }),
     });
     const text = await response.text();
-    if (response.status !== 200) throw new Error(`${method} ${path}: ${response.status} ${text}`);
+    if (response.status !== 200) throw statusError(`${method} ${path}`, response.status, text);
     return text;
   }
 
@@ -60,7 +60,7 @@ class Cluster {
       async () => {
         const text = await this.ask("http", "GET", path);
         if (text === lines.map((line) => `${line}\n`).join("")) return true;
-        throw new Error(`it has seen ${JSON.stringify(text)}`);
+        throw new NotYet(`it has seen ${JSON.stringify(text)}`);
       },
       `the task to have seen ${lines.join(", ")}`,
     );
@@ -74,7 +74,7 @@ class Cluster {
       };
       const messages = (TaskStates?.["t"]?.Events ?? []).map(({ DisplayMessage }) => DisplayMessage);
       if (messages.some((message) => message.includes(words))) return true;
-      throw new Error(`its events say ${JSON.stringify(messages)}`);
+      throw new NotYet(`its events say ${JSON.stringify(messages)}`);
     }, `an event that says ${words}`);
   }
 }

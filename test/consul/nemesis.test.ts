@@ -1,10 +1,12 @@
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
+import { seededRandom } from "@steppe/shared";
 
 import { Arena, FAULTS, SERVERS } from "../cluster/nemesis/faults.js";
 import { KeyClients } from "../cluster/nemesis/keys.js";
 import { checkLocks, LockClients } from "../cluster/nemesis/locks.js";
 import { checkHistory } from "../cluster/nemesis/register.js";
 import { until } from "../until.js";
+import { SEED } from "../search.js";
 
 /** How long a fault lasts, longer than an election takes. */
 const FAULT_MS = 2_500;
@@ -16,15 +18,20 @@ const STRUCK = [
 ];
 const LOCKS = ["lock-a", "lock-b", "lock-c", "lock-d"];
 
+const faultSource = seededRandom(SEED);
+/** The clients draw as often as the machine lets them. With a source of their own, the seed alone decides the faults. */
+const clientSource = seededRandom(SEED + 1);
+const random = (): number => clientSource.next();
+
 let arena: Arena;
 let keys: KeyClients;
 let locks: LockClients[];
 
 beforeAll(async () => {
-  arena = await Arena.open(Math.random);
+  arena = await Arena.open(() => faultSource.next());
   const { cluster } = arena;
-  keys = new KeyClients({ cluster, servers: SERVERS, keys: ["r0", "r1"], count: 4, random: Math.random });
-  locks = LOCKS.map((key) => new LockClients({ cluster, servers: SERVERS, key, count: 2, random: Math.random }));
+  keys = new KeyClients({ cluster, servers: SERVERS, keys: ["r0", "r1"], count: 4, random });
+  locks = LOCKS.map((key) => new LockClients({ cluster, servers: SERVERS, key, count: 2, random }));
 });
 
 afterAll(async () => {

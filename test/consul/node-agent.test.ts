@@ -18,8 +18,8 @@ beforeAll(async () => {
   await cluster.waitForLeader("global");
   root = (await cluster.json<{ SecretID: string }>("one", "/v1/acl/bootstrap", { method: "PUT" })).SecretID;
   await until(async () => {
-    const names = (await ask("one", "/v1/catalog/nodes", { token: root })).data as { Node: string }[];
-    return names.some(({ Node }) => Node === "node");
+    const { status, data } = await ask("one", "/v1/catalog/nodes", { token: root });
+    return status === 200 && (data as { Node: string }[]).some(({ Node }) => Node === "node");
   }, "the node agent in the catalog");
 });
 

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, test } from "@jest/globals";
 import Consul from "consul";
 
 import { Processes } from "../cluster/processes.js";
-import { until } from "../until.js";
+import { notYet, until } from "../until.js";
 
 /** The client that people have, as it comes from the registry, against a real agent. */
 let cluster: Processes;
@@ -14,7 +14,10 @@ beforeAll(async () => {
   await cluster.waitForLeader("global");
   const [host = "", port] = cluster.agent("one").consul.split(":");
   consul = new Consul({ host, port: Number(port) });
-  await until(async () => ((await consul.catalog.node.list()) as unknown[]).length === 1, "the node in the catalog");
+  await until(
+    async () => ((await consul.catalog.node.list().catch(notYet)) as unknown[]).length === 1,
+    "the node in the catalog",
+  );
 });
 
 afterAll(() => cluster.dispose());

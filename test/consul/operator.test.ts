@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
 
 import { type AgentPlan, Processes } from "../cluster/processes.js";
-import { until } from "../until.js";
+import { statusError, until } from "../until.js";
 
 /** Two servers with ACLs. */
 const plan: AgentPlan[] = [
@@ -36,7 +36,7 @@ const text = async (name: string, path: string, init: RequestInit = {}, token = 
 };
 async function json<T>(name: string, path: string, init: RequestInit = {}, token = root): Promise<T> {
   const { status, body } = await ask(name, path, init, token);
-  if (status !== 200) throw new Error(`${path} at ${name}: ${status} ${body.toString()}`);
+  if (status !== 200) throw statusError(`${path} at ${name}`, status, body.toString());
   return JSON.parse(body.toString()) as T;
 }
 const put = (body: unknown = ""): RequestInit => ({

@@ -5,11 +5,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-import { afterAll, expect, test } from "@jest/globals";
+import { afterAll, expect } from "@jest/globals";
 
-import { freePorts, Processes } from "../cluster/processes.js";
-import { until, witnesses } from "../until.js";
+import { Processes } from "../cluster/processes.js";
+import { notYet, until, witnesses } from "../until.js";
 import { PatroniNode } from "./patroni/nodes.js";
+import { unlessMissing } from "../prerequisite.js";
+import { freePorts } from "../ports.js";
+import { IS_SOAK } from "../search.js";
 
 /** Patroni's watchdog resets a machine so long after the last time that its lock was renewed: 5 s before Patroni believes that it ends. */
 const WATCHDOG_MS = 25_000;
@@ -47,9 +50,7 @@ afterAll(async () => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-if (missing !== undefined) console.warn(`Patroni's failover is skipped: ${missing}`);
-
-(missing === undefined ? test : test.skip)(
+unlessMissing(missing).test(
   "Patroni: a leader that hangs is followed by its replica, never are there two primaries, and the name follows",
   async () => {
     cluster = await Processes.layOut([{ name: "one", region: "global", role: "server" }]);
@@ -66,9 +67,15 @@ if (missing !== undefined) console.warn(`Patroni's failover is skipped: ${missin
     const [first, second] = nodes as [PatroniNode, PatroniNode];
     for (const node of nodes) witnesses.add(() => `${node.name} of Patroni:\n${node.log().slice(-3000)}`);
     first.start("shop", consul);
-    await until(() => first.sql("create table if not exists writes (at timestamptz); select 1"), "the first primary");
+    await until(
+      () => first.sql("create table if not exists writes (at timestamptz); select 1").catch(notYet),
+      "the first primary",
+    );
     second.start("shop", consul);
-    await until(() => second.sql("select count(*) + 1 from writes where pg_is_in_recovery()"), "a replica");
+    await until(
+      () => second.sql("select count(*) + 1 from writes where pg_is_in_recovery()").catch(notYet),
+      "a replica",
+    );
     const resolver = new Resolver();
     resolver.setServers([dns]);
     const primaryPorts = async (): Promise<number[]> => {
@@ -99,7 +106,7 @@ if (missing !== undefined) console.warn(`Patroni's failover is skipped: ${missin
     expect(both).toBe(0);
     expect(reset).toBe(true);
     await until(async () => String(await primaryPorts()) === String(second.sqlPort), "the name of the new primary");
-    expect(performance.now() - promotedMs).toBeLessThan(NAME_FOLLOWS_MS);
+    if (IS_SOAK) expect(performance.now() - promotedMs).toBeLessThan(NAME_FOLLOWS_MS);
     console.info(
       `the replica leads after ${Math.round((promotedMs - pausedMs) / 1000)} s; its name followed after ${Math.round(performance.now() - promotedMs)} ms`,
     );

@@ -3,14 +3,16 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { afterAll, test } from "@jest/globals";
+import { afterAll } from "@jest/globals";
 
-import { freePorts, Processes } from "../cluster/processes.js";
-import { until } from "../until.js";
+import { Processes } from "../cluster/processes.js";
+import { jsonOf, NotYet, until } from "../until.js";
+import { unlessMissing } from "../prerequisite.js";
+import { freePorts } from "../ports.js";
 
 const version = spawnSync("prometheus", ["--version"], { encoding: "utf8" });
 const isInstalled = version.status === 0 && !version.output.join().includes("debian");
-if (!isInstalled) console.warn("Prometheus is skipped: it is not installed, or is Debian's build, which lacks Consul");
+const missing = isInstalled ? undefined : "Prometheus is not installed, or is Debian's build, which lacks Consul";
 
 let cluster: Processes | undefined;
 let prometheus: ChildProcess | undefined;
@@ -43,7 +45,7 @@ async function startPrometheus(directory: string, server: string): Promise<strin
   return address;
 }
 
-(isInstalled ? test : test.skip)("Prometheus finds services by tag, scrapes them, and follows changes", async () => {
+unlessMissing(missing).test("Prometheus finds services by tag, scrapes them, and follows changes", async () => {
   const config = { telemetry: { prometheus_metrics: true } };
   cluster = await Processes.layOut([{ name: "one", region: "global", role: "server", config }]);
   cluster.startAll();
@@ -65,11 +67,11 @@ async function startPrometheus(directory: string, server: string): Promise<strin
   const address = await startPrometheus(cluster.directory, consul);
   const waitForTargets = (wanted: string) =>
     until(async () => {
-      const { data } = (await (await fetch(`http://${address}/api/v1/targets`)).json()) as {
-        data: { activeTargets: Target[] };
-      };
+      const { data } = await jsonOf<{ data: { activeTargets: Target[] } }>(
+        await fetch(`http://${address}/api/v1/targets`),
+      );
       const found = data.activeTargets.map(({ labels, health }) => `${labels["team"]} ${health}`).join();
-      if (found !== wanted) throw new Error(`they are "${found}"`);
+      if (found !== wanted) throw new NotYet(`they are "${found}"`);
       return true;
     }, `the targets "${wanted}"`);
   await waitForTargets("shop up");

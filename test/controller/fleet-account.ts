@@ -1,4 +1,5 @@
 import type { SimulatedFleet } from "./simulated-fleet.js";
+import { NotYet } from "../until.js";
 
 const PAGE = 1000;
 
@@ -53,7 +54,7 @@ export async function countWork(fleet: SimulatedFleet, engines: readonly string[
   const counts: Record<string, number> = {};
   for (const id of engines) {
     const { status, json } = await fleet.get(`/engine/${id}/workcount`);
-    if (status !== 200) throw new Error(`no counts: ${status}`);
+    if (status !== 200) throw new NotYet(`no counts: ${status}`);
     for (const [name, count] of Object.entries(json.result as Record<string, number>))
       counts[name] = (counts[name] ?? 0) + count;
   }
@@ -64,7 +65,8 @@ export async function listWork(fleet: SimulatedFleet, engines: readonly string[]
   const found: ItemState[] = [];
   for (const id of engines) {
     for (let offset = 0; ; offset += PAGE) {
-      const { json } = await fleet.get(`/engine/${id}/work?limit=${PAGE}&offset=${offset}`);
+      const { status, json } = await fleet.get(`/engine/${id}/work?limit=${PAGE}&offset=${offset}`);
+      if (status !== 200) throw new NotYet(`no list of work: ${status}`);
       const items = json.result as ItemState[];
       found.push(...items);
       if (items.length < PAGE) break;

@@ -1,11 +1,10 @@
-import { createServer } from "node:net";
-
 import { afterAll, expect, test } from "@jest/globals";
 import { type Cluster, createCluster } from "@steppe/testing";
 
 import { addEngines, addWork, countWork, listWork } from "./fleet-account.js";
 import { CALM, SimulatedFleet } from "./simulated-fleet.js";
 import { until } from "../until.js";
+import { freePorts } from "../ports.js";
 
 /**
  * 200 hosts and 1,000 engine instances against a real server. Time is scaled: a host reports every second rather than every five. Nothing
@@ -23,7 +22,8 @@ afterAll(async () => {
 });
 
 test("whatever hosts do, the state converges and every work item is completed once", async () => {
-  const { controller, address } = await freeAddress();
+  const controller = await freePorts();
+  const address = `http://127.0.0.1:${controller}`;
   cluster = await createCluster({
     ...{ servers: 1, nodes: 0 },
     configuration: {
@@ -77,12 +77,4 @@ async function converged(running: SimulatedFleet): Promise<boolean> {
   const strangers = running.hosts.some((host) => host.strangers > 0);
   const same = JSON.stringify(run) === JSON.stringify(wanted.map(({ ID }) => ID).sort());
   return same && !pending && !strangers && wanted.length === INSTANCES;
-}
-
-async function freeAddress(): Promise<{ controller: number; address: string }> {
-  const probe = createServer();
-  await new Promise<void>((resolve) => probe.listen(0, "127.0.0.1", resolve));
-  const { port } = probe.address() as { port: number };
-  await new Promise((resolve) => probe.close(resolve));
-  return { controller: port, address: `http://127.0.0.1:${port}` };
 }

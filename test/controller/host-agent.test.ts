@@ -7,7 +7,8 @@ import { afterAll, afterEach, beforeAll, expect, test } from "@jest/globals";
 
 import { findEngine, IMAGE } from "../../packages/client/test/drivers/docker/engine-socket.js";
 import { Processes } from "../cluster/processes.js";
-import { until } from "../until.js";
+import { statusError, until } from "../until.js";
+import { unlessMissing } from "../prerequisite.js";
 
 const steppe = fileURLToPath(new URL("../../packages/cli/bin/steppe.js", import.meta.url));
 
@@ -62,7 +63,7 @@ async function ask<T>(path: string, body?: object): Promise<T> {
   const headers = { "content-type": "application/json" };
   const init = body === undefined ? {} : { method: "POST", headers, body: JSON.stringify(body) };
   const answer = await fetch(`http://${cluster.agent("one").controller}${path}`, init);
-  if (!answer.ok) throw new Error(`${path}: ${answer.status} ${await answer.text()}`);
+  if (!answer.ok) throw statusError(path, answer.status, await answer.text());
   return (await answer.json()) as T;
 }
 
@@ -157,8 +158,7 @@ test("a host agent runs an engine as a process: it works, ends with the agent, a
   ));
 
 const found = await findEngine();
-if ("missing" in found) console.warn(`containers of host agents are not tested: ${found.missing}`);
-const withEngine = "missing" in found ? test.skip : test;
+const withEngine = unlessMissing("missing" in found ? found.missing : undefined).test;
 
 withEngine("a host agent runs an engine as a container: it works, outlives the agent, and is launched once", () =>
   live(

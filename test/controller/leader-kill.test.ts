@@ -3,12 +3,13 @@ import { afterAll, beforeAll, expect, test } from "@jest/globals";
 import { type AgentPlan, Processes } from "../cluster/processes.js";
 import { addEngines, addWork, countWork, listWork } from "./fleet-account.js";
 import { CALM, SimulatedFleet } from "./simulated-fleet.js";
+import { IS_SOAK } from "../search.js";
 import { until } from "../until.js";
 
 const SERVERS = ["one", "two", "three"];
 const plan: AgentPlan[] = SERVERS.map((name) => ({ name, region: "global", role: "server" }));
-/** `STEPPE_FLEET=full npx jest test/controller/leader-kill` is the same at full size, by hand: minutes of both processors. */
-const [HOSTS, INSTANCES, ITEMS] = process.env["STEPPE_FLEET"] === "full" ? [200, 1000, 4000] : [20, 60, 600];
+/** The soak tier runs this at full size, which takes minutes of both processors. */
+const [HOSTS, INSTANCES, ITEMS] = IS_SOAK ? [200, 1000, 4000] : [20, 60, 600];
 
 let cluster: Processes;
 let fleet: SimulatedFleet;

@@ -1,10 +1,11 @@
-import { execFile, spawnSync } from "node:child_process";
+import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
-import { afterAll, expect, test } from "@jest/globals";
+import { afterAll, expect } from "@jest/globals";
 
 import { Processes } from "../cluster/processes.js";
+import { missingProgram, unlessMissing } from "../prerequisite.js";
 
 /** packages/controller/examples/agent.py, which was written from the API's documentation alone, fifty times over. */
 const [HOSTS, INSTANCES, ITEMS] = [50, 40, 500];
@@ -12,10 +13,7 @@ const [HOSTS, INSTANCES, ITEMS] = [50, 40, 500];
 let cluster: Processes | undefined;
 afterAll(() => cluster?.dispose());
 
-const hasPython = spawnSync("python3", ["--version"]).status === 0;
-if (!hasPython) console.warn("the agent in Python is not tested: there is no python3");
-
-(hasPython ? test : test.skip)(
+unlessMissing(missingProgram("python3")).test(
   "fifty agents in Python, whose reports are odd, do all work and run each launch once",
   async () => {
     // Real time, but shorter: a host reports each second.

@@ -137,7 +137,7 @@ test("a job over both regions takes a token that both know, and its deployment g
   await until(async () => (await ask("eu", "PUT", "/v1/jobs", everywhere, { Job })).status === 200, "an accepted job");
   for (const region of ["global", "eu"])
     await until(async () => {
-      const { text } = await ask("eu", "GET", `/v1/job/wide/deployment?region=${region}`, everywhere);
-      return (JSON.parse(text) as { Status: string } | null)?.Status === "successful";
+      const { status, text } = await ask("eu", "GET", `/v1/job/wide/deployment?region=${region}`, everywhere);
+      return status === 200 && (JSON.parse(text) as { Status: string } | null)?.Status === "successful";
     }, `the deployment in ${region} to succeed`);
 });

@@ -7,8 +7,9 @@ import { promisify } from "node:util";
 
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
-import { freePorts, Processes } from "../cluster/processes.js";
+import { Processes } from "../cluster/processes.js";
 import { until } from "../until.js";
+import { freePorts } from "../ports.js";
 
 /** People and programs log in at a server with what `oidc-provider`, a certified provider of OpenID Connect, gives them; needs the build. */
 const STEPPE = fileURLToPath(new URL("../../packages/cli/bin/steppe.js", import.meta.url));

@@ -5,11 +5,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
+import { afterAll, beforeAll, expect, test } from "@jest/globals";
 import type { NodeRuleName } from "@steppe/structs";
 
 import { Processes } from "../cluster/processes.js";
-import { until } from "../until.js";
+import { statusError, until } from "../until.js";
+import { missingRoot, unlessMissing } from "../prerequisite.js";
 
 /**
  * A cluster as docs/security.md sets it up, for two teams: one server, TLS and ACLs, a node for everybody, and one for team-a that allows
@@ -75,7 +76,7 @@ function ask(path: string, { token = "", method = "GET", body, headers = {}, age
 
 async function json<T>(path: string, asked: Asked = {}): Promise<T> {
   const { status, text } = await ask(path, { token: root, ...asked });
-  if (status !== 200) throw new Error(`${path}: ${status} ${text}`);
+  if (status !== 200) throw statusError(path, status, text);
   return JSON.parse(text) as T;
 }
 
@@ -246,7 +247,7 @@ const CASES: Readonly<Record<NodeRuleName, readonly (readonly [Team, Wanted, str
   privileged: [["team-b", { task: { ...sh("id"), Config: { command: "id", pid_mode: "host" } } }, /not allowed/]],
 };
 
-describe("what a job names of its node", () => {
+unlessMissing(missingRoot).describe("what a job names of its node", () => {
   test.each(Object.keys(CASES) as NodeRuleName[])("%s", async (rule) => {
     if (rule === "network")
       steppe(["namespace", "apply", "-"], 'name = "team-b"\ncapabilities { disabled_network_modes = ["host"] }');

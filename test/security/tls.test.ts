@@ -10,7 +10,7 @@ import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
 
 import { Processes } from "../cluster/processes.js";
-import { until } from "../until.js";
+import { statusError, until } from "../until.js";
 
 /** Three real servers and a node agent that show each other certificates; needs the build. */
 const STEPPE = fileURLToPath(new URL("../../packages/cli/bin/steppe.js", import.meta.url));
@@ -96,6 +96,7 @@ beforeAll(async () => {
   cluster.startAll();
   await until(async () => {
     const answer = await get("s1", "/v1/nodes", cliPair());
+    if (answer.status !== 200) throw statusError("/v1/nodes", answer.status, answer.text);
     const nodes = JSON.parse(answer.text) as { Status: string }[];
     return nodes.some((node) => node.Status === "ready");
   }, "a leader and the node");

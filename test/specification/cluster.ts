@@ -2,8 +2,9 @@ import { mergeConfiguration } from "@steppe/agent";
 import { createCluster, type Cluster, type ConfigurationFile } from "@steppe/testing";
 
 import { TWO_REGIONS } from "../../cluster/topology.mjs";
-import { type AgentPlan, freePorts, Processes } from "../cluster/processes.js";
+import { type AgentPlan, Processes } from "../cluster/processes.js";
 import { until } from "../until.js";
+import { freePorts } from "../ports.js";
 
 /** An agent that is server and node in one, with the three APIs that it speaks. */
 export interface Agent {

@@ -7,7 +7,7 @@ import { type Agent, type Answer, ask, startAgent } from "./cluster.js";
 let agent: Agent;
 beforeAll(async () => {
   agent = await startAgent();
-  await until(async () => (await get("/health/node/server-1")).json.length === 1, "the node's own check");
+  await until(async () => (await get("/health/node/server-1")).json?.length === 1, "the node's own check");
 });
 afterAll(() => agent.cluster.stop());
 
@@ -15,7 +15,7 @@ const get = (path: string) => ask(agent.consul, `GET /v1${path}`);
 const put = (path: string, body: unknown = "") => ask(agent.consul, `PUT /v1${path}`, { body });
 const remove = (path: string) => ask(agent.consul, `DELETE /v1${path}`);
 const indexOf = ({ headers }: Answer): number => Number(headers.get("x-consul-index"));
-const createSession = async (fields: object = {}): Promise<string> => (await put("/session/create", fields)).json.ID;
+const createSession = async (fields: object = {}): Promise<string> => (await put("/session/create", fields)).json?.ID;
 const addInstance = (Node: string, Service: object) => put("/catalog/register", { Node, Address: "10.0.0.1", Service });
 
 describe("named clients", () => {

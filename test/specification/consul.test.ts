@@ -21,7 +21,7 @@ beforeAll(async () => {
   ]);
   const [{ Addr, Port }] = (await ask(abroad.nomad, "GET /v1/agent/members")).json.Members;
   await ask(agent.nomad, `PUT /v1/agent/join?address=${Addr}:${Port}`);
-  await until(async () => (await get("/catalog/datacenters")).json.length === 2, "the regions to know each other");
+  await until(async () => (await get("/catalog/datacenters")).json?.length === 2, "the regions to know each other");
 });
 afterAll(() => Promise.all([agent, guarded, abroad].map(({ cluster }) => cluster.stop())));
 

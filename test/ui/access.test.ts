@@ -1,10 +1,10 @@
-import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
+import { afterAll, beforeAll, expect, test } from "@jest/globals";
 import type { Browser, Page } from "playwright-core";
 
 import { IdentityProvider } from "../../packages/nomad/test/handlers/identity-provider.js";
 import { type AgentPlan, Processes } from "../cluster/processes.js";
-import { complaintsOf, executablePath, launch, picture, findAxeFaults } from "./browser.js";
-import { PATIENCE_MS, until } from "../until.js";
+import { complaintsOf, describeWithBrowser, launch, picture, findAxeFaults } from "./browser.js";
+import { PATIENCE_MS, statusError, until } from "../until.js";
 
 /** A cluster where access is controlled; the page comes from the server. */
 const PLAN: AgentPlan[] = [
@@ -18,15 +18,13 @@ let page: Page;
 let complaints: string[];
 let secret: string;
 
-const describeWithBrowser = executablePath === undefined ? describe.skip : describe;
-
 async function ask<T>(path: string, method = "GET", body?: unknown): Promise<T> {
   const response = await fetch(`http://${cluster.agent("s").http}${path}`, {
     method,
     headers: { "X-Nomad-Token": secret },
     ...(body === undefined ? {} : { body: JSON.stringify(body) }),
   });
-  if (!response.ok) throw new Error(`${path}: ${response.status} ${await response.text()}`);
+  if (!response.ok) throw statusError(path, response.status, await response.text());
   const text = await response.text();
   return (text === "" ? undefined : JSON.parse(text)) as T;
 }

@@ -4,13 +4,16 @@ import { join } from "node:path";
 import { readFileSync } from "node:fs";
 
 import { type Browser, chromium, type Page } from "playwright-core";
+import { unlessMissing } from "../prerequisite.js";
 
 const CANDIDATES = ["/usr/bin/chromium", "/usr/bin/chromium-browser", "/usr/bin/google-chrome"];
 
 /** The browser of this machine; undefined where there is none. */
-export const executablePath = [process.env["CHROMIUM"] ?? "", ...CANDIDATES].find((path) => existsSync(path));
-if (executablePath === undefined)
-  process.stderr.write("test/ui is skipped: there is no Chromium (apt-get install chromium, or set CHROMIUM)\n");
+const executablePath = [process.env["CHROMIUM"] ?? "", ...CANDIDATES].find((path) => existsSync(path));
+
+export const describeWithBrowser = unlessMissing(
+  executablePath === undefined ? "there is no Chromium: install it, or set CHROMIUM" : undefined,
+).describe;
 
 export const launch = (): Promise<Browser> =>
   chromium.launch({

@@ -1,8 +1,8 @@
-import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
+import { afterAll, beforeAll, expect, test } from "@jest/globals";
 import type { Browser, Page } from "playwright-core";
 
 import { type AgentPlan, Processes } from "../cluster/processes.js";
-import { complaintsOf, executablePath, launch, picture, findAxeFaults } from "./browser.js";
+import { complaintsOf, describeWithBrowser, launch, picture, findAxeFaults } from "./browser.js";
 import { PATIENCE_MS, until } from "../until.js";
 
 /** The page comes from a client's agent, so that each of the servers may be lost. */
@@ -78,8 +78,6 @@ let cluster: Processes;
 let browser: Browser;
 let page: Page;
 let complaints: string[];
-
-const describeWithBrowser = executablePath === undefined ? describe.skip : describe;
 
 /** Sees the text, or fails with what is there instead. */
 const sees = (text: string | RegExp): Promise<void> =>

@@ -3,12 +3,12 @@ import { readFileSync } from "node:fs";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import type { AddressInfo } from "node:net";
 
-import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
+import { afterAll, beforeAll, expect, test } from "@jest/globals";
 import type { Browser, Page } from "playwright-core";
 
 import { Processes } from "../cluster/processes.js";
-import { until } from "../until.js";
-import { executablePath, launch } from "./browser.js";
+import { notYet, statusError, until } from "../until.js";
+import { describeWithBrowser, launch } from "./browser.js";
 
 /** A tenth of a large cluster, and of a minute; `STEPPE_UI_SCALE=10` is all of it. */
 const SCALE = Number(process.env["STEPPE_UI_SCALE"] ?? 1);
@@ -71,15 +71,13 @@ let page: Page;
 let url: string;
 const nodes: readonly string[] = Array.from({ length: NODES }, () => randomUUID());
 
-const describeWithBrowser = executablePath === undefined ? describe.skip : describe;
-
 async function call(method: string, path: string, body?: object, headers: Record<string, string> = {}) {
   const answer = await fetch(`http://${cluster.agent("s").http}${path}`, {
     method,
     headers,
     ...(body && { body: JSON.stringify(body) }),
   });
-  if (!answer.ok) throw new Error(`${method} ${path}: ${answer.status} ${await answer.text()}`);
+  if (!answer.ok) throw statusError(`${method} ${path}`, answer.status, await answer.text());
   return answer.json() as Promise<unknown>;
 }
 
@@ -182,7 +180,7 @@ describeWithBrowser(`the list of ${JOBS} jobs of a real server, ten changes a se
   });
 
   test(
-    "it is sent what has changed, stays smooth, and is right in the end",
+    "it is sent what has changed, and is right in the end",
     async () => {
       await page.goto(`${url}/ui/jobs`);
       await page.locator(`[role=table][aria-rowcount="${JOBS + 1}"]`).waitFor({ timeout: FILL_MS });
@@ -211,7 +209,7 @@ describeWithBrowser(`the list of ${JOBS} jobs of a real server, ten changes a se
       await report(last.NodeID, [last], 4321);
       await page.getByPlaceholder(/name/i).first().fill(last.JobID);
       await until(
-        async () => /4,32\d/.test(await page.getByRole("row", { name: last.JobID }).innerText()),
+        async () => /4,32\d/.test(await page.getByRole("row", { name: last.JobID }).innerText().catch(notYet)),
         "the last change",
       );
       const bytes = road.receivedBytes - loadedBytes;

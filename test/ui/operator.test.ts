@@ -1,17 +1,15 @@
-import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
+import { afterAll, beforeAll, expect, test } from "@jest/globals";
 import type { Browser, Page } from "playwright-core";
 
 import { Processes } from "../cluster/processes.js";
 import { PATIENCE_MS, until } from "../until.js";
-import { complaintsOf, executablePath, launch } from "./browser.js";
+import { complaintsOf, describeWithBrowser, launch } from "./browser.js";
 
 /** What somebody meets who works with the page: each was once in the way of an operator. */
 let cluster: Processes;
 let browser: Browser;
 let page: Page;
 let complaints: string[];
-
-const describeWithBrowser = executablePath === undefined ? describe.skip : describe;
 
 const url = (path: string): string => `http://${cluster.agent("s").http}/ui${path}`;
 const sees = (text: string | RegExp): Promise<void> =>

@@ -1,16 +1,15 @@
-import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
+import { afterAll, beforeAll, expect, test } from "@jest/globals";
 import type { Browser, Page } from "playwright-core";
 
 import { Processes } from "../cluster/processes.js";
-import { PATIENCE_MS, until } from "../until.js";
-import { complaintsOf, executablePath, launch, picture, findAxeFaults } from "./browser.js";
+import { notYet, PATIENCE_MS, statusError, until } from "../until.js";
+import { complaintsOf, describeWithBrowser, launch, picture, findAxeFaults } from "./browser.js";
 
 /** The queues of the Controller API's engines, as who runs a fleet meets them. */
 let cluster: Processes;
 let browser: Browser;
 let page: Page;
 
-const describeWithBrowser = executablePath === undefined ? describe.skip : describe;
 const url = (path: string): string => `http://${cluster.agent("s").http}/ui${path}`;
 const sees = (text: string | RegExp): Promise<void> =>
   page.getByText(text).first().waitFor({ state: "visible", timeout: PATIENCE_MS });
@@ -21,7 +20,7 @@ async function ask<T>(path: string, body: object, token = ""): Promise<T> {
     headers: { "Content-Type": "application/json", ...(token === "" ? {} : { Authorization: `Bearer ${token}` }) },
     body: JSON.stringify(body),
   });
-  if (!response.ok) throw new Error(`${path}: ${response.status} ${await response.text()}`);
+  if (!response.ok) throw statusError(path, response.status, await response.text());
   return (await response.json()) as T;
 }
 
@@ -74,7 +73,10 @@ describeWithBrowser("queues in the web interface", () => {
     await page.getByRole("combobox", { name: "Status" }).selectOption("queued");
     await page.getByRole("cell", { name: "queued" }).nth(2).waitFor({ timeout: PATIENCE_MS });
     await page.getByRole("link", { name: "Queues" }).first().click();
-    await until(async () => /adder.*\b3\b/s.test(await page.getByRole("table").innerText()), "three that wait");
+    await until(
+      async () => /adder.*\b3\b/s.test(await page.getByRole("table").innerText().catch(notYet)),
+      "three that wait",
+    );
     await picture(page, "queues");
     expect(complaints).toEqual([]);
   });

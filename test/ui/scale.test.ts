@@ -1,8 +1,8 @@
-import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
+import { afterAll, beforeAll, expect, test } from "@jest/globals";
 import type { Browser, CDPSession, Page } from "playwright-core";
 
 import { PATIENCE_MS, until } from "../until.js";
-import { executablePath, launch } from "./browser.js";
+import { describeWithBrowser, launch } from "./browser.js";
 import { BIG_JOB, LargeCluster } from "./large-cluster.js";
 
 /**
@@ -20,8 +20,6 @@ let cluster: LargeCluster;
 let browser: Browser;
 let page: Page;
 let devtools: CDPSession;
-
-const describeWithBrowser = executablePath === undefined ? describe.skip : describe;
 
 /** How many calls of the page's functions it takes until `run` is done. */
 async function callsOf(run: () => Promise<unknown>): Promise<number> {

@@ -1,9 +1,9 @@
-import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
+import { afterAll, beforeAll, expect, test } from "@jest/globals";
 import type { Browser, Locator, Page } from "playwright-core";
 
 import { Processes } from "../cluster/processes.js";
 import { PATIENCE_MS, until } from "../until.js";
-import { complaintsOf, executablePath, findAxeFaults, launch, picture } from "./browser.js";
+import { complaintsOf, describeWithBrowser, findAxeFaults, launch, picture } from "./browser.js";
 
 // An operator's tasks, on a desk and on a phone. A step is a click or an entry.
 
@@ -258,8 +258,6 @@ const TASKS: Readonly<Record<string, readonly [number, () => Promise<void>]>> = 
     },
   ],
 };
-
-const describeWithBrowser = executablePath === undefined ? describe.skip : describe;
 
 describeWithBrowser.each([1280, 390])("in a window of %d pixels", (width) => {
   let complaints: string[];

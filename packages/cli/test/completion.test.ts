@@ -1,10 +1,11 @@
-import { execFileSync, spawnSync } from "node:child_process";
+import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 import { afterAll, describe, expect, test } from "@jest/globals";
+import { missingProgram, unlessMissing } from "../../../test/prerequisite.js";
 
 /** The scripts in the shells that they are for. Needs the build. */
 const directory = mkdtempSync(join(tmpdir(), "steppe-completion-"));
@@ -33,18 +34,13 @@ const SHELLS: Readonly<Record<string, (words: readonly string[]) => string>> = {
 };
 
 describe.each(Object.keys(SHELLS))("%s", (shell) => {
-  const missing = spawnSync(shell, ["-c", "true"]).error !== undefined;
   const offered = (...words: readonly string[]): string[] =>
     run(shell, ["-c", SHELLS[shell]?.(words) ?? ""])
       .trim()
       .split("\n")
       .map((line) => line.replace(/[\t:].*/, ""));
-  if (missing) {
-    test.skip(`${shell} is not on this machine`, () => undefined);
-    return;
-  }
 
-  test("offers the words of a command, its flags, and files", () => {
+  unlessMissing(missingProgram(shell)).test("offers the words of a command, its flags, and files", () => {
     expect(offered("steppe", "job", "st")).toEqual(["start", "status", "stop"]);
     expect(offered("steppe", "job", "run", "-det")).toEqual(["-detach"]);
     if (shell !== "bash") expect(offered("steppe", "job", "run", "")).toEqual(["steppe", "web.nomad.hcl"]);

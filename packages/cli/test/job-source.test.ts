@@ -5,8 +5,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
+import { stop as stopEsbuild } from "esbuild";
 
 import { call } from "./transcript.js";
+
+// Jobs in TypeScript are compiled by a process of esbuild, which would live as long as this one.
+afterAll(() => stopEsbuild());
 
 const JOB = 'job "web" {\n  group "g" {\n    task "t" {\n      driver = "mock_driver"\n    }\n  }\n}\n';
 const ANSWERS: Readonly<Record<string, string>> = {

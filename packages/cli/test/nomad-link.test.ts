@@ -1,13 +1,13 @@
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
-import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 
 import { afterAll, expect, test } from "@jest/globals";
+import { freePorts } from "../../../test/ports.js";
 
 /** A link named `nomad`, as other people's test helpers start a server. Needs the build. */
 const directory = mkdtempSync(join(tmpdir(), "steppe-nomad-"));
@@ -25,15 +25,6 @@ test("-version names the Nomad that it stands for", () => {
   expect(out).toMatch(/^Nomad v1\.\d+\.\d+\nSteppe v\d+\.\d+\.\d+\n$/);
 });
 
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const address = server.address();
-  server.close();
-  await once(server, "close");
-  return typeof address === "object" && address !== null ? address.port : 0;
-}
-
 /** What helpers ask until it is there: null while nobody answers. */
 async function asked(address: string, path: string): Promise<unknown> {
   const answer = await fetch(address + path).catch(() => undefined);
@@ -41,7 +32,7 @@ async function asked(address: string, path: string): Promise<unknown> {
 }
 
 test("a helper's server: agent -dev -config FILE, ready when there is a leader and a node, gone after SIGINT", async () => {
-  const [http, rpc, serf] = [await freePort(), await freePort(), await freePort()];
+  const [http, rpc, serf] = [await freePorts(), await freePorts(), await freePorts()];
   const file = join(directory, "nomad.json");
   const log = join(directory, "nomad.log");
   // What such helpers write, whether they need it or not.

@@ -1,11 +1,11 @@
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
+import { freePorts } from "../../../test/ports.js";
 
 /** The command against a real development agent: what people see, at 80 and at 160 columns. Needs the build. */
 const BINARY = fileURLToPath(new URL("../bin/steppe.js", import.meta.url));
@@ -43,16 +43,8 @@ async function flowing(args: string[], text: string, cause: () => Promise<void>)
   return out;
 }
 
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, "127.0.0.1");
-  await new Promise((resolve) => server.once("listening", resolve));
-  const { port } = server.address() as { port: number };
-  await new Promise((resolve) => server.close(resolve));
-  return port;
-}
-
 beforeAll(async () => {
-  const [http, rpc, serf] = [await freePort(), await freePort(), await freePort()];
+  const [http, rpc, serf] = [await freePorts(), await freePorts(), await freePorts()];
   address = `http://127.0.0.1:${http}`;
   const file = join(directory, "agent.hcl");
   writeFileSync(

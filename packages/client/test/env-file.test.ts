@@ -6,6 +6,7 @@ import { textOfBytes } from "@steppe/template";
 import fc from "fast-check";
 
 import { parseVariables } from "../src/templates/env-file.js";
+import { withShared } from "../../../test/prerequisite.js";
 
 describe("variables from a template", () => {
   test.each([
@@ -52,7 +53,7 @@ describe("variables from a template", () => {
 
 const recorded = path.resolve(import.meta.dirname, "../../../../shared/cases/files/public/env-files.jsonl");
 
-(existsSync(recorded) ? describe : describe.skip)("go-envparse (needs ../shared)", () => {
+withShared.describe("go-envparse (needs ../shared)", () => {
   const rows = (existsSync(recorded) ? readFileSync(recorded, "utf8").trimEnd().split("\n") : []).map(
     (line) => JSON.parse(line) as { in: string; out: Record<string, string> | null; err?: string },
   );

@@ -1,16 +1,14 @@
-import { chmod, readFile, stat, writeFile } from "node:fs/promises";
+import { writeFile } from "node:fs/promises";
 import * as http from "node:http";
 import type { AddressInfo } from "node:net";
 import * as path from "node:path";
 
 import { afterAll, afterEach, beforeAll, expect, test } from "@jest/globals";
-import type { Task } from "@steppe/structs";
 
-import { AllocationDirectory } from "../src/allocations/allocation-directory.js";
 import type { ServerPool } from "../src/servers/server-pool.js";
 import { openTaskApi } from "../src/tasks/task-api.js";
 import { readSecrets } from "../src/tasks/task-secrets.js";
-import { removeTemporaryDirectories, shellTask, temporaryDirectory } from "./fixtures.js";
+import { removeTemporaryDirectories, temporaryDirectory } from "./fixtures.js";
 
 let server: http.Server;
 let pool: ServerPool;
@@ -89,26 +87,3 @@ test("secret blocks give the items of variables", async () => {
   for (const name of ["LD_PRELOAD", "PATH", "BASH_ENV", "NODE_OPTIONS", "JAVA_TOOL_OPTIONS"])
     await expect(readSecrets([{ ...other, Env: { [name]: "x" } }], options)).rejects.toThrow(`cannot set ${name}`);
 });
-
-(process.getuid?.() === 0 ? test : test.skip)(
-  "an allocation's directory is closed to others (needs root)",
-  async () => {
-    const root = await temporaryDirectory();
-    await chmod(root, 0o711);
-    const options = { allocationsDirectory: root, driversDirectory: path.join(root, "drivers"), allocationId: "a" };
-    const directory = new AllocationDirectory(options);
-    const task = (Name: string): Task => shellTask("", { Name, DispatchPayload: { File: "in" } });
-    await directory.build(task("one"), "eA==", false);
-    const modeOf = async (file: string): Promise<string> => {
-      const { mode, uid } = await stat(file);
-      return `${uid} ${(mode & 0o777).toString(8)}`;
-    };
-    expect(await modeOf(directory.root)).toBe("0 700");
-    // The user of a task that sees the machine's own files has to get through, and owns its files.
-    await directory.build(task("two"), "eA==", false, { uid: 4321, gid: 4321 });
-    expect(await modeOf(directory.root)).toBe("4321 700");
-    expect(await modeOf(directory.task("two").secrets)).toBe("4321 700");
-    expect(await modeOf(path.join(directory.task("two").local, "in"))).toBe("4321 644");
-    expect(await readFile(path.join(directory.task("two").local, "in"), "utf8")).toBe("x");
-  },
-);

@@ -8,6 +8,7 @@ import { systemClock } from "@steppe/shared";
 
 import { TestServer } from "../../nomad/test/handlers/fixture.js";
 import { ConsulApi } from "../src/consul-api.js";
+import { statusError } from "../../../test/until.js";
 
 export interface Answer {
   readonly status: number;
@@ -48,7 +49,7 @@ export class TestConsul {
   /** The JSON of a successful answer. */
   async json<T>(method: string, url: string, body?: unknown, token = ""): Promise<T> {
     const answer = await this.ask(method, url, body, token);
-    if (answer.status !== 200) throw new Error(`${method} ${url}: ${answer.status} ${answer.text}`);
+    if (answer.status !== 200) throw statusError(`${method} ${url}`, answer.status, answer.text);
     return JSON.parse(answer.text) as T;
   }
 

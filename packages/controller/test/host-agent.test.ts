@@ -17,6 +17,7 @@ import { DEFAULT_SETTINGS } from "../src/settings.js";
 import { TestServer } from "../../nomad/test/handlers/fixture.js";
 import { findEngine, IMAGE } from "../../client/test/drivers/docker/engine-socket.js";
 import { until } from "../../../test/until.js";
+import { unlessMissing } from "../../../test/prerequisite.js";
 
 const found = await findEngine();
 
@@ -286,7 +287,8 @@ describe("an agent with containers", () => {
     await expect(new ContainerRunner("/nowhere.sock").check()).rejects.toThrow("/nowhere.sock");
   });
 
-  const [socket, real] = "missing" in found ? ["", test.skip] : [found.endpoint.replace(/^unix:\/\//, ""), test];
+  const socket = "missing" in found ? "" : found.endpoint.replace(/^unix:\/\//, "");
+  const real = unlessMissing("missing" in found ? found.missing : undefined).test;
   real("a real engine starts one container of a launch, however often it is told to, and ends it", async () => {
     const runner = new ContainerRunner(socket);
     await runner.check();

@@ -7,6 +7,7 @@ import { describe, expect, test } from "@jest/globals";
 import { compareSync } from "bcryptjs";
 
 import { HclError, type JobFileOptions, parseJobFile } from "../src/index.js";
+import { withShared } from "../../../test/prerequisite.js";
 
 const parse = (text: string, options: Partial<JobFileOptions> = {}): Record<string, unknown> =>
   parseJobFile(text, { filename: "job.hcl", nowMs: () => Date.UTC(2026, 10, 22, 16), ...options });
@@ -22,9 +23,8 @@ function messageOf(text: string, options: Partial<JobFileOptions> = {}): string 
 }
 
 const RECORDINGS = fileURLToPath(new URL("../../../../shared/hcl/", import.meta.url));
-const recorded = existsSync(RECORDINGS) ? describe : describe.skip;
 
-recorded("recorded pairs (needs ../shared)", () => {
+withShared.describe("recorded pairs (needs ../shared)", () => {
   const files = existsSync(RECORDINGS) ? readdirSync(RECORDINGS).filter((name) => name.endsWith(".hcl")) : [];
   // Where the recordings are not, this is the one test that is seen to be skipped.
   test("are there", () => expect(files).not.toHaveLength(0));

@@ -12,12 +12,14 @@ import { probeTcp } from "../src/tcp-probe.js";
 import { probeUdp } from "../src/udp-probe.js";
 
 const servers: net.Server[] = [];
+const sockets: net.Socket[] = [];
 afterEach(() => {
+  for (const socket of sockets.splice(0)) socket.destroy();
   for (const server of servers.splice(0)) server.close();
 });
 
 async function listen(server: net.Server): Promise<number> {
-  servers.push(server);
+  servers.push(server.on("connection", (socket) => sockets.push(socket)));
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   return (server.address() as net.AddressInfo).port;
 }

@@ -1,9 +1,10 @@
 import { existsSync, readFileSync } from "node:fs";
 import * as path from "node:path";
 
-import { describe, expect, test } from "@jest/globals";
+import { expect, test } from "@jest/globals";
 
 import { formatDuration, parseDuration } from "../src/index.js";
+import { withShared } from "../../../test/prerequisite.js";
 
 test.each([
   ["1h15m30.5s", 4_530_500_000_000, "1h15m30.5s"],
@@ -30,7 +31,7 @@ interface Recorded {
 
 const recorded = path.resolve(import.meta.dirname, "../../../../shared/cases/files/public/durations.jsonl");
 
-(existsSync(recorded) ? describe : describe.skip)("Go's time.ParseDuration (needs ../shared)", () => {
+withShared.describe("Go's time.ParseDuration (needs ../shared)", () => {
   const lines = existsSync(recorded) ? readFileSync(recorded, "utf8").trimEnd().split("\n") : [];
   test.each(lines.map((line) => JSON.parse(line) as Recorded))("$in", ({ in: text, ns, str, err }) => {
     const found = parseDuration(text);

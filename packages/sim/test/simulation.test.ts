@@ -1,15 +1,10 @@
 import { describe, expect, test } from "@jest/globals";
 
 import { faultNames, optionsOf, runSeeds, shrink, simulate, standardOptions } from "../src/index.js";
+import { IS_SOAK, SEARCH_SECONDS, SEED } from "../../../test/search.js";
 
-/** Fresh ones each time; a failure names the seed. */
-const freshFrom = Number(process.env["SIM_SEED"] ?? Math.floor(Math.random() * 1e9));
-/** How long each of the tests over many seeds may go on. */
-const BUDGET_MS = Number(process.env["SIM_BUDGET_MS"] ?? 12_000);
-
-async function runFor(budgetMs: number, seeds: readonly number[]): Promise<Record<string, number>> {
+async function runAll(seeds: readonly number[]): Promise<Record<string, number>> {
   const total: Record<string, number> = { runs: 0 };
-  const began = performance.now();
   for await (const { seed, result } of runSeeds(seeds, { seconds: 10 })) {
     if (result.violation !== undefined) {
       const again = `npm run sim -- --seed ${seed} --replay --options seconds=10`;
@@ -17,27 +12,28 @@ async function runFor(budgetMs: number, seeds: readonly number[]): Promise<Recor
     }
     total["runs"]!++;
     for (const [name, count] of Object.entries(result.counts)) total[name] = (total[name] ?? 0) + count;
-    if (performance.now() - began > budgetMs) break;
   }
   return total;
 }
 
 describe("a simulated cluster in trouble keeps its promises", () => {
   test("with seeds that found something once, and their neighbours", async () => {
-    const total = await runFor(BUDGET_MS, [1, 4, 5, 17, 18, 2, 3, 6, 7, 8, 9, 10]);
+    const total = await runAll([1, 4, 5, 17, 18, 2, 3, 6, 7, 8, 9, 10]);
     // A run in which nothing happens proves nothing.
     expect(total["acknowledged"]).toBeGreaterThan(total["runs"]! * 20);
     expect(total["reads"]).toBeGreaterThan(total["runs"]! * 20);
     expect(total["elections"]).toBeGreaterThan(total["runs"]!);
   });
 
-  test("with fresh seeds", async () => {
-    const total = await runFor(
-      BUDGET_MS,
-      Array.from({ length: 100 }, (_, i) => freshFrom + i),
+  if (IS_SOAK)
+    test(
+      "with fresh seeds",
+      async () => {
+        const endMs = performance.now() + SEARCH_SECONDS * 1000;
+        for (let seed = SEED; performance.now() < endMs; seed++) expect((await runAll([seed]))["runs"]).toBe(1);
+      },
+      SEARCH_SECONDS * 1000 + 1_200_000,
     );
-    expect(total["runs"]).toBeGreaterThan(0);
-  });
 });
 
 describe("the simulator itself", () => {

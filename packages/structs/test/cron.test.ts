@@ -3,6 +3,7 @@ import * as path from "node:path";
 
 import { describe, expect, test } from "@jest/globals";
 import { canonicalizeJob, nextCron, nextPeriodicLaunch, parseCron, validateJob } from "../src/index.js";
+import { withShared } from "../../../test/prerequisite.js";
 
 const after = (spec: string, from: string, zone?: string): string | undefined => {
   const next = nextCron(parseCron(spec), Date.parse(from), zone);
@@ -128,7 +129,7 @@ describe("a job's launches", () => {
 
 const recorded = path.resolve(import.meta.dirname, "../../../../shared/cases/files/public/cron.jsonl");
 
-(existsSync(recorded) ? describe : describe.skip)("cronexpr (needs ../shared)", () => {
+withShared.describe("cronexpr (needs ../shared)", () => {
   const rows = (existsSync(recorded) ? readFileSync(recorded, "utf8").trimEnd().split("\n") : []).map(
     (line) => JSON.parse(line) as { expr: string; from: string; tz: string; next: string[] | null; err: string },
   );

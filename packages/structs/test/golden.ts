@@ -1,6 +1,6 @@
-import { existsSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { test } from "@jest/globals";
+import { withShared } from "../../../test/prerequisite.js";
 
 /** Recordings of a real agent live beside the repository and are not part of it. */
 const SHARED = fileURLToPath(new URL("../../../../shared/", import.meta.url));
@@ -19,7 +19,7 @@ export const sharedPath = (path: string): string => SHARED + path;
 
 /** `test`, or a skipped one that says why where the recordings are not there. */
 export function goldenTest(name: string, fn: () => void): void {
-  (existsSync(`${SHARED}golden`) ? test : test.skip)(`${name} (needs ../shared)`, fn);
+  withShared.test(`${name} (needs ../shared)`, fn);
 }
 
 /** The jobs of the recorded event stream, as they were when registered. */

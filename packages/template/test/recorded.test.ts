@@ -4,6 +4,7 @@ import * as path from "node:path";
 import { describe, expect, test } from "@jest/globals";
 
 import { evaluate, parseTemplate, PURE_FUNCTIONS, scratchFunctions, textOf } from "../src/index.js";
+import { withShared } from "../../../test/prerequisite.js";
 
 interface Recorded {
   readonly in: string;
@@ -56,7 +57,7 @@ const recorded = path.resolve(import.meta.dirname, "../../../../shared/cases/fil
 /** Complex numbers, methods and a function of the library's own tests: no template of a job can have them. */
 const OTHERWISE = /\di\b|TrueFalse|Method[01]|\(add 4 |range \$i = \.AI/;
 
-(existsSync(recorded) ? describe : describe.skip)("Go's text/template (needs ../shared)", () => {
+withShared.describe("Go's text/template (needs ../shared)", () => {
   const rows = existsSync(recorded) ? read(recorded) : [];
   test.each(rows.filter(({ in: source }) => !OTHERWISE.test(source)))("$in", ({ in: source, out, err }) => {
     if (err === undefined) expect(render(source, DATA)).toBe(out);

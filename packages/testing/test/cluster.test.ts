@@ -4,7 +4,7 @@ import { dirname } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
 
 import { type Cluster, createCluster } from "../src/index.js";
-import { freePorts } from "../src/ports.js";
+import { freePorts } from "../../../test/ports.js";
 
 const mockTask = (Config: object) => ({ Name: "main", Driver: "mock_driver", Config });
 const job = (ID: string, Count: number, Config: object) => ({
@@ -95,7 +95,7 @@ test("a new cluster schedules as its configuration says", async () => {
 });
 
 test("every server has the Controller and the Consul API, the first one at the ports that are configured", async () => {
-  const [controller, consul, dns] = (await freePorts(3)) as [number, number, number];
+  const [controller, consul, dns] = [await freePorts(), await freePorts(), await freePorts()];
   const configuration = {
     controller_api: { enabled: true, port: controller },
     consul_api: { enabled: true, port: consul, dns: { port: dns } },

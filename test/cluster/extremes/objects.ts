@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 
-import { until } from "../../until.js";
+import { NotYet, until } from "../../until.js";
 import { Job } from "./examples.js";
 import { makeRequest, type Request } from "./requests.js";
 
@@ -94,7 +94,7 @@ export class Objects {
       async () => {
         const fresh = randomUUID();
         const { status, text } = await this.send(await this.fill({ ...makeRequest(by), ...own }, fresh));
-        if (status >= 300) throw new Error(`${status} ${text}`);
+        if (status >= 300) throw new NotYet(`${status} ${text}`);
         this.#secrets.set(name, readField(text, "(?:host|engineInstance)Token"));
         return id?.replace("<new>", fresh) ?? readField(text, field);
       },

@@ -1,6 +1,7 @@
 import { type Processes } from "../processes.js";
 import { ClientLoops, pause, pick } from "./client-loops.js";
 import type { CompareAndSet, Operation, Read, Reading, StaleRead } from "./register.js";
+import { NotYet } from "../../until.js";
 
 const NAMESPACE = "default";
 
@@ -74,7 +75,7 @@ export class Clients {
     for (const { name: server } of this.#options.cluster.running())
       for (const register of this.#options.registers) {
         if ((await this.#read({ register, client: -1, server }, "consistent")) === undefined)
-          throw new Error(`${server} does not answer a consistent read at the end`);
+          throw new NotYet(`${server} does not answer a consistent read at the end`);
       }
   }
 

@@ -5,6 +5,7 @@ import { Processes } from "../processes.js";
 import { mountSmallDisk, type SmallDisk, tearTail } from "./disk.js";
 import { Network } from "./network.js";
 import { until } from "../../until.js";
+import { missingRoot } from "../../prerequisite.js";
 
 const CLOCK = new URL("clock.mjs", import.meta.url).href;
 const HOUR_MS = 3_600_000;
@@ -89,7 +90,7 @@ export interface Fault {
   /** Whether a majority can go on meanwhile. */
   readonly available: boolean;
   /** Why it cannot be had here. */
-  readonly impossible?: (arena: Arena) => string | undefined;
+  readonly missing?: string | undefined;
   /** Does it; resolves with what undoes it. */
   strike(arena: Arena): Promise<() => void | Promise<void>>;
 }
@@ -174,17 +175,17 @@ export const FAULTS: readonly Fault[] = [
   {
     name: "a server's disk is full",
     available: true,
-    impossible: ({ smallDisk }) =>
-      smallDisk === undefined ? "mounting a small tmpfs needs root: run as root to have it" : undefined,
+    missing: missingRoot,
     async strike(arena) {
       const { cluster, smallDisk } = arena;
-      smallDisk?.fill();
+      if (smallDisk === undefined) throw new Error("a small tmpfs could not be mounted");
+      smallDisk.fill();
       const code = await cluster.ended(SMALL);
       if (code !== 1) throw new Error(`exit code ${code} of the server with the full disk`);
       if (!/this server stops: writing .* failed: .*No space left on device/.test(cluster.log(SMALL)))
         throw new Error(`the server does not say that its disk is full: ${cluster.log(SMALL).slice(-2000)}`);
       return () => {
-        smallDisk?.empty();
+        smallDisk.empty();
         arena.start(SMALL);
       };
     },

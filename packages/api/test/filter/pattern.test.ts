@@ -3,6 +3,7 @@ import fc from "fast-check";
 import { RE2JS } from "re2js";
 import { compilePattern } from "../../src/filter/pattern.js";
 import { translatePattern } from "../../src/filter/translate.js";
+import { IS_SOAK } from "../../../../test/search.js";
 
 describe("translation to RegExp", () => {
   test.each([
@@ -94,6 +95,6 @@ test("patterns that make a backtracking engine run away finish at once", () => {
     const startedAt = performance.now();
     expect(compilePattern(pattern)(long)).toBe(false);
     compilePattern(pattern)("a".repeat(300));
-    expect(performance.now() - startedAt).toBeLessThan(10_000);
+    if (IS_SOAK) expect(performance.now() - startedAt).toBeLessThan(10_000);
   }
 });

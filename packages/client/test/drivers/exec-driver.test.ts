@@ -3,7 +3,7 @@ import { mkdir, readFile, stat, symlink, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 import { promisify } from "node:util";
 
-import { afterEach, describe, expect, test } from "@jest/globals";
+import { afterEach, expect, test } from "@jest/globals";
 import { systemClock } from "@steppe/shared";
 
 import type { ExecProcess, TaskConfig, TaskHandle } from "../../src/drivers/driver.js";
@@ -11,6 +11,7 @@ import { ExecDriver } from "../../src/drivers/exec-driver.js";
 import { JavaDriver } from "../../src/drivers/java-driver.js";
 import { preparedTask, quietLogger, random, removeTemporaryDirectories } from "../fixtures.js";
 import { until } from "../../../../test/until.js";
+import { unlessMissing } from "../../../../test/prerequisite.js";
 
 const rules = { chrootEnv: undefined, deniedUsers: ["root"], capabilities: undefined };
 const options = { enabled: true, rules, clock: systemClock, logger: quietLogger };
@@ -45,9 +46,8 @@ afterEach(async () => {
 });
 
 const offered = await driver.fingerprint();
-if (!offered.detected) console.warn(`exec is not tested: ${offered.description}`);
 
-(offered.detected ? describe : describe.skip)("exec", () => {
+unlessMissing(offered.detected ? undefined : offered.description).describe("exec", () => {
   test("a user, a root directory, processes and rights of its own", async () => {
     const script =
       "id -un; id -G; pwd; ls -d /home /root /alloc /local /secrets 2>/dev/null; ls /proc | grep -c '^[0-9]'; " +
@@ -154,35 +154,36 @@ if (!offered.detected) console.warn(`exec is not tested: ${offered.description}`
 });
 
 const runsJava = await java.fingerprint();
-if (!runsJava.detected) console.warn(`java is not tested: ${runsJava.description}`);
 const compiles = await promisify(execFile)("javac", ["-version"]).then(
   () => true,
   () => false,
 );
-if (!compiles) console.warn("java classes are not tested: javac is not installed");
 
-(runsJava.detected ? describe : describe.skip)("java", () => {
-  (compiles ? test : test.skip)("a class runs with the machine's options and its arguments", async () => {
-    expect(runsJava.attributes).toMatchObject({
-      "driver.java": "true",
-      "driver.java.version": expect.stringMatching(/^\d/),
-    });
-    const task = await preparedTask({
-      allocationId: random.uuid(),
-      config: { class_path: "/local", class: "Hello", jvm_options: ["-Xmx32m", "-Dwho=me"], args: ["a", "b c"] },
-      resources: { cpuShares: 500, cpuFraction: 0.5, cores: [], memoryMB: 256, memoryMaxMB: 0 },
-    });
-    const source = path.join(task.directories.local, "Hello.java");
-    const lines = 'System.out.println(System.getProperty("who") + "|" + String.join("|", a)); System.exit(4);';
-    await writeFile(source, `public class Hello { public static void main(String[] a) { ${lines} } }`);
-    await promisify(execFile)("javac", [source]);
-    const handle = await java.start(
-      java.isolated ? task : { ...task, config: { ...task.config, class_path: task.directories.local } },
-    );
-    handles.push(handle);
-    expect(await handle.wait()).toMatchObject({ exitCode: 4 });
-    expect(await output(task)).toBe("me|a|b c\n");
-  });
+unlessMissing(runsJava.detected ? undefined : runsJava.description).describe("java", () => {
+  unlessMissing(compiles ? undefined : "javac is not installed").test(
+    "a class runs with the machine's options and its arguments",
+    async () => {
+      expect(runsJava.attributes).toMatchObject({
+        "driver.java": "true",
+        "driver.java.version": expect.stringMatching(/^\d/),
+      });
+      const task = await preparedTask({
+        allocationId: random.uuid(),
+        config: { class_path: "/local", class: "Hello", jvm_options: ["-Xmx32m", "-Dwho=me"], args: ["a", "b c"] },
+        resources: { cpuShares: 500, cpuFraction: 0.5, cores: [], memoryMB: 256, memoryMaxMB: 0 },
+      });
+      const source = path.join(task.directories.local, "Hello.java");
+      const lines = 'System.out.println(System.getProperty("who") + "|" + String.join("|", a)); System.exit(4);';
+      await writeFile(source, `public class Hello { public static void main(String[] a) { ${lines} } }`);
+      await promisify(execFile)("javac", [source]);
+      const handle = await java.start(
+        java.isolated ? task : { ...task, config: { ...task.config, class_path: task.directories.local } },
+      );
+      handles.push(handle);
+      expect(await handle.wait()).toMatchObject({ exitCode: 4 });
+      expect(await output(task)).toBe("me|a|b c\n");
+    },
+  );
 
   test("it wants a class or an archive", async () => {
     await expect(java.start(await preparedTask())).rejects.toThrow("jar_path or class");

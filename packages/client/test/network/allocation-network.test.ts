@@ -32,6 +32,7 @@ import {
   removeTemporaryDirectories,
   temporaryDirectory,
 } from "../fixtures.js";
+import { unlessMissing } from "../../../../test/prerequisite.js";
 
 afterEach(removeTemporaryDirectories);
 
@@ -98,8 +99,7 @@ const missing =
     : found.attributes["plugins.cni.version.loopback"] === undefined
       ? "the CNI plugin loopback is not installed"
       : "";
-if (missing !== "") console.warn(`network namespaces are not tested: ${missing}`);
-const withNamespaces = missing === "" ? describe : describe.skip;
+const withNamespaces = unlessMissing(missing).describe;
 
 withNamespaces("a group with no network but its own", () => {
   const config = { options: { "driver.raw_exec.enable": "true" } };
@@ -132,7 +132,7 @@ withNamespaces("a group with no network but its own", () => {
   ])("runs tasks of %s as user '%s' in it, and commands beside them", async (name, user) => {
     const driver = drivers.get(name) as Driver;
     const { healthy, description } = await driver.fingerprint();
-    if (!healthy) return console.warn(`${name} is not tested: ${description}`);
+    expect({ healthy, description }).toMatchObject({ healthy: true });
     const { made, row } = await newNetwork([mockTask({}, { Driver: name })]);
     await made.setUp(environment, () => undefined);
     const interfaceNames = "tail -n +3 /proc/net/dev | cut -d: -f1 | tr -d ' '";
@@ -182,9 +182,8 @@ withNamespaces("a group with no network but its own", () => {
     await store.close();
   });
 
-  test("leaves no rules, addresses and namespace where a plugin fails", async () => {
-    const reason = found.attributes["steppe.bridge.missing"];
-    if (reason !== undefined) return console.warn(`a failing plugin is not tested: ${reason}`);
+  const withBridge = unlessMissing(found.attributes["steppe.bridge.missing"]);
+  withBridge.test("leaves no rules, addresses and namespace where a plugin fails", async () => {
     const [name, subnet] = [`steppe-f${process.pid % 250}`, `10.212.${process.pid % 250}`];
     const list = bridgeList({ bridge_network_name: name, bridge_network_subnet: `${subnet}.0/24` });
     const directory = await temporaryDirectory();

@@ -13,8 +13,9 @@ beforeEach(async () => {
 });
 afterEach(() => consul.stop());
 
+let policiesMade = 0;
 async function tokenWith(rules: string): Promise<{ AccessorID: string; SecretID: string }> {
-  const name = `p${Math.random().toString(36).slice(2)}`;
+  const name = `p${++policiesMade}`;
   const { ID } = await consul.json<{ ID: string }>("PUT", "/v1/acl/policy", { Name: name, Rules: rules }, root);
   return consul.json("PUT", "/v1/acl/token", { Policies: [{ ID }] }, root);
 }

@@ -1,11 +1,10 @@
 import { generateKeyPairSync } from "node:crypto";
-import { existsSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable } from "node:stream";
 import { fileURLToPath } from "node:url";
 
-import { test } from "@jest/globals";
 import { endpointEntries } from "@steppe/api";
 import { type Clock, seededRandom, SteppeError, systemClock } from "@steppe/shared";
 import { type CommandName, encodeCommand, type PayloadOf, type ResultOf, StateStore } from "@steppe/state";
@@ -37,6 +36,7 @@ import { handlers } from "../../src/handlers/index.js";
 import type { NomadContext } from "../../src/handlers/nomad-context.js";
 import { makeRequest, openAccess, Pipeline } from "@steppe/pipeline";
 import { Router } from "../../../pipeline/src/http/router.js";
+import { withShared } from "../../../../test/prerequisite.js";
 
 const SHARED = fileURLToPath(new URL("../../../../../shared/", import.meta.url));
 
@@ -52,7 +52,7 @@ export const golden = (name: string): Recording =>
 
 /** `test`, or a skipped one that says why where the recordings of a real agent are not beside the repository. */
 export function goldenTest(name: string, fn: () => Promise<void>): void {
-  (existsSync(`${SHARED}golden`) ? test : test.skip)(`${name} (needs ../shared)`, fn);
+  withShared.test(`${name} (needs ../shared)`, fn);
 }
 
 export interface Answer {

@@ -11,20 +11,11 @@ import { Membership, type MembershipOptions } from "../../src/membership/members
 import { RememberedPeers } from "../../src/membership/remembered-peers.js";
 import { MemberList } from "../../src/membership/member-list.js";
 import { until } from "../../../../test/until.js";
+import { freePorts } from "../../../../test/ports.js";
 
 const started: Membership[] = [];
 const stopAll = () => Promise.all(started.splice(0).map((membership) => membership.stop(false)));
 afterEach(stopAll);
-
-async function freePort(): Promise<number> {
-  const { createServer } = await import("node:net");
-  return new Promise((resolve) => {
-    const server = createServer().listen(0, "127.0.0.1", () => {
-      const port = (server.address() as { port: number }).port;
-      server.close(() => resolve(port));
-    });
-  });
-}
 
 async function start(
   name: string,
@@ -32,7 +23,7 @@ async function start(
   join: string[],
   options: Partial<MembershipOptions> = {},
 ): Promise<Membership> {
-  const port = await freePort();
+  const port = await freePorts();
   const membership = new Membership({
     self: {
       name: `${name}.${region}`,
@@ -284,7 +275,7 @@ test("an address that leads to this server itself counts for nobody", async () =
   const own = one.self().serfAddress;
   expect(await one.join([own])).toEqual({ joined: 0, errors: [`${own} leads to this server itself`] });
   // Another one that says it is reached there, as where all advertise 127.0.0.1.
-  const port = await freePort();
+  const port = await freePorts();
   const self = { ...one.self(), name: "two.r", id: systemRandom.uuid() };
   const two = await start("two", "r", [], { self, bindPort: port });
   expect(await one.join([`127.0.0.1:${port}`])).toEqual({ joined: 1, errors: [] });
@@ -311,7 +302,7 @@ describe("two clusters that call their region the same", () => {
     cluster: string,
     { join = [], region = "global", peers = [] }: { join?: string[]; region?: string; peers?: Membership[] } = {},
   ): Promise<Membership> => {
-    const port = await freePort();
+    const port = await freePorts();
     const self = {
       ...{ name: `${name}.${region}`, id: systemRandom.uuid(), region, datacenter: "dc1", build: "test", expect: 1 },
       ...{

@@ -11,6 +11,7 @@ import type { AppliedEntry, RaftStateMachine } from "../../src/raft/state-machin
 import { RpcTransport } from "../../src/rpc/transport.js";
 import { silentLogger } from "../rpc/fixtures.js";
 import { until } from "../../../../test/until.js";
+import { freePorts } from "../../../../test/ports.js";
 
 /** Keeps key=value pairs; an entry is `key=value`, and its result is the value before. */
 export class ToyStateMachine implements RaftStateMachine {
@@ -130,11 +131,7 @@ export class ToyCluster {
   }
 
   async #reservePort(n: number): Promise<void> {
-    const { createServer } = await import("node:net");
-    const server = createServer();
-    await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-    this.#ports.set(n, (server.address() as { port: number }).port);
-    await new Promise((resolve) => server.close(resolve));
+    this.#ports.set(n, await freePorts());
   }
 
   address(n: number): { id: string; name: string; address: string } {

@@ -3,11 +3,12 @@
 import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
-import { describe, expect, test } from "@jest/globals";
+import { expect, test } from "@jest/globals";
 import { Interaction } from "./interaction.js";
 import { MembershipScript } from "./membership-script.js";
 import { QuorumScript } from "./quorum-script.js";
 import { comparable, parseScript, type Case } from "./script.js";
+import { withShared } from "../../../../test/prerequisite.js";
 
 const beside = fileURLToPath(new URL("../../../../../shared/raft-transcripts", import.meta.url));
 const directory = resolve(process.env["RAFT_TRANSCRIPTS"] ?? beside);
@@ -26,7 +27,7 @@ function scripts(folder: string): string[] {
 }
 
 // Without them one test is seen to be skipped; RAFT_TRANSCRIPTS names another directory that has them.
-(existsSync(directory) ? describe : describe.skip)("etcd's transcripts (needs ../shared)", () => {
+withShared.describe("etcd's transcripts (needs ../shared)", () => {
   test("are there", () => expect(suites.flatMap(({ folder }) => scripts(join(directory, folder)))).not.toHaveLength(0));
   for (const { folder, runner } of suites) {
     for (const name of scripts(join(directory, folder))) {

@@ -1,6 +1,4 @@
 import { readFile, rename, symlink, writeFile } from "node:fs/promises";
-import * as http from "node:http";
-import type { AddressInfo } from "node:net";
 import * as path from "node:path";
 
 import { afterAll, afterEach, describe, expect, test } from "@jest/globals";
@@ -15,6 +13,8 @@ import { preparedTask, quietLogger, random, removeTemporaryDirectories, temporar
 import { findEngine, IMAGE } from "./engine-socket.js";
 import { closeStandIns, type StandInRequest, startStandIn } from "./engine-stand-in.js";
 import { until } from "../../../../../test/until.js";
+import { unlessMissing } from "../../../../../test/prerequisite.js";
+import { freePorts } from "../../../../../test/ports.js";
 
 const found = await findEngine();
 const endpoint = "endpoint" in found ? found.endpoint : "";
@@ -56,8 +56,7 @@ afterAll(async () => {
   if (endpoint !== "") await driver.sweep(() => false);
 });
 
-if (endpoint === "") console.warn(`containers are not tested: ${(found as { missing: string }).missing}`);
-const withEngine = endpoint === "" ? describe.skip : describe;
+const withEngine = unlessMissing("missing" in found ? found.missing : undefined).describe;
 
 withEngine("a container engine", () => {
   test("is told of in the node's attributes", async () => {
@@ -114,7 +113,7 @@ withEngine("a container engine", () => {
   });
 
   test("its port answers on the node's, and at its own address; its use is measured; commands run in it, with and without a terminal", async () => {
-    const port = await freePort();
+    const port = await freePorts();
     const server = 'require("http").createServer((_, r) => r.end(process.env.WHO)).listen(8080)';
     const task = await prepare("", {
       config: { command: "node", args: ["-e", server], ports: ["web"] },
@@ -370,11 +369,3 @@ describe("pulling an image", () => {
     await expect(waiting).rejects.toMatchObject({ code: "imageFailed" });
   });
 });
-
-async function freePort(): Promise<number> {
-  const server = http.createServer();
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  const { port } = server.address() as AddressInfo;
-  await new Promise((resolve) => server.close(resolve));
-  return port;
-}

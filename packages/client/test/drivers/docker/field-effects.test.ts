@@ -1,6 +1,6 @@
 import { readFile } from "node:fs/promises";
 
-import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
+import { afterAll, beforeAll, expect, test } from "@jest/globals";
 import { systemClock } from "@steppe/shared";
 
 import { Engines, missingForEngines } from "../../../../../test/engines.js";
@@ -8,6 +8,7 @@ import { DockerDriver } from "../../../src/drivers/docker/docker-driver.js";
 import { Engine } from "../../../src/drivers/docker/engine.js";
 import type { TaskConfig } from "../../../src/drivers/driver.js";
 import { preparedTask, quietLogger, random, removeTemporaryDirectories } from "../../fixtures.js";
+import { unlessMissing } from "../../../../../test/prerequisite.js";
 
 /** Fields of a task, what shows their effect in a container, and what that is. */
 const EFFECTS: readonly (readonly [config: object, command: string, shown: string])[] = [
@@ -52,7 +53,7 @@ const MOUNTS: typeof EFFECTS = [
   ],
 ];
 
-(missingForEngines === "" ? describe : describe.skip)("what a task's fields do", () => {
+unlessMissing(missingForEngines).describe("what a task's fields do", () => {
   const engines = new Engines();
   const name = `steppe-${random.uuid()}`;
   beforeAll(() => engines.start());

@@ -4,7 +4,7 @@ import { readFile, rm } from "node:fs/promises";
 import * as path from "node:path";
 import { promisify } from "node:util";
 
-import { afterAll, afterEach, beforeAll, describe, expect, test } from "@jest/globals";
+import { afterAll, afterEach, beforeAll, expect, test } from "@jest/globals";
 import { systemClock } from "@steppe/shared";
 
 import { createDockerDriver } from "../../../src/drivers/docker/index.js";
@@ -25,6 +25,7 @@ import {
 } from "../../fixtures.js";
 import { findEngine, IMAGE } from "./engine-socket.js";
 import { until } from "../../../../../test/until.js";
+import { unlessMissing } from "../../../../../test/prerequisite.js";
 
 const run = promisify(execFile);
 const found = await findEngine();
@@ -36,8 +37,7 @@ const networks = await findNodeNetworks(
   quietLogger,
 );
 const missing = "missing" in found ? found.missing : networks.attributes["steppe.bridge.missing"];
-if (missing !== undefined) console.warn(`containers in a group's network are not tested: ${missing}`);
-const withBoth = missing === undefined ? describe : describe.skip;
+const withBoth = unlessMissing(missing).describe;
 
 const INFRA_IMAGE = `localhost/steppe-test-pause:${process.pid}`;
 const HOST_PORT = 33_000 + number;

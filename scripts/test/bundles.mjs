@@ -1,0 +1,160 @@
+// How tests load code. Jest needs about 2 ms for each module and loads all of them again for each test file, and a server
+// has 1,000 modules. So the sources are bundled once for a run, and V8 compiles that bundle once for each worker. A test
+// file still gets fresh instances, of only those modules that it imports. Each test file is a small bundle of its own.
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import { constants, Script } from "node:vm";
+
+import { build, transform } from "esbuild";
+
+import { root } from "../prepare.mjs";
+
+const COMMON = {
+  absWorkingDir: root,
+  bundle: true,
+  // These load files that lie beside them (a native addon, a binary, protocol definitions), or are Jest's own.
+  external: ["@grpc/grpc-js", "@jest/globals", "classic-level", "esbuild", "msgpackr-extract", "playwright-core"],
+  platform: "node",
+  target: "node20",
+  sourcesContent: false,
+  logLevel: "silent",
+};
+
+const SEEDED_FAST_CHECK = fileURLToPath(new URL("seeded-fast-check.mjs", import.meta.url));
+const PACKAGES = readdirSync(join(root, "packages")).map((name) => join(root, "packages", name));
+
+/** Maps each export of our packages to its TypeScript source. */
+const ALIASES = Object.fromEntries(
+  PACKAGES.filter((directory) => existsSync(join(directory, "package.json"))).flatMap((directory) => {
+    const { name, exports = {} } = JSON.parse(readFileSync(join(directory, "package.json"), "utf8"));
+    return Object.entries(exports)
+      .filter(([, target]) => target.default !== undefined)
+      .map(([path, target]) => [
+        join(name, path),
+        join(directory, target.default.replace(/^\.\/dist\/(.*)\.js$/, "src/$1.ts")),
+      ]);
+  }),
+);
+
+/** The source file that an import of a test names. Undefined for test helpers and libraries. */
+function findSource(specifier, importer) {
+  if (!specifier.startsWith(".")) return ALIASES[specifier];
+  const file = resolve(dirname(importer), specifier).replace(/\.js$/, ".ts");
+  return PACKAGES.some((directory) => file.startsWith(`${directory}/src/`)) && existsSync(file) ? file : undefined;
+}
+
+function listImportedSources() {
+  const sources = [root, ...PACKAGES]
+    .map((directory) => join(directory, "test"))
+    .filter((directory) => existsSync(directory))
+    .flatMap((directory) => readdirSync(directory, { recursive: true }).map((name) => join(directory, name)))
+    .filter((file) => file.endsWith(".ts"))
+    .flatMap((file) =>
+      [...readFileSync(file, "utf8").matchAll(/(?:from|import)[ (]"([^"]+)"/g)].map(([, path]) =>
+        findSource(path, file),
+      ),
+    );
+  return [...new Set(sources)].filter((file) => file !== undefined);
+}
+
+/** In a bundle `import.meta` would describe the bundle. This plugin lets each module keep its own location. */
+const ownLocations = {
+  name: "own-locations",
+  setup({ onLoad }) {
+    onLoad({ filter: /\.(ts|mjs)$/ }, async ({ path }) => {
+      const text = readFileSync(path, "utf8");
+      if (!text.includes("import.meta.")) return undefined;
+      const define = {
+        "import.meta.url": JSON.stringify(pathToFileURL(path)),
+        "import.meta.dirname": JSON.stringify(dirname(path)),
+        "import.meta.filename": JSON.stringify(path),
+      };
+      return {
+        contents: (await transform(text, { loader: "ts", define, sourcefile: path, sourcemap: "inline" })).code,
+      };
+    });
+  },
+};
+
+/** A real `import()` would load an external package outside of the test's sandbox, where it fails `instanceof` checks. */
+const externalsInSandbox = {
+  name: "externals-in-sandbox",
+  setup({ onResolve, onLoad }) {
+    onResolve({ filter: new RegExp(`^(${COMMON.external.join("|")})$`) }, ({ path, kind }) =>
+      kind === "dynamic-import" ? { path, namespace: "external" } : undefined,
+    );
+    onLoad({ filter: /./, namespace: "external" }, ({ path }) => ({
+      contents: `module.exports = require(${JSON.stringify(path)});`,
+    }));
+  },
+};
+
+const sourcesFile = (directory) => join(directory, "sources.js");
+
+/**
+ * Writes the bundle of the sources into the directory. The bundle is one function. It takes `require`, and returns a
+ * function for each source file, which evaluates that module on its first call.
+ */
+export async function bundleSources(directory) {
+  const outfile = sourcesFile(directory);
+  const rows = listImportedSources().map((file) => `${JSON.stringify(file)}: () => require(${JSON.stringify(file)})`);
+  await build({
+    ...COMMON,
+    stdin: { contents: `module.exports = { ${rows.join(",\n")} };`, resolveDir: root },
+    alias: ALIASES,
+    plugins: [externalsInSandbox, ownLocations],
+    format: "cjs",
+    banner: { js: '(function (require) { "use strict"; const module = {};' },
+    footer: { js: "return module.exports; })" },
+    sourcemap: "linked",
+    outfile,
+  });
+}
+
+let sourcesScript;
+
+/** Gives a test file's global object the bundle of the sources, where `bundleTest` expects it. */
+export function provideSources(directory, context) {
+  const filename = sourcesFile(directory);
+  const importModuleDynamically = constants.USE_MAIN_CONTEXT_DEFAULT_LOADER;
+  sourcesScript ??= new Script(readFileSync(filename, "utf8"), { filename, importModuleDynamically });
+  context.instantiateSources = sourcesScript.runInContext(context);
+}
+
+const testImports = {
+  name: "test-imports",
+  setup({ onResolve, onLoad }) {
+    onResolve({ filter: /\/src\/|^@steppe\/|^raft-ts$/ }, ({ path, importer }) => {
+      const source = findSource(path, importer);
+      return source && { path: source, namespace: "source" };
+    });
+    onLoad({ filter: /./, namespace: "source" }, ({ path }) => ({
+      contents: `module.exports = bundledSources[${JSON.stringify(path)}]();`,
+    }));
+    onResolve({ filter: /^fast-check$/ }, ({ importer }) =>
+      importer === SEEDED_FAST_CHECK ? undefined : { path: SEEDED_FAST_CHECK },
+    );
+  },
+};
+
+/** Bundles a test file with its helpers and libraries. Returns the code and its source map. */
+export async function bundleTest(file) {
+  const banner = [
+    'import { createRequire as requireFrom } from "node:module";',
+    "const require = requireFrom(import.meta.url);",
+    "const bundledSources = globalThis.instantiateSources(require);",
+  ];
+  const { outputFiles } = await build({
+    ...COMMON,
+    entryPoints: [file],
+    plugins: [testImports, ownLocations],
+    format: "esm",
+    banner: { js: banner.join(" ") },
+    sourcemap: "external",
+    outfile: `${file}.js`,
+    write: false,
+  });
+  const [map, code] = outputFiles.map(({ text }) => text);
+  return { code, map };
+}

@@ -1,0 +1,3 @@
+import { bundleSources } from "./bundles.mjs";
+
+export default (_globalConfig, { cacheDirectory }) => bundleSources(cacheDirectory);

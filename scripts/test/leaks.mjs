@@ -1,0 +1,93 @@
+// Finds what a test file has left behind: sockets and timers of this process, other processes, and mounts.
+import { execFileSync } from "node:child_process";
+import { readdirSync, readFileSync, readlinkSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+
+/** How long a socket that was closed, or a process that was killed, may take to disappear on a busy machine. */
+const GRACE_MS = 15_000;
+
+/** The kinds of resource that keep a process alive, by Node's names. */
+const RESOURCES = {
+  Timeout: "timer",
+  TCPServerWrap: "listening TCP socket",
+  TCPSocketWrap: "TCP connection",
+  UDPWrap: "UDP socket",
+  PipeWrap: "pipe or Unix socket",
+  ProcessWrap: "child process",
+  FSEventWrap: "file watcher",
+};
+
+/** Counts the resources that keep this process alive, by kind. */
+export function countResources() {
+  // Node opens the standard streams on first use. Opened here, they are in every count.
+  void [process.stdin, process.stdout, process.stderr];
+  const counts = new Map();
+  for (const kind of process.getActiveResourcesInfo())
+    if (kind in RESOURCES) counts.set(kind, (counts.get(kind) ?? 0) + 1);
+  return counts;
+}
+
+/**
+ * Lists the processes that belong to a directory: it is in their arguments, their environment or their working
+ * directory. This also finds tasks, which are detached from their agent and get a clean environment.
+ */
+function listProcessesOf(directory) {
+  return readdirSync("/proc")
+    .filter((name) => /^\d+$/.test(name) && Number(name) !== process.pid)
+    .flatMap((pid) => {
+      try {
+        const [command, environment] = ["cmdline", "environ"].map((file) =>
+          readFileSync(`/proc/${pid}/${file}`, "latin1"),
+        );
+        const belongs = [command, environment, readlinkSync(`/proc/${pid}/cwd`)].some((text) =>
+          text.includes(directory),
+        );
+        return belongs ? [{ pid: Number(pid), command: command.replaceAll("\0", " ").trim().slice(0, 200) }] : [];
+      } catch {
+        // The process has exited meanwhile, or is another user's.
+        return [];
+      }
+    });
+}
+
+export function killProcessesOf(directory) {
+  for (const { pid } of listProcessesOf(directory)) {
+    try {
+      process.kill(pid, "SIGKILL");
+    } catch (error) {
+      if (error.code !== "ESRCH") throw error;
+    }
+  }
+}
+
+export function listMountsIn(directory) {
+  return readFileSync("/proc/self/mounts", "utf8")
+    .split("\n")
+    .map((line) => line.split(" ")[1] ?? "")
+    .filter((mount) => mount.startsWith(`${directory}/`));
+}
+
+export function unmountAllIn(directory) {
+  for (const mount of listMountsIn(directory).reverse()) execFileSync("umount", [mount]);
+}
+
+export function listLeaks(resourcesBefore, directory) {
+  const resources = [...countResources()]
+    .map(([kind, count]) => [RESOURCES[kind], count - (resourcesBefore.get(kind) ?? 0)])
+    .filter(([, count]) => count > 0);
+  return [
+    ...resources.map(([name, count]) => `${count} x ${name}`),
+    ...listProcessesOf(directory).map(({ pid, command }) => `process ${pid}: ${command}`),
+    ...listMountsIn(directory).map((mount) => `mount ${mount}`),
+  ];
+}
+
+/** Waits until all that a test file started has ended. Returns a line for each thing that has not. */
+export async function findLeaks(resourcesBefore, directory) {
+  const deadlineMs = performance.now() + GRACE_MS;
+  for (let pauseMs = 5; ; pauseMs = Math.min(2 * pauseMs, 250)) {
+    const leaks = listLeaks(resourcesBefore, directory);
+    if (leaks.length === 0 || performance.now() > deadlineMs) return leaks;
+    await sleep(pauseMs);
+  }
+}

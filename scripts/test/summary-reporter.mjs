@@ -1,0 +1,55 @@
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { relative } from "node:path";
+
+import { root } from "../prepare.mjs";
+
+/** How test/prerequisite.ts gives the reason of a skip in the name of a test or a group of tests. */
+const REASON = / \[skipped: (.*)\]/s;
+
+/** Reads what runs have recorded: `tests` by file and name, and the `seconds` of each file. */
+export const readResults = (file) =>
+  existsSync(file) ? JSON.parse(readFileSync(file, "utf8")) : { tests: {}, seconds: {} };
+
+/**
+ * Records the result of every test in the file that STEPPE_TEST_RESULTS names. A run adds to what the file has, so a test
+ * that runs several times counts once: a failure is final, and a pass replaces a skip.
+ */
+export default class SummaryReporter {
+  #isFiltered;
+
+  constructor({ testNamePattern }) {
+    this.#isFiltered = testNamePattern !== undefined;
+  }
+
+  onRunComplete(_contexts, { testResults }) {
+    const resultsFile = process.env.STEPPE_TEST_RESULTS;
+    if (resultsFile === undefined) return;
+    const results = readResults(resultsFile);
+    for (const result of testResults) {
+      const file = relative(root, result.testFilePath);
+      results.seconds[file] ??= result.perfStats.runtime / 1000;
+      for (const [name, outcome] of this.#listOutcomes(result)) {
+        const earlier = results.tests[`${file}: ${name}`]?.status;
+        if (earlier === "failed" || (earlier === "passed" && outcome.status === "skipped")) continue;
+        results.tests[`${file}: ${name}`] = outcome;
+      }
+    }
+    writeFileSync(resultsFile, JSON.stringify(results));
+  }
+
+  *#listOutcomes({ testResults, testExecError }) {
+    if (testExecError) yield ["the file as a whole", { status: "failed" }];
+    const counts = new Map();
+    for (const { fullName, status } of testResults) {
+      const [suffix = "", reason] = REASON.exec(fullName) ?? [];
+      const title = fullName.replace(suffix, "");
+      // Tests of one name are told apart by their order.
+      counts.set(title, (counts.get(title) ?? 0) + 1);
+      const name = counts.get(title) === 1 ? title : `${title} (${counts.get(title)})`;
+      if (status === "passed" || status === "failed") yield [name, { status }];
+      // Jest also reports as skipped the tests that `-t` did not select.
+      else if (reason !== undefined || !this.#isFiltered)
+        yield [name, { status: "skipped", reason: reason ?? "no reason given: use test/prerequisite.ts" }];
+    }
+  }
+}

@@ -1,0 +1,37 @@
+import { expect, test } from "@jest/globals";
+
+import { summarize } from "../../scripts/test/summary.mjs";
+import { tierOf } from "../../scripts/test/tiers.mjs";
+
+const results = {
+  seconds: {},
+  tests: {
+    "a.test.ts: runs": { status: "passed" },
+    "a.test.ts: mounts": { status: "skipped", reason: "needs root" },
+    "a.test.ts: replays": { status: "skipped", reason: "../shared, the recordings, is not beside the repository" },
+  },
+};
+
+test("on a user's machine a skip passes, and is listed by name with its reason", () => {
+  const { text, ok } = summarize(results, { skipsFail: false });
+  expect(ok).toBe(true);
+  expect(text).toContain("Skipped (needs root):\n  a.test.ts: mounts\n");
+  expect(text).toMatch(/\n1 passed, 0 failed, 2 skipped$/);
+});
+
+test("in CI a missing prerequisite fails, unless it is ../shared", () => {
+  const { text, ok } = summarize(results, { skipsFail: true });
+  expect(ok).toBe(false);
+  expect(text).toMatch(/Failed:\n {2}a.test.ts: mounts .*needs root/);
+  expect(text).toMatch(/\n1 passed, 1 failed, 1 skipped$/);
+});
+
+test.each([
+  ["packages/new/test/a.test.ts", "quick"],
+  ["test/cluster/a.test.ts", "cluster"],
+  ["test/cluster/engines.test.ts", "system"],
+  ["test/new/a.test.ts", undefined],
+  ["packages/new/src/a.test.ts", undefined],
+])("the tier of %s is %s", (file, tier) => {
+  expect(tierOf(file)).toBe(tier);
+});
