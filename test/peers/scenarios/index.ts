@@ -1,0 +1,7 @@
+import { CONSUL_SCENARIOS } from "./consul.js";
+import { NOMAD_SCENARIOS } from "./nomad.js";
+
+export const SCENARIOS = [
+  { api: "nomad", scenarios: NOMAD_SCENARIOS },
+  { api: "consul", scenarios: CONSUL_SCENARIOS },
+] as const;

@@ -1,0 +1,58 @@
+import { createCluster } from "@steppe/testing";
+
+import { freePorts } from "../ports.js";
+import { jsonOf, until } from "../until.js";
+
+/** A program that gets the steps of a scenario: Steppe, or a real Nomad, Consul or Vault. */
+export class Target {
+  readonly address: string;
+  readonly stop: () => Promise<void>;
+  /** Sent with every request, unless it is empty. */
+  token = "";
+
+  constructor(address: string, stop: () => Promise<void>) {
+    this.address = address;
+    this.stop = stop;
+  }
+
+  /** `request("PUT /v1/kv/a", "text")`. A body that is not a string is sent as JSON. */
+  request(line: string, body?: unknown): Promise<Response> {
+    const [method, path] = line.split(" ");
+    return fetch(`${this.address}${path}`, {
+      method,
+      headers: this.token === "" ? {} : { Authorization: `Bearer ${this.token}` },
+      body: body === undefined || typeof body === "string" ? body : JSON.stringify(body),
+      signal: AbortSignal.timeout(60_000),
+    });
+  }
+
+  /** The JSON of a request that must succeed. */
+  async json<T>(line: string, body?: unknown): Promise<T> {
+    return jsonOf<T>(await this.request(line, body));
+  }
+
+  /** The status and the body of a request, such as `404 job not found`. */
+  async text(line: string, body?: unknown): Promise<string> {
+    const response = await this.request(line, body);
+    return `${response.status} ${await response.text()}`.trim();
+  }
+}
+
+/** Starts Steppe in this process, as the counterpart of one Nomad that is server and client, or of one Consul server. */
+export async function startSteppe(api: "nomad" | "consul"): Promise<Target> {
+  if (api === "nomad") {
+    const cluster = await createCluster();
+    return new Target(cluster.address, () => cluster.stop());
+  }
+  const port = await freePorts();
+  const configuration = { consul_api: { enabled: true, port, dns: { enabled: false } } };
+  const cluster = await createCluster({ nodes: 0, configuration });
+  const target = new Target(`http://127.0.0.1:${port}`, () => cluster.stop());
+  await waitForConsulNode(target);
+  return target;
+}
+
+/** Sessions need the server's own node in the catalog. */
+export async function waitForConsulNode(target: Target): Promise<void> {
+  await until(async () => (await target.json<unknown[]>("GET /v1/health/state/passing")).length > 0, "a healthy node");
+}
