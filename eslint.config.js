@@ -1,8 +1,15 @@
+import { readFileSync } from "node:fs";
+
 import prettier from "eslint-config-prettier";
 import tseslint from "typescript-eslint";
 
+/** Tests and scripts that are older than their lint rules. Nothing is added to this list. */
+const unlinted = readFileSync(new URL("test/unlinted.txt", import.meta.url), "utf8")
+  .trim()
+  .split("\n");
+
 export default tseslint.config(
-  { ignores: ["**/dist/**", "dist-packages/**", "**/node_modules/**", "coverage/**"] },
+  { ignores: ["**/dist/**", "dist-packages/**", "**/node_modules/**", "coverage/**", ...unlinted] },
   {
     files: ["packages/*/src/**/*.{ts,tsx}"],
     extends: [...tseslint.configs.recommendedTypeChecked, prettier],
@@ -55,6 +62,19 @@ export default tseslint.config(
           message: "A list may be longer than a call's arguments: add its items one by one, or reduce it.",
         },
       ],
+    },
+  },
+  {
+    // Tests and scripts need no type annotations. The linter uses their types only to find a forgotten `await`.
+    files: ["{test,scripts,cluster}/**/*.{ts,mjs}", "packages/*/test/**/*.{ts,mjs}"],
+    extends: [...tseslint.configs.recommended, prettier],
+    languageOptions: { parserOptions: { project: "tsconfig.tests.json", tsconfigRootDir: import.meta.dirname } },
+    rules: {
+      "@typescript-eslint/no-floating-promises": "error",
+      "@typescript-eslint/no-misused-promises": "error",
+      "@typescript-eslint/no-unused-vars": ["error", { argsIgnorePattern: "^_", varsIgnorePattern: "^_" }],
+      "max-lines": ["error", { max: 500 }],
+      eqeqeq: "error",
     },
   },
   { files: ["packages/cli/src/**/*.ts"], rules: { "no-console": "off" } },
