@@ -297,6 +297,7 @@ class NodeAgent implements Client {
       directory: path.join(clientDirectory, "state"),
       volumesDirectory: settings.host_volumes_dir || path.join(dataDir, "host_volumes"),
       onChange: () => changeNode(volumes.fingerprint(node.row, hostVolumes(config))),
+      runners: () => allocations.values(),
     });
     const changeNode = (row: Node): void => {
       node.row = { ...row, ComputedClass: computedClass(row) };
@@ -307,7 +308,7 @@ class NodeAgent implements Client {
     const contact = this.#connect(identity, node, proof);
     const { pool, registration, queue, services } = contact;
     const rotator = new LogRotator({ clock, logger });
-    const context: Omit<RunnerContext, "onChange" | "runnerOf"> = {
+    const context: Omit<RunnerContext, "onChange" | "runnerOf" | "runners"> = {
       ...machine,
       networks: await machine.networks,
       node: () => node.row,
@@ -337,12 +338,11 @@ class NodeAgent implements Client {
       onAssignments: (assignments) => allocations.reconcile(assignments),
       onUnknownNode: () => registration.renew(),
     });
-    const kept = { metadata, proof, volumes };
-    const answers = makeNodeApi({ node, config, allocations, ...kept, allocationsDirectory, clock, logger });
+    const shared = { config, allocations, allocationsDirectory, clock, logger };
+    const answers = makeNodeApi({ ...shared, node, metadata, proof, volumes });
     const driverWatch = new DriverWatch({ drivers, node: () => node.row, onChange: changeNode, clock, logger });
     const parts = { ...contact, identity, node, store, rotator, watch };
-    const guards = makeGuards({ config, allocations, registration, allocationsDirectory, clock, logger });
-    return { ...parts, allocations, ...answers, drivers: driverWatch, ...guards };
+    return { ...parts, allocations, ...answers, drivers: driverWatch, ...makeGuards({ ...shared, registration }) };
   }
 
   /** What speaks to the servers. */

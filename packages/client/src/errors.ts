@@ -28,6 +28,11 @@ export const errors = defineErrors({
   volumeParameter: { message: "volume parameter {name} must be {expected}", status: 400 },
   volumePlugin: { message: 'host volume plugin "{plugin}" is not known on this node: it has {known}', status: 400 },
   volumePath: { message: 'host path "{path}" is no directory on this node', status: 400 },
+  volumeInUse: { message: 'volume "{name}" is still in use by allocations: {allocations}', status: 409 },
+  volumeMoves: {
+    message: 'volume "{name}" has its data in {path}, and "create" would replace that with an empty directory',
+    status: 409,
+  },
   volumeNameTaken: { message: 'a volume "{name}" is on this node already', status: 409 },
   unknownField: { message: "config: {field} is no field of the {driver} driver" },
   fieldRefused: { message: "config: {field} has no effect with the {driver} driver: {reason}" },

@@ -1,12 +1,22 @@
 import { type Timer, timestampNs } from "@steppe/shared";
 import { type Change, jobKey } from "@steppe/state";
 import { unmetReason } from "@steppe/scheduler";
-import { clientTerminal, type Evaluation, EvalStatus, hasShrunk, type Node, nodeReady } from "@steppe/structs";
+import {
+  clientTerminal,
+  type Evaluation,
+  EvalStatus,
+  hasShrunk,
+  HostVolumeState,
+  type Node,
+  nodeReady,
+} from "@steppe/structs";
 import type { EvaluationBroker } from "./evaluation-broker.js";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
 
 /** Capacity that comes within this wakes evaluations once. */
 const COALESCE_MS = 20;
+/** No evaluation has ruled this class out, so capacity in it wakes all that wait for room. */
+const ANY_CLASS = "*";
 
 /**
  * Evaluations that wait for room: at most one per job. When a node comes up or gives something free, those that may run on its class are
@@ -65,6 +75,7 @@ export class BlockedEvaluations implements LeaderLoop {
       else if (change.table === "quotas") this.#quotaChanged(change.key);
       else if (change.table === "quotaUsages") this.#usageChanged(change);
       else if (change.table === "namespaces") this.#quotaChanged(change.before?.Quota ?? "");
+      else if (freesVolume(change)) this.#capacity(ANY_CLASS, index);
     }
   }
 
@@ -218,6 +229,12 @@ export class BlockedEvaluations implements LeaderLoop {
       logger.warn("superseded blocked evaluations were not canceled", { error: String(error) });
     });
   }
+}
+
+/** A volume may admit requests that it did not admit before, or a claim no longer binds its allocation to a node. */
+function freesVolume(change: Change): boolean {
+  if (change.table === "volumeClaims") return change.after?.Released === true;
+  return change.table === "hostVolumes" && change.after?.State === HostVolumeState.ready;
 }
 
 function keyOf(evaluation: Evaluation): string {

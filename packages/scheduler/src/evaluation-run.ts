@@ -29,6 +29,7 @@ import { QuotaBudget } from "./nodes/quotas.js";
 import { allocationHolding } from "./nodes/resources.js";
 import { nextTurn, PLACEMENTS_PER_TURN, TASKS_PER_PLACEMENT } from "./turns.js";
 import { UsageMap } from "./nodes/usage.js";
+import { VolumeUsage } from "./nodes/volumes.js";
 
 /** The parts of one evaluation that service, batch and system jobs have in common. */
 export class EvaluationRun {
@@ -38,10 +39,15 @@ export class EvaluationRun {
   readonly created: Evaluation[] = [];
   readonly queued = makeRecord<number>();
   readonly usage: UsageMap;
+  readonly volumes: VolumeUsage;
   readonly placements: JobPlacements;
   readonly settings: PlacementSettings;
   deploymentID = "";
   readonly #failed = makeRecord<AllocMetric>();
+  /** Groups with a failure that any other of their allocations would repeat. */
+  readonly #hopeless = new Set<string>();
+  /** The index of each group's first allocation that found no node. */
+  readonly failedIndex = new Map<string, number>();
   #failures = 0;
   #placed = 0;
   #unfinished = false;
@@ -70,6 +76,7 @@ export class EvaluationRun {
     });
     this.#budget = this.job && QuotaBudget.of(view, this.job.Namespace, this.job.Region);
     this.usage = new UsageMap(view, this.#budget, context.cache?.usages);
+    this.volumes = new VolumeUsage(view, this.job, (alloc) => this.usage.stops(alloc));
     this.placements = new JobPlacements(view);
   }
 
@@ -91,16 +98,10 @@ export class EvaluationRun {
     const key = `${job.Version}/${group.Name}`;
     let feasibility = this.#feasibility.get(key);
     if (!feasibility) {
-      feasibility = new GroupFeasibility(job, group, (volumeID) => this.#isForeign(volumeID, job));
+      feasibility = new GroupFeasibility(this.view, job, group, this.volumes);
       this.#feasibility.set(key, feasibility);
     }
     return feasibility;
-  }
-
-  /** Volumes that were made for a namespace are not mounted by jobs of others, whatever their names are. */
-  #isForeign(volumeID: string, { Namespace }: Job): boolean {
-    const volume = volumeID === "" ? undefined : this.view.get("hostVolumes", volumeID);
-    return volume !== undefined && volume.Namespace !== Namespace;
   }
 
   /** Made when the first allocation of the group is to be placed, after `loadNodes`. */
@@ -108,9 +109,9 @@ export class EvaluationRun {
     const key = `${job.Version}/${group.Name}`;
     let placer = this.#placers.get(key);
     if (!placer) {
-      const { view, usage, placements, settings } = this;
+      const { view, usage, volumes, placements, settings } = this;
       const nodeSet = must(this.#nodeSet, "Nodes are loaded before anything is placed.");
-      const scope = { view, job, nodeSet, usage, placements, random: this.context.random, ...settings };
+      const scope = { view, job, nodeSet, usage, volumes, placements, random: this.context.random, ...settings };
       placer = new GroupPlacer(scope, group, this.feasibility(job, group));
       this.#placers.set(key, placer);
     }
@@ -145,6 +146,7 @@ export class EvaluationRun {
       this.#evicted.set(jobKey(victim.Namespace, victim.JobID), victim);
     }
     this.usage.place(choice.node, allocationHolding(alloc));
+    this.volumes.place(alloc);
     this.#budget?.take(allocationAmounts(alloc));
     this.placements.add(fresh.group.Name, choice.node.ID);
   }
@@ -185,7 +187,7 @@ export class EvaluationRun {
   /** Whether a choice of this group failed before; then so many more are only counted. */
   coalesceFailures(group: TaskGroup, count: number): boolean {
     const metric = this.#failed[group.Name];
-    if (!metric) return false;
+    if (!metric || !this.#hopeless.has(group.Name)) return false;
     metric.CoalescedFailures += count;
     this.queued[group.Name] = (this.queued[group.Name] ?? 0) + count;
     return true;
@@ -202,9 +204,16 @@ export class EvaluationRun {
     this.queued[group.Name] = (this.queued[group.Name] ?? 0) + count;
   }
 
-  fail(group: TaskGroup, metric: AllocMetric): void {
+  /** `alone`: the allocation needs a volume of its own, so others of the group may still find a node. */
+  fail(group: TaskGroup, metric: AllocMetric, index = 0, alone = false): void {
     this.#failures++;
-    this.#failed[group.Name] = metric;
+    if (!alone) this.#hopeless.add(group.Name);
+    const first = this.#failed[group.Name];
+    if (first) first.CoalescedFailures++;
+    else {
+      this.#failed[group.Name] = metric;
+      this.failedIndex.set(group.Name, index);
+    }
     this.queued[group.Name] = (this.queued[group.Name] ?? 0) + 1;
   }
 

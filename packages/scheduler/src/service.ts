@@ -1,3 +1,4 @@
+import type { ReadView } from "@steppe/state";
 import {
   type Allocation,
   type Deployment,
@@ -7,6 +8,7 @@ import {
   EvalTrigger,
   findGroup,
   type Job,
+  nameIndex,
   type TaskGroup,
 } from "@steppe/structs";
 import { applyDisconnects } from "./reconciliation/allocation-changes.js";
@@ -115,21 +117,23 @@ function updateJudge(run: EvaluationRun, job: Job, group: TaskGroup): UpdateJudg
       replace =
         alloc.Job.CreateIndex !== job.CreateIndex ||
         needsReplacement(alloc.Job, job, group.Name) ||
-        gainsDistinct(run.feasibility(job, group), alloc.Job, group.Name);
+        gainsDistinct(run.view, run.feasibility(job, group), alloc.Job, group.Name);
       replaceVersion.set(alloc.Job, replace);
     }
     if (replace) return "destructive";
     const node = run.view.get("nodes", alloc.NodeID);
-    const stays = node && nodeInReach(node, job, closed) && run.feasibility(job, group).infeasible(node) === null;
+    const index = Math.max(nameIndex(alloc), 0);
+    const stays =
+      node && nodeInReach(node, job, closed) && run.feasibility(job, group).infeasible(node, index) === null;
     return stays ? "inPlace" : "destructive";
   };
 }
 
 /** A new version that wants allocations apart cannot leave them as they lie. */
-function gainsDistinct(feasibility: GroupFeasibility, oldJob: Job, groupName: string): boolean {
+function gainsDistinct(view: ReadView, feasibility: GroupFeasibility, oldJob: Job, groupName: string): boolean {
   if (!feasibility.distinctHosts && feasibility.distinctProperties.length === 0) return false;
   const oldGroup = findGroup(oldJob, groupName);
-  const before = oldGroup && new GroupFeasibility(oldJob, oldGroup);
+  const before = oldGroup && new GroupFeasibility(view, oldJob, oldGroup);
   const distinct = ({ distinctHosts, distinctProperties }: GroupFeasibility): unknown => [
     distinctHosts,
     distinctProperties,

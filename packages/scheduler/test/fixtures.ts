@@ -20,6 +20,8 @@ export class TestState {
   readonly store = new StateStore({ freeze: "deep" });
   readonly random: Random;
   nowMs = NOW_MS;
+  /** False for a region that still has servers that store no claims. */
+  claimVolumes = true;
   #index = 100;
 
   constructor(seed = 1) {
@@ -59,6 +61,7 @@ export class TestState {
 
   applyResult({ plan, evaluation, createdEvaluations }: SchedulerResult): void {
     this.apply("planApply", {
+      claimVolumes: this.claimVolumes,
       plans: [
         {
           evalID: evaluation.ID,

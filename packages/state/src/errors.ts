@@ -59,6 +59,7 @@ export const errors = defineErrors({
     message: 'namespace "{name}" has non-deleted variables in regions: [{region}]',
     status: 409,
   },
+  hostVolumeChanged: { message: "another request changed or deleted volume {id}: read it and try again", status: 409 },
   hostVolumeNameTaken: { message: 'the node has a volume with the name "{name}" already: {id}', status: 409 },
   authMethodMissing: { message: "ACL auth method {name} not found", status: 400 },
   authMethodDefaultTaken: { message: "default ACL auth method for type {type} already exists: {name}", status: 400 },

@@ -97,4 +97,5 @@ export { formatTimestamp } from "./timestamp.js";
 export { type TrackedView, tracked } from "./tracked-view.js";
 export type { Change } from "./transaction.js";
 export { indexWatch, rowWatch, tableWatch } from "./watchers.js";
+export { claimSlot, volumeClaimsOf } from "./volume-claims.js";
 export { SEED_INDEX } from "./seed.js";

@@ -12,7 +12,7 @@ const FORMAT_VERSION = 1;
 
 /**
  * A snapshot is a stream of lines in UTF-8, cut into chunks anywhere: a header `{"format","version","appliedIndex","tableIndexes"}`, then
- * per table `#name` and one line of JSON per row, and last `#end COUNT`, by which a stream that was cut short is known.
+ * per table with rows `#name` and one line of JSON per row, and last `#end COUNT`, by which a stream that was cut short is known.
  */
 interface Header {
   format: "steppe-state";
@@ -43,6 +43,8 @@ function* lines(picture: TableSet, counted: () => void): Generator<string> {
   };
   yield `${JSON.stringify(header)}\n`;
   for (const name of tableNames) {
+    // An older server refuses a table that it does not know. A new table stays empty until all servers are upgraded.
+    if (picture.count(name) === 0) continue;
     yield `#${name}\n`;
     for (const [, row] of picture.tables[name].rows.entries()) {
       counted();

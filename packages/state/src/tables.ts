@@ -15,6 +15,7 @@ import type {
   QuotaUsage,
   RootKey,
   ServiceRegistration,
+  VolumeClaim,
 } from "@steppe/structs";
 import {
   type Allocation,
@@ -239,6 +240,12 @@ export const tables = {
     "hostVolumes",
     (row: DynamicHostVolume) => row.ID,
     { byNode: { value: (row: DynamicHostVolume) => row.NodeID, fixed: true } },
+    { changesKept: CHANGES_KEPT },
+  ),
+  volumeClaims: table(
+    "volumeClaims",
+    (row: VolumeClaim) => row.ID,
+    { byJob, byNode: { value: (row: VolumeClaim) => row.NodeID } },
     { changesKept: CHANGES_KEPT },
   ),
   consulPolicies: table("consulPolicies", (row: ConsulPolicy) => row.ID, {

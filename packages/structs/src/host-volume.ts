@@ -1,7 +1,7 @@
 import type { Static } from "@sinclair/typebox";
 
 import { ConstraintSchema } from "./constraint.js";
-import { int, list, map, nanos, str, struct, uint } from "./schema.js";
+import { bool, int, list, map, nanos, omit, str, struct, uint } from "./schema.js";
 
 /** A volume on one node that was made (or made known) while the cluster runs; tasks mount it by its name. Times in nanoseconds. */
 export const DynamicHostVolumeSchema = struct("HostVolume", {
@@ -25,6 +25,30 @@ export const DynamicHostVolumeSchema = struct("HostVolume", {
   ModifyTime: nanos(),
 });
 export interface DynamicHostVolume extends Static<typeof DynamicHostVolumeSchema> {}
+
+/** `deleting` keeps new allocations off a volume while its node removes it. */
+export const HostVolumeState = { pending: "pending", ready: "ready", deleting: "deleting" } as const;
+
+/** Binds one allocation index of a group to the node that has its sticky volume. It outlives the allocation. */
+export const VolumeClaimSchema = struct("TaskGroupHostVolumeClaim", {
+  ID: str(),
+  Namespace: str(),
+  JobID: str(),
+  TaskGroupName: str(),
+  /** The number in the allocation's name. */
+  AllocIndex: int(),
+  /** The newest allocation that was placed on the volume. */
+  AllocID: str(),
+  NodeID: str(),
+  /** Empty for a volume from the node's configuration. */
+  VolumeID: str(),
+  VolumeName: str(),
+  /** An operator deleted the claim. The row remains so that the allocation `AllocID` does not claim the volume again. */
+  Released: omit(bool()),
+  CreateIndex: uint(),
+  ModifyIndex: uint(),
+});
+export interface VolumeClaim extends Static<typeof VolumeClaimSchema> {}
 
 /** Body of PUT /v1/volume/host/create and /v1/volume/host/register. */
 export const HostVolumeRequestSchema = struct("HostVolumeRequest", { Volume: DynamicHostVolumeSchema });

@@ -4,6 +4,7 @@ import {
   HostVolumeRequestSchema,
   HostVolumeStubSchema,
   HostVolumeWriteResponseSchema,
+  VolumeClaimSchema,
   any,
 } from "@steppe/structs";
 
@@ -67,7 +68,8 @@ export const volumeEndpoints = defineEndpoints({
     capability: "host-volume-delete",
     namespaceOf: "object",
     responseSchema: any(),
-    summary: "Deletes an unused host volume with its files. The files of a registered one stay.",
+    summary:
+      "Deletes an unused host volume with its files. The files of a registered one stay. A claimed one needs `force`.",
   },
   deleteVolumeClaim: {
     method: "DELETE",
@@ -76,14 +78,16 @@ export const volumeEndpoints = defineEndpoints({
     capability: "host-volume-delete",
     namespaceOf: "object",
     responseTypes: [],
-    summary: "Deletes a volume claim. There are none.",
+    summary: "Deletes a claim on a sticky volume, so that the allocation may take another volume.",
   },
   listVolumeClaims: {
     ...read,
     path: "/v1/volumes/claims",
     capability: "host-volume-read",
-    responseSchema: Type.Array(any()),
-    summary: "Lists volume claims.",
+    list: list(),
+    rowKey: ["ID"],
+    responseSchema: Type.Array(VolumeClaimSchema),
+    summary: "Lists claims on sticky volumes, by `job_id`, `task_group` and `volume_name`.",
   },
   listPlugins: {
     ...read,

@@ -2,6 +2,7 @@ import {
   AllocationSchema,
   DeploymentSchema,
   DynamicHostVolumeSchema,
+  VolumeClaimSchema,
   EvaluationSchema,
   JobSchema,
   NodePoolSchema,
@@ -46,6 +47,7 @@ export const filterRowSchemas: Readonly<Record<string, RowSchema>> = {
   variables: VariableFilterSchema as RowSchema,
   nodePools: NodePoolSchema as RowSchema,
   hostVolumes: DynamicHostVolumeSchema as RowSchema,
+  volumeClaims: VolumeClaimSchema as RowSchema,
   // What is of Consul's catalog is not shown.
   serviceRegistrations: without(ServiceRegistrationSchema as RowSchema, "Provider", "Meta", "Checks"),
 };

@@ -50,10 +50,13 @@ export const volumeCommands: readonly Command[] = [
     summary: "deletes a volume",
     flags: {
       ...TYPE,
-      force: flag.switch("accepted for compatibility"),
+      force: flag.switch("also if a job has claimed it, or its node does not answer"),
       secret: flag.list("accepted for compatibility"),
     },
-    run: async (invocation) => (await resources()).deleteResource(invocation, kindOf(invocation)),
+    run: async (invocation) =>
+      kindOf(invocation) === "csiVolume"
+        ? (await resources()).deleteResource(invocation, "csiVolume")
+        : (await volumes()).deleteHostVolume(invocation),
   },
   {
     name: "volume claim list",
@@ -76,8 +79,8 @@ export const volumeCommands: readonly Command[] = [
   {
     name: "volume claim delete",
     arguments: "CLAIM",
-    summary: "deletes a claim",
+    summary: "deletes a claim, so that its allocation may start on another volume",
     flags: { y: flag.switch("accepted for compatibility"), yes: flag.switch("accepted for compatibility") },
-    run: async (invocation) => (await resources()).deleteResource(invocation, "volumeClaim"),
+    run: async (invocation) => (await volumes()).deleteClaim(invocation),
   },
 ];

@@ -66,7 +66,7 @@ limit {
     path: "volume.hcl",
     text: `name      = "example"
 type      = "host"
-plugin_id = "mkdir" # or a program in the node's host_volume_plugin directory
+plugin_id = "mkdir"
 
 # Without node_id the scheduler chooses a node, among those of node_pool that fulfil the constraints.
 # node_pool = "default"

@@ -8,6 +8,8 @@ const KINDS = {
   evaluation: { path: "/v1/evaluations", describe: (row: Row) => `${text(row["JobID"])} ${text(row["Status"])}` },
   deployment: { path: "/v1/deployments", describe: (row: Row) => `${text(row["JobID"])} ${text(row["Status"])}` },
   scalingPolicy: { path: "/v1/scaling/policies", describe: (row: Row) => text(row["Type"]) },
+  volume: { path: "/v1/volumes?type=host", describe: (row: Row) => text(row["Name"]) },
+  claim: { path: "/v1/volumes/claims", describe: (row: Row) => `${text(row["JobID"])} ${text(row["VolumeName"])}` },
 } as const;
 
 type Row = Readonly<Record<string, unknown>> & { readonly ID: string };

@@ -121,7 +121,16 @@ export const RESOURCES = {
     noun: "volume claim",
     list: "/v1/volumes/claims",
     one: "/v1/volumes/claim/{}",
-    columns: [id("ID"), column("Namespace", "Namespace"), column("Job ID", "JobID"), column("Volume", "VolumeName")],
+    columns: [
+      id("ID"),
+      column("Namespace", "Namespace"),
+      column("Job ID", "JobID"),
+      column("Group", "TaskGroupName"),
+      column("Index", "AllocIndex"),
+      id("NodeID", "Node ID"),
+      id("VolumeID", "Volume ID"),
+      column("Volume Name", "VolumeName"),
+    ],
   },
 } satisfies Readonly<Record<string, Resource>>;
 

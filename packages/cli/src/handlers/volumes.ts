@@ -27,8 +27,26 @@ export async function writeVolume(invocation: Invocation, verb: "create" | "regi
   const constraints = (Constraints as Row[] | null | undefined)?.map((one) => ({ Operand: "=", ...one }));
   const id = invocation.flags.text("id");
   const Volume = { ...rest, ...(id !== undefined && { ID: id }), ...(constraints && { Constraints: constraints }) };
-  const answer = await invocation.api.put<{ Volume: { ID: string } }>(`/v1/volume/host/${verb}`, { Volume });
+  const answer = await invocation.api.put<{ Volume: { ID: string }; Warnings?: string }>(`/v1/volume/host/${verb}`, {
+    Volume,
+  });
+  if (answer.Warnings) invocation.out.line(invocation.out.colour("yellow", `Volume Warnings:\n${answer.Warnings}\n`));
   const done = verb === "create" ? "Created" : "Registered";
   invocation.out.line(`==> ${done} host volume ${rest["Name"] as string} with ID ${answer.Volume.ID}`);
+  return 0;
+}
+
+export async function deleteHostVolume(invocation: Invocation): Promise<number> {
+  const { api, flags, out } = invocation;
+  const id = await resolveId(api, "volume", invocation.arg(0));
+  await api.delete(`/v1/volume/host/${id}`, { force: flags.switch("force") ? "true" : undefined });
+  out.line(`Successfully deleted volume "${id}"!`);
+  return 0;
+}
+
+export async function deleteClaim(invocation: Invocation): Promise<number> {
+  const id = await resolveId(invocation.api, "claim", invocation.arg(0));
+  await invocation.api.delete(`/v1/volumes/claim/${id}`);
+  invocation.out.line(`Successfully deleted volume claim "${id}"!`);
   return 0;
 }

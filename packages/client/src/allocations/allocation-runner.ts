@@ -32,6 +32,7 @@ import * as events from "../tasks/task-events.js";
 import { type EndReason, taskOrder, type TaskPhase, taskPhase } from "../tasks/task-order.js";
 import { NEW_TASK_STATE, TaskRunner } from "../tasks/task-runner.js";
 import type { TemplateSettings } from "../templates/template-settings.js";
+import { earlierWriter } from "../volumes/volume-users.js";
 
 /** What all allocations of a node share. */
 export interface RunnerContext extends NetworkContext {
@@ -56,6 +57,7 @@ export interface RunnerContext extends NetworkContext {
   registerServices: (allocationId: string, rows: readonly ServiceRegistration[]) => void;
   /** The runner of another allocation on this node, if there is one. */
   runnerOf: (id: string) => AllocationRunner | undefined;
+  runners: () => Iterable<AllocationRunner>;
 }
 
 interface Turn {
@@ -281,8 +283,19 @@ export class AllocationRunner {
     }
     const previous = this.#allocation.PreviousAllocation ?? "";
     if (previous !== "" && !this.#started()) await this.#inherit(previous);
+    if (this.#group?.Volumes) await this.#awaitVolumes();
     this.#ready = true;
     this.#coordinate();
+  }
+
+  async #awaitVolumes(): Promise<void> {
+    while (!this.#started() && !this.#stopping && !this.#detached) {
+      const writer = earlierWriter(this.#allocation, this.#context.node(), this.#context.runners());
+      if (!writer) return;
+      for (const task of this.#tasks.values())
+        task.emit(events.waitingForVolume(writer.volume, writer.user.allocation.ID));
+      await writer.user.done;
+    }
   }
 
   /** Waits for the end of the allocation that this one replaces, and takes over its disk where the group wants that. */

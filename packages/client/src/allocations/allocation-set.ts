@@ -34,7 +34,7 @@ export class AllocationSet {
   #closed = false;
 
   constructor(options: {
-    context: Omit<RunnerContext, "onChange" | "runnerOf">;
+    context: Omit<RunnerContext, "onChange" | "runnerOf" | "runners">;
     queue: UpdateQueue;
     /** How many terminal allocations keep their directories. */
     keepTerminal: number;
@@ -46,6 +46,7 @@ export class AllocationSet {
       ...options.context,
       onChange: (runner) => this.#changed(runner),
       runnerOf: (id) => this.#runners.get(id),
+      runners: () => this.#runners.values(),
     };
   }
 

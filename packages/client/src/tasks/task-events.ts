@@ -56,6 +56,11 @@ export const diskMigration = (message: string): EventDraft => ({
   DisplayMessage: message,
 });
 
+export const waitingForVolume = (volume: string, holder: string): EventDraft => {
+  const message = `Waiting for allocation ${holder} to end: volume ${volume} allows one writer`;
+  return { Type: "Waiting for Volume", Message: message, DisplayMessage: message };
+};
+
 export const downloadingArtifacts = (): EventDraft => ({
   Type: "Downloading Artifacts",
   DisplayMessage: "Client is downloading artifacts",

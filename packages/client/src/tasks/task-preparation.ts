@@ -287,7 +287,7 @@ export class TaskPreparation {
       resources: taskLimits(allocation, task, node),
       ports: taskPorts(allocation, task),
       network: network?.place,
-      mounts: hostMounts(group, task, node, environment),
+      mounts: hostMounts(allocation, group, task, node, environment),
       namespace: allocation.Namespace,
       jobID: allocation.JobID,
       jobName: allocation.Job.Name,

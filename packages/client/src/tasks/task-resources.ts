@@ -1,4 +1,12 @@
-import type { Allocation, Node, Task, TaskGroup } from "@steppe/structs";
+import {
+  type Allocation,
+  nameIndex,
+  type Node,
+  nodeVolume,
+  type Task,
+  type TaskGroup,
+  volumeName,
+} from "@steppe/structs";
 
 import type { TaskConfig, TaskLimits } from "../drivers/driver.js";
 import { errors } from "../errors.js";
@@ -40,6 +48,7 @@ export function taskPorts(allocation: Allocation, task: Task): TaskConfig["ports
 
 /** The node's volumes that the task mounts. @throws `volumeMissing` */
 export function hostMounts(
+  allocation: Pick<Allocation, "Name">,
   group: TaskGroup,
   task: Task,
   node: Node,
@@ -47,7 +56,7 @@ export function hostMounts(
 ): TaskConfig["mounts"] {
   return (task.VolumeMounts ?? []).map((mount) => {
     const request = group.Volumes?.[mount.Volume];
-    const volume = node.HostVolumes?.[request?.Source ?? ""];
+    const volume = request && nodeVolume(node, volumeName(request, nameIndex(allocation)));
     if (request?.Type !== "host" || volume === undefined) throw errors.volumeMissing({ volume: mount.Volume });
     return {
       hostPath: volume.Path,

@@ -8,6 +8,7 @@ import { errors } from "../errors.js";
 import { jsonAnswer, type NodeRequest, type NodeResponse, objectBody } from "../http/message.js";
 import { readState } from "../state-file.js";
 import { freeBytes, MKDIR_PLUGIN, MkdirPlugin } from "./mkdir-plugin.js";
+import { usersOfVolume, type VolumeUser } from "./volume-users.js";
 
 /** A volume of this node, as it is kept on its disk. `PluginID` is "" for one that was only made known. */
 interface Kept extends HostVolume {
@@ -21,6 +22,8 @@ export interface HostVolumesOptions {
   readonly volumesDirectory: string;
   /** Called after each change that is on disk. */
   readonly onChange: () => void;
+  /** The node's allocations. */
+  readonly runners?: () => Iterable<VolumeUser>;
 }
 
 type Operation = (request: NodeRequest) => Promise<NodeResponse>;
@@ -84,6 +87,9 @@ export class HostVolumes {
   async #create(order: HostVolumeOrder): Promise<HostVolumeReport> {
     if (order.PluginID !== MKDIR_PLUGIN.id)
       throw errors.volumePlugin({ plugin: order.PluginID, known: MKDIR_PLUGIN.id });
+    const known = this.#volumes.get(order.ID);
+    if (known && known.Path !== this.#plugin.pathOf(order.ID))
+      throw errors.volumeMoves({ name: known.Name, path: known.Path });
     const report = await this.#plugin.create(order);
     await this.#keep(order, report.HostPath, MKDIR_PLUGIN.id);
     return report;
@@ -100,6 +106,9 @@ export class HostVolumes {
   async #delete({ ID }: HostVolumeOrder): Promise<Record<string, never>> {
     const volume = this.#volumes.get(ID);
     if (volume === undefined) return {};
+    // The servers may count an allocation as lost or failed while its tasks still run.
+    const users = usersOfVolume(volume.Name, this.#options.runners?.() ?? []);
+    if (users.length > 0) throw errors.volumeInUse({ name: volume.Name, allocations: users.join(", ") });
     // First nothing is placed on it any more, then it goes. What was only made known is not this agent's to remove.
     await this.#store([...this.#volumes.values()].filter((other) => other.ID !== ID));
     if (volume.PluginID === MKDIR_PLUGIN.id) await this.#plugin.delete(ID);

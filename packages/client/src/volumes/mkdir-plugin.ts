@@ -22,7 +22,7 @@ export class MkdirPlugin {
     if (first !== undefined) throw errors.volumeParameter({ name: first, expected: "mode, uid or gid" });
     if (!/^0?[0-7]{3}$/.test(mode)) throw errors.volumeParameter({ name: "mode", expected: 'a mode such as "0755"' });
     const [owner, group] = [numberOf("uid", uid), numberOf("gid", gid)];
-    const hostPath = this.#pathOf(id);
+    const hostPath = this.pathOf(id);
     await mkdir(hostPath, { recursive: true });
     if (owner !== undefined || group !== undefined) {
       const before = await stat(hostPath);
@@ -35,10 +35,10 @@ export class MkdirPlugin {
 
   /** Removes the directory with everything in it. */
   async delete(id: string): Promise<void> {
-    await rm(this.#pathOf(id), { recursive: true, force: true });
+    await rm(this.pathOf(id), { recursive: true, force: true });
   }
 
-  #pathOf(id: string): string {
+  pathOf(id: string): string {
     // Never out of the directory, whoever made the ID.
     if (!/^[0-9a-f-]{36}$/.test(id)) throw errors.volumeParameter({ name: "ID", expected: "a UUID" });
     return path.join(this.#directory, id);

@@ -373,14 +373,17 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
   },
   volume: {
     stands: "`group`",
-    about: "A [directory of the node](../jobs.md#files-that-stay) that tasks can mount.",
+    about: "A [directory of the node](../volumes.md) that tasks can mount.",
     fields: {
       type: ["", "`host`."],
       source: ["", "The volume's name on the node."],
       read_only: ["`false`", "Mount it read-only."],
-      sticky: ["`false`", "Later allocations return to the volume's node while it has room."],
+      sticky: [
+        "`false`",
+        "Later allocations [return to the same volume](../volumes.md#sticky-volumes-and-claims), or wait for it.",
+      ],
       per_alloc: ["`false`", "One volume for each allocation: `SOURCE[0]`, `SOURCE[1]`."],
-      access_mode: ["", "Dynamic volumes: how many can use it."],
+      access_mode: ["", "Dynamic volumes: [who else can use it](../volumes.md#access-modes)."],
       attachment_mode: ["", "Dynamic volumes: `file-system`."],
     },
   },

@@ -159,6 +159,17 @@ export const errors = defineErrors({
     status: 409,
   },
   volumeRefused: { message: "node {node} refuses: {reason}", status: 400 },
+  volumeConflict: { message: "node {node} refuses: {reason}", status: 409 },
+  volumeWanted: { message: "volume {id} is still needed: {reason}. Use -force to delete it anyway", status: 409 },
+  volumeRegistered: {
+    message:
+      'volume {id} was registered with its data in {path}: change it with "volume register", not "volume create"',
+    status: 409,
+  },
+  volumeCapabilityInUse: {
+    message: "cannot update volume {id}: its new capabilities exclude allocations that use it: {allocations}",
+    status: 409,
+  },
   claimNotFound: { message: "claim not found", status: 404 },
   volumeType: { message: "resource not found", status: 404 },
   twoAgents: { message: "node_id and server_id cannot both be set", status: 400 },

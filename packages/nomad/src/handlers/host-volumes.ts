@@ -1,13 +1,12 @@
 import { constraintHolds } from "@steppe/scheduler";
-import { nowNs } from "@steppe/shared";
-import { type ReadView } from "@steppe/state";
+import { nowNs, SteppeError } from "@steppe/shared";
 import {
-  type Allocation,
   allocListStub,
-  clientTerminal,
   decode,
   type DynamicHostVolume,
-  findGroup,
+  formatWarnings,
+  HostVolumeState,
+  nodeVolume,
   type HostVolumeOrder,
   type HostVolumeReport,
   HostVolumeRequestSchema,
@@ -21,8 +20,16 @@ import { bodyText, makeRequest, type ParsedRequest, type WriteResult } from "@st
 import type { Handlers } from "./nomad-context.js";
 import { requireNamespace } from "./access.js";
 import { errors } from "./errors.js";
+import {
+  checkDeletion,
+  checkUpdate,
+  checkVolume,
+  usersOf,
+  type VolumeVerb,
+  volumeWarnings,
+} from "./host-volume-rules.js";
 
-const NAME = /^[a-zA-Z0-9-]{1,128}$/;
+const IN_USE: readonly string[] = ["volumeInUse", "volumeConflict"];
 const PLUGIN = "mkdir";
 const ANSWER_BYTES_MAX = 1024 * 1024;
 
@@ -43,18 +50,7 @@ export const hostVolumeHandlers = {
     const volume = context.state.get("hostVolumes", request.params.id.toLowerCase());
     if (volume === undefined) throw errors.volumeNotFound();
     requireNamespace(request, volume.Namespace);
-    const users = usersOf(context.state, volume);
-    if (users.length > 0)
-      throw errors.volumeInUse({ id: volume.ID, allocations: users.map((alloc) => alloc.ID).join(", ") });
-    const node = context.state.get("nodes", volume.NodeID);
-    const forced = request.query.bool("force") === true;
-    try {
-      if (node !== undefined) await order(context, node, "delete", volume);
-    } catch (error) {
-      // The operator knows that the node will not come back.
-      if (!forced) throw error;
-    }
-    const { index } = await context.propose("hostVolumeDelete", { id: volume.ID });
+    const index = await deleteVolume(context, volume, request.query.bool("force") === true);
     return { data: {}, index };
   },
 } satisfies Partial<Handlers>;
@@ -69,22 +65,31 @@ export function hostVolumeStub(volume: DynamicHostVolume) {
   };
 }
 
-/** Allocations on the volume's node that mount it and have not ended. */
-function usersOf(view: ReadView, { Name, NodeID, Namespace }: DynamicHostVolume): Allocation[] {
-  return view.byIndex("allocations", "byNode", NodeID).filter((alloc) => {
-    if (alloc.Namespace !== Namespace || clientTerminal(alloc)) return false;
-    const group = findGroup(alloc.Job, alloc.TaskGroup);
-    return Object.values(group?.Volumes ?? {}).some(
-      ({ Type, Source }) => Type === "host" && (Source === Name || Name.startsWith(`${Source}[`)),
-    );
-  });
+/**
+ * Marks the volume first, so that nothing is placed on it while its node removes the files, and checks again: a plan may have
+ * been committed just before the mark. The node agent refuses as well while one of its allocations has the volume.
+ */
+async function deleteVolume(context: ServerContext, volume: DynamicHostVolume, forced: boolean): Promise<number> {
+  const { state } = context;
+  checkDeletion(state, volume, forced);
+  const setState = (State: string, enforceIndex: number) =>
+    context.propose("hostVolumeUpsert", { volume: { ...volume, State }, enforceIndex });
+  const marked = await setState(HostVolumeState.deleting, volume.ModifyIndex);
+  try {
+    checkDeletion(state, volume, forced);
+    const node = state.get("nodes", volume.NodeID);
+    if (node !== undefined) await order(context, node, "delete", volume);
+  } catch (error) {
+    // With force the operator says that the node will not come back. That does not excuse a volume that is in use.
+    if (!forced || (error instanceof SteppeError && IN_USE.includes(error.code))) {
+      await setState(volume.HostPath === "" ? HostVolumeState.pending : HostVolumeState.ready, marked.index);
+      throw error;
+    }
+  }
+  return (await context.propose("hostVolumeDelete", { id: volume.ID })).index;
 }
 
-async function putVolume(
-  context: ServerContext,
-  request: ParsedRequest,
-  verb: "create" | "register",
-): Promise<WriteResult> {
+async function putVolume(context: ServerContext, request: ParsedRequest, verb: VolumeVerb): Promise<WriteResult> {
   const { Volume: given } = decode(HostVolumeRequestSchema, request.body ?? {});
   const { namespace } = request;
   if (!context.state.get("namespaces", namespace))
@@ -97,6 +102,7 @@ async function putVolume(
     PluginID: verb === "create" ? given.PluginID || PLUGIN : given.PluginID,
   };
   checkVolume(volume, verb);
+  if (existing) checkUpdate(context.state, existing, volume, verb);
   const node = nodeFor(context, existing === undefined ? volume : { ...volume, NodeID: existing.NodeID });
   const timeNs = nowNs(context.clock);
   const pending: DynamicHostVolume = {
@@ -105,7 +111,7 @@ async function putVolume(
     ...{ CreateTime: existing?.CreateTime ?? timeNs, ModifyTime: timeNs, CreateIndex: 0, ModifyIndex: 0 },
   };
   // It is in the log before it is on the node: what a leader leaves half done can be seen, and deleted.
-  if (existing === undefined) await context.propose("hostVolumeUpsert", { volume: pending });
+  const enforceIndex = existing?.ModifyIndex ?? (await context.propose("hostVolumeUpsert", { volume: pending })).index;
   let report: HostVolumeReport;
   try {
     report = await order<HostVolumeReport>(context, node, verb, pending);
@@ -115,15 +121,8 @@ async function putVolume(
   }
   const CapacityBytes = volume.CapacityBytes || report.CapacityBytes;
   const ready: DynamicHostVolume = { ...pending, State: "ready", HostPath: report.HostPath, CapacityBytes };
-  const { index, result } = await context.propose("hostVolumeUpsert", { volume: ready });
-  return { data: { Volume: result.rows[0], Warnings: "" }, index };
-}
-
-function checkVolume({ Name, NodeID, HostPath }: DynamicHostVolume, verb: "create" | "register"): void {
-  if (!NAME.test(Name)) throw errors.volumeInvalid({ reason: `invalid name "${Name}"` });
-  if (verb === "create" && HostPath !== "") throw errors.volumeInvalid({ reason: "HostPath is for registering only" });
-  if (verb === "register" && (NodeID === "" || HostPath === ""))
-    throw errors.volumeInvalid({ reason: "registering needs NodeID and HostPath" });
+  const { index, result } = await context.propose("hostVolumeUpsert", { volume: ready, enforceIndex });
+  return { data: { Volume: result.rows[0], Warnings: formatWarnings(volumeWarnings(given, ready, verb)) }, index };
 }
 
 /** The node that is named, or the first fit one in the order of IDs that has the plugin and no volume of that name. @throws 400, 409 */
@@ -133,8 +132,9 @@ function nodeFor(context: ServerContext, volume: DynamicHostVolume): Node {
   const nodes = NodeID === "" ? [...state.scan("nodes")] : [state.get("nodes", NodeID)];
   const pool = NodePool || (NodeID === "" ? "default" : "");
   const taken = (node: Node): boolean => {
-    const other = node.HostVolumes?.[Name];
-    return other !== undefined && other.ID !== ID;
+    // A volume that was created a moment ago is in the state before its node reports it.
+    const others = [nodeVolume(node, Name), ...state.byIndex("hostVolumes", "byNode", node.ID)];
+    return others.some((other) => other?.Name === Name && other.ID !== ID);
   };
   const fits = (node: Node | undefined): node is Node =>
     node?.Status === NodeStatus.ready &&
@@ -163,6 +163,8 @@ async function order<T>(
     makeRequest({ method: "PUT", url: `/v1/client/host-volume-${verb}`, headers, body }),
   );
   const text = await bodyText(answer, ANSWER_BYTES_MAX);
-  if (answer.status !== 200) throw errors.volumeRefused({ node: node.Name, reason: text.slice(0, 500) });
+  const refusal = { node: node.Name, reason: text.slice(0, 500) };
+  if (answer.status !== 200)
+    throw answer.status === 409 ? errors.volumeConflict(refusal) : errors.volumeRefused(refusal);
   return JSON.parse(text) as T;
 }

@@ -1,6 +1,7 @@
 import { aclErrors } from "@steppe/access";
 import { listSource, type ReadResult } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
+import { requireNamespace } from "./access.js";
 import { errors } from "./errors.js";
 import { hostVolumeHandlers, hostVolumeStub } from "./host-volumes.js";
 
@@ -29,8 +30,25 @@ export const volumeHandlers = {
     });
   },
   getCSIVolume: () => ({ missing: "volume not found", index: 1 }),
-  listVolumeClaims: () => NONE,
-  deleteVolumeClaim: () => Promise.reject(errors.claimNotFound()),
+  listVolumeClaims: (_view, { query }) => {
+    const wanted = ["job_id", "task_group", "volume_name"].map((name) => query.get(name) ?? "");
+    return listSource({
+      table: "volumeClaims",
+      order: "id",
+      namespaced: true,
+      stub: (claim) => claim,
+      where: ({ Released, JobID, TaskGroupName, VolumeName }) =>
+        !Released && [JobID, TaskGroupName, VolumeName].every((value, i) => wanted[i] === "" || wanted[i] === value),
+      variant: JSON.stringify(wanted),
+    });
+  },
+  deleteVolumeClaim: async (context, request) => {
+    const claim = context.state.get("volumeClaims", request.params.id.toLowerCase());
+    if (claim === undefined || claim.Released) throw errors.claimNotFound();
+    requireNamespace(request, claim.Namespace);
+    const { index } = await context.propose("volumeClaimDelete", { id: claim.ID });
+    return { index };
+  },
   listPlugins: () => NONE,
   getPlugin: () => ({ missing: "plugin not found", index: 1 }),
 } satisfies Partial<Handlers>;

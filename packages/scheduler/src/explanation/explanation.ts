@@ -20,6 +20,7 @@ import { type SchedulerContext, SchedulerCache } from "../context.js";
 import { EvaluationRun } from "../evaluation-run.js";
 import { JobOverlay } from "./job-overlay.js";
 import { type NodeSurvey, surveyNodes } from "./nearest-nodes.js";
+import { allocationName } from "../reconciliation/allocation-row.js";
 import { scheduleRun } from "../schedule.js";
 import { type ChangeIdea, changeIdeas } from "./smallest-change.js";
 import { changedJob, type WhatIf } from "./what-if.js";
@@ -111,7 +112,8 @@ export function* explain(
   const groups: GroupExplanation[] = [];
   if (!wanted.Stop) yield* run.loadNodes();
   for (const group of wanted.Stop ? [] : wanted.TaskGroups) {
-    const scope = { job: wanted, placer: run.placer(wanted, group), usage: run.usage, random: context.random };
+    const index = run.failedIndex.get(group.Name) ?? 0;
+    const scope = { job: wanted, index, placer: run.placer(wanted, group), usage: run.usage, random: context.random };
     const survey = yield* surveyNodes(view, scope, namesNodes ? maxNodes : 0);
     if (!namesNodes) for (const filter of survey.Filters) filter.Examples.length = 0;
     const live = run.allocs.filter((alloc) => alloc.TaskGroup === group.Name && !terminalStatus(alloc));
@@ -142,7 +144,7 @@ export function* explain(
     JobVersion: job.Version,
     SnapshotIndex: view.index,
     WhatIf: whatIf ?? null,
-    Notes: notes(view, wanted),
+    Notes: [...notes(view, wanted), ...claimNotes(run, wanted, namesNodes)].slice(0, MAX_NOTES),
     Groups: groups,
   };
 }
@@ -255,7 +257,25 @@ function notes(view: ReadView, job: Job): string[] {
     .byIndex("allocations", "byJob", key)
     .filter((alloc) => alloc.ClientStatus === AllocClientStatus.unknown && !terminalStatus(alloc)).length;
   if (unknown > 0) found.push(`${unknown} allocations are on nodes that are disconnected`);
-  return found.slice(0, MAX_NOTES);
+  return found;
+}
+
+/** Allocations that wait for the node of their sticky volume, and how an operator ends the wait. */
+function claimNotes(run: EvaluationRun, job: Job, namesNodes: boolean): string[] {
+  const planned = [...run.builder.plan.placed.values()].flat();
+  const remaining = run.allocs.filter((alloc) => !terminalStatus(alloc) && !run.usage.stops(alloc));
+  const present = new Set([...remaining, ...planned].map(({ Name }) => Name));
+  return job.TaskGroups.filter(({ Name }) => run.failedIndex.has(Name)).flatMap((group) =>
+    run.volumes.claimsOf(group).flatMap(({ ID, AllocIndex, NodeID, VolumeName }) => {
+      const name = allocationName(job, group.Name, AllocIndex);
+      if (AllocIndex >= group.Count || present.has(name)) return [];
+      const node = namesNodes ? ` on node ${run.view.get("nodes", NodeID)?.Name ?? NodeID}` : "";
+      return (
+        `${name} waits for its sticky volume ${VolumeName}${node}. ` +
+        `To start it without that data: steppe volume claim delete ${ID}`
+      );
+    }),
+  );
 }
 
 function deploymentNote({ ID, Status, StatusDescription, TaskGroups }: Deployment): string | undefined {

@@ -28,6 +28,8 @@ export interface Lack {
   readonly Actual?: string | number | null;
   readonly Lacking?: number;
   readonly Unit?: string;
+  /** The allocation that uses the volume. */
+  readonly Holder?: string;
   /** The job's constraint that is not fulfilled. */
   readonly Constraint?: Constraint;
 }
@@ -38,12 +40,14 @@ export interface ExaminationScope {
   readonly placer: GroupPlacer;
   readonly usage: UsageMap;
   readonly random: Random;
+  /** The number in the name of the allocation that is examined. */
+  readonly index: number;
 }
 
 /** All that keeps a group off a node, in the order in which it is asked; empty where it would be placed. */
 export function lacksOf(
   node: Node,
-  { job, placer, usage, random }: ExaminationScope,
+  { job, placer, usage, random, index }: ExaminationScope,
   closedPools: ReadonlySet<string>,
 ): Lack[] {
   const lacks: Lack[] = [];
@@ -63,11 +67,17 @@ export function lacksOf(
   else if (node.SchedulingEligibility !== NodeEligibility.eligible)
     lacks.push({ Stage: "eligibility", Reason: "node is not eligible for scheduling" });
   for (const { kind, reason, constraint, wanted, actual, holds } of placer.feasibility.filters) {
-    if (holds(node, 0)) continue;
+    if (holds(node, index)) continue;
     const values = constraint
       ? { Wanted: constraint.RTarget, Actual: actualValue(constraint, node) }
-      : wanted !== undefined && { Wanted: wanted, Actual: actual?.(node) ?? null };
+      : wanted !== undefined && { Wanted: wanted(index), Actual: actual?.(node, index) ?? null };
     lacks.push({ Stage: kind, Reason: reason, ...values, ...(constraint ? { Constraint: constraint } : {}) });
+  }
+  const contention = placer.volumeContention(node, index);
+  if (contention) {
+    const { Namespace, Name } = contention.holder;
+    const holder = Namespace === job.Namespace ? Name : "a job of another namespace";
+    lacks.push({ Stage: "volume", Reason: contention.reason, Holder: holder });
   }
   const distinct = placer.distinctRejection(node);
   if (distinct) lacks.push({ Stage: "distinct", Reason: distinct.reason });
@@ -87,7 +97,8 @@ function actualValue({ LTarget }: Constraint, node: Node): string | null {
 const NAMED: ReadonlySet<FilterStage> = new Set(["driver", "network", "volume", "device"]);
 
 /** The lack in words, for people. */
-export function lackText({ Stage, Reason, Wanted, Actual, Lacking, Unit }: Lack): string {
+export function lackText({ Stage, Reason, Wanted, Actual, Lacking, Unit, Holder }: Lack): string {
+  if (Holder !== undefined) return `${Reason} (in use by ${Holder})`;
   if (Lacking !== undefined)
     return `${Reason}: ${Lacking} ${Unit ?? ""} missing (needs ${Wanted ?? 0}, has ${Actual ?? 0})`;
   if (!NAMED.has(Stage) || Wanted === undefined) return Reason;

@@ -1,4 +1,13 @@
-import type { Constraint, Job, Node, RequestedDevice, TaskGroup } from "@steppe/structs";
+import type { ReadView } from "@steppe/state";
+import {
+  type Constraint,
+  type Job,
+  type Node,
+  nodeVolume,
+  type RequestedDevice,
+  type TaskGroup,
+  volumeName,
+} from "@steppe/structs";
 import {
   constraintHolds,
   describeConstraint,
@@ -9,6 +18,7 @@ import {
 } from "./constraints.js";
 import { hasDevices } from "./devices.js";
 import { nodePorts, portRequests } from "./ports.js";
+import { volumeUnfit, type VolumeUsage } from "./volumes.js";
 
 /** One condition that a node must fulfil, with the reason that is given when it does not (in Nomad's words). */
 export interface NodeFilter {
@@ -16,8 +26,8 @@ export interface NodeFilter {
   readonly kind: "constraint" | "driver" | "network" | "volume" | "device";
   readonly constraint?: Constraint;
   /** What is asked for, and what a node that lacks it says about that; null where it says nothing. */
-  readonly wanted?: string;
-  readonly actual?: (node: Node) => string | null;
+  readonly wanted?: (index: number) => string;
+  readonly actual?: (node: Node, index: number) => string | null;
   /** `index` is the number in the allocation's name. */
   readonly holds: (node: Node, index: number) => boolean;
 }
@@ -32,14 +42,14 @@ export class GroupFeasibility {
   readonly distinctProperties: readonly { constraint: Constraint; scope: "job" | "group" }[];
   /** Whether a constraint speaks of values that differ within a class (`EscapedComputedClass`). */
   readonly escaped: boolean;
-  /** Whether each allocation asks for a volume of its own, so that what suits one may not suit another. */
+  /** Whether each allocation asks for or has claimed a volume of its own, so that what suits one may not suit another. */
   readonly perAllocation: boolean;
   readonly #classFilters: readonly NodeFilter[];
   readonly #nodeFilters: readonly NodeFilter[];
   readonly #reasonByClass = new Map<string, string | null>();
 
-  /** `isForeign`: whether a volume with that ID belongs to another namespace than the job. */
-  constructor(job: Job, group: TaskGroup, isForeign: (volumeID: string) => boolean = () => false) {
+  /** Without `volumes`, claims on sticky volumes are not considered. */
+  constructor(view: ReadView, job: Job, group: TaskGroup, volumes?: VolumeUsage) {
     const own = [...(group.Constraints ?? []), ...group.Tasks.flatMap((task) => task.Constraints ?? [])];
     const shared = job.Constraints ?? [];
     this.distinctHosts = shared.some(demandsDistinctHosts)
@@ -59,10 +69,11 @@ export class GroupFeasibility {
       ...unique.map((each) => constraintFilter(each, scope)),
       ...driverFilters(group),
       ...networkFilters(group),
-      ...volumeFilters(group, isForeign),
+      ...volumeFilters(view, job, group),
+      ...(volumes ? claimFilters(group, volumes) : []),
       ...deviceFilters(group),
     ];
-    this.perAllocation = Object.values(group.Volumes ?? {}).some(({ PerAlloc }) => PerAlloc);
+    this.perAllocation = Object.values(group.Volumes ?? {}).some(({ PerAlloc, Sticky }) => PerAlloc || Sticky);
   }
 
   /** All conditions, in the order in which they are asked. */
@@ -123,7 +134,7 @@ function driverFilters(group: TaskGroup): NodeFilter[] {
   return [...new Set(group.Tasks.map((task) => task.Driver))].map((driver) => ({
     reason: "missing drivers",
     kind: "driver",
-    wanted: driver,
+    wanted: () => driver,
     actual: (node) => node.Drivers?.[driver]?.HealthDescription || null,
     holds: (node) => driverHealthy(node, driver),
   }));
@@ -144,7 +155,7 @@ function networkFilters(group: TaskGroup): NodeFilter[] {
     filters.push({
       reason: "missing network",
       kind: "network",
-      wanted: mode,
+      wanted: () => mode,
       actual: (node) => (mode === "bridge" ? (node.Attributes?.["steppe.bridge.missing"] ?? null) : null),
       holds: (node) => (node.NodeResources?.NodeNetworks ?? []).some((network) => network.Mode === mode),
     });
@@ -158,21 +169,30 @@ function networkFilters(group: TaskGroup): NodeFilter[] {
   return filters;
 }
 
-function volumeFilters(group: TaskGroup, isForeign: (volumeID: string) => boolean): NodeFilter[] {
-  return Object.values(group.Volumes ?? {}).map(({ Type, Source, ReadOnly, PerAlloc }) => {
+function volumeFilters(view: ReadView, { Namespace }: Job, group: TaskGroup): NodeFilter[] {
+  return Object.values(group.Volumes ?? {}).map((request) => {
     // There are no plugins that could bring such a volume to a node.
-    if (Type !== "host") return { reason: `missing CSI Volume ${Source}`, kind: "volume", holds: () => false };
+    if (request.Type !== "host")
+      return { reason: `missing CSI Volume ${request.Source}`, kind: "volume", holds: () => false };
+    const unfit = (node: Node, index: number): string | null =>
+      volumeUnfit(view, node, Namespace, { name: volumeName(request, index), request });
     return {
       reason: "missing compatible host volumes",
       kind: "volume",
-      wanted: Source,
-      actual: (node) => (node.HostVolumes?.[Source]?.ReadOnly ? "read-only" : null),
-      holds: (node, index) => {
-        const volume = node.HostVolumes?.[PerAlloc ? `${Source}[${index}]` : Source];
-        return volume !== undefined && (!volume.ReadOnly || ReadOnly) && !isForeign(volume.ID ?? "");
-      },
+      wanted: (index) => volumeName(request, index),
+      actual: (node, index) => (nodeVolume(node, volumeName(request, index)) ? unfit(node, index) : null),
+      holds: (node, index) => unfit(node, index) === null,
     };
   });
+}
+
+function claimFilters(group: TaskGroup, volumes: VolumeUsage): NodeFilter[] {
+  const sticky = Object.values(group.Volumes ?? {}).filter(({ Type, Sticky }) => Sticky && Type === "host");
+  return sticky.map((request) => ({
+    reason: `claims on sticky volume ${request.Source}`,
+    kind: "volume",
+    holds: (node, index) => volumes.claimAllows(group, index, { name: volumeName(request, index), request }, node),
+  }));
 }
 
 function deviceFilters(group: TaskGroup): NodeFilter[] {
@@ -182,7 +202,7 @@ function deviceFilters(group: TaskGroup): NodeFilter[] {
     {
       reason: "missing devices",
       kind: "device",
-      wanted: requests.map(({ Name, Count }) => `${Count} ${Name}`).join(", "),
+      wanted: () => requests.map(({ Name, Count }) => `${Count} ${Name}`).join(", "),
       actual: (node) => deviceNames(node).join(", ") || null,
       holds: (node) => hasDevices(requests, node),
     },

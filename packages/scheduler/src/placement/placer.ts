@@ -1,6 +1,13 @@
 import type { Random } from "@steppe/shared";
 import type { ReadView } from "@steppe/state";
-import type { Allocation, AllocMetric, Job, Node, TaskGroup } from "@steppe/structs";
+import {
+  type Allocation,
+  type AllocMetric,
+  groupVolumeUses,
+  type Job,
+  type Node,
+  type TaskGroup,
+} from "@steppe/structs";
 import type { GroupFeasibility } from "../nodes/feasibility.js";
 import type { JobPlacements, PropertyCounter } from "./job-placements.js";
 import { countRejection, newMetric, type Rejection, type Scored, topScores } from "./metrics.js";
@@ -10,6 +17,7 @@ import { type Demand, type Grant, groupDemand } from "../nodes/resources.js";
 import { affinityScore, type Algorithm, antiAffinityScore, fitScore, groupAffinities } from "./scores.js";
 import { SpreadScorer } from "./spread.js";
 import type { UsageMap } from "../nodes/usage.js";
+import type { VolumeContention, VolumeUsage } from "../nodes/volumes.js";
 
 /** What the groups of one evaluation share. */
 export interface PlacementScope {
@@ -17,6 +25,7 @@ export interface PlacementScope {
   readonly job: Job;
   readonly nodeSet: NodeSet;
   readonly usage: UsageMap;
+  readonly volumes: VolumeUsage;
   readonly placements: JobPlacements;
   readonly random: Random;
   readonly algorithm: Algorithm;
@@ -131,7 +140,7 @@ export class GroupPlacer {
       metric.ScoreMetaData = topScores(scored);
       return { node: best.node, grant: best.grant, metric, victims: NOBODY };
     }
-    return (yield* this.#preempt()) ?? this.#failure();
+    return (yield* this.#preempt(index)) ?? this.#failure();
   }
 
   /** One given node (a system job's), by the same rules. */
@@ -143,7 +152,7 @@ export class GroupPlacer {
       metric.ScoreMetaData = topScores([this.#score(node, verdict.grant, false)]);
       return { node, grant: verdict.grant, metric, victims: NOBODY };
     }
-    const eviction = preempts && verdict.kind === "exhausted" ? this.#evictionOn(node) : undefined;
+    const eviction = preempts && verdict.kind === "exhausted" ? this.#evictionOn(node, index) : undefined;
     if (eviction) return this.#evicting(eviction, metric);
     countRejection(metric, node, verdict);
     return metric;
@@ -155,12 +164,20 @@ export class GroupPlacer {
     if (reason !== null) return { kind: "filtered", reason };
     const distinct = this.distinctRejection(node);
     if (distinct) return distinct;
+    const contention = this.volumeContention(node, index);
+    if (contention) return { kind: "exhausted", reason: contention.reason };
     const fit = this.#scope.usage.of(node).fits(this.demand, this.#scope.random);
     return fit.ok ? fit : { kind: "exhausted", reason: fit.dimension };
   }
 
+  /** The allocation that keeps this one off a volume of the node. */
+  volumeContention(node: Node, index: number): VolumeContention | undefined {
+    if (!this.#group.Volumes) return undefined;
+    return this.#scope.volumes.contention(node, groupVolumeUses(this.#group, index));
+  }
+
   /** Of the nodes that would have room if less important allocations went, the one where least is lost. */
-  *#preempt(): Generator<void, Choice | undefined> {
+  *#preempt(index: number): Generator<void, Choice | undefined> {
     if (!this.#scope.preempts) return undefined;
     let best: Eviction | undefined;
     let found = 0;
@@ -168,7 +185,7 @@ export class GroupPlacer {
     for (const [position, rejection] of this.#rejections) {
       if (rejection.kind !== "exhausted") continue;
       if (++seen % EVICTIONS_PER_SLICE === 0) yield;
-      const eviction = this.#evictionOn(this.#scope.nodeSet.nodes[position] as Node);
+      const eviction = this.#evictionOn(this.#scope.nodeSet.nodes[position] as Node, index);
       if (!eviction) continue;
       if (!best || eviction.score > best.score) best = eviction;
       if (++found >= EVICTION_CANDIDATES) break;
@@ -178,7 +195,9 @@ export class GroupPlacer {
     return this.#evicting(best, metric);
   }
 
-  #evictionOn(node: Node): Eviction | undefined {
+  #evictionOn(node: Node, index: number): Eviction | undefined {
+    // Preemption makes room. It does not take a volume from its writer.
+    if (this.volumeContention(node, index)) return undefined;
     const { view, usage, job, random } = this.#scope;
     return findEviction(view, usage, node, job, this.demand, random);
   }

@@ -1,9 +1,17 @@
 import type { ReadView } from "@steppe/state";
-import { type Allocation, findGroup, type Node, NodeStatus, terminalStatus } from "@steppe/structs";
-import { nameIndex } from "../reconciliation/allocation-row.js";
+import {
+  type Allocation,
+  findGroup,
+  nameIndex,
+  type Node,
+  NodeStatus,
+  terminalStatus,
+  volumeUses,
+} from "@steppe/structs";
 import { GroupFeasibility } from "../nodes/feasibility.js";
 import { allocationHolding, NodeUsage } from "../nodes/resources.js";
 import type { UsageCache } from "../nodes/usage.js";
+import { volumeContention, volumeUnfit } from "../nodes/volumes.js";
 
 export type PlanFit = { readonly ok: true } | { readonly ok: false; readonly reason: string };
 
@@ -37,9 +45,11 @@ export function planFits(
   if (fresh && (node.SchedulingEligibility !== "eligible" || node.DrainStrategy))
     return { ok: false, reason: "node is not eligible" };
   if (fresh && node.ModifyIndex > (inFlight.snapshotIndex ?? Infinity)) {
-    const reason = infeasible(node, added);
+    const reason = infeasible(view, node, added);
     if (reason !== null) return { ok: false, reason };
   }
+  const unavailable = volumeUnavailable(view, node, added, inFlight);
+  if (unavailable !== null) return { ok: false, reason: unavailable };
   const usage = usageAround(view, node, proposed, inFlight);
   for (const alloc of proposed) {
     const holding = allocationHolding(alloc);
@@ -75,10 +85,36 @@ function usageAround(
   return usage;
 }
 
-function infeasible(node: Node, allocs: readonly Allocation[]): string | null {
+/** Why new allocations cannot have their volumes: one has changed, or another plan has taken it. */
+function volumeUnavailable(
+  view: ReadView,
+  node: Node,
+  added: readonly Allocation[],
+  inFlight: InFlight,
+): string | null {
+  let holders: Allocation[] | undefined;
+  for (const alloc of added) {
+    const uses = volumeUses(alloc);
+    if (uses.length === 0) continue;
+    for (const use of uses) {
+      const unfit = volumeUnfit(view, node, alloc.Namespace, use);
+      if (unfit !== null) return `host volume ${use.name}: ${unfit}`;
+    }
+    holders ??= [...view.byIndex("allocations", "byNode", node.ID), ...inFlight.placed].filter(
+      (other) => !terminalStatus(other) && !inFlight.stopped.has(other.ID),
+    );
+    const contention = volumeContention(node, uses, holders);
+    if (contention) return contention.reason;
+    holders.push(alloc);
+  }
+  return null;
+}
+
+function infeasible(view: ReadView, node: Node, allocs: readonly Allocation[]): string | null {
   for (const alloc of allocs) {
     const group = findGroup(alloc.Job, alloc.TaskGroup);
-    const reason = group && new GroupFeasibility(alloc.Job, group).infeasible(node, Math.max(nameIndex(alloc), 0));
+    const reason =
+      group && new GroupFeasibility(view, alloc.Job, group).infeasible(node, Math.max(nameIndex(alloc), 0));
     if (reason) return reason;
   }
   return null;

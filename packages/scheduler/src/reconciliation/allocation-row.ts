@@ -1,6 +1,5 @@
 import type {
   AllocatedResources,
-  Allocation,
   AllocatedPort,
   AllocatedTaskResources,
   Job,
@@ -141,10 +140,4 @@ function grantedPorts(ports: readonly PortGrant[]): AllocatedPort[] | null {
 /** An allocation's name: `job.group[index]`. */
 export function allocationName(job: Pick<Job, "ID">, group: string, index: number): string {
   return `${job.ID}.${group}[${index}]`;
-}
-
-/** The index in an allocation's name, or -1. */
-export function nameIndex(alloc: Pick<Allocation, "Name">): number {
-  const index = Number(alloc.Name.slice(alloc.Name.lastIndexOf("[") + 1, -1));
-  return alloc.Name.endsWith("]") && Number.isInteger(index) ? index : -1;
 }

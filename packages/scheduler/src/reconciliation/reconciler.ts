@@ -1,6 +1,13 @@
 import { must } from "@steppe/shared";
-import { AllocClientStatus, type Allocation, type DesiredUpdates, type Job, type TaskGroup } from "@steppe/structs";
-import { allocationName, nameIndex } from "./allocation-row.js";
+import {
+  AllocClientStatus,
+  type Allocation,
+  type DesiredUpdates,
+  type Job,
+  nameIndex,
+  type TaskGroup,
+} from "@steppe/structs";
+import { allocationName } from "./allocation-row.js";
 import { type CanaryGroup, isCanary, separateCanaries } from "./canaries.js";
 import { type ClassifiedAllocations, isOfVersion, mayStillRun } from "./classification.js";
 import type { Rollout } from "./deployments.js";

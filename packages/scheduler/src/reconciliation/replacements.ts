@@ -1,5 +1,12 @@
-import { findGroup, type Job, keepsDisk, NodeStatus, type TaskGroup } from "@steppe/structs";
-import { nameIndex } from "./allocation-row.js";
+import {
+  findGroup,
+  groupVolumeUses,
+  type Job,
+  keepsDisk,
+  nameIndex,
+  NodeStatus,
+  type TaskGroup,
+} from "@steppe/structs";
 import { groupRolls } from "./deployments.js";
 import { type EvaluationRun, isChoice } from "../evaluation-run.js";
 import { type GroupChanges, type Placement, StopReason } from "./reconciler.js";
@@ -20,10 +27,13 @@ export function* placeAll(
     yield* placeOne(run, job, group, placement);
     if (i % PLACEMENTS_PER_SLICE === 0) yield;
   }
-  for (let left = missing; left > 0; left--) {
-    if (run.coalesceFailures(group, left)) return;
+  const lastClaimed = run.volumes.claimsOf(group).reduce((last, { AllocIndex }) => Math.max(last, AllocIndex), -1);
+  for (let left = missing, index = -1; left > 0; left--) {
+    if (index >= lastClaimed && run.coalesceFailures(group, left)) return;
     if (run.turnIsOver) return run.leave(group, left);
-    yield* placeOne(run, job, group, nextMissing());
+    const placement = nextMissing();
+    index = nameIndex({ Name: placement.name });
+    yield* placeOne(run, job, group, placement);
     if (left % PLACEMENTS_PER_SLICE === 0) yield;
   }
 }
@@ -47,7 +57,12 @@ function* placeOne(
   const running = previous !== null && GIVES_WAY.has(cause) && previous.ClientStatus !== "failed";
   // A draining node's deadline does not wait for room elsewhere, an update does.
   const leaves = running && cause === "migrate";
-  if (run.coalesceFailures(group, 1)) {
+  const index = Math.max(nameIndex({ Name: name }), 0);
+  const uses = groupVolumeUses(group, index);
+  const claim = uses.map((use) => run.volumes.claim(group, index, use)).find((each) => each !== undefined);
+  // One database that waits for its node must not hold up the others.
+  const alone = claim !== undefined || (previous !== null && uses.some(({ request }) => request.PerAlloc));
+  if (!alone && run.coalesceFailures(group, 1)) {
     if (leaves) run.builder.stop({ alloc: previous, reason: StopReason.migrating });
     return;
   }
@@ -55,12 +70,12 @@ function* placeOne(
   const penalized = previous && reschedules(placement) ? penalizedNodes(previous) : NO_PENALTY;
   const chosen = yield* run.placer(job, group).choose({
     penalized,
-    preferred: preferredNode(run, group, placement),
-    index: Math.max(nameIndex({ Name: name }), 0),
+    preferred: claim ? run.view.get("nodes", claim.NodeID) : preferredNode(run, group, placement),
+    index,
   });
   const outcome = isChoice(chosen) ? run.withinQuota(job, group, chosen) : chosen;
   if (!isChoice(outcome)) {
-    run.fail(group, outcome);
+    run.fail(group, outcome, index, alone);
     if (leaves) run.builder.stop({ alloc: previous, reason: StopReason.migrating });
     else if (running) run.retain(previous);
     return;
@@ -103,10 +118,9 @@ function trackerOf(placement: Placement, group: TaskGroup, nowMs: number) {
   return previous.RescheduleTracker ?? null;
 }
 
-/** A sticky disk or volume is worth going back to the node that has it. */
+/** A sticky disk is worth going back to the node that has it. */
 function preferredNode(run: EvaluationRun, group: TaskGroup, { previous }: Placement) {
-  const returns = keepsDisk(group) || Object.values(group.Volumes ?? {}).some(({ Sticky }) => Sticky);
-  if (!previous || !returns) return undefined;
+  if (!previous || !keepsDisk(group)) return undefined;
   const node = run.view.get("nodes", previous.NodeID);
   return node?.Status === NodeStatus.ready ? node : undefined;
 }

@@ -62,6 +62,7 @@ export const COMMAND_IDS = {
   84: "variableLockRelease",
   85: "hostVolumeUpsert",
   86: "hostVolumeDelete",
+  87: "volumeClaimDelete",
   100: "keyValueSet",
   101: "keyValueDelete",
   102: "transaction",

@@ -60,7 +60,7 @@ import {
   variableRekey,
   variableSet,
 } from "./cluster/variables.js";
-import { hostVolumeDelete, hostVolumeUpsert } from "./cluster/host-volumes.js";
+import { hostVolumeDelete, hostVolumeUpsert, volumeClaimDelete } from "./cluster/host-volumes.js";
 import { namespaceDelete, namespaceUpsert, nodePoolDelete, nodePoolUpsert } from "./cluster/namespaces.js";
 import { nodeDelete, nodeDrain, nodeEligibility, nodeRegister, nodeStatusUpdate } from "./cluster/nodes.js";
 import { metaSet, noop, reconcileSummaries, schedulerConfigSet } from "./cluster/operator.js";
@@ -134,6 +134,7 @@ export const commands = {
   bindingRuleDelete,
   hostVolumeUpsert,
   hostVolumeDelete,
+  volumeClaimDelete,
   oneTimeTokenUpsert,
   oneTimeTokenExchange,
   aclExpire,

@@ -11,6 +11,7 @@ import {
 import { errors } from "../../errors.js";
 import { type Evaluation, type Job, jobKey, type JobSubmission, versionKey } from "../../rows.js";
 import type { Txn } from "../../txn.js";
+import { deleteVolumeClaims } from "../../volume-claims.js";
 import { command } from "../command.js";
 import { putEvaluations } from "./evaluations.js";
 import { deleteVersions, supersedeVersion } from "./job-versions.js";
@@ -130,7 +131,7 @@ export const jobDeregister = command<JobDeregisterPayload, JobWriteResult>({
     const existing = txn.get("jobs", jobKey(namespace, jobID));
     // Deleting what is not there has succeeded.
     if (!existing) return { index: txn.index, jobModifyIndex: 0, evalCreateIndex: 0 };
-    if (purge) deleteJob(txn, existing);
+    if (purge) deleteJob(txn, existing, "purge");
     else syncScalingPolicies(txn, existing, txn.put("jobs", stoppedJob(existing, txn.index, submitTimeNs)));
     if (evaluation) {
       evaluation.JobModifyIndex = txn.index;
@@ -150,7 +151,8 @@ function stoppedJob(job: Job, index: number, submitTimeNs: number): Job {
 }
 
 /** Deletes a job and what is only about it; its allocations and evaluations remain until they are collected. */
-function deleteJob(txn: Txn, job: Job): void {
+function deleteJob(txn: Txn, job: Job, cause: "purge" | "collection"): void {
+  deleteVolumeClaims(txn, job, cause);
   deleteVersions(txn, job);
   txn.delete("jobSubmissions", versionKey(job.Namespace, job.ID, job.Version));
   syncScalingPolicies(txn, job, undefined);
@@ -169,7 +171,7 @@ export const jobsGarbageCollect = command<JobsGarbageCollectPayload, { index: nu
     for (const { namespace, jobID } of jobs) {
       const job = txn.get("jobs", jobKey(namespace, jobID));
       if (job?.Status !== JobStatus.dead) continue;
-      deleteJob(txn, job);
+      deleteJob(txn, job, "collection");
       count++;
     }
     return { index: txn.index, count };

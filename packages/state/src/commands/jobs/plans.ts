@@ -2,6 +2,7 @@ import type { AllocationChange, Deployment, DeploymentStatusUpdate, Evaluation }
 import { jobOfVersion } from "../../row-codec.js";
 import type { Allocation } from "../../rows.js";
 import type { Txn } from "../../txn.js";
+import { recordVolumeClaims } from "../../volume-claims.js";
 import { command } from "../command.js";
 import { updateDeploymentStatus } from "./deployments.js";
 import { putEvaluations } from "./evaluations.js";
@@ -34,6 +35,8 @@ export interface PlanApplyPayload {
   plans: PlanPayload[];
   /** When deployments got their new status. */
   nowNs?: number;
+  /** Whether the claims on sticky volumes are stored. */
+  claimVolumes?: boolean;
 }
 
 export interface PlanApplyResult {
@@ -58,14 +61,19 @@ function withoutRepetition(allocs: readonly PlacedAllocation[]): object {
 }
 
 export const planApply = command<PlanApplyPayload, PlanApplyResult>({
-  later: { nowNs: 2 },
-  encode: ({ plans, nowNs }) => ({
+  later: { nowNs: 2, claimVolumes: 3 },
+  encode: ({ plans, nowNs, claimVolumes }) => ({
     nowNs,
+    claimVolumes,
     plans: plans.map((plan) => ({ ...plan, ...withoutRepetition(plan.allocsPlaced) })),
   }),
-  apply: (txn, { plans, nowNs }) => {
+  apply: (txn, { plans, nowNs, claimVolumes }) => {
     const skippedAllocIDs: string[] = [];
-    for (const plan of plans) applyPlan(txn, plan, skippedAllocIDs, nowNs);
+    for (const plan of plans) {
+      applyPlan(txn, plan, skippedAllocIDs, nowNs);
+      const evaluation = claimVolumes ? txn.get("evaluations", plan.evalID) : undefined;
+      if (evaluation) recordVolumeClaims(txn, evaluation.Namespace, evaluation.JobID);
+    }
     return { index: txn.index, skippedAllocIDs };
   },
 });

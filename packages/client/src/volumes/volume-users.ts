@@ -1,0 +1,36 @@
+import { type Allocation, contendedVolume, type Node, volumeUses } from "@steppe/structs";
+
+/** An allocation of this node, as far as volumes are concerned. */
+export interface VolumeUser {
+  readonly allocation: Allocation;
+  /** No task runs and none will. */
+  readonly terminal: boolean;
+  readonly done: Promise<void>;
+}
+
+/**
+ * An allocation that must end before this one may write to its volumes. The servers give a volume away as soon as its writer
+ * is told to stop, or is lost; only the node knows when the process has exited. Waiting only for older allocations rules out
+ * a cycle.
+ */
+export function earlierWriter(
+  allocation: Allocation,
+  node: Node,
+  users: Iterable<VolumeUser>,
+): { volume: string; user: VolumeUser } | undefined {
+  const uses = volumeUses(allocation);
+  if (uses.length === 0) return undefined;
+  for (const user of users) {
+    if (user.terminal || user.allocation.CreateIndex >= allocation.CreateIndex) continue;
+    const volume = contendedVolume(node, uses, volumeUses(user.allocation));
+    if (volume !== undefined) return { volume, user };
+  }
+  return undefined;
+}
+
+/** The IDs of allocations that have a volume and have not ended. */
+export function usersOfVolume(name: string, users: Iterable<VolumeUser>): string[] {
+  return [...users]
+    .filter(({ terminal, allocation }) => !terminal && volumeUses(allocation).some((use) => use.name === name))
+    .map(({ allocation }) => allocation.ID);
+}

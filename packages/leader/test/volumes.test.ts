@@ -1,0 +1,64 @@
+import { expect, test } from "@jest/globals";
+import { UsageCache } from "@steppe/scheduler";
+import type { Evaluation, Job } from "@steppe/structs";
+
+import { run } from "../../scheduler/test/fixtures.js";
+import { makeVolume, volumeJob } from "../../scheduler/test/volume-fixtures.js";
+import { ManualClock } from "../../shared/test/manual-clock.js";
+import { BlockedEvaluations } from "../src/blocked-evaluations.js";
+import type { EvaluationBroker } from "../src/evaluation-broker.js";
+import { PlanApplier } from "../src/plan-applier.js";
+import { TestLeader } from "./fixtures.js";
+
+function setUp(nodes: number, leader = new TestLeader()) {
+  const volumes = Array.from({ length: nodes }, () => {
+    const ID = leader.random.uuid();
+    const { volume, HostVolumes } = makeVolume(leader.random.uuid(), ID);
+    leader.applyNow("hostVolumeUpsert", { volume });
+    leader.addNode({ ID, HostVolumes });
+    return volume;
+  });
+  const plan = (job: Job) => {
+    const evaluation = leader.register(job);
+    return run(leader.state.snapshotView(), evaluation, { nowMs: leader.clock.nowMs(), random: leader.random });
+  };
+  return { leader, volumes, plan, applier: new PlanApplier(leader, new UsageCache()) };
+}
+
+test("plans that were made on the same state do not share a single-writer volume", async () => {
+  const { leader, applier, plan } = setUp(150);
+  const jobs = ["single-writer", "single-writer", "writer"].map((mode, i) =>
+    volumeJob(mode, {}, { id: `job-${i}`, count: 150, cpu: 1 }),
+  );
+  const outcomes = await Promise.all(jobs.map(plan).map((result) => applier.apply(result)));
+  expect(outcomes).toEqual(["applied", "partial", "partial"]);
+  expect(jobs.map((job) => leader.live(job).length)).toEqual([150, 0, 0]);
+});
+
+test("a plan is refused if the deletion of its volume began after it was made", async () => {
+  const { leader, volumes, applier, plan } = setUp(1);
+  const result = plan(volumeJob(""));
+  leader.applyNow("hostVolumeUpsert", { volume: { ...volumes[0]!, State: "deleting" } });
+  expect(await applier.apply(result)).toBe("partial");
+  expect(leader.state.count("allocations")).toBe(0);
+});
+
+test("a blocked evaluation wakes when a claim is deleted, and when a volume changes", async () => {
+  const clock = new ManualClock();
+  const { leader, volumes, applier, plan } = setUp(1, new TestLeader(clock));
+  await applier.apply(plan(volumeJob("single-writer", { Sticky: true }, { count: 2 })));
+  const woken: Evaluation[] = [];
+  const broker = { enqueue: (evaluation: Evaluation) => woken.push(evaluation) } as unknown as EvaluationBroker;
+  const blocked = new BlockedEvaluations(leader, broker);
+  blocked.start();
+  leader.state.subscribe((changes, index) => blocked.observe(changes, index));
+  woken.length = 0;
+  const [claim] = leader.state.scan("volumeClaims");
+  leader.applyNow("volumeClaimDelete", { id: claim!.ID });
+  await clock.advance(100);
+  expect(woken).toHaveLength(1);
+  leader.applyNow("hostVolumeUpsert", { volume: { ...volumes[0]!, RequestedCapabilities: null } });
+  await clock.advance(100);
+  expect(woken).toHaveLength(2);
+  blocked.stop();
+});

@@ -1,0 +1,125 @@
+import { claimSlot, type ReadView, volumeClaimsOf } from "@steppe/state";
+import {
+  admitsRequest,
+  type Allocation,
+  contendedVolume,
+  HostVolumeState,
+  type Job,
+  type Node,
+  nodeVolume,
+  type TaskGroup,
+  terminalStatus,
+  type VolumeClaim,
+  volumeName,
+  type VolumeUse,
+  volumeUses,
+  writesAlone,
+} from "@steppe/structs";
+
+/** Why a node's volume does not suit a request, whoever else uses it; null if it does. */
+export function volumeUnfit(
+  view: ReadView,
+  node: Node,
+  namespace: string,
+  { name, request }: VolumeUse,
+): string | null {
+  const volume = nodeVolume(node, name);
+  if (!volume) return "not on this node";
+  if (volume.ReadOnly && !request.ReadOnly) return "read-only";
+  const row = volume.ID ? view.get("hostVolumes", volume.ID) : undefined;
+  if (!row) return null;
+  if (row.Namespace !== namespace) return "belongs to another namespace";
+  if (row.State === HostVolumeState.deleting) return "is being deleted";
+  if (admitsRequest(row, request)) return null;
+  const offered = (row.RequestedCapabilities ?? []).map((each) => `${each.AccessMode} as ${each.AttachmentMode}`);
+  return `allows only ${offered.join(", ")}`;
+}
+
+/** A volume that another allocation writes to, where one of the two must be the only writer. */
+export interface VolumeContention {
+  readonly reason: string;
+  readonly holder: Allocation;
+}
+
+/** The first of a node's allocations that excludes these uses. */
+export function volumeContention(
+  node: Node,
+  uses: readonly VolumeUse[],
+  others: Iterable<Allocation>,
+): VolumeContention | undefined {
+  for (const holder of others) {
+    const name = contendedVolume(node, uses, volumeUses(holder));
+    if (name !== undefined) return { reason: `host volume ${name} allows one writer`, holder };
+  }
+  return undefined;
+}
+
+/** The volumes that one evaluation's job has claimed, and the users of volumes as its plan would leave them. */
+export class VolumeUsage {
+  readonly #view: ReadView;
+  readonly #job: Job | undefined;
+  readonly #stops: (alloc: Allocation) => boolean;
+  readonly #placed = new Map<string, Allocation[]>();
+  #claims: ReadonlyMap<string, VolumeClaim> | undefined;
+
+  /** `stops` tells whether the plan stops an allocation. */
+  constructor(view: ReadView, job: Job | undefined, stops: (alloc: Allocation) => boolean) {
+    this.#view = view;
+    this.#job = job;
+    this.#stops = stops;
+  }
+
+  /** The claims that bind allocations of the group to nodes. */
+  claimsOf(group: TaskGroup): VolumeClaim[] {
+    const sticky = Object.values(group.Volumes ?? {}).filter(({ Sticky }) => Sticky);
+    if (sticky.length === 0) return [];
+    return [...this.#allClaims().values()].filter(
+      ({ Released, TaskGroupName, VolumeName, AllocIndex }) =>
+        !Released && TaskGroupName === group.Name && sticky.some((each) => volumeName(each, AllocIndex) === VolumeName),
+    );
+  }
+
+  claim(group: TaskGroup, index: number, { name, request }: VolumeUse): VolumeClaim | undefined {
+    const claim = request.Sticky ? this.#allClaims().get(claimSlot(group.Name, index, name)) : undefined;
+    return claim?.Released ? undefined : claim;
+  }
+
+  /**
+   * Whether claims let the allocation with that index take the node's volume. An index without a claim must not take a
+   * single-writer volume that another index has claimed: it would start on that data, and lock its owner out.
+   */
+  claimAllows(group: TaskGroup, index: number, use: VolumeUse, node: Node): boolean {
+    const own = this.claim(group, index, use);
+    if (own) return own.NodeID === node.ID;
+    if (!writesAlone(use.request) || !nodeVolume(node, use.name)?.ID) return true;
+    return !this.#view
+      .byIndex("volumeClaims", "byNode", node.ID)
+      .some(
+        (other) =>
+          other.VolumeName === use.name &&
+          other.TaskGroupName === group.Name &&
+          !other.Released &&
+          other === this.#allClaims().get(claimSlot(group.Name, other.AllocIndex, use.name)),
+      );
+  }
+
+  /** An allocation that is told to stop no longer counts: the node agent lets its successor wait for its end. */
+  contention(node: Node, uses: readonly VolumeUse[]): VolumeContention | undefined {
+    if (uses.every(({ name, request }) => request.ReadOnly || !nodeVolume(node, name)?.ID)) return undefined;
+    const present = this.#view
+      .byIndex("allocations", "byNode", node.ID)
+      .filter((alloc) => !terminalStatus(alloc) && !this.#stops(alloc));
+    return volumeContention(node, uses, [...present, ...(this.#placed.get(node.ID) ?? [])]);
+  }
+
+  place(alloc: Allocation): void {
+    if (volumeUses(alloc).length === 0) return;
+    const placed = this.#placed.get(alloc.NodeID);
+    if (placed) placed.push(alloc);
+    else this.#placed.set(alloc.NodeID, [alloc]);
+  }
+
+  #allClaims(): ReadonlyMap<string, VolumeClaim> {
+    return (this.#claims ??= this.#job ? volumeClaimsOf(this.#view, this.#job) : new Map());
+  }
+}
