@@ -10,7 +10,7 @@ import { type RunnerContext } from "./allocations/allocation-runner.js";
 import { AllocationSet } from "./allocations/allocation-set.js";
 import { artifactSettings } from "./artifacts/settings.js";
 import { AssignmentWatch } from "./servers/assignment-watch.js";
-import type { ClientConfig } from "./config.js";
+import { type ClientConfig, inheritedVariables } from "./config.js";
 import { DisconnectGuard } from "./servers/disconnect-guard.js";
 import { DiskGuard } from "./node/disk-guard.js";
 import { DriverWatch } from "./node/driver-watch.js";
@@ -317,7 +317,7 @@ class NodeAgent implements Client {
       artifacts: artifactSettings(config),
       templates: templateSettings(config, this.#options.sockaddr),
       maxKillTimeoutMs: settings.max_kill_timeout,
-      hostVariables: process.env,
+      hostVariables: inheritedVariables(config, process.env),
       registerServices: (id, rows) => services.set(id, rows),
       store,
       rotator,

@@ -35,3 +35,9 @@ export function driverEnabled(config: ClientConfig, driver: string): boolean | u
   const fromOptions = config.options?.[`driver.${driver}.enable`];
   return fromOptions === undefined ? undefined : fromOptions === "true" || fromOptions === "1";
 }
+
+/** The agent's environment without the variables that the option `env.denylist` names. */
+export function inheritedVariables({ options }: ClientConfig, variables: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  const denied = options?.["env.denylist"]?.split(",").map((name) => name.trim());
+  return denied ? Object.fromEntries(Object.entries(variables).filter(([name]) => !denied.includes(name))) : variables;
+}

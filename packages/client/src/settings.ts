@@ -17,12 +17,12 @@ import {
 const WITHOUT_SUCH = "there is no such setting here";
 const ONE_FORMAT = "templates ask their agent's own servers";
 
-const wait = (about: string) =>
+const wait = (about: string, longest: string) =>
   block(
     {
       enabled: toggle(true, "`false`: no wait"),
       min: duration(undefined, "The shortest", { otherwise: "0s" }),
-      max: duration(undefined, "The longest", { otherwise: "any" }),
+      max: duration(undefined, "The longest", { otherwise: longest }),
     },
     about,
   );
@@ -49,16 +49,16 @@ const ARTIFACT = block({
   decompression_limit_file_count: integer(0, "The most files in an archive; 0 is any number", { minimum: 0 }),
   set_environment_variables: text("", "The agent's environment variables that downloads can use, separated by commas"),
   allowed_directories: texts([], "The node's directories that jobs can copy from"),
-  disable_filesystem_isolation: unused("toggle", "downloads write into the task's directory alone", { quiet: true }),
-  disable_artifact_inspection: unused("toggle", "what is unpacked is always inspected", { quiet: true }),
+  disable_filesystem_isolation: unused("toggle", "downloads write into the task's directory alone"),
+  disable_artifact_inspection: unused("toggle", "what is unpacked is always inspected"),
   filesystem_isolation_extra_paths: unused("texts", WITHOUT_SUCH),
 });
 
 const TEMPLATE = block({
   function_denylist: texts([], "Functions that templates cannot call"),
   disable_file_sandbox: toggle(false, "Let `file` read any file of the node"),
-  wait: wait("How long templates without `wait` collect changes"),
-  wait_bounds: wait("The limits for a job's own `wait`"),
+  wait: wait("How long templates without `wait` collect changes", "four times `min`"),
+  wait_bounds: wait("The limits for a job's own `wait`", "any"),
   block_query_wait: duration("1m", "How long a query to the servers waits for changes"),
   max_stale: unused("duration", ONE_FORMAT),
   consul_retry: unused("anything", ONE_FORMAT),
@@ -73,7 +73,7 @@ export const CLIENT = block({
   server_join: block({
     retry_join: texts([], "The same as `servers`", { addresses: true }),
     start_join: texts([], "The same as `servers`", { addresses: true }),
-    retry_interval: unused("duration", "a node tries its servers again after seconds", { quiet: true }),
+    retry_interval: unused("duration", "a node tries its servers again after seconds"),
     retry_max: unused("integer", WITHOUT_SUCH),
   }),
   state_dir: text("", "The directory for the node's state", { otherwise: "`client` in `data_dir`" }),
@@ -108,7 +108,7 @@ export const CLIENT = block({
   gc_inode_usage_threshold: decimal(70, "The same for inodes"),
   gc_max_allocs: integer(50, "Finished allocations to keep on disk", { minimum: 0 }),
   gc_parallel_destroys: unused("integer", WITHOUT_SUCH),
-  no_host_uuid: unused("toggle", "a node's ID is always its own, not the machine's", { quiet: true }),
+  no_host_uuid: unused("toggle", "a node's ID is always its own, not the machine's", { always: true }),
   host_volume: named(
     block(
       {
@@ -155,7 +155,7 @@ export const CLIENT = block({
   }),
   max_dynamic_user: unused("integer", WITHOUT_SUCH),
   min_dynamic_user: unused("integer", WITHOUT_SUCH),
-  nomad_service_discovery: unused("toggle", "the services of tasks are always registered", { quiet: true }),
+  nomad_service_discovery: unused("toggle", "the services of tasks are always registered", { always: true }),
   stop_tasks_on_shutdown: toggle(false, "Stop the tasks when the agent stops, as `-dev` does"),
   disable_remote_exec: toggle(false, "Forbid `alloc exec`"),
   drivers: unused("anything", WITHOUT_SUCH),

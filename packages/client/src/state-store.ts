@@ -22,6 +22,8 @@ export interface StoredAllocation {
   allocation: Allocation;
   tasks: Record<string, StoredTask>;
   deploymentStatus: AllocDeploymentStatus | null;
+  /** When `max_run_duration` began to count. */
+  startedAtMs?: number | undefined;
 }
 
 /** What has been made of a group's network, or is about to be: in the agent's journal from before the first step until all is taken down. */

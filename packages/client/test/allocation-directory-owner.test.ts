@@ -1,11 +1,13 @@
-import { chmod, readFile, stat } from "node:fs/promises";
+import { chmod, readFile, stat, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
 import { afterEach, expect } from "@jest/globals";
-import type { Task } from "@steppe/structs";
+import type { Artifact, Task } from "@steppe/structs";
 
 import { missingRoot, unlessMissing } from "../../../test/prerequisite.js";
 import { AllocationDirectory } from "../src/allocations/allocation-directory.js";
+import { fetchArtifact } from "../src/artifacts/index.js";
+import { artifactSettings } from "../src/artifacts/settings.js";
 import { removeTemporaryDirectories, shellTask, temporaryDirectory } from "./fixtures.js";
 
 afterEach(removeTemporaryDirectories);
@@ -28,4 +30,17 @@ unlessMissing(missingRoot).test("an allocation's directory is closed to others",
   expect(await modeOf(directory.task("two").secrets)).toBe("4321 700");
   expect(await modeOf(path.join(directory.task("two").local, "in"))).toBe("4321 644");
   expect(await readFile(path.join(directory.task("two").local, "in"), "utf8")).toBe("x");
+});
+
+unlessMissing(missingRoot).test("an artifact with chown belongs to the task's user, wherever it goes", async () => {
+  const [source, task] = [await temporaryDirectory(), await temporaryDirectory()];
+  await writeFile(path.join(source, "file"), "x");
+  const settings = artifactSettings({ artifact: { allowed_directories: [source] } });
+  const owners: number[] = [];
+  for (const Chown of [false, true]) {
+    const artifact = { GetterSource: `file://${source}/file`, GetterMode: "any", RelativeDest: "secrets", Chown };
+    await fetchArtifact(artifact as Artifact, task, settings, { uid: 4321, gid: 4321 });
+    owners.push((await stat(path.join(task, "secrets", "file"))).uid);
+  }
+  expect(owners).toEqual([0, 4321]);
 });

@@ -16,6 +16,8 @@ export class FakeServer {
   readonly updates = new Map<string, AllocClientUpdate>();
   /** IDs of the service instances that are registered. */
   readonly services = new Set<string>();
+  /** Every registration that arrived. */
+  readonly upserts: ServiceKey[] = [];
   /** Sizes of the accepted batches. */
   readonly batches: number[] = [];
   /** The next requests to these routes are answered with the status. */
@@ -123,6 +125,7 @@ export class FakeServer {
       response.end(JSON.stringify({ Index: ++this.#index }));
       this.#wake();
     } else if (route === "PUT services") {
+      this.upserts.push(...(body["Upserts"] as ServiceKey[]));
       for (const { ID } of body["Upserts"] as ServiceKey[]) this.services.add(ID);
       for (const { ID } of body["Deletes"] as ServiceKey[]) this.services.delete(ID);
       response.end(JSON.stringify({ Index: this.#index }));

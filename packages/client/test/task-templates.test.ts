@@ -145,6 +145,35 @@ describe("a task's templates", () => {
     made.stop();
   });
 
+  test("are rendered when changes pause for wait.min, or after wait.max", async () => {
+    let nowMs = 0;
+    const delays: number[] = [];
+    const after: Clock["after"] = (delayMs, fn) => {
+      // Shorter timers pace the queries.
+      if (delayMs < 4000) return systemClock.after(0, fn);
+      delays.push(delayMs);
+      return { clear: () => undefined };
+    };
+    const queries: ((value: unknown) => void)[] = [];
+    const pool = { request: () => new Promise((resolve) => queries.push(resolve)) } as unknown as ServerPool;
+    const change = async (index: number) => {
+      const respond = await until(() => queries.shift(), "a query");
+      respond({ data: { Items: { b: String(index) } }, index });
+    };
+    const template = { EmbeddedTmpl: '{{ with nomadVar "a" }}{{ .b }}{{ end }}', Wait: { Min: 7e9, Max: 12e9 } };
+    const clock = { ...systemClock, monotonicMs: () => nowMs, after };
+    const { made, renderAll } = await prepareWith({ clock, pool }, template);
+    await Promise.all([renderAll(), change(1)]);
+    for (const atMs of [1000, 2000, 9000]) {
+      nowMs = atMs;
+      const before = delays.length;
+      await change(atMs);
+      await until(() => delays.length > before, "a timer");
+    }
+    made.stop();
+    expect(delays).toEqual([7000, 7000, 4000]);
+  });
+
   test("what is wrong with one is told with its line", async () => {
     const { renderAll } = await prepare({ EmbeddedTmpl: "\n{{ nope }}" });
     await expect(renderAll()).rejects.toThrow('template: line 2: function "nope" not defined');

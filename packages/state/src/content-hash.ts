@@ -85,6 +85,7 @@ export function* hashState(tables: TableSet): Generator<void, string> {
   const whole = new ContentHash();
   whole.value(tables.tableIndexes());
   for (const name of tableNames) {
+    if (tables.tables[name].spec.addedLater && tables.count(name) === 0) continue;
     whole.text(name);
     for (const [key, row] of tables.tables[name].rows.entries()) {
       const { low, high } = rowHash(tables, name, row);

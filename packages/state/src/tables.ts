@@ -93,6 +93,8 @@ export interface TableSpec<Row, Indexes extends string = string> {
   readonly persisted?: (row: Row) => unknown;
   /** How many of its last changes are kept in memory, for `StateStore.changesSince`; none unless told. */
   readonly changesKept?: number;
+  /** Older servers lack the table. While it is empty it is no part of the state's hash, so that theirs is the same. */
+  readonly addedLater?: true;
 }
 
 /** Of tables that people look at as lists. At forty changes a second these are three minutes. */
@@ -104,7 +106,7 @@ const table = <Row, Indexes extends string = never>(
   name: string,
   key: (row: Row) => string,
   indexes: Record<Indexes, IndexSpec<Row>>,
-  options: Pick<Partial<TableSpec<Row>>, "stamped" | "persisted" | "changesKept"> = {},
+  options: Pick<Partial<TableSpec<Row>>, "stamped" | "persisted" | "changesKept" | "addedLater"> = {},
 ): TableSpec<Row, Indexes> => ({ name, key, indexes, stamped: true, ...options });
 
 const byJob = { value: (row: { Namespace: string; JobID: string }) => jobKey(row.Namespace, row.JobID), fixed: true };
@@ -246,7 +248,7 @@ export const tables = {
     "volumeClaims",
     (row: VolumeClaim) => row.ID,
     { byJob, byNode: { value: (row: VolumeClaim) => row.NodeID } },
-    { changesKept: CHANGES_KEPT },
+    { changesKept: CHANGES_KEPT, addedLater: true },
   ),
   consulPolicies: table("consulPolicies", (row: ConsulPolicy) => row.ID, {
     byName: { value: (row: ConsulPolicy) => row.Name, unique: true },

@@ -1,5 +1,5 @@
 import type { Static } from "@sinclair/typebox";
-import { int, list, map, omit, str, struct, uint } from "./schema.js";
+import { bool, int, list, map, omit, ptr, str, struct, uint } from "./schema.js";
 
 /** What a check of a service has found: `Status` is `passing`, `warning`, `critical` or `pending`. */
 export const RegisteredCheckSchema = struct("RegisteredCheck", {
@@ -8,6 +8,7 @@ export const RegisteredCheckSchema = struct("RegisteredCheck", {
   Type: str(),
   Status: str(),
   Output: str(),
+  Notes: omit(str()),
 });
 export interface RegisteredCheck extends Static<typeof RegisteredCheckSchema> {}
 
@@ -28,6 +29,10 @@ export const ServiceRegistrationSchema = struct("ServiceRegistration", {
   /** Which catalog shows it: `nomad` or `consul`. Not answered by Nomad's API, like what follows. */
   Provider: omit(str()),
   Meta: omit(map(str())),
+  Weights: omit(ptr(struct("ServiceWeights", { Passing: int(1), Warning: int(1) }))),
+  /** `HOST` or `HOST:PORT`, by tag. */
+  TaggedAddresses: omit(map(str())),
+  EnableTagOverride: omit(bool()),
   Checks: omit(list(RegisteredCheckSchema)),
 });
 export interface ServiceRegistration extends Static<typeof ServiceRegistrationSchema> {}
@@ -42,8 +47,9 @@ export const ServiceUpdateRequestSchema = struct("ServiceUpdateRequest", {
 });
 
 /** An instance as Nomad's API shows it: Consul's catalog has the rest. */
-export function shownService(row: ServiceRegistration): Omit<ServiceRegistration, "Provider" | "Meta" | "Checks"> {
-  const { Provider: _provider, Meta: _meta, Checks: _checks, ...rest } = row;
+export function shownService(row: ServiceRegistration): ServiceRegistration {
+  const { Provider: _, Meta: _meta, Checks: _checks, Weights: _weights, ...own } = row;
+  const { TaggedAddresses: _addresses, EnableTagOverride: _override, ...rest } = own;
   return rest;
 }
 

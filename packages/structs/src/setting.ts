@@ -17,8 +17,8 @@ export interface SettingNotes {
   readonly addresses?: true;
   /** It is accepted and does nothing: what there is instead. */
   readonly instead?: string;
-  /** It does nothing, and nobody misses it: the log does not tell. */
-  readonly quiet?: true;
+  /** The value of such a setting that says what the agent does anyway, and gives no warning; off, empty or 0 unless told. */
+  readonly always?: unknown;
 }
 
 /** One setting: how it is written in a file, and what the agent reads in its place. */
@@ -178,11 +178,11 @@ const UNUSED = {
   toggle: Type.Boolean(),
 };
 
-/** A setting of Nomad's that does nothing here. The log tells what there is instead, unless nobody misses it. */
+/** A setting of Nomad's that does nothing here. The log tells what there is instead. */
 export function unused<Kind extends keyof typeof UNUSED>(
   kind: Kind,
   instead: string,
-  notes: Pick<SettingNotes, "quiet"> = {},
+  notes: Pick<SettingNotes, "always"> = {},
 ): Setting<Static<(typeof UNUSED)[Kind]>, unknown> {
   return { ...UNUSED[kind], about: "", instead, ...notes, settle: (written: unknown) => written };
 }

@@ -7,6 +7,7 @@ import type { TaskGroup } from "./task-group.js";
 import { validateTask } from "./validate-task.js";
 import { validateConstraints } from "./validate-constraint.js";
 import { NAME_CHARACTERS_MAX, nest } from "./validate-text.js";
+import { volumeWarnings } from "./volume-warnings.js";
 
 /** How many allocations a group may ask for, and how many canaries. */
 export const COUNT_MAX = 1_000_000;
@@ -229,9 +230,7 @@ export function groupWarnings(job: Job, group: TaskGroup): string[] {
       "task network resources have been deprecated as of Nomad 0.12.0. Please configure networking via group network block.",
     );
   }
-  for (const { Name, Type } of Object.values(group.Volumes ?? {})) {
-    if (Type === "csi") warnings.push(`volume "${Name}" is of type csi, which no node has: use a host volume`);
-  }
+  for (const warning of volumeWarnings(job, group)) warnings.push(warning);
   for (const { Name, Vault } of group.Tasks) {
     if (Vault) warnings.push(`the vault block of task "${Name}" has no effect: keep its secrets in variables`);
   }

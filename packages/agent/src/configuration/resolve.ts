@@ -286,7 +286,7 @@ function driverOptions(plugin: unknown): Record<string, string> {
 }
 
 /** The drivers' settings by the drivers' names, whichever way they were written. */
-function pluginBlocks(plugin: unknown): Record<string, { config: Record<string, unknown> }> {
+export function pluginBlocks(plugin: unknown): Record<string, { config: Record<string, unknown> }> {
   const named = blocks(plugin).flatMap((entry) => Object.entries(entry));
   const settings: Record<string, { config: Record<string, unknown> }> = {};
   for (const [driver, body] of named) {

@@ -1,18 +1,8 @@
-import { readdirSync, readFileSync } from "node:fs";
-import { join } from "node:path";
-import { fileURLToPath } from "node:url";
-
 import { expect, test } from "@jest/globals";
 import type { Setting } from "@steppe/structs/setting";
 
-import { resolveConfiguration, SETTINGS } from "../../src/configuration/index.js";
+import { configurationWarnings, resolveConfiguration, SETTINGS } from "../../src/configuration/index.js";
 import { describeConfiguration } from "../../src/description.js";
-
-const PACKAGES = fileURLToPath(new URL("../../../", import.meta.url));
-/** `gc_interval: duration(`: the table itself. */
-const ROW = /^\s*[a-z_]+: \w+\(/gm;
-/** Handed on as it is. */
-const READ_WHOLE = /^(autopilot|server\.default_scheduler_config)\./;
 
 function* settings(block: Setting, path: readonly string[] = []): Iterable<{ name: string; row: Setting }> {
   const { properties, patternProperties = {} } = block as Record<string, Record<string, Setting> | undefined>;
@@ -22,23 +12,38 @@ function* settings(block: Setting, path: readonly string[] = []): Iterable<{ nam
   else for (const [name, row] of Object.entries(properties)) yield* settings(row, [...path, name]);
 }
 
-test("every setting is read, and says what it does", () => {
-  const sources = ["agent", "client", "controller", "consul", "leader", "nomad"].flatMap((name) => {
-    const directory = join(PACKAGES, name, "src");
-    return readdirSync(directory, { recursive: true, encoding: "utf8" })
-      .filter((file) => file.endsWith(".ts"))
-      .map((file) => readFileSync(join(directory, file), "utf8"));
-  });
-  const words = new Set(sources.join("\n").replace(ROW, "").match(/\w+/g));
-  const faults = [...settings(SETTINGS)].flatMap(({ name, row }) => {
-    if (row.instead !== undefined) return [];
-    const isRead = READ_WHOLE.test(name) || words.has(name.split(".").at(-1) ?? "");
-    return [
-      ...(isRead ? [] : [`${name} is read by nobody: read it, or write unused(TYPE, "what there is instead")`]),
-      ...(row.about === "" ? [`${name} does not say what it does: give its row a text`] : []),
-    ];
-  });
-  expect(faults).toEqual([]);
+// test/specification/fields-are-read.test.ts checks that each of them is read.
+test("every setting says what it does, or what there is instead", () => {
+  const silent = [...settings(SETTINGS)].filter(({ row }) => row.about === "" && row.instead === undefined);
+  expect(silent.map(({ name }) => name)).toEqual([]);
+  expect([...settings(SETTINGS)].filter(({ row }) => /no effect/i.test(row.about))).toEqual([]);
+});
+
+test("every setting without effect gives a warning, unless its value is what the agent does anyway", () => {
+  const examples: Record<string, unknown> = { boolean: true, integer: 7, number: 7, string: "1s", array: ["x"] };
+  const unused = [...settings(SETTINGS)].filter(({ row }) => row.instead !== undefined);
+  expect(unused.length).toBeGreaterThan(60);
+  for (const { name, row } of unused) {
+    const warnings = (value: unknown) =>
+      configurationWarnings(name.split(".").reduceRight((inner, key) => ({ [key]: inner }), value) as object);
+    const value = row.always === true ? false : (examples[row["type"] as string] ?? { key: "value" });
+    expect(warnings(value)).toEqual([expect.stringContaining(name)]);
+    expect(warnings(row.always ?? false)).toEqual([]);
+  }
+});
+
+test.each([
+  [{ ui: { enabled: false } }, "ui has no effect"],
+  [{ client: { options: { "driver.whitelist": "docker" } } }, 'client.options."driver.whitelist" has no effect'],
+  [{ plugin: { "nomad-driver-podman": { config: {} } } }, 'plugin "nomad-driver-podman" has no effect'],
+  [{ plugin: { exec: { config: { no_pivot_root: true } } } }, 'no_pivot_root of plugin "exec" has no effect'],
+])("%j gives a warning", (file, warning) => {
+  expect(configurationWarnings(file)).toEqual([expect.stringContaining(warning)]);
+});
+
+test("options that drivers read give no warning", () => {
+  const keys = ["driver.raw_exec.enable", "docker.volumes.enabled", "docker.cleanup.image", "env.denylist"];
+  expect(configurationWarnings({ client: { options: Object.fromEntries(keys.map((key) => [key, "1"])) } })).toEqual([]);
 });
 
 test("agent self shows what is in force, and no secret", () => {

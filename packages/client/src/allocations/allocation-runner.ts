@@ -19,6 +19,7 @@ import { AllocationHealth, healthRules, type HealthVerdict } from "./allocation-
 import type { ArtifactSettings } from "../artifacts/settings.js";
 import { type ClientStatus, clientStatus } from "../servers/client-status.js";
 import { migrateDisk } from "./disk-migration.js";
+import { RunLimit } from "./run-limit.js";
 import { errors } from "../errors.js";
 import type { IdentitySigner } from "../servers/identity-signer.js";
 import type { LogRotator } from "../tasks/log-files.js";
@@ -29,7 +30,7 @@ import type { CheckResult } from "../services/check-runner.js";
 import type { StoredAllocation, StoredTask } from "../state-store.js";
 import type { TaskApiOptions } from "../tasks/task-api.js";
 import * as events from "../tasks/task-events.js";
-import { type EndReason, taskOrder, type TaskPhase, taskPhase } from "../tasks/task-order.js";
+import { type EndReason, newGate, type PhaseGate, taskOrder, type TaskPhase, taskPhase } from "../tasks/task-order.js";
 import { NEW_TASK_STATE, TaskRunner } from "../tasks/task-runner.js";
 import type { TemplateSettings } from "../templates/template-settings.js";
 import { earlierWriter } from "../volumes/volume-users.js";
@@ -60,11 +61,6 @@ export interface RunnerContext extends NetworkContext {
   runners: () => Iterable<AllocationRunner>;
 }
 
-interface Turn {
-  opened: Promise<void>;
-  open: () => void;
-}
-
 /** Runs the tasks of one allocation in their order, derives its status and judges its health. */
 export class AllocationRunner {
   readonly id: string;
@@ -73,13 +69,14 @@ export class AllocationRunner {
   readonly done: Promise<void>;
   readonly #context: RunnerContext;
   readonly #tasks = new Map<string, TaskRunner>();
-  readonly #turns = new Map<TaskPhase, Turn>();
+  readonly #turns = new Map<TaskPhase, PhaseGate>();
   #allocation: Allocation;
   #group: TaskGroup | undefined;
   #deploymentStatus: AllocDeploymentStatus | null;
   #health: AllocationHealth | undefined;
   readonly #services: AllocationServices | undefined;
   readonly #network: AllocationNetwork | undefined;
+  readonly #runLimit: RunLimit;
   /** Ends what is done before the tasks begin; there only while something is. */
   #preparing: AbortController | undefined;
   #ready = false;
@@ -97,13 +94,14 @@ export class AllocationRunner {
     this.#deploymentStatus = stored?.deploymentStatus ?? allocation.DeploymentStatus ?? null;
     this.directory = new AllocationDirectory({ ...context, allocationId: allocation.ID });
     this.done = new Promise((resolve) => (this.#markDone = resolve));
+    this.#runLimit = new RunLimit(context.clock, stored?.startedAtMs, (limitNs) => this.#timeOut(limitNs));
     const network = this.#group && ownNetwork(this.#group);
     if (this.#group && network)
       this.#network = new AllocationNetwork({
         ...{ ...context, allocation, group: this.#group, network },
         resolverFile: this.directory.resolverFile,
       });
-    for (const phase of ["prestart", "main", "poststart", "poststop"] as const) this.#turns.set(phase, newTurn());
+    for (const phase of ["prestart", "main", "poststart", "poststop"] as const) this.#turns.set(phase, newGate());
     for (const task of this.#group?.Tasks ?? []) {
       // A restored allocation may have tasks that the earlier agent started and did not live to record.
       const known = stored && (stored.tasks[task.Name] ?? { state: NEW_TASK_STATE, handle: null, ended: false });
@@ -145,6 +143,7 @@ export class AllocationRunner {
   /** Begins to run. Call once; a restored allocation looks for the tasks of the earlier agent first. */
   start(): void {
     this.#watchHealth();
+    this.#limitRun();
     void this.#runTasks();
     void this.#prepare();
     if (this.#tasks.size === 0) this.#context.onChange(this);
@@ -160,6 +159,7 @@ export class AllocationRunner {
     if (allocation.DesiredTransition?.NoShutdownDelay)
       for (const task of this.#tasks.values()) task.skipShutdownDelay();
     if (this.#group && allocation.Job !== previous.Job) {
+      this.#limitRun();
       this.#services?.update(this.#group);
       this.#services?.observe(this.#states());
     }
@@ -208,6 +208,7 @@ export class AllocationRunner {
   /** Lets go of the tasks, which run on without the agent. */
   detach(): void {
     this.#detached = true;
+    this.#runLimit.stop();
     this.#preparing?.abort();
     this.#health?.stop();
     this.#services?.detach();
@@ -250,6 +251,7 @@ export class AllocationRunner {
       this.#startOver();
     }
     this.#health?.stop();
+    this.#runLimit.stop();
     if (!this.#detached) {
       this.#services?.withdraw();
       this.#context.onChange(this);
@@ -260,7 +262,7 @@ export class AllocationRunner {
 
   /** Fresh runners for all tasks; what they remember are their events and how often they were restarted. */
   #startOver(): void {
-    for (const phase of this.#turns.keys()) this.#turns.set(phase, newTurn());
+    for (const phase of this.#turns.keys()) this.#turns.set(phase, newGate());
     for (const { name, stored } of [...this.#tasks.values()]) {
       const task = this.#taskOf(name);
       const { Events, Restarts } = stored.state;
@@ -384,6 +386,7 @@ export class AllocationRunner {
     const states = this.#states();
     this.#services?.observe(states);
     this.#health?.observe(states);
+    if (this.#runLimit.startedAtMs === undefined) this.#limitRun();
     this.#coordinate();
     this.#saveProgress();
     this.#context.onChange(this);
@@ -391,7 +394,19 @@ export class AllocationRunner {
 
   #saveProgress(): void {
     const tasks = Object.fromEntries([...this.#tasks].map(([name, task]) => [name, task.stored]));
-    this.#context.store.putProgress(this.id, { tasks, deploymentStatus: this.#deploymentStatus });
+    const { startedAtMs } = this.#runLimit;
+    this.#context.store.putProgress(this.id, { tasks, deploymentStatus: this.#deploymentStatus, startedAtMs });
+  }
+
+  #limitRun(): void {
+    if (!this.#group?.MaxRunDuration) return this.#runLimit.stop();
+    if (this.#started() && !this.terminal) this.#runLimit.arm(this.#allocation.Job, this.#group);
+  }
+
+  /** The limit is for the whole allocation: poststop tasks end too, or do not start. */
+  #timeOut(limitNs: number): void {
+    for (const task of this.#tasks.values()) task.kill(events.runLimitExceeded(limitNs));
+    void this.stop();
   }
 
   /** Opens the phases whose turn has come, and ends tasks whose siblings' ends demand it. */
@@ -411,7 +426,7 @@ export class AllocationRunner {
       // Whatever has no end of its own coming goes; a poststart task may finish after the main tasks.
       if (reason?.kind === "mainDead" && definition?.Lifecycle && !definition.Lifecycle.Sidecar && task.handle)
         continue;
-      if (!this.#outlastsMains(task)) task.kill(reason && endEvent(reason));
+      if (!this.#outlastsMains(task)) task.kill(reason && events.endOfSibling(reason));
     }
   }
 
@@ -476,24 +491,7 @@ export class AllocationRunner {
     return this.#group?.Tasks.find((task) => task.Name === name);
   }
 
-  #turn(phase: TaskPhase): Turn {
-    return this.#turns.get(phase) as Turn;
-  }
-}
-
-function newTurn(): Turn {
-  let open: () => void = () => undefined;
-  const opened = new Promise<void>((resolve) => (open = resolve));
-  return { opened, open };
-}
-
-function endEvent(reason: EndReason): events.EventDraft {
-  switch (reason.kind) {
-    case "siblingFailed":
-      return events.siblingFailed(reason.task);
-    case "leaderDead":
-      return events.leaderDead();
-    case "mainDead":
-      return events.mainDead();
+  #turn(phase: TaskPhase): PhaseGate {
+    return this.#turns.get(phase) as PhaseGate;
   }
 }

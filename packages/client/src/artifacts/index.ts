@@ -14,6 +14,7 @@ import { type ArtifactSettings, artifactSettings } from "./settings.js";
 import { readSource, type Source } from "./source.js";
 import { errors } from "../errors.js";
 import { assertLeadsInside, assertReallyInside, insideOf } from "../tasks/task-files.js";
+import { giveTo, type TaskOwner } from "../tasks/task-owner.js";
 
 const SUMS_BYTES_MAX = 1024 * 1024;
 
@@ -35,6 +36,7 @@ export async function fetchArtifact(
   artifact: Artifact,
   taskDirectory: string,
   settings: ArtifactSettings = artifactSettings({}),
+  owner?: TaskOwner,
 ): Promise<void> {
   const target = insideOf(taskDirectory, artifact.RelativeDest || "local/");
   await mkdir(taskDirectory, { recursive: true });
@@ -45,6 +47,8 @@ export async function fetchArtifact(
   try {
     const source = readSource(artifact);
     const fetched = await selectPart(source, await fetchWhole(source, artifact, settings, workDirectory));
+    // Only what was fetched changes its owner, not what the destination holds already.
+    if (artifact.Chown && owner) await giveTo(owner, fetched.path);
     await place(fetched, target, artifact.GetterMode);
   } catch (error) {
     const { code } = error as { code?: string };

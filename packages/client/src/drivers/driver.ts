@@ -44,7 +44,7 @@ export interface TaskConfig {
   /** The group's own network; undefined where tasks use the machine's. */
   network?: TaskNetwork | undefined;
   /** Volumes of the node that the task is to see. */
-  mounts: readonly { hostPath: string; taskPath: string; readOnly: boolean }[];
+  mounts: readonly TaskMount[];
   namespace: string;
   jobID: string;
   jobName: string;
@@ -201,4 +201,15 @@ export interface Driver {
 /** Whether a failed start may be tried again under the restart policy. */
 export function isRecoverable(error: unknown): boolean {
   return (error as { recoverable?: unknown }).recoverable === true;
+}
+
+/** A volume of the node in a task. */
+export interface TaskMount {
+  readonly hostPath: string;
+  readonly taskPath: string;
+  readonly readOnly: boolean;
+  /** Which side sees the mounts that the other one makes below it later; neither unless told. */
+  readonly propagation?: "host-to-task" | "bidirectional" | undefined;
+  /** `z` or `Z`, as in Docker. */
+  readonly selinuxLabel?: string | undefined;
 }

@@ -94,7 +94,8 @@ export class Isolation {
     const pids = ownProcesses ? ["--pid", "--fork", "--kill-child=SIGKILL"] : [];
     const ipc = ownMemory ? ["--ipc"] : [];
     const script = this.#script(task, group, mounts, { ownProcesses, ownMemory });
-    const prefix = [unshare, "--mount", "--propagation", "private", ...ipc, ...pids, "--", "/bin/sh", "-c", script];
+    const propagation = followsHost(task) ? "slave" : "private";
+    const prefix = [unshare, "--mount", "--propagation", propagation, ...ipc, ...pids, "--", "/bin/sh", "-c", script];
     return await startSupervised(
       {
         directory: task.stateDirectory,
@@ -206,8 +207,13 @@ export class Isolation {
     }
     for (const name of ["/proc", "/dev", "/sys"]) await mountPoint(root, name);
     mounts.push({ from: shared, to: await mountPoint(root, "/alloc"), readOnly: false });
-    for (const { hostPath, taskPath, readOnly } of task.mounts)
-      mounts.push({ from: hostPath, to: await mountPoint(root, taskPath), readOnly });
+    for (const { hostPath, taskPath, readOnly, propagation } of task.mounts)
+      mounts.push({
+        from: hostPath,
+        to: await mountPoint(root, taskPath),
+        readOnly,
+        follows: propagation !== undefined,
+      });
     if (task.network) mounts.push({ from: task.network.resolverFile, to: await resolverPoint(root), readOnly: true });
     else mounts.push(...(await resolverElsewhere(root, mounts)));
     return mounts;
@@ -233,6 +239,9 @@ export class Isolation {
       // All by one process: a machine starts hundreds of tasks at once.
       `printf '%s\\n' ${quoted(rows.join("\n"))} >${table}`,
       `${this.#programs.mount} --all --fstab ${table}`,
+      ...(followsHost(task) ? mounts.filter(({ follows }) => !follows) : []).map(
+        ({ to }) => `${this.#programs.mount} --make-private ${quoted(to)}`,
+      ),
       "set +e",
       '"$@"',
       "exit $?",
@@ -300,7 +309,12 @@ interface Mount {
   readonly from: string;
   readonly to: string;
   readonly readOnly: boolean;
+  /** What the node mounts below it later appears in the task. */
+  readonly follows?: boolean;
 }
+
+/** Such a task's mount namespace is a slave of the node's, and its other mounts are made private one by one. */
+const followsHost = ({ mounts }: TaskConfig): boolean => mounts.some(({ propagation }) => propagation !== undefined);
 
 /** A row of fstab(5). Places that are not there are made. */
 function row(from: string, to: string, type: string, options: string): string {

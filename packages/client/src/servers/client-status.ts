@@ -1,5 +1,7 @@
 import { AllocClientStatus, type TaskState, TaskStateName } from "@steppe/structs";
 
+import { RUN_LIMIT_EXCEEDED } from "../tasks/task-events.js";
+
 /** An allocation's status as its client sees it. */
 export interface ClientStatus {
   status: string;
@@ -7,7 +9,7 @@ export interface ClientStatus {
 }
 
 /** Derives an allocation's status from its tasks' states. One failed task fails the allocation, whatever else still runs. */
-export function clientStatus(states: Iterable<TaskState>): ClientStatus {
+export function clientStatus(states: readonly TaskState[]): ClientStatus {
   let failed = false;
   let running = false;
   let pending = false;
@@ -21,5 +23,7 @@ export function clientStatus(states: Iterable<TaskState>): ClientStatus {
   if (failed) return { status: AllocClientStatus.failed, description: "Failed tasks" };
   if (running) return { status: AllocClientStatus.running, description: "Tasks are running" };
   if (pending || !dead) return { status: AllocClientStatus.pending, description: "No tasks have started" };
-  return { status: AllocClientStatus.complete, description: "All tasks have completed" };
+  const timedOut = states.some(({ Events }) => Events?.some(({ Type }) => Type === RUN_LIMIT_EXCEEDED));
+  const description = timedOut ? "Allocation exceeded max_run_duration" : "All tasks have completed";
+  return { status: AllocClientStatus.complete, description };
 }

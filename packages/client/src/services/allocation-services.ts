@@ -157,6 +157,7 @@ export class AllocationServices {
         Status: check.state,
         // Of a healthy check there is nothing to read, and a text that changes would be written at every look.
         Output: check.state === "passing" ? "" : check.output.slice(0, 512),
+        ...(check.check.Notes ? { Notes: check.check.Notes } : {}),
       })),
     }));
     this.#options.register(rows);
@@ -192,6 +193,11 @@ export class AllocationServices {
       ModifyIndex: 0,
       Provider: service.Provider,
       Meta: meta && Object.fromEntries(Object.entries(meta).map(([key, value]) => [key, env.interpolate(value)])),
+      ...(service.Weights && { Weights: service.Weights }),
+      ...(service.TaggedAddresses && {
+        TaggedAddresses: env.interpolateValue(service.TaggedAddresses) as Record<string, string>,
+      }),
+      ...(service.EnableTagOverride && { EnableTagOverride: true }),
     };
     const checks = (service.Checks ?? []).map((check) => this.#check(service, check, row, env));
     for (const check of checks) check.start();

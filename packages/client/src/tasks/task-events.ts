@@ -2,6 +2,7 @@ import { type Clock, formatDuration, nowNs } from "@steppe/shared";
 import type { TaskEvent } from "@steppe/structs";
 
 import type { ExitResult } from "../drivers/driver.js";
+import type { EndReason } from "./task-order.js";
 
 /** How many events a task keeps; older ones are dropped first. */
 export const MAX_TASK_EVENTS = 10;
@@ -60,6 +61,13 @@ export const waitingForVolume = (volume: string, holder: string): EventDraft => 
   const message = `Waiting for allocation ${holder} to end: volume ${volume} allows one writer`;
   return { Type: "Waiting for Volume", Message: message, DisplayMessage: message };
 };
+
+export const RUN_LIMIT_EXCEEDED = "Max Run Duration Exceeded";
+
+export const runLimitExceeded = (limitNs: number): EventDraft => ({
+  Type: RUN_LIMIT_EXCEEDED,
+  DisplayMessage: `The allocation exceeded its max_run_duration of ${formatDuration(limitNs)}`,
+});
 
 export const downloadingArtifacts = (): EventDraft => ({
   Type: "Downloading Artifacts",
@@ -201,3 +209,14 @@ export const unhealthy = (message: string): EventDraft => ({
   DisplayMessage: message,
   Details: { message },
 });
+
+export function endOfSibling(reason: EndReason): EventDraft {
+  switch (reason.kind) {
+    case "siblingFailed":
+      return siblingFailed(reason.task);
+    case "leaderDead":
+      return leaderDead();
+    case "mainDead":
+      return mainDead();
+  }
+}

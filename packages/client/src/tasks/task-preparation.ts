@@ -313,7 +313,7 @@ export class TaskPreparation {
     this.#stage = "artifacts";
     for (const artifact of artifacts) {
       const interpolated = environment.interpolateValue(artifact) as Artifact;
-      await fetchArtifact(interpolated, directory.task(this.#task.Name).task, this.#options.artifacts);
+      await fetchArtifact(interpolated, directory.task(this.#task.Name).task, this.#options.artifacts, owner);
     }
     if (owner) await giveTo(owner, directory.task(this.#task.Name).local);
     await mkdir(path.dirname(marker), { recursive: true, mode: 0o700 });

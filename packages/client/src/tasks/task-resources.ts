@@ -8,7 +8,7 @@ import {
   volumeName,
 } from "@steppe/structs";
 
-import type { TaskConfig, TaskLimits } from "../drivers/driver.js";
+import type { TaskConfig, TaskLimits, TaskMount } from "../drivers/driver.js";
 import { errors } from "../errors.js";
 import { networkPorts, type TaskEnvironment } from "./task-environment.js";
 
@@ -58,10 +58,20 @@ export function hostMounts(
     const request = group.Volumes?.[mount.Volume];
     const volume = request && nodeVolume(node, volumeName(request, nameIndex(allocation)));
     if (request?.Type !== "host" || volume === undefined) throw errors.volumeMissing({ volume: mount.Volume });
+    const readOnly = mount.ReadOnly || request.ReadOnly || volume.ReadOnly;
     return {
       hostPath: volume.Path,
       taskPath: environment.interpolate(mount.Destination),
-      readOnly: mount.ReadOnly || request.ReadOnly || volume.ReadOnly,
+      readOnly,
+      propagation: propagationOf(mount.PropagationMode, readOnly),
+      // Drivers put the label into a list of mount options, so no other text may pass.
+      selinuxLabel: ["z", "Z"].includes(mount.SELinuxLabel) ? mount.SELinuxLabel : undefined,
     };
   });
+}
+
+/** A task that may only read a volume may not mount anything into it either. */
+function propagationOf(mode: string, readOnly: boolean): TaskMount["propagation"] {
+  if (mode === "bidirectional" && !readOnly) return mode;
+  return mode === "bidirectional" || mode === "host-to-task" ? "host-to-task" : undefined;
 }

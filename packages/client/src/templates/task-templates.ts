@@ -24,7 +24,7 @@ import { assertLeadsInside, assertReallyInside, insideOf, writeTaskFile } from "
 import type { TaskDirectories } from "../drivers/driver.js";
 import { type Dependency, TemplateData } from "./template-data.js";
 import { clusterFunctions, withoutDenied } from "./template-functions.js";
-import { type TemplateSettings, templateSettings, waitMs } from "./template-settings.js";
+import { type TemplateSettings, templateSettings, templateWait } from "./template-settings.js";
 
 const SOURCE_BYTES_MAX = 4 * 1024 * 1024;
 /** Changes that come together are rendered together. */
@@ -71,6 +71,8 @@ export class TaskTemplates {
   #wake: (() => void) | undefined;
   #settled = false;
   #timer: Timer | undefined;
+  /** When the changes that `#timer` waits on are rendered at the latest. */
+  #renderByMs = 0;
   #splay: Timer | undefined;
   readonly #changes = new Map<string, TaskChange>();
   #rendering: Promise<void> | undefined;
@@ -253,10 +255,14 @@ export class TaskTemplates {
   #dataChanged(): void {
     if (this.#stopped) return;
     this.#wake?.();
-    if (!this.#settled || this.#timer) return;
-    const waits = this.#options.templates.map(({ Wait: wait }) => waitMs(wait, this.#settings));
-    this.#timer = this.#options.clock.after(
-      Math.max(QUIET_MS, ...waits),
+    if (!this.#settled) return;
+    const { templates, clock } = this.#options;
+    const waits = templates.map(({ Wait: wait }) => templateWait(wait, this.#settings));
+    const nowMs = clock.monotonicMs();
+    if (!this.#timer) this.#renderByMs = nowMs + Math.max(QUIET_MS, ...waits.map(({ maxMs }) => maxMs));
+    this.#timer?.clear();
+    this.#timer = clock.after(
+      Math.max(0, Math.min(Math.max(QUIET_MS, ...waits.map(({ minMs }) => minMs)), this.#renderByMs - nowMs)),
       () => {
         this.#timer = undefined;
         this.#rendering = (this.#rendering ?? Promise.resolve()).then(() => this.#renderAgain());

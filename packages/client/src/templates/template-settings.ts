@@ -3,13 +3,22 @@ import type { Template } from "@steppe/structs";
 import type { ClientConfig } from "../config.js";
 import { CLIENT } from "../settings.js";
 
+/** A template is rendered when its data has not changed for `minMs`, or `maxMs` after the first change. */
+export interface TemplateWait {
+  readonly minMs: number;
+  readonly maxMs: number;
+}
+
+/** As in consul-template, the longest wait is four times the shortest unless it is given. */
+const completeWait = (minMs = 0, maxMs = 4 * minMs): TemplateWait => ({ minMs, maxMs: Math.max(minMs, maxMs) });
+
 /** What the node allows templates, and how often it renders them: its block `client { template }`. */
 export interface TemplateSettings {
   /** Functions that this node does not allow. */
   readonly denied: readonly string[];
   readonly readsAnyFile: boolean;
   /** How long more changes are waited for, where the template does not say. */
-  readonly waitMs: number;
+  readonly wait: TemplateWait;
   readonly waitBoundsMs: readonly [least: number, most: number];
   /** How long one question to the servers waits for news. */
   readonly queryWaitMs: number;
@@ -26,7 +35,7 @@ export function templateSettings(
   return {
     denied: settings.function_denylist,
     readsAnyFile: settings.disable_file_sandbox,
-    waitMs: wait.enabled ? (wait.min ?? 0) : 0,
+    wait: wait.enabled ? completeWait(wait.min, wait.max) : completeWait(0, 0),
     waitBoundsMs: bounds.enabled ? [bounds.min ?? 0, bounds.max ?? Infinity] : [0, Infinity],
     queryWaitMs: settings.block_query_wait,
     sockaddr:
@@ -38,8 +47,10 @@ export function templateSettings(
 }
 
 /** The template's own wait, or the node's, within the node's bounds. */
-export function waitMs(wait: Template["Wait"], settings: TemplateSettings): number {
-  const own = wait?.Min === null || wait?.Min === undefined ? settings.waitMs : wait.Min / 1e6;
+export function templateWait(wait: Template["Wait"], settings: TemplateSettings): TemplateWait {
+  const [minMs, maxMs] = [wait?.Min, wait?.Max].map((ns) => (typeof ns === "number" ? ns / 1e6 : undefined));
+  const own = wait ? completeWait(minMs ?? settings.wait.minMs, maxMs) : settings.wait;
   const [least, most] = settings.waitBoundsMs;
-  return Math.max(least, Math.min(most, own));
+  const bounded = (ms: number): number => Math.max(least, Math.min(most, ms));
+  return { minMs: bounded(own.minMs), maxMs: bounded(own.maxMs) };
 }

@@ -68,6 +68,31 @@ unlessMissing(offered.detected ? undefined : offered.description).describe("exec
     expect(await stat(path.join(task.taskDirectory, "usr", "bin")).catch(() => undefined)).toBeUndefined();
   });
 
+  test("sees what the node mounts later below a host-to-task volume, and not below a private one", async () => {
+    const run = promisify(execFile);
+    const volume = path.join(path.dirname((await prepare("")).taskDirectory), "volume");
+    const later = path.join(volume, "later");
+    await mkdir(volume);
+    await run("mount", ["-t", "tmpfs", "--make-shared", "tmpfs", volume]);
+    try {
+      await mkdir(later);
+      const mounts = [
+        { hostPath: volume, taskPath: "/follows", readOnly: false, propagation: "host-to-task" as const },
+        { hostPath: volume, taskPath: "/private", readOnly: false },
+      ];
+      const script = "echo ready; until [ -e /private/go ]; do sleep 0.02; done; echo /*/later/file";
+      const task = await prepare(script, { mounts });
+      const handle = await start(task);
+      await until(async () => (await output(task)) !== "", "the task's start");
+      await run("mount", ["-t", "tmpfs", "tmpfs", later]);
+      for (const file of ["later/file", "go"]) await writeFile(path.join(volume, file), "");
+      await handle.wait();
+      expect(await output(task)).toBe("ready\n/follows/later/file\n");
+    } finally {
+      await run("umount", ["--recursive", volume]);
+    }
+  });
+
   test("more memory than it was given ends it, and that is told", async () => {
     const script = "x=$(head -c 300000000 /dev/zero | tr '\\0' x); echo ${#x}";
     const task = await prepare(script, {

@@ -129,11 +129,16 @@ export class JobServices {
     const { state, config } = this.#context;
     const node = state.get("nodes", row.NodeID);
     if (node === undefined) return undefined;
+    // With enable_tag_override, the tags that others have set in the catalog stay.
+    const known = row.EnableTagOverride
+      ? state.get("catalogServices", catalogServiceKey(node.Name, row.ID))
+      : undefined;
+    const tagged = known ? { ...row, Tags: known.ServiceTags } : row;
     return {
       node: catalogNodeOf(node, config.region),
       skipNodeUpdate: true,
-      service: serviceOf(row, node.Name),
-      checks: (row.Checks ?? []).map((check) => checkOf(check, row, node.Name)),
+      service: serviceOf(tagged, node.Name),
+      checks: (row.Checks ?? []).map((check) => checkOf(check, tagged, node.Name)),
     };
   }
 
@@ -189,18 +194,45 @@ const checkID = (check: RegisteredCheck): string => JOB_CHECK_PREFIX + check.ID;
 function serviceOf(row: ServiceRegistration, node: string): CatalogService {
   return {
     ...{ Node: node, ServiceID: row.ID, ServiceName: row.ServiceName, ServiceKind: "", ServiceTags: row.Tags ?? [] },
-    ...{ ServiceAddress: row.Address, ServiceTaggedAddresses: {}, ServiceWeights: { Passing: 1, Warning: 1 } },
+    ServiceAddress: row.Address,
+    ServiceTaggedAddresses: taggedAddressesOf(row),
+    ServiceWeights: { Passing: weightOf(row.Weights?.Passing, 1), Warning: weightOf(row.Weights?.Warning, 0) },
     ServiceMeta: { ...row.Meta, "external-source": "nomad" },
-    ...{ ServicePort: row.Port, ServiceSocketPath: "", ServiceEnableTagOverride: false },
+    ServicePort: row.Port,
+    ServiceSocketPath: "",
+    ServiceEnableTagOverride: row.EnableTagOverride ?? false,
     ...{ CreateIndex: 0, ModifyIndex: 0 },
   };
+}
+
+/** A weight goes into DNS answers as 16 bits. */
+const weightOf = (weight: number | undefined, least: number): number => Math.min(Math.max(weight ?? 1, least), 65_535);
+
+/** An address without a port has the service's. */
+function taggedAddressesOf({ TaggedAddresses, Port }: ServiceRegistration): CatalogService["ServiceTaggedAddresses"] {
+  const entries = Object.entries(TaggedAddresses ?? {}).map(([tag, text]) => {
+    const [, bracketed, plain, port] = /^(?:\[(.+)\]|([^:]+)):(\d{1,5})$/.exec(text) ?? [];
+    const hasPort = Number(port) <= 65_535;
+    return [
+      tag,
+      hasPort ? { Address: bracketed ?? plain ?? "", Port: Number(port) } : { Address: text, Port },
+    ] as const;
+  });
+  return Object.fromEntries(entries);
 }
 
 /** A check that has not been made yet does not pass. */
 function checkOf(check: RegisteredCheck, row: ServiceRegistration, node: string): CatalogCheck {
   const known = (Object.values(CheckStatus) as string[]).includes(check.Status);
   return {
-    ...{ Node: node, CheckID: checkID(check), Name: check.Name, Notes: "", Output: check.Output, Type: check.Type },
+    ...{
+      Node: node,
+      CheckID: checkID(check),
+      Name: check.Name,
+      Notes: check.Notes ?? "",
+      Output: check.Output,
+      Type: check.Type,
+    },
     Status: known ? check.Status : CheckStatus.critical,
     ...{ ServiceID: row.ID, ServiceName: row.ServiceName, ServiceTags: row.Tags ?? [] },
     ...{ Interval: "", Timeout: "", ExposedPort: 0, Definition: {}, CreateIndex: 0, ModifyIndex: 0 },

@@ -46,7 +46,10 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       count: ["`1`", "How many copies run."],
       meta: ["", "As in `job`."],
       shutdown_delay: ["`0s`", "Time between removing the services and stopping the tasks."],
-      max_run_duration: ["", "Stop an allocation after this time."],
+      max_run_duration: [
+        "",
+        "Batch jobs: stop all tasks this long after the first one started. The allocation is then `complete`.",
+      ],
       max_client_disconnect: ["", "The old name of `disconnect.lost_after`."],
       stop_after_client_disconnect: ["", "The old name of `disconnect.stop_on_client_after`."],
       prevent_reschedule_on_lost: ["`false`", "The old form of `disconnect.replace = false`."],
@@ -75,7 +78,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       cores: ["", "Whole processors to reserve, instead of `cpu`."],
       memory: ["`300`", "Memory in MB. A task that needs more is killed."],
       memory_max: ["", "The most memory in MB, if the operator allows oversubscription."],
-      secrets: ["", "The size of the secrets directory in MB."],
+      secrets: ["", "No effect: the secrets directory has no limit of its own."],
     },
   },
   network: {
@@ -119,7 +122,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       canary_meta: ["`meta`", "Metadata of canaries."],
       address: ["", "Another address than the node's."],
       address_mode: ["`auto`", "`host`, `alloc` (on the bridge), `driver` (the container's) or `auto`."],
-      tagged_addresses: ["", "More addresses, by name."],
+      tagged_addresses: ["", "More addresses, by name: `HOST` or `HOST:PORT`."],
       enable_tag_override: ["`false`", "Let others change the tags in the catalog."],
       task: ["", "In a group: the task for script checks."],
       on_update: [
@@ -207,7 +210,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     about: "Collects changes before it writes the file.",
     fields: {
       min: ["", "Write it after this time without changes."],
-      max: ["", "Write it after this time at the latest."],
+      max: ["four times `min`", "Write it after this time at the latest."],
     },
   },
   artifact: {
@@ -220,7 +223,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       options: ["", "Options, such as `checksum`, `sshkey` or `depth`."],
       headers: ["", "HTTP headers."],
       insecure: ["`false`", "Accept any certificate."],
-      chown: ["`false`", "Make the task's user the owner."],
+      chown: ["`false`", "Make the task's user the owner. Below `local/` it always is."],
     },
   },
   lifecycle: {
@@ -243,7 +246,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       ttl: ["", "Its lifetime. It is renewed in time."],
       change_mode: ["`noop`", "What to do after a renewal: `noop`, `restart` or `signal`."],
       change_signal: ["", "The signal."],
-      extra_claims: ["", "More claims."],
+      extra_claims: ["", "No effect."],
     },
   },
   secret: {
@@ -306,7 +309,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       min_healthy_time: ["`10s`", "How long an allocation must run without a fault to be healthy."],
       healthy_deadline: ["`5m`", "Time limit for an allocation to become healthy."],
       progress_deadline: ["`10m`", "The deployment fails after this time without progress."],
-      stagger: ["`30s`", "System jobs: time between nodes."],
+      stagger: ["`30s`", "No effect: `max_parallel` and `min_healthy_time` set the pace."],
     },
   },
   migrate: {
@@ -394,8 +397,11 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       volume: ["", "The volume's label."],
       destination: ["", "The path in the task."],
       read_only: ["`false`", "Mount it read-only."],
-      propagation_mode: ["`private`", "How mounts below it are shared: `private`, `host-to-task` or `bidirectional`."],
-      selinux_label: ["", "The SELinux label."],
+      propagation_mode: [
+        "`private`",
+        "How mounts below it are shared: `private`, `host-to-task` or, with `docker`, `bidirectional`.",
+      ],
+      selinux_label: ["", "With `docker`: `z` or `Z` relabels the volume."],
     },
   },
   device: {

@@ -25,10 +25,11 @@ import type { ServerContext } from "@steppe/access";
 import type { Handlers } from "./nomad-context.js";
 import { type ListSource, listSource, type ParsedRequest } from "@steppe/pipeline";
 import { writeMeta } from "./answers.js";
+import { clusterWarnings } from "./cluster-warnings.js";
 import { errors } from "./errors.js";
 import { deregisterElsewhere } from "./multiregion.js";
 import { jobEvaluation } from "@steppe/leader";
-import { checkedInput, oversubscriptionWarnings, register } from "./registration.js";
+import { checkedInput, register } from "./registration.js";
 
 const jobList = (options: { meta?: boolean; counts?: boolean }): ListSource =>
   listSource({
@@ -65,7 +66,7 @@ export const jobHandlers = {
       DriverConfigValidated: true,
       ValidationErrors: wrong.length > 0 ? wrong : null,
       Error: formatErrors(wrong),
-      Warnings: formatWarnings([...warnings, ...oversubscriptionWarnings(context, job)]),
+      Warnings: formatWarnings([...warnings, ...clusterWarnings(context.state, job)]),
     };
     return { data };
   },

@@ -21,6 +21,7 @@ import type { ServerContext } from "@steppe/access";
 import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
 import { requireHostVolumes } from "./access.js";
 import { writeMeta } from "./answers.js";
+import { clusterWarnings } from "./cluster-warnings.js";
 import { errors } from "./errors.js";
 import { defaultPool, governanceErrors } from "./governance.js";
 import { checkDependencies } from "./job-dependencies.js";
@@ -114,21 +115,7 @@ export function admit(
   requireHostVolumes(request, job);
   const waits = checkDependencies(state, request, job);
   if (state.get("schedulerConfig", SCHEDULER_CONFIG_KEY)?.RejectJobRegistration) throw errors.registrationRejected();
-  return { job, warnings: [...verdict.warnings, ...oversubscriptionWarnings(context, job), ...waits] };
-}
-
-/** `memory_max` means something only where the scheduler's configuration, or that of the job's node pool, allows it. */
-export function oversubscriptionWarnings({ state }: Pick<ServerContext, "state">, job: Job): string[] {
-  const ofPool = state.get("nodePools", job.NodePool)?.SchedulerConfiguration?.MemoryOversubscriptionEnabled;
-  const enabled = ofPool ?? state.get("schedulerConfig", SCHEDULER_CONFIG_KEY)?.MemoryOversubscriptionEnabled ?? false;
-  if (enabled) return [];
-  return job.TaskGroups.flatMap((group) =>
-    group.Tasks.filter(({ Resources }) => Resources.MemoryMaxMB > Resources.MemoryMB).map(
-      (task) =>
-        `Memory oversubscription is not enabled; Task "${group.Name}.${task.Name}" memory_max value will be ignored. ` +
-        "Update the Scheduler Configuration to allow oversubscription.",
-    ),
-  );
+  return { job, warnings: [...verdict.warnings, ...clusterWarnings(state, job), ...waits] };
 }
 
 /** What a client may not decide, though the job that it read and sends back has it. */

@@ -170,3 +170,16 @@ test("claims are listed by job, group and volume, and can be deleted", async () 
   const release = async () => (await server.ask("DELETE", `/v1/volumes/claim/${claim?.ID}`)).status;
   expect([await release(), await claims(), await release()]).toEqual([200, [], 404]);
 });
+
+test.each([
+  [{ Source: "data", AccessMode: "single-node-single-writer" }, {}, "set access_mode to single-node-writer"],
+  [{ Source: "static", AccessMode: "single-node-single-writer" }, {}, "no effect on a static host volume"],
+  [{ Source: "data" }, { Vault: {} }, "a group with a vault block is not placed"],
+])("registering a job with the volume %j and the task %j warns", async (request, task, warning) => {
+  reportVolumes({ static: { Name: "static", Path: "/srv", ReadOnly: false, ID: "" } });
+  const Tasks = [{ Name: "t", Driver: "mock_driver", ...task }];
+  const Job = jobInput("db", { TaskGroups: [{ Name: "g", Tasks, Volumes: { v: { Type: "host", ...request } } }] });
+  expect((await server.ask("PUT", "/v1/jobs", { Job })).json).toMatchObject({
+    Warnings: expect.stringContaining(warning),
+  });
+});

@@ -7,6 +7,7 @@ import type { TaskConfig } from "../driver.js";
 import type { DockerRules } from "./docker-rules.js";
 
 const MOUNT_TYPES = ["volume", "bind", "tmpfs"];
+const PROPAGATION = { "host-to-task": "rslave", bidirectional: "rshared" } as const;
 
 /**
  * The allocation's directories, the group's volumes, and `volumes = ["SOURCE:TARGET[:OPTIONS]"]`: paths below the task's directory, or, where the
@@ -19,7 +20,8 @@ export function binds(reader: ConfigReader, task: TaskConfig, rules: DockerRules
   const label = rules.selinuxLabel;
   const own = [bind(shared, "/alloc", label), bind(local, "/local", label), bind(secrets, "/secrets", label)];
   if (joined) own.push(bind(task.network?.resolverFile ?? "", "/etc/resolv.conf", "ro", label));
-  for (const { hostPath, taskPath, readOnly } of task.mounts) own.push(bind(hostPath, taskPath, readOnly && "ro"));
+  for (const { hostPath, taskPath, readOnly, propagation, selinuxLabel } of task.mounts)
+    own.push(bind(hostPath, taskPath, readOnly && "ro", propagation && PROPAGATION[propagation], selinuxLabel));
   const driver = reader.string("volume_driver");
   if (driver !== "") assertVolumes(rules, `volumes of driver ${driver}`);
   for (const volume of reader.strings("volumes")) {

@@ -1,0 +1,32 @@
+import type { Clock, Timer } from "@steppe/shared";
+import { type Job, JobType, type TaskGroup } from "@steppe/structs";
+
+/** Enforces `max_run_duration` of a batch allocation. The time counts from the start of its first task, through restarts. */
+export class RunLimit {
+  /** Stored with the allocation, so that a restart of the agent does not begin the time again. */
+  startedAtMs: number | undefined;
+  readonly #clock: Clock;
+  readonly #onExceeded: (limitNs: number) => void;
+  #timer: Timer | undefined;
+
+  constructor(clock: Clock, startedAtMs: number | undefined, onExceeded: (limitNs: number) => void) {
+    this.#clock = clock;
+    this.startedAtMs = startedAtMs;
+    this.#onExceeded = onExceeded;
+  }
+
+  /** Call when a task has started, and again when the job has changed. */
+  arm({ Type }: Job, group: TaskGroup | undefined): void {
+    this.stop();
+    const limitNs = group?.MaxRunDuration ?? 0;
+    if (limitNs <= 0 || (Type !== JobType.batch && Type !== JobType.sysbatch)) return;
+    this.startedAtMs ??= this.#clock.nowMs();
+    const leftMs = this.startedAtMs + limitNs / 1e6 - this.#clock.nowMs();
+    this.#timer = this.#clock.after(Math.max(leftMs, 0), () => this.#onExceeded(limitNs), true);
+  }
+
+  stop(): void {
+    this.#timer?.clear();
+    this.#timer = undefined;
+  }
+}

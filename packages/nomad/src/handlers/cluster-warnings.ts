@@ -1,0 +1,45 @@
+import { type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
+import { admitsRequest, groupVolumeUses, type Job, nodeVolume, type VolumeUse, writesAlone } from "@steppe/structs";
+
+/** So many of a job's volumes are looked up, which bounds the work of one request. */
+const VOLUMES_CHECKED = 16;
+
+/** What of a job has no effect, or keeps it from running, because of how this cluster is set up. */
+export function clusterWarnings(state: ReadView, job: Job): string[] {
+  const uses = job.TaskGroups.flatMap((group) => groupVolumeUses(group, 0)).slice(0, VOLUMES_CHECKED);
+  const warnings = [...oversubscriptionWarnings(state, job), ...uses.flatMap((use) => accessWarnings(state, job, use))];
+  if (job.TaskGroups.some(({ Tasks }) => Tasks.some(({ Vault }) => Vault)))
+    warnings.push("a group with a vault block is not placed, because no node has Vault: remove the block");
+  return warnings;
+}
+
+function accessWarnings(state: ReadView, { Namespace }: Job, { name, request }: VolumeUse): string[] {
+  const named = [...state.scan("hostVolumes")].filter(
+    (volume) => volume.Name === name && volume.Namespace === Namespace,
+  );
+  if (named.length > 0) {
+    if (named.some((volume) => admitsRequest(volume, request))) return [];
+    const modes = new Set(named.flatMap((volume) => volume.RequestedCapabilities ?? []).map((each) => each.AccessMode));
+    return [`volume "${request.Name}" fits no volume named ${name}: set access_mode to ${[...modes].join(" or ")}`];
+  }
+  if (!writesAlone(request)) return [];
+  for (const node of state.scan("nodes")) {
+    if (nodeVolume(node, name)?.ID === "")
+      return [`access_mode of volume "${request.Name}" has no effect on a static host volume: use "volume register"`];
+  }
+  return [];
+}
+
+/** `memory_max` means something only where the scheduler's configuration, or that of the job's node pool, allows it. */
+function oversubscriptionWarnings(state: ReadView, job: Job): string[] {
+  const ofPool = state.get("nodePools", job.NodePool)?.SchedulerConfiguration?.MemoryOversubscriptionEnabled;
+  const enabled = ofPool ?? state.get("schedulerConfig", SCHEDULER_CONFIG_KEY)?.MemoryOversubscriptionEnabled ?? false;
+  if (enabled) return [];
+  return job.TaskGroups.flatMap((group) =>
+    group.Tasks.filter(({ Resources }) => Resources.MemoryMaxMB > Resources.MemoryMB).map(
+      (task) =>
+        `Memory oversubscription is not enabled; Task "${group.Name}.${task.Name}" memory_max value will be ignored. ` +
+        "Update the Scheduler Configuration to allow oversubscription.",
+    ),
+  );
+}
