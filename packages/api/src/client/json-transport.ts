@@ -6,7 +6,7 @@ import type { Readable } from "node:stream";
 import { SteppeError } from "@steppe/shared";
 
 import { aborted, badAnswer, type RequestLine, timedOut, unexpectedResponse, unreachable } from "./errors.js";
-import { NO_RESUMPTION, type PeerTls } from "./peer-tls.js";
+import { NO_RESUMPTION, type PeerTls, withoutDelay } from "./peer-tls.js";
 import { type AnswerMeta, answerMeta } from "./query.js";
 
 export interface JsonRequest {
@@ -56,7 +56,7 @@ export function createJsonTransport(options: JsonTransportOptions = {}): JsonTra
     const tls = options.tls?.(`${request.host}:${request.port}`);
     return tls === undefined
       ? http.request({ ...request, agent: plain }, onAnswer)
-      : https.request({ ...request, ...tls, agent: secure }, onAnswer);
+      : withoutDelay(https.request({ ...request, ...tls, agent: secure }, onAnswer));
   };
   return {
     request: <T>(request: JsonRequest) => send<T>(open, request),

@@ -38,9 +38,11 @@ export interface Dialing {
 export function dial({ host, port, peers, region, failures, onReady }: Dialing): Socket {
   const plain = peers === undefined || (peers.acceptPlain && failures % 2 === 1);
   const socket = plain
-    ? connect({ host, port, ...KEPT_ALIVE }, onReady)
+    ? connect({ host, port }, onReady)
     : peers.dial(host, port, region).once("secureConnect", onReady);
   return socket.prependOnceListener("connect", () => {
+    // Set on the socket, because `tls.connect` ignores these options.
+    socket.setNoDelay(KEPT_ALIVE.noDelay).setKeepAlive(KEPT_ALIVE.keepAlive, KEPT_ALIVE.keepAliveInitialDelay);
     if (isOwnEcho(socket)) socket.destroy(new Error(`nobody listens at ${host}:${port}`));
   });
 }

@@ -143,7 +143,8 @@ export class AgentTls implements OutboundTls {
     const check = (_: string, certificate: PeerCertificate) =>
       this.#wrongServer(`${host}:${port}`, certificate, region);
     return connectTls({
-      ...{ host, port, noDelay: true, keepAlive: true, keepAliveInitialDelay: 10_000 },
+      host,
+      port,
       secureContext: this.#material.context,
       servername: region === undefined ? ANY_SERVER : serverName("server", region),
       checkServerIdentity: check,

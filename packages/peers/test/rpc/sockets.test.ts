@@ -1,9 +1,10 @@
+import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import type { AddressInfo, Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { afterAll, afterEach, beforeAll, expect, test } from "@jest/globals";
+import { afterAll, afterEach, beforeAll, expect, jest, test } from "@jest/globals";
 
 import { createAuthority, issueCertificate } from "../../../cli/src/certificates.js";
 import { dial, listen, type PeerListener } from "../../src/rpc/sockets.js";
@@ -63,4 +64,17 @@ test("while a cluster changes over to TLS a server is heard by both ways, afterw
   expect(await echo(changing, changed)).toBe("hello");
   expect(await echo(changed, changed)).toBe("hello");
   expect(await echo(changed, undefined)).toBe("");
+});
+
+test.each(["plain", "TLS"])("a %s connection has keep-alive and no Nagle delay", async (kind) => {
+  const tls = kind === "TLS" ? peers(false) : undefined;
+  const place = { host: "127.0.0.1", port: 0, purpose: "test", setting: "test" };
+  const listening = await listen({ ...place, peers: tls }, (socket) => void socket.end());
+  listeners.push(listening);
+  const { port } = listening.server.address() as AddressInfo;
+  const socket = dial({ ...place, port, peers: tls, region: "global", failures: 0, onReady: () => undefined });
+  const [noDelay, keepAlive] = [jest.spyOn(socket, "setNoDelay"), jest.spyOn(socket, "setKeepAlive")];
+  await once(socket.resume(), "close");
+  expect(noDelay).toHaveBeenCalledWith(true);
+  expect(keepAlive).toHaveBeenCalledWith(true, 10_000);
 });
