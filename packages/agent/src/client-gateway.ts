@@ -1,6 +1,6 @@
 import type { Server } from "node:http";
 
-import { endpoints } from "@steppe/api";
+import { endpoints, NODE_PROOF_HEADER, nodeProof } from "@steppe/api";
 import type { Client } from "@steppe/client";
 import type { NodeConsulApi } from "@steppe/consul";
 import { agentHost, agentLog, agentLogExport, checkHostReader, MetricsRegistry, wantedServers } from "@steppe/nomad";
@@ -51,12 +51,13 @@ export class ClientGateway implements RequestServer {
   readonly #access: ClusterAccess;
   /** Hands a request to a server of the region. */
   readonly forward = (request: ApiRequest): Promise<ApiResponse> =>
-    this.#forwarder.forward(request, this.#parts.configuration.region);
+    this.#forwarder.forward(this.#withProof(request), this.#parts.configuration.region);
   /** What concerns this very agent, for those who may read such things. */
   readonly #local: Readonly<Record<string, () => ApiResponse>>;
   readonly #server: Server;
   readonly middleware: Middleware;
   #consul: NodeConsulApi | undefined;
+  #proof: string | undefined;
 
   private constructor(parts: AgentParts, client: Client) {
     const { configuration, clock, random, tls } = parts;
@@ -140,6 +141,12 @@ export class ClientGateway implements RequestServer {
     if (request.query.get("node_id") || !this.#client.started) return request;
     const aboutNode = request.path === RENEWAL || concernsNode(this.#client, request);
     return aboutNode ? withNode(request, this.#client.nodeId) : request;
+  }
+
+  #withProof(request: ApiRequest): ApiRequest {
+    if (!this.#client.started) return request;
+    this.#proof ??= nodeProof(this.#client.nodeId, this.#client.secretId);
+    return withChanges(request, { headers: { [NODE_PROOF_HEADER]: this.#proof } });
   }
 
   #servers(): string[] {

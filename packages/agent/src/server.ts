@@ -46,6 +46,7 @@ import { makeControllerApi, startControllerApi } from "./controller.js";
 import type { ServerConfiguration } from "./configuration/index.js";
 import { askClient, handedOver, vouchedFor } from "./client-door.js";
 import { makeOperations, makeReconciler } from "./operations.js";
+import { RpcPortGuard } from "./rpc-port.js";
 import { showClientGauges } from "./client-report.js";
 
 import { version } from "./version.js";
@@ -240,7 +241,8 @@ function makeApis(parts: AgentParts, client: () => Client | undefined, roads: Ro
     pipeline: parts.audit?.wrap(requests, roads.access) ?? requests,
     logger: parts.logger,
   };
-  const http = createHttpServer({ ...api, mounts: webInterface() });
+  const { refuse } = new RpcPortGuard(roads.context.state);
+  const http = createHttpServer({ ...api, refuse, mounts: webInterface() });
   return { consul, controller, apis, http, middleware: createGuestMiddleware(api) };
 }
 

@@ -1,7 +1,13 @@
 import { mkdir } from "node:fs/promises";
 import * as path from "node:path";
 
-import { createJsonTransport, type JsonTransport, type JsonTransportOptions } from "@steppe/api";
+import {
+  createJsonTransport,
+  type JsonTransport,
+  type JsonTransportOptions,
+  NODE_PROOF_HEADER,
+  nodeProof,
+} from "@steppe/api";
 import { type Clock, errorMessage, must, type Random, sleep } from "@steppe/shared";
 import { type Node, USAGE_SLOT_MS } from "@steppe/structs";
 
@@ -354,7 +360,8 @@ class NodeAgent implements Client {
     const { servers: configured, tls, clock, random, logger } = this.#options;
     const transport = createJsonTransport(tls ? { tls } : {});
     const queries = createJsonTransport({ maxSockets: QUERIES_MAX, ...(tls && { tls }) });
-    const pool = new ServerPool({ transport, queries, configured, secretId, logger });
+    const agentHeaders = { [NODE_PROOF_HEADER]: nodeProof(nodeId, secretId) };
+    const pool = new ServerPool({ transport, queries, configured, secretId, agentHeaders, logger });
     const common = { pool, nodeId, clock, random, logger };
     return {
       ...{ transport, queries, pool },

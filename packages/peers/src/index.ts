@@ -28,7 +28,7 @@ export type { RaftTransport } from "./raft/transport.js";
 export { ConnectionLimit } from "./rpc/connection-limit.js";
 export { FRAME_PAYLOAD } from "./rpc/frames.js";
 export { decodeMessage, encodeMessage } from "./rpc/message-codec.js";
-export { serveConnection } from "./rpc/serve-connection.js";
+export { cameByRpcPort, serveConnection } from "./rpc/serve-connection.js";
 export { RpcTransport } from "./rpc/transport.js";
 export type { RpcHandlers } from "./rpc/types.js";
 export { AgentTls, certifiedNames, type ServerTls } from "./tls/agent-tls.js";

@@ -117,7 +117,7 @@ export const SETTINGS = block({
   enable_debug: toggle(undefined, "Enable `/v1/agent/pprof`", { otherwise: "`true` with `-dev`" }),
   ports: block({
     http: port(4646, "The HTTP API and the web interface"),
-    rpc: port(4647, "Requests and Raft between servers"),
+    rpc: port(4647, "Requests and Raft between servers. Node agents may use it too"),
     serf: port(4648, "Gossip between servers"),
   }),
   addresses: addresses("Where to listen for", "`bind_addr`"),

@@ -195,8 +195,11 @@ describe("resolving", () => {
   test("a server that everybody can reach and command says so, with what to set", () => {
     const said = (file: object) =>
       openDoors(resolveConfiguration({ data_dir: "/d", server: { enabled: true }, ...file }, { dev: false }));
-    expect(said({})).toMatch(/^Whoever reaches any address:4646 may run commands .* acl \{ enabled = true \}/);
+    expect(said({})).toMatch(
+      /^Whoever reaches any address:4646, any address:4647 may run commands .* acl \{ enabled = true \}/,
+    );
     expect(said({ bind_addr: "10.0.0.1", controller_api: { enabled: true } })).toMatch("10.0.0.1:4646, 10.0.0.1:9000");
+    expect(said({ addresses: { http: "127.0.0.1" } })).toMatch("Whoever reaches any address:4647 may");
     expect(said({ bind_addr: "127.0.0.1" })).toBeUndefined();
     expect(said({ acl: { enabled: true } })).toBeUndefined();
   });

@@ -4,6 +4,8 @@ import * as path from "node:path";
 import { promisify } from "node:util";
 import { gunzip } from "node:zlib";
 
+import { NODE_PROOF_ATTRIBUTE } from "@steppe/api";
+
 import { formatRanges, type Processor, readProcessors } from "./processors.js";
 
 /** Facts about the machine, as attributes (`kernel.name`, `cpu.arch` ...) and as numbers. */
@@ -55,6 +57,7 @@ export async function fingerprintHost(directory: string): Promise<HostFingerprin
       ...memoryNodes(processors),
       ...(await kernelAttributes()),
       "memory.totalbytes": String(os.totalmem()),
+      [NODE_PROOF_ATTRIBUTE]: "true",
       "unique.hostname": os.hostname(),
       "unique.storage.bytestotal": String(diskBytes),
       "unique.storage.volume": await volumeOf(directory),

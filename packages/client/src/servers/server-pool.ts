@@ -22,6 +22,8 @@ export interface PoolRequest {
  * a node, so there is one rule: stay with the server that works, and go to the next when it does not.
  */
 export class ServerPool {
+  /** To be sent with every request of this agent, also with those that it makes for tasks and users. */
+  readonly agentHeaders: Readonly<Record<string, string>>;
   readonly #transport: JsonTransport;
   readonly #queries: JsonTransport;
   readonly #configured: () => readonly string[];
@@ -41,12 +43,14 @@ export class ServerPool {
     /** HTTP addresses (`host:port`) from configuration or discovery, first known good first. */
     configured: () => readonly string[];
     secretId: string;
+    agentHeaders?: Readonly<Record<string, string>>;
     logger: Logger;
   }) {
     this.#transport = options.transport;
     this.#queries = options.queries ?? options.transport;
     this.#configured = options.configured;
     this.#secretId = options.secretId;
+    this.agentHeaders = options.agentHeaders ?? {};
     this.#logger = options.logger;
   }
 
@@ -86,7 +90,7 @@ export class ServerPool {
         : this.#queries.request<T>({
             ...line,
             address,
-            headers: token === "" ? {} : { Authorization: `Bearer ${token}` },
+            headers: token === "" ? this.agentHeaders : { ...this.agentHeaders, Authorization: `Bearer ${token}` },
           }),
     );
   }
@@ -97,7 +101,7 @@ export class ServerPool {
   }
 
   #proof(): Record<string, string> {
-    return { "X-Steppe-Node-Secret": this.#secretId };
+    return { ...this.agentHeaders, "X-Steppe-Node-Secret": this.#secretId };
   }
 
   async #ask<T>(request: PoolRequest, askOne: (address: string) => Promise<T>): Promise<T> {

@@ -53,7 +53,7 @@ function forward(request: http.IncomingMessage, response: http.ServerResponse, {
   if (address === undefined) return refuse(503, "No server is known");
   const { host, port } = splitAddress(address);
   const headers = Object.fromEntries(Object.entries(request.headers).filter(([name]) => !OWN_HEADERS.includes(name)));
-  const line = { host, port, method: request.method, path: request.url, headers };
+  const line = { host, port, method: request.method, path: request.url, headers: { ...headers, ...pool.agentHeaders } };
   const secure = tls?.(address);
   const onAnswer = (answer: http.IncomingMessage): void => {
     response.writeHead(answer.statusCode ?? 502, answer.headers);

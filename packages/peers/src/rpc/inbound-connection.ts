@@ -4,7 +4,7 @@ import { Readable } from "node:stream";
 
 import { type Clock, errorMessage, type Logger, type Timer } from "@steppe/shared";
 
-import { serveConnection } from "./serve-connection.js";
+import { serveRpcConnection } from "./serve-connection.js";
 import type { PeerConnections } from "../tls/agent-tls.js";
 import { rpcErrors } from "./errors.js";
 import {
@@ -117,7 +117,7 @@ export class InboundConnection {
     this.#socket.off("error", this.#onError);
     this.#socket.off("close", this.#onClose);
     this.#socket.unshift(bytes);
-    serveConnection(httpServer, this.#socket);
+    serveRpcConnection(httpServer, this.#socket);
     this.#socket.resume();
   }
 

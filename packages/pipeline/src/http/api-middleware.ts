@@ -23,6 +23,8 @@ export interface ApiOptions {
   readonly bodyBytesMax?: number;
   /** No bounds on connections and rates without it. */
   readonly limiter?: HttpLimiter | undefined;
+  /** Can refuse a request before it is routed, also one for a page or a WebSocket. */
+  readonly refuse?: (message: IncomingMessage) => ApiResponse | undefined;
   /** Sent with every answer, unless it has a header of that name itself. */
   readonly headers?: Readonly<Record<string, string>>;
 }
@@ -73,9 +75,10 @@ export function fail(
 
 const hideSecrets = (url: string): string => url.replace(/([?&](?:token|secret)=)[^&]*/gi, "$1<hidden>");
 
-function routeRequests({ pipeline, logger, limiter, bodyBytesMax = BODY_BYTES_MAX }: ApiOptions): Middleware {
+function routeRequests(options: ApiOptions): Middleware {
+  const { pipeline, logger, limiter, refuse, bodyBytesMax = BODY_BYTES_MAX } = options;
   return (message, response, next) => {
-    const refusal = limiter?.refuse(message);
+    const refusal = limiter?.refuse(message) ?? refuse?.(message);
     if (refusal !== undefined) return send(response, refusal, logger);
     if (isForeignChange(message)) return send(response, errorResponse(httpErrors.foreignOrigin()), logger);
     const url = message.url ?? "/";

@@ -1,10 +1,9 @@
 import http, { type IncomingMessage, type Server } from "node:http";
 import { type Duplex, Readable } from "node:stream";
 
-import type { Logger } from "@steppe/shared";
-import type { HttpLimiter } from "../limits/http-limiter.js";
 import { serveConnection } from "@steppe/peers";
 import { type ApiRequest, type ApiResponse, TAKEN_OVER } from "./api-message.js";
+import type { ApiOptions } from "./api-middleware.js";
 import { httpErrors } from "./errors.js";
 import { isFromElsewhere } from "./foreign-pages.js";
 import { HttpRequest } from "./http-request.js";
@@ -15,19 +14,14 @@ import { errorResponse } from "./response.js";
 /** The connections of a server that speak another protocol by now: Node no longer counts them as the server's. */
 const upgraded = new WeakMap<Server, Set<Duplex>>();
 
-interface UpgradeOptions {
-  readonly pipeline: RequestServer;
-  readonly limiter?: HttpLimiter | undefined;
-  readonly logger: Logger;
-}
-
 const isForWebSocket = ({ headers }: IncomingMessage): boolean => headers.upgrade?.toLowerCase() === "websocket";
 
 /** For `createServer`. Node 22.21, 24.9 and newer pass over other offers by themselves; the newest call `upgrade` before the body has come. */
 export const UPGRADE_OPTIONS = { shouldUpgradeCallback: isForWebSocket };
 
 /** Lets requests for a WebSocket take the road of all others. */
-export function acceptUpgrades(server: Server, { pipeline: requests, limiter, logger }: UpgradeOptions): void {
+export function acceptUpgrades(server: Server, options: ApiOptions): void {
+  const { pipeline: requests, limiter, logger } = options;
   const sockets = new Set<Duplex>();
   upgraded.set(server, sockets);
   server.on("upgrade", (message: IncomingMessage, socket: Duplex, head: Buffer) => {
@@ -36,7 +30,7 @@ export function acceptUpgrades(server: Server, { pipeline: requests, limiter, lo
       serveAsItIs(server, message, socket, head);
       return;
     }
-    const refusal = limiter?.refuse(message);
+    const refusal = limiter?.refuse(message) ?? options.refuse?.(message);
     if (refusal !== undefined) return refuse(socket, refusal);
     if (isFromElsewhere(message)) return refuse(socket, errorResponse(httpErrors.foreignOrigin()));
     sockets.add(socket);

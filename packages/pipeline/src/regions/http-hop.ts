@@ -2,7 +2,7 @@ import http, { type IncomingMessage } from "node:http";
 import https from "node:https";
 import { type Duplex, pipeline as pipeStream, type Readable } from "node:stream";
 
-import { NO_RESUMPTION, type OutboundTls, type PeerName, splitAddress } from "@steppe/api";
+import { NO_RESUMPTION, type OutboundTls, type PeerName, splitAddress, withoutDelay } from "@steppe/api";
 
 import { type ApiRequest, type ApiResponse, TAKEN_OVER, type Upgrade } from "../http/api-message.js";
 import { httpErrors } from "../http/errors.js";
@@ -123,7 +123,7 @@ export class HttpHop {
     return tls === undefined
       ? { outgoing: http.request({ ...options, agent: this.#plain, ...ownConnection }), readyEvent: "connect" }
       : {
-          outgoing: https.request({ ...options, ...tls, agent: this.#secure, ...ownConnection }),
+          outgoing: withoutDelay(https.request({ ...options, ...tls, agent: this.#secure, ...ownConnection })),
           readyEvent: "secureConnect",
         };
   }
