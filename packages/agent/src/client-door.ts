@@ -19,7 +19,7 @@ export function vouchedFor(client: Client, request: ApiRequest, region: string):
   const secret = client.started ? request.header(NODE_SECRET_HEADER) : undefined;
   if (secret === undefined || !request.path.startsWith("/v1/node/") || !sameSecret(client.secretId, secret))
     return request;
-  return withChanges(request, { certifiedNames: [`client.${region}.nomad`] });
+  return withChanges(request, { certifiedNames: [`server.${region}.nomad`] });
 }
 
 export const AGENT_SERVERS = "/v1/agent/servers";

@@ -54,9 +54,10 @@ export class NodeIdentities {
     return name === "" || name === node.Name;
   }
 
-  /** Whether the token is this node's own identity. */
-  async identifies(jwt: string, node: Node): Promise<boolean> {
-    return (await this.#read(jwt, NODE))?.("nomad_node_id") === node.ID;
+  /** The pool that the node was in when it got this identity; undefined if the token is not this node's identity. */
+  async poolOf(jwt: string, node: Node): Promise<string | undefined> {
+    const claim = await this.#read(jwt, NODE);
+    return claim?.("nomad_node_id") === node.ID ? claim("nomad_node_pool") : undefined;
   }
 
   /** The claims of a token of this kind and region that is good; undefined for any other. */

@@ -59,6 +59,11 @@ export const errors = defineErrors({
   evaluateParameterized: { message: "can't evaluate parameterized job", status: 400 },
   introductionName: { message: "NodeName and NodePool take up to 256 printable characters", status: 400 },
   introductionTTL: { message: "TTL must be a duration from 1s to {max}, not {value}", status: 400 },
+  poolReserved: {
+    message:
+      "Permission denied: node {name} cannot move from pool {previous} to {pool}, because one of them is reserved. Set node_pool back, or create an introduction token (`steppe node intro create -node-pool {pool}`) and start the client with it (client.intro_token)",
+    status: 403,
+  },
   notIntroduced: {
     message:
       "Permission denied: node {name} of pool {pool} needs an introduction token: have one made (`steppe node intro create`) and start the client with it (client.intro_token)",

@@ -41,7 +41,7 @@ export const nodeAgentHandlers = {
     const node = checkedNode(request, body.Node);
     const before = context.state.get("nodes", node.ID);
     if (before && !sameSecret(before.SecretID, node.SecretID)) throw errors.permissionDenied();
-    if (!before) await checkIntroduction(context, node, body, request.source.certifiedNames);
+    await checkIntroduction(context, { node, before }, body, request.source.certifiedNames);
     // A repeated registration that changes nothing (an agent that was restarted) still starts the deadline anew.
     const evaluations = changesPlacement(before, node) ? nodeEvaluations(context, node) : [];
     const { index } = await context.propose("nodeRegister", { node, nowMs: context.clock.nowMs(), evaluations });

@@ -30,28 +30,43 @@ function lifetimeOf(ttl: unknown): number | undefined {
   return (ns ?? NaN) / 1e6;
 }
 
+type Credentials = Pick<NodeRegisterRequest, "IntroductionToken" | "Identity">;
+
 /**
- * Whether a node that the servers do not know may register: by an introduction, by the identity that it had before they forgot it, or by a
- * certificate that was made for agents. A person's is none. @throws `notIntroduced` where one of them is demanded
+ * Checks that a node may register, and in the pool that it names. `before` is its row, if the servers know it.
+ *
+ * An unknown node needs an introduction, the identity that it had before the servers forgot it, or an agent's
+ * certificate. Only an introduction moves a node into or out of a reserved pool: the node's operator could otherwise
+ * get another team's tasks and their secrets by editing the agent's configuration.
+ * @throws `notIntroduced`, `poolReserved`
  */
 export async function checkIntroduction(
-  { config, logger, nodeIdentities }: ServerContext,
-  node: Node,
-  { IntroductionToken, Identity }: Pick<NodeRegisterRequest, "IntroductionToken" | "Identity">,
+  context: ServerContext,
+  { node, before }: { readonly node: Node; readonly before: Node | undefined },
+  { IntroductionToken, Identity }: Credentials,
   certifiedNames: readonly string[] = [],
 ): Promise<void> {
+  const { config, logger, nodeIdentities, state, acl } = context;
   const { enforcement } = config.introduction;
-  if (enforcement === "none") return;
-  const isAgent = agentNames(config.region).some((name) => certifiedNames.includes(name));
-  if (isAgent && enforcement !== "strict") return;
+  const pool = node.NodePool || DEFAULT_POOL;
+  if (before?.NodePool === pool || (enforcement === "none" && !acl.enabled)) return;
   if (await nodeIdentities.introduces(IntroductionToken, node)) return;
-  if (await nodeIdentities.identifies(Identity, node)) return;
+  // A server's own node is as trusted as the server.
+  const isServer = certifiedNames.includes(`server.${config.region}.nomad`);
+  const previous = before?.NodePool ?? (await nodeIdentities.poolOf(Identity, node));
+  const isReserved = (name: string): boolean => (state.get("nodePools", name)?.Namespaces?.length ?? 0) > 0;
+  if (previous !== undefined) {
+    if (previous === pool || isServer || ![previous, pool].some(isReserved)) return;
+    logger.warn("a node tried to change its pool without an introduction", { node: node.ID, from: previous, to: pool });
+    throw errors.poolReserved({ name: node.Name, previous, pool });
+  }
+  if (enforcement === "none") return;
+  // A node's certificate names no pool, so it is no proof for a reserved one.
+  const isAgent = isServer || (certifiedNames.includes(`client.${config.region}.nomad`) && !isReserved(pool));
+  if (isAgent && enforcement !== "strict") return;
   logger.warn("a node without a good introduction token", { node: node.ID, name: node.Name, pool: node.NodePool });
   if (enforcement !== "warn") throw errors.notIntroduced({ name: node.Name, pool: node.NodePool });
 }
-
-/** Whom certificates of agents are for. */
-export const agentNames = (region: string): readonly string[] => [`client.${region}.nomad`, `server.${region}.nomad`];
 
 /** A node's identity, for as long as its pool says; undefined before there is a key: the node asks again with its next heartbeat. */
 export async function newIdentity(context: ServerContext, node: Node): Promise<string | undefined> {
