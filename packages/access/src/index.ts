@@ -6,6 +6,7 @@ export { parsePolicyRules } from "./acl/policy-rules.js";
 export { withoutSecrets } from "./acl/redaction.js";
 export { REPLICATED_TABLES, type ReplicatedTable, type ReplicationAnswer, type Row } from "./acl/replicated-tables.js";
 export { admitToken, checkedBootstrapSecret, expirationOf, newToken } from "./acl/token-admission.js";
+export { activeFromMs, retiredAtMs, signaturesEndMs } from "./keyring/key-periods.js";
 export { keyringErrors } from "./keyring/errors.js";
 export { awaitActiveKey } from "./keyring/key-wait.js";
 export { Keyring, KeyState } from "./keyring/keyring.js";

@@ -1,7 +1,15 @@
-import { errorMessage, type Timer, yieldToEventLoop } from "@steppe/shared";
+import { errorMessage, nowNs, type Timer, yieldToEventLoop } from "@steppe/shared";
 import type { EncryptedVariable, RootKey } from "@steppe/structs";
 
-import { keyringErrors, KeyState, sealingKeys, type ServerContext, variableContext } from "@steppe/access";
+import {
+  activeFromMs,
+  keyringErrors,
+  KeyState,
+  sealingKeys,
+  type ServerContext,
+  signaturesEndMs,
+  variableContext,
+} from "@steppe/access";
 import { fingerprintOf } from "@steppe/peers";
 import type { LeaderLoop } from "./leader-context.js";
 
@@ -12,12 +20,10 @@ type KeeperContext = Pick<
 
 const INTERVAL_MS = 2000;
 const VARIABLES_PER_COMMAND = 100;
-/** Beyond the time in which identities that the key has signed may be shown: they live for one rotation at most. */
-const CLOCK_SKEW_MS = 3600e3;
 
 /**
  * Looks after the root keys: makes the first one, seals them for servers that have come, makes prepublished ones active when it is time,
- * takes a new one when the active one is old, encrypts variables anew after a full rotation, and forgets keys that nothing needs.
+ * publishes the next one halfway through the active one's period, encrypts variables anew after a full rotation, and forgets keys that nothing needs.
  */
 export class KeyringKeeper implements LeaderLoop {
   readonly #context: KeeperContext;
@@ -55,12 +61,16 @@ export class KeyringKeeper implements LeaderLoop {
     await this.#share(keys);
     const nowMs = this.#context.clock.nowMs();
     const rotationMs = this.#context.config.settings.root_key_rotation_threshold;
+    const waiting = keys.filter((key) => key.State === KeyState.prepublished);
+    // An operator who rotates may fear that the keys have leaked: one that was waiting then must not sign later.
+    const superseded = waiting.find((key) => key.CreateTime < active.CreateTime);
+    if (superseded !== undefined) return this.#forget(superseded);
+    const due = waiting.find((key) => activeFromMs(key) <= nowMs);
+    if (due !== undefined) return this.#activate(due);
+    if (waiting.length === 0 && activeFromMs(active) + rotationMs / 2 <= nowMs) await this.#prepublish(rotationMs / 2);
     for (const key of keys) {
-      const createdMs = key.CreateTime / 1e6;
-      if (key.State === KeyState.prepublished && key.PublishTime / 1e6 <= nowMs) await this.#activate(key);
-      else if (key === active && createdMs + rotationMs <= nowMs) await this.#rotate();
-      else if (key.State === KeyState.rekeying) await this.#rekey(key);
-      else if (key.State === KeyState.inactive && createdMs + 2 * rotationMs + CLOCK_SKEW_MS <= nowMs)
+      if (key.State === KeyState.rekeying) await this.#rekey(key);
+      else if (key.State === KeyState.inactive && signaturesEndMs(key, keys, rotationMs) <= nowMs)
         await this.#forget(key);
     }
   }
@@ -103,14 +113,23 @@ export class KeyringKeeper implements LeaderLoop {
   }
 
   async #activate(key: RootKey): Promise<void> {
-    const activated = { ...key, State: KeyState.active, PublishTime: 0 };
+    const activated = { ...key, State: KeyState.active, PublishTime: nowNs(this.#context.clock) };
     await this.#context.propose("rootKeyUpsert", { key: activated, previous: KeyState.inactive });
   }
 
-  async #rotate(): Promise<void> {
-    const { keyring, random, clock, propose } = this.#context;
-    const key = await keyring.generate(random.uuid(), clock, sealingKeys(this.#context));
+  /** Verifiers fetch the public keys on their own schedule: they must have a key before they see its signature. */
+  async #prepublish(aheadMs: number): Promise<void> {
+    const { keyring, random, clock, propose, logger, state } = this.#context;
+    const activeID = keyring.active().KeyID;
+    const made = await keyring.generate(random.uuid(), clock, sealingKeys(this.#context));
+    // Generating takes a while: an operator may have rotated meanwhile.
+    if (this.#timer === undefined || state.get("rootKeys", activeID)?.State !== KeyState.active) return;
+    const key = { ...made, State: KeyState.prepublished, PublishTime: nowNs(clock) + aheadMs * 1e6 };
     await propose("rootKeyUpsert", { key, previous: KeyState.inactive });
+    logger.info("keyring: published the next root key", {
+      key: key.KeyID,
+      signs: new Date(activeFromMs(key)).toISOString(),
+    });
   }
 
   /** Encrypts with the active key what is encrypted with another one. */

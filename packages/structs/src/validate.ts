@@ -1,5 +1,6 @@
 import { validateDependencies } from "./dependency.js";
 import { fieldWarnings } from "./field-warnings.js";
+import { identityWarnings } from "./identity-warnings.js";
 import type { Job } from "./job.js";
 import { validateMultiregion } from "./multiregion.js";
 import { periodicErrors } from "./periodic.js";
@@ -103,5 +104,5 @@ function jobWarnings(job: Job): string[] {
   if (isPeriodic(job) && job.Periodic?.Spec !== "") {
     warnings.push("cron is deprecated and may be removed in a future release. Use crons instead");
   }
-  return [...warnings, ...shortDurationWarnings(job), ...fieldWarnings(job)];
+  return [...warnings, ...shortDurationWarnings(job), ...fieldWarnings(job), ...identityWarnings(job)];
 }

@@ -11,6 +11,11 @@ export const keyringErrors = defineErrors({
   keyNotFound: { message: "root key not found", status: 404 },
   keyActive: { message: "active root key cannot be deleted - call rotate first", status: 400 },
   keyInUse: { message: "root key in use, cannot delete: {count} variables are encrypted with it", status: 400 },
+  keySigned: {
+    message:
+      "root key in use, cannot delete: {count} running allocations, such as {id}, may hold identities that it signed. Replace them, wait until the key is removed automatically, or use -force",
+    status: 400,
+  },
   fullAndPrepublish: { message: "cannot rotate with both full and prepublish", status: 400 },
   publishTime: { message: "prepublish is not a duration: {value}", status: 400 },
   issuerDisabled: { message: "OIDC Discovery endpoint disabled", status: 404 },

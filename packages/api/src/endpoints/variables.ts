@@ -90,7 +90,7 @@ export const variableEndpoints = defineEndpoints({
     kind: "write",
     capability: "operator:keyring-delete",
     responseSchema: IndexResponseSchema,
-    summary: "Deletes an unused root key, with `force` any inactive one.",
+    summary: "Deletes a root key that no variable or running task needs, with `force` any inactive one.",
   },
   getSigningKeys: {
     method: "GET",

@@ -48,6 +48,13 @@ export class IdentitySigner {
     });
   }
 
+  /** The IDs of the keys whose signatures the servers accept. */
+  async keyIDs(): Promise<Set<string>> {
+    const request = { method: "GET", path: "/.well-known/jwks.json", timeoutMs: TIMEOUT_MS, token: "" } as const;
+    const { data } = await this.#pool.request<{ keys: { kid: string }[] }>(request);
+    return new Set(data.keys.map(({ kid }) => kid));
+  }
+
   async #askAll(): Promise<void> {
     const all = this.#waiting;
     this.#waiting = [];

@@ -17,6 +17,7 @@ const DEFAULT_NAME = "default";
 /** Timers hold at most 2^31 milliseconds; a renewal that early does no harm. */
 const RENEWAL_MAX_MS = 7 * 24 * 3600_000;
 const RENEWAL_MIN_MS = 1_000;
+const KEY_CHECK_INTERVAL_MS = 5_000;
 
 export interface TaskIdentitiesOptions {
   readonly allocation: Allocation;
@@ -38,6 +39,7 @@ export class TaskIdentities {
   readonly #timers = new Map<string, Timer>();
   readonly #retry: RetryDelay;
   #stopped = false;
+  #keysCheckedAtMs = -Infinity;
 
   constructor(options: TaskIdentitiesOptions) {
     this.#options = options;
@@ -73,6 +75,28 @@ export class TaskIdentities {
         if (!this.#tokens.has(name)) await this.#sign(name, identity);
       }),
     );
+  }
+
+  /**
+   * To be called when the servers refuse the task's token. Renews the identities whose signing key has been removed.
+   * The others stay: the refusal may be about a policy, and a renewal can restart the task. Never rejects.
+   */
+  async renewRevoked(): Promise<void> {
+    const { signer, clock, logger, allocation, task } = this.#options;
+    if (clock.monotonicMs() - this.#keysCheckedAtMs < KEY_CHECK_INTERVAL_MS) return;
+    this.#keysCheckedAtMs = clock.monotonicMs();
+    try {
+      const keyIDs = await signer.keyIDs();
+      for (const [name, identity] of this.#all()) {
+        const token = this.#tokens.get(name)?.JWT;
+        if (this.#stopped || token === undefined || keyIDs.has(keyIdOf(token))) continue;
+        const fields = { allocation: allocation.ID, task: task.Name, identity: name };
+        logger.warn("renewing a task's identity, because its signing key was removed", fields);
+        await this.#renew(name, identity);
+      }
+    } catch (error) {
+      logger.debug("cannot check the keys of a task's identities", { error: errorMessage(error) });
+    }
   }
 
   stop(): void {
@@ -130,4 +154,9 @@ export class TaskIdentities {
       owner: !isolated && task.User !== "" ? await findUser(task.User) : undefined,
     });
   }
+}
+
+function keyIdOf(jwt: string): string {
+  const [header = ""] = jwt.split(".", 1);
+  return (JSON.parse(Buffer.from(header, "base64url").toString()) as { kid?: string }).kid ?? "";
 }

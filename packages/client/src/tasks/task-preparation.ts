@@ -173,7 +173,13 @@ export class TaskPreparation {
     const interpolated = this.environment.interpolateValue(secrets) as typeof secrets;
     const { signal } = this.#abort;
     const asked = { pool, namespace: allocation.Namespace, token: this.#identities.token, providersDirectory, signal };
-    this.#secrets = await readSecrets(interpolated, asked);
+    try {
+      this.#secrets = await readSecrets(interpolated, asked);
+    } catch (error) {
+      await this.#identities.renewRevoked();
+      if (this.#identities.token === asked.token) throw error;
+      this.#secrets = await readSecrets(interpolated, { ...asked, token: this.#identities.token });
+    }
   }
 
   /** The first task has the group's network made. One that is not wanted any more does not wait for that. */
@@ -249,6 +255,7 @@ export class TaskPreparation {
       settings: this.#options.templates,
       pool,
       token: () => this.#identities.token,
+      onDenied: () => void this.#identities.renewRevoked(),
       notify: (message) => emit(events.templateMessage(message)),
       onChange,
       onFailure,

@@ -44,6 +44,8 @@ export interface TaskTemplatesOptions {
   readonly settings?: TemplateSettings;
   readonly pool: ServerPool;
   readonly token: () => string;
+  /** Called when the servers refuse that token. */
+  readonly onDenied?: () => void;
   /** What the task waits for. */
   readonly notify: (message: string) => void;
   readonly onChange: (change: TaskChange) => void;
@@ -87,6 +89,7 @@ export class TaskTemplates {
     this.#data = new TemplateData({
       pool,
       token,
+      onDenied: options.onDenied,
       queryWaitMs,
       onChange: () => this.#dataChanged(),
       clock,

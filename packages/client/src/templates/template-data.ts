@@ -59,6 +59,8 @@ export interface TemplateDataOptions {
   readonly pool: ServerPool;
   /** The token to ask with: the task's own identity. */
   readonly token: () => string;
+  /** Called when the servers refuse that token. */
+  readonly onDenied?: (() => void) | undefined;
   /** How long one question waits for news; a minute by default. */
   readonly queryWaitMs?: number;
   readonly onChange: () => void;
@@ -128,6 +130,7 @@ export class TemplateData {
       } catch (error) {
         if (stop.signal.aborted) return;
         index = 0;
+        if (hasStatus(error, 403)) this.#options.onDenied?.();
         // A server without that API knows no such path, and says no index.
         const absent = hasStatus(error, 404) && dependency.path.startsWith(CONSUL_PREFIX);
         watched.failure = errorMessage(absent ? errors.consulAbsent({}, error) : error);

@@ -1,8 +1,12 @@
 import { nowNs, parseDuration } from "@steppe/shared";
-import type { RootKey } from "@steppe/structs";
+import { clientTerminal, type RootKey } from "@steppe/structs";
 
 import type { Handlers } from "./nomad-context.js";
-import { keyringErrors, KeyState, sealingKeys } from "@steppe/access";
+import { keyringErrors, KeyState, retiredAtMs, sealingKeys, type ServerContext, signaturesEndMs } from "@steppe/access";
+
+/** How long verifiers may cache the public keys. `rotate -prepublish` needs at least this much notice. */
+const CACHE_SECONDS_MAX = 300;
+const COMMIT_MARGIN_MS = 100;
 
 /** Root keys: which there are, rotation, and the public halves that others verify identities with. */
 export const keyringHandlers = {
@@ -32,18 +36,15 @@ export const keyringHandlers = {
     if (!key) throw keyringErrors.keyNotFound();
     if (key.State === KeyState.active) throw keyringErrors.keyActive();
     const force = query.bool("force") ?? query.has("force");
-    const count = context.state.byIndex("variables", "byKey", key.KeyID).length;
-    if (count > 0 && !force) throw keyringErrors.keyInUse({ count });
+    if (!force) checkUnused(context, key);
     const { index } = await context.propose("rootKeyDelete", { keyIDs: [key.KeyID], force });
     return { data: { Index: index }, index };
   },
 
-  getSigningKeys: (view, _request, { clock, config }) => {
+  getSigningKeys: (view, _request, { config }) => {
     const keys = [...view.scan("rootKeys")];
-    const active = keys.find((key) => key.State === KeyState.active);
-    // A new key is to be known everywhere before the next rotation.
-    const endMs = (active?.CreateTime ?? 0) / 1e6 + config.settings.root_key_rotation_threshold;
-    const maxAge = Math.max(60, Math.floor((endMs - clock.nowMs()) / 2000));
+    // A cached answer must expire well within the half period for which a key is published before it signs.
+    const maxAge = Math.min(CACHE_SECONDS_MAX, Math.floor(config.settings.root_key_rotation_threshold / 4000));
     return {
       data: { keys: keys.map((key) => key.PublicKey) },
       index: view.tableIndex("rootKeys"),
@@ -65,6 +66,26 @@ export const keyringHandlers = {
     };
   },
 } satisfies Partial<Handlers>;
+
+/**
+ * A key stays while a variable is encrypted with it, or a task may hold an identity that it signed. Servers do not
+ * record which key signed what, so every live allocation that is older than the key's retirement counts.
+ * @throws `keyInUse`, `keySigned`
+ */
+function checkUnused({ state, clock, config }: ServerContext, key: RootKey): void {
+  const count = state.byIndex("variables", "byKey", key.KeyID).length;
+  if (count > 0) throw keyringErrors.keyInUse({ count });
+  if (key.State === KeyState.prepublished) return;
+  const keys = [...state.scan("rootKeys")];
+  if (signaturesEndMs(key, keys, config.settings.root_key_rotation_threshold) <= clock.nowMs()) return;
+  // The successor's time is from before it was committed, and the old key signed until then.
+  const signedUntilNs = (retiredAtMs(key, keys) + COMMIT_MARGIN_MS) * 1e6;
+  const holders = [...state.scan("allocations")].filter(
+    (alloc) => !clientTerminal(alloc) && alloc.CreateTime <= signedUntilNs,
+  );
+  const [first] = holders;
+  if (first !== undefined) throw keyringErrors.keySigned({ count: holders.length, id: first.ID });
+}
 
 /** What is no secret, not even sealed. */
 function keyMetadata({ KeyID, Algorithm, CreateTime, CreateIndex, ModifyIndex, State, PublishTime }: RootKey) {
