@@ -16,6 +16,8 @@ import {
   type RowStore,
 } from "@steppe/storage";
 
+import { withoutSecrets } from "./redaction.js";
+
 /** What a server that does not run has on its disk: its part of the Raft log, and its state. */
 export interface OfflineServer {
   readonly path: string;
@@ -136,25 +138,4 @@ export async function* rowsOf({ rows }: OfflineServer): AsyncGenerator<{ table: 
   for await (const batch of rows.load().rows)
     for (const { table, key, value } of batch)
       yield { table, key, row: withoutSecrets(JSON.parse(value ?? "null") as unknown) };
-}
-
-const SECRET = /secret|password|privatekey|pemkey|^jwt$|^token$/i;
-
-/**
- * Whoever may read the directory could read them; what is printed is kept, sent and pasted. By the names of fields rather than a list for
- * each table: the log has the payloads of all commands, and what a later command brings is left out, too. The value, which was read for this,
- * is changed in place, and may be nested deeply.
- */
-function withoutSecrets(value: unknown): unknown {
-  const waiting = [value];
-  while (waiting.length > 0) {
-    const next = waiting.pop();
-    if (typeof next !== "object" || next === null) continue;
-    const fields = next as Record<string, unknown>;
-    for (const [key, inner] of Object.entries(fields)) {
-      if (typeof inner === "string" && inner !== "" && SECRET.test(key)) fields[key] = "redacted";
-      else waiting.push(inner);
-    }
-  }
-  return value;
 }

@@ -121,6 +121,15 @@ export function actorIn(identity: Identity): { readonly kind: "host" | "instance
   return identity instanceof Actor ? identity : undefined;
 }
 
+/**
+ * Whether a caller who may read a host may also see something that runs on it. The host itself sees everything.
+ * `namespace` is undefined for what belongs to none that is known: that needs the capability in all of them.
+ */
+export function allowsOnHost(identity: Identity, capability: string, namespace: string | undefined): boolean {
+  if (identity.management || actorIn(identity)?.kind === "host") return true;
+  return namespace === undefined ? identity.allowsEverywhere(capability) : identity.allows(capability, namespace);
+}
+
 function authorizeActor({ kind, id }: Actor, alternatives: readonly string[], asked: string): void {
   if (!alternatives.includes(kind) || id !== asked) throw errors.wrongActor({ actor: `${kind} ${id}` });
 }

@@ -3,6 +3,7 @@ import type { ParsedRequest, ReadResult, WriteResult } from "@steppe/pipeline";
 import { formatTimestamp, type ReadView } from "@steppe/state";
 import { type ControllerHost, decode, type DrainStrategy, HostMode, NodeStatus } from "@steppe/structs";
 
+import { allowsOnHost } from "../access.js";
 import type { hostEndpoints } from "../endpoints/hosts.js";
 import { errors } from "../errors.js";
 import type { HostReports } from "../hosts/host-reports.js";
@@ -46,12 +47,16 @@ export function hostHandlers(parts: ControllerParts): HandlersOf<typeof hostEndp
       return { data: hostState(view, reports, host), index: host.ModifyIndex };
     },
 
-    getHostStatus: (view, { params }) => {
+    getHostStatus: (view, { params, identity }) => {
       const host = hostOf(view, params.id);
       const status = reports.last(host.ID) ?? decode(HostStatusSchema, {});
-      const { containerStatus } = status;
       // A list that is empty is one all the same: agents need not know of null.
-      const data = { ...status, hostID: host.ID, containerStatus: containerStatus ?? [] };
+      const containerStatus = (status.containerStatus ?? []).flatMap((container) => {
+        const namespace = view.get("allocations", container.launchID)?.Namespace;
+        if (!allowsOnHost(identity, "read-job", namespace)) return [];
+        return allowsOnHost(identity, "read-logs", namespace) ? container : { ...container, logTail: "" };
+      });
+      const data = { ...status, hostID: host.ID, containerStatus };
       return { data, index: host.ModifyIndex };
     },
 

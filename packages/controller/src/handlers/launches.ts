@@ -1,6 +1,6 @@
 import type { HandlersOf } from "@steppe/access";
 import type { Query, ReadResult } from "@steppe/pipeline";
-import { formatTimestamp, type ReadView } from "@steppe/state";
+import { formatTimestamp, namespaceOfInstance, type ReadView } from "@steppe/state";
 import {
   AllocClientStatus,
   type Allocation,
@@ -9,6 +9,7 @@ import {
   serverTerminal,
 } from "@steppe/structs";
 
+import { allowsOnHost } from "../access.js";
 import type { launchEndpoints } from "../endpoints/launches.js";
 import { BUILD_META } from "../hosts/launches.js";
 import { LAUNCH_STATUSES } from "../schemas/hosts.js";
@@ -22,15 +23,21 @@ const INSTANCE_STATUSES = ["active", "terminated"] as const;
 export const launchHandlers: HandlersOf<typeof launchEndpoints> = {
   listEngineInstances: (view, { params, query }) =>
     instancesPage(view, view.byIndex("engineInstances", "byEngine", engineOf(view, params.id).ID), query),
-  listHostInstances: (view, { params, query }) =>
-    instancesPage(view, view.byIndex("engineInstances", "byHost", hostOf(view, params.id).ID), query),
+  listHostInstances: (view, { params, query, identity }) => {
+    const all = view.byIndex("engineInstances", "byHost", hostOf(view, params.id).ID);
+    const readable = all.filter((one) => allowsOnHost(identity, "read-job", namespaceOfInstance(view, one)));
+    return instancesPage(view, readable, query);
+  },
 
   listEngineLaunches: (view, { params, query }) => {
     const { ID, Namespace } = engineOf(view, params.id);
     return launchesPage(view, view.byIndex("allocations", "byJob", `${Namespace}\0${ID}`), query);
   },
-  listHostLaunches: (view, { params, query }) =>
-    launchesPage(view, view.byIndex("allocations", "byNode", hostOf(view, params.id).ID), query),
+  listHostLaunches: (view, { params, query, identity }) => {
+    const all = view.byIndex("allocations", "byNode", hostOf(view, params.id).ID);
+    const readable = all.filter(({ Namespace }) => allowsOnHost(identity, "read-job", Namespace));
+    return launchesPage(view, readable, query);
+  },
 };
 
 function instancesPage(view: ReadView, instances: readonly EngineInstance[], query: Query): ReadResult {

@@ -42,7 +42,7 @@ export async function registerInstance(
   const given = checkedInfo(request.body, pathHostID);
   const { state } = context;
   const alloc = given.launchID === "" ? undefined : provenLaunch(context, parts, request, given);
-  const info = alloc === undefined ? given : { ...given, launchID: alloc.ID };
+  const info = alloc === undefined ? given : withoutLaunchSecret(given, alloc.ID);
   const proof = tokenOf(request.source);
   const actor = proof === undefined ? undefined : actorIn(request.identity);
   if (info.launchID === "" && context.acl.enabled) throw errors.missing({ what: "launchID: the launch that this is" });
@@ -68,6 +68,16 @@ export async function registerInstance(
     "launch",
     instance.ExpiresAtMs - context.clock.nowMs(),
   );
+}
+
+/** An instance reports the secret of its launch as `launchID`, and often in its environment. Neither is stored. */
+function withoutLaunchSecret(info: EngineInstanceInfo, launchID: string): EngineInstanceInfo {
+  const { launchEnvVariables: reported } = info;
+  const entries = Object.entries(reported ?? {}).map(([name, value]): [string, unknown] => [
+    name,
+    value === info.launchID ? launchID : value,
+  ]);
+  return { ...info, launchID, launchEnvVariables: reported && Object.fromEntries(entries) };
 }
 
 /** The instance of a launch that says it runs in this container. */
