@@ -5,7 +5,7 @@ const CREDENTIAL = /secret|password|privatekey|pemkey|^jwt$|token$|^lockid$/i;
 
 /** Names of fields whose content can hold secrets, mostly because users choose it. Their keys are printed, their values are not. */
 const CONTENT =
-  /^(env|environment|launchEnvVariables|EmbeddedTmpl|Payload|VariableFlags|headers?|GetterHeaders|GetterOptions|Lock|lines)$/i;
+  /^(env|environment|launchEnvVariables|EmbeddedTmpl|(task)?Payload|taskIOs|VariableFlags|headers?|GetterHeaders|GetterOptions|Lock|lines)$/i;
 
 /** Fields with a common name, which are secret in an object that also has the other field. */
 const SECRET_BESIDE: ReadonlyMap<string, string> = new Map([
