@@ -26,6 +26,7 @@ export interface DnsServerOptions {
 const IN_FLIGHT_MAX = 1000;
 const CONNECTIONS_MAX = 256;
 const CONNECTION_IDLE_MS = 10_000;
+const PIPELINED_MAX = 16;
 const TCP_BYTES_MAX = 65_535;
 
 /**
@@ -52,6 +53,7 @@ export class DnsServer {
     tcp.maxConnections = CONNECTIONS_MAX;
     await this.#listening(tcp, () => tcp.listen(this.#options.port, host));
     this.#tcp = tcp;
+    tcp.on("error", (error) => this.#options.logger.warn(`dns: ${errorMessage(error)}`));
     const { port } = tcp.address() as net.AddressInfo;
     const udp = createSocket(net.isIPv6(host) ? "udp6" : "udp4");
     try {
@@ -61,7 +63,9 @@ export class DnsServer {
       throw error;
     }
     this.#udp = udp;
-    udp.on("message", (message, { address, port: from }) => void this.#serveDatagram(udp, message, address, from));
+    udp.on("message", (message, { address, port: from }) => {
+      this.#serveDatagram(udp, message, address, from).catch((error: unknown) => this.#failed(error));
+    });
     udp.on("error", (error) => this.#options.logger.warn(`dns: ${errorMessage(error)}`));
     return port;
   }
@@ -94,7 +98,7 @@ export class DnsServer {
   async #serveDatagram(udp: UdpSocket, message: Buffer, address: string, port: number): Promise<void> {
     const query = readQuery(message);
     if (query === undefined || this.#inFlight >= IN_FLIGHT_MAX) return;
-    const bytes = writeAnswer(query, await this.#answer(query), query.udpBytesMax);
+    const bytes = await this.#respond(query, query.udpBytesMax);
     // Whoever asked may be gone, or this server may be stopping: there is nobody to tell.
     if (this.#udp === udp) udp.send(bytes, port, address, () => undefined);
   }
@@ -103,6 +107,7 @@ export class DnsServer {
     this.#connections.add(connection);
     let pending = Buffer.alloc(0);
     let last = Promise.resolve();
+    let unanswered = 0;
     connection.setTimeout(CONNECTION_IDLE_MS, () => connection.destroy());
     connection.once("close", () => this.#connections.delete(connection));
     connection.on("error", () => connection.destroy());
@@ -111,8 +116,17 @@ export class DnsServer {
       while (pending.length >= 2 && pending.length >= 2 + pending.readUInt16BE(0)) {
         const message = pending.subarray(2, 2 + pending.readUInt16BE(0));
         pending = pending.subarray(2 + message.length);
-        // One after the other: a client that sends many and reads none has no more than its own connection.
-        last = last.then(() => this.#serveMessage(connection, Buffer.from(message)));
+        // Back-pressure: read no more from a client until it has taken the answers to what it has sent.
+        if (++unanswered > PIPELINED_MAX) connection.pause();
+        last = last
+          .then(() => this.#serveMessage(connection, Buffer.from(message)))
+          .catch((error: unknown) => {
+            this.#failed(error);
+            connection.destroy();
+          })
+          .finally(() => {
+            if (--unanswered === 0) connection.resume();
+          });
       }
     });
   }
@@ -120,10 +134,27 @@ export class DnsServer {
   async #serveMessage(connection: net.Socket, message: Buffer): Promise<void> {
     const query = readQuery(message);
     if (query === undefined || connection.destroyed) return void connection.destroy();
-    const bytes = writeAnswer(query, await this.#answer(query), TCP_BYTES_MAX);
+    const bytes = await this.#respond(query, TCP_BYTES_MAX);
     const length = Buffer.alloc(2);
     length.writeUInt16BE(bytes.length);
-    connection.write(Buffer.concat([length, bytes]));
+    await new Promise((resolve) => connection.write(Buffer.concat([length, bytes]), resolve));
+  }
+
+  /** The catalog holds what clients have registered, so encoding an answer can fail as well as finding it. */
+  async #respond(query: DnsQuery, bytesMax: number): Promise<Buffer> {
+    this.#inFlight++;
+    try {
+      return writeAnswer(query, await this.#answer(query), bytesMax);
+    } catch (error) {
+      this.#options.logger.warn(`dns: ${query.question?.name} cannot be answered: ${errorMessage(error)}`);
+      return writeAnswer(query, { code: "SERVFAIL" }, bytesMax);
+    } finally {
+      this.#inFlight--;
+    }
+  }
+
+  #failed(error: unknown): void {
+    this.#options.logger.warn(`dns: a question got no answer: ${errorMessage(error)}`);
   }
 
   async #answer(query: DnsQuery): Promise<DnsAnswer> {
@@ -131,21 +162,13 @@ export class DnsServer {
     if (refusal !== undefined || question === undefined) return { code: refusal ?? "FORMERR" };
     const lookup = parseName(question.name, this.#options.settings.domain);
     if (lookup === undefined || (question.class ?? "IN") !== "IN") return { code: "REFUSED" };
-    this.#inFlight++;
-    try {
-      const resolved = await this.#resolution.resolve(question.name, question.type, lookup);
-      if (lookup.kind === "apex" && isStartOfAuthority(question.type))
-        return { ...resolved, answers: [this.#startOfAuthority(), ...resolved.answers] };
-      // Who finds nothing is told for how long that holds; of addresses others may know more.
-      return resolved.answers.length > 0 || lookup.kind === "reverse"
-        ? resolved
-        : { ...resolved, authorities: [this.#startOfAuthority()] };
-    } catch (error) {
-      this.#options.logger.warn(`dns: ${question.name} cannot be answered: ${errorMessage(error)}`);
-      return { code: "SERVFAIL" };
-    } finally {
-      this.#inFlight--;
-    }
+    const resolved = await this.#resolution.resolve(question.name, question.type, lookup);
+    if (lookup.kind === "apex" && isStartOfAuthority(question.type))
+      return { ...resolved, answers: [this.#startOfAuthority(), ...resolved.answers] };
+    // Who finds nothing is told for how long that holds; of addresses others may know more.
+    return resolved.answers.length > 0 || lookup.kind === "reverse"
+      ? resolved
+      : { ...resolved, authorities: [this.#startOfAuthority()] };
   }
 
   #startOfAuthority(): Answer {

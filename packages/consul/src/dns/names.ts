@@ -102,3 +102,11 @@ function addressOf([hex = "", ...more]: readonly string[]): DnsLookup {
   if (more.length > 0 || !/^([0-9a-f]{8}|[0-9a-f]{32})$/.test(hex)) return NONE;
   return { kind: "address", address: hex.length === 32 ? ipv6Of(hex) : [...Buffer.from(hex, "hex")].join(".") };
 }
+
+/** Whether a message can carry the name: labels of 1 to 63 bytes, and 255 bytes with their lengths (RFC 1035 2.3.4). */
+export function isDnsName(name: string): boolean {
+  const bare = name.replace(/\.$/, "");
+  return (
+    Buffer.byteLength(bare) <= 253 && bare.split(".").every((label) => label !== "" && Buffer.byteLength(label) <= 63)
+  );
+}

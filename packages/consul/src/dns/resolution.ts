@@ -6,7 +6,7 @@ import type { Answer, RecordType } from "dns-packet";
 
 import { CONSUL_SERVICE } from "../catalog-names.js";
 import type { ExecutedQuery, InstanceView } from "../handlers/prepared-queries.js";
-import { addressName, type DnsLookup } from "./names.js";
+import { addressName, type DnsLookup, isDnsName } from "./names.js";
 import { type DnsSettings, wholeSeconds } from "./settings.js";
 
 /** Where the answers come from: this agent's API, in the name of its default token. */
@@ -100,9 +100,8 @@ export class DnsResolution {
     if (status !== 200) return nothing("SERVFAIL");
     const nodes = data as readonly { readonly Node: string }[];
     const { domain, nodeTtl: ttl } = this.#settings;
-    const answers = nodes.map(({ Node }): Answer => {
-      return { name, type: "PTR", class: "IN", ttl, data: `${Node}.node.${this.#region}.${domain}` };
-    });
+    const names = nodes.map(({ Node }) => `${Node}.node.${this.#region}.${domain}`).filter(isDnsName);
+    const answers = names.map((data): Answer => ({ name, type: "PTR", class: "IN", ttl, data }));
     return { ...nothing(nodes.length === 0 ? "NXDOMAIN" : "NOERROR"), answers };
   }
 
@@ -144,7 +143,7 @@ export class DnsResolution {
     const { instances, ttlSeconds } = found;
     if (instances.length === 0) return nothing("NXDOMAIN");
     if (type === "SRV") return this.#srv(name, found);
-    const addresses = [...new Set(instances.map(addressOf))];
+    const addresses = [...new Set(instances.map(addressOf))].filter((one) => isIP(one) !== 0 || isDnsName(one));
     const numbers = addresses.filter((address) => isIP(address) !== 0);
     // A name has one alias at most, and none beside addresses (RFC 2181 10.1).
     const shown = numbers.length > 0 ? numbers : addresses.slice(0, 1);
@@ -163,7 +162,9 @@ export class DnsResolution {
       const address = addressOf(instance);
       const target = targetOf(Node, address, datacenter, domain);
       const weight = warned ? Service.Weights.Warning : Service.Weights.Passing;
-      const data = { priority: 1, weight, port: Service.Port, target };
+      // The catalog takes any port and address. One instance that DNS cannot express must not hide the others.
+      if (!isDnsName(target) || Service.Port !== toUint16(Service.Port)) continue;
+      const data = { priority: 1, weight: toUint16(weight), port: Service.Port, target };
       answers.set(`${target}:${Service.Port}`, { name, type: "SRV", class: "IN", ttl: ttlSeconds, data });
       if (isIP(address) !== 0) additionals.set(target, addressRecords(target, address, "ANY", ttlSeconds));
     }
@@ -175,13 +176,15 @@ export class DnsResolution {
 const parameters = (datacenter: string): string =>
   datacenter === "" ? "stale=" : `stale=&dc=${encodeURIComponent(datacenter)}`;
 
+const toUint16 = (value: number): number => Math.min(65_535, Math.max(0, Math.trunc(value)));
+
 const addressOf = ({ Node, Service }: InstanceView): string => Service.Address || Node.Address;
 
 /** The name behind which the instance is: its own, its node's, or one made of its address. */
 function targetOf(node: InstanceView["Node"], address: string, datacenter: string, domain: string): string {
   if (isIP(address) === 0) return address;
-  if (address === node.Address) return `${node.Node}.node.${datacenter}.${domain}`;
-  return addressName(address, datacenter, domain);
+  const nodeName = `${node.Node}.node.${datacenter}.${domain}`;
+  return address === node.Address && isDnsName(nodeName) ? nodeName : addressName(address, datacenter, domain);
 }
 
 /** What a record of this type may say of an address; nothing where it is one of another family. */
@@ -190,7 +193,7 @@ function addressRecords(name: string, address: string, type: RecordType | "ANY",
   const wants = (record: RecordType): boolean => type === record || type === "ANY";
   if (isIPv4(address)) return wants("A") ? [{ ...common, type: "A" }] : [];
   if (isIPv6(address)) return wants("AAAA") ? [{ ...common, type: "AAAA" }] : [];
-  return wants("A") || wants("AAAA") || wants("CNAME") ? [{ ...common, type: "CNAME" }] : [];
+  return isDnsName(address) && (wants("A") || wants("AAAA") || wants("CNAME")) ? [{ ...common, type: "CNAME" }] : [];
 }
 
 const TEXT_BYTES_MAX = 255;

@@ -18,8 +18,11 @@ export interface DnsSettings {
   readonly onlyPassing: boolean;
 }
 
+/** RFC 2181 8. */
+const TTL_SECONDS_MAX = 2 ** 31 - 1;
+
 /** Times to live are whole seconds (RFC 1035 3.2.1). */
-export const wholeSeconds = (ms: number): number => Math.max(0, Math.floor(ms / 1000));
+export const wholeSeconds = (ms: number): number => Math.min(TTL_SECONDS_MAX, Math.max(0, Math.floor(ms / 1000)));
 
 /** The settings as names are compared and records are written. */
 export function dnsSettings(options: DnsOptions): DnsSettings {
