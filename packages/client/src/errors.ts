@@ -82,5 +82,7 @@ export const errors = defineErrors({
   templateFailed: { message: "template: {reason}" },
   identityRefused: { message: 'the servers do not sign identity "{identity}" of task "{task}"' },
   escapesDirectory: { message: "path {path} escapes the allocation directory" },
+  notRegularFile: { message: "{path} is not a regular file: pipes, sockets, devices and directories cannot be read" },
+  fileTooLarge: { message: "{path} is larger than {bytesMax} bytes" },
   replacedByTask: { message: "{path} is not what the agent made: the task has put something else in its place" },
 });

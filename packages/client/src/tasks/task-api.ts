@@ -1,9 +1,10 @@
-import { chmod, open, rm } from "node:fs/promises";
+import { chmod, constants, open, rm } from "node:fs/promises";
 import * as http from "node:http";
 import * as https from "node:https";
 import * as path from "node:path";
 
 import type { JsonTransportOptions } from "@steppe/api";
+import { errorMessage } from "@steppe/shared";
 import { splitAddress } from "@steppe/api";
 
 import type { ServerPool } from "../servers/server-pool.js";
@@ -21,9 +22,16 @@ export interface TaskApiOptions {
  * also where the cluster has no ACLs: what can open the socket need not be the task. Returns what takes it away.
  */
 export async function openTaskApi(secretsDirectory: string, options: TaskApiOptions): Promise<() => void> {
-  const server = http.createServer((request, response) => forward(request, response, options));
+  const server = http.createServer((request, response) => {
+    try {
+      forward(request, response, options);
+    } catch (error) {
+      // Node's client refuses some paths and headers that its server accepts.
+      response.writeHead(400).end(`The request cannot be forwarded: ${errorMessage(error)}`);
+    }
+  });
   // The path of a socket has 108 bytes at most: this one is always short.
-  const directory = await open(secretsDirectory, "r");
+  const directory = await open(secretsDirectory, constants.O_RDONLY | constants.O_DIRECTORY);
   try {
     const file = path.join(secretsDirectory, "api.sock");
     await rm(file, { force: true });

@@ -1,4 +1,4 @@
-import { constants, lstatSync, realpathSync } from "node:fs";
+import { closeSync, constants, fstatSync, lstatSync, openSync, readFileSync, realpathSync, type Stats } from "node:fs";
 import { type FileHandle, mkdir, open, readlink, realpath, rename, rm } from "node:fs/promises";
 import * as path from "node:path";
 
@@ -77,6 +77,46 @@ export async function openPlainFile(file: string, flags: number): Promise<FileHa
   if ((await handle.stat()).isFile()) return handle;
   await handle.close();
   throw errors.replacedByTask({ path: path.basename(file) });
+}
+
+/** Opening a named pipe without `O_NONBLOCK` waits for a writer, and holds the thread until then. */
+const READ_WITHOUT_WAITING = constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOCTTY;
+
+/**
+ * Opens a file that a job names and a task can replace. Unlike `openPlainFile` it follows links.
+ * @throws `notRegularFile`, `fileTooLarge`
+ */
+export async function openRegularFile(file: string, bytesMax = Infinity): Promise<FileHandle> {
+  const handle = await open(file, READ_WITHOUT_WAITING);
+  try {
+    checkRegular(file, await handle.stat(), bytesMax);
+    return handle;
+  } catch (error) {
+    await handle.close();
+    throw error;
+  }
+}
+
+/** @throws what `openRegularFile` does */
+export async function readRegularFile(file: string, bytesMax: number): Promise<Buffer> {
+  const handle = await openRegularFile(file, bytesMax);
+  return await handle.readFile().finally(() => handle.close());
+}
+
+/** For template functions, which cannot wait. @throws what `openRegularFile` does */
+export function readRegularFileSync(file: string, bytesMax: number): Buffer {
+  const descriptor = openSync(file, READ_WITHOUT_WAITING);
+  try {
+    checkRegular(file, fstatSync(descriptor), bytesMax);
+    return readFileSync(descriptor);
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
+function checkRegular(file: string, stats: Stats, bytesMax: number): void {
+  if (!stats.isFile()) throw errors.notRegularFile({ path: path.basename(file) });
+  if (stats.size > bytesMax) throw errors.fileTooLarge({ path: path.basename(file), bytesMax });
 }
 
 /** What the kernel says of links, pipes without a reader, and files or directories where the other is wanted. */

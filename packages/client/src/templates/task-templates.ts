@@ -1,5 +1,5 @@
 import { existsSync } from "node:fs";
-import { lstat, readFile } from "node:fs/promises";
+import { lstat } from "node:fs/promises";
 import * as path from "node:path";
 
 import { type Clock, errorMessage, type Random, type Timer } from "@steppe/shared";
@@ -20,7 +20,13 @@ import type { Logger } from "../logger.js";
 import { pause } from "../pause.js";
 import type { ServerPool } from "../servers/server-pool.js";
 import type { TaskChange } from "../tasks/task-change.js";
-import { assertLeadsInside, assertReallyInside, insideOf, writeTaskFile } from "../tasks/task-files.js";
+import {
+  assertLeadsInside,
+  assertReallyInside,
+  insideOf,
+  readRegularFile,
+  writeTaskFile,
+} from "../tasks/task-files.js";
 import type { TaskDirectories } from "../drivers/driver.js";
 import { type Dependency, TemplateData } from "./template-data.js";
 import { clusterFunctions, withoutDenied } from "./template-functions.js";
@@ -200,7 +206,8 @@ export class TaskTemplates {
     if (!existsSync(file))
       throw errors.templateFailed({ reason: `its source ${template.SourcePath} is not in the allocation directory` });
     await this.#assertInside(file);
-    const bytes = await readFile(file);
+    // A source in UTF-16 has two bytes for each character.
+    const bytes = await readRegularFile(file, 2 * SOURCE_BYTES_MAX + 2);
     return template.Envvars ? decodeText(bytes, template.SourcePath) : textOfBytes(bytes);
   }
 
@@ -209,7 +216,9 @@ export class TaskTemplates {
     if (template.Envvars) this.#variables.set(template, parseVariables(text));
     const file = this.#place(template.DestPath);
     const content = bytesOf(text);
-    const known = (await lstat(file).catch(() => undefined))?.isFile() ? await readFile(file) : undefined;
+    const isFile = (await lstat(file).catch(() => undefined))?.isFile();
+    // What the task has put there instead, a pipe or a larger file, differs and is replaced.
+    const known = isFile ? await readRegularFile(file, content.length).catch(() => undefined) : undefined;
     if (known?.equals(content)) return false;
     const { Uid: uid, Gid: gid } = template;
     const isOwned = (uid ?? -1) >= 0 || (gid ?? -1) >= 0;

@@ -1,5 +1,3 @@
-import { readFileSync } from "node:fs";
-
 import { Glob } from "@steppe/shared";
 import {
   formatTime,
@@ -13,6 +11,7 @@ import {
   textOfBytes,
 } from "@steppe/template";
 
+import { readRegularFileSync } from "../tasks/task-files.js";
 import { consulFunctions } from "./consul-functions.js";
 import {
   type ClusterData,
@@ -22,6 +21,9 @@ import {
   type VariableAnswer,
   type VariableStub,
 } from "./template-data.js";
+
+/** The function `file` reads on the event loop, and a task decides how large its files are. */
+const FILE_BYTES_MAX = 16 * 1024 * 1024;
 
 export interface ClusterFunctionsOptions extends ClusterData {
   readonly namespace: string;
@@ -67,7 +69,7 @@ export function clusterFunctions(options: ClusterFunctionsOptions): Record<strin
       return value;
     },
     envOrDefault: (name, fallback) => env[textOf(name)] ?? stringIn(fallback),
-    file: (name) => (textOf(name) === "" ? "" : textOfBytes(readFileSync(fileOf(textOf(name))))),
+    file: (name) => (textOf(name) === "" ? "" : textOfBytes(readRegularFileSync(fileOf(textOf(name)), FILE_BYTES_MAX))),
     timestamp: (...layouts) => {
       if (layouts.length > 1) throw new Error(`expected 0 or 1 arguments, got ${layouts.length}`);
       return timestamp(nowMs(), layouts.length === 0 ? "2006-01-02T15:04:05Z07:00" : textOf(layouts[0]));

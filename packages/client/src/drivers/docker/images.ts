@@ -1,5 +1,4 @@
 import { execFile } from "node:child_process";
-import { createReadStream } from "node:fs";
 import { readFile } from "node:fs/promises";
 import * as os from "node:os";
 import * as path from "node:path";
@@ -8,6 +7,7 @@ import { type Clock, errorMessage } from "@steppe/shared";
 import { readJson } from "@steppe/shared/json";
 
 import { errors } from "../../errors.js";
+import { openRegularFile } from "../../tasks/task-files.js";
 import { type Engine, engineStatus } from "./engine.js";
 
 /** How to prove oneself to a registry. Never shown in logs or events. */
@@ -169,7 +169,8 @@ export class Images {
     const headers = { "Content-Type": "application/x-tar" };
     const request = { method: "POST" as const, path: "/images/load?quiet=1", headers, endless: true, signal };
     try {
-      const body = await this.#engine.stream({ ...request, body: createReadStream(archive) });
+      const file = await openRegularFile(archive);
+      const body = await this.#engine.stream({ ...request, body: file.createReadStream() });
       for await (const line of lines(body)) if (line.error !== undefined) throw new Error(line.error);
     } catch (error) {
       throw errors.imageFailed({ image: path.basename(archive), reason: (error as Error).message }, error);

@@ -1,0 +1,73 @@
+import { execFileSync } from "node:child_process";
+import { readFile, truncate, writeFile } from "node:fs/promises";
+import * as path from "node:path";
+
+import { afterEach, expect, test } from "@jest/globals";
+import { systemClock } from "@steppe/shared";
+import type { Template } from "@steppe/structs";
+
+import { Images } from "../src/drivers/docker/images.js";
+import type { ServerPool } from "../src/servers/server-pool.js";
+import { openTaskApi } from "../src/tasks/task-api.js";
+import { TaskTemplates } from "../src/templates/task-templates.js";
+import { preparedTask, quietLogger, random, removeTemporaryDirectories } from "./fixtures.js";
+
+afterEach(removeTemporaryDirectories);
+
+/** A task's directories, with a named pipe at `local/pipe` and a large file at `local/large`. */
+async function prepare() {
+  const { directories } = await preparedTask();
+  const [pipe, large] = [path.join(directories.local, "pipe"), path.join(directories.local, "large")];
+  execFileSync("mkfifo", [pipe]);
+  await writeFile(large, "");
+  await truncate(large, 2 ** 30);
+  const render = async (fields: Partial<Template>): Promise<void> => {
+    const template = {
+      SourcePath: "",
+      DestPath: "local/out",
+      EmbeddedTmpl: "",
+      LeftDelim: "{{",
+      RightDelim: "}}",
+      ...fields,
+    };
+    const templates = new TaskTemplates({
+      templates: [template as Template],
+      namespace: "default",
+      nodeName: "n1",
+      directories,
+      env: () => ({}),
+      pool: {} as ServerPool,
+      token: () => "",
+      notify: () => undefined,
+      onChange: () => undefined,
+      onFailure: () => undefined,
+      clock: systemClock,
+      random,
+      logger: quietLogger,
+    });
+    await templates.renderAll(new AbortController().signal).finally(() => templates.stop());
+  };
+  return { pipe, large, render };
+}
+
+test.each([
+  ["pipe", "pipe is not a regular file"],
+  ["large", "large is larger than"],
+])("a template that reads local/%s fails, and says why", async (name, reason) => {
+  const { render } = await prepare();
+  await expect(render({ EmbeddedTmpl: `{{ file "local/${name}" }}` })).rejects.toThrow(reason);
+  await expect(render({ SourcePath: `local/${name}` })).rejects.toThrow(reason);
+});
+
+test.each(["pipe", "large"] as const)("a template replaces local/%s without reading it", async (name) => {
+  const task = await prepare();
+  await task.render({ EmbeddedTmpl: "text", DestPath: `local/${name}` });
+  expect(await readFile(task[name], "utf8")).toBe("text");
+});
+
+test("a pipe is neither loaded as an image nor opened as the secrets directory", async () => {
+  const { pipe } = await prepare();
+  const request = { image: "app", archive: pipe, signal: new AbortController().signal };
+  await expect(new Images({} as never, systemClock).ensure(request as never)).rejects.toThrow("not a regular file");
+  await expect(openTaskApi(pipe, {} as never)).rejects.toThrow("ENOTDIR");
+});
