@@ -1,6 +1,7 @@
 import {
   type ApiRequest,
   type ApiResponse,
+  collected,
   type Dialect,
   makeRequest,
   type Match,
@@ -94,7 +95,7 @@ export class AgentCache {
       return hit(kept.response, ageMs);
     }
     // Who sets a bound to its age wants what is true now, and to be told where nobody can say.
-    const response = await this.#options.pipeline.serve(plain(request, key, maxAgeMs === Infinity), match);
+    const response = await this.#fetch(plain(request, key, maxAgeMs === Infinity), match);
     if (response.status < 400) {
       this.#keep(key, response);
       return miss(response);
@@ -104,12 +105,12 @@ export class AgentCache {
   }
 
   async #refreshed(request: ApiRequest, match: Match, wait: WaitSpec | undefined): Promise<ApiResponse> {
-    const { clock, random, pipeline } = this.#options;
+    const { clock, random } = this.#options;
     const key = keyOf(request);
     let entry = this.#entries.get(key);
     let first = false;
     if (entry === undefined) {
-      const response = await pipeline.serve(plain(request, key, false), match);
+      const response = await this.#fetch(plain(request, key, false), match);
       if (indexOf(response) === 0) return miss(response);
       entry = this.#entries.get(key);
       if (entry === undefined) {
@@ -143,7 +144,7 @@ export class AgentCache {
 
   /** One blocking query after the other, for as long as anybody has asked lately. */
   async #refresh(key: string, request: ApiRequest, match: Match, entry: Entry): Promise<void> {
-    const { clock, pipeline, contact } = this.#options;
+    const { clock, contact } = this.#options;
     const { signal } = entry.stop;
     // Of another region only its leader can tell that it still has one.
     const stale = contact(request.query.get("dc")) !== undefined;
@@ -152,7 +153,7 @@ export class AgentCache {
       const query = entry.disconnected
         ? plain(request, key, false, undefined, signal)
         : plain(request, key, stale, indexOf(entry.response), signal);
-      const response = await pipeline.serve(query, match);
+      const response = await this.#fetch(query, match);
       if (signal.aborted) break;
       entry.disconnected = response.status >= 500;
       if (entry.disconnected) {
@@ -167,6 +168,16 @@ export class AgentCache {
       if (indexOf(response) === 0) break;
     }
     if (this.#entries.get(key) === entry) this.#entries.delete(key);
+  }
+
+  /** A long answer of another agent comes as a stream, which could be served only once. Never rejects. */
+  async #fetch(request: ApiRequest, match: Match): Promise<ApiResponse> {
+    const { pipeline, dialect } = this.#options;
+    try {
+      return await collected(await pipeline.serve(request, match));
+    } catch (error) {
+      return dialect.error(error, request.path);
+    }
   }
 
   #keep(key: string, response: ApiResponse): Entry {

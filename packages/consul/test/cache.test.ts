@@ -1,5 +1,14 @@
+import { Readable } from "node:stream";
+
 import { afterEach, beforeEach, expect, test } from "@jest/globals";
-import { type ApiRequest, type ApiResponse, makeRequest, type Pipeline, type ReadMeta } from "@steppe/pipeline";
+import {
+  type ApiRequest,
+  type ApiResponse,
+  bodyText,
+  makeRequest,
+  type Pipeline,
+  type ReadMeta,
+} from "@steppe/pipeline";
 import { must, seededRandom, systemClock } from "@steppe/shared";
 
 import { ManualClock } from "../../shared/test/manual-clock.js";
@@ -96,4 +105,23 @@ test("after an interruption the first question does not wait, and the answer is 
   expect(await age()).toBe("0");
   expect(asked.at(-1)).toContain("index=7");
   answers = [];
+});
+
+test("an answer that came as a stream is served from the cache more than once", async () => {
+  const headers = { "X-Consul-Index": "7" };
+  const serve = ({ query }: ApiRequest) =>
+    query.has("index")
+      ? new Promise(() => undefined)
+      : { status: 200, headers, body: Readable.from([Buffer.from("[]")]) };
+  const pipeline = { serve, match: (path: string) => consul.api.pipeline.match(path) } as unknown as Pipeline;
+  cache.stop();
+  cache = new AgentCache({
+    pipeline,
+    dialect: consulDialect(false),
+    clock: systemClock,
+    random: seededRandom(1),
+    contact: () => contact,
+  });
+  for (let round = 0; round < 3; round++)
+    expect(await bodyText(await ask("/v1/health/service/web?cached"), 100)).toBe("[]");
 });

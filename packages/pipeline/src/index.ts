@@ -16,6 +16,7 @@ export {
   type ApiRequest,
   type ApiResponse,
   bodyText,
+  collected,
   fromWireRequest,
   indexOf,
   makeRequest,

@@ -63,8 +63,13 @@ export class CheckRunner {
   #startAlias({ alias }: CheckDefinition, listener: CheckListener): RunningCheck {
     let stopped = false;
     const look = async (): Promise<void> => {
-      const { status, output } = await this.#options.aliasStatus(alias ?? { node: "", service: "" });
-      if (!stopped) listener(status, output);
+      let result: ProbeResult;
+      try {
+        result = await this.#options.aliasStatus(alias ?? { node: "", service: "" });
+      } catch (error) {
+        result = { status: CheckStatus.critical, output: errorMessage(error) };
+      }
+      if (!stopped) listener(result.status, result.output);
     };
     const timer = this.#options.clock.every(ALIAS_INTERVAL_MS, () => void look(), true);
     return {

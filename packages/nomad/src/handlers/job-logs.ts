@@ -2,7 +2,7 @@ import { PassThrough } from "node:stream";
 
 import type { ServerContext } from "@steppe/access";
 import { type ParsedRequest, readdressed } from "@steppe/pipeline";
-import { sleep } from "@steppe/shared";
+import { errorMessage, sleep } from "@steppe/shared";
 import { jobKey } from "@steppe/state";
 import type { Allocation } from "@steppe/structs";
 
@@ -33,7 +33,13 @@ export const jobLogHandlers = {
     if (!context.state.get("jobs", jobKey(namespace, params.id))) throw errors.unknownJob({ jobID: params.id });
     const stream = new PassThrough();
     const joined = new JoinedLogs(context, request, stream);
-    void joined.run(query.get("follow") === "true").finally(() => stream.end());
+    joined.run(query.get("follow") === "true").then(
+      () => stream.end(),
+      (error: unknown) => {
+        context.logger.error(`reading the logs of job ${params.id}: ${errorMessage(error)}`);
+        stream.destroy();
+      },
+    );
     return { stream, contentType: "application/json", headers: { "Cache-Control": "no-cache" } };
   },
 } satisfies Partial<Handlers>;

@@ -39,6 +39,8 @@ export type FrameKind = (typeof FrameKind)[keyof typeof FrameKind];
 
 /** A frame above this closes the connection. Above the largest body that the API accepts. */
 export const FRAME_BYTES_MAX = 64 * 1024 * 1024;
+/** A longer answer is sent as a stream: one frame would hold up all else on its connection. */
+export const ANSWER_FRAME_BYTES_MAX = 4 * 1024 * 1024;
 /** Before its hello a connection may send no more than this. */
 export const HELLO_BYTES_MAX = 1024;
 /** How many bytes of a stream may be under way. */

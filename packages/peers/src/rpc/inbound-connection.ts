@@ -8,6 +8,7 @@ import { serveRpcConnection } from "./serve-connection.js";
 import type { PeerConnections } from "../tls/agent-tls.js";
 import { rpcErrors } from "./errors.js";
 import {
+  ANSWER_FRAME_BYTES_MAX,
   encodeFrame,
   FRAME_BYTES_MAX,
   FrameKind,
@@ -225,12 +226,12 @@ export class InboundConnection {
         if (body instanceof Readable) body.destroy();
         return;
       }
-      if (!(body instanceof Readable)) {
+      if (!(body instanceof Readable) && body.length <= ANSWER_FRAME_BYTES_MAX) {
         this.#writer.send(encodeFrame(FrameKind.response, [id, status, headers, body]));
       } else {
         this.#writer.send(encodeFrame(FrameKind.response, [id, status, headers, null]));
         call.sender = new StreamSender(this.#writer, id);
-        await call.sender.pipe(body);
+        await call.sender.pipe(body instanceof Readable ? body : [body]);
       }
     } catch (error) {
       // Handlers answer errors themselves; this is one that did not. The caller learns that, and no details.

@@ -17,7 +17,7 @@ export class StreamSender {
   }
 
   /** Sends everything that `source` gives, and the end. Rejects when the source fails or the stream is lost. */
-  async pipe(source: AsyncIterable<Uint8Array | string>): Promise<void> {
+  async pipe(source: AsyncIterable<Uint8Array | string> | Iterable<Uint8Array | string>): Promise<void> {
     try {
       for await (const piece of source) {
         const bytes = typeof piece === "string" ? Buffer.from(piece) : asBuffer(piece);

@@ -228,6 +228,20 @@ describe("requests", () => {
     );
   });
 
+  test("an answer above the largest frame arrives as a stream, and other calls pass it", () => {
+    const long = Buffer.alloc(75_000_000, "x");
+    return withPair(
+      { onRequest: ({ url }) => ({ status: 200, headers: {}, body: url === "/long" ? long : "ok" }) },
+      async (a) => {
+        const { body } = await a.transport.call(2, request("/long"));
+        expect((await a.transport.call(2, request("/short"))).body).toBe("ok");
+        let bytes = 0;
+        for await (const piece of body as Readable) bytes += (piece as Buffer).length;
+        expect(bytes).toBe(long.length);
+      },
+    );
+  });
+
   test("a reader that does not read stops only its own stream", () => {
     let produced = 0;
     const endless = async function* () {

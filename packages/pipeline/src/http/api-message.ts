@@ -1,5 +1,5 @@
 import type { IncomingMessage } from "node:http";
-import type { Duplex, Readable } from "node:stream";
+import { type Duplex, Readable } from "node:stream";
 
 import { EMPTY_QUERY, Query } from "./query.js";
 
@@ -66,6 +66,12 @@ export async function bodyText({ body }: Pick<ApiResponse, "body">, bytesMax: nu
     pieces.push(piece as Buffer);
   }
   return Buffer.concat(pieces, bytes).toString();
+}
+
+/** The same answer with its body in memory, for callers that keep it or cannot stream. Rejects if the stream fails. */
+export async function collected(response: ApiResponse): Promise<ApiResponse> {
+  const { body } = response;
+  return body instanceof Readable ? { ...response, body: Buffer.concat((await body.toArray()) as Buffer[]) } : response;
 }
 
 /** An answer as a frame takes it: in one piece or as a stream. */

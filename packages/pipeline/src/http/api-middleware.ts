@@ -95,8 +95,10 @@ function routeRequests(options: ApiOptions): Middleware {
     if (logger.isLevelEnabled?.("debug") === true) logRequest(message, response, logger);
     const request = new HttpRequest(message, response, path, query, bodyBytesMax);
     const answer = respond(request);
-    if (answer instanceof Promise) void answer.then((ready) => send(response, ready, logger));
-    else send(response, answer, logger);
+    if (!(answer instanceof Promise)) return send(response, answer, logger);
+    answer
+      .then((ready) => send(response, ready, logger))
+      .catch((error: unknown) => fail(message, response, error, logger));
   };
 }
 

@@ -6,7 +6,7 @@ import { Readable } from "node:stream";
 import { errorMessage, type Logger } from "@steppe/shared";
 
 import type { HttpLimiter } from "../limits/http-limiter.js";
-import type { ApiResponse } from "./api-message.js";
+import { type ApiResponse, collected } from "./api-message.js";
 import type { RequestServer, Responder } from "./request-server.js";
 import { parsePlainRequest, type PlainRequest, responseHead } from "./request-text.js";
 
@@ -173,7 +173,12 @@ class GatheredConnection {
     this.#bytes = undefined;
     this.#answering = true;
     const answer = this.#serve(request, respond);
-    if (answer instanceof Promise) answer.then((ready) => this.#send(ready)).catch(this.#onFault);
+    if (answer instanceof Promise)
+      answer
+        .then((ready) =>
+          ready.body instanceof Readable ? collected(ready).then((whole) => this.#send(whole)) : this.#send(ready),
+        )
+        .catch(this.#onFault);
     else this.#send(answer);
   }
 

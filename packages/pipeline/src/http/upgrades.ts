@@ -2,6 +2,7 @@ import http, { type IncomingMessage, type Server } from "node:http";
 import { type Duplex, Readable } from "node:stream";
 
 import { serveConnection } from "@steppe/peers";
+import { errorMessage } from "@steppe/shared";
 import { type ApiRequest, type ApiResponse, TAKEN_OVER } from "./api-message.js";
 import type { ApiOptions } from "./api-middleware.js";
 import { httpErrors } from "./errors.js";
@@ -35,7 +36,10 @@ export function acceptUpgrades(server: Server, options: ApiOptions): void {
     if (isFromElsewhere(message)) return refuse(socket, errorResponse(httpErrors.foreignOrigin()));
     sockets.add(socket);
     socket.once("close", () => sockets.delete(socket));
-    upgrade(requests, message, socket, head);
+    upgrade(requests, message, socket, head).catch((error: unknown) => {
+      logger.error(`a request for a WebSocket failed: ${errorMessage(error)}`);
+      socket.destroy();
+    });
   });
 }
 
@@ -45,7 +49,7 @@ export function closeUpgraded(server: Server): void {
 }
 
 /** Whoever can speak the protocol takes the connection over; where nobody does, the answer is written and the connection closed. */
-function upgrade(requests: RequestServer, message: IncomingMessage, socket: Duplex, head: Buffer): void {
+async function upgrade(requests: RequestServer, message: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
   const url = message.url ?? "/";
   const mark = url.indexOf("?");
   const path = mark < 0 ? url : url.slice(0, mark);
@@ -53,12 +57,8 @@ function upgrade(requests: RequestServer, message: IncomingMessage, socket: Dupl
   if (respond === undefined) return refuse(socket, requests.notFound(path));
   const query = mark < 0 ? EMPTY_QUERY : new Query(url.slice(mark + 1));
   const request: ApiRequest = new HttpRequest(message, socket, path, query, 0, { message, socket, head });
-  const finish = (answer: ApiResponse): void => {
-    if (answer !== TAKEN_OVER) refuse(socket, answer);
-  };
-  const answer = respond(request);
-  if (answer instanceof Promise) void answer.then(finish);
-  else finish(answer);
+  const answer = await respond(request);
+  if (answer !== TAKEN_OVER) refuse(socket, answer);
 }
 
 /** Writes an answer without Node's help, which ends with the request to upgrade. */
