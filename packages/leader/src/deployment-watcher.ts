@@ -130,6 +130,7 @@ export class DeploymentWatcher implements LeaderLoop {
           StatusDescription: description,
         },
         job,
+        keepStable: true,
         evaluation: deploymentEvaluation(this.#context, deployment),
         nowNs: timestampNs(nowMs),
       }),

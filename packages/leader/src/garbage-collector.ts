@@ -1,29 +1,19 @@
 import { type Timer, yieldToEventLoop } from "@steppe/shared";
-import { jobKey } from "@steppe/state";
-import {
-  type Allocation,
-  clientTerminal,
-  deploymentActive,
-  evalTerminal,
-  type Job,
-  JobStatus,
-  JobType,
-  NodeStatus,
-  serverTerminal,
-} from "@steppe/structs";
+import { jobFinished, jobKey, modifyKey, type ReadView, type RowOf, type TableName, tables } from "@steppe/state";
+import { dependenciesOf, hasDependencies, type Job } from "@steppe/structs";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
-
-/** How old finished things get; Nomad's defaults. All in milliseconds. */
-export interface GarbageThresholds {
-  readonly evaluationMs: number;
-  /** How long what batch jobs have run is remembered while they live. */
-  readonly batchEvaluationMs: number;
-  readonly jobMs: number;
-  readonly deploymentMs: number;
-  readonly nodeMs: number;
-}
+import {
+  type Collection,
+  type GarbageThresholds,
+  isGarbageAllocation,
+  isGarbageDeployment,
+  isGarbageEvaluation,
+  isGarbageJob,
+  isGarbageNode,
+} from "./rules/garbage.js";
 
 const HOUR_MS = 3600e3;
+/** Nomad's defaults. */
 const THRESHOLDS: GarbageThresholds = {
   evaluationMs: HOUR_MS,
   batchEvaluationMs: 24 * HOUR_MS,
@@ -36,7 +26,7 @@ const INTERVAL_MS = 300e3;
 const ROWS_PER_COMMAND = 500;
 const ROWS_PER_SLICE = 1000;
 
-/** Deletes what has ended and is old: dead jobs with all that is theirs, evaluations and allocations, deployments, and nodes that are down. */
+/** Deletes finished jobs, allocations, evaluations, deployments and nodes, by the rules in `rules/garbage.ts`. */
 export class GarbageCollector implements LeaderLoop {
   readonly #context: LeaderContext;
   readonly #thresholds: GarbageThresholds;
@@ -78,106 +68,77 @@ export class GarbageCollector implements LeaderLoop {
     return this.#running;
   }
 
+  /** Rows that refer to others go first, so that one run deletes both. */
   async #collect(thresholds: GarbageThresholds): Promise<void> {
-    await this.#collectJobs(thresholds);
-    await this.#collectEvaluations(thresholds);
-    await this.#collectDeployments(thresholds);
-    await this.#collectNodes(thresholds);
-  }
+    const { state, clock, propose } = this.#context;
+    const dependencies = new Dependencies();
+    await dependencies.load(state.snapshotView());
+    const deletedJobs = new Set<string>();
+    const run: Collection = { thresholds, nowMs: clock.nowMs(), dependedOn: dependencies.targets, deletedJobs };
 
-  async #collectJobs({ jobMs }: GarbageThresholds): Promise<void> {
-    const view = this.#context.state.snapshotView();
-    const jobs: { namespace: string; jobID: string }[] = [];
-    const evalIDs: string[] = [];
-    const allocIDs: string[] = [];
-    for await (const job of sliced(view.scan("jobs"))) {
-      if (job.Status !== JobStatus.dead || this.#young(job.SubmitTime, jobMs) || isTemplate(job)) continue;
-      const key = jobKey(job.Namespace, job.ID);
-      const evaluations = view.byIndex("evaluations", "byJob", key);
-      const allocs = view.byIndex("allocations", "byJob", key);
-      if (!evaluations.every((row) => evalTerminal(row) && !this.#young(row.ModifyTime, jobMs))) continue;
-      if (!allocs.every((row) => clientTerminal(row) && !this.#young(row.ModifyTime, jobMs))) continue;
-      jobs.push({ namespace: job.Namespace, jobID: job.ID });
-      for (const { ID } of evaluations) evalIDs.push(ID);
-      for (const { ID } of allocs) allocIDs.push(ID);
-    }
-    // The jobs go first: one that came to life meanwhile stays, and its allocations must not be forgotten.
-    for (const part of chunks(jobs)) await this.#context.propose("jobsGarbageCollect", { jobs: part });
-    const gone = new Set(
-      jobs
-        .filter(({ namespace, jobID }) => !this.#context.state.get("jobs", jobKey(namespace, jobID)))
-        .map(({ namespace, jobID }) => jobKey(namespace, jobID)),
+    const sweep = async <T extends TableName>(
+      table: T,
+      isGarbage: (view: ReadView, row: RowOf<T>, run: Collection) => boolean,
+      remove: (rows: RowOf<T>[], decidedAt: number) => Promise<unknown>,
+    ): Promise<void> => {
+      const snapshot = state.snapshotView();
+      const keyOf = tables[table].key as (row: RowOf<T>) => string;
+      const keys: string[] = [];
+      for await (const row of sliced(snapshot.scan(table))) if (isGarbage(snapshot, row, run)) keys.push(keyOf(row));
+      for (const part of chunks(keys)) {
+        // The scan took time: decide again on the live state. The command keeps what changes after that.
+        dependencies.catchUp(state);
+        const rows = part.flatMap((key) => state.get(table, key) ?? []).filter((row) => isGarbage(state, row, run));
+        if (rows.length > 0) await remove(rows, state.index);
+      }
+    };
+
+    const removeJobs = async (rows: Job[], decidedAt: number): Promise<void> => {
+      const jobs = rows.map(({ Namespace, ID }) => ({ namespace: Namespace, jobID: ID }));
+      await propose("jobsGarbageCollect", { jobs, decidedAt });
+      for (const key of rows.map(tables.jobs.key)) if (!state.get("jobs", key)) deletedJobs.add(key);
+    };
+    await sweep("jobs", isGarbageJob, removeJobs);
+    // The parents of the jobs that have just gone.
+    if (deletedJobs.size > 0) await sweep("jobs", isGarbageJob, removeJobs);
+    await sweep("allocations", isGarbageAllocation, (rows, decidedAt) =>
+      propose("evalDelete", { evalIDs: [], allocIDs: idsOf(rows), decidedAt }),
     );
-    const ofGone = (row: { Namespace: string; JobID: string } | undefined): boolean =>
-      row !== undefined && gone.has(jobKey(row.Namespace, row.JobID));
-    await this.#delete(
-      evalIDs.filter((id) => ofGone(view.get("evaluations", id))),
-      allocIDs.filter((id) => ofGone(view.get("allocations", id))),
+    await sweep("evaluations", isGarbageEvaluation, (rows, decidedAt) =>
+      propose("evalDelete", { evalIDs: idsOf(rows), allocIDs: [], decidedAt }),
+    );
+    // A deployment that has ended never changes again.
+    await sweep("deployments", isGarbageDeployment, (rows) => propose("deploymentDelete", { ids: idsOf(rows) }));
+    await sweep("nodes", isGarbageNode, (rows, decidedAt) =>
+      propose("nodeDelete", { nodeIDs: idsOf(rows), decidedAt }),
     );
   }
+}
 
-  /** An evaluation goes when its allocations can. Those of a batch job stay as long as the job: they say what has run already. */
-  async #collectEvaluations({ evaluationMs, batchEvaluationMs }: GarbageThresholds): Promise<void> {
-    const view = this.#context.state.snapshotView();
-    const evalIDs: string[] = [];
-    const allocIDs: string[] = [];
-    for await (const evaluation of sliced(view.scan("evaluations"))) {
-      const batch = evaluation.Type === JobType.batch || evaluation.Type === JobType.sysbatch;
-      const oldMs = batch ? batchEvaluationMs : evaluationMs;
-      if (!evalTerminal(evaluation) || this.#young(evaluation.ModifyTime, oldMs)) continue;
-      const job = view.get("jobs", jobKey(evaluation.Namespace, evaluation.JobID));
-      const allocs = view.byIndex("allocations", "byEval", evaluation.ID);
-      const collectable = allocs.filter((alloc) => forgettable(alloc, job) && !this.#young(alloc.ModifyTime, oldMs));
-      for (const { ID } of collectable) allocIDs.push(ID);
-      if (collectable.length === allocs.length) evalIDs.push(evaluation.ID);
-    }
-    await this.#delete(evalIDs, allocIDs);
+/** The jobs that unfinished jobs depend on. The set only grows during a run, which errs towards keeping. */
+class Dependencies {
+  readonly targets = new Set<string>();
+  #index = 0;
+
+  async load(snapshot: ReadView): Promise<void> {
+    for await (const job of sliced(snapshot.scan("jobs"))) this.#add(job);
+    this.#index = snapshot.index;
   }
 
-  async #collectDeployments({ deploymentMs }: GarbageThresholds): Promise<void> {
-    const view = this.#context.state.snapshotView();
-    const ids: string[] = [];
-    for await (const deployment of sliced(view.scan("deployments"))) {
-      if (deploymentActive(deployment) || this.#young(deployment.ModifyTime, deploymentMs)) continue;
-      const inUse = view.byIndex("allocations", "byDeployment", deployment.ID).some((alloc) => !clientTerminal(alloc));
-      if (!inUse) ids.push(deployment.ID);
-    }
-    for (const part of chunks(ids)) await this.#context.propose("deploymentDelete", { ids: part });
+  catchUp(view: ReadView): void {
+    const from = modifyKey({ ModifyIndex: this.#index + 1, Namespace: "", ID: "" });
+    for (const job of view.scanIndex("jobs", "byModify", { from })) this.#add(job);
+    this.#index = view.index;
   }
 
-  async #collectNodes({ nodeMs }: GarbageThresholds): Promise<void> {
-    const view = this.#context.state.snapshotView();
-    const nodeIDs: string[] = [];
-    for await (const node of sliced(view.scan("nodes"))) {
-      if (node.Status !== NodeStatus.down || this.#young(node.StatusUpdatedAt * 1e9, nodeMs)) continue;
-      const inUse = view.byIndex("allocations", "byNode", node.ID).some((alloc) => !clientTerminal(alloc));
-      if (!inUse) nodeIDs.push(node.ID);
-    }
-    for (const part of chunks(nodeIDs)) await this.#context.propose("nodeDelete", { nodeIDs: part });
-  }
-
-  async #delete(evalIDs: readonly string[], allocIDs: readonly string[]): Promise<void> {
-    for (const part of chunks(allocIDs)) await this.#context.propose("evalDelete", { evalIDs: [], allocIDs: part });
-    for (const part of chunks(evalIDs)) await this.#context.propose("evalDelete", { evalIDs: part, allocIDs: [] });
-  }
-
-  #young(sinceNs: number, thresholdMs: number): boolean {
-    return thresholdMs > 0 && this.#context.clock.nowMs() - sinceNs / 1e6 < thresholdMs;
+  #add(job: Job): void {
+    if (!hasDependencies(job) || jobFinished(job)) return;
+    for (const group of job.TaskGroups)
+      for (const { Namespace, Job: id } of dependenciesOf(job, group.Name)) this.targets.add(jobKey(Namespace, id));
   }
 }
 
-/** Nothing runs, and nothing will be decided by it: the scheduler would do the same without the row. */
-function forgettable(alloc: Allocation, job: Job | undefined): boolean {
-  if (!clientTerminal(alloc)) return false;
-  if (!job || job.Stop) return true;
-  if (job.Type === JobType.batch || job.Type === JobType.sysbatch) return false;
-  return serverTerminal(alloc) || alloc.ClientStatus !== "failed" || alloc.NextAllocation !== undefined;
-}
-
-/** Periodic and parameterized jobs are dead only when stopped; others are made from them. */
-function isTemplate(job: Job): boolean {
-  return (job.Periodic !== null || job.ParameterizedJob !== null) && !job.Stop && !job.Dispatched;
-}
+const idsOf = (rows: readonly { ID: string }[]): string[] => rows.map(({ ID }) => ID);
 
 async function* sliced<T>(rows: Iterable<T>): AsyncGenerator<T> {
   let seen = 0;

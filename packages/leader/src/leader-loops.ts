@@ -6,11 +6,12 @@ import { DeploymentWatcher } from "./deployment-watcher.js";
 import { Drainer } from "./drainer.js";
 import { EvaluationBroker } from "./evaluation-broker.js";
 import { EvaluationWorker } from "./evaluation-worker.js";
-import { GarbageCollector, type GarbageThresholds } from "./garbage-collector.js";
+import { GarbageCollector } from "./garbage-collector.js";
 import { Heartbeats } from "./heartbeats.js";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
 import { PeriodicDispatcher } from "./periodic-dispatcher.js";
 import { PlanApplier } from "./plan-applier.js";
+import type { GarbageThresholds } from "./rules/garbage.js";
 import { TokenExpiry } from "./token-expiry.js";
 import { VariableLocks } from "./variable-locks.js";
 

@@ -257,11 +257,8 @@ export class PlanApplier {
       // The next registration takes it along; a queue that is longer than one command must not wait for any.
       const patient = this.#parts.length === 0;
       const plans = batch.map((part) => part.payload);
-      await this.#context.propose(
-        "planApply",
-        { plans, nowNs: timestampNs(this.#context.clock.nowMs()), claimVolumes: true },
-        { patient },
-      );
+      const nowNs = timestampNs(this.#context.clock.nowMs());
+      await this.#context.propose("planApply", { plans, nowNs, claimVolumes: true, keepTransitions: true }, { patient });
       applied = true;
     } catch (error) {
       // A server that shuts down leaves its plans to the next leader.

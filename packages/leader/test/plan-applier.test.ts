@@ -48,6 +48,16 @@ describe("plans that were made on the same state", () => {
   });
 });
 
+test("an in-place update keeps an `alloc stop` that was acknowledged after the plan was made", async () => {
+  const { leader, applier, plan } = setUp(1);
+  await applier.apply(plan(makeJob()));
+  const [{ ID }] = leader.live(makeJob()) as [Allocation];
+  const update = plan(makeJob({ job: { Priority: 60 } }));
+  leader.applyNow("allocDesiredTransition", { allocs: { [ID]: { Migrate: true } }, evaluations: [] });
+  await applier.apply(update);
+  expect(leader.live(makeJob())).toMatchObject([{ Job: { Version: 1 }, DesiredTransition: { Migrate: true } }]);
+});
+
 test("placements are dropped when the log refuses the stops that made room for them", async () => {
   const { leader, applier, plan, sharedNodes } = setUp(130);
   const job = (command: string): Job =>

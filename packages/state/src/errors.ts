@@ -44,6 +44,7 @@ export const errors = defineErrors({
   quotaVariables: { message: 'quota "{quota}" does not take the variable: {reason}', status: 403 },
   namespaceNotFound: { message: "namespace not found", status: 404 },
   namespaceInUse: { message: 'namespace "{name}" has non-terminal jobs in regions: [{region}]', status: 409 },
+  namespaceNotEmpty: { message: 'namespace "{name}" still has {reason}', status: 409 },
   nodePoolInUse: { message: 'node pool "{name}" has nodes or non-terminal jobs', status: 409 },
   aclBootstrapped: { message: "ACL bootstrap already done (reset index: {index})", status: 400 },
   aclSecretTaken: { message: "ACL token secret ID is in use already: choose another one", status: 400 },

@@ -33,6 +33,7 @@ export type {
   NodeStatusUpdatePayload,
   NodeWriteResult,
 } from "./commands/cluster/nodes.js";
+export { hasTaggedVersion, jobFinished } from "./retention.js";
 export type { RootKeyUpsertPayload } from "./commands/cluster/keyring.js";
 export type { VariableResult } from "./commands/cluster/variables.js";
 export type { MetaSetPayload, SchedulerConfigSetPayload } from "./commands/cluster/operator.js";

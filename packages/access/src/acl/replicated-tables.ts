@@ -55,14 +55,14 @@ export const REPLICATED_TABLES: Readonly<Record<string, ReplicatedTable>> = {
     // Every region has one from the start.
     includes: (row) => row.Name !== "default",
     upsert: (namespaces) => propose("namespaceUpsert", { namespaces }),
-    remove: (names) => propose("namespaceDelete", { names }),
+    remove: (names) => propose("namespaceDelete", { names, keepWanted: true }),
   }),
   "node-pools": replicated({
     table: "nodePools",
     // Every region has these from the start.
     includes: (row) => !BUILT_IN_NODE_POOLS.has(row.Name),
     upsert: (pools) => propose("nodePoolUpsert", { pools }),
-    remove: (names) => propose("nodePoolDelete", { names }),
+    remove: (names) => propose("nodePoolDelete", { names, keepWanted: true }),
     // A node whose configuration names a pool that there is not yet brings it along.
     holds: (view, name) => view.byIndex("nodes", "byPool", name).length > 0,
   }),

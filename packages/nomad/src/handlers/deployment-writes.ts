@@ -30,6 +30,7 @@ export const deploymentWriteHandlers = {
     const { index } = await context.propose("deploymentStatusUpdate", {
       update: { DeploymentID: deployment.ID, Status: DeploymentStatus.failed, StatusDescription: description },
       job,
+      keepStable: true,
       evaluation,
       nowNs: nowNs(context.clock),
     });
@@ -89,6 +90,7 @@ export const deploymentWriteHandlers = {
     const evaluation = deploymentEvaluation(context, deployment);
     const { index } = await context.propose("deploymentAllocHealth", {
       deploymentID: deployment.ID,
+      keepStable: true,
       healthyAllocIDs: healthy,
       unhealthyAllocIDs: unhealthy,
       nowNs: nowNs(context.clock),

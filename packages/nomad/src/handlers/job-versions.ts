@@ -61,6 +61,7 @@ export const jobVersionHandlers = {
     const submission = context.state.get("jobSubmissions", versionKey(namespace, JobID, JobVersion));
     const { index, result } = await context.propose("jobRegister", {
       job,
+      keepStable: true,
       evaluation,
       submission: submission ?? null,
       // The version that was looked at must be the one that is left.

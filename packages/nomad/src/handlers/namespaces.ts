@@ -1,5 +1,5 @@
 import { errorMessage } from "@steppe/shared";
-import { type ReadView, stateErrors } from "@steppe/state";
+import { jobFinished, type ReadView, stateErrors } from "@steppe/state";
 import {
   BUILT_IN_NODE_POOLS,
   decode,
@@ -21,7 +21,8 @@ import { errors } from "./errors.js";
 
 const NAMESPACE_NAME = /^[a-zA-Z0-9-]{1,128}$/;
 const POOL_NAME = /^[a-zA-Z0-9_-]{1,128}$/;
-const RUNNING_JOBS = `jobs?filter=${encodeURIComponent(`Status != "${JobStatus.dead}"`)}`;
+const UNFINISHED = `Status != "${JobStatus.dead}" or (Type == "service" and Stop == false)`;
+const RUNNING_JOBS = `jobs?filter=${encodeURIComponent(UNFINISHED)}`;
 
 const POOLS = listSource({
   table: "nodePools",
@@ -55,6 +56,7 @@ export const namespaceHandlers = {
     await checkUnusedElsewhere(context, request, params.name);
     const { index } = await context.propose("namespaceDelete", {
       names: [params.name],
+      keepWanted: true,
       region: context.config.region,
     });
     return { index };
@@ -78,7 +80,7 @@ export const namespaceHandlers = {
     if (name === "") throw errors.nodePoolNameMissing();
     if (!identity.allowsPool("delete", name)) throw errors.permissionDenied();
     checkPoolUnused(context, name);
-    const { index } = await context.propose("nodePoolDelete", { names: [name] });
+    const { index } = await context.propose("nodePoolDelete", { names: [name], keepWanted: true });
     return { index };
   },
 
@@ -187,7 +189,7 @@ async function putPool(
 function checkPoolUnused({ state, config }: ServerContext, name: string): void {
   const reasons: string[] = [];
   for (const job of state.scan("jobs")) {
-    if (job.NodePool !== name || job.Status === JobStatus.dead) continue;
+    if (job.NodePool !== name || jobFinished(job)) continue;
     reasons.push(`node pool "${name}" has non-terminal jobs in regions: [${config.region}]`);
     break;
   }

@@ -204,8 +204,8 @@ export const laterFields = (name: CommandName): [field: string, version: number]
   Object.entries((commands[name] as Command<unknown, unknown>).later ?? {});
 
 /** What this server can apply: it tells the others. */
-export const LOG_VERSION = Object.keys(commands)
-  .map((name) => commandVersion(name as CommandName))
+export const LOG_VERSION = (Object.keys(commands) as CommandName[])
+  .flatMap((name) => [commandVersion(name), ...laterFields(name).map(([, version]) => version)])
   .reduce((newest, version) => Math.max(newest, version));
 
 /** Throws `InvariantError` for an unknown id: this server is older than the leader that wrote the entry. */

@@ -1,6 +1,8 @@
 import { JobStatus } from "@steppe/structs";
 import { errors } from "../../errors.js";
-import type { Namespace, NodePool } from "../../rows.js";
+import { hasTaggedVersion, jobFinished } from "../../retention.js";
+import { type Job, jobKey, type Namespace, type NodePool } from "../../rows.js";
+import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
 
 export const namespaceUpsert = command<{ namespaces: Namespace[] }, { index: number }>({
@@ -12,20 +14,42 @@ export const namespaceUpsert = command<{ namespaces: Namespace[] }, { index: num
   },
 });
 
+export interface DeletePayload {
+  names: string[];
+  /** Also refuse for what is idle but wanted, such as a service at a count of 0. */
+  keepWanted?: boolean;
+}
+
 /** Refuses while a namespace has jobs that are not dead. `region` is for the error's text. */
-export const namespaceDelete = command<{ names: string[]; region?: string }, { index: number }>({
-  apply: (txn, { names, region = "global" }) => {
+export const namespaceDelete = command<DeletePayload & { region?: string }, { index: number }>({
+  later: { keepWanted: 3 },
+  apply: (txn, { names, keepWanted, region = "global" }) => {
     for (const name of names) {
       if (!txn.get("namespaces", name)) throw errors.namespaceNotFound();
       const busy = txn.list("jobs", { prefix: `${name}\0` }).some((job) => job.Status !== JobStatus.dead);
       if (busy) throw errors.namespaceInUse({ name, region });
       if (txn.list("variables", { prefix: `${name}\0` }).length > 0)
         throw errors.namespaceHasVariables({ name, region });
+      const reason = keepWanted ? wantedIn(txn, name) : undefined;
+      if (reason !== undefined) throw errors.namespaceNotEmpty({ name, reason });
     }
     for (const name of names) txn.delete("namespaces", name);
     return { index: txn.index };
   },
 });
+
+/** The first thing that still needs the namespace, and how to remove it. */
+function wantedIn(txn: Txn, namespace: string): string | undefined {
+  const engine = txn.list("engines").find((row) => row.Namespace === namespace);
+  if (engine) return `engine ${engine.ID}: delete it first`;
+  for (const job of txn.list("jobs", { prefix: `${namespace}\0` })) {
+    if (!jobFinished(job)) return `service "${job.ID}", which is not stopped: stop it first`;
+    if (hasTaggedVersion(job, txn.list("jobVersions", { prefix: `${jobKey(namespace, job.ID)}\0` })))
+      return `job "${job.ID}" with a tagged version: purge it first`;
+  }
+  const volume = txn.list("hostVolumes").find((row) => row.Namespace === namespace);
+  return volume && `host volume "${volume.Name}": delete it first`;
+}
 
 export const nodePoolUpsert = command<{ pools: NodePool[] }, { index: number }>({
   apply: (txn, { pools }) => {
@@ -35,11 +59,13 @@ export const nodePoolUpsert = command<{ pools: NodePool[] }, { index: number }>(
 });
 
 /** Refuses while a pool has nodes, or jobs that are not dead. */
-export const nodePoolDelete = command<{ names: string[] }, { index: number }>({
-  apply: (txn, { names }) => {
+export const nodePoolDelete = command<DeletePayload, { index: number }>({
+  later: { keepWanted: 3 },
+  apply: (txn, { names, keepWanted }) => {
+    const isWanted = (job: Job): boolean => (keepWanted ? !jobFinished(job) : job.Status !== JobStatus.dead);
     for (const name of names) {
       const hasNodes = txn.byIndex("nodes", "byPool", name).length > 0;
-      if (hasNodes || txn.list("jobs").some((job) => job.NodePool === name && job.Status !== JobStatus.dead)) {
+      if (hasNodes || txn.list("jobs").some((job) => job.NodePool === name && isWanted(job))) {
         throw errors.nodePoolInUse({ name });
       }
     }

@@ -7,6 +7,7 @@ import {
   NodeStatus,
 } from "@steppe/structs";
 import { errors } from "../../errors.js";
+import { changedSince, type Decided } from "../../retention.js";
 import type { Evaluation, Node } from "../../rows.js";
 import { formatTimestamp } from "../../timestamp.js";
 import type { Txn } from "../../txn.js";
@@ -200,15 +201,17 @@ function lastDrain(node: Node, payload: NodeDrainPayload): DrainMetadata | null 
   };
 }
 
-export interface NodeDeletePayload {
+export interface NodeDeletePayload extends Decided {
   nodeIDs: string[];
   evaluations?: Evaluation[];
 }
 
 export const nodeDelete = command<NodeDeletePayload, NodeWriteResult & { count: number }>({
-  apply: (txn, { nodeIDs, evaluations }) => {
+  later: { decidedAt: 3 },
+  apply: (txn, { nodeIDs, evaluations, decidedAt }) => {
     let count = 0;
     for (const id of nodeIDs) {
+      if (changedSince(txn.get("nodes", id), decidedAt)) continue;
       if (txn.delete("nodes", id)) count++;
       forgetServices(txn, "byNode", id);
     }

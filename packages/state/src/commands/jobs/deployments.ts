@@ -12,7 +12,7 @@ import { formatTimestamp } from "../../timestamp.js";
 import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
 import { putEvaluations } from "./evaluations.js";
-import { setStability } from "./job-versions.js";
+import { setStability, type VersionRetention } from "./job-versions.js";
 import { upsertJob } from "./jobs.js";
 
 function activeDeployment(txn: Txn, id: string): Deployment {
@@ -50,15 +50,20 @@ function withDeadline(group: DeploymentState, nowNs: number): DeploymentState {
   return { ...group, RequireProgressBy: formatTimestamp((nowNs + group.ProgressDeadline) / 1e6) };
 }
 
-function putJobAndEvaluation(txn: Txn, job: Job | null | undefined, evaluation: Evaluation | null | undefined): void {
+function putJobAndEvaluation(
+  txn: Txn,
+  job: Job | null | undefined,
+  evaluation: Evaluation | null | undefined,
+  keepStable: boolean | undefined,
+): void {
   if (job) {
-    const written = upsertJob(txn, job);
+    const written = upsertJob(txn, job, null, keepStable);
     if (evaluation) evaluation.JobModifyIndex = written.JobModifyIndex;
   }
   if (evaluation) putEvaluations(txn, [evaluation]);
 }
 
-export interface DeploymentStatusUpdatePayload {
+export interface DeploymentStatusUpdatePayload extends VersionRetention {
   update: DeploymentStatusUpdate;
   /** The job to go back to, when the deployment has failed. */
   job?: Job | null;
@@ -68,15 +73,16 @@ export interface DeploymentStatusUpdatePayload {
 
 /** Refuses to change a deployment that has ended. */
 export const deploymentStatusUpdate = command<DeploymentStatusUpdatePayload, { index: number }>({
-  apply: (txn, { update, job, evaluation, nowNs }) => {
+  later: { keepStable: 3 },
+  apply: (txn, { update, job, evaluation, nowNs, keepStable }) => {
     activeDeployment(txn, update.DeploymentID);
     updateDeploymentStatus(txn, update, nowNs);
-    putJobAndEvaluation(txn, job, evaluation);
+    putJobAndEvaluation(txn, job, evaluation, keepStable);
     return { index: txn.index };
   },
 });
 
-export interface DeploymentAllocHealthPayload {
+export interface DeploymentAllocHealthPayload extends VersionRetention {
   deploymentID: string;
   healthyAllocIDs: string[];
   unhealthyAllocIDs: string[];
@@ -88,7 +94,8 @@ export interface DeploymentAllocHealthPayload {
 
 /** Sets the health of a deployment's allocations by hand. Allocations of other deployments are passed over. */
 export const deploymentAllocHealth = command<DeploymentAllocHealthPayload, { index: number }>({
-  apply: (txn, { deploymentID, healthyAllocIDs, unhealthyAllocIDs, nowNs, update, job, evaluation }) => {
+  later: { keepStable: 3 },
+  apply: (txn, { deploymentID, healthyAllocIDs, unhealthyAllocIDs, nowNs, update, job, evaluation, keepStable }) => {
     activeDeployment(txn, deploymentID);
     const set = (id: string, healthy: boolean): void => {
       const alloc = txn.get("allocations", id);
@@ -98,7 +105,7 @@ export const deploymentAllocHealth = command<DeploymentAllocHealthPayload, { ind
     for (const id of healthyAllocIDs) set(id, true);
     for (const id of unhealthyAllocIDs) set(id, false);
     if (update) updateDeploymentStatus(txn, update, nowNs);
-    putJobAndEvaluation(txn, job, evaluation);
+    putJobAndEvaluation(txn, job, evaluation, keepStable);
     return { index: txn.index };
   },
 });

@@ -1,3 +1,4 @@
+import { changedSince, type Decided } from "../../retention.js";
 import type { Evaluation } from "../../rows.js";
 import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
@@ -6,7 +7,7 @@ export interface EvalUpsertPayload {
   evaluations: Evaluation[];
 }
 
-export interface EvalDeletePayload {
+export interface EvalDeletePayload extends Decided {
   evalIDs: string[];
   allocIDs: string[];
 }
@@ -25,10 +26,13 @@ export const evalUpsert = command<EvalUpsertPayload, { index: number }>({
 
 /** Deletes evaluations and allocations, for garbage collection. Those that are gone already are passed over. */
 export const evalDelete = command<EvalDeletePayload, { index: number; count: number }>({
-  apply: (txn, { evalIDs, allocIDs }) => {
+  later: { decidedAt: 3 },
+  apply: (txn, { evalIDs, allocIDs, decidedAt }) => {
+    const remove = (table: "evaluations" | "allocations", id: string): boolean =>
+      !changedSince(txn.get(table, id), decidedAt) && txn.delete(table, id);
     let count = 0;
-    for (const id of evalIDs) if (txn.delete("evaluations", id)) count++;
-    for (const id of allocIDs) txn.delete("allocations", id);
+    for (const id of evalIDs) if (remove("evaluations", id)) count++;
+    for (const id of allocIDs) remove("allocations", id);
     return { index: txn.index, count };
   },
 });

@@ -6,14 +6,20 @@ import { command } from "../command.js";
 /** How many superseded versions of a job are kept; versions with a tag are kept besides. */
 const SUPERSEDED_VERSIONS = 6;
 
+/** Part of a payload that can write a new version of a job. */
+export interface VersionRetention {
+  /** Never drop the newest stable version, which `auto_revert` returns to. Entries before log version 3 lack it. */
+  keepStable?: boolean;
+}
+
 /** Keeps a version that a new one takes the place of, and drops the oldest when there are too many. */
-export function supersedeVersion(txn: Txn, job: Job): void {
+export function supersedeVersion(txn: Txn, job: Job, keepStable: boolean): void {
   txn.put("jobVersions", job);
-  const untagged = txn
-    .list("jobVersions", { prefix: `${jobKey(job.Namespace, job.ID)}\0` })
-    .filter((version) => !version.VersionTag);
-  for (const version of untagged.slice(0, Math.max(0, untagged.length - SUPERSEDED_VERSIONS)))
-    deleteVersion(txn, version);
+  const versions = txn.list("jobVersions", { prefix: `${jobKey(job.Namespace, job.ID)}\0` });
+  const stable = keepStable ? versions.findLast((version) => version.Stable) : undefined;
+  const untagged = versions.filter((version) => !version.VersionTag);
+  const excess = Math.max(0, untagged.length - SUPERSEDED_VERSIONS);
+  for (const version of untagged.filter((each) => each !== stable).slice(0, excess)) deleteVersion(txn, version);
 }
 
 function deleteVersion(txn: Txn, version: Job): void {

@@ -9,15 +9,16 @@ import {
   type ScalingPolicy,
 } from "@steppe/structs";
 import { errors } from "../../errors.js";
+import { changedSince, type Decided } from "../../retention.js";
 import { type Evaluation, type Job, jobKey, type JobSubmission, versionKey } from "../../rows.js";
 import type { Txn } from "../../txn.js";
 import { deleteVolumeClaims } from "../../volume-claims.js";
 import { command } from "../command.js";
 import { putEvaluations } from "./evaluations.js";
-import { deleteVersions, supersedeVersion } from "./job-versions.js";
+import { deleteVersions, supersedeVersion, type VersionRetention } from "./job-versions.js";
 import { syncScalingPolicies } from "./scaling-policies.js";
 
-export interface JobRegisterPayload {
+export interface JobRegisterPayload extends VersionRetention {
   job: Job;
   /** Null for jobs that are never evaluated themselves. */
   evaluation: Evaluation | null;
@@ -45,7 +46,8 @@ export interface JobDeregisterPayload {
 }
 
 export const jobRegister = command<JobRegisterPayload, JobWriteResult>({
-  apply: (txn, { job, evaluation, submission, enforceIndex, preserveCounts }) => {
+  later: { keepStable: 3 },
+  apply: (txn, { job, evaluation, submission, enforceIndex, preserveCounts, keepStable }) => {
     const existing = txn.get("jobs", jobKey(job.Namespace, job.ID));
     checkEnforceIndex(existing, enforceIndex);
     if (!txn.get("namespaces", job.Namespace))
@@ -53,7 +55,7 @@ export const jobRegister = command<JobRegisterPayload, JobWriteResult>({
     const cycle = dependencyCycle(job, (namespace, id) => txn.get("jobs", jobKey(namespace, id)));
     if (cycle !== undefined) throw errors.dependencyCycle({ jobID: job.ID, cycle });
     if (existing && preserveCounts) keepCounts(job, existing);
-    const written = upsertJob(txn, job, submission);
+    const written = upsertJob(txn, job, submission, keepStable);
     if (evaluation) {
       evaluation.JobModifyIndex = written.JobModifyIndex;
       putEvaluations(txn, [evaluation]);
@@ -66,14 +68,14 @@ export const jobRegister = command<JobRegisterPayload, JobWriteResult>({
  * Writes a job as its next version, and the version it follows into `jobVersions`. A job whose specification is what it was stays as it is,
  * unless it had been stopped. Returns the job's row.
  */
-export function upsertJob(txn: Txn, job: Job, submission?: JobSubmission | null): Job {
+export function upsertJob(txn: Txn, job: Job, submission?: JobSubmission | null, keepStable = false): Job {
   const existing = txn.get("jobs", jobKey(job.Namespace, job.ID));
   if (existing && existing.Stop === job.Stop && jobSpecEqual(existing, job)) return existing;
   job.JobModifyIndex = txn.index;
   job.Stable = false;
   job.VersionTag = null;
   if (existing) {
-    supersedeVersion(txn, existing);
+    supersedeVersion(txn, existing, keepStable);
     job.Version = existing.Version + 1;
     job.Status = existing.Status;
   } else {
@@ -160,17 +162,20 @@ function deleteJob(txn: Txn, job: Job, cause: "purge" | "collection"): void {
   for (const table of ["scalingEvents", "periodicLaunches", "jobs"] as const) txn.delete(table, key);
 }
 
-export interface JobsGarbageCollectPayload {
+export interface JobsGarbageCollectPayload extends Decided {
   jobs: { namespace: string; jobID: string }[];
 }
 
 /** Deletes jobs that are dead still: one that was registered again since the leader looked stays. */
 export const jobsGarbageCollect = command<JobsGarbageCollectPayload, { index: number; count: number }>({
-  apply: (txn, { jobs }) => {
+  later: { decidedAt: 3 },
+  apply: (txn, { jobs, decidedAt }) => {
     let count = 0;
     for (const { namespace, jobID } of jobs) {
       const job = txn.get("jobs", jobKey(namespace, jobID));
       if (job?.Status !== JobStatus.dead) continue;
+      const versions = txn.list("jobVersions", { prefix: `${jobKey(namespace, jobID)}\0` });
+      if ([job, ...versions].some((version) => changedSince(version, decidedAt))) continue;
       deleteJob(txn, job, "collection");
       count++;
     }

@@ -37,6 +37,8 @@ export interface PlanApplyPayload {
   nowNs?: number;
   /** Whether the claims on sticky volumes are stored. */
   claimVolumes?: boolean;
+  /** An in-place update keeps the allocation's `DesiredTransition`, which may have been set after the plan was made. */
+  keepTransitions?: boolean;
 }
 
 export interface PlanApplyResult {
@@ -61,24 +63,28 @@ function withoutRepetition(allocs: readonly PlacedAllocation[]): object {
 }
 
 export const planApply = command<PlanApplyPayload, PlanApplyResult>({
-  later: { nowNs: 2, claimVolumes: 3 },
-  encode: ({ plans, nowNs, claimVolumes }) => ({
-    nowNs,
-    claimVolumes,
+  later: { nowNs: 2, claimVolumes: 3, keepTransitions: 3 },
+  encode: ({ plans, ...rest }) => ({
+    ...rest,
     plans: plans.map((plan) => ({ ...plan, ...withoutRepetition(plan.allocsPlaced) })),
   }),
-  apply: (txn, { plans, nowNs, claimVolumes }) => {
+  apply: (txn, payload) => {
     const skippedAllocIDs: string[] = [];
-    for (const plan of plans) {
-      applyPlan(txn, plan, skippedAllocIDs, nowNs);
-      const evaluation = claimVolumes ? txn.get("evaluations", plan.evalID) : undefined;
+    for (const plan of payload.plans) {
+      applyPlan(txn, plan, skippedAllocIDs, payload);
+      const evaluation = payload.claimVolumes ? txn.get("evaluations", plan.evalID) : undefined;
       if (evaluation) recordVolumeClaims(txn, evaluation.Namespace, evaluation.JobID);
     }
     return { index: txn.index, skippedAllocIDs };
   },
 });
 
-function applyPlan(txn: Txn, plan: PlanPayload, skippedAllocIDs: string[], nowNs: number | undefined): void {
+function applyPlan(
+  txn: Txn,
+  plan: PlanPayload,
+  skippedAllocIDs: string[],
+  { nowNs, keepTransitions = false }: PlanApplyPayload,
+): void {
   // The deployment comes first: allocations are counted in it.
   if (plan.deployment) txn.put("deployments", plan.deployment);
   for (const update of plan.deploymentUpdates) updateDeploymentStatus(txn, update, nowNs);
@@ -87,7 +93,7 @@ function applyPlan(txn: Txn, plan: PlanPayload, skippedAllocIDs: string[], nowNs
     if (existing) putServerSide(txn, { ...existing, ...change, Job: existing.Job });
   }
   for (const { ID, ...own } of plan.allocsPlaced)
-    if (!place(txn, { ID, ...plan.common, ...own })) skippedAllocIDs.push(ID);
+    if (!place(txn, { ID, ...plan.common, ...own }, keepTransitions)) skippedAllocIDs.push(ID);
   putEvaluations(txn, plan.evaluations);
 }
 
@@ -97,7 +103,7 @@ function putServerSide(txn: Txn, row: Allocation): void {
 }
 
 /** Places a new allocation, or updates one in place. False if there is no job to refer to. */
-function place(txn: Txn, placed: PlacedAllocation): boolean {
+function place(txn: Txn, placed: PlacedAllocation, keepTransitions: boolean): boolean {
   const job = placed.Job
     ? jobOfVersion(txn, placed.Namespace, placed.JobID, placed.Job.Version, placed.Job.CreateIndex)
     : txn.get("jobs", `${placed.Namespace}\0${placed.JobID}`);
@@ -106,6 +112,7 @@ function place(txn: Txn, placed: PlacedAllocation): boolean {
   row.Job = job;
   const existing = txn.get("allocations", placed.ID);
   if (existing) keepClientFields(row, existing);
+  if (keepTransitions && existing?.DesiredTransition) row.DesiredTransition = existing.DesiredTransition;
   putServerSide(txn, row);
   if (!existing && row.PreviousAllocation) linkPrevious(txn, row.PreviousAllocation, row.ID);
   return true;

@@ -4,12 +4,13 @@ import { type Evaluation, type Job, jobKey, versionKey } from "../../rows.js";
 import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
 import { putEvaluations } from "./evaluations.js";
+import type { VersionRetention } from "./job-versions.js";
 import { checkEnforceIndex, upsertJob } from "./jobs.js";
 
 /** How many events each group keeps. */
 const EVENTS_PER_GROUP = 20;
 
-export interface JobScalePayload {
+export interface JobScalePayload extends VersionRetention {
   namespace: string;
   jobID: string;
   group: string;
@@ -28,6 +29,7 @@ export interface JobScaleResult {
 
 /** Changes the count of one group, which is a new version of the job, and remembers why. */
 export const jobScale = command<JobScalePayload, JobScaleResult>({
+  later: { keepStable: 3 },
   apply: (txn, payload) => {
     const { namespace, jobID, group: name, count, event, evaluation, enforceIndex, submitTimeNs } = payload;
     const key = jobKey(namespace, jobID);
@@ -41,7 +43,8 @@ export const jobScale = command<JobScalePayload, JobScaleResult>({
       const TaskGroups = job.TaskGroups.map((other) => (other === group ? { ...group, Count: count } : other));
       // The text that the job was written as is still the one to change: only a count differs.
       const submission = txn.get("jobSubmissions", versionKey(namespace, jobID, job.Version));
-      written = upsertJob(txn, { ...structuredJob(job), TaskGroups, SubmitTime: submitTimeNs }, submission);
+      const scaled = { ...structuredJob(job), TaskGroups, SubmitTime: submitTimeNs };
+      written = upsertJob(txn, scaled, submission, payload.keepStable);
     }
     putEvent(txn, job, name, { ...event, PreviousCount: group.Count, CreateIndex: txn.index });
     if (evaluation) {

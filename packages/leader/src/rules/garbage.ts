@@ -1,0 +1,121 @@
+import { hasTaggedVersion, jobFinished, jobKey, type ReadView } from "@steppe/state";
+import {
+  AllocClientStatus,
+  type Allocation,
+  clientTerminal,
+  type Deployment,
+  deploymentActive,
+  evalTerminal,
+  type Evaluation,
+  findGroup,
+  type Job,
+  JobType,
+  type Node,
+  NodeStatus,
+  serverTerminal,
+} from "@steppe/structs";
+
+// What the garbage collector may delete. docs/garbage-collection.md states the same rules for operators.
+
+/** How long finished objects are kept, in milliseconds. */
+export interface GarbageThresholds {
+  readonly evaluationMs: number;
+  /** The same for batch and sysbatch jobs. */
+  readonly batchEvaluationMs: number;
+  readonly jobMs: number;
+  readonly deploymentMs: number;
+  readonly nodeMs: number;
+}
+
+/** One run of the collector. */
+export interface Collection {
+  readonly thresholds: GarbageThresholds;
+  readonly nowMs: number;
+  /** Keys of the jobs that an unfinished job names in `depends_on`. */
+  readonly dependedOn: ReadonlySet<string>;
+  /** Keys of the jobs that this run has deleted. Their allocations and evaluations follow at once. */
+  readonly deletedJobs: ReadonlySet<string>;
+}
+
+export function isGarbageJob(view: ReadView, job: Job, run: Collection): boolean {
+  const key = jobKey(job.Namespace, job.ID);
+  const isOld = (timeNs: number): boolean => olderThan(run, timeNs, run.thresholds.jobMs);
+  if (!jobFinished(job) || !isOld(job.SubmitTime) || run.dependedOn.has(key)) return false;
+  if (hasTaggedVersion(job, view.withPrefix("jobVersions", `${key}\0`))) return false;
+  return (
+    view.byIndex("jobs", "byParent", key).length === 0 &&
+    view.byIndex("evaluations", "byJob", key).every((row) => evalTerminal(row) && isOld(row.ModifyTime)) &&
+    view.byIndex("allocations", "byJob", key).every((row) => clientTerminal(row) && isOld(row.ModifyTime))
+  );
+}
+
+/** An allocation may go when nothing runs and the scheduler would decide the same without it. */
+export function isGarbageAllocation(view: ReadView, alloc: Allocation, run: Collection): boolean {
+  if (!clientTerminal(alloc)) return false;
+  const key = jobKey(alloc.Namespace, alloc.JobID);
+  if (!olderThan(run, alloc.ModifyTime, historyMs(run, key, alloc.Job.Type))) return false;
+  const job = view.get("jobs", key);
+  if (!job) return true;
+  // Finished batch work must not run again, and is what `condition = "complete"` counts.
+  if (isBatch(job.Type)) return job.Stop && !run.dependedOn.has(key);
+  if (job.Stop) return true;
+  const deployment = alloc.DeploymentID ? view.get("deployments", alloc.DeploymentID) : undefined;
+  if (deployment && deploymentActive(deployment)) return false;
+  // A replacement that has not started may still fetch the ephemeral disk.
+  if (alloc.NextAllocation)
+    return view.get("allocations", alloc.NextAllocation)?.ClientStatus !== AllocClientStatus.pending;
+  if (alloc.ClientStatus === AllocClientStatus.lost) return olderThan(run, alloc.ModifyTime, stopOnClientMs(alloc));
+  // A failed one carries the reschedule attempts and their delay.
+  return alloc.ClientStatus !== AllocClientStatus.failed || serverTerminal(alloc);
+}
+
+export function isGarbageEvaluation(view: ReadView, evaluation: Evaluation, run: Collection): boolean {
+  const keptMs = historyMs(run, jobKey(evaluation.Namespace, evaluation.JobID), evaluation.Type);
+  return (
+    evalTerminal(evaluation) &&
+    olderThan(run, evaluation.ModifyTime, keptMs) &&
+    view.byIndex("allocations", "byEval", evaluation.ID).length === 0
+  );
+}
+
+export function isGarbageDeployment(view: ReadView, deployment: Deployment, run: Collection): boolean {
+  if (deploymentActive(deployment) || !olderThan(run, deployment.ModifyTime, run.thresholds.deploymentMs)) return false;
+  const key = jobKey(deployment.Namespace, deployment.JobID);
+  const job = view.get("jobs", key);
+  // A failed deployment is all that keeps the scheduler from rolling out the rest of its version.
+  const isOfCurrentVersion =
+    job?.Stop === false && job.CreateIndex === deployment.JobCreateIndex && job.Version === deployment.JobVersion;
+  const isNewest = (): boolean =>
+    view.byIndex("deployments", "byJob", key).every(({ CreateIndex }) => CreateIndex <= deployment.CreateIndex);
+  if (isOfCurrentVersion && isNewest()) return false;
+  return view.byIndex("allocations", "byDeployment", deployment.ID).every(clientTerminal);
+}
+
+export function isGarbageNode(view: ReadView, node: Node, run: Collection): boolean {
+  return (
+    node.Status === NodeStatus.down &&
+    olderThan(run, node.StatusUpdatedAt * 1e9, run.thresholds.nodeMs) &&
+    // The Controller removes a host together with its node.
+    view.get("controllerHosts", node.ID) === undefined &&
+    view.byIndex("hostVolumes", "byNode", node.ID).length === 0 &&
+    view.byIndex("allocations", "byNode", node.ID).every(clientTerminal)
+  );
+}
+
+const isBatch = (type: string): boolean => type === JobType.batch || type === JobType.sysbatch;
+
+/** How long a job's finished allocations and evaluations are kept. */
+function historyMs({ thresholds, deletedJobs }: Collection, key: string, type: string): number {
+  if (deletedJobs.has(key)) return 0;
+  return isBatch(type) ? thresholds.batchEvaluationMs : thresholds.evaluationMs;
+}
+
+/** For this long a lost allocation may still run on its node, and holds back its replacement. */
+function stopOnClientMs(alloc: Allocation): number {
+  const group = findGroup(alloc.Job, alloc.TaskGroup);
+  return (group?.Disconnect?.StopOnClientAfter ?? group?.StopAfterClientDisconnect ?? 0) / 1e6;
+}
+
+function olderThan({ nowMs }: Collection, timeNs: number, ageMs: number): boolean {
+  return ageMs <= 0 || nowMs - timeNs / 1e6 >= ageMs;
+}
