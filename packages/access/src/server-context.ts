@@ -56,7 +56,7 @@ export interface LeaderDuties {
   /** The node has been heard: its deadline starts anew. Returns how long it may be silent, in milliseconds. */
   heartbeat(nodeID: string): number;
   /** The holder of a variable's lock lives: its time starts anew. */
-  renewLock(namespace: string, path: string): void;
+  renewLock(namespace: string, path: string): boolean;
   /** Forgets what is over, whatever its age; resolves when that is committed. */
   collectGarbage(): Promise<void>;
   /** The kinds of jobs that this server schedules while it leads. */

@@ -8,7 +8,8 @@ import type { LocalAgent } from "./agent/local-agent.js";
 
 /** Starts the time of a session anew; on the leader. */
 export interface SessionRenewal {
-  renew(session: Session): void;
+  /** False if it is too late. */
+  renew(session: Session): boolean;
 }
 
 /** What the handlers need beside the server's context. */

@@ -131,6 +131,7 @@ export class DeploymentWatcher implements LeaderLoop {
         },
         job,
         keepStable: true,
+        decidedAt: state.index,
         evaluation: deploymentEvaluation(this.#context, deployment),
         nowNs: timestampNs(nowMs),
       }),

@@ -3,6 +3,7 @@ import { parseTimestampMs } from "@steppe/scheduler";
 import { type Change, jobKey } from "@steppe/state";
 import { type Allocation, EvalTrigger, findGroup, JobType, type Node, terminalStatus } from "@steppe/structs";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
+import type { PlanApplier } from "./plan-applier.js";
 import { moveAllocations } from "./rules/move-allocations.js";
 
 const CHECK_MS = 1000;
@@ -14,13 +15,15 @@ const COALESCE_MS = 50;
  */
 export class Drainer implements LeaderLoop {
   readonly #context: LeaderContext;
+  readonly #applier: Pick<PlanApplier, "isPlacingOn">;
   readonly #draining = new Set<string>();
   #checkTimer: Timer | undefined;
   #soonTimer: Timer | undefined;
   #busy = false;
 
-  constructor(context: LeaderContext) {
+  constructor(context: LeaderContext, applier: Pick<PlanApplier, "isPlacingOn">) {
     this.#context = context;
+    this.#applier = applier;
   }
 
   get size(): number {
@@ -89,8 +92,16 @@ export class Drainer implements LeaderLoop {
     const others = left.filter((alloc) => !isSystem(alloc));
     const remaining = strategy.IgnoreSystemJobs ? others : left;
     if (remaining.length === 0) {
-      const nowMs = clock.nowMs();
-      await propose("nodeDrain", { nodeID: node.ID, drainStrategy: null, markEligible: false, nowMs, complete: true });
+      // A plan that was accepted before the drain began would land on a node that counts as empty.
+      if (this.#applier.isPlacingOn(node.ID)) return;
+      await propose("nodeDrain", {
+        nodeID: node.ID,
+        drainStrategy: null,
+        markEligible: false,
+        nowMs: clock.nowMs(),
+        complete: true,
+        decidedAt: state.index,
+      });
       return;
     }
     if (deadlinePassed(strategy, clock.nowMs())) {

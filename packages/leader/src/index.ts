@@ -4,6 +4,7 @@ export { memberName, removePeer, transferLeadership } from "./cluster/peers.js";
 export { restoreSnapshot, saveSnapshot } from "./cluster/snapshots.js";
 export { awaitsPromotion, deploymentEvaluation, healthyCanaries } from "./rules/deployment-progress.js";
 export { rollbackOf } from "./rules/deployment-rollback.js";
+export { Deadlines } from "./deadlines.js";
 export { KeyringKeeper } from "./keyring-keeper.js";
 export type { LeaderLoop } from "./leader-context.js";
 export { LeaderLoops } from "./leader-loops.js";

@@ -12,6 +12,7 @@ import type { LeaderContext, LeaderLoop } from "./leader-context.js";
 import { PeriodicDispatcher } from "./periodic-dispatcher.js";
 import { PlanApplier } from "./plan-applier.js";
 import type { GarbageThresholds } from "./rules/garbage.js";
+import { StrandedAllocations } from "./stranded-allocations.js";
 import { TokenExpiry } from "./token-expiry.js";
 import { VariableLocks } from "./variable-locks.js";
 
@@ -57,13 +58,20 @@ export class LeaderLoops implements LeaderLoop {
       options.failoverHeartbeatTTLMs === undefined ? {} : { failoverTTLMs: options.failoverHeartbeatTTLMs },
     );
     this.deploymentWatcher = new DeploymentWatcher(context);
-    this.drainer = new Drainer(context);
+    this.drainer = new Drainer(context, this.applier);
     this.periodic = new PeriodicDispatcher(context);
     this.garbageCollector = new GarbageCollector(context, options.garbage);
     this.variableLocks = new VariableLocks(context);
     this.#loops = [
-      ...[this.blocked, this.heartbeats, this.deploymentWatcher, this.drainer, this.periodic, this.garbageCollector],
-      ...[new TokenExpiry(context, options.tokenGarbageMs), this.variableLocks],
+      this.blocked,
+      this.heartbeats,
+      new StrandedAllocations(context),
+      this.deploymentWatcher,
+      this.drainer,
+      this.periodic,
+      this.garbageCollector,
+      new TokenExpiry(context, options.tokenGarbageMs),
+      this.variableLocks,
       ...(options.more ?? []),
     ];
   }

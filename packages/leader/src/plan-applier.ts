@@ -90,6 +90,11 @@ export class PlanApplier {
     return this.#uncheckedPlans + this.#parts.length + this.#commandsInFlight;
   }
 
+  /** Whether an accepted plan that is not applied yet has an allocation for the node. */
+  isPlacingOn(nodeID: string): boolean {
+    return this.#inFlight.on(nodeID).placed.length > 0;
+  }
+
   /** Resolves when the queue is short enough to take more. */
   async ready(): Promise<void> {
     while (this.depth > MAX_IN_FLIGHT * 2 * EVALUATIONS_PER_COMMAND) await this.#change();
@@ -121,6 +126,8 @@ export class PlanApplier {
 
   /** Checks a plan, reserves what fits and queues it. Resolves without waiting for the commit. */
   async #admit(plan: Plan, evaluations: Evaluation[], generation: number): Promise<Admission> {
+    const { state } = this.#context;
+    const checkedFrom = state.index;
     let rejected: Set<string>;
     let refusals: number;
     do {
@@ -129,6 +136,7 @@ export class PlanApplier {
     } while (refusals !== this.#refusals);
     if (generation !== this.#generation) return { complete: false, committed: Promise.resolve(false) };
     // Nothing below may wait: limits that span nodes are checked and reserved in one step.
+    if (state.tableIndex("nodes") > checkedFrom) this.#rejectChangedNodes(plan, checkedFrom, rejected);
     this.#rejectOverQuota(plan, rejected);
     const complete = rejected.size === 0;
     if (!complete) this.#context.metrics.increment("nomad.plan.node_rejected", rejected.size);
@@ -151,6 +159,14 @@ export class PlanApplier {
       if (++this.#nodesSinceYield % NODES_PER_SLICE === 0) await yieldToEventLoop();
     }
     return rejected;
+  }
+
+  /** Checks again the nodes that changed, by a drain for example, while the check of the others yielded. */
+  #rejectChangedNodes(plan: Plan, sinceIndex: number, rejected: Set<string>): void {
+    for (const [nodeID, proposed] of plan.placed) {
+      const changed = (this.#context.state.get("nodes", nodeID)?.ModifyIndex ?? Infinity) > sinceIndex;
+      if (changed && !this.#fits(plan, nodeID, proposed).ok) rejected.add(nodeID);
+    }
   }
 
   #fits(plan: Plan, nodeID: string, proposed: readonly Allocation[]): PlanFit {
@@ -258,7 +274,8 @@ export class PlanApplier {
       const patient = this.#parts.length === 0;
       const plans = batch.map((part) => part.payload);
       const nowNs = timestampNs(this.#context.clock.nowMs());
-      await this.#context.propose("planApply", { plans, nowNs, claimVolumes: true, keepTransitions: true }, { patient });
+      const payload = { plans, nowNs, claimVolumes: true, keepNewerWrites: true };
+      await this.#context.propose("planApply", payload, { patient });
       applied = true;
     } catch (error) {
       // A server that shuts down leaves its plans to the next leader.

@@ -37,6 +37,7 @@ export class TokenExpiry implements LeaderLoop {
   async collect(): Promise<void> {
     const { state, clock, propose } = this.#context;
     const nowMs = clock.nowMs();
+    const decidedAt = state.index;
     const accessorIDs: string[] = [];
     for (const token of state.scan("aclTokens")) {
       const endMs = token.ExpirationTime === null ? Infinity : Date.parse(token.ExpirationTime);
@@ -49,6 +50,7 @@ export class TokenExpiry implements LeaderLoop {
       await propose("aclExpire", {
         accessorIDs: accessorIDs.slice(at, at + ROWS_PER_COMMAND),
         oneTimeAccessorIDs: oneTimeAccessorIDs.slice(at, at + ROWS_PER_COMMAND),
+        decidedAt,
       });
     }
   }

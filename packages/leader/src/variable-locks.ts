@@ -1,73 +1,70 @@
-import { errorMessage, must, parseDuration, type Timer } from "@steppe/shared";
+import { must, parseDuration } from "@steppe/shared";
 import { type Change, jobKey } from "@steppe/state";
-import type { EncryptedVariable, VariableLock } from "@steppe/structs";
+import type { EncryptedVariable } from "@steppe/structs";
 
+import { Deadlines } from "./deadlines.js";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
 
 /**
- * Takes locks from holders that are heard no more. A new leader gives every holder its whole time again, for it does not know when the
- * leader before heard of it; how long a lost lock stays closed is in the state, so that an election does not open it early.
+ * Releases locks that are not renewed within their TTL. A new leader gives every holder a whole TTL, because renewals
+ * are not in the log. The end of the lock delay is in the state, so that an election does not shorten it.
  */
 export class VariableLocks implements LeaderLoop {
   readonly #context: LeaderContext;
-  readonly #timers = new Map<string, Timer>();
-  #running = false;
+  readonly #deadlines: Deadlines;
 
   constructor(context: LeaderContext) {
     this.#context = context;
+    this.#deadlines = new Deadlines(context, {
+      action: "release an expired variable lock",
+      resolutionMs: 10,
+      expire: ([key = ""]) => this.#release(key),
+    });
   }
 
   start(): void {
-    this.#running = true;
+    this.#deadlines.start();
     for (const row of this.#context.state.scanIndex("variables", "locked")) this.#arm(row);
   }
 
   stop(): void {
-    this.#running = false;
-    for (const timer of this.#timers.values()) timer.clear();
-    this.#timers.clear();
+    this.#deadlines.stop();
   }
 
-  /** The holder lives. */
-  renew(namespace: string, path: string): void {
-    const row = this.#context.state.get("variables", jobKey(namespace, path));
-    if (row !== undefined && this.#running) this.#arm(row);
+  /** Gives the holder another TTL. False if that is too late, because the release has been proposed. */
+  renew(namespace: string, path: string): boolean {
+    const key = jobKey(namespace, path);
+    if (this.#deadlines.isExpiring(key)) return false;
+    const row = this.#context.state.get("variables", key);
+    if (row) this.#arm(row);
+    return true;
   }
 
   observe(changes: readonly Change[]): void {
     for (const change of changes) {
       if (change.table !== "variables") continue;
       const { before, after, key } = change;
-      if (after?.Lock) {
-        if (before?.Lock?.ID !== after.Lock.ID || before.ModifyIndex !== after.ModifyIndex) this.#arm(after);
-      } else this.#disarm(key);
+      if (!after?.Lock) this.#deadlines.delete(key);
+      else if (before?.Lock?.ID !== after.Lock.ID || before.ModifyIndex !== after.ModifyIndex) this.#arm(after);
     }
   }
 
-  #arm(row: EncryptedVariable): void {
-    const key = jobKey(row.Namespace, row.Path);
-    this.#disarm(key);
-    const { Lock: lock } = row;
-    if (lock === null) return;
-    const expire = (): void => {
-      this.#timers.delete(key);
-      this.#expire(row, lock).catch((error: unknown) =>
-        this.#context.logger.warn(`variables: the lock of ${row.Path} was not taken back: ${errorMessage(error)}`),
-      );
-    };
-    this.#timers.set(key, this.#context.clock.after(millisecondsOf(lock.TTL), expire, true));
+  #arm({ Namespace, Path, Lock }: EncryptedVariable): void {
+    if (Lock) this.#deadlines.set(jobKey(Namespace, Path), millisecondsOf(Lock.TTL));
   }
 
-  #disarm(key: string): void {
-    this.#timers.get(key)?.clear();
-    this.#timers.delete(key);
-  }
-
-  async #expire(row: EncryptedVariable, lock: VariableLock): Promise<void> {
-    const { propose, clock, logger } = this.#context;
-    const freeAtMs = Math.round(clock.nowMs() + millisecondsOf(lock.LockDelay));
-    await propose("variableLockRelease", { namespace: row.Namespace, path: row.Path, lockID: lock.ID, freeAtMs });
-    logger.debug(`variables: the holder of the lock of ${row.Path} was not heard in time`);
+  async #release(key: string): Promise<void> {
+    const { state, propose, clock, logger } = this.#context;
+    const row = state.get("variables", key);
+    if (!row?.Lock) return;
+    logger.debug(`variables: the lock of ${row.Path} was not renewed in time`);
+    await propose("variableLockRelease", {
+      namespace: row.Namespace,
+      path: row.Path,
+      lockID: row.Lock.ID,
+      freeAtMs: Math.round(clock.nowMs() + millisecondsOf(row.Lock.LockDelay)),
+      decidedAt: state.index,
+    });
   }
 }
 

@@ -29,6 +29,8 @@ export class TestLeader implements LeaderContext {
   broken = false;
   /** How many of the next proposals are refused at once, as a full log refuses them. */
   refusals = 0;
+  /** By command: what happens, once, after that command is proposed and before it is applied. */
+  readonly overtaking = new Map<CommandName, () => void | Promise<void>>();
   #index = 100;
 
   constructor(readonly clock: Clock = systemClock) {}
@@ -40,6 +42,8 @@ export class TestLeader implements LeaderContext {
       throw new Error("the log is full");
     }
     await new Promise((resolve) => setImmediate(resolve));
+    const overtake = this.overtaking.get(name);
+    if (this.overtaking.delete(name)) await overtake?.();
     if (this.broken) throw new Error("No cluster leader");
     return this.#apply(data) as never;
   };

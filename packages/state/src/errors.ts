@@ -9,6 +9,7 @@ export const errors = defineErrors({
   enforceIndexExists: { message: "Enforcing job modify index 0: job already exists", status: 409 },
   enforceIndexMissing: { message: "Enforcing job modify index {index}: job does not exist", status: 409 },
   jobNotFound: { message: "job not found", status: 404 },
+  jobChanged: { message: 'job "{jobID}" was changed meanwhile, and is not rolled back: try again', status: 409 },
   parentStopped: { message: 'job "{jobID}" is stopped: register it again before it is launched', status: 400 },
   scalingBlocked: { message: "job scaling blocked due to active deployment", status: 400 },
   jobVersionNotFound: {
@@ -71,6 +72,10 @@ export const errors = defineErrors({
   buildNotFound: { message: "There is no build {id}", status: 404 },
   engineExists: { message: "Engine {id} is there already: update it instead", status: 409 },
   engineChanged: { message: "Engine {id} was changed by somebody else meanwhile: read it and try again", status: 409 },
+  workItemExists: {
+    message: "Another work item has the internalTaskID {id}: choose a new one. None of the submitted items was queued",
+    status: 409,
+  },
   instanceNotFound: { message: "There is no engine instance {id}: it was removed, or never registered", status: 404 },
   instanceRegistered: { message: "Engine instance {id} is already registered for this launch", status: 409 },
 });

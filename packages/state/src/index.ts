@@ -48,6 +48,7 @@ export type {
 export type { EngineWritePayload } from "./commands/controller/engines.js";
 export type { HostRegisterPayload } from "./commands/controller/controller-hosts.js";
 export {
+  checkWorkIDs,
   queuesOf,
   waitsForResult,
   type WorkSettlement,

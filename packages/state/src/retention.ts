@@ -13,7 +13,7 @@ export const jobFinished = (job: Job): boolean =>
 export const hasTaggedVersion = (job: Job, superseded: readonly Job[]): boolean =>
   Boolean(job.VersionTag) || superseded.some((version) => Boolean(version.VersionTag));
 
-/** Part of a payload that deletes rows which the leader has chosen. */
+/** Part of a payload that deletes or overwrites rows which the leader has chosen. */
 export interface Decided {
   /** The index of the state on which the leader decided. A row that was written after it is kept. */
   decidedAt?: number;

@@ -1,5 +1,13 @@
 import { type Clock, errorMessage, type Timer } from "@steppe/shared";
-import { AllocClientStatus, type Allocation, clientTerminal, serverTerminal } from "@steppe/structs";
+import {
+  AllocClientStatus,
+  type Allocation,
+  clientTerminal,
+  findGroup,
+  JobType,
+  keepsDisk,
+  serverTerminal,
+} from "@steppe/structs";
 
 import { AllocationRunner, type RunnerContext } from "./allocation-runner.js";
 import { type Assignment, isFull } from "../servers/gathered-assignments.js";
@@ -31,6 +39,8 @@ export class AllocationSet {
   #collecting: Promise<void> | undefined;
   #collectTimer: Timer | undefined;
   readonly #withdrawn = new Set<string>();
+  /** The IDs in the last complete list of assignments; undefined before the first. */
+  #assigned: ReadonlySet<string> | undefined;
   #closed = false;
 
   constructor(options: {
@@ -108,6 +118,7 @@ export class AllocationSet {
       if (runner) this.#align(runner, assignment);
     }
     const assigned = new Set(assignments.map((assignment) => assignment.ID));
+    this.#assigned = assigned;
     for (const id of this.#ignored.keys()) if (!assigned.has(id)) this.#ignored.delete(id);
     for (const runner of this.#runners.values()) if (!assigned.has(runner.id)) this.#withdraw(runner);
     if (news) this.#saveSoon();
@@ -141,13 +152,13 @@ export class AllocationSet {
 
   /** The same for the one that ended first, of those that may go; false when there is none. */
   async collectOldest(): Promise<boolean> {
-    for (const id of this.#terminal) if (await this.collect(id)) return true;
+    for (const id of this.#expendable()) if (await this.collect(id)) return true;
     return false;
   }
 
-  /** The same for all allocations that have ended. */
+  /** The same for all that may go. */
   async collectAll(): Promise<void> {
-    for (const id of [...this.#terminal]) await this.collect(id);
+    for (const id of this.#expendable()) await this.collect(id);
   }
 
   async close(): Promise<void> {
@@ -229,13 +240,26 @@ export class AllocationSet {
 
   /** Removes the directories of the allocations that ended first, once the servers know how they ended. */
   async #collect(): Promise<void> {
-    for (const id of [...this.#terminal]) {
-      if (this.#closed || this.#terminal.size <= this.#keepTerminal) return;
-      const runner = this.#runners.get(id);
-      if (runner && !this.#queue.has(id)) await this.#forget(runner);
+    const expendable = this.#expendable();
+    let excess = expendable.length - this.#keepTerminal;
+    for (const id of expendable) {
+      if (this.#closed || excess <= 0) break;
+      if (await this.collect(id)) excess--;
     }
-    // The servers have not heard of some of them yet.
-    if (!this.#closed) this.#collectTimer ??= this.#clock.after(COLLECT_RETRY_MS, () => this.#collectAgain(), true);
+    // The servers have not heard of some of them yet, or their disks are still wanted.
+    if (!this.#closed && this.#terminal.size > this.#keepTerminal)
+      this.#collectTimer ??= this.#clock.after(COLLECT_RETRY_MS, () => this.#collectAgain(), true);
+  }
+
+  /** The terminal allocations, oldest first, without those whose sticky disk a replacement may still take over. */
+  #expendable(): string[] {
+    const takenOver = new Set<string | undefined>();
+    for (const runner of this.#runners.values())
+      if (runner.prepared) takenOver.add(runner.allocation.PreviousAllocation);
+    // The servers list an allocation at least until its replacement has started.
+    const isAwaited = (id: string): boolean =>
+      leavesDisk(this.#runners.get(id)) && !takenOver.has(id) && (this.#assigned?.has(id) ?? true);
+    return [...this.#terminal].filter((id) => !isAwaited(id));
   }
 
   #collectAgain(): void {
@@ -257,6 +281,16 @@ export class AllocationSet {
       this.#context.logger.warn("cannot remove an allocation's directory", { allocation: runner.id, error });
     }
   }
+}
+
+/** Whether a replacement would take over the ephemeral disk. Batch work that completed by itself gets no replacement. */
+function leavesDisk(runner: AllocationRunner | undefined): boolean {
+  if (!runner) return false;
+  const { allocation } = runner;
+  const group = findGroup(allocation.Job, allocation.TaskGroup);
+  if (!group || !keepsDisk(group)) return false;
+  const isBatch = allocation.Job.Type === JobType.batch || allocation.Job.Type === JobType.sysbatch;
+  return !isBatch || serverTerminal(allocation) || runner.status.status !== AllocClientStatus.complete;
 }
 
 /** There is nothing to run: the servers want it stopped, or an earlier agent saw its end. */

@@ -43,10 +43,10 @@ export function sessionHandlers(parts: ConsulParts): HandlersOf<typeof sessionEn
     renewSession: (context, request) => {
       const { id } = request.params;
       const session = context.state.get("sessions", id);
-      if (session === undefined) return Promise.resolve({ status: 404, text: `Session id '${id}' not found` });
+      const notFound = { status: 404, text: `Session id '${id}' not found` };
+      if (session === undefined) return Promise.resolve(notFound);
       demand(request, "session", "write", session.Node);
-      parts.sessionTimers.renew(session);
-      return Promise.resolve({ data: [sessionView(session)] });
+      return Promise.resolve(parts.sessionTimers.renew(session) ? { data: [sessionView(session)] } : notFound);
     },
 
     readSession: (view, request) => {

@@ -82,7 +82,13 @@ export class NodePresence {
   #wanted(): Map<string, CatalogRegistration> {
     const { config, members, state } = this.#context;
     const wanted = new Map<string, CatalogRegistration>();
-    for (const node of state.scan("nodes")) wanted.set(node.Name, registrationOfNode(node, config.region));
+    const ready = new Set<string>();
+    for (const node of state.scan("nodes")) {
+      // A reinstalled machine has the name of its old node, which is down and must not end the new one's sessions.
+      if (node.Status === NodeStatus.ready) ready.add(node.Name);
+      else if (ready.has(node.Name)) continue;
+      wanted.set(node.Name, registrationOfNode(node, config.region));
+    }
     for (const member of members.members()) {
       if (member.region !== config.region || member.status === "left") continue;
       if (wanted.has(nodeNameOf(member)) && member.status !== "alive") continue;

@@ -1,4 +1,5 @@
 import type { ServerContext } from "@steppe/access";
+import { Deadlines } from "@steppe/leader";
 import { errorMessage, parseDuration, type Timer } from "@steppe/shared";
 import type { Session } from "@steppe/structs";
 
@@ -7,6 +8,7 @@ import type { Session } from "@steppe/structs";
  * time that they mean, and two of them hold one lock where it ends before.
  */
 const GRACE = 2;
+const SESSIONS_PER_COMMAND = 64;
 const COLLECT_INTERVAL_MS = 30_000;
 /** How long watchers of a prefix can see that a key was deleted. */
 const TOMBSTONE_MS = 15 * 60_000;
@@ -17,26 +19,32 @@ const TOMBSTONE_MS = 15 * 60_000;
  */
 export class SessionTimers {
   readonly #context: ServerContext;
-  readonly #timers = new Map<string, Timer>();
+  readonly #deadlines: Deadlines;
   #unsubscribe: (() => void)[] = [];
   #collect: Timer | undefined;
 
   constructor(context: ServerContext) {
     this.#context = context;
+    this.#deadlines = new Deadlines(context, {
+      action: "end expired Consul sessions",
+      resolutionMs: 10,
+      batchSize: SESSIONS_PER_COMMAND,
+      expire: (ids) => context.propose("sessionDestroy", { ids, nowMs: context.clock.nowMs() }),
+    });
   }
 
   start(): void {
     const { state, clock } = this.#context;
-    this.#windAll();
+    this.#armAll();
     this.#unsubscribe = [
       state.subscribe((changes) => {
         for (const change of changes) {
           if (change.table !== "sessions") continue;
-          if (change.after === undefined) this.#forget(change.key);
-          else if (change.before === undefined) this.renew(change.after);
+          if (change.after === undefined) this.#deadlines.delete(change.key);
+          else if (change.before === undefined) this.#arm(change.after);
         }
       }),
-      state.onRestore(() => this.#windAll()),
+      state.onRestore(() => this.#armAll()),
     ];
     this.#collect = clock.every(COLLECT_INTERVAL_MS, () => this.#collectGarbage(), true);
   }
@@ -44,39 +52,25 @@ export class SessionTimers {
   stop(): void {
     for (const end of this.#unsubscribe.splice(0)) end();
     this.#collect?.clear();
-    for (const timer of this.#timers.values()) timer.clear();
-    this.#timers.clear();
+    this.#deadlines.stop();
   }
 
-  /** Starts the session's time anew. */
-  renew(session: Session): void {
-    this.#forget(session.ID);
+  /** Gives the session another TTL. False if that is too late, because its end has been proposed. */
+  renew(session: Session): boolean {
+    if (this.#deadlines.isExpiring(session.ID)) return false;
+    this.#arm(session);
+    return true;
+  }
+
+  #arm(session: Session): void {
     const ttlNs = parseDuration(session.TTL) ?? 0;
-    if (ttlNs === 0) return;
-    const timer = this.#context.clock.after((ttlNs / 1e6) * GRACE, () => this.#expire(session.ID), true);
-    this.#timers.set(session.ID, timer);
+    if (ttlNs > 0) this.#deadlines.set(session.ID, (ttlNs / 1e6) * GRACE);
   }
 
-  #windAll(): void {
-    for (const timer of this.#timers.values()) timer.clear();
-    this.#timers.clear();
-    for (const session of this.#context.state.scan("sessions")) this.renew(session);
-  }
-
-  #forget(id: string): void {
-    this.#timers.get(id)?.clear();
-    this.#timers.delete(id);
-  }
-
-  #expire(id: string): void {
-    const { clock, logger } = this.#context;
-    this.#timers.delete(id);
-    this.#context.propose("sessionDestroy", { ids: [id], nowMs: clock.nowMs() }).catch((error: unknown) => {
-      // Whoever leads next gives it its time anew; while this one leads, it tries again.
-      logger.debug(`consul: session ${id} is over, but cannot be ended yet: ${errorMessage(error)}`);
-      const session = this.#context.state.get("sessions", id);
-      if (session !== undefined && this.#collect !== undefined && this.#unsubscribe.length > 0) this.renew(session);
-    });
+  #armAll(): void {
+    this.#deadlines.stop();
+    this.#deadlines.start();
+    for (const session of this.#context.state.scan("sessions")) this.#arm(session);
   }
 
   #collectGarbage(): void {

@@ -55,3 +55,10 @@ test("the servers are the service that other tools find them by", async () => {
   const instance = { Node, ServiceID: "consul", ServicePort: 4647, ServiceTags: [] };
   expect(await consul.json("GET", "/v1/catalog/service/consul")).toMatchObject([instance]);
 });
+
+test("a node that is down does not take the catalog's entry from a ready one of the same name", async () => {
+  await consul.server.addNode(uuid("a"));
+  await consul.server.addNode(uuid("b"), "down");
+  await until(() => consul.server.state.get("catalogNodes", "n1") !== undefined);
+  expect(await consul.json("GET", "/v1/health/node/n1")).toMatchObject([{ CheckID: "serfHealth", Status: "passing" }]);
+});

@@ -1,6 +1,14 @@
 import type { HandlersOf, ServerContext } from "@steppe/access";
 import type { Query, ReadResult } from "@steppe/pipeline";
-import { createKey, PRIORITY_MAX, queuePrefix, queueState, type ReadView, statusPrefix } from "@steppe/state";
+import {
+  checkWorkIDs,
+  createKey,
+  PRIORITY_MAX,
+  queuePrefix,
+  queueState,
+  type ReadView,
+  statusPrefix,
+} from "@steppe/state";
 import { decode, type Engine, type WorkItem, WorkStatus } from "@steppe/structs";
 
 import type { workEndpoints } from "../endpoints/work.js";
@@ -27,7 +35,9 @@ export function workHandlers(parts: ControllerParts): HandlersOf<typeof workEndp
       if (workItem.length > ITEMS_MAX)
         throw errors.tooMany({ what: "work items", count: workItem.length, limit: ITEMS_MAX });
       const items = workItem.map((item, position) => workRow(context, parts, engine, item, position));
-      await context.propose("workSubmit", { items, nowMs: context.clock.nowMs() });
+      // The command checks again, for submissions that race, but only once all servers are upgraded.
+      checkWorkIDs(context.state, items);
+      await context.propose("workSubmit", { items, nowMs: context.clock.nowMs(), checkIDs: true });
       return { status: 201, data: { result: items.map(({ ID }) => ID), success: true } };
     },
 

@@ -1,4 +1,4 @@
-import { nodeEvaluations } from "@steppe/leader";
+import { Deadlines, nodeEvaluations } from "@steppe/leader";
 import type { Change } from "@steppe/state";
 import { type ControllerHost, HostMode, NodeStatus } from "@steppe/structs";
 
@@ -6,11 +6,7 @@ import { changeMode, drainFor, forcedDrain } from "../hosts/host-modes.js";
 import type { HostReports } from "../hosts/host-reports.js";
 import type { Beats } from "../parts.js";
 import type { ControllerSettings } from "../settings.js";
-import { Deadlines } from "./deadlines.js";
-import { attempt, type LeaderLoop, type LoopContext, repeat } from "./loop-context.js";
-
-/** Hosts that are declared failed at a time. */
-const CONCURRENT_MAX = 16;
+import { attempt, type LeaderLoop, type LoopContext, repeat, resolutionOf, ROWS_PER_COMMAND } from "./loop-context.js";
 
 /**
  * The deadlines of hosts, on the leader. One that misses its reports has failed: its node is down, and what ran on it is placed elsewhere.
@@ -30,11 +26,19 @@ export class HostTimers implements LeaderLoop, Beats {
     this.#context = context;
     this.#settings = settings;
     this.#reports = reports;
-    const { heartbeatMs, missedHeartbeats, silenceMs, retentionMs } = settings;
-    this.#failing = new Deadlines(context.clock, heartbeatMs * missedHeartbeats, (ids) => void this.#fail(ids));
+    const { heartbeatMs, missedHeartbeats, silenceMs } = settings;
+    this.#failing = new Deadlines(context, {
+      action: "mark a host down",
+      resolutionMs: resolutionOf(heartbeatMs * missedHeartbeats),
+      expire: ([id = ""]) => this.#fail(id),
+    });
     const isOver = (id: string): boolean => context.state.get("controllerHosts", id)?.Mode === HostMode.terminate;
-    this.#silent = new Deadlines(context.clock, silenceMs, (ids) => void this.#remove(ids.filter((id) => !isOver(id))));
-    this.#over = new Deadlines(context.clock, Math.max(silenceMs, retentionMs), (ids) => void this.#remove(ids));
+    const removal = { action: "remove hosts", resolutionMs: resolutionOf(silenceMs), batchSize: ROWS_PER_COMMAND };
+    this.#silent = new Deadlines(context, {
+      ...removal,
+      expire: (ids) => this.#remove(ids.filter((id) => !isOver(id))),
+    });
+    this.#over = new Deadlines(context, { ...removal, expire: (ids) => this.#remove(ids) });
   }
 
   start(): void {
@@ -58,41 +62,32 @@ export class HostTimers implements LeaderLoop, Beats {
   }
 
   beat(id: string): void {
-    this.#failing.move(id);
-    this.#silent.move(id);
-    this.#over.move(id);
+    const { heartbeatMs, missedHeartbeats, silenceMs, retentionMs } = this.#settings;
+    this.#failing.set(id, heartbeatMs * missedHeartbeats);
+    this.#silent.set(id, silenceMs);
+    this.#over.set(id, Math.max(silenceMs, retentionMs));
   }
 
   #observe(changes: readonly Change[]): void {
     for (const change of changes) {
       if (change.table !== "controllerHosts" || change.after !== undefined) continue;
-      this.#failing.forget(change.key);
-      this.#silent.forget(change.key);
-      this.#over.forget(change.key);
+      this.#failing.delete(change.key);
+      this.#silent.delete(change.key);
+      this.#over.delete(change.key);
       this.#reports.forget(change.key);
     }
   }
 
-  async #fail(ids: readonly string[]): Promise<void> {
-    for (let at = 0; at < ids.length; at += CONCURRENT_MAX)
-      await Promise.all(ids.slice(at, at + CONCURRENT_MAX).map((id) => this.#failOne(id)));
-  }
-
-  async #failOne(id: string): Promise<void> {
-    const { state, clock, logger } = this.#context;
-    const host = state.get("controllerHosts", id);
-    // It was heard of while others were being declared failed.
-    if (host === undefined || this.#failing.has(id)) return;
+  async #fail(id: string): Promise<void> {
+    const { state, clock, logger, propose } = this.#context;
+    if (state.get("controllerHosts", id) === undefined) return;
     const node = state.get("nodes", id);
     if (node === undefined || node.Status === NodeStatus.down) return;
-    logger.warn(`controller: host ${id} has missed ${this.#settings.missedHeartbeats} reports: it has failed`);
     const nowMs = clock.nowMs();
     const evaluations = nodeEvaluations(this.#context, node);
     const update = { nodeID: id, status: NodeStatus.down, nowMs, message: "Host reports missed", evaluations };
-    const done = await attempt(this.#context, `to mark host ${id} down`, () =>
-      this.#context.propose("nodeStatusUpdate", update),
-    );
-    if (!done) this.#failing.move(id);
+    await propose("nodeStatusUpdate", update);
+    logger.warn(`controller: host ${id} has missed ${this.#settings.missedHeartbeats} reports: it has failed`);
   }
 
   /** What is left on them is lost, and placed elsewhere. */
@@ -105,14 +100,7 @@ export class HostTimers implements LeaderLoop, Beats {
       const node = state.get("nodes", id);
       return node === undefined ? [] : nodeEvaluations(this.#context, node);
     });
-    const done = await attempt(this.#context, "to remove hosts", () =>
-      this.#context.propose("hostRemove", { hostIDs: gone, nowMs, evaluations }),
-    );
-    if (done) return;
-    for (const id of gone) {
-      this.#silent.move(id);
-      this.#over.move(id);
-    }
+    await this.#context.propose("hostRemove", { hostIDs: gone, nowMs, evaluations });
   }
 
   async #expire(): Promise<void> {

@@ -1,4 +1,4 @@
-import { moveAllocations } from "@steppe/leader";
+import { Deadlines, moveAllocations } from "@steppe/leader";
 import { type Change, jobKey } from "@steppe/state";
 import {
   AllocClientStatus,
@@ -14,8 +14,7 @@ import { runtimeSeconds } from "../hosts/launches.js";
 import { lossEvaluations } from "../hosts/status-report.js";
 import type { Beats } from "../parts.js";
 import type { ControllerSettings } from "../settings.js";
-import { Deadlines } from "./deadlines.js";
-import { attempt, type LeaderLoop, type LoopContext, repeat, ROWS_PER_COMMAND } from "./loop-context.js";
+import { attempt, type LeaderLoop, type LoopContext, repeat, resolutionOf, ROWS_PER_COMMAND } from "./loop-context.js";
 
 const RUNTIME_CHECKS_PER_GRACE = 20;
 const RUNTIME_CHECK_MAX_MS = 30_000;
@@ -28,6 +27,8 @@ export class InstanceTimers implements LeaderLoop, Beats {
   readonly #context: LoopContext;
   readonly #settings: ControllerSettings;
   readonly #checkIns: Deadlines;
+  /** Instances whose launch is over. */
+  readonly #orphans: Deadlines;
   readonly #statuses: Map<string, unknown>;
   #stops: (() => void)[] = [];
 
@@ -37,63 +38,68 @@ export class InstanceTimers implements LeaderLoop, Beats {
     this.#context = context;
     this.#settings = settings;
     const { checkInMs, missedCheckIns } = settings;
-    this.#checkIns = new Deadlines(context.clock, checkInMs * missedCheckIns, (ids) => void this.#fail(ids));
+    this.#checkIns = new Deadlines(context, {
+      action: "fail silent engine instances",
+      resolutionMs: resolutionOf(checkInMs * missedCheckIns),
+      batchSize: ROWS_PER_COMMAND,
+      expire: (ids) => this.#fail(ids),
+    });
+    this.#orphans = new Deadlines(context, {
+      action: "end engine instances",
+      resolutionMs: 1,
+      batchSize: ROWS_PER_COMMAND,
+      expire: (ids) => this.#end(ids),
+    });
   }
 
   start(): void {
     const { state } = this.#context;
     const { instanceGraceMs } = this.#settings;
     this.#checkIns.start();
-    const orphans: string[] = [];
+    this.#orphans.start();
     for (const instance of state.scan("engineInstances")) {
       if (instance.Status !== "active") continue;
-      this.#checkIns.move(instance.ID);
-      if (instance.LaunchID !== "" && isOver(state.get("allocations", instance.LaunchID))) orphans.push(instance.ID);
+      this.beat(instance.ID);
+      if (instance.LaunchID !== "" && isOver(state.get("allocations", instance.LaunchID)))
+        this.#orphans.set(instance.ID, 0);
     }
     const intervalMs = Math.min(RUNTIME_CHECK_MAX_MS, Math.max(100, instanceGraceMs / RUNTIME_CHECKS_PER_GRACE));
     this.#stops = [
       state.subscribe((changes) => this.#observe(changes)),
       repeat(this.#context, intervalMs, () => this.#stopOverdue()),
     ];
-    void this.#end(orphans, "its launch is over");
   }
 
   stop(): void {
     for (const stop of this.#stops.splice(0)) stop();
     this.#checkIns.stop();
+    this.#orphans.stop();
     this.#statuses.clear();
   }
 
   beat(id: string): void {
-    this.#checkIns.move(id);
+    this.#checkIns.set(id, this.#settings.checkInMs * this.#settings.missedCheckIns);
   }
 
   #observe(changes: readonly Change[]): void {
-    const ended: string[] = [];
     for (const change of changes) {
       if (change.table === "engineInstances") {
-        if (change.after?.Status === "active") this.#checkIns.move(change.key);
+        if (change.after?.Status === "active") this.beat(change.key);
         else {
-          this.#checkIns.forget(change.key);
+          this.#checkIns.delete(change.key);
           this.#statuses.delete(change.key);
         }
       } else if (change.table === "allocations" && isOver(change.after) && !isOver(change.before)) {
         for (const instance of this.#context.state.byIndex("engineInstances", "byLaunch", change.key))
-          if (instance.Status === "active") ended.push(instance.ID);
+          if (instance.Status === "active") this.#orphans.set(instance.ID, 0);
       }
     }
-    if (ended.length > 0) void this.#end(ended, "its launch is over");
   }
 
-  async #end(ids: readonly string[], reason: string): Promise<void> {
-    for (let at = 0; at < ids.length; at += ROWS_PER_COMMAND) {
-      const instances = ids.slice(at, at + ROWS_PER_COMMAND).map((id) => ({ id, reason }));
-      const nowMs = this.#context.clock.nowMs();
-      const done = await attempt(this.#context, "to end instances", () =>
-        this.#context.propose("instancesEnd", { instances, allocs: [], evaluations: [], nowMs }),
-      );
-      if (!done) for (const { id } of instances) this.#checkIns.move(id);
-    }
+  async #end(ids: readonly string[]): Promise<void> {
+    const { clock, propose } = this.#context;
+    const instances = ids.map((id) => ({ id, reason: "its launch is over" }));
+    await propose("instancesEnd", { instances, allocs: [], evaluations: [], nowMs: clock.nowMs() });
   }
 
   /** Silent instances: their launches have failed. */
@@ -111,10 +117,7 @@ export class InstanceTimers implements LeaderLoop, Beats {
     const evaluations = lossEvaluations(this.#context, allocs);
     const instances = silent.map(({ ID: id }) => ({ id, reason: "it has missed its check-ins" }));
     if (instances.length === 0) return;
-    const done = await attempt(this.#context, "to fail silent instances", () =>
-      propose("instancesEnd", { instances, allocs, evaluations, nowMs }),
-    );
-    if (!done) for (const { id } of instances) this.#checkIns.move(id);
+    await propose("instancesEnd", { instances, allocs, evaluations, nowMs });
   }
 
   async #stopOverdue(): Promise<void> {

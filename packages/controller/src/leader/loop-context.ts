@@ -10,6 +10,9 @@ export type LoopContext = Pick<ServerContext, "state" | "clock" | "random" | "lo
 /** Rows of one command: more would hold up the log. */
 export const ROWS_PER_COMMAND = 500;
 
+/** How precisely a deadline of this length is kept. */
+export const resolutionOf = (spanMs: number): number => Math.min(1000, Math.max(20, Math.round(spanMs / 50)));
+
 /** Runs what may fail for now: whoever leads later, or this leader a moment later, tries again. */
 export async function attempt(context: LoopContext, what: string, run: () => Promise<unknown>): Promise<boolean> {
   try {

@@ -1,10 +1,10 @@
+import { Deadlines } from "@steppe/leader";
 import { type Change, queuePrefix } from "@steppe/state";
 import { type WorkItem, WorkStatus } from "@steppe/structs";
 
 import type { Beats } from "../parts.js";
 import type { ControllerSettings } from "../settings.js";
-import { Deadlines } from "./deadlines.js";
-import { attempt, type LeaderLoop, type LoopContext, repeat, ROWS_PER_COMMAND } from "./loop-context.js";
+import { attempt, type LeaderLoop, type LoopContext, repeat, resolutionOf, ROWS_PER_COMMAND } from "./loop-context.js";
 
 const DUE_CHECK_MS = 200;
 const COLLECT_MS = 10_000;
@@ -22,13 +22,18 @@ export class WorkLeases implements LeaderLoop, Beats {
   constructor(context: LoopContext, settings: ControllerSettings) {
     this.#context = context;
     this.#settings = settings;
-    this.#leases = new Deadlines(context.clock, settings.leaseMs, (ids) => void this.#expire(ids));
+    this.#leases = new Deadlines(context, {
+      action: "take back expired leases of work",
+      resolutionMs: resolutionOf(settings.leaseMs),
+      batchSize: ROWS_PER_COMMAND,
+      expire: (ids) => this.#expire(ids),
+    });
   }
 
   start(): void {
     const { state } = this.#context;
     this.#leases.start();
-    for (const item of state.scanIndex("workItems", "byInstance")) this.#leases.move(item.ID);
+    for (const item of state.scanIndex("workItems", "byInstance")) this.#leases.set(item.ID, this.#settings.leaseMs);
     const collectMs = Math.min(COLLECT_MS, Math.max(100, this.#settings.retentionMs / 10));
     this.#stops = [
       state.subscribe((changes) => this.#observe(changes)),
@@ -44,14 +49,14 @@ export class WorkLeases implements LeaderLoop, Beats {
 
   /** The instance still works on the item. */
   beat(id: string): void {
-    if (this.#leases.has(id)) this.#leases.move(id);
+    if (this.#leases.has(id)) this.#leases.set(id, this.#settings.leaseMs);
   }
 
   #observe(changes: readonly Change[]): void {
     for (const change of changes) {
       if (change.table !== "workItems") continue;
-      if (change.after?.Status === WorkStatus.leased) this.#leases.move(change.key);
-      else this.#leases.forget(change.key);
+      if (change.after?.Status === WorkStatus.leased) this.#leases.set(change.key, this.#settings.leaseMs);
+      else this.#leases.delete(change.key);
     }
   }
 
@@ -61,13 +66,7 @@ export class WorkLeases implements LeaderLoop, Beats {
       const lease = state.get("workItems", itemID)?.Lease;
       return lease ? [{ itemID, workRequestID: lease.WorkRequestID }] : [];
     });
-    for (let at = 0; at < expired.length; at += ROWS_PER_COMMAND) {
-      const some = expired.slice(at, at + ROWS_PER_COMMAND);
-      const done = await attempt(this.#context, "to take leases back", () =>
-        propose("workRelease", { expired: some, dueIDs: [], nowMs: clock.nowMs() }),
-      );
-      if (!done) for (const { itemID } of some) this.#leases.move(itemID);
-    }
+    if (expired.length > 0) await propose("workRelease", { expired, dueIDs: [], nowMs: clock.nowMs() });
   }
 
   async #releaseDue(): Promise<void> {

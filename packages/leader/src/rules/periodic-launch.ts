@@ -29,5 +29,7 @@ export async function launchPeriodic(
   const evaluation = isParameterized(job) ? null : jobEvaluation(context, job, EvalTrigger.periodicJob);
   const launchNs = options.forced ? {} : { launchNs: launchMs * 1e6 };
   const { index, result } = await propose("jobLaunch", { job, evaluation, ...launchNs });
+  // Another launch took this second between the look above and the write.
+  if (options.forced && !result.created) return launchPeriodic(context, parent, launchMs, options);
   return { index, evaluation: result.created ? evaluation : null };
 }

@@ -31,6 +31,7 @@ export const deploymentWriteHandlers = {
       update: { DeploymentID: deployment.ID, Status: DeploymentStatus.failed, StatusDescription: description },
       job,
       keepStable: true,
+      decidedAt: context.state.index,
       evaluation,
       nowNs: nowNs(context.clock),
     });
@@ -91,6 +92,7 @@ export const deploymentWriteHandlers = {
     const { index } = await context.propose("deploymentAllocHealth", {
       deploymentID: deployment.ID,
       keepStable: true,
+      decidedAt: context.state.index,
       healthyAllocIDs: healthy,
       unhealthyAllocIDs: unhealthy,
       nowNs: nowNs(context.clock),

@@ -21,7 +21,12 @@ export const jobReadHandlers = {
 
   listJobAllocations: (view, { params, namespace, query }) => {
     const key = jobKey(namespace, params.id);
-    const job = query.bool("all") ? undefined : view.get("jobs", key);
+    const all = query.bool("all");
+    const job = all ? undefined : view.get("jobs", key);
+    // Which allocations are the job's own changes when it is purged, and when it is registered again.
+    const purgedAt = (): number =>
+      view.byIndex("allocations", "byJob", key).length > 0 ? view.rowIndex("jobs", key) : 0;
+    const redefinedAt = all ? 0 : (job?.CreateIndex ?? purgedAt());
     const filter = query.get("filter");
     const matches = filter ? compileFilter(filter, filterRowSchemas["allocations"]) : undefined;
     const options = stubOptions(query);
@@ -33,6 +38,7 @@ export const jobReadHandlers = {
       table: "allocations",
       includes: (alloc) => alloc.JobID === params.id && alloc.Namespace === namespace && isWanted(alloc),
       render,
+      redefinedAt,
       whole: () => {
         const wanted = view.byIndex("allocations", "byJob", key).filter(isWanted);
         // Whole lists keep the order that they have always had.

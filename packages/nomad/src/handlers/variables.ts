@@ -169,7 +169,7 @@ async function renew(context: ServerContext, request: VariableRequest, lockID: s
   const { namespace, params } = request;
   const row = context.state.get("variables", jobKey(namespace, params.path));
   if (row?.Lock?.ID !== lockID) return locked(request);
-  context.duties.renewLock(namespace, params.path);
+  if (!context.duties.renewLock(namespace, params.path)) return locked(request);
   return Promise.resolve({ data: metadata(row, true) });
 }
 

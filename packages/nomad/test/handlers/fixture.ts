@@ -170,7 +170,7 @@ export class TestServer {
       },
       members: { members: () => [SELF], self: () => SELF, conflict: () => undefined },
       duties: {
-        renewLock: (namespace, path) => void this.renewed.push(`${namespace} ${path}`),
+        renewLock: (namespace, path) => this.renewed.push(`${namespace} ${path}`) > 0,
         heartbeat: (nodeID) => {
           this.heartbeats.push(nodeID);
           return 12_000;

@@ -13,6 +13,8 @@ export interface ChangingList<Row = AnyRow> {
   includes(row: Row): boolean;
   /** What a client sees of it. */
   render(row: Row): unknown;
+  /** The last entry that may have changed what `includes` says of an unchanged row. Older clients get the whole list. */
+  readonly redefinedAt?: number;
   /** The tables whose rows go into entries of the list: for each row the keys of those. */
   readonly shown?: { readonly [T in TableName]?: (row: never) => readonly string[] };
 }
@@ -44,7 +46,7 @@ export function readChanges(
   view: ReadView,
   state: StateStore,
 ): ListChanges | undefined {
-  if (rightsIndex(view, request.identity) > after) return undefined;
+  if (Math.max(list.redefinedAt ?? 0, rightsIndex(view, request.identity)) > after) return undefined;
   const touched = new Map<string, AnyRow[]>();
   const touch = (key: string): AnyRow[] => {
     let rows = touched.get(key);
@@ -83,18 +85,27 @@ function sortOut(
     if (row !== undefined && list.includes(row)) Written.push(list.render(row));
     else {
       // At any time since: the list that the client has may be newer than the index that came with it.
-      const left = before.find((one) => list.includes(one));
+      const left = before.find((one) => wasIncluded(list, one));
       if (left !== undefined) Removed.push(Object.fromEntries(rowKey.map((name) => [name, left[name as never]])));
     }
   }
   return { Written, Removed };
 }
 
+/** A filter can fail on a row that is gone. That must not fail every later request for changes. */
+function wasIncluded(list: ChangingList, row: AnyRow): boolean {
+  try {
+    return list.includes(row);
+  } catch {
+    return false;
+  }
+}
+
 /** The last entry that may have changed what a caller sees. Who is told of it gets a new list, without what that one may not see any more. */
 function rightsIndex(view: ReadView, { management, token }: Identity): number {
-  if (management) return 0;
   const own = token === undefined ? undefined : view.get("aclTokens", token.AccessorID);
-  return Math.max(own?.ModifyIndex ?? 0, view.tableIndex("aclPolicies", "aclRoles"));
+  // Also for a management token: it may just have become one.
+  return Math.max(own?.ModifyIndex ?? 0, management ? 0 : view.tableIndex("aclPolicies", "aclRoles"));
 }
 
 /** What a `ListSource` is for those who want to know what is new. */

@@ -1,5 +1,6 @@
 import type { AclPolicy, AclRole, AclToken, AuthMethod, BindingRule, OneTimeToken } from "@steppe/structs";
 import { errors } from "../../errors.js";
+import { changedSince, type Decided } from "../../retention.js";
 import type { RowOf } from "../../tables.js";
 import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
@@ -132,9 +133,12 @@ export const oneTimeTokenExchange = command<{ accessorID: string; secretID: stri
 });
 
 /** Forgets tokens that have expired: the leader, which has a clock, names them. */
-export const aclExpire = command<{ accessorIDs: string[]; oneTimeAccessorIDs: string[] }, Written>({
-  apply: (txn, { accessorIDs, oneTimeAccessorIDs }) => {
-    deleteAll(txn, "oneTimeTokens", oneTimeAccessorIDs);
+export const aclExpire = command<{ accessorIDs: string[]; oneTimeAccessorIDs: string[] } & Decided, Written>({
+  later: { decidedAt: 3 },
+  apply: (txn, { accessorIDs, oneTimeAccessorIDs, decidedAt }) => {
+    // A new one-time token has the key of the expired one that it replaces.
+    const expired = oneTimeAccessorIDs.filter((id) => !changedSince(txn.get("oneTimeTokens", id), decidedAt));
+    deleteAll(txn, "oneTimeTokens", expired);
     return deleteTokens(txn, accessorIDs);
   },
 });

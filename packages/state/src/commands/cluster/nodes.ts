@@ -145,7 +145,7 @@ export const nodeEligibility = command<NodeEligibilityPayload, NodeWriteResult>(
   },
 });
 
-export interface NodeDrainPayload {
+export interface NodeDrainPayload extends Decided {
   nodeID: string;
   /** Null ends the drain. */
   drainStrategy: DrainStrategy | null;
@@ -161,9 +161,11 @@ export interface NodeDrainPayload {
 }
 
 export const nodeDrain = command<NodeDrainPayload, NodeWriteResult>({
+  later: { decidedAt: 3 },
   apply: (txn, payload) => {
     const { nodeID, drainStrategy, markEligible, nowMs, complete = false, evaluations } = payload;
     const node = existingNode(txn, nodeID);
+    if (changedSince(node, payload.decidedAt)) return result(txn, undefined);
     const message = drainStrategy
       ? "Node drain strategy set"
       : complete

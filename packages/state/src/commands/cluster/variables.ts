@@ -1,5 +1,6 @@
 import type { EncryptedVariable } from "@steppe/structs";
 import { errors } from "../../errors.js";
+import { changedSince, type Decided } from "../../retention.js";
 import { jobKey } from "../../rows.js";
 import { checkVariableQuota } from "../../quota-usage.js";
 import type { Txn } from "../../txn.js";
@@ -94,12 +95,13 @@ export const variableLockAcquire = command<VariableLockPayload, VariableResult>(
 
 /** Gives a lock back: its holder (`freeAtMs` 0), or the leader when its time is over. */
 export const variableLockRelease = command<
-  { namespace: string; path: string; lockID: string; freeAtMs: number },
+  { namespace: string; path: string; lockID: string; freeAtMs: number } & Decided,
   VariableResult & { released: boolean }
 >({
-  apply: (txn, { namespace, path, lockID, freeAtMs }) => {
+  later: { decidedAt: 3 },
+  apply: (txn, { namespace, path, lockID, freeAtMs, decidedAt }) => {
     const existing = get(txn, { Namespace: namespace, Path: path });
-    if (!existing?.Lock || existing.Lock.ID !== lockID) {
+    if (!existing?.Lock || existing.Lock.ID !== lockID || changedSince(existing, decidedAt)) {
       return { index: txn.index, released: false, ...(existing ? { conflict: existing } : {}) };
     }
     const row = txn.put("variables", { ...existing, Lock: null, FreeAtMs: freeAtMs, ModifyIndex: txn.index });

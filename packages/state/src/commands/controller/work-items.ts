@@ -1,14 +1,28 @@
-import { EngineState, WorkStatus } from "@steppe/structs";
+import { deepEqual, EngineState, WorkStatus } from "@steppe/structs";
 import { errors } from "../../errors.js";
 import { queueKey, queuePrefix, type WorkItem } from "../../rows.js";
 import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
 
+/** @throws 409 if an item has the ID of different work, stored or submitted with it. A repeated submission is fine. */
+export function checkWorkIDs(read: Pick<Txn, "get">, items: readonly WorkItem[]): void {
+  // The type is the engine's, which may have changed since the first submission.
+  const content = ({ EngineID, Item }: WorkItem): object => ({ ...Item, engineType: "", EngineID });
+  const submitted = new Map<string, WorkItem>();
+  for (const item of items) {
+    const other = read.get("workItems", item.ID) ?? submitted.get(item.ID);
+    if (other && !deepEqual(content(other), content(item))) throw errors.workItemExists({ id: item.ID });
+    submitted.set(item.ID, item);
+  }
+}
+
 /** Puts work into the queues of its engines. Items that are there already are passed over: a client may repeat itself. */
-export const workSubmit = command<{ items: WorkItem[]; nowMs: number }, { index: number }>({
-  apply: (txn, { items, nowMs }) => {
+export const workSubmit = command<{ items: WorkItem[]; nowMs: number; checkIDs?: boolean }, { index: number }>({
+  later: { checkIDs: 3 },
+  apply: (txn, { items, nowMs, checkIDs }) => {
     for (const item of items)
       if (!txn.get("engines", item.EngineID)) throw errors.engineNotFound({ id: item.EngineID });
+    if (checkIDs) checkWorkIDs(txn, items);
     for (const item of items) {
       if (txn.get("workItems", item.ID)) continue;
       const engine = txn.get("engines", item.EngineID);

@@ -7,7 +7,8 @@ import {
   ZERO_TIME,
 } from "@steppe/structs";
 import { errors } from "../../errors.js";
-import type { Allocation, Deployment, Evaluation, Job } from "../../rows.js";
+import type { Decided } from "../../retention.js";
+import { type Allocation, type Deployment, type Evaluation, type Job, jobKey } from "../../rows.js";
 import { formatTimestamp } from "../../timestamp.js";
 import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
@@ -50,6 +51,13 @@ function withDeadline(group: DeploymentState, nowNs: number): DeploymentState {
   return { ...group, RequireProgressBy: formatTimestamp((nowNs + group.ProgressDeadline) / 1e6) };
 }
 
+/** @throws if the rollback would overwrite a registration, stop or purge that came after it was decided. */
+function checkRollback(txn: Txn, job: Job | null | undefined, decidedAt: number | undefined): void {
+  if (!job || decidedAt === undefined) return;
+  const current = txn.get("jobs", jobKey(job.Namespace, job.ID));
+  if (!current || current.JobModifyIndex > decidedAt) throw errors.jobChanged({ jobID: job.ID });
+}
+
 function putJobAndEvaluation(
   txn: Txn,
   job: Job | null | undefined,
@@ -63,7 +71,7 @@ function putJobAndEvaluation(
   if (evaluation) putEvaluations(txn, [evaluation]);
 }
 
-export interface DeploymentStatusUpdatePayload extends VersionRetention {
+export interface DeploymentStatusUpdatePayload extends VersionRetention, Decided {
   update: DeploymentStatusUpdate;
   /** The job to go back to, when the deployment has failed. */
   job?: Job | null;
@@ -73,16 +81,17 @@ export interface DeploymentStatusUpdatePayload extends VersionRetention {
 
 /** Refuses to change a deployment that has ended. */
 export const deploymentStatusUpdate = command<DeploymentStatusUpdatePayload, { index: number }>({
-  later: { keepStable: 3 },
-  apply: (txn, { update, job, evaluation, nowNs, keepStable }) => {
+  later: { keepStable: 3, decidedAt: 3 },
+  apply: (txn, { update, job, evaluation, nowNs, keepStable, decidedAt }) => {
     activeDeployment(txn, update.DeploymentID);
+    checkRollback(txn, job, decidedAt);
     updateDeploymentStatus(txn, update, nowNs);
     putJobAndEvaluation(txn, job, evaluation, keepStable);
     return { index: txn.index };
   },
 });
 
-export interface DeploymentAllocHealthPayload extends VersionRetention {
+export interface DeploymentAllocHealthPayload extends VersionRetention, Decided {
   deploymentID: string;
   healthyAllocIDs: string[];
   unhealthyAllocIDs: string[];
@@ -94,9 +103,13 @@ export interface DeploymentAllocHealthPayload extends VersionRetention {
 
 /** Sets the health of a deployment's allocations by hand. Allocations of other deployments are passed over. */
 export const deploymentAllocHealth = command<DeploymentAllocHealthPayload, { index: number }>({
-  later: { keepStable: 3 },
-  apply: (txn, { deploymentID, healthyAllocIDs, unhealthyAllocIDs, nowNs, update, job, evaluation, keepStable }) => {
+  later: { keepStable: 3, decidedAt: 3 },
+  apply: (
+    txn,
+    { deploymentID, healthyAllocIDs, unhealthyAllocIDs, nowNs, update, job, evaluation, keepStable, decidedAt },
+  ) => {
     activeDeployment(txn, deploymentID);
+    checkRollback(txn, job, decidedAt);
     const set = (id: string, healthy: boolean): void => {
       const alloc = txn.get("allocations", id);
       if (alloc?.DeploymentID === deploymentID)

@@ -1,4 +1,10 @@
-import type { AllocationChange, Deployment, DeploymentStatusUpdate, Evaluation } from "@steppe/structs";
+import {
+  type AllocationChange,
+  type Deployment,
+  deploymentActive,
+  type DeploymentStatusUpdate,
+  type Evaluation,
+} from "@steppe/structs";
 import { jobOfVersion } from "../../row-codec.js";
 import type { Allocation } from "../../rows.js";
 import type { Txn } from "../../txn.js";
@@ -37,8 +43,8 @@ export interface PlanApplyPayload {
   nowNs?: number;
   /** Whether the claims on sticky volumes are stored. */
   claimVolumes?: boolean;
-  /** An in-place update keeps the allocation's `DesiredTransition`, which may have been set after the plan was made. */
-  keepTransitions?: boolean;
+  /** Do not undo what was written after the plan was made: an allocation's `DesiredTransition`, a deployment's end. */
+  keepNewerWrites?: boolean;
 }
 
 export interface PlanApplyResult {
@@ -63,7 +69,7 @@ function withoutRepetition(allocs: readonly PlacedAllocation[]): object {
 }
 
 export const planApply = command<PlanApplyPayload, PlanApplyResult>({
-  later: { nowNs: 2, claimVolumes: 3, keepTransitions: 3 },
+  later: { nowNs: 2, claimVolumes: 3, keepNewerWrites: 3 },
   encode: ({ plans, ...rest }) => ({
     ...rest,
     plans: plans.map((plan) => ({ ...plan, ...withoutRepetition(plan.allocsPlaced) })),
@@ -83,17 +89,21 @@ function applyPlan(
   txn: Txn,
   plan: PlanPayload,
   skippedAllocIDs: string[],
-  { nowNs, keepTransitions = false }: PlanApplyPayload,
+  { nowNs, keepNewerWrites = false }: PlanApplyPayload,
 ): void {
   // The deployment comes first: allocations are counted in it.
   if (plan.deployment) txn.put("deployments", plan.deployment);
-  for (const update of plan.deploymentUpdates) updateDeploymentStatus(txn, update, nowNs);
+  for (const update of plan.deploymentUpdates) {
+    const current = txn.get("deployments", update.DeploymentID);
+    const endedMeanwhile = current && !deploymentActive(current) && current.ModifyIndex > plan.snapshotIndex;
+    if (!(keepNewerWrites && endedMeanwhile)) updateDeploymentStatus(txn, update, nowNs);
+  }
   for (const change of plan.allocsUpdated) {
     const existing = txn.get("allocations", change.ID);
     if (existing) putServerSide(txn, { ...existing, ...change, Job: existing.Job });
   }
   for (const { ID, ...own } of plan.allocsPlaced)
-    if (!place(txn, { ID, ...plan.common, ...own }, keepTransitions)) skippedAllocIDs.push(ID);
+    if (!place(txn, { ID, ...plan.common, ...own }, keepNewerWrites)) skippedAllocIDs.push(ID);
   putEvaluations(txn, plan.evaluations);
 }
 
@@ -103,7 +113,7 @@ function putServerSide(txn: Txn, row: Allocation): void {
 }
 
 /** Places a new allocation, or updates one in place. False if there is no job to refer to. */
-function place(txn: Txn, placed: PlacedAllocation, keepTransitions: boolean): boolean {
+function place(txn: Txn, placed: PlacedAllocation, keepNewerWrites: boolean): boolean {
   const job = placed.Job
     ? jobOfVersion(txn, placed.Namespace, placed.JobID, placed.Job.Version, placed.Job.CreateIndex)
     : txn.get("jobs", `${placed.Namespace}\0${placed.JobID}`);
@@ -112,7 +122,7 @@ function place(txn: Txn, placed: PlacedAllocation, keepTransitions: boolean): bo
   row.Job = job;
   const existing = txn.get("allocations", placed.ID);
   if (existing) keepClientFields(row, existing);
-  if (keepTransitions && existing?.DesiredTransition) row.DesiredTransition = existing.DesiredTransition;
+  if (keepNewerWrites && existing?.DesiredTransition) row.DesiredTransition = existing.DesiredTransition;
   putServerSide(txn, row);
   if (!existing && row.PreviousAllocation) linkPrevious(txn, row.PreviousAllocation, row.ID);
   return true;

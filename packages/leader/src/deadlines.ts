@@ -1,0 +1,161 @@
+import { errorMessage, type Timer } from "@steppe/shared";
+import type { LeaderContext } from "./leader-context.js";
+
+const RETRY_MS = 1000;
+
+export interface DeadlinesOptions {
+  /** What `expire` does, for the log: "release a lock". */
+  readonly action: string;
+  /** Deadlines are rounded up to a multiple of this, and those that fall together share a timer. */
+  readonly resolutionMs: number;
+  /** Acts on keys whose time is over. If it rejects, they expire again a second later, unless they are renewed. */
+  readonly expire: (keys: string[]) => Promise<unknown>;
+  /** Keys in one call of `expire`; 1 by default. */
+  readonly batchSize?: number;
+}
+
+/** Calls of `expire` in progress. Each is a log entry, and thousands of keys can expire together. */
+const CONCURRENCY = 16;
+
+interface Entry {
+  atMs: number;
+  /** Undefined once the key has expired. */
+  bucket: Bucket | undefined;
+}
+
+interface Bucket {
+  readonly atMs: number;
+  readonly keys: Set<string>;
+  readonly timer: Timer;
+}
+
+/**
+ * Expires what is not renewed in time: heartbeats, sessions, locks and leases. Times are monotonic.
+ *
+ * A renewal costs one write, however many keys there are: the key stays in its bucket, and moves to a later one only
+ * when that bucket's timer fires.
+ */
+export class Deadlines {
+  readonly #context: Pick<LeaderContext, "clock" | "logger">;
+  readonly #options: DeadlinesOptions;
+  readonly #entries = new Map<string, Entry>();
+  readonly #buckets = new Map<number, Bucket>();
+  /** Expired keys that wait for a call of `expire`. */
+  readonly #due = new Set<string>();
+  /** The keys of each call in progress. */
+  readonly #calls = new Set<ReadonlyMap<string, Entry | undefined>>();
+  #running = false;
+  #failing = false;
+
+  constructor(context: Pick<LeaderContext, "clock" | "logger">, options: DeadlinesOptions) {
+    this.#context = context;
+    this.#options = options;
+  }
+
+  get size(): number {
+    return this.#entries.size;
+  }
+
+  has(key: string): boolean {
+    return this.#entries.has(key);
+  }
+
+  /** The key's expiry may already be in the log. A renewal must not be acknowledged then: it would not hold. */
+  isExpiring(key: string): boolean {
+    for (const call of this.#calls) if (call.has(key)) return true;
+    return false;
+  }
+
+  start(): void {
+    this.#running = true;
+  }
+
+  /** Forgets all keys. Until the next `start`, `set` does nothing. */
+  stop(): void {
+    this.#running = false;
+    for (const { timer } of this.#buckets.values()) timer.clear();
+    this.#buckets.clear();
+    this.#entries.clear();
+    this.#due.clear();
+  }
+
+  /** Lets the key expire after `delayMs`, in place of any earlier deadline. */
+  set(key: string, delayMs: number): void {
+    if (!this.#running) return;
+    const atMs = this.#context.clock.monotonicMs() + delayMs;
+    const entry = this.#entries.get(key);
+    if (entry?.bucket && entry.bucket.atMs <= atMs + this.#options.resolutionMs) {
+      entry.atMs = atMs;
+      return;
+    }
+    this.delete(key);
+    this.#entries.set(key, { atMs, bucket: this.#enter(key, atMs) });
+  }
+
+  delete(key: string): void {
+    const bucket = this.#entries.get(key)?.bucket;
+    this.#entries.delete(key);
+    this.#due.delete(key);
+    if (!bucket?.keys.delete(key) || bucket.keys.size > 0) return;
+    bucket.timer.clear();
+    this.#buckets.delete(bucket.atMs);
+  }
+
+  #enter(key: string, deadlineMs: number): Bucket {
+    const { clock } = this.#context;
+    const { resolutionMs } = this.#options;
+    const atMs = Math.ceil(deadlineMs / resolutionMs) * resolutionMs;
+    let bucket = this.#buckets.get(atMs);
+    if (!bucket) {
+      const timer = clock.after(Math.max(0, atMs - clock.monotonicMs()), () => this.#fire(atMs), true);
+      this.#buckets.set(atMs, (bucket = { atMs, keys: new Set(), timer }));
+    }
+    bucket.keys.add(key);
+    return bucket;
+  }
+
+  #fire(atMs: number): void {
+    const keys = this.#buckets.get(atMs)?.keys ?? [];
+    this.#buckets.delete(atMs);
+    const nowMs = this.#context.clock.monotonicMs();
+    for (const key of keys) {
+      const entry = this.#entries.get(key) as Entry;
+      entry.bucket = entry.atMs > nowMs ? this.#enter(key, entry.atMs) : undefined;
+      if (!entry.bucket) this.#due.add(key);
+    }
+    this.#expireDue();
+  }
+
+  #expireDue(): void {
+    while (this.#due.size > 0 && this.#calls.size < CONCURRENCY) {
+      const batch = new Map<string, Entry | undefined>();
+      for (const key of this.#due) {
+        this.#due.delete(key);
+        if (batch.set(key, this.#entries.get(key)).size === (this.#options.batchSize ?? 1)) break;
+      }
+      void this.#expire(batch);
+    }
+  }
+
+  async #expire(batch: ReadonlyMap<string, Entry | undefined>): Promise<void> {
+    const { action, expire } = this.#options;
+    let failed = false;
+    this.#calls.add(batch);
+    try {
+      await expire([...batch.keys()]);
+    } catch (error) {
+      failed = true;
+      const level = this.#running && !this.#failing ? "warn" : "debug";
+      this.#context.logger[level](`cannot ${action} yet, will retry: ${errorMessage(error)}`);
+    }
+    this.#failing = failed;
+    this.#calls.delete(batch);
+    for (const [key, entry] of batch) {
+      // Set or deleted meanwhile.
+      if (this.#entries.get(key) !== entry) continue;
+      if (failed) this.set(key, RETRY_MS);
+      else this.#entries.delete(key);
+    }
+    this.#expireDue();
+  }
+}
