@@ -27,7 +27,7 @@ const MAY_IMPORT = {
   ],
   testing: ["agent", "api", "structs", "shared"],
   cli: ["api", "agent", "controller", "shared", "structs", "hcl", "job", "template"],
-  sim: ["shared", "raft-ts", "storage", "structs", "state", "scheduler", "peers", "pipeline"],
+  sim: ["shared", "raft-ts", "storage", "structs", "state", "scheduler", "peers", "pipeline", "access", "leader"],
 };
 
 const arrows = Object.entries(MAY_IMPORT).map(([name, allowed]) => ({

@@ -55,7 +55,7 @@ export class EvaluationWorker implements LeaderLoop {
   notify(): void {
     if (this.#running) return;
     this.#running = true;
-    setImmediate(() => void this.#work());
+    this.#context.clock.immediate(() => void this.#work());
   }
 
   async #work(): Promise<void> {

@@ -6,7 +6,7 @@ export { awaitsPromotion, deploymentEvaluation, healthyCanaries } from "./rules/
 export { rollbackOf } from "./rules/deployment-rollback.js";
 export { Deadlines } from "./deadlines.js";
 export { KeyringKeeper } from "./keyring-keeper.js";
-export type { LeaderLoop } from "./leader-context.js";
+export type { LeaderContext, LeaderLoop } from "./leader-context.js";
 export { LeaderLoops } from "./leader-loops.js";
 export { MultiregionWatcher } from "./multiregion-watcher.js";
 export { jobEvaluation } from "./rules/job-evaluation.js";

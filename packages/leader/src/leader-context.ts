@@ -2,7 +2,8 @@ import type { ServerConfig, ServerContext } from "@steppe/access";
 import type { Change } from "@steppe/state";
 
 /** What the leader loops use of the server. `ServerContext` is one; tests make do with less. */
-export type LeaderContext = Pick<ServerContext, "state" | "clock" | "random" | "logger" | "metrics" | "propose"> & {
+export type LeaderContext = Pick<ServerContext, "state" | "clock" | "random" | "logger" | "propose"> & {
+  readonly metrics: Pick<ServerContext["metrics"], "increment">;
   readonly config: Pick<ServerConfig, "settings">;
 };
 

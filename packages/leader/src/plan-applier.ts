@@ -156,7 +156,7 @@ export class PlanApplier {
         rejected.add(nodeID);
         this.#context.logger.debug("plan for node rejected", { nodeID, evalID: plan.evalID, reason: fit.reason });
       }
-      if (++this.#nodesSinceYield % NODES_PER_SLICE === 0) await yieldToEventLoop();
+      if (++this.#nodesSinceYield % NODES_PER_SLICE === 0) await yieldToEventLoop(this.#context.clock);
     }
     return rejected;
   }
@@ -246,7 +246,7 @@ export class PlanApplier {
   #queueFlush(): void {
     if (this.#flushQueued) return;
     this.#flushQueued = true;
-    setImmediate(() => {
+    this.#context.clock.immediate(() => {
       this.#flushQueued = false;
       if (this.#parts.length > 0 && this.#commandsInFlight < MAX_IN_FLIGHT) void this.#send(this.#nextBatch());
       if (this.#parts.length > 0 && this.#commandsInFlight < MAX_IN_FLIGHT) this.#queueFlush();

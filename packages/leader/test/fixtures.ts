@@ -21,9 +21,6 @@ export class TestLeader implements LeaderContext {
   };
   readonly metrics: LeaderContext["metrics"] = {
     increment: () => undefined,
-    gauge: () => undefined,
-    summary: () => Promise.resolve({}),
-    prometheus: () => Promise.resolve(Buffer.alloc(0)),
   };
   /** Proposals are refused while this is set. */
   broken = false;

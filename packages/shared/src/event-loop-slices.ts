@@ -1,8 +1,8 @@
-import type { Clock } from "./clock.js";
+import { type Clock, systemClock } from "./clock.js";
 
 /** Lets the event loop run whatever waits: Raft's messages first of all. */
-export function yieldToEventLoop(): Promise<void> {
-  return new Promise((resolve) => setImmediate(resolve));
+export function yieldToEventLoop(clock: Pick<Clock, "immediate"> = systemClock): Promise<void> {
+  return new Promise((resolve) => clock.immediate(resolve));
 }
 
 /**
@@ -30,7 +30,7 @@ export class EventLoopSlices {
     for (;;) {
       const step = steps.next();
       if (this.#clock.monotonicMs() - this.#beganMs > TURN_BUDGET_MS.computation) {
-        await yieldToEventLoop();
+        await yieldToEventLoop(this.#clock);
         this.begin();
       }
       if (step.done) return step.value;

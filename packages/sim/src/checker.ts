@@ -2,6 +2,7 @@ import type { LogConfiguration, LogStore } from "@steppe/storage";
 import { decodeCommand, type StateStore } from "@steppe/state";
 import { type Entry, type Message, MessageType, type Status } from "raft-ts";
 
+import { overcommitments } from "./capacity.js";
 import { Violation } from "./violation.js";
 
 /** What is known of an entry that some server has applied: it is committed, for ever and for all. */
@@ -53,6 +54,7 @@ export class Checker {
     staleReads: 0,
     unknown: 0,
     configurations: 0,
+    placed: 0,
   };
 
   readonly #founders: number;
@@ -152,7 +154,10 @@ export class Checker {
     const { index, term } = entry;
     const seen = { term, data: Buffer.from(entry.data), result: outcomeText(result), hash: state.hash() };
     const known = this.#committed[index];
-    if (known === undefined) return this.#commit(index, seen);
+    if (known === undefined) {
+      this.#commit(index, seen);
+      return this.#capacity(state);
+    }
     if (known.term !== term || !known.data.equals(seen.data))
       throw new Violation(
         "state machine safety",
@@ -193,6 +198,14 @@ export class Checker {
           `${server} stands at ${appliedIndex}, and has not stored the membership of ${index}`,
         );
     }
+  }
+
+  /** No node has given out more than it has, in a state that is committed. */
+  #capacity(state: StateStore): void {
+    if (state.count("allocations") === 0 || state.tableIndex("allocations", "nodes") < state.appliedIndex) return;
+    this.counts.placed = state.count("allocations");
+    const [first] = overcommitments(state.scan("nodes"), state.scan("allocations"));
+    if (first !== undefined) throw new Violation("no node overfull", `after entry ${state.appliedIndex}, ${first}`);
   }
 
   #commit(index: number, entry: CommittedEntry): void {

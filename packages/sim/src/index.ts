@@ -1,4 +1,5 @@
 // Deterministic simulation of whole servers: network, disk, clocks and checkers.
+export { overcommitments } from "./capacity.js";
 export { type Mutation, mutations } from "./mutations.js";
 export { faultNames, optionNames, OPTIONS, type SimulationOptions, standardOptions } from "./options.js";
 export { changesOf, optionsOf, type Run, runSeeds } from "./runs.js";

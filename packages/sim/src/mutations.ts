@@ -43,6 +43,13 @@ const STORAGE = "packages/storage/src";
  */
 export const mutations: readonly Mutation[] = [
   {
+    name: "plans are checked side by side",
+    file: "packages/leader/src/plan-applier.ts",
+    before: "this.#lastCheck.then(",
+    after: "Promise.resolve().then(",
+    directed: { nodes: 70, clients: 1 },
+  },
+  {
     name: "vote not stored: lost on restart",
     file: `${DRIVER}/append-worker.ts`,
     before: "await this.#options.log.append({ hardState, entries });",

@@ -17,6 +17,7 @@ export const OPTIONS = {
   servers: { standard: 3, means: "servers that the cluster begins with" },
   clients: { standard: 4, means: "clients, each with one request at a time" },
   keys: { standard: 5, means: "rows that the clients write" },
+  nodes: { standard: 0, means: "nodes for which jobs compete; with any, the leader's scheduler runs too" },
   thinkMs: { standard: 15, means: "a client's mean pause between requests" },
   seconds: { standard: 20, means: "how long the faults last" },
   compactAfter: { standard: 80, means: "entries after which the log is compacted" },

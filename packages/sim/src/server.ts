@@ -1,3 +1,4 @@
+import type { LeaderContext } from "@steppe/leader";
 import {
   type ApiRequest,
   type ApiResponse,
@@ -20,6 +21,7 @@ import { simulatedFiles } from "./snapshot-files.js";
 import { ObservedStateMachine } from "./state-machine.js";
 import { SimulatedTransport } from "./transport.js";
 import { Violation } from "./violation.js";
+import { runLeaderLoops } from "./workload.js";
 import type { World } from "./world.js";
 
 /** How much of the log stays in memory: little, so that followers that lag are sent what is read from the disk. */
@@ -61,6 +63,7 @@ interface Running {
   readonly state: StateStore;
   readonly log: LogStore;
   readonly consistency: Consistency;
+  readonly leaderContext: LeaderContext | undefined;
 }
 
 /** A machine with the real driver, log, state and consistency on it, and all that it touches simulated. */
@@ -105,6 +108,11 @@ export class SimulatedServer {
 
   get state(): StateStore | undefined {
     return this.#running?.state;
+  }
+
+  /** What the leader's loops work with, where the simulation has nodes. */
+  get leaderContext(): LeaderContext | undefined {
+    return this.#running?.leaderContext;
   }
 
   get alive(): boolean {
@@ -161,10 +169,17 @@ export class SimulatedServer {
       },
     });
     for (const other of this.#around.servers()) if (!other.retired) introduce(driver, other.address);
+    const parts = {
+      state,
+      clock,
+      random: world.randomFor(`leader ${this.name} ${world.steps}`),
+      logger: this.#logger(),
+    };
+    const leaderContext = this.#around.faults.options.nodes > 0 ? runLeaderLoops(driver, parts) : undefined;
     await driver.start(this.#founders());
     const calls = new LeaderCalls((request) => this.#callLeader(process, driver, request), driver, clock);
     const consistency = new Consistency({ raft: driver, calls, clock, leaderWaitMs: LEADER_WAIT_MS });
-    if (process.alive) this.#running = { process, driver, state, log, consistency };
+    if (process.alive) this.#running = { process, driver, state, log, consistency, leaderContext };
     for (const other of this.#around.servers()) if (other.driver !== undefined) introduce(other.driver, this.address);
   }
 

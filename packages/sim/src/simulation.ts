@@ -7,6 +7,7 @@ import { Operator } from "./operator.js";
 import type { SimulationOptions } from "./options.js";
 import { SimulatedServer, type Surroundings } from "./server.js";
 import { Violation } from "./violation.js";
+import { Workload } from "./workload.js";
 import { World } from "./world.js";
 
 /** Within this time of quiet a cluster has to be whole again. */
@@ -66,6 +67,7 @@ class Run {
     const random = world.randomFor("start");
     for (const server of [...this.#servers]) world.after(random.next() * START_MS, () => server.start());
     new Clients(this.around).start();
+    if (this.#options.nodes > 0) new Workload(this.around).start();
     new Nemesis(this.around, this.#operator).start();
     const check = (): void => this.#servers.forEach((server) => server.observe());
     await world.run(this.#options.seconds * 1000, check);

@@ -5,12 +5,13 @@ import { VariableLocks } from "../../../leader/src/variable-locks.js";
 import { golden, goldenTest, shapeOf, TestServer } from "./fixture.js";
 
 let nowMs = systemClock.nowMs();
+let startMs = nowMs;
 /** What waits for a time, by how long. */
 let timers: { ms: number; fn: () => void; cleared: boolean }[] = [];
 const clock: Clock = {
   ...systemClock,
   nowMs: () => nowMs,
-  monotonicMs: () => systemClock.monotonicMs(),
+  monotonicMs: () => nowMs - startMs,
   after: (ms, fn): Timer => {
     const timer = { ms, fn, cleared: false };
     timers.push(timer);
@@ -22,7 +23,7 @@ const clock: Clock = {
 let server: TestServer;
 beforeEach(async () => {
   timers = [];
-  nowMs = systemClock.nowMs();
+  startMs = nowMs = systemClock.nowMs();
   server = new TestServer(clock);
   await server.makeRootKey();
 });

@@ -1,0 +1,59 @@
+import type { Allocation, Node } from "@steppe/structs";
+
+type Placed = Pick<Allocation, "ID" | "NodeID" | "DesiredStatus" | "ClientStatus" | "AllocatedResources">;
+
+/**
+ * Describes each resource of a node that is given out more than once. It shares no code with the scheduler, whose
+ * results it judges, and assumes that all tasks of an allocation run at the same time.
+ */
+export function overcommitments(
+  nodes: Iterable<Pick<Node, "ID" | "NodeResources">>,
+  allocs: Iterable<Placed>,
+): string[] {
+  const byNode = new Map<string, Placed[]>();
+  for (const alloc of allocs) {
+    if (alloc.DesiredStatus !== "run" || ["complete", "failed", "lost"].includes(alloc.ClientStatus)) continue;
+    byNode.set(alloc.NodeID, [...(byNode.get(alloc.NodeID) ?? []), alloc]);
+  }
+  const found: string[] = [];
+  for (const { ID, NodeResources: has } of nodes) {
+    const resources = (byNode.get(ID) ?? []).map(({ AllocatedResources }) => AllocatedResources);
+    const tasks = resources.flatMap(({ Tasks }) => Object.values(Tasks ?? {}));
+    const atMost = (what: string, limit: number | undefined, amounts: number[]): void => {
+      const sum = amounts.reduce((total, amount) => total + amount, 0);
+      if (sum > (limit ?? 0)) found.push(`node ${ID} has given out ${sum} of ${limit} ${what}`);
+    };
+    const once = (what: string, keys: (string | number)[]): void => {
+      const twice = keys.find((key, at) => keys.indexOf(key) !== at);
+      if (twice !== undefined) found.push(`node ${ID} has given out ${what} ${twice} twice`);
+    };
+    atMost(
+      "MHz",
+      has?.Cpu?.CpuShares,
+      tasks.map(({ Cpu }) => Cpu.CpuShares),
+    );
+    atMost(
+      "MB of memory",
+      has?.Memory?.MemoryMB,
+      tasks.map(({ Memory }) => Memory.MemoryMB),
+    );
+    atMost(
+      "MB of disk",
+      has?.Disk?.DiskMB,
+      resources.map(({ Shared }) => Shared.DiskMB),
+    );
+    once(
+      "port",
+      resources.flatMap(({ Shared }) => Shared.Ports ?? []).map(({ HostIP, Value }) => `${HostIP}:${Value}`),
+    );
+    once(
+      "core",
+      tasks.flatMap(({ Cpu }) => Cpu.ReservedCores ?? []),
+    );
+    once(
+      "device",
+      tasks.flatMap(({ Devices }) => Devices ?? []).flatMap(({ DeviceIDs }) => DeviceIDs ?? []),
+    );
+  }
+  return found;
+}
