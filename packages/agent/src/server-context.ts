@@ -9,7 +9,14 @@ import {
 } from "@steppe/access";
 import { makePropose, type Membership, type RaftDriver } from "@steppe/peers";
 import { EventBroker, type MetricsRegistry, type NodeForwarder, type NomadContext } from "@steppe/nomad";
-import { AclReplication, KeyringKeeper, LeaderLoops, MultiregionWatcher } from "@steppe/leader";
+import {
+  AclReplication,
+  KeyringKeeper,
+  LeaderLoops,
+  LogVersions,
+  MultiregionWatcher,
+  rememberedLogVersions,
+} from "@steppe/leader";
 import { type ApiRequest, type ApiResponse, followedRegion, type RegionCalls } from "@steppe/pipeline";
 
 import type { StateStore } from "@steppe/state";
@@ -76,7 +83,9 @@ export function makeContext(options: ContextParts): { context: NomadContext; loo
     events: makeEvents(configuration, state),
     agent: makeAgentOperations(parts, membership),
     ...(configuration.client === undefined ? {} : { client: clientPart(options.client, parts.chosenServers) }),
-    propose: makePropose(raft, membership),
+    propose: makePropose(raft, {
+      olderThan: (version, ids) => membership.olderThan(version, ids, rememberedLogVersions(state)),
+    }),
   };
   const loops = makeLoops(options, context);
   const { num_schedulers: workers, enabled_schedulers: kinds } = server;
@@ -102,13 +111,14 @@ function serverConfig(
   };
 }
 
-function makeLoops({ parts, regions, askRegion }: ContextParts, context: ServerContext): LeaderLoops {
+function makeLoops({ parts, raft, membership, regions, askRegion }: ContextParts, context: ServerContext): LeaderLoops {
   const { configuration } = parts;
   const { acl, server } = configuration.settings;
   return new LeaderLoops(context, {
     failoverHeartbeatTTLMs: server.failover_heartbeat_ttl,
     more: [
       new KeyringKeeper(context),
+      new LogVersions(context, raft, membership),
       new MultiregionWatcher(context, {
         regions,
         region: configuration.region,

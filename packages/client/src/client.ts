@@ -18,7 +18,7 @@ import { artifactSettings } from "./artifacts/settings.js";
 import { AssignmentWatch } from "./servers/assignment-watch.js";
 import { type ClientConfig, inheritedVariables } from "./config.js";
 import { DisconnectGuard } from "./servers/disconnect-guard.js";
-import { DiskGuard } from "./node/disk-guard.js";
+import { DiskGuard, withDisk } from "./node/disk-guard.js";
 import { DriverWatch } from "./node/driver-watch.js";
 import { createDrivers } from "./drivers/index.js";
 import { driversText } from "./drivers/offer.js";
@@ -334,7 +334,8 @@ class NodeAgent implements Client {
       random,
       logger,
     };
-    const allocations = new AllocationSet({ context, queue, keepTerminal: settings.gc_max_allocs });
+    const onDiskFull = (): void => void guards.disk.look();
+    const allocations = new AllocationSet({ context, queue, keepTerminal: settings.gc_max_allocs, onDiskFull });
     registration.onReturn(() => {
       services.repeat();
       allocations.repeat();
@@ -348,7 +349,10 @@ class NodeAgent implements Client {
     const answers = makeNodeApi({ ...shared, node, metadata, proof, volumes });
     const driverWatch = new DriverWatch({ drivers, node: () => node.row, onChange: changeNode, clock, logger });
     const parts = { ...contact, identity, node, store, rotator, watch };
-    return { ...parts, allocations, ...answers, drivers: driverWatch, ...makeGuards({ ...shared, registration }) };
+    const { DiskMB } = node.row.NodeResources.Disk;
+    const onFull = (full: boolean): void => changeNode(withDisk(node.row, DiskMB, full));
+    const guards = makeGuards({ ...shared, registration, onFull });
+    return { ...parts, allocations, ...answers, drivers: driverWatch, ...guards };
   }
 
   /** What speaks to the servers. */
@@ -410,7 +414,12 @@ class NodeAgent implements Client {
     await Promise.all([registration.stop(), queue.stop(), services.stop()]);
     rotator.stop();
     await allocations.close();
-    await store.close();
+    // A full disk must not keep the agent from stopping. The next one finds the tasks by their supervisors.
+    await store
+      .close()
+      .catch((error: unknown) =>
+        this.#options.logger.error("cannot save the client's state", { error: errorMessage(error) }),
+      );
     transport.close();
     parts.queries.close();
   }
@@ -421,6 +430,7 @@ function makeGuards(options: {
   allocations: AllocationSet;
   registration: Registration;
   allocationsDirectory: string;
+  onFull: (full: boolean) => void;
   clock: Clock;
   logger: Logger;
 }): Pick<Parts, "disk" | "contact"> {
@@ -432,6 +442,7 @@ function makeGuards(options: {
     inodeThreshold: settings.gc_inode_usage_threshold,
     measure: () => diskStatistics(allocationsDirectory, "", ""),
     collectOldest: () => allocations.collectOldest(),
+    onFull: options.onFull,
     clock,
     logger,
   });

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from "@steppe/shared";
+import { type Clock, type Timer, WALL_CLOCK_CHECK_MS } from "@steppe/shared";
 import { jobKey } from "@steppe/state";
 import type { Evaluation } from "@steppe/structs";
 
@@ -8,12 +8,18 @@ import { SCHEDULER_KINDS } from "./scheduler-kinds.js";
 export const DELIVERY_LIMIT = 3;
 const FIRST_RETRY_DELAY_MS = 1000;
 const RETRY_DELAY_MS = 20_000;
-/** `setTimeout` takes no more; a longer wait is looked at again then. */
-const MAX_TIMER_MS = 2 ** 31 - 1;
 
 interface Entry {
   readonly evaluation: Evaluation;
   deliveries: number;
+}
+
+interface Delayed {
+  readonly entry: Entry;
+  /** By the wall clock. */
+  readonly atMs: number;
+  /** By the monotonic clock: the limit in case the wall clock is wrong, or was when `atMs` was computed. */
+  readonly latestMs: number;
 }
 
 /** The evaluations of one job: at most one is ready or handed out, the others wait for it. */
@@ -43,7 +49,7 @@ export class EvaluationBroker {
   readonly #heads = new Map<number, number>();
   readonly #jobs = new Map<string, JobQueue>();
   readonly #known = new Set<string>();
-  readonly #delayed = new Map<string, { entry: Entry; atMs: number }>();
+  readonly #delayed = new Map<string, Delayed>();
   #timer: Timer | undefined;
   /** What would be ready but for its kind, which is not handed out. */
   #held: Entry[] = [];
@@ -105,7 +111,7 @@ export class EvaluationBroker {
     this.#known.add(evaluation.ID);
     const dueMs = dueTimeMs(evaluation, this.#clock.nowMs());
     const entry: Entry = { evaluation, deliveries: 0 };
-    if (dueMs > this.#clock.nowMs()) this.#delay(entry, dueMs);
+    if (dueMs > this.#clock.nowMs()) this.#delay(entry, dueMs, intendedWaitMs(evaluation, dueMs));
     else this.#admit(entry);
   }
 
@@ -151,7 +157,7 @@ export class EvaluationBroker {
     if (queue?.current.evaluation.ID !== evaluation.ID) return "retried";
     if (queue.current.deliveries >= DELIVERY_LIMIT) return "exhausted";
     const delayMs = queue.current.deliveries === 1 ? FIRST_RETRY_DELAY_MS : RETRY_DELAY_MS;
-    this.#delay(queue.current, this.#clock.nowMs() + delayMs);
+    this.#delay(queue.current, this.#clock.nowMs() + delayMs, delayMs);
     return "retried";
   }
 
@@ -200,26 +206,35 @@ export class EvaluationBroker {
     this.#onReady();
   }
 
-  #delay(entry: Entry, atMs: number): void {
-    this.#delayed.set(entry.evaluation.ID, { entry, atMs });
+  #delay(entry: Entry, atMs: number, waitMs: number): void {
+    // With some slack, so that the wall clock decides unless it is clearly wrong.
+    const latestMs = this.#clock.monotonicMs() + waitMs + WALL_CLOCK_CHECK_MS;
+    this.#delayed.set(entry.evaluation.ID, { entry, atMs, latestMs });
     this.#schedule();
+  }
+
+  /** How long a delayed evaluation still has to wait, as of now. */
+  #remaining(): (delayed: Delayed) => number {
+    const [nowMs, monotonicMs] = [this.#clock.nowMs(), this.#clock.monotonicMs()];
+    return ({ atMs, latestMs }) => Math.min(atMs - nowMs, latestMs - monotonicMs);
   }
 
   /** One timer, for the earliest. */
   #schedule(): void {
     this.#timer?.clear();
     this.#timer = undefined;
-    let earliestMs = Infinity;
-    for (const { atMs } of this.#delayed.values()) earliestMs = Math.min(earliestMs, atMs);
-    if (earliestMs === Infinity) return;
-    const delayMs = Math.min(Math.max(earliestMs - this.#clock.nowMs(), 0), MAX_TIMER_MS);
-    this.#timer = this.#clock.after(delayMs, () => this.#release(), true);
+    if (this.#delayed.size === 0) return;
+    const remainingMs = this.#remaining();
+    let delayMs = WALL_CLOCK_CHECK_MS;
+    for (const delayed of this.#delayed.values()) delayMs = Math.min(delayMs, remainingMs(delayed));
+    this.#timer = this.#clock.after(Math.max(delayMs, 0), () => this.#release(), true);
   }
 
   #release(): void {
-    const nowMs = this.#clock.nowMs();
-    for (const [id, { entry, atMs }] of [...this.#delayed]) {
-      if (atMs > nowMs) continue;
+    const remainingMs = this.#remaining();
+    for (const [id, delayed] of [...this.#delayed]) {
+      if (remainingMs(delayed) > 0) continue;
+      const { entry } = delayed;
       this.#delayed.delete(id);
       // One that was handed out before still holds its job's place.
       if (this.#jobs.get(keyOf(entry.evaluation))?.current === entry) this.#push(entry);
@@ -231,6 +246,11 @@ export class EvaluationBroker {
 
 function keyOf(evaluation: Evaluation): string {
   return jobKey(evaluation.Namespace, evaluation.JobID);
+}
+
+/** The whole wait, by the clock that created the evaluation. */
+function intendedWaitMs({ CreateTime }: Evaluation, dueMs: number): number {
+  return dueMs > CreateTime / 1e6 ? dueMs - CreateTime / 1e6 : Infinity;
 }
 
 /** When an evaluation may run: `WaitUntil`, or `Wait` (ns) after now. */

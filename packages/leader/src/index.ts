@@ -8,6 +8,7 @@ export { Deadlines } from "./deadlines.js";
 export { KeyringKeeper } from "./keyring-keeper.js";
 export type { LeaderContext, LeaderLoop } from "./leader-context.js";
 export { LeaderLoops } from "./leader-loops.js";
+export { LogVersions, rememberedLogVersions } from "./log-versions.js";
 export { MultiregionWatcher } from "./multiregion-watcher.js";
 export { jobEvaluation } from "./rules/job-evaluation.js";
 export { moveAllocations } from "./rules/move-allocations.js";

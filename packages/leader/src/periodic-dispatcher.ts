@@ -1,11 +1,11 @@
-import type { Timer } from "@steppe/shared";
+import { ClockJumps, type Timer, WALL_CLOCK_CHECK_MS } from "@steppe/shared";
 import { type Change, jobKey } from "@steppe/state";
 import { deepEqual, type Job, JobStatus, launchesItself, nextPeriodicLaunch } from "@steppe/structs";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
 import { launchPeriodic } from "./rules/periodic-launch.js";
 
-/** `setTimeout` takes no more; a later launch is looked at again then. */
-const MAX_TIMER_MS = 2 ** 31 - 1;
+/** A smaller step of the wall clock only shifts the next launch by as much. */
+const JUMP_MS = 5000;
 /** A launch that the log did not take is tried again. */
 const RETRY_MS = 1000;
 /** Launches on their way at a time: many jobs may be due at midnight. */
@@ -20,11 +20,13 @@ export class PeriodicDispatcher implements LeaderLoop {
   /** When each job is due next, by the job's key. */
   readonly #due = new Map<string, number>();
   readonly #launching = new Set<string>();
+  readonly #jumps: ClockJumps;
   #timer: Timer | undefined;
   #running = false;
 
   constructor(context: LeaderContext) {
     this.#context = context;
+    this.#jumps = new ClockJumps(context.clock);
   }
 
   /** Jobs that are launched at times. */
@@ -39,14 +41,20 @@ export class PeriodicDispatcher implements LeaderLoop {
 
   start(): void {
     this.#running = true;
-    const { state } = this.#context;
+    this.#jumps.take();
+    this.#trackAll();
+    this.#schedule();
+  }
+
+  #trackAll(): void {
+    const { state, clock } = this.#context;
     for (const job of state.scan("jobs")) {
       if (!launchesItself(job)) continue;
       const key = jobKey(job.Namespace, job.ID);
-      const launchNs = state.get("periodicLaunches", key)?.Launch ?? 0;
-      this.#track(key, job, Math.max(launchNs, job.SubmitTime) / 1e6);
+      const lastMs = Math.max(state.get("periodicLaunches", key)?.Launch ?? 0, job.SubmitTime) / 1e6;
+      // A time in the future was written by a wrong clock, or is read by one. Waiting for it could take years.
+      this.#track(key, job, Math.min(lastMs, clock.nowMs()));
     }
-    this.#schedule();
   }
 
   stop(): void {
@@ -83,11 +91,18 @@ export class PeriodicDispatcher implements LeaderLoop {
     let earliestMs = Infinity;
     for (const [key, atMs] of this.#due) if (!this.#launching.has(key)) earliestMs = Math.min(earliestMs, atMs);
     if (!this.#running || earliestMs === Infinity || this.#launching.size >= MAX_CONCURRENT) return;
-    const waitMs = Math.min(Math.max(earliestMs - this.#context.clock.nowMs(), atLeastMs), MAX_TIMER_MS);
+    const waitMs = Math.min(Math.max(earliestMs - this.#context.clock.nowMs(), atLeastMs), WALL_CLOCK_CHECK_MS);
     this.#timer = this.#context.clock.after(waitMs, () => this.#launchDue(), true);
   }
 
   #launchDue(): void {
+    const jumpMs = this.#jumps.take();
+    if (Math.abs(jumpMs) > JUMP_MS) {
+      this.#context.logger.warn("the clock has jumped: periodic jobs follow the new time", {
+        seconds: Math.round(jumpMs / 1000),
+      });
+      this.#trackAll();
+    }
     const nowMs = this.#context.clock.nowMs();
     for (const [key, atMs] of this.#due) {
       if (this.#launching.size >= MAX_CONCURRENT) break;

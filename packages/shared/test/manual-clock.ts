@@ -12,10 +12,12 @@ interface Pending {
  */
 export class ManualClock implements Clock {
   #nowMs = 1_800_000_000_000;
+  /** How wrong the wall clock is. Timers do not follow it. */
+  wallOffsetMs = 0;
   readonly #timers = new Set<Pending>();
 
   nowMs(): number {
-    return this.#nowMs;
+    return this.#nowMs + this.wallOffsetMs;
   }
 
   monotonicMs(): number {

@@ -29,6 +29,7 @@ export class AllocationSet {
   readonly #context: RunnerContext;
   readonly #queue: UpdateQueue;
   readonly #keepTerminal: number;
+  readonly #onDiskFull: () => void;
   readonly #clock: Clock;
   readonly #runners = new Map<string, AllocationRunner>();
   /** Terminal allocations in the order of their ends; their directories are kept for people to look at. */
@@ -48,9 +49,12 @@ export class AllocationSet {
     queue: UpdateQueue;
     /** How many terminal allocations keep their directories. */
     keepTerminal: number;
+    /** A write has failed for lack of space. */
+    onDiskFull: () => void;
   }) {
     this.#queue = options.queue;
     this.#keepTerminal = options.keepTerminal;
+    this.#onDiskFull = options.onDiskFull;
     this.#clock = options.context.clock;
     this.#context = {
       ...options.context,
@@ -172,7 +176,13 @@ export class AllocationSet {
   async #startAll(allocations: readonly Allocation[]): Promise<void> {
     if (allocations.length === 0) return;
     for (const allocation of allocations) this.#context.store.putAllocation(allocation);
-    await this.#context.store.flush();
+    try {
+      await this.#context.store.flush();
+    } catch (error) {
+      if (!isDiskFull(error)) throw error;
+      for (const allocation of allocations) this.#refuse(allocation);
+      return this.#onDiskFull();
+    }
     for (const [i, allocation] of allocations.entries()) {
       if (this.#closed) return;
       const runner = new AllocationRunner(this.#context, allocation);
@@ -180,6 +190,16 @@ export class AllocationSet {
       this.#start(runner);
       if (i % STARTS_PER_SLICE === STARTS_PER_SLICE - 1) await new Promise((resolve) => setImmediate(resolve));
     }
+  }
+
+  /** Fails an allocation that cannot be recorded, so that the servers place it elsewhere. */
+  #refuse({ ID, AllocModifyIndex }: Allocation): void {
+    const { store, logger } = this.#context;
+    store.remove(ID);
+    this.#ignored.set(ID, AllocModifyIndex);
+    logger.error("cannot start an allocation: the disk is full", { allocation: ID });
+    const ClientDescription = "Not started: the disk of the node is full";
+    this.#queue.add(ID, () => ({ ID, ClientStatus: AllocClientStatus.failed, ClientDescription, TaskStates: null }));
   }
 
   #start(runner: AllocationRunner): void {
@@ -227,6 +247,7 @@ export class AllocationSet {
       this.#saveTimer = undefined;
       store.flush().catch((error: unknown) => {
         logger.error("cannot save the client's state", { error: errorMessage(error) });
+        if (isDiskFull(error)) this.#onDiskFull();
         this.#saveSoon(SAVE_RETRY_MS);
       });
     };
@@ -292,6 +313,9 @@ function leavesDisk(runner: AllocationRunner | undefined): boolean {
   const isBatch = allocation.Job.Type === JobType.batch || allocation.Job.Type === JobType.sysbatch;
   return !isBatch || serverTerminal(allocation) || runner.status.status !== AllocClientStatus.complete;
 }
+
+const isDiskFull = (error: unknown): boolean =>
+  ["ENOSPC", "EDQUOT"].includes((error as NodeJS.ErrnoException).code ?? "");
 
 /** There is nothing to run: the servers want it stopped, or an earlier agent saw its end. */
 function isOver(allocation: Allocation): boolean {

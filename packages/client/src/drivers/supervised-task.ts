@@ -31,7 +31,7 @@ export interface SupervisedOptions {
 export async function startSupervised(command: SupervisedCommand, options: SupervisedOptions): Promise<TaskHandle> {
   const { clock, logger } = options;
   const watcher = new ExitWatcher(command.directory, clock, logger);
-  const identity = await startSupervisor(command, clock, () => watcher.look());
+  const identity = await startSupervisor(command, clock, (exitCode) => watcher.supervisorExited(exitCode));
   watcher.start(BACKUP_POLL_INTERVAL_MS);
   return new SupervisedHandle(identity, watcher, options);
 }
@@ -65,6 +65,8 @@ class ExitWatcher {
   #timer: Timer | undefined;
   /** As it was found at the last look: while it lives there is nothing else to read. */
   #supervisor: ProcessIdentity | undefined;
+  /** Known only where the supervisor is a child of this process, and was not killed. */
+  #supervisorCode: number | undefined;
   #looking = false;
   #lookAgain = false;
   #done = false;
@@ -83,6 +85,11 @@ class ExitWatcher {
   stop(): void {
     this.#done = true;
     this.#timer?.clear();
+  }
+
+  supervisorExited(exitCode: number | null): void {
+    this.#supervisorCode = exitCode ?? undefined;
+    this.look();
   }
 
   look(): void {
@@ -109,7 +116,7 @@ class ExitWatcher {
     const running = await isSupervising(found);
     this.#supervisor = found.begun ? found.supervisor : undefined;
     // Read again: the exit code may have been written between the first reading and the supervisor's end.
-    const { exitCode } = await readSupervisor(this.#directory);
+    const { exitCode = this.#supervisorCode } = await readSupervisor(this.#directory);
     if (exitCode !== undefined) return this.#finish(exitResult(exitCode));
     if (running) return;
     // The machine was rebooted, or somebody killed the supervisor: only SIGKILL takes it.

@@ -25,6 +25,8 @@ import type { TaskUser } from "./users.js";
  *   default kill signal. `setsid` gives it a process group that signals reach without reaching the supervisor.
  * - When the task has ended, the supervisor kills what is left of its group (the number cannot have been reused that
  *   fast), then writes `exit`. One write of one short line is atomic enough: a line without its newline does not count.
+ * - `exit` is filled with spaces before the task starts and overwritten in place, which needs no room on a full disk.
+ *   For file systems that copy on write, the supervisor also exits with the task's code.
  *
  * /proc/self is the number on this machine, also where the task has a number space of its own but not yet its own /proc.
  *
@@ -43,10 +45,12 @@ const SHELL_NAME = /^[A-Za-z_][A-Za-z0-9_]*$/;
 
 const SUPERVISOR_SCRIPT = `read -r steppe_stat </proc/self/stat
 printf '%s\\n' "$steppe_stat" >"$0/supervisor"
+printf '    ' >"$0/exit"
 "$@"
 steppe_code=$?
 read -r steppe_pid steppe_stat <"$0/task" && kill -s KILL -- "-$steppe_pid" 2>/dev/null
-printf '%s\\n' "$steppe_code" >"$0/exit"`;
+printf '%3s\\n' "$steppe_code" 1<>"$0/exit"
+exit "$steppe_code"`;
 
 export interface SupervisedCommand {
   /** Private directory of this task: holds `boot`, `supervisor`, `task` and `exit`. */
@@ -77,7 +81,7 @@ export interface SupervisorState {
 export async function startSupervisor(
   command: SupervisedCommand,
   clock: Clock,
-  onEnd: () => void,
+  onEnd: (exitCode: number | null) => void,
 ): Promise<ProcessIdentity> {
   const { directory, user } = command;
   await rm(directory, { recursive: true, force: true });

@@ -1,4 +1,5 @@
 import { type Clock, errorMessage, type Timer } from "@steppe/shared";
+import type { Node } from "@steppe/structs";
 
 import type { Logger } from "../logger.js";
 
@@ -6,7 +7,12 @@ import type { Logger } from "../logger.js";
 export interface DiskUse {
   readonly UsedPercent: number;
   readonly InodesUsedPercent: number;
+  /** In bytes. */
+  readonly Available: number;
 }
+
+/** With less room than this the disk is full. It counts as full until it has twice as much, so that it does not flap. */
+const FULL_BYTES = 1024 * 1024;
 
 export interface DiskGuardOptions {
   readonly intervalMs: number;
@@ -16,6 +22,8 @@ export interface DiskGuardOptions {
   readonly measure: () => Promise<DiskUse>;
   /** Removes the allocation that ended first; false when there is none left that may go. */
   readonly collectOldest: () => Promise<boolean>;
+  /** The disk has become full although all that may go was removed, or has room again. */
+  readonly onFull?: (full: boolean) => void;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -26,6 +34,7 @@ export class DiskGuard {
   #timer: Timer | undefined;
   #round: Promise<void> | undefined;
   #stopped = false;
+  #full = false;
 
   constructor(options: DiskGuardOptions) {
     this.#options = options;
@@ -50,13 +59,39 @@ export class DiskGuard {
     const { measure, collectOldest, diskThreshold, inodeThreshold, logger } = this.#options;
     try {
       for (let collected = 0; !this.#stopped; collected++) {
-        const { UsedPercent: disk, InodesUsedPercent: inodes } = await measure();
-        if (disk <= diskThreshold && inodes <= inodeThreshold) return;
-        if (!(await collectOldest())) return;
+        const use = await measure();
+        const { UsedPercent: disk, InodesUsedPercent: inodes } = use;
+        if ((disk <= diskThreshold && inodes <= inodeThreshold) || !(await collectOldest())) return this.#report(use);
         if (collected === 0) logger.info("the disk of the allocations fills: ended ones are removed", { disk, inodes });
       }
     } catch (error) {
       logger.warn("cannot make room on the disk of the allocations", { error: errorMessage(error) });
     }
   }
+
+  #report({ Available, InodesUsedPercent }: DiskUse): void {
+    const { logger, onFull } = this.#options;
+    const full = Available < FULL_BYTES * (this.#full ? 2 : 1) || InodesUsedPercent >= 100;
+    if (full === this.#full) return;
+    this.#full = full;
+    if (full)
+      logger.error("the disk of the allocations is full: this node takes no new work until you free some space");
+    else logger.info("the disk of the allocations has room again: this node takes new work");
+    onFull?.(full);
+  }
+}
+
+const FULL_ATTRIBUTE = "unique.storage.full";
+
+/**
+ * The node as it registers while its disk is full, or afterwards. Offering no disk keeps new allocations away, and
+ * unlike an unhealthy driver it stops none that runs.
+ */
+export function withDisk(node: Node, diskMB: number, full: boolean): Node {
+  const { [FULL_ATTRIBUTE]: _, ...attributes } = node.Attributes;
+  return {
+    ...node,
+    Attributes: full ? { ...attributes, [FULL_ATTRIBUTE]: "true" } : attributes,
+    NodeResources: { ...node.NodeResources, Disk: { DiskMB: full ? 0 : diskMB } },
+  };
 }

@@ -47,6 +47,7 @@ export const agentHandlers = {
 const health = ({ ok, message }: { ok: boolean; message: string }) => ({ message, ok });
 
 function serverHealth({ raft, members }: ServerContext): { message: string; ok: boolean } {
+  if (raft.diskStalled()) return { message: "The disk does not finish writes to the Raft log", ok: false };
   const conflict = members.conflict();
   if (raft.leader() === undefined)
     return { message: conflict ? `No cluster leader. ${conflict.message}` : "No cluster leader", ok: false };

@@ -135,6 +135,7 @@ export class TestServer {
         readIndex: () => Promise.resolve(),
         waitApplied: () => Promise.resolve(),
         hasLease: () => true,
+        diskStalled: () => false,
         isLeader: () => true,
         leaderId: () => 1,
         leader: () => PEER,

@@ -203,13 +203,19 @@ export class Membership {
   }
 
   /** The first of these servers that cannot apply entries of this version of the log, as far as is known; undefined where all can. */
-  olderThan(version: number, serverIDs: readonly string[]): string | undefined {
+  olderThan(
+    version: number,
+    serverIDs: readonly string[],
+    remembered: Readonly<Record<string, number>> = {},
+  ): string | undefined {
+    return serverIDs.find((id) => (this.logVersionOf(id) ?? remembered[id] ?? 1) < version);
+  }
+
+  /** Undefined for a server that this process has not heard from. */
+  logVersionOf(id: string): number | undefined {
     const { self, logVersion = 1 } = this.#options;
-    return serverIDs.find((id) => {
-      if (id === self.id) return logVersion < version;
-      const member = this.#list.all().find((one) => one.id === id);
-      return (this.#logVersions.get(member?.name ?? "") ?? 1) < version;
-    });
+    if (id === self.id) return logVersion;
+    return this.#logVersions.get(this.#list.all().find((one) => one.id === id)?.name ?? "");
   }
 
   /** Notes what a server said of itself; one that says nothing is of the first version. */

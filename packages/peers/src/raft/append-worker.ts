@@ -20,6 +20,7 @@ export class AppendWorker {
   readonly #options: AppendWorkerOptions;
   #queue: Message[] = [];
   #running: Promise<void> | undefined;
+  #writing: Promise<unknown> | undefined;
   /** The hard state as of the last message, if one had any; a changed commit index alone waits for the next write. */
   #hardState: HardState | undefined;
 
@@ -35,6 +36,11 @@ export class AppendWorker {
   /** A write is under way: what is proposed now shares the next one. */
   get busy(): boolean {
     return this.#running !== undefined;
+  }
+
+  /** The write to the log that is in progress. The installation of a snapshot, which may take long, is none. */
+  get writing(): object | undefined {
+    return this.#writing;
   }
 
   /** Resolves when nothing waits to be written. */
@@ -82,7 +88,8 @@ export class AppendWorker {
     const { term, vote } = hardState;
     // A commit index alone is a convenience: it rides along with the next entries.
     if (entries.length === 0 && term === before.term && vote === before.vote) return;
-    await this.#options.log.append({ hardState, entries });
+    await (this.#writing = this.#options.log.append({ hardState, entries }));
+    this.#writing = undefined;
   }
 
   #adoptHardState({ term, vote, commit }: Message): boolean {

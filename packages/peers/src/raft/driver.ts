@@ -18,7 +18,8 @@ import { ApplyWorker } from "./apply-worker.js";
 import { Compaction, DEFAULT_COMPACTION, firstNeeded } from "./compaction.js";
 import { explain, raftErrors } from "./errors.js";
 import { Leadership, type LeadershipListener } from "./leadership.js";
-import { transferLeadership } from "./leadership-transfer.js";
+import { bestSuccessor, transferLeadership } from "./leadership-transfer.js";
+import { MachineWatch } from "./machine-watch.js";
 import { encodeServer, Members, type ServerAddress } from "./members.js";
 import { MembershipChanges } from "./membership-changes.js";
 import { DEFAULT_TIMING, type RaftDriverOptions, type RaftTiming } from "./options.js";
@@ -55,6 +56,7 @@ export class RaftDriver implements Raft {
   readonly #snapshots: Snapshots;
   readonly #flusher: StateFlusher;
   readonly #ticker: Ticker;
+  readonly #machine: MachineWatch;
   readonly #succession: Succession;
   readonly #leadership: Leadership;
   readonly #changes: MembershipChanges;
@@ -82,6 +84,7 @@ export class RaftDriver implements Raft {
     this.#appendWorker = this.#makeAppendWorker();
     this.#applyWorker = this.#makeApplyWorker();
     this.#flusher = this.#makeFlusher();
+    this.#machine = new MachineWatch(clock, options.logger, this.#timing);
     this.#ticker = new Ticker({
       clock,
       tickMs: this.#timing.tickMs,
@@ -185,9 +188,14 @@ export class RaftDriver implements Raft {
   }
 
   hasLease(): boolean {
-    const index = this.isLeader() ? this.#node?.leaseReadIndex(this.#ticker.missed) : undefined;
+    const index =
+      this.isLeader() && this.#machine.trustsLease() ? this.#node?.leaseReadIndex(this.#ticker.missed) : undefined;
     // Followers may have applied, and shown, what a quorum without this server has stored and its own disk has not.
     return index !== undefined && index <= this.#options.stateMachine.appliedIndex;
+  }
+
+  diskStalled(): boolean {
+    return this.#machine.diskStalled;
   }
 
   isLeader(): boolean {
@@ -419,6 +427,10 @@ export class RaftDriver implements Raft {
     if (node === undefined || this.#stopped) return;
     try {
       node.tick();
+      this.#machine.tick(this.#appendWorker.writing);
+      // Heartbeats need no disk, so the followers would never replace this leader by themselves.
+      const successor = this.#machine.diskStalled && this.isLeader() ? bestSuccessor(node) : undefined;
+      if (successor !== undefined) node.transferLeader(successor);
     } catch (error) {
       return this.#fail(error);
     }

@@ -30,7 +30,8 @@ export async function transferLeadership(transfer: LeadershipTransfer): Promise<
   }
 }
 
-function bestSuccessor(node: RawNode): number | undefined {
+/** The responsive voter with the longest log. */
+export function bestSuccessor(node: RawNode): number | undefined {
   const { id: self, progress } = node.status();
   let best: { id: number; match: number } | undefined;
   for (const [id, { match, recentActive, isLearner }] of progress) {

@@ -29,6 +29,8 @@ export interface Raft {
    * own term too: nobody has seen more than is here.
    */
   hasLease(): boolean;
+  /** A write to the log has been in progress for seconds. */
+  diskStalled(): boolean;
   isLeader(): boolean;
   /** Raft's number of the leader, 0 for none. */
   leaderId(): number;

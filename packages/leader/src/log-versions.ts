@@ -1,0 +1,57 @@
+import type { Membership, Raft } from "@steppe/peers";
+import { errorMessage, type Timer } from "@steppe/shared";
+import type { ReadView } from "@steppe/state";
+import { deepEqual } from "@steppe/structs";
+import type { LeaderContext, LeaderLoop } from "./leader-context.js";
+
+const KEY = "log-versions";
+const INTERVAL_MS = 1000;
+
+/** The version of the log that each server, by ID, could apply when a leader last heard from it. */
+export const rememberedLogVersions = (view: Pick<ReadView, "get">): Readonly<Record<string, number>> =>
+  (view.get("meta", KEY)?.Value ?? {}) as Record<string, number>;
+
+/**
+ * Keeps the servers' log versions in the state. Without them a leader that starts while a server is down would have to
+ * take that server for the oldest release, and hold back every newer command until it returns.
+ */
+export class LogVersions implements LeaderLoop {
+  readonly #context: LeaderContext;
+  readonly #raft: Pick<Raft, "configuration">;
+  readonly #membership: Pick<Membership, "logVersionOf">;
+  #timer: Timer | undefined;
+  #busy = false;
+
+  constructor(context: LeaderContext, raft: Pick<Raft, "configuration">, membership: Pick<Membership, "logVersionOf">) {
+    this.#context = context;
+    this.#raft = raft;
+    this.#membership = membership;
+  }
+
+  start(): void {
+    this.#timer = this.#context.clock.every(INTERVAL_MS, () => void this.#record(), true);
+    void this.#record();
+  }
+
+  stop(): void {
+    this.#timer?.clear();
+  }
+
+  async #record(): Promise<void> {
+    const { state, propose, logger } = this.#context;
+    const servers = this.#raft.configuration();
+    if (this.#busy || servers.length < 2) return;
+    const remembered = rememberedLogVersions(state);
+    const value: Record<string, number> = {};
+    for (const { id } of servers) value[id] = this.#membership.logVersionOf(id) ?? remembered[id] ?? 1;
+    if (deepEqual(value, remembered)) return;
+    this.#busy = true;
+    try {
+      await propose("metaSet", { key: KEY, value });
+    } catch (error) {
+      logger.debug(`cannot record the servers' versions yet: ${errorMessage(error)}`);
+    } finally {
+      this.#busy = false;
+    }
+  }
+}

@@ -1,0 +1,23 @@
+import { expect, test } from "@jest/globals";
+import { LogVersions, rememberedLogVersions } from "../src/log-versions.js";
+import { ManualClock } from "../../shared/test/manual-clock.js";
+import { TestLeader } from "./fixtures.js";
+
+test("a server's version is remembered while it is not heard, follows a downgrade, and goes with the server", async () => {
+  const clock = new ManualClock();
+  const leader = new TestLeader(clock);
+  let ids = ["a", "b", "c"];
+  let heard: Record<string, number> = { a: 3, b: 3, c: 3 };
+  const raft = { configuration: () => ids.map((id) => ({ id, name: id, address: "", voter: true })) };
+  const loop = new LogVersions(leader, raft, { logVersionOf: (id) => heard[id] });
+  loop.start();
+  await clock.pass(0);
+  const { index } = leader.state;
+  heard = { a: 3 };
+  await clock.pass(5000);
+  expect([rememberedLogVersions(leader.state), leader.state.index]).toEqual([{ a: 3, b: 3, c: 3 }, index]);
+  [ids, heard] = [["a", "b", "d"], { a: 3, b: 2 }];
+  await clock.pass(1000);
+  expect(rememberedLogVersions(leader.state)).toEqual({ a: 3, b: 2, d: 1 });
+  loop.stop();
+});
