@@ -71,7 +71,9 @@ describe("blocked evaluations", () => {
     await until(() => leader.live(job).length === 1, "one placed");
     leader.addNode();
     await until(() => leader.live(job).length === 2 && loops.blocked.size === 0, "both placed");
-    const statuses = () => [...leader.state.scan("evaluations")].map((each) => each.Status);
+    // The deployment watcher adds one of its own a moment later.
+    const own = () => [...leader.state.scan("evaluations")].filter((each) => each.TriggeredBy !== "deployment-watcher");
+    const statuses = () => own().map((each) => each.Status);
     await until(() => statuses().join() === "complete,complete", "both evaluations done");
   });
 

@@ -19,7 +19,7 @@ import type { Surroundings } from "./server.js";
 
 /** Jobs that one burst registers or stops at the same moment. The first two want a place on every node. */
 const JOBS = 6;
-const BURST_MS = 1500;
+const BURST_MS = 1000;
 
 /** What the jobs compete for. A node has room for only one or two allocations of each kind. */
 const DEMANDS: readonly { task?: object; group?: object }[] = [

@@ -15,10 +15,10 @@ import {
 import type { ProposeOptions, Raft, RaftPeer } from "./raft.js";
 import { AppendWorker } from "./append-worker.js";
 import { ApplyWorker } from "./apply-worker.js";
-import { Compaction, DEFAULT_COMPACTION, firstNeeded } from "./compaction.js";
+import { firstNeeded } from "./compaction.js";
 import { explain, raftErrors } from "./errors.js";
 import { Leadership, type LeadershipListener } from "./leadership.js";
-import { bestSuccessor, transferLeadership } from "./leadership-transfer.js";
+import { transferLeadership } from "./leadership-transfer.js";
 import { MachineWatch } from "./machine-watch.js";
 import { encodeServer, Members, type ServerAddress } from "./members.js";
 import { MembershipChanges } from "./membership-changes.js";
@@ -28,8 +28,8 @@ import { type ProposalResult, Proposals } from "./proposals.js";
 import { raftIdOf } from "./raft-id.js";
 import { ReadRequests } from "./read-requests.js";
 import { recoverRestore, Snapshots } from "./snapshots.js";
-import { makeNode, reconcile, restedTicks } from "./startup.js";
-import { StateFlusher } from "./state-flusher.js";
+import { makeFlusher, makeNode, reconcile, restedTicks } from "./startup.js";
+import type { StateFlusher } from "./state-flusher.js";
 import { Succession } from "./succession.js";
 import { Ticker } from "./ticker.js";
 
@@ -83,7 +83,7 @@ export class RaftDriver implements Raft {
     this.#outbox = new Outbox({ transport: options.transport, snapshots: this.#snapshots, clock });
     this.#appendWorker = this.#makeAppendWorker();
     this.#applyWorker = this.#makeApplyWorker();
-    this.#flusher = this.#makeFlusher();
+    this.#flusher = makeFlusher(options, { neededFrom: () => this.#neededFrom(), fail: (error) => this.#fail(error) });
     this.#machine = new MachineWatch(clock, options.logger, this.#timing);
     this.#ticker = new Ticker({
       clock,
@@ -332,18 +332,10 @@ export class RaftDriver implements Raft {
     });
   }
 
-  #makeFlusher(): StateFlusher {
-    const { log, stateMachine, syncState, clock, compaction = DEFAULT_COMPACTION } = this.#options;
-    const neededFrom = (): number => {
-      const status = this.#node?.status();
-      return status === undefined ? 0 : firstNeeded(status, this.#snapshots.oldestSending);
-    };
-    return new StateFlusher({
-      stateMachine,
-      compaction: new Compaction({ log, stateMachine, syncState, clock, limits: compaction, neededFrom }),
-      clock,
-      fail: (error) => this.#fail(error),
-    });
+  /** The first entry that a follower still needs from this server's log. */
+  #neededFrom(): number {
+    const status = this.#node?.status();
+    return status === undefined ? 0 : firstNeeded(status, this.#snapshots.oldestSending);
   }
 
   #connectPeers(): void {
@@ -427,10 +419,7 @@ export class RaftDriver implements Raft {
     if (node === undefined || this.#stopped) return;
     try {
       node.tick();
-      this.#machine.tick(this.#appendWorker.writing);
-      // Heartbeats need no disk, so the followers would never replace this leader by themselves.
-      const successor = this.#machine.diskStalled && this.isLeader() ? bestSuccessor(node) : undefined;
-      if (successor !== undefined) node.transferLeader(successor);
+      this.#machine.tick(this.#appendWorker.writing, this.isLeader() ? node : undefined);
     } catch (error) {
       return this.#fail(error);
     }

@@ -1,5 +1,7 @@
 import { type Clock, ClockJumps, type Logger } from "@steppe/shared";
+import type { RawNode } from "raft-ts";
 
+import { bestSuccessor } from "./leadership-transfer.js";
 import type { RaftTiming } from "./options.js";
 
 /** Far beyond a slow sync, and well within the time that a client waits for a write. */
@@ -27,14 +29,17 @@ export class MachineWatch {
     return this.#writeTicks * this.#timing.tickMs >= STALL_MS;
   }
 
-  /** `write` identifies the write to the log that is in progress, if there is one. */
-  tick(write: object | undefined): void {
+  /** `write` identifies the write to the log that is in progress, and `leader` is this node if it leads. */
+  tick(write: object | undefined, leader: RawNode | undefined): void {
     const wasStalled = this.diskStalled;
     this.#writeTicks = write !== undefined && write === this.#write ? this.#writeTicks + 1 : 0;
     this.#write = write;
     if (this.diskStalled && !wasStalled)
       this.#logger.error(`raft: a write to the log has not finished in ${STALL_MS / 1000} s: check this server's disk`);
     if (wasStalled && !this.diskStalled) this.#logger.info("raft: the disk responds again");
+    // Heartbeats need no disk, so the followers would never replace this leader by themselves.
+    const successor = this.diskStalled && leader ? bestSuccessor(leader) : undefined;
+    if (successor !== undefined) leader?.transferLeader(successor);
     this.#checkForSuspend();
   }
 

@@ -1,9 +1,11 @@
 import type { LogStore } from "@steppe/storage";
 import { RawNode } from "raft-ts";
 
+import { Compaction, DEFAULT_COMPACTION } from "./compaction.js";
 import type { RaftDriverOptions, RaftTiming } from "./options.js";
 import { raftErrors } from "./errors.js";
 import type { RaftStateMachine } from "./state-machine.js";
+import { StateFlusher } from "./state-flusher.js";
 
 const MAX_MESSAGE_BYTES = 1024 * 1024;
 const MAX_INFLIGHT_BYTES = 16 * 1024 * 1024;
@@ -55,4 +57,13 @@ export function makeNode(id: number, timing: RaftTiming, rested: number, options
       error: (message) => logger.error(`raft: ${message}`),
     },
   });
+}
+
+/** What writes the applied state to disk, and compacts the log behind it. */
+export function makeFlusher(
+  { log, stateMachine, syncState, clock, compaction: limits = DEFAULT_COMPACTION }: RaftDriverOptions,
+  { neededFrom, fail }: { neededFrom: () => number; fail: (error: unknown) => void },
+): StateFlusher {
+  const compaction = new Compaction({ log, stateMachine, syncState, clock, limits, neededFrom });
+  return new StateFlusher({ stateMachine, compaction, clock, fail });
 }
