@@ -347,12 +347,8 @@ class NodeAgent implements Client {
     });
     const shared = { config, allocations, allocationsDirectory, clock, logger };
     const answers = makeNodeApi({ ...shared, node, metadata, proof, volumes });
-    const driverWatch = new DriverWatch({ drivers, node: () => node.row, onChange: changeNode, clock, logger });
-    const parts = { ...contact, identity, node, store, rotator, watch };
-    const { DiskMB } = node.row.NodeResources.Disk;
-    const onFull = (full: boolean): void => changeNode(withDisk(node.row, DiskMB, full));
-    const guards = makeGuards({ ...shared, registration, onFull });
-    return { ...parts, allocations, ...answers, drivers: driverWatch, ...guards };
+    const guards = makeGuards({ ...shared, registration, drivers, node, changeNode });
+    return { ...contact, identity, node, store, rotator, watch, allocations, ...answers, ...guards };
   }
 
   /** What speaks to the servers. */
@@ -430,11 +426,14 @@ function makeGuards(options: {
   allocations: AllocationSet;
   registration: Registration;
   allocationsDirectory: string;
-  onFull: (full: boolean) => void;
+  drivers: RunnerContext["drivers"];
+  node: LiveNode;
+  changeNode: (row: Node) => void;
   clock: Clock;
   logger: Logger;
-}): Pick<Parts, "disk" | "contact"> {
-  const { config, allocations, registration, allocationsDirectory, clock, logger } = options;
+}): Pick<Parts, "disk" | "contact" | "drivers"> {
+  const { config, allocations, registration, allocationsDirectory, node, changeNode, clock, logger } = options;
+  const { DiskMB } = node.row.NodeResources.Disk;
   const settings = CLIENT.settle(config);
   const disk = new DiskGuard({
     intervalMs: settings.gc_interval,
@@ -442,7 +441,7 @@ function makeGuards(options: {
     inodeThreshold: settings.gc_inode_usage_threshold,
     measure: () => diskStatistics(allocationsDirectory, "", ""),
     collectOldest: () => allocations.collectOldest(),
-    onFull: options.onFull,
+    onFull: (full) => changeNode(withDisk(node.row, DiskMB, full)),
     clock,
     logger,
   });
@@ -452,7 +451,8 @@ function makeGuards(options: {
     clock,
     logger,
   });
-  return { disk, contact };
+  const drivers = new DriverWatch({ ...options, node: () => node.row, onChange: changeNode });
+  return { disk, contact, drivers };
 }
 
 /** The token that introduces the node: the configuration's, the environment's, or that of a file in `directory`. */

@@ -134,11 +134,6 @@ export class AllocationRunner {
     return !this.#startingOver && [...this.#tasks.values()].every((task) => task.dead);
   }
 
-  /** It has taken over what it needs from the allocation that it replaces. */
-  get prepared(): boolean {
-    return this.#ready;
-  }
-
   /** How long it may run without a word from a server; undefined for ever. */
   get stopAfterDisconnectMs(): number | undefined {
     const ns = this.#group?.Disconnect?.StopOnClientAfter ?? this.#group?.StopAfterClientDisconnect;

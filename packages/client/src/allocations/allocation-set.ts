@@ -276,7 +276,8 @@ export class AllocationSet {
   #expendable(): string[] {
     const takenOver = new Set<string | undefined>();
     for (const runner of this.#runners.values())
-      if (runner.prepared) takenOver.add(runner.allocation.PreviousAllocation);
+      if ([...runner.tasks.values()].some((task) => task.state.StartedAt !== null))
+        takenOver.add(runner.allocation.PreviousAllocation);
     // The servers list an allocation at least until its replacement has started.
     const isAwaited = (id: string): boolean =>
       leavesDisk(this.#runners.get(id)) && !takenOver.has(id) && (this.#assigned?.has(id) ?? true);
