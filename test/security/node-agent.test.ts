@@ -57,7 +57,8 @@ test("the RPC port refuses everybody else, even with a management token", async 
 test("the node agent forwards requests to both APIs over it", async () => {
   expect(await cluster.json("n", "/v1/namespaces")).toMatchObject([{ Name: "default" }]);
   const request = { method: "PUT", headers: { "X-Consul-Token": cluster.token }, body: "1" };
-  expect(await (await fetch(`http://${cluster.agent("n").consul}/v1/kv/a`, request)).json()).toBe(true);
+  const answer = await until(() => fetch(`http://${cluster.agent("n").consul}/v1/kv/a`, request), "Consul's API");
+  expect(await answer.json()).toBe(true);
 });
 
 test("metadata is set on the node that the body names, or else on the agent that was asked", async () => {
@@ -92,5 +93,5 @@ test("a template follows its variable, also after the key of its identity was re
   expect((await remove("?force=true")).status).toBe(200);
   await write("third");
   await rendered("third");
-  expect(cluster.log("n")).toContain("its signing key was removed");
+  await until(() => cluster.log("n").includes("its signing key was removed"), "the reason in the log");
 });

@@ -29,7 +29,13 @@ beforeAll(async () => {
   cluster = await Processes.layOut(plan, {
     config: { log_level: "TRACE", audit },
     server: { encrypt: CONFIGURED.gossip },
-    controller: { registration_token: CONFIGURED.registration },
+    // The planted host and instance report rarely, and must not fail meanwhile.
+    controller: {
+      registration_token: CONFIGURED.registration,
+      missed_heartbeats: 1000,
+      missed_check_ins: 1000,
+      silence_timeout: "2h",
+    },
   });
   cluster.startAll();
   await cluster.waitForLeader("global");
