@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 // `npm run bench`: the project's own benchmark. It starts real clusters, measures them from outside over HTTP, and prints what
-// it found beside the targets, a real Nomad's figures, and what the bare machine gave in the same run.
+// it found beside the targets, and beside what the bare machine and a real Nomad gave in the same run.
 import { mkdirSync, rmSync } from "node:fs";
 import { cpus, loadavg } from "node:os";
 import { join } from "node:path";
@@ -13,16 +13,30 @@ import * as endurance from "./bench/measures/endurance.mjs";
 import * as failover from "./bench/measures/failover.mjs";
 import * as kv from "./bench/measures/kv.mjs";
 import * as lists from "./bench/measures/lists.mjs";
+import * as nomad from "./bench/measures/nomad.mjs";
 import * as placements from "./bench/measures/placements.mjs";
 import * as raft from "./bench/measures/raft.mjs";
 import * as reads from "./bench/measures/reads.mjs";
 import * as registrations from "./bench/measures/registrations.mjs";
 import * as start from "./bench/measures/start.mjs";
 import * as watchers from "./bench/measures/watchers.mjs";
-import { terminalTable, writeReport } from "./bench/report.mjs";
+import { terminalRatios, terminalTable, writeReport } from "./bench/report.mjs";
 import { prepare, root, steppe } from "./prepare.mjs";
 
-const measures = [reads, lists, registrations, raft, watchers, kv, placements, failover, start, endurance, comparison];
+const measures = [
+  nomad,
+  reads,
+  lists,
+  registrations,
+  raft,
+  watchers,
+  kv,
+  placements,
+  failover,
+  start,
+  endurance,
+  comparison,
+];
 const options = readArguments(process.argv.slice(2), measures);
 // Agents from elsewhere need no build of this checkout.
 if (options.addresses === undefined && (agentScript === steppe || options.only.includes(comparison.name)))
@@ -50,12 +64,9 @@ rmSync(directory, { recursive: true, force: true });
 
 context.say("");
 if (context.results.size > 0) console.log(terminalTable(context.results).join("\n"));
+if (context.beside !== undefined) console.log(`\n${terminalRatios(root, context.beside).join("\n")}`);
 if (context.warnings.length > 0) console.log(`\nWarnings:\n${context.warnings.map((text) => `- ${text}`).join("\n")}`);
 if (options.quick) console.log("\nThis was --quick: it shows that all works, not how fast it is.");
-if (options.write && context.results.size > 0) {
-  const missing = writeReport(root, context.results);
-  console.log(`\nWritten: docs/benchmarks.json${missing.length === 0 ? " and docs/benchmarks.md" : ""}`);
-  if (missing.length > 0) console.log(`For docs/benchmarks.md measure ${missing.join(", ")} too, with --page`);
-}
+if (options.write) console.log(`\nWritten: ${writeReport(root, context).join(", ") || "nothing"}`);
 if (failures.length > 0) console.error(`\nFailed: ${failures.join(", ")}`);
 process.exit(failures.length > 0 ? 1 : 0);

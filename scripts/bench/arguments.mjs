@@ -3,15 +3,16 @@ import { parseArgs } from "node:util";
 
 export const USAGE = `Usage: npm run bench -- [options]
 
-  --only NAME[,NAME]   only these: reads, lists, registrations, raft, watchers, kv, placements, failover, start;
+  --only NAME[,NAME]   only these: nomad (Steppe and the nomad on the PATH, alternately; under six minutes),
+                       reads, lists, registrations, raft, watchers, kv, placements, failover, start;
                        only where they are named: endurance (ten minutes of full load), and comparison
                        (this checkout against BENCH_AGENT, both at the same time)
   --quick              small sizes and one repetition: a check that all works, not a measurement
   --addr URL[,URL]     measure running agents of the same API instead of starting some; what needs
                        processes of its own (placements, failover, start) is left out
   --region NAME        with --addr: the region to read from the first address, forwarded
-  --page               what docs/benchmarks.md shows: reads, lists, registrations, watchers, failover, start
-  --write              keep the figures in docs/benchmarks.json, and write docs/benchmarks.md if all of its are there
+  --write              write the comparison with Nomad to docs/benchmarks.md and README.md, and other figures
+                       to docs/benchmarks.json
   --base-port N        first port of the clusters it starts (default 24600)
   --help
 
@@ -37,6 +38,7 @@ const FULL = {
   nodes: 5000,
   agentTasks: 2000,
   enduranceSeconds: 600,
+  beside: { few: 1000, many: 10_000, watchers: 5000, seconds: 2 },
 };
 const QUICK = {
   ...FULL,
@@ -57,9 +59,8 @@ const QUICK = {
   nodes: 500,
   agentTasks: 200,
   enduranceSeconds: 20,
+  beside: { few: 100, many: 300, watchers: 200, seconds: 2 },
 };
-
-const ON_PAGE = ["reads", "lists", "registrations", "watchers", "failover", "start"];
 
 /**
  * @param measures `{ name, onlyByName }` of each
@@ -76,7 +77,6 @@ export function readArguments(argv, measures) {
     "base-port": text,
     quick: flag,
     write: flag,
-    page: flag,
     help: flag,
   };
   let values;
@@ -89,9 +89,7 @@ export function readArguments(argv, measures) {
     console.log(USAGE);
     process.exit(0);
   }
-  const only =
-    (values.page ? ON_PAGE : values.only?.split(",")) ??
-    measures.filter(({ onlyByName }) => !onlyByName).map(({ name }) => name);
+  const only = values.only?.split(",") ?? measures.filter(({ onlyByName }) => !onlyByName).map(({ name }) => name);
   const unknown = only.find((name) => !names.includes(name));
   if (unknown !== undefined) return fail(`There is no measurement "${unknown}": ${names.join(", ")}.`);
   const basePort = Number(values["base-port"] ?? 24600);

@@ -9,6 +9,15 @@ import { steppe } from "../prepare.mjs";
 
 /** The script that is started as `SCRIPT agent -config=FILE`: this checkout's, unless another one is to be measured. */
 export const agentScript = process.env.BENCH_AGENT ?? steppe;
+/** As `script`: start the real Nomad from the PATH. */
+export const NOMAD = "nomad";
+/** Keeps Nomad from contacting a Consul agent on this machine. */
+const WITHOUT_CONSUL = {
+  address: "127.0.0.1:1",
+  auto_advertise: false,
+  server_auto_join: false,
+  client_auto_join: false,
+};
 const START_TIMEOUT_MS = 30_000;
 
 /**
@@ -67,7 +76,8 @@ export class Cluster {
   }
 
   startServer(server) {
-    server.process = startProcess(process.execPath, [this.script, "agent", `-config=${server.file}`], server.log);
+    const [command, ...args] = this.script === NOMAD ? [NOMAD] : [process.execPath, this.script];
+    server.process = startProcess(command, [...args, "agent", `-config=${server.file}`], server.log);
   }
 
   async kill(server, signal = "SIGKILL") {
@@ -106,6 +116,7 @@ export class Cluster {
       bind_addr: "127.0.0.1",
       log_level: "ERROR",
       disable_update_check: true,
+      ...(this.script === NOMAD && { consul: WITHOUT_CONSUL }),
       ports: { http, rpc, serf },
       advertise: { http: `127.0.0.1:${http}`, rpc: server.rpc, serf: server.serf },
       server: {

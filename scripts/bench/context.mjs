@@ -11,6 +11,8 @@ export class Context {
   /** @type {Map<string, { value: number, low: number, high: number, anchor?: number, note?: string }>} */
   results = new Map();
   warnings = [];
+  /** Steppe and Nomad from the same run: `versions` and `rows`. Undefined if Nomad was not measured. */
+  beside;
 
   constructor({ sizes, directory, addresses, region, basePort }) {
     Object.assign(this, { sizes, directory, addresses, region, basePort });

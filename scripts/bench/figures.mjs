@@ -1,66 +1,54 @@
-// What is measured: each figure's words, its unit, what a real Nomad gives on the same kind of machine (2 cores) and the
-// target. The reports print figures in this order. `lower` marks figures where less is better.
+// What is measured: each figure's words, its unit, and its target on a machine with two cores.
+// The reports print figures in this order. `lower` marks figures where less is better.
 
 /**
- * @typedef {{ section: string, label: string, unit: string, nomad?: number, target?: number, lower?: boolean }} Figure
+ * @typedef {{ section: string, label: string, unit: string, target?: number, lower?: boolean }} Figure
  * @type {Record<string, Figure>}
  */
 export const FIGURES = {};
 
 function section(title, rows) {
-  for (const [id, label, unit, nomad, target, lower = false] of rows)
-    FIGURES[id] = { section: title, label, unit, nomad, target, lower };
+  for (const [id, label, unit, target, lower = false] of rows)
+    FIGURES[id] = { section: title, label, unit, target, lower };
 }
 
 section("Reads of one job, 3 servers, 64 connections (anchor: bare node:http, same body)", [
-  ["read.leader", "leader, default", "/s", 23_700, 30_000],
-  ["read.stale", "follower, stale", "/s", 21_500, 30_000],
-  ["read.forwarded", "follower, forwarded to the leader", "/s", 7_000, 12_000],
-  ["read.consistent", "follower, consistent", "/s", 7_800, 20_000],
-  ["read.region", "from another region, 32 connections", "/s", 7_500, 7_500],
+  ["read.leader", "leader, default", "/s", 30_000],
+  ["read.stale", "follower, stale", "/s", 30_000],
+  ["read.forwarded", "follower, forwarded to the leader", "/s", 12_000],
+  ["read.consistent", "follower, consistent", "/s", 20_000],
+  ["read.region", "from another region, 32 connections", "/s", 7_500],
 ]);
 
 const listed = [
-  [100, undefined, undefined, undefined, undefined],
-  [1_000, 422, 3_000, 233, 8_000],
-  [10_000, 21, 250, 13, 3_000],
+  [100, undefined, undefined],
+  [1_000, 3_000, 8_000],
+  [10_000, 250, 3_000],
 ];
 section(
   "Lists, leader, 16 connections (anchor: bare node:http, same body)",
-  listed.flatMap(([jobs, nomadPlain, plain, nomadGzip, gzip]) => {
+  listed.flatMap(([jobs, plain, gzip]) => {
     const name = jobs.toLocaleString("en-US");
     const share = jobs === 1_000 ? 2 : 4;
     const written =
       jobs === 100
         ? []
         : [
-            [
-              `list.${jobs}.plain.written`,
-              `${name} jobs, 10 written a second`,
-              "/s",
-              undefined,
-              plain && plain / share,
-            ],
-            [
-              `list.${jobs}.gzip.written`,
-              `${name} jobs, 10 written a second, gzip`,
-              "/s",
-              undefined,
-              gzip && gzip / share,
-            ],
-            [`list.${jobs}.hold`, "  longest hold of the event loop", "ms", undefined, 50, true],
+            [`list.${jobs}.plain.written`, `${name} jobs, 10 written a second`, "/s", plain && plain / share],
+            [`list.${jobs}.gzip.written`, `${name} jobs, 10 written a second, gzip`, "/s", gzip && gzip / share],
+            [`list.${jobs}.hold`, "  longest hold of the event loop", "ms", 50, true],
           ];
     return [
-      [`list.${jobs}.plain`, `${name} jobs`, "/s", nomadPlain, plain],
-      [`list.${jobs}.gzip`, `${name} jobs, gzip`, "/s", nomadGzip, gzip],
+      [`list.${jobs}.plain`, `${name} jobs`, "/s", plain],
+      [`list.${jobs}.gzip`, `${name} jobs, gzip`, "/s", gzip],
       ...written,
     ];
   }),
 );
 section("Pages and filters over 10,000 jobs, leader", [
-  ["pages", "walk by pages of 100, 1 connection", "ms", 800, 250, true],
-  ["filter.new", "regular expression, each one new, 16 c.", "/s", 58, 150],
-  ["filter.repeated", "the same again, jobs unchanged, 16 c.", "/s", 58, 1_000],
+  ["pages", "walk by pages of 100, 1 connection", "ms", 250, true],
+  ["filter.new", "regular expression, each one new, 16 c.", "/s", 150],
+  ["filter.repeated", "the same again, jobs unchanged, 16 c.", "/s", 1_000],
 ]);
 section("Job registrations (anchor: bare synced LevelDB appends, as many writers)", [
   ...[1, 16, 64, 256].map((writers) => [
@@ -68,24 +56,24 @@ section("Job registrations (anchor: bare synced LevelDB appends, as many writers
     `1 server, ${writers} writer${writers === 1 ? "" : "s"}`,
     "/s",
   ]),
-  ["register.3.1", "3 servers, 1 writer", "/s", 254, 500],
-  ["register.3.16", "3 servers, 16 writers", "/s", 764, 2_000],
-  ["register.3.64", "3 servers, 64 writers", "/s", 1_231, 3_000],
-  ["register.3.256", "3 servers, 256 writers", "/s", 1_188, 3_500],
-  ["register.evaluated", "evaluations done after the last answer", "ms", 21_000, 1_000, true],
+  ["register.3.1", "3 servers, 1 writer", "/s", 500],
+  ["register.3.16", "3 servers, 16 writers", "/s", 2_000],
+  ["register.3.64", "3 servers, 64 writers", "/s", 3_000],
+  ["register.3.256", "3 servers, 256 writers", "/s", 3_500],
+  ["register.evaluated", "evaluations done after the last answer", "ms", 1_000, true],
 ]);
-section("Raft alone: 3 processes, entries of 1 KB (anchor: bare synced LevelDB appends, as many writers; etcd 3.4)", [
-  ["raft.1", "1 writer", "/s", 640],
-  ["raft.16", "16 writers", "/s", 2_750, 2_750],
-  ["raft.64", "64 writers", "/s", 5_250, 5_250],
-  ["raft.256", "256 writers", "/s", 7_900, 7_900],
+section("Raft alone: 3 processes, entries of 1 KB (anchor: bare synced LevelDB appends, as many writers)", [
+  ["raft.1", "1 writer", "/s"],
+  ["raft.16", "16 writers", "/s", 2_750],
+  ["raft.64", "64 writers", "/s", 5_250],
+  ["raft.256", "256 writers", "/s", 7_900],
 ]);
 section("Blocking queries: one write wakes all (anchor: bare node:http, as many)", [
-  ["watch.list.1000", "1,000 watchers of the list, last answer", "ms", undefined, undefined, true],
-  ["watch.list.5000", "5,000 watchers of the list, last answer", "ms", 340, 200, true],
-  ["watch.job.1000", "1,000 watchers of one job, last answer", "ms", undefined, undefined, true],
-  ["watch.job.5000", "5,000 watchers of one job, last answer", "ms", 225, 150, true],
-  ["watch.other", "woken by a write to another job", "", 0, 0, true],
+  ["watch.list.1000", "1,000 watchers of the list, last answer", "ms", undefined, true],
+  ["watch.list.5000", "5,000 watchers of the list, last answer", "ms", 200, true],
+  ["watch.job.1000", "1,000 watchers of one job, last answer", "ms", undefined, true],
+  ["watch.job.5000", "5,000 watchers of one job, last answer", "ms", 150, true],
+  ["watch.other", "woken by a write to another job", "", 0, true],
 ]);
 section(
   "Keys of the Consul-compatible API, leader of 3 servers (anchor of PUT: bare synced LevelDB appends, as many writers)",
@@ -112,57 +100,37 @@ section(
   [1000, 5000].flatMap((count) => {
     const many = count.toLocaleString("en-US");
     return [
-      [`kv.watch.other.${count}`, `${many}, each of its own key, woken by another key`, "", undefined, 0, true],
-      [`kv.watch.prefix.${count}`, `${many} of one prefix, last answer`, "ms", undefined, 300, true],
+      [`kv.watch.other.${count}`, `${many}, each of its own key, woken by another key`, "", 0, true],
+      [`kv.watch.prefix.${count}`, `${many} of one prefix, last answer`, "ms", 300, true],
     ];
   }),
 );
 section("Placements (the cost of one must not grow with the number of nodes)", [
-  ["place.alone.500", "scheduler alone, one of 10,000, 500 nodes", "us", undefined, 267, true],
-  ["place.alone.5000", "scheduler alone, one of 10,000, 5,000 nodes", "us", undefined, 267, true],
-  ["place.alone.10000", "scheduler alone, one of 10,000, 10,000 nodes", "us", undefined, 267, true],
-  ["place.one", "through the log: one job of 10,000, 5,000 nodes", "/s", undefined, 3_750],
-  ["place.many", "through the log: 1,000 jobs of 10, 5,000 nodes", "/s", undefined, 3_750],
-  ["place.hold", "longest hold of the server's event loop meanwhile", "ms", undefined, 50, true],
-  ["place.memory", "memory of the server, 20,000 allocations, 5,000 nodes", "MiB", undefined, undefined, true],
-  ["place.agent.placed", "-dev agent: one job of 2,000 tasks placed", "ms", 7_000, 700, true],
-  ["place.agent.running", "-dev agent: all 2,000 running", "ms", 13_100, 4_000, true],
+  ["place.alone.500", "scheduler alone, one of 10,000, 500 nodes", "us", 267, true],
+  ["place.alone.5000", "scheduler alone, one of 10,000, 5,000 nodes", "us", 267, true],
+  ["place.alone.10000", "scheduler alone, one of 10,000, 10,000 nodes", "us", 267, true],
+  ["place.one", "through the log: one job of 10,000, 5,000 nodes", "/s", 3_750],
+  ["place.many", "through the log: 1,000 jobs of 10, 5,000 nodes", "/s", 3_750],
+  ["place.hold", "longest hold of the server's event loop meanwhile", "ms", 50, true],
+  ["place.memory", "memory of the server, 20,000 allocations, 5,000 nodes", "MiB", undefined, true],
+  ["place.agent.placed", "-dev agent: one job of 2,000 tasks placed", "ms", 700, true],
+  ["place.agent.running", "-dev agent: all 2,000 running", "ms", 4_000, true],
 ]);
 section("kill -9 of the leader of 3 servers, default settings", [
-  ["failover.median", "no write answered for, median", "ms", 3_165, 600, true],
-  ["failover.worst", "no write answered for, worst", "ms", 3_501, 1_000, true],
-  ["failover.stale", "stale reads that failed meanwhile", "", undefined, 0, true],
+  ["failover.median", "no write answered for, median", "ms", 600, true],
+  ["failover.worst", "no write answered for, worst", "ms", 1_000, true],
+  ["failover.stale", "stale reads that failed meanwhile", "", 0, true],
 ]);
 section("Ten minutes of full load on 3 servers", [
-  ["endurance.elections", "elections that nothing called for", "", undefined, 0, true],
+  ["endurance.elections", "elections that nothing called for", "", 0, true],
   ["endurance.writes", "registrations meanwhile", "/s"],
-  ["endurance.wait", "longest wait for an answer of the leader", "ms", undefined, undefined, true],
-  ["endurance.memory", "memory of the leader at most", "MiB", undefined, undefined, true],
+  ["endurance.wait", "longest wait for an answer of the leader", "ms", undefined, true],
+  ["endurance.memory", "memory of the leader at most", "MiB", undefined, true],
 ]);
 section("Start-up and footprint (anchor: a bare node:http process)", [
-  ["start.fresh", "start to first write, fresh", "ms", 1_900, 700, true],
-  ["start.10000", "start to first write, with 10,000 jobs", "ms", 6_000, 1_500, true],
-  ["memory.idle", "memory, leader of 3, idle", "MiB", 85, 120, true],
-  ["memory.10000", "memory, leader of 3, 10,000 jobs", "MiB", 810, 280, true],
-  ["cpu.10000", "idle CPU with 10,000 jobs, of one core", "%", 35, 3, true],
+  ["start.fresh", "start to first write, fresh", "ms", 700, true],
+  ["start.10000", "start to first write, with 10,000 jobs", "ms", 1_500, true],
+  ["memory.idle", "memory, leader of 3, idle", "MiB", 120, true],
+  ["memory.10000", "memory, leader of 3, 10,000 jobs", "MiB", 280, true],
+  ["cpu.10000", "idle CPU with 10,000 jobs, of one core", "%", 3, true],
 ]);
-
-/** What docs/benchmarks.md shows, with the words that a reader of that page alone understands. All of it comes from one run. */
-export const PAGE = {
-  "read.leader": "read one job, 64 connections",
-  "read.forwarded": "the same, asked of a follower",
-  "list.1000.plain": "list 1,000 jobs, 16 connections",
-  "list.10000.plain": "list 10,000 jobs, 16 connections",
-  "filter.new": "list with a regular expression, 10,000 jobs",
-  "register.3.1": "register jobs, 1 writer",
-  "register.3.64": "register jobs, 64 writers",
-  "register.evaluated": "time until the last of these jobs is placed",
-  "watch.list.5000": "5,000 watchers see a change",
-  "failover.median": "time without writes after the leader is killed",
-  "failover.worst": "the same, at worst",
-  "start.fresh": "start to first write",
-  "start.10000": "the same, with 10,000 jobs",
-  "memory.idle": "memory of a server, idle",
-  "memory.10000": "memory of a server, 10,000 jobs",
-  "cpu.10000": "processor time when idle, 10,000 jobs",
-};

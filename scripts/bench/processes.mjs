@@ -8,7 +8,8 @@ const running = new Set();
 /** Starts a process whose output goes to `log`. */
 export function startProcess(command, args, log) {
   const output = openSync(log, "a");
-  const child = spawn(command, args, { stdio: ["ignore", output, output] });
+  const env = { ...process.env, CHECKPOINT_DISABLE: "1" }; // Nomad must not look for updates
+  const child = spawn(command, args, { stdio: ["ignore", output, output], env });
   closeSync(output);
   running.add(child);
   child.on("exit", () => running.delete(child));

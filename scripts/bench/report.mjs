@@ -1,10 +1,12 @@
-// The figures as a table for the terminal, and as docs/benchmarks.md.
+// The figures as a table for the terminal, and in the files of the manual.
 import { readFileSync, writeFileSync } from "node:fs";
-import { cpus } from "node:os";
+import { cpus, totalmem } from "node:os";
 import { join } from "node:path";
 import { execFileSync } from "node:child_process";
 
-import { FIGURES, PAGE } from "./figures.mjs";
+import { FIGURES } from "./figures.mjs";
+import { hasWrk } from "./load.mjs";
+import { describeRun, pageSection, ratioCells, readmeSection, withSection } from "./ratios.mjs";
 import { formatFigure } from "./statistics.mjs";
 
 /** The figure against its anchor: a share of the bare rate, or how many times the bare time or size. */
@@ -23,65 +25,52 @@ export function verdict(figure, result) {
 /** The lines of the table; no wider than 80 columns. */
 export function terminalTable(results) {
   const row = (...cells) =>
-    cells.map((cell, i) => (i === 0 ? cell.padEnd(42) : cell.padStart([0, 10, 10, 10, 7][i]))).join("");
+    cells.map((cell, i) => (i === 0 ? cell.padEnd(42) : cell.padStart([0, 10, 10, 7][i]))).join("");
   const lines = [];
   for (const [section, rows] of bySection(results)) {
-    lines.push("", section, row("", "steppe", "target", "nomad", "bare"));
+    lines.push("", section, row("", "steppe", "target", "bare"));
     for (const { figure, result } of rows) {
       const mark = verdict(figure, result) === "no" ? "!" : " ";
       const target = formatFigure(figure.target, figure.unit);
       lines.push(
-        row(
-          `${mark} ${figure.label}`,
-          formatFigure(result.value, figure.unit),
-          target,
-          formatFigure(figure.nomad, figure.unit),
-          ratio(figure, result),
-        ),
+        row(`${mark} ${figure.label}`, formatFigure(result.value, figure.unit), target, ratio(figure, result)),
       );
     }
   }
   return [...lines, "", "! short of the target. bare: share, or multiple, of what the bare machine gave."];
 }
 
-/** Keeps all figures in docs/benchmarks.json, and writes docs/benchmarks.md where this run has all that the page shows. */
-export function writeReport(root, results) {
-  const store = join(root, "docs/benchmarks.json");
-  const measured = { date: new Date().toISOString().slice(0, 10), commit: commit(root), machine: machine() };
-  const all = { ...readStore(store) };
-  for (const [id, result] of results) all[id] = { ...result, ...measured };
-  writeFileSync(store, `${JSON.stringify(all, null, 2)}\n`);
-  const written = [store];
-  const missing = Object.keys(PAGE).filter((id) => !results.has(id));
-  if (missing.length === 0) {
-    written.push(join(root, "docs/benchmarks.md"));
-    writeFileSync(written[1], markdown(results, measured));
-  }
-  execFileSync(process.execPath, [join(root, "node_modules/prettier/bin/prettier.cjs"), "--write", ...written]);
-  return missing;
+/** The comparison with Nomad, for the terminal. */
+export function terminalRatios(root, beside) {
+  const lines = ratioCells(beside.rows).map(([label, steppe, nomad, ratio, range]) =>
+    [label.padEnd(44), steppe.padStart(10), nomad.padStart(10), ratio.padStart(7), `  ${range}`].join(""),
+  );
+  return [describeRun(beside, circumstances(root)), "", ...lines];
 }
 
-function markdown(results, { date, commit, machine }) {
-  const rows = Object.entries(PAGE).map(([id, words]) => {
-    const [figure, result] = [FIGURES[id], results.get(id)];
-    const shown = (value) => (value === undefined ? "" : formatFigure(value, figure.unit));
-    return `| ${[words, `**${shown(result.value)}**`, shown(figure.nomad), shown(result.anchor)].join(" | ")} |`;
-  });
-  return `# Benchmarks
+/** Writes what this run has measured, and returns the names of the files. */
+export function writeReport(root, { results, beside }) {
+  const measured = circumstances(root);
+  const written = [];
+  const rewrite = (file, change) => {
+    writeFileSync(join(root, file), change(readFileSync(join(root, file), "utf8")));
+    written.push(file);
+  };
+  if (results.size > 0) {
+    const rows = Object.fromEntries([...results].map(([id, result]) => [id, { ...result, ...measured }]));
+    rewrite("docs/benchmarks.json", (text) => JSON.stringify({ ...JSON.parse(text), ...rows }, null, 2));
+  }
+  if (beside !== undefined) {
+    rewrite("docs/benchmarks.md", (text) => withSection(text, pageSection(beside, measured)));
+    rewrite("README.md", (text) => withSection(text, readmeSection(beside, measured)));
+  }
+  const prettier = join(root, "node_modules/prettier/bin/prettier.cjs");
+  if (written.length > 0) execFileSync(process.execPath, [prettier, "--write", ...written], { cwd: root });
+  return written;
+}
 
-One run of commit ${commit} on ${date}. Three servers and the load generator share one machine: ${machine}.
-
-| | Steppe | Nomad | bare machine |
-|---|---:|---:|---:|
-${rows.join("\n")}
-
-- Servers run with default settings. A registration is answered when a majority has synced it to disk.
-- Nomad was measured in a separate run, on another machine with two cores. Such machines differ in speed by a factor of three, so only larger differences count.
-- The bare machine is a plain \`node:http\` server with the same answer, or synced appends to LevelDB, in the same run. Compare shares of it across machines, not the figures themselves.
-
-To repeat this on an idle machine, run \`npm run bench -- --page --write\`. It takes about ten minutes and writes this page. \`npm run bench -- --help\` lists other measurements; all results are in
-[benchmarks.json](benchmarks.json).
-`;
+function circumstances(root) {
+  return { date: new Date().toISOString().slice(0, 10), commit: commit(root), machine: machine() };
 }
 
 function* bySection(results) {
@@ -95,14 +84,6 @@ function* bySection(results) {
   yield* sections;
 }
 
-function readStore(file) {
-  try {
-    return JSON.parse(readFileSync(file, "utf8"));
-  } catch {
-    return {}; // the first run
-  }
-}
-
 function commit(root) {
   try {
     return execFileSync("git", ["rev-parse", "--short", "HEAD"], { cwd: root, encoding: "utf8" }).trim();
@@ -112,5 +93,8 @@ function commit(root) {
 }
 
 function machine() {
-  return `${cpus().length} x ${cpus()[0]?.model.trim() ?? "CPU"}, Node ${process.versions.node}, ${process.platform}`;
+  const processors = `${cpus().length} cores of ${cpus()[0]?.model.trim() ?? "an unknown processor"}`;
+  const memory = `${Math.round(totalmem() / 2 ** 30)} GiB`;
+  const client = hasWrk ? "wrk" : "a Node client";
+  return `${processors}, ${memory}, ${process.platform}, Node ${process.versions.node}, reads by ${client}`;
 }

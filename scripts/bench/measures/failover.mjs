@@ -24,8 +24,18 @@ export async function run(context) {
   });
 }
 
-/** One round. The outage is the time from the kill to the first answer to a write that was sent after it. */
+/** One round, after which the cluster has three servers again. */
 async function killLeader(cluster, round) {
+  const { killed, ...result } = await measureOutage(cluster, round);
+  cluster.startServer(killed);
+  const [next] = await cluster.leaderFirst();
+  await untilEvaluated(next.address);
+  await pause(1500); // the restarted server catches up
+  return result;
+}
+
+/** Kills the leader. The outage is the time from the kill to the first answer to a write that was sent after it. */
+export async function measureOutage(cluster, round) {
   const [leader, ...survivors] = await cluster.leaderFirst();
   const streams = survivors.map((server) => new Stream(server.address));
   let sent = 0;
@@ -47,11 +57,7 @@ async function killLeader(cluster, round) {
   const outageMs = Math.min(MAX_OUTAGE_MS, ...answered().map(({ endedAt }) => endedAt - killedAt));
   const failedReads = records().filter(({ kind, ok }) => kind === "read" && ok === false).length;
   for (const stream of streams) stream.close();
-  cluster.startServer(leader);
-  const [next] = await cluster.leaderFirst();
-  await untilEvaluated(next.address);
-  await pause(1500); // the restarted server catches up, so that the next round has three
-  return { outageMs, failedReads };
+  return { outageMs, failedReads, killed: leader };
 }
 
 /** Requests on an open loop: each is sent when it is due, on an idle connection or a new one. */

@@ -67,7 +67,7 @@ async function measureFootprint(context, bare) {
 }
 
 /** Tries to register a job every few ms; the time from the start to the answer, in ms. */
-async function firstWrite(server, startedAt) {
+export async function firstWrite(server, startedAt) {
   const { method, path, body } = registration("start");
   while (performance.now() - startedAt < MAX_START_MS) {
     const answer = await requestOnce(server.address, method, path, { body, timeoutMs: 5000 }).catch(() => undefined);

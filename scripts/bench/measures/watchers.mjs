@@ -43,7 +43,7 @@ export async function run(context) {
 }
 
 /** The times, in ms after the write was sent, at which the watchers had their answers. */
-async function watch(address, path, watchers, write, maxWaitMs = MAX_WAIT_MS) {
+export async function watch(address, path, watchers, write, maxWaitMs = MAX_WAIT_MS) {
   const index = (await checkedGet(address, path)).header("x-nomad-index");
   const connections = await openConnections(address, watchers);
   let writtenAt = Infinity;
