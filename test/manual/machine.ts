@@ -1,9 +1,10 @@
 import { execFile, execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-import { until } from "../until.js";
+import { notYet, until } from "../until.js";
 
 const BOOT = fileURLToPath(new URL("boot-debian.sh", import.meta.url));
 const NAMESPACES = ["--mount", "--pid", "--uts", "--ipc", "--net", "--cgroup"];
@@ -22,8 +23,10 @@ export class Machine {
   readonly name: string;
   readonly #system: string;
   readonly #pid: number;
+  readonly #closed: Promise<unknown>;
 
-  private constructor(name: string, system: string, pid: number) {
+  private constructor(name: string, system: string, pid: number, closed: Promise<unknown>) {
+    this.#closed = closed;
     this.name = name;
     this.#system = system;
     this.#pid = pid;
@@ -32,10 +35,13 @@ export class Machine {
   /** `base`: the files that all machines begin with. */
   static async boot(name: string, base: string, directory: string): Promise<Machine> {
     const outer = spawn("unshare", [...NAMESPACES, "--fork", BOOT, base, directory, name], { stdio: "ignore" });
+    const closed = once(outer, "close");
     const children = `/proc/${outer.pid}/task/${outer.pid}/children`;
     const pid = await until(() => Number(readFileSync(children, "utf8").trim()), `the first process of ${name}`);
-    const machine = new Machine(name, join(directory, "system"), pid);
-    await until(async () => /running|degraded/.test(await machine.type("systemctl is-system-running || true")), name);
+    const machine = new Machine(name, join(directory, "system"), pid, closed);
+    // No command can run before the machine's file system is mounted.
+    const state = (): Promise<string> => machine.type("systemctl is-system-running || true").catch(notYet);
+    await until(async () => /running|degraded/.test(await state()), name);
     // Where the machine below keeps processors and their accounts apart, and systemd wants them together.
     await machine.type(
       "test -e /sys/fs/cgroup/cgroup.controllers || test -e /sys/fs/cgroup/cpu/cpu.shares ||" +
@@ -46,7 +52,7 @@ export class Machine {
 
   /** Gives it an address in the network that the machines share: a bridge in the namespace of the process `wire`. */
   connect(wire: number, address: string): void {
-    const port = `to-${this.name}`.slice(0, 15);
+    const port = `to-${this.#pid}`;
     execFileSync("ip", [
       "link",
       "add",
@@ -96,6 +102,6 @@ export class Machine {
   /** Pulls the plug: all of its processes end at once. */
   async destroy(): Promise<void> {
     process.kill(this.#pid, "SIGKILL");
-    await until(() => !existsSync(`/proc/${this.#pid}`), `the end of ${this.name}`);
+    await this.#closed;
   }
 }

@@ -1,19 +1,20 @@
-import { type ChildProcess, execFileSync, spawn } from "node:child_process";
+import { type ChildProcess, execFile, execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
 import { copyFileSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
 
 import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
 
-import { until } from "../until.js";
+import { type Block, blocksOf, PAGES, ROOT, stepsOf, typeBlock } from "../docs/blocks.js";
+import { notYet, until } from "../until.js";
 import { Machine, missingForMachines } from "./machine.js";
 
 /**
  * The manual, typed as it stands: from machines that have an empty Debian, without Node and without the Internet, to a cluster that is secured, backed up,
  * and restored after most of its servers are gone. `<!-- on NAME -->` above a block says where it is typed.
  */
-const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const missing = missingForMachines();
 if (missing !== "") console.warn(`the manual is not tried on machines: ${missing}`);
 
@@ -28,42 +29,56 @@ const at = (name: string): Machine => {
   return machine;
 };
 
-async function boot(name: string, address?: string): Promise<Machine> {
-  const machine = await Machine.boot(name, base, join(directory, name));
-  machines.set(name, machine);
-  if (address !== undefined) machine.connect(wire.pid ?? 0, address);
-  return machine;
+const ADDRESSES: Readonly<Record<string, string>> = {
+  "server-1": "10.0.0.1",
+  "server-2": "10.0.0.2",
+  "server-3": "10.0.0.3",
+  "node-1": "10.0.0.4",
+  desk: "10.0.0.5",
+};
+
+async function boot(...names: string[]): Promise<void> {
+  for (const name of names) {
+    const machine = await Machine.boot(name, base, mkdtempSync(join(directory, name)));
+    machines.set(name, machine);
+    machine.connect(wire.pid ?? 0, ADDRESSES[name] ?? "");
+  }
 }
 
-interface Block {
-  readonly heading: string;
-  readonly on: readonly string[];
-  readonly lines: string;
+async function destroy(...names: string[]): Promise<void> {
+  for (const name of names) {
+    await at(name).destroy();
+    machines.delete(name);
+  }
 }
 
-function blocksOf(page: string): Block[] {
-  const text = readFileSync(join(ROOT, "docs", page), "utf8");
-  const marked = /^#+ (.+)$|^( *)<!-- on ([\w -]+?) -->\n\n *```sh\n([^]*?)^ *```$/gm;
-  let heading = "";
-  return [...text.matchAll(marked)].flatMap(([, title, indent = "", on = "", lines = ""]) => {
-    if (title !== undefined) heading = title;
-    return title === undefined ? [{ heading, on: on.split(" "), lines: lines.replaceAll(`\n${indent}`, "\n") }] : [];
-  });
+const steps = PAGES.machines.flatMap(stepsOf);
+const typed = new Set<Block>();
+
+function section(page: string, heading: string): Block[] {
+  const blocks = steps.filter((block) => block.page === `docs/${page}` && block.heading === heading);
+  if (blocks.length === 0) throw new Error(`${page} has nothing to type below ${heading}`);
+  return blocks;
 }
 
-/** Types the blocks of a page, or of one part of it; what the last machine printed. */
-async function follow(page: string, heading?: string): Promise<string> {
-  const blocks = blocksOf(page).filter((block) => heading === undefined || block.heading === heading);
-  if (blocks.length === 0)
-    throw new Error(`${page} has nothing to type${heading === undefined ? "" : ` below ${heading}`}`);
+/** Types blocks on the machines that they name, or only `on` these. Resolves with what the last one printed. */
+async function type(blocks: readonly Block[], on?: readonly string[]): Promise<string> {
   let printed = "";
-  for (const { on, lines } of blocks)
-    for (const text of await Promise.all(on.map((name) => at(name).type(lines)))) printed = text;
+  for (const block of blocks) {
+    const typing = (on ?? block.on).map((name) => typeBlock(block, (lines) => at(name).type(`exec 2>&1\n${lines}`)));
+    printed = (await Promise.all(typing)).at(-1) ?? "";
+    typed.add(block);
+  }
   return printed;
 }
 
+const follow = (page: string, heading: string): Promise<string> => type(section(page, heading));
+
 const see = (name: string, command: string, what: RegExp): Promise<unknown> =>
-  until(async () => what.test(await at(name).type(command)), `${what} in what \`${command}\` says on ${name}`);
+  until(
+    async () => what.test(await at(name).type(`${command} || true`)),
+    `${what} in what \`${command}\` says on ${name}`,
+  );
 
 /** A package that is newer than that one, and has nothing else that is new. */
 function newer(file: string): void {
@@ -76,45 +91,48 @@ function newer(file: string): void {
 }
 
 (missing === "" ? describe : describe.skip)("the manual", () => {
-  beforeAll(() => {
+  beforeAll(async () => {
     const include = "--include=systemd,systemd-sysv,dbus,curl";
-    execFileSync("debootstrap", ["--variant=minbase", include, "bookworm", base], { stdio: "pipe" });
-    execFileSync(process.execPath, [join(ROOT, "scripts/package.mjs")], { cwd: ROOT, stdio: "pipe" });
+    const run = promisify(execFile);
+    await Promise.all([
+      run("debootstrap", ["--variant=minbase", include, "bookworm", base]),
+      run(process.execPath, [join(ROOT, "scripts/package.mjs")], { cwd: ROOT }),
+    ]);
     const built = join(ROOT, "dist-packages");
     const file = readdirSync(built).find((name) => name.endsWith(".deb")) ?? "";
     newer(join(built, file));
     copyFileSync(join(built, file), join(base, "root", file));
-    wire = spawn("unshare", ["--net", "sleep", "infinity"], { stdio: "ignore" });
+    const bridge = "ip link add wire type bridge && ip link set wire up && echo ready && exec sleep infinity";
+    const started = spawn("unshare", ["--net", "sh", "-c", bridge], { stdio: ["ignore", "pipe", "inherit"] });
+    wire = started;
+    await once(started.stdout, "data");
   });
 
   afterAll(async () => {
     for (const machine of machines.values()) await machine.destroy().catch(() => undefined);
-    wire?.kill();
+    if (wire?.kill()) await once(wire, "close");
     rmSync(directory, { recursive: true, force: true });
   });
 
-  describe("one machine", () => {
-    const pid = (): Promise<string> => at("one").type("systemctl show -P MainPID steppe");
+  describe("one machine, which grows to three", () => {
+    const pid = (): Promise<string> => at("server-1").type("systemctl show -P MainPID steppe");
     /** Process number and start time of the job's task. */
-    const task = (): Promise<string> => at("one").type("cut -d' ' -f1,22 /var/lib/steppe/client/drivers/*/*/task");
+    const task = (): Promise<string> => at("server-1").type("cut -d' ' -f1,22 /var/lib/steppe/client/drivers/*/*/task");
 
-    test("install.md: a service that runs a job, without Node and without a network", async () => {
-      await boot("one");
-      const [install, first] = blocksOf("install.md");
-      await at("one").type(install?.lines ?? "");
-      expect(await at("one").type("systemd-analyze verify /lib/systemd/system/steppe.service 2>&1")).toBe("");
-      expect(await at("one").type("systemctl show -P StatusText steppe")).toMatch(/^listens on http:/);
-      expect(await at("one").type("stat -c '%a %G' /etc/steppe.d")).toBe("750 steppe\n");
-      await see("one", "steppe node status", /ready/);
-      expect(await at("one").type(first?.lines ?? "")).toContain("serving on port");
+    test("install.md: a service that runs a job, without Node and without the Internet", async () => {
+      await boot("server-1");
+      await follow("install.md", "Debian and Ubuntu");
+      expect(await at("server-1").type("systemd-analyze verify /lib/systemd/system/steppe.service 2>&1")).toBe("");
+      expect(await at("server-1").type("systemctl show -P StatusText steppe")).toMatch(/^listens on http:/);
+      expect(await at("server-1").type("stat -c '%a %G' /etc/steppe.d")).toBe("750 steppe\n");
     });
 
     test("the service takes a changed configuration, and shows its metrics", async () => {
       const before = await pid();
-      await at("one").type(`echo 'log_level = "DEBUG"' >/etc/steppe.d/log.hcl; systemctl reload steppe`);
-      await at("one").type("systemctl kill --signal=USR1 --kill-whom=main steppe");
+      await at("server-1").type(`echo 'log_level = "DEBUG"' >/etc/steppe.d/log.hcl; systemctl reload steppe`);
+      await at("server-1").type("systemctl kill --signal=USR1 --kill-whom=main steppe");
       await see(
-        "one",
+        "server-1",
         "journalctl --unit=steppe --no-pager --output=cat",
         /# TYPE nomad_client_allocations_running gauge/,
       );
@@ -123,46 +141,52 @@ function newer(file: string): void {
 
     test("install.md, Upgrade: a newer package takes over, and the job goes on", async () => {
       const [running, agent] = [await task(), await pid()];
-      await at("one").type("rm steppe_*.deb; cp /srv/newer.deb steppe_999.0_amd64.deb");
+      await at("server-1").type("rm steppe_*.deb; cp /srv/newer.deb steppe_999.0_amd64.deb");
       await follow("install.md", "Upgrade");
       expect(await pid()).not.toBe(agent);
-      await see("one", "steppe node status", /ready/);
+      await see("server-1", "steppe node status", /ready/);
       expect(await task()).toBe(running);
-      expect(await at("one").type("steppe job allocs example")).toMatch(/\srunning\s/);
+      expect(await at("server-1").type("steppe job allocs example")).toMatch(/\srunning\s/);
+    });
+
+    test("cluster.md: a machine that has run alone is refused and reset, and three servers keep the job", async () => {
+      const running = await task();
+      await boot("server-2", "server-3");
+      await Promise.all([
+        type(section("install.md", "Debian and Ubuntu").slice(0, 2), ["server-2"]),
+        type(section("cluster.md", "Install without starting"), ["server-3"]),
+      ]);
+      const grow = section("cluster.md", "Grow one server to three");
+      await type(grow.slice(0, 1), ["server-1", "server-2"]);
+      await follow("cluster.md", "Servers belong to another cluster");
+      await follow("cluster.md", "Reset a machine");
+      await type(grow.slice(0, 1), ["server-3"]);
+      await type(grow.slice(1));
+      const members = await at("server-1").type("steppe server members 2>&1");
+      expect(members).toMatch(/^Name[^]* alive +true/);
+      await see("server-3", "steppe node status", /(ready[^]*){3}/);
+      expect(await task()).toBe(running);
     });
 
     test("purging leaves nothing behind but what people have written", async () => {
-      await at("one").type("steppe job stop -purge example; rm /etc/steppe.d/log.hcl; dpkg --purge steppe");
-      expect(await at("one").type("ls -d /etc/steppe.d /var/lib/steppe /usr/lib/steppe 2>/dev/null || true")).toBe("");
-      await at("one").destroy();
-      machines.delete("one");
+      await at("server-1").type("steppe job stop -purge example; rm /etc/steppe.d/log.hcl; dpkg --purge steppe");
+      expect(await at("server-1").type("ls -d /etc/steppe.d /var/lib/steppe /usr/lib/steppe 2>/dev/null || true")).toBe(
+        "",
+      );
+      await destroy("server-1", "server-2", "server-3");
     });
   });
 
   describe("a cluster", () => {
     const servers = ["server-1", "server-2", "server-3"];
 
-    beforeAll(async () => {
-      const within = (...words: string[]): void => {
-        execFileSync("nsenter", ["--target", String(wire.pid), "--net", "ip", ...words]);
-      };
-      within("link", "add", "wire", "type", "bridge");
-      within("link", "set", "wire", "up");
-      for (const [nth, name] of [...servers, "node-1", "desk"].entries()) {
-        await boot(name, `10.0.0.${nth + 1}`);
-        await at(name).type("dpkg -i steppe_*.deb");
-      }
-    });
-
     test("cluster.md: three servers elect a leader, and a node runs a job", async () => {
-      await follow("cluster.md", "Servers").catch(() => "");
-      await see("server-1", "steppe server members", /(server-\d\.global.*alive[^]*){3}/);
-      await see("server-1", "steppe operator raft list-peers", /leader/);
+      await boot(...servers, "node-1", "desk");
+      await Promise.all([follow("cluster.md", "Install without starting"), at("desk").type("dpkg -i steppe_*.deb")]);
+      await follow("cluster.md", "Servers");
       await follow("cluster.md", "Nodes");
-      await see("server-1", "steppe node status", /node-1 .*ready/);
       await at("server-1").type("steppe job init; steppe job run example.nomad.hcl");
-      await see("server-1", "steppe operator autopilot health || true", /Healthy += true/);
-      await follow("cluster.md", "Upgrade");
+      await follow("upgrading.md", "Steps");
     });
 
     test("security.md: HTTPS, tokens, a node that proves who it is, and a team", async () => {
@@ -173,18 +197,40 @@ function newer(file: string): void {
         await at("desk").copyTo(at(name), "nomad-agent-ca.pem", "/etc/steppe/nomad-agent-ca.pem");
       }
       await follow("security.md", "Servers");
-      const leader = "curl -s --cacert nomad-agent-ca.pem https://10.0.0.1:4646/v1/status/leader || true";
+      const leader = "curl -s --cacert nomad-agent-ca.pem https://10.0.0.1:4646/v1/status/leader";
       await see("desk", leader, /10\.0\.0\.\d:4647/);
       const token = /Secret ID += (\S+)/.exec(await follow("security.md", "The first token"))?.[1] ?? "";
       expect(token).toHaveLength(36);
       await at("desk").type(`export NOMAD_TOKEN=${token}`);
-      const [print, run] = blocksOf("security.md").filter(({ heading }) => heading === "Nodes");
-      await at("desk").type(print?.lines ?? "");
+      await at("server-1").type(`export NOMAD_TOKEN=${token}`);
+      await type(section("security.md", "Nodes").slice(0, 1));
       await at("desk").copyTo(at("node-1"), "node-1.sh", "/root/node-1.sh");
-      await at("node-1").type(run?.lines ?? "");
+      await type(section("security.md", "Nodes").slice(1));
       await see("desk", "steppe node status", /node-1 .*ready/);
       await see("desk", "steppe job allocs example", /\srunning\s/);
       expect(await follow("security.md", "Teams")).toContain("team-a");
+    });
+
+    test("certificates.md: renewed certificates and a new root key are used without a restart", async () => {
+      const served = (address: string): Promise<string> =>
+        at("desk").type(`curl -sk -o /dev/null -w '%{certs}' https://${address}:4646/v1/agent/health`);
+      const renewals = [
+        ["Renew a server's certificate", "server-1", "server-1/global-server-nomad", "/etc/steppe/global-server-nomad"],
+        ["Renew a node's certificate", "node-1", "global-client-nomad", "/etc/steppe.d/agent"],
+      ] as const;
+      for (const [heading, name, from, to] of renewals) {
+        const before = await served(ADDRESSES[name] ?? "");
+        await type(section("certificates.md", heading).slice(0, 1));
+        for (const ending of [".pem", "-key.pem"]) await at("desk").copyTo(at(name), from + ending, to + ending);
+        await type(section("certificates.md", heading).slice(1));
+        await until(
+          async () => (await served(ADDRESSES[name] ?? "").catch(notYet)) !== before,
+          `the new certificate of ${name}`,
+        );
+      }
+      await follow("certificates.md", "Rotate the root key");
+      await follow("on-call.md", "On call");
+      expect(await follow("on-call.md", "My job is pending")).toMatch(/\srunning\s/);
     });
 
     test("backup.md: what is saved comes back", async () => {
@@ -197,31 +243,26 @@ function newer(file: string): void {
     });
 
     test("on-call.md: one server of three is left, and goes on", async () => {
-      for (const name of ["server-2", "server-3"]) {
-        await at(name).destroy();
-        machines.delete(name);
-      }
-      const [stop, look, start] = blocksOf("on-call.md").filter(({ heading }) => heading === "No cluster leader");
-      await at("server-1").type(stop?.lines ?? "");
-      const info = await at("server-1").type(look?.lines ?? "");
+      await destroy("server-2", "server-3");
+      const blocks = section("on-call.md", "No cluster leader");
+      const info = await type(blocks.slice(0, -1));
       const id = /([0-9a-f-]{36})[^\n]*10\.0\.0\.1:4647/.exec(info)?.[1] ?? "";
-      const page = readFileSync(join(ROOT, "docs/on-call.md"), "utf8");
-      const peers = /```json\n *(\[.*\])/.exec(page)?.[1]?.replace(/[0-9a-f-]{36}/, id) ?? "";
-      await at("server-1").type(`echo '${peers}' >/var/lib/steppe/raft/peers.json`);
-      await at("server-1").type(start?.lines ?? "");
+      const peers = blocksOf("docs/on-call.md").find(({ language }) => language === "json")?.lines ?? "";
+      await at("server-1").type("cat >/var/lib/steppe/raft/peers.json", peers.replace(/[0-9a-f-]{36}/, id));
+      await type(blocks.slice(-1));
       await see("desk", "steppe server members", /server-1\.global.*alive +true/);
       expect(await at("desk").type("steppe var get -item user nomad/jobs/example")).toContain("admin");
       await see("desk", "steppe job allocs example", /\srunning\s/);
     });
 
     test("on-call.md: the management token is lost", async () => {
-      const page =
-        readFileSync(join(ROOT, "docs/on-call.md"), "utf8").split("## The management token is lost")[1] ?? "";
-      const way = /mkdir[^]*?acl bootstrap/.exec(page)?.[0] ?? "";
-      const refused = await at("desk").type("steppe acl bootstrap 2>&1 || true");
-      const index = /reset index: (\d+)/.exec(refused)?.[1] ?? "";
-      await at("server-1").type(way.replace("13", index).replace(/^ *steppe.*$/m, ""));
-      expect(await at("desk").type("steppe acl bootstrap")).toMatch(/Secret ID +=/);
+      await at("server-1").type("unset NOMAD_TOKEN");
+      const token = /Secret ID += (\S+)/.exec(await follow("on-call.md", "The management token is lost"))?.[1];
+      expect(await at("desk").type(`NOMAD_TOKEN=${token} steppe acl token self`)).toContain("management");
     });
+  });
+
+  test("no block was skipped", () => {
+    expect(steps.filter((block) => !typed.has(block)).map(({ page, lines }) => `${page}: ${lines}`)).toEqual([]);
   });
 });

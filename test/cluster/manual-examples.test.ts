@@ -1,0 +1,33 @@
+import { describe, expect, test } from "@jest/globals";
+
+import { PAGES } from "../docs/blocks.js";
+import { openPage } from "../docs/reader.js";
+import { missingPrograms } from "../docs/terminal.js";
+
+/** The pages that need only a development agent: every block, in order, with the output that the page shows. */
+const missing = missingPrograms("curl", "jq");
+if (missing.length > 0) console.warn(`the manual's examples are not typed: ${missing.join(" and ")} not found`);
+
+(missing.length === 0 ? describe : describe.skip)("every block does what the page says", () => {
+  test.each(PAGES.inProcess.filter((page) => !/nomad|tutorial/.test(page)))("%s", async (page) => {
+    await using reader = await openPage(page);
+    expect(reader.steps).not.toEqual([]);
+    await reader.terminal.follow(reader.steps);
+  });
+
+  test("docs/nomad.md copies from one cluster to another, and prints no secret", async () => {
+    await using old = await openPage("docs/nomad.md");
+    const { api, address, token = "" } = old.cluster;
+    await api.put("/v1/namespace/shop", { Name: "shop" });
+    await api.put("/v1/acl/policy/read", { Name: "read", Rules: 'namespace "shop" { policy = "read" }' });
+    const made = await api.put("/v1/acl/token", { Type: "client", Policies: ["read"], ExpirationTTL: 3600e9 });
+    const { SecretID } = made.data as { SecretID: string };
+    await old.terminal.type("steppe var put -namespace shop db password=p; steppe job init -short");
+    await old.terminal.type("steppe job run -detach example.nomad.hcl");
+
+    await using reader = await openPage("docs/nomad.md", { OLD_ADDR: address, OLD_TOKEN: token });
+    for (const { lines } of reader.steps) expect(await reader.terminal.type(lines)).not.toContain(SecretID);
+    expect(await reader.terminal.type("steppe var get -namespace shop -item password db")).toBe("p");
+    expect(await reader.terminal.type(`NOMAD_TOKEN=${SecretID} steppe namespace list`)).toContain("shop");
+  });
+});

@@ -1,0 +1,114 @@
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+
+import { until } from "../until.js";
+
+/**
+ * The code blocks of the manual, as the tests type them.
+ *
+ * - An `sh` block is typed, and must succeed. The `text` block after it lists lines that it must print.
+ * - A block in another language whose first line is `# NAME.EXT` is saved under that name.
+ * - A comment above a block says how to type it: `on MACHINE...`, `wait` (repeat it until it prints those lines),
+ *   `keeps running` (it needs a terminal of its own), or `not run: REASON`.
+ */
+export interface Block {
+  readonly page: string;
+  readonly heading: string;
+  readonly language: string;
+  readonly lines: string;
+  readonly on: readonly string[];
+  readonly marks: readonly string[];
+  output: string;
+}
+
+export const ROOT = fileURLToPath(new URL("../../", import.meta.url));
+
+/** Which test types which pages. */
+export const PAGES = {
+  /** test/cluster/manual-examples.test.ts and tutorial.test.ts, against a cluster in the test's process. */
+  inProcess: [
+    ...["tutorial", "using-the-api", "task-environment", "job-variables", "deployments", "batch-jobs"],
+    ...["jobs", "why", "nodes", "monitoring", "policies", "consul", "nomad"],
+  ].map((name) => `docs/${name}.md`),
+  /** test/manual/laptop.test.ts, on the default ports of a private network. */
+  laptop: ["README.md", "docs/service-discovery.md", "docs/controller.md"],
+  /** test/manual/manual.test.ts, on machines with systemd. */
+  machines: ["install", "cluster", "security", "certificates", "backup", "upgrading", "on-call"].map(
+    (name) => `docs/${name}.md`,
+  ),
+};
+
+const HEADING_OR_BLOCK = /^#+ (.+)$|^(?: *<!-- ([^\n]+) -->\n\n)?( *)```(\w*)\n([^]*?)^ *```$/gm;
+
+/** All blocks of a page, whose path is relative to the repository. */
+export function blocksOf(page: string): Block[] {
+  const blocks: Block[] = [];
+  let heading = "";
+  for (const match of readFileSync(join(ROOT, page), "utf8").matchAll(HEADING_OR_BLOCK)) {
+    const [, title, comment = "", indent = "", language = "", body = ""] = match;
+    const lines = body.replaceAll(new RegExp(`^${indent}`, "gm"), "");
+    const command = blocks.at(-1);
+    if (title !== undefined) heading = title;
+    else if (language === "text" && command?.language === "sh") command.output = lines;
+    else {
+      const marks = comment.startsWith("not run: ") ? ["not run"] : comment.split(", ");
+      const on = marks.find((mark) => mark.startsWith("on "))?.split(" ") ?? [];
+      blocks.push({ page, heading, language, lines, on: on.slice(1), marks, output: "" });
+    }
+  }
+  return blocks;
+}
+
+/** The blocks that a reader types or saves, as shell scripts. */
+export function stepsOf(page: string): Block[] {
+  return blocksOf(page).flatMap((block) => {
+    if (block.language === "sh") return block.marks.includes("not run") ? [] : [block];
+    const file = /^# ([\w.-]+\.\w+)\n/.exec(block.lines)?.[1];
+    return file === undefined ? [] : [{ ...block, lines: `cat > ${file} <<'END_OF_FILE'\n${block.lines}END_OF_FILE` }];
+  });
+}
+
+/** Replaces what differs from run to run: times, IDs, ports, indexes, and which of several servers leads. */
+function generalize(line: string): string {
+  return line
+    .replaceAll(/\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)|\b\d+s ago\b/g, "TIME")
+    .replaceAll(/\b[0-9a-f]{8}(-[0-9a-f-]{27})?\b|\d{5,}|\b47\d\d\b/g, "#")
+    .replace(/^(X-Nomad-(?:Index|Lastcontact): )\d+/, "$1#")
+    .replaceAll(/\b(global-|server-|10\.0\.0\.)[123]\b/g, "$1N")
+    .replaceAll(/\s+/g, " ")
+    .trim();
+}
+
+/** The lines of `expected` that were not printed. Each printed line counts once, and `...` stands for any text. */
+export function missingLines(expected: string, printed: string): string[] {
+  const lines = printed.split("\n").map(generalize);
+  return expected.split("\n").filter((line) => {
+    const parts = generalize(line).split("...");
+    const pattern = new RegExp(`^${parts.map((part) => part.replaceAll(/[^\w ]/g, "\\$&")).join(".*")}$`);
+    const found = lines.findIndex((candidate) => pattern.test(candidate));
+    if (found >= 0) lines.splice(found, 1);
+    return line !== "" && found < 0;
+  });
+}
+
+/** Types one block with `type`, which throws if the shell fails. Resolves with what it printed. */
+export async function typeBlock(block: Block, type: (lines: string) => Promise<string>): Promise<string> {
+  let printed = "";
+  let problem = "";
+  const attempt = async (): Promise<boolean> => {
+    try {
+      printed = await type(block.lines);
+      const missing = missingLines(block.output, printed);
+      problem = missing.length === 0 ? "" : `${block.lines}did not print\n${missing.join("\n")}\nbut\n${printed}`;
+    } catch (error) {
+      problem = String(error);
+    }
+    return problem === "";
+  };
+  const repeats = block.marks.includes("wait") || block.marks.includes("keeps running");
+  // A timeout is reported below, with the last problem.
+  await (repeats ? until(attempt, block.lines).catch(() => undefined) : attempt());
+  if (problem !== "") throw new Error(`${block.page}, "${block.heading}": ${problem}`);
+  return printed;
+}

@@ -1,0 +1,79 @@
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+
+import { expect, test } from "@jest/globals";
+import { formatHcl } from "@steppe/hcl";
+
+import { blocksOf, missingLines, PAGES, ROOT } from "./blocks.js";
+
+const NOT_SOURCE = /^(\.|node_modules$|dist|data$|coverage$)/;
+
+function markdownIn(directory: string): string[] {
+  return readdirSync(join(ROOT, directory), { withFileTypes: true }).flatMap((entry) => {
+    const path = join(directory, entry.name);
+    if (entry.isDirectory()) return NOT_SOURCE.test(entry.name) ? [] : markdownIn(path);
+    return entry.name.endsWith(".md") ? [path] : [];
+  });
+}
+
+const files = markdownIn(".");
+const manual = files.filter((file) => /^(README|docs\/[^/]+)\.md$/.test(file));
+const prose = (file: string): string => readFileSync(join(ROOT, file), "utf8").replaceAll(/^ *```[^]*?^ *```$/gm, "");
+
+/** The anchors of the headings, as GitHub makes them. */
+function anchorsOf(file: string): string[] {
+  const anchors = [...prose(file).matchAll(/^#+ (.+)$/gm)].map(([, title = ""]) =>
+    title
+      .toLowerCase()
+      .replaceAll(/[^\p{L}\p{N} _-]/gu, "")
+      .replaceAll(" ", "-"),
+  );
+  return anchors.map((anchor, nth) => {
+    const earlier = anchors.slice(0, nth).filter((other) => other === anchor).length;
+    return earlier === 0 ? anchor : `${anchor}-${earlier}`;
+  });
+}
+
+/** The links into the repository, each as a path from its root and an anchor. */
+function linksOf(file: string): { path: string; anchor: string | undefined }[] {
+  const text = prose(file).replaceAll(/`[^`\n]*`/g, "code");
+  return [...text.matchAll(/\]\((?![a-z]+:)([^)#]*)(?:#([^)]*))?\)/g)].map(([, target = "", anchor]) => ({
+    path: target === "" ? file : join(dirname(file), target),
+    anchor,
+  }));
+}
+
+test.each(files)("%s: every link leads to a file and a heading", (file) => {
+  const broken = linksOf(file).filter(
+    ({ path, anchor }) => !existsSync(join(ROOT, path)) || (anchor !== undefined && !anchorsOf(path).includes(anchor)),
+  );
+  expect(broken).toEqual([]);
+});
+
+test("every page of the manual is linked from another file", () => {
+  const linked = new Set(files.flatMap((file) => linksOf(file).flatMap(({ path }) => (path === file ? [] : [path]))));
+  expect(manual.filter((page) => page !== "docs/README.md" && !linked.has(page))).toEqual([]);
+});
+
+test.each(Object.values(PAGES).flat())("%s: its test can type every command", (page) => {
+  const commands = blocksOf(page).filter(({ language }) => ["sh", "console", "bash", "shell"].includes(language));
+  const skipped = commands.filter(({ language, lines, marks, on }) => {
+    if (marks.includes("not run")) return false;
+    // These two show a placeholder for a token, and a login at an identity provider (see test/security/logins.test.ts).
+    if (page === "docs/security.md" && /SECRET_ID|auth-method/.test(lines)) return false;
+    return language !== "sh" || on.length > 0 !== PAGES.machines.includes(page);
+  });
+  expect(skipped.map(({ lines }) => lines)).toEqual([]);
+});
+
+test.each(manual)("%s: its HCL parses", (page) => {
+  for (const { language, lines } of blocksOf(page))
+    if (language === "hcl") expect(() => formatHcl(lines, page)).not.toThrow();
+});
+
+test("expected output may differ in IDs and times, but not in values", () => {
+  const expected = "5b0d2c81  web  ready  3s ago\nStatus = ... running\n";
+  expect(missingLines(expected, "Status = still running\n01234567 web ready 12s ago")).toEqual([]);
+  expect(missingLines(expected, "Status = dead\n01234567 web down 12s ago")).toHaveLength(2);
+  expect(missingLines("ok\nok\n", "ok")).toEqual(["ok"]);
+});
