@@ -72,7 +72,7 @@ export function stepsOf(page: string): Block[] {
 /** Replaces what differs from run to run: times, IDs, ports, indexes, and which of several servers leads. */
 function generalize(line: string): string {
   return line
-    .replaceAll(/\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)|\b\d+s ago\b/g, "TIME")
+    .replaceAll(/\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)|\S+ ago\b/g, "TIME")
     .replaceAll(/\b[0-9a-f]{8}(-[0-9a-f-]{27})?\b|\d{5,}|\b47\d\d\b/g, "#")
     .replace(/^(X-Nomad-(?:Index|Lastcontact): )\d+/, "$1#")
     .replaceAll(/\b(global-|server-|10\.0\.0\.)[123]\b/g, "$1N")
