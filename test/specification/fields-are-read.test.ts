@@ -5,11 +5,14 @@ import { beforeAll, expect, test } from "@jest/globals";
 import { DynamicHostVolumeSchema, FIELDS_WITHOUT_EFFECT, JobSchema } from "@steppe/structs";
 import type TypeScript from "typescript";
 
+import { nodeOf, type SchemaNode } from "../../packages/structs/src/schema-node.js";
 import { loadSources, nodesOf, ts, unreadProperties } from "./property-reads.js";
 
 /** Code that parses, completes, checks, compares or shows a value gives it no effect. */
 const WITHOUT_EFFECT =
   /\/hcl\/|structs\/src\/(canonicalize|validate|job-diff|short-durations|stubs|field-warnings|volume-warnings)|task-changes|cluster-warnings|agent\/src\/description/;
+
+const SCHEMAS = [JobSchema, DynamicHostVolumeSchema].map(nodeOf);
 
 const DEFAULT_FOR_OTHERS = "canonicalization turns it into other fields";
 const FOR_CLIENTS = "stored for people and for other programs";
@@ -82,7 +85,7 @@ beforeAll(() => {
     files
       .filter(({ fileName }) => pattern.test(fileName))
       .flatMap((file) => [...nodesOf(file)].filter(ts.isPropertyAssignment));
-  const accepted = new Set([JobSchema, DynamicHostVolumeSchema].flatMap((schema) => [...fieldsOf(schema, () => true)]));
+  const accepted = new Set(SCHEMAS.flatMap((schema) => [...fieldsOf(schema, () => true)]));
   const fields = propertiesIn(/structs\/src\/(?!.*answers)/).filter((property) => accepted.has(fieldName(property)));
   const settings = propertiesIn(/settings\.ts$/).filter(
     ({ initializer }) =>
@@ -109,11 +112,11 @@ function settingName(node: TypeScript.Node | undefined): string {
 }
 
 /** The fields of a schema, and of those fields that `descends` accepts. */
-function* fieldsOf(schema: Record<string, any>, descends: (field: string) => boolean): Iterable<string> {
-  const inner = schema["items"] ?? schema["additionalProperties"];
+function* fieldsOf(schema: SchemaNode, descends: (field: string) => boolean): Iterable<string> {
+  const inner = schema.items ?? schema.additionalProperties;
   if (inner) yield* fieldsOf(inner, descends);
-  for (const [name, child] of Object.entries<object>(schema["properties"] ?? {})) {
-    const field = `${schema["goType"]}.${name}`;
+  for (const [name, child] of Object.entries(schema.properties ?? {})) {
+    const field = `${schema.goType}.${name}`;
     yield field;
     if (descends(field)) yield* fieldsOf(child, descends);
   }
@@ -126,7 +129,7 @@ test("every field of a job and of a volume is read, or has a row in FIELDS_WITHO
   // The upgrade check reads the vault block, but only to list it.
   unreadFields.add("Task.Vault");
   const isRead = (field: string) => !unreadFields.has(field);
-  const fields = new Set([JobSchema, DynamicHostVolumeSchema].flatMap((schema) => [...fieldsOf(schema, isRead)]));
+  const fields = new Set(SCHEMAS.flatMap((schema) => [...fieldsOf(schema, isRead)]));
   const silent = [...fields].filter((field) => !isRead(field) && !warned.includes(field));
   expect(silent.sort()).toEqual(Object.keys(FIELDS_ELSEWHERE).sort());
 });

@@ -46,10 +46,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       count: ["`1`", "How many copies run."],
       meta: ["", "As in `job`."],
       shutdown_delay: ["`0s`", "Time between removing the services and stopping the tasks."],
-      max_run_duration: [
-        "",
-        "Batch jobs: stop all tasks this long after the first one started. The allocation is then `complete`.",
-      ],
+      max_run_duration: ["", "Batch jobs: stop all tasks this long after the first started, as `complete`."],
       max_client_disconnect: ["", "The old name of `disconnect.lost_after`."],
       stop_after_client_disconnect: ["", "The old name of `disconnect.stop_on_client_after`."],
       prevent_reschedule_on_lost: ["`false`", "The old form of `disconnect.replace = false`."],
@@ -381,10 +378,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       type: ["", "`host`."],
       source: ["", "The volume's name on the node."],
       read_only: ["`false`", "Mount it read-only."],
-      sticky: [
-        "`false`",
-        "Later allocations [return to the same volume](../volumes.md#sticky-volumes-and-claims), or wait for it.",
-      ],
+      sticky: ["`false`", "Later allocations [wait for the same volume](../volumes.md#sticky-volumes-and-claims)."],
       per_alloc: ["`false`", "One volume for each allocation: `SOURCE[0]`, `SOURCE[1]`."],
       access_mode: ["", "Dynamic volumes: [who else can use it](../volumes.md#access-modes)."],
       attachment_mode: ["", "Dynamic volumes: `file-system`."],
