@@ -1,4 +1,5 @@
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
@@ -71,4 +72,19 @@ test("a log that is damaged in the middle is refused, with what to do; the serve
   expect(voters.map(({ Node }) => Node).sort()).toEqual(plan.map(({ name }) => `${name}.global`).sort());
   // A server that forgot its votes must not be taken for the one that gave them.
   expect(voters.map(({ ID }) => ID)).not.toContain(identity);
+});
+
+test("a server whose state is damaged rebuilds it from its log, and says so", async () => {
+  await register("before-damage");
+  // Never the server that the test above replaces, so its log begins with entry 1.
+  const victim = plan.at(-1)?.name as string;
+  const expected = await until(async () => {
+    const ids = await jobIDs(victim);
+    return ids.includes("before-damage") && ids;
+  }, `${victim} to have all jobs`);
+  await cluster.kill(victim, "SIGKILL");
+  rmSync(join(cluster.agent(victim).dataDir, "state", "CURRENT"));
+  cluster.start(victim);
+  await until(async () => (await jobIDs(victim)).length === expected.length, `${victim} to apply its log`);
+  expect(cluster.log(victim)).toMatch(/state is damaged: .*rebuilding the state from the Raft log/);
 });

@@ -3,15 +3,16 @@ import { join } from "node:path";
 import { type GossipKeys, openGossipKeys, recoverFromPeersFile, RememberedPeers } from "@steppe/peers";
 import { openServerKeys, type ServerKeys } from "@steppe/access";
 
-import { StateStore } from "@steppe/state";
-import { openLogStore, openRowStore } from "@steppe/storage";
+import type { StateStore } from "@steppe/state";
+import { openLogStore, type RowStore } from "@steppe/storage";
 
 import type { AgentParts } from "./parts.js";
+import { loadStoredState } from "./stored-state.js";
 
 /** What a server has on disk. */
 export interface Disk {
   readonly log: Awaited<ReturnType<typeof openLogStore>>;
-  readonly rows: Awaited<ReturnType<typeof openRowStore>>;
+  readonly rows: RowStore;
   readonly state: StateStore;
   readonly keys: ServerKeys;
   /** Undefined where members are exchanged in plain. */
@@ -27,17 +28,18 @@ export async function openDisk({ directory, logger, configuration }: AgentParts)
   const warn = (text: string): void => void logger.warn(text);
   const gossipKeys = await openGossipKeys(join(keystore, "serf.keyring"), configuration.settings.server.encrypt, warn);
   const peers = await RememberedPeers.open(join(directory.path, "servers.json"), warn);
-  const [log, rows] = await Promise.all([
-    openLogStore(directory.subdirectory("raft")),
-    openRowStore(directory.subdirectory("state")),
-  ]);
-  const state = new StateStore({ rowStore: rows, yieldNow: () => new Promise((resolve) => setImmediate(resolve)) });
+  const log = await openLogStore(directory.subdirectory("raft"));
+  const { rows, state } = await loadStoredState(directory.subdirectory("state"), log, warn).catch(
+    async (error: unknown) => {
+      await log.close();
+      throw error;
+    },
+  );
   const close = async (): Promise<void> => {
     await log.close();
     await rows.close();
   };
   try {
-    await state.load();
     await recoverFromPeersFile({
       ...{ directory: directory.subdirectory("raft"), id: directory.nodeId, log, stateMachine: state, logger },
       syncState: () => rows.sync(),

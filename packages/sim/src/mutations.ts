@@ -339,9 +339,9 @@ export const mutations: readonly Mutation[] = [
   {
     name: "applied index not atomic with data",
     file: `${STORAGE}/row-store.ts`,
-    before: "    if (meta !== undefined) batch.put(META_KEY, encodeMeta(meta));\n    await batch.write();",
+    before: "    if (meta !== undefined) batch.put(META_KEY, encodeMeta(meta, checksums));\n    await batch.write();",
     after:
-      "    if (meta !== undefined) await this.#database.put(META_KEY, encodeMeta(meta));\n    await batch.write();",
+      "    if (meta !== undefined) await this.#database.put(META_KEY, encodeMeta(meta, checksums));\n    await batch.write();",
   },
   {
     name: "a restore replaces the rows in place",

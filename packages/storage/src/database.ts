@@ -52,7 +52,7 @@ export interface Database {
   iterator(options: ScanOptions): DatabaseIterator<[Uint8Array, Uint8Array]>;
   iterator(options: ScanOptions & { readonly valueEncoding: "utf8" }): DatabaseIterator<[Uint8Array, string]>;
   keys(options: KeyRange & { readonly reverse: boolean; readonly limit: number }): DatabaseIterator<Uint8Array>;
-  /** Resolves when all of memory is in synced tables, in which the range's keys are compacted. */
+  /** Resolves when all of memory is in synced tables, in which the range's keys are compacted. Rejects if the disk failed. */
   compactRange(from: Uint8Array, to: Uint8Array): Promise<void>;
   close(): Promise<void>;
 }

@@ -1,4 +1,4 @@
-import { defineErrors } from "@steppe/shared";
+import { defineErrors, SteppeError } from "@steppe/shared";
 
 /** What to do when this server's copy is lost. Never the log alone: a server that forgets its vote may vote twice. */
 const REBUILD = "refusing to start on it (remove this server's data directory to let it catch up from the others)";
@@ -44,3 +44,7 @@ export const storageErrors = defineErrors({
   rowsCorrupt: { message: `state database {path} is damaged: {reason}; ${REBUILD}` },
   rowsWriteFailed: { message: "writing the state database {path} failed: {reason}" },
 });
+
+/** Whether the error says that a database's files are not what was written, as opposed to being out of reach. */
+export const isDamage = (error: unknown): error is SteppeError =>
+  error instanceof SteppeError && ["databaseDamaged", "tableDamaged", "rowsCorrupt"].includes(error.code);

@@ -5,6 +5,8 @@ import type { Database, DatabaseTuning } from "./database.js";
 import { storageErrors } from "./errors.js";
 import { makePrivateDirectory } from "./private-directory.js";
 
+const UNUSED_KEY = Buffer.from([0xff, 0xff, 0xff]);
+
 /**
  * Opens the LevelDB database in the directory `path`, creating it if need be; others than its owner may not enter it. LevelDB holds a lock on it that the kernel
  * releases when the process ends, however it ends. Throws `databaseInUse`, `databaseDamaged` or `databaseUnusable`.
@@ -28,7 +30,14 @@ export async function openDatabase(path: string, tuning: DatabaseTuning): Promis
     throw storageErrors.databaseUnusable({ path, reason: errorMessage(cause) }, error);
   }
   // The types of `level` name only what browsers have too. In Node it is LevelDB, which can also compact.
-  return database as typeof database & Pick<Database, "compactRange">;
+  const opened = database as typeof database & Pick<Database, "compactRange">;
+  const compactRange = opened.compactRange.bind(opened);
+  opened.compactRange = async (from, to) => {
+    await compactRange(from, to);
+    // LevelDB drops the error of a manual compaction, and reports it with the next write.
+    await database.del(UNUSED_KEY, { sync: true });
+  };
+  return opened;
 }
 
 function isLocked(error: unknown): boolean {

@@ -1,8 +1,11 @@
-import { errorMessage, SteppeError } from "@steppe/shared";
+import { crc32 } from "node:zlib";
+
+import { errorMessage, must, SteppeError } from "@steppe/shared";
 
 import type { Database, DatabaseTuning, OpenDatabase } from "./database.js";
 import { storageErrors } from "./errors.js";
 import { openDatabase } from "./level-database.js";
+import { RowChecksums, type RowTotals } from "./row-checksums.js";
 import { checkTableFiles } from "./table-files.js";
 import { cutWriteAheadFiles } from "./write-ahead-log.js";
 
@@ -22,13 +25,17 @@ export interface RowStoreMeta {
 }
 
 export interface LoadedRows extends RowStoreMeta {
-  /** All rows in batches, tables and keys ascending. To be read once, and before the next write. */
+  /** All rows in batches, tables and keys ascending. To be read once, and before the next write. After the last batch it throws `rowsCorrupt` unless they are the rows that were written. */
   readonly rows: AsyncIterable<RowWrite[]>;
 }
 
 interface StoredMeta extends RowStoreMeta {
   readonly generation: number;
+  /** Missing in stores that an older version wrote last. */
+  readonly totals?: RowTotals;
 }
+
+const EMPTY_META: StoredMeta = { generation: 1, appliedIndex: 0, tableIndexes: {}, totals: { count: 0, checksum: 0 } };
 
 const TEXT_KEY = { keyEncoding: "utf8" } as const;
 const TEXTS = { keyEncoding: "utf8", valueEncoding: "utf8" } as const;
@@ -40,8 +47,8 @@ const SLICE_ROWS = 500;
 
 /** For whoever holds the data directory's lock. The Raft log has what is cut off here, or the server refuses to start: the state would be behind the log's beginning. */
 async function openLevelDatabase(path: string, tuning: DatabaseTuning): Promise<Database> {
+  await checkTableFiles(path, { writesAreSynced: false });
   await cutWriteAheadFiles(path);
-  await checkTableFiles(path);
   return openDatabase(path, tuning);
 }
 
@@ -50,8 +57,10 @@ export async function openRowStore(path: string, open: OpenDatabase = openLevelD
   const database = await open(path, { writeBufferBytes: 8 * 1024 * 1024 });
   try {
     const stored = await database.get(META_KEY);
-    const meta = stored === undefined ? { generation: 1, appliedIndex: 0, tableIndexes: {} } : parseMeta(path, stored);
+    const meta = stored === undefined ? EMPTY_META : parseMeta(path, stored);
     const store = new RowStore(path, database, meta);
+    // Nobody loads a store that claims to be empty.
+    if (stored === undefined) await store.verify();
     await store.dropOtherGenerations();
     return store;
   } catch (error) {
@@ -62,7 +71,10 @@ export async function openRowStore(path: string, open: OpenDatabase = openLevelD
 
 function parseMeta(path: string, stored: Uint8Array): StoredMeta {
   try {
-    return JSON.parse(Buffer.from(stored).toString()) as StoredMeta;
+    const { seal, ...meta } = JSON.parse(Buffer.from(stored).toString()) as StoredMeta & { seal?: number };
+    if ((seal !== undefined || meta.totals !== undefined) && seal !== crc32(JSON.stringify(meta)))
+      throw new Error("its checksum does not match");
+    return meta;
   } catch (error) {
     throw storageErrors.rowsCorrupt({ path, reason: `the meta record: ${errorMessage(error)}` }, error);
   }
@@ -74,11 +86,16 @@ function parseMeta(path: string, stored: Uint8Array): StoredMeta {
  *
  * Keys are `generation/table\0key`. A restore writes a new generation beside the current one and makes it current in one
  * synced batch, so that a crash leaves either the old rows or the new.
+ *
+ * Every batch also writes the count and the checksum of all rows. LevelDB's own checksums do not notice a table that it has
+ * forgotten, or a wrong byte that a compaction has copied.
  */
 export class RowStore {
   readonly path: string;
   readonly #database: Database;
   #meta: StoredMeta;
+  /** Undefined until all rows have been read once. */
+  #checksums: RowChecksums | undefined;
 
   constructor(path: string, database: Database, meta: StoredMeta) {
     this.path = path;
@@ -99,14 +116,23 @@ export class RowStore {
   ): Promise<void> {
     const meta = { generation: this.#meta.generation, appliedIndex, tableIndexes };
     await this.#attempt(async () => {
-      await this.#writeRows(meta.generation, batch, meta);
-      this.#meta = meta;
+      if (!this.#checksums) await this.verify();
+      const checksums = must(this.#checksums, "Reading all rows computes their checksums.");
+      await this.#writeRows(meta.generation, batch, checksums, meta);
+      this.#meta = { ...meta, totals: checksums.totals };
     });
   }
 
   /** What the store holds. */
   load(): LoadedRows {
-    return { ...this.#meta, rows: this.#rows() };
+    const { appliedIndex, tableIndexes } = this.#meta;
+    return { appliedIndex, tableIndexes, rows: this.#rows() };
+  }
+
+  /** Reads all rows. Rejects with `rowsCorrupt` unless they are the rows that were written. No write may run meanwhile. */
+  async verify(): Promise<void> {
+    const batches = this.#rows();
+    while (!(await batches.next()).done);
   }
 
   /**
@@ -119,16 +145,18 @@ export class RowStore {
   ): Promise<void> {
     const meta = { generation: this.#meta.generation + 1, appliedIndex, tableIndexes };
     await this.#attempt(async () => {
+      const checksums = new RowChecksums();
       let pending: RowWrite[] = [];
       for await (const row of rows) {
         if (pending.push(row) < RESTORE_BATCH_ROWS) continue;
-        await this.#writeRows(meta.generation, pending);
+        await this.#writeRows(meta.generation, pending, checksums);
         pending = [];
       }
-      await this.#writeRows(meta.generation, pending);
+      await this.#writeRows(meta.generation, pending, checksums);
       await this.#flushToTables();
-      await this.#database.put(META_KEY, encodeMeta(meta), { sync: true });
-      this.#meta = meta;
+      await this.#database.put(META_KEY, encodeMeta(meta, checksums), { sync: true });
+      this.#meta = { ...meta, totals: checksums.totals };
+      this.#checksums = checksums;
       await this.dropOtherGenerations();
     });
   }
@@ -158,7 +186,12 @@ export class RowStore {
   }
 
   /** Writes rows in one batch. Handing a row to LevelDB costs about 10 us, so many of them are handed over in slices. */
-  async #writeRows(generation: number, rows: Iterable<RowWrite>, meta?: StoredMeta): Promise<void> {
+  async #writeRows(
+    generation: number,
+    rows: Iterable<RowWrite>,
+    checksums: RowChecksums,
+    meta?: StoredMeta,
+  ): Promise<void> {
     const batch = this.#database.batch();
     const prefix = generationPrefix(generation).toString();
     let count = 0;
@@ -167,14 +200,16 @@ export class RowStore {
       const stored = `${prefix}${table}\0${key}`;
       if (value === null) batch.del(stored, TEXT_KEY);
       else batch.put(stored, value, TEXTS);
+      checksums.set(table, key, value);
       if (++count % SLICE_ROWS === 0) await new Promise((resolve) => setImmediate(resolve));
     }
-    if (meta !== undefined) batch.put(META_KEY, encodeMeta(meta));
+    if (meta !== undefined) batch.put(META_KEY, encodeMeta(meta, checksums));
     await batch.write();
   }
 
   async *#rows(): AsyncGenerator<RowWrite[]> {
     const prefix = generationPrefix(this.#meta.generation);
+    const checksums = new RowChecksums();
     const iterator = this.#database.iterator({
       valueEncoding: "utf8",
       gte: prefix,
@@ -188,11 +223,27 @@ export class RowStore {
         next = iterator.nextv(1000);
         // Whoever stops early does not ask how it went.
         next.catch(() => undefined);
-        yield batch.map(([stored, value]) => this.#decodeRow(stored, prefix.byteLength, value));
+        const rows = batch.map(([stored, value]) => this.#decodeRow(stored, prefix.byteLength, value));
+        for (const { table, key, value } of rows) checksums.set(table, key, value);
+        yield rows;
       }
+    } catch (error) {
+      if (!/Corruption:/.test(errorMessage(error))) throw error;
+      throw storageErrors.rowsCorrupt({ path: this.path, reason: errorMessage(error) }, error);
     } finally {
       await iterator.close();
     }
+    this.#compare(checksums.totals);
+    this.#checksums = checksums;
+  }
+
+  #compare(found: RowTotals): void {
+    const { path } = this;
+    const { count, checksum } = this.#meta.totals ?? found;
+    if (count !== found.count)
+      throw storageErrors.rowsCorrupt({ path, reason: `it has ${found.count} rows, and ${count} were written` });
+    if (checksum !== found.checksum)
+      throw storageErrors.rowsCorrupt({ path, reason: "the checksum of its rows does not match" });
   }
 
   #decodeRow(stored: Uint8Array, prefixBytes: number, value: string): RowWrite {
@@ -222,6 +273,7 @@ function generationPrefix(generation: number): Buffer {
   return Buffer.from(`${generation.toString(16).padStart(8, "0")}/`);
 }
 
-function encodeMeta(meta: StoredMeta): Buffer {
-  return Buffer.from(JSON.stringify(meta));
+function encodeMeta(meta: StoredMeta, { totals }: RowChecksums): Buffer {
+  const record = { ...meta, totals };
+  return Buffer.from(JSON.stringify({ ...record, seal: crc32(JSON.stringify(record)) }));
 }

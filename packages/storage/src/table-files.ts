@@ -1,4 +1,4 @@
-import { readFile } from "node:fs/promises";
+import { readdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
 
 import { errorMessage } from "@steppe/shared";
@@ -25,12 +25,16 @@ interface Handle {
 }
 
 /**
- * Compares the checksum of every byte of the tables that the database in this directory consists of. Throws `tableDamaged`. What else lies
+ * Compares the checksum of every byte of the tables that the database in this directory consists of. Throws `tableDamaged`, or `databaseDamaged` if
+ * files are missing. What else lies
  * there (a table that a crash cut short) LevelDB removes. To be called before the database is opened: opening compacts, and a compaction
  * would copy what is wrong and give it a checksum that is right.
  */
-export async function checkTableFiles(path: string): Promise<void> {
-  for (const number of await liveTables(path)) {
+export async function checkTableFiles(path: string, { writesAreSynced = true } = {}): Promise<void> {
+  const manifest = await readManifest(path);
+  const reason = missingFile(await fileNames(path), manifest, writesAreSynced);
+  if (reason !== undefined) throw storageErrors.databaseDamaged({ path, reason });
+  for (const number of manifest.live) {
     const file = `${String(number).padStart(6, "0")}.ldb`;
     try {
       await checkTable(await readFile(join(path, file)));
@@ -40,25 +44,58 @@ export async function checkTableFiles(path: string): Promise<void> {
   }
 }
 
-/** The numbers of the tables that belong to the database, as its manifest says. Whether that can be read is LevelDB's to say. */
-async function liveTables(path: string): Promise<Set<number>> {
-  const live = new Set<number>();
+interface Manifest {
+  /** The numbers of the tables that belong to the database. */
+  readonly live: Set<number>;
+  /** The oldest write-ahead file whose batches are in no table; 0 in a new database. Undefined without a manifest. */
+  logNumber?: number;
+}
+
+/** As far as it can be read. */
+async function readManifest(path: string): Promise<Manifest> {
+  const manifest: Manifest = { live: new Set() };
   try {
-    const manifest = (await readFile(join(path, "CURRENT"), "utf8")).trim();
-    for (const edit of readBatches(await readFile(join(path, manifest)))) applyEdit(live, new ByteReader(edit));
+    const current = await readFile(join(path, "CURRENT"), "utf8");
+    // Another program's file, which is not ours to move aside. LevelDB refuses it.
+    if (/^\D+\n$/.test(current)) return { ...manifest, logNumber: 0 };
+    const name = /^MANIFEST-\d+(?=\n$)/.exec(current)?.[0];
+    const bytes = name === undefined ? Buffer.alloc(0) : await readFile(join(path, name));
+    for (const edit of readBatches(bytes)) applyEdit(manifest, new ByteReader(edit));
   } catch (error) {
     // A new server has no database yet.
-    if (!(error instanceof RangeError) && (error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
+    if (!(error instanceof RangeError) && !isMissing(error)) throw error;
   }
-  return live;
+  return manifest;
+}
+
+const isMissing = (error: unknown): boolean => (error as NodeJS.ErrnoException).code === "ENOENT";
+
+const fileNames = (path: string): Promise<string[]> =>
+  readdir(path).catch((error: unknown) => (isMissing(error) ? [] : Promise.reject(error as Error)));
+
+/**
+ * Finds the losses that LevelDB would pass over, deleting the tables that it no longer knows. Without CURRENT it makes a new
+ * database. A manifest that was cut short it takes for an unfinished write. A crash cannot cause either: LevelDB removes a
+ * write-ahead file only after the manifest that replaces it is synced.
+ */
+function missingFile(names: readonly string[], { logNumber }: Manifest, writesAreSynced: boolean): string | undefined {
+  const logs = names.filter((name) => /^\d+\.log$/.test(name)).map((name) => parseInt(name, 10));
+  const hasData = logs.length > 0 || names.some((name) => name.endsWith(".ldb"));
+  if (logNumber === undefined) return hasData ? "the file CURRENT or the manifest is missing or unreadable" : undefined;
+  if (logNumber === 0 || logs.includes(logNumber)) return undefined;
+  // A store that never promised its newest writes may lose them, but not the ones before.
+  if (!writesAreSynced && !logs.some((number) => number > logNumber)) return undefined;
+  return `${String(logNumber).padStart(6, "0")}.log is missing, or the manifest was cut short`;
 }
 
 /** A record of the manifest (VersionEdit): fields behind their tags. */
-function applyEdit(live: Set<number>, reader: ByteReader): void {
+function applyEdit(manifest: Manifest, reader: ByteReader): void {
+  const { live } = manifest;
   while (!reader.done) {
     const tag = reader.number();
     if (tag === 1) reader.text();
-    else if (tag === 2 || tag === 3 || tag === 4 || tag === 9) reader.number();
+    else if (tag === 2) manifest.logNumber = reader.number();
+    else if (tag === 3 || tag === 4 || tag === 9) reader.number();
     else if (tag === 5) {
       reader.number();
       reader.text();
