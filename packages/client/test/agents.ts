@@ -1,9 +1,11 @@
-import { systemClock, systemRandom } from "@steppe/shared";
+import { seededRandom, systemClock } from "@steppe/shared";
 
 import { type Client, createClient } from "../src/client.js";
 import type { ClientConfig } from "../src/config.js";
 import { FakeServer } from "./fake-server.js";
 import { quietLogger, removeTemporaryDirectories } from "./fixtures.js";
+
+const random = seededRandom(102);
 
 const clients: Client[] = [];
 const servers: FakeServer[] = [];
@@ -25,7 +27,7 @@ export async function startClient(
     servers: addresses,
     dataDir,
     clock: systemClock,
-    random: systemRandom,
+    random,
     logger,
     nodeName: "n1",
     region: "global",

@@ -1,11 +1,13 @@
 import { expect, test } from "@jest/globals";
-import { systemClock, systemRandom } from "@steppe/shared";
+import { seededRandom, systemClock } from "@steppe/shared";
 import type { Node } from "@steppe/structs";
 
 import type { NodeProof } from "../src/servers/node-proof.js";
 import { Registration } from "../src/servers/registration.js";
 import type { ServerPool } from "../src/servers/server-pool.js";
 import { recordingLogger } from "./fixtures.js";
+
+const random = seededRandom(101);
 
 test("what keeps a node from the servers is said once, and so is that it is over", async () => {
   const { logger, lines } = recordingLogger();
@@ -20,7 +22,7 @@ test("what keeps a node from the servers is said once, and so is that it is over
   const proof = { wish: () => ({}), shown: () => ({}) } as unknown as NodeProof;
   const node = (): Node => ({ ID: "n1" }) as Node;
   const clock = { ...systemClock, after: (_: number, fn: () => void) => systemClock.after(1, fn) };
-  const registration = new Registration({ pool, node, proof, clock, random: systemRandom, logger });
+  const registration = new Registration({ pool, node, proof, clock, random, logger });
   registration.start();
   await registration.ready;
   await registration.stop();

@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from "@jest/globals";
 import type { Allocation, Deployment, Job } from "@steppe/structs";
 
+import { ManualClock } from "../../shared/test/manual-clock.js";
 import { LeaderLoops } from "../src/leader-loops.js";
 import { makeJob, TestLeader } from "./fixtures.js";
 import { until } from "../../../test/until.js";
@@ -115,12 +116,23 @@ describe("canaries", () => {
   });
 
   test("a healthy one waits for people beyond the progress deadline", async () => {
-    const strategy = { Canary: 1, ProgressDeadline: 1e9, HealthyDeadline: 5e8 };
-    const job = await stable(strategy);
+    const clock = new ManualClock();
+    loops.stop();
+    leader = new TestLeader(clock);
+    loops = new LeaderLoops(leader);
+    loops.start();
+    leader.addNode();
+    const passUntil = (check: () => boolean) => until(() => clock.pass(20).then(check));
+    const strategy = { Canary: 1, ProgressDeadline: 5e9, HealthyDeadline: 4e9 };
+    const job = version(0, strategy);
+    leader.register(job);
+    await passUntil(() => fresh(job, 0).length === 2);
+    leader.report(fresh(job, 0), "running", true);
+    await passUntil(() => latest()?.Status === "successful");
     leader.register(version(1, strategy));
-    await until(() => fresh(job, 1).length === 1, "canary");
+    await passUntil(() => fresh(job, 1).length === 1);
     leader.report(fresh(job, 1), "running", true);
-    await new Promise((resolve) => setTimeout(resolve, 2500));
+    await clock.pass(12_500);
     expect(latest()?.Status).toBe("running");
   });
 });

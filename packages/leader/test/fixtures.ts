@@ -79,7 +79,14 @@ export class TestLeader implements LeaderContext {
     const health =
       Healthy === undefined
         ? {}
-        : { DeploymentStatus: { Healthy, Timestamp: new Date().toISOString(), Canary: false, ModifyIndex: 0 } };
+        : {
+            DeploymentStatus: {
+              Healthy,
+              Timestamp: new Date(this.clock.nowMs()).toISOString(),
+              Canary: false,
+              ModifyIndex: 0,
+            },
+          };
     const updates = allocs.map(({ ID }) => ({ ID, ClientStatus, ClientDescription: "", TaskStates: null, ...health }));
     this.applyNow("allocClientUpdate", { allocs: updates, evaluations: [], nowNs: this.clock.nowMs() * 1e6 });
   }

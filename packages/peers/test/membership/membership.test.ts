@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { afterEach, beforeEach, describe, expect, test } from "@jest/globals";
-import { systemClock, systemRandom } from "@steppe/shared";
+import { seededRandom, systemClock } from "@steppe/shared";
 
 import { GossipKeys, type GossipOperation } from "../../src/membership/gossip-keys.js";
 import { Membership, type MembershipOptions } from "../../src/membership/membership.js";
@@ -12,6 +12,8 @@ import { RememberedPeers } from "../../src/membership/remembered-peers.js";
 import { MemberList } from "../../src/membership/member-list.js";
 import { until } from "../../../../test/until.js";
 import { freePorts } from "../../../../test/ports.js";
+
+const random = seededRandom(104);
 
 const started: Membership[] = [];
 const stopAll = () => Promise.all(started.splice(0).map((membership) => membership.stop(false)));
@@ -27,7 +29,7 @@ async function start(
   const membership = new Membership({
     self: {
       name: `${name}.${region}`,
-      id: systemRandom.uuid(),
+      id: random.uuid(),
       region,
       datacenter: "dc1",
       serfAddress: `127.0.0.1:${port}`,
@@ -40,7 +42,7 @@ async function start(
     bindHost: "127.0.0.1",
     bindPort: port,
     clock: systemClock,
-    random: systemRandom,
+    random,
     logger: { info: () => undefined, warn: () => undefined },
     retryJoin: join,
     retryIntervalMs: 200,
@@ -276,7 +278,7 @@ test("an address that leads to this server itself counts for nobody", async () =
   expect(await one.join([own])).toEqual({ joined: 0, errors: [`${own} leads to this server itself`] });
   // Another one that says it is reached there, as where all advertise 127.0.0.1.
   const port = await freePorts();
-  const self = { ...one.self(), name: "two.r", id: systemRandom.uuid() };
+  const self = { ...one.self(), name: "two.r", id: random.uuid() };
   const two = await start("two", "r", [], { self, bindPort: port });
   expect(await one.join([`127.0.0.1:${port}`])).toEqual({ joined: 1, errors: [] });
   expect(one.members()).toHaveLength(2);
@@ -304,7 +306,7 @@ describe("two clusters that call their region the same", () => {
   ): Promise<Membership> => {
     const port = await freePorts();
     const self = {
-      ...{ name: `${name}.${region}`, id: systemRandom.uuid(), region, datacenter: "dc1", build: "test", expect: 1 },
+      ...{ name: `${name}.${region}`, id: random.uuid(), region, datacenter: "dc1", build: "test", expect: 1 },
       ...{
         serfAddress: `127.0.0.1:${port}`,
         rpcAddress: "127.0.0.1:1",
@@ -357,7 +359,7 @@ test("who is replaced at its address, or comes back under another name, has left
   await until(() => names(a).includes("old.west:alive"));
   await old.stop(false);
   const { serfAddress } = old.self();
-  const self = { ...old.self(), name: "new.north", region: "north", id: systemRandom.uuid() };
+  const self = { ...old.self(), name: "new.north", region: "north", id: random.uuid() };
   await start("new", "north", [a.self().serfAddress], { self, bindPort: Number(serfAddress.split(":")[1]) });
   await until(() => names(a).join() === "a.global:alive,new.north:alive,old.west:left");
 });

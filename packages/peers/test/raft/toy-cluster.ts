@@ -2,7 +2,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { systemClock, systemRandom } from "@steppe/shared";
+import { seededRandom, systemClock } from "@steppe/shared";
 import { type LogStore, openLogStore, openRowStore, type RowStore } from "@steppe/storage";
 
 import { RaftDriver } from "../../src/raft/driver.js";
@@ -12,6 +12,8 @@ import { RpcTransport } from "../../src/rpc/transport.js";
 import { silentLogger } from "../rpc/fixtures.js";
 import { until } from "../../../../test/until.js";
 import { freePorts } from "../../../../test/ports.js";
+
+const random = seededRandom(105);
 
 /** Keeps key=value pairs; an entry is `key=value`, and its result is the value before. */
 export class ToyStateMachine implements RaftStateMachine {
@@ -147,7 +149,7 @@ export class ToyCluster {
     const { parseAddress } = await import("../../src/rpc/sockets.js");
     const { raftIdOf } = await import("../../src/raft/raft-id.js");
     const { id, address } = this.address(n);
-    const common = { clock: systemClock, random: systemRandom, logger: silentLogger };
+    const common = { clock: systemClock, random, logger: silentLogger };
     const transport = new RpcTransport({
       identity: { region: "global", id: raftIdOf(id) },
       ...parseAddress(address)!,

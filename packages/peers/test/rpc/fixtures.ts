@@ -1,11 +1,13 @@
 import { type Server as HttpServer } from "node:http";
 
-import { type Logger, systemClock, systemRandom } from "@steppe/shared";
+import { type Logger, seededRandom, systemClock } from "@steppe/shared";
 import type { Message } from "raft-ts";
 
 import { RpcTransport } from "../../src/rpc/transport.js";
 import type { RpcHandlers } from "../../src/rpc/types.js";
 import { until } from "../../../../test/until.js";
+
+const random = seededRandom(103);
 
 export const silentLogger: Logger = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
 
@@ -31,7 +33,7 @@ export async function startTransport(
     host: "127.0.0.1",
     port: options.port ?? 0,
     clock: systemClock,
-    random: systemRandom,
+    random,
     logger: silentLogger,
     ...(options.httpServer === undefined ? {} : { httpServer: options.httpServer }),
   });

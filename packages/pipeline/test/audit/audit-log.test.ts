@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, appendFileSy
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { must, systemClock, systemRandom } from "@steppe/shared";
+import { must, seededRandom, systemClock } from "@steppe/shared";
 import { afterEach, describe, expect, test } from "@jest/globals";
 
 import { AuditLog } from "../../src/audit/audit-log.js";
@@ -12,6 +12,8 @@ import { type AccessControl, unrestricted } from "../../src/http/access.js";
 import { makeRequest } from "../../src/http/api-message.js";
 import type { RequestServer } from "../../src/http/request-server.js";
 import { textResponse } from "../../src/http/response.js";
+
+const random = seededRandom(106);
 
 const directories: string[] = [];
 const logs: AuditLog[] = [];
@@ -58,7 +60,7 @@ async function open(
     },
     nodeAddress: "127.0.0.1:4646",
     clock: systemClock,
-    random: systemRandom,
+    random,
     logger: { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} },
   });
   logs.push(log);
