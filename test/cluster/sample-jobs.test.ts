@@ -56,7 +56,8 @@ const sample = (id: string): SampleJob => structuredClone(samples.get(id)) as Sa
 
 let cluster: Processes;
 beforeAll(async () => {
-  const heartbeats = { min_heartbeat_ttl: "2s", heartbeat_grace: "5s" };
+  // A node agent is killed and restarted. However long that takes, its node must not be lost.
+  const heartbeats = { min_heartbeat_ttl: "2s", heartbeat_grace: "1h" };
   cluster = await Processes.layOut(PLAN, { server: heartbeats });
   cluster.startAll();
   await cluster.waitForLeader("global");
