@@ -3,22 +3,23 @@ import { existsSync, mkdirSync, readdirSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-import { build } from "esbuild";
+import { build, stop } from "esbuild";
 
-/** The version that clusters are upgraded from. What it has stored must open, and its servers must get on with those of today. */
-const RELEASED = "b0c3332685c2cd14e0a7818dc6eb0ec813cc0f19";
+/** The versions that clusters are upgraded from. What they have stored must open, and their servers must work with today's. */
+export const RELEASES = ["b0c3332", "06cd51e"] as const;
 const root = fileURLToPath(new URL("../../", import.meta.url));
 
-/** Why the released version cannot be had: an archive or a shallow clone has no history. */
-export const withoutReleased =
-  spawnSync("git", ["cat-file", "-e", `${RELEASED}^{commit}`], { cwd: root }).status === 0
-    ? undefined
-    : `the repository's history does not have the released version, ${RELEASED.slice(0, 7)}`;
+/** Why the released versions cannot be had: an archive or a shallow clone has no history. */
+export const withoutReleased = RELEASES.every(
+  (commit) => spawnSync("git", ["cat-file", "-e", `${commit}^{commit}`], { cwd: root }).status === 0,
+)
+  ? undefined
+  : `the repository's history does not have the released versions, ${RELEASES.join(" and ")}`;
 
-/** Takes the released version out of the history, compiles it into the directory, and returns its program. */
-export async function buildReleased(directory: string): Promise<string> {
+/** Takes a released version out of the history, compiles it into the directory, and returns its program. */
+export async function buildReleased(commit: string, directory: string): Promise<string> {
   mkdirSync(directory, { recursive: true });
-  const archive = execFileSync("git", ["archive", RELEASED, "packages"], { cwd: root, maxBuffer: 2 ** 28 });
+  const archive = execFileSync("git", ["archive", commit, "packages"], { cwd: root, maxBuffer: 2 ** 28 });
   execFileSync("tar", ["-x", "-C", directory], { input: archive });
   const packages = readdirSync(join(directory, "packages"));
   // No types are checked and nothing is bundled: this takes seconds where a build takes minutes.
@@ -36,6 +37,7 @@ export async function buildReleased(directory: string): Promise<string> {
       });
     }),
   );
+  await stop();
   linkModules(directory, packages);
   return join(directory, "packages/cli/dist/process.js");
 }

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect } from "@jest/globals";
 
 import { type AgentPlan, Processes } from "./processes.js";
-import { buildReleased, withoutReleased } from "./released.js";
+import { buildReleased, RELEASES, withoutReleased } from "./released.js";
 import { statusError, until } from "../until.js";
 import { unlessMissing } from "../prerequisite.js";
 
@@ -21,17 +21,20 @@ const KEYS_PER_TRANSACTION = 128;
 const NARROW = ["--stack-size=492", "--no-opt"];
 
 let directory: string;
-let released: string;
+const programs = new Map<string, string>();
 beforeAll(async () => {
   if (withoutReleased !== undefined) return;
   directory = mkdtempSync(join(tmpdir(), "steppe-released-"));
-  released = await buildReleased(directory);
+  for (const commit of RELEASES) programs.set(commit, await buildReleased(commit, join(directory, commit)));
 });
 afterAll(() => {
   if (withoutReleased === undefined) rmSync(directory, { recursive: true, force: true });
 });
 
-const upgradeTest = unlessMissing(withoutReleased).test;
+function upgradeTest(name: string, run: (released: string) => Promise<void>, from: readonly string[] = RELEASES): void {
+  for (const commit of from)
+    unlessMissing(withoutReleased).test(`from ${commit}: ${name}`, () => run(programs.get(commit) as string));
+}
 
 const jobOf = (
   id: string,
@@ -101,11 +104,14 @@ async function lead(cluster: Processes, name: string): Promise<void> {
   }, `${name} to lead`);
 }
 
-upgradeTest("servers are upgraded one by one, whichever version leads, and tasks run on", async () => {
-  const cluster = await Processes.layOut([
-    ...SERVERS.map((name) => ({ name, region: "global", role: "server" as const })),
-    { name: "node", region: "global", role: "client" },
-  ]);
+upgradeTest("servers are upgraded one by one, whichever version leads, and tasks run on", async (released) => {
+  const cluster = await Processes.layOut(
+    [
+      ...SERVERS.map((name) => ({ name, region: "global", role: "server" as const })),
+      { name: "node", region: "global", role: "client" },
+    ],
+    { server: { heartbeat_grace: "5m" } },
+  );
   const upgrade = async (name: string): Promise<void> => {
     await cluster.kill(name, "SIGTERM");
     cluster.start(name);
@@ -142,7 +148,7 @@ upgradeTest("servers are upgraded one by one, whichever version leads, and tasks
   }
 });
 
-upgradeTest("a cluster with ACLs goes on while it is upgraded, with the nodes that it has", async () => {
+upgradeTest("a cluster with ACLs goes on while it is upgraded, with the nodes that it has", async (released) => {
   const config = { acl: { enabled: true } };
   const cluster = await Processes.layOut(
     [
@@ -202,7 +208,7 @@ upgradeTest("a cluster with ACLs goes on while it is upgraded, with the nodes th
   }
 });
 
-upgradeTest("a server that one request has ended or stalled comes up with this version", async () => {
+async function recoverFromPoison(released: string): Promise<void> {
   const plan: AgentPlan[] = POISONED.map((name) => ({ name, region: name, role: "server" }));
   const cluster = await Processes.layOut([...plan, { name: "node", region: "count", role: "client" }]);
   const nested = JSON.parse("[".repeat(3000) + "1" + "]".repeat(3000)) as unknown;
@@ -254,4 +260,8 @@ upgradeTest("a server that one request has ended or stalled comes up with this v
   } finally {
     await cluster.dispose();
   }
-});
+}
+
+upgradeTest("a server that one request has ended or stalled comes up with this version", recoverFromPoison, [
+  "b0c3332",
+]);
