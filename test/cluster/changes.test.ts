@@ -61,9 +61,12 @@ test("the typed client follows a list through the loss of the leader", async () 
   const client = new ClusterClient({ addresses: names.map((name) => `http://${cluster.agent(name).http}`) });
   const stop = new AbortController();
   const seen: string[] = [];
+  const rows: string[] = [];
   const followed = (async () => {
-    for await (const { written } of client.follow("listJobs", { query: { prefix: "f-" }, signal: stop.signal }))
+    for await (const { written } of client.follow("listJobs", { query: { prefix: "f-" }, signal: stop.signal })) {
       seen.push(...written.map(({ ID, Priority }) => `${ID} ${Priority}`));
+      rows.push(...written.map((row) => JSON.stringify(row)));
+    }
   })();
   await register("f-1", 40);
   await until(() => seen.includes("f-1 40"), "the first job");
@@ -72,7 +75,8 @@ test("the typed client follows a list through the loss of the leader", async () 
   await register("f-2", 41);
   await until(() => seen.includes("f-2 41"), "the job of the next leader");
   cluster.start(leader);
-  expect(seen.filter((one) => one === "f-1 40")).toHaveLength(1);
   stop.abort();
   await followed;
+  // A job comes again when the scheduler changes its summary, but no row comes again unchanged.
+  expect(rows).toEqual([...new Set(rows)]);
 });
