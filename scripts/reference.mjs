@@ -92,7 +92,7 @@ function apiPage() {
     "# The HTTP API",
     NOTE,
     "The API is on port 4646. `/v1/openapi.json` of every agent describes all parameters, bodies and answers, and `/docs` shows them as a page.",
-    "- The token goes into the header `X-Nomad-Token`. The right that it needs stands beside the method; `a|b` means one of them, `a+b` both. `any` is any valid token. Without a right, no token is needed, or only a node's own secret.\n- Unless the table says more, GET reads, PUT creates or changes, and DELETE deletes. PUT can be POST too. `?region=` and `?namespace=` choose where.\n- GET↻ waits for a change after `index`, for `wait` at most.\n- Lists take `prefix`, `filter`, `per_page`, `next_token` and `reverse`.\n- GET↻± can send [only the rows that have changed](#changes-to-a-list).\n- `:id+` can contain slashes.",
+    "- The token goes into the header `X-Nomad-Token`. The right that it needs stands beside the method; `a|b` means one of them, `a+b` both. `any` is any valid token. Without a right, no token is needed, or only a node's own secret.\n- Unless the table says more, GET reads, PUT creates or changes, and DELETE deletes. PUT can be POST too. `?region=` and `?namespace=` choose where.\n- GET↻ waits for a change after `index`, for `wait` at most. [Using the API](../using-the-api.md) explains this, `stale`, filters and pages.\n- Lists take `prefix`, `filter`, `per_page`, `next_token` and `reverse`.\n- GET↻± can send [only the rows that have changed](#changes-to-a-list).\n- `:id+` can contain slashes.",
     CHANGES,
     ...texts.map(([title, areas]) => {
       const paths = groupBy(
@@ -295,7 +295,7 @@ function metricsPage() {
   return [
     "# The metrics",
     NOTE,
-    "`/v1/metrics` of each agent has its own metrics. With `format=prometheus` the names have underscores instead of dots, and there are figures of the process (`nodejs_*`, `process_*`). All have the label `host`. Those with ↑ are counters, the others gauges. Names are Nomad's, except those that begin with `steppe`.",
+    "`/v1/metrics` of each agent has its own metrics. With `format=prometheus` the names have underscores instead of dots, and there are figures of the process (`nodejs_*`, `process_*`). All have the label `host`. Those with ↑ are counters, the others gauges. Most names are Nomad's: see [Monitoring](../monitoring.md#prometheus).",
     ...sections,
   ].join("\n\n");
 }

@@ -9,7 +9,8 @@ bind_addr = "127.0.0.1"
 server {
   enabled = true
 
-  # For three servers: 3 here, and the same list of all three on each of them.
+  # For three servers: 3 here, and the same list of all three on each of them. Set both before the first start:
+  # with 1 this server founds a cluster of its own, and cannot join another until you empty data_dir.
   bootstrap_expect = 1
   # server_join {
   #   retry_join = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
