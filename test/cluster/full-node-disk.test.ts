@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { afterEach, expect } from "@jest/globals";
 
 import { startClient, startServer, stopAgents } from "../../packages/client/test/agents.js";
-import { allocation, mockTask, shellTask } from "../../packages/client/test/fixtures.js";
+import { allocation, mockTask, quietLogger, shellTask } from "../../packages/client/test/fixtures.js";
 import { missingRoot, unlessMissing } from "../prerequisite.js";
 import { until } from "../until.js";
 import { mountSmallDisk, type SmallDisk } from "./nemesis/disk.js";
@@ -26,7 +26,9 @@ test("a node with a full disk keeps exit codes, refuses new work, recovers, and 
   disk = mountSmallDisk(dataDir, 16);
   expect(disk).toBeDefined();
   const server = await startServer();
-  const client = await startClient(() => [server.address], dataDir, { gc_interval: "200ms" });
+  const errors: string[] = [];
+  const logger = { ...quietLogger, error: (message: string) => void errors.push(message) };
+  const client = await startClient(() => [server.address], dataDir, { gc_interval: "200ms" }, logger);
   const batch = allocation([shellTask(`until [ -e ${signal} ]; do sleep 0.05; done`)]);
   const service = allocation([mockTask({ run_for: "1h" })], { type: "service" });
   server.assign(batch, service);
@@ -40,6 +42,7 @@ test("a node with a full disk keeps exit codes, refuses new work, recovers, and 
 
   await until(() => server.node?.Attributes["unique.storage.full"] === "true", "the servers to know");
   expect(server.node?.NodeResources.Disk.DiskMB).toBe(0);
+  expect(errors).toContainEqual(expect.stringContaining("this node takes no new work"));
   // More than fits into what the collector has freed.
   const late = allocation([mockTask({ run_for: "1h", stdout_string: "x".repeat(500_000) })]);
   server.assign(late);

@@ -38,3 +38,11 @@ test("different work under one ID is refused, in one submission or in two", asyn
 test("of two submissions at the same moment one is refused", async () => {
   expect(await Promise.all([submit(0, item), submit(1, item)])).toEqual([201, 409]);
 });
+
+test("the deletion of an engine takes its own work along, and no other engine's", async () => {
+  await submit(0, {});
+  await submit(1, item);
+  await world.ask("DELETE", `/engine/${engines[0]}`);
+  await world.clock.pass(10_000);
+  expect([...world.server.state.scan("workItems")].map(({ ID }) => ID)).toEqual([internalTaskID]);
+});

@@ -2,6 +2,7 @@ import { expect, test } from "@jest/globals";
 import { AclSystem } from "@steppe/access";
 import { endpointEntries } from "@steppe/api";
 import { makeRequest, Pipeline } from "@steppe/pipeline";
+import { seededRandom } from "@steppe/shared";
 import type { TableName } from "@steppe/state";
 import fc from "fast-check";
 
@@ -37,6 +38,7 @@ const LISTS: Record<string, string[]> = {
   "GET /v1/acl/tokens": ["/v1/acl/tokens"],
   "GET /v1/vars": ["/v1/vars?namespace=*"],
   "GET /v1/volumes": ["/v1/volumes?type=host&namespace=*"],
+  "GET /v1/volumes/claims": ["/v1/volumes/claims?namespace=*"],
 };
 
 const endpoints = endpointEntries.map((entry) => entry[1]).filter(({ rowKey }) => rowKey !== undefined);
@@ -50,6 +52,8 @@ const rules = (namespace: string): string =>
 
 class Cluster {
   readonly server = new TestServer(new ManualClock(), { acl: true });
+  /** One generator for all plans, so that no allocation ID is drawn twice. */
+  readonly random = seededRandom(3);
   root: Record<string, string> = {};
   reader = { AccessorID: "", SecretID: "" };
 
@@ -79,7 +83,7 @@ class Cluster {
     await addWorker(this.server, NODES[0]);
     await this.register("web", "default", 1);
     await this.register("web", "dev", 1);
-    settle(this.server);
+    settle(this.server, this.random);
   }
 
   /** A step may be refused, such as the stop of a job that is not there. */
@@ -109,7 +113,7 @@ const STEPS: Record<string, (cluster: Cluster, n: number) => unknown> = {
   purge: (c, n) => c.write("DELETE", `job/${job(n)}?purge=true&namespace=${namespace(n)}`),
   dispatch: (c, n) => c.write("PUT", `job/batch/dispatch?namespace=${namespace(n)}`, {}),
   tag: (c, n) => c.write("POST", `job/web/versions/t${n}/tag`, { Version: n % 2 }),
-  schedule: (c) => settle(c.server),
+  schedule: (c) => settle(c.server, c.random),
   report: (c, n) => {
     const ID = c.pick("allocations", n)?.ID ?? "";
     const update = { ID, ClientStatus: of(["running", "complete", "failed"], n), ClientDescription: "" };
@@ -133,6 +137,19 @@ const STEPS: Record<string, (cluster: Cluster, n: number) => unknown> = {
     if (n % 3 === 0) c.server.apply("hostVolumeDelete", { id: ID });
     else c.server.apply("hostVolumeUpsert", { volume } as never);
   },
+  claim: async (c, n) => {
+    const HostVolumes = { data: { Name: "data", Path: "/data", ID: uuid("0") } };
+    await addWorker(c.server, NODES[0], { HostVolumes });
+    const Volumes = { data: { Type: "host", Source: "data", Sticky: true } };
+    const TaskGroups = [{ Name: "g", Volumes, Tasks: [{ Name: "t", Driver: "mock_driver" }] }];
+    const registered = await c.write("PUT", "jobs", { Job: jobInput("web", { TaskGroups }) });
+    const row = c.server.state.get("jobs", "default\0web");
+    if (row) c.server.place(row, `${String(n).padStart(8, "c")}-1111-4111-8111-111111111111`, NODES[0]);
+    const nothing = { allocsPlaced: [], allocsUpdated: [], deployment: null, deploymentUpdates: [], evaluations: [] };
+    const evalID = (registered as { EvalID?: string } | null)?.EvalID ?? "";
+    c.server.apply("planApply", { plans: [{ evalID, snapshotIndex: 0, ...nothing }], claimVolumes: true });
+  },
+  releaseClaim: (c, n) => c.write("DELETE", `volumes/claim/${c.pick("volumeClaims", n)?.ID ?? uuid("0")}`),
   token: (c, n) => c.write("PUT", "acl/token", { Name: `${n}`, Type: "management" }),
   policy: (c, n) => c.write("PUT", "acl/policy/reader", { Name: "reader", Rules: rules(of(["default", "dev"], n)) }),
   promoteReader: (c, n) => {
@@ -242,7 +259,18 @@ test.each([
 });
 
 test("each list is sent as changes, not whole", async () => {
-  const names = ["register", "schedule", "report", "drain", "pool", "variable", "token", "failDeployment"];
+  const names = [
+    "register",
+    "schedule",
+    "report",
+    "drain",
+    "pool",
+    "variable",
+    "token",
+    "failDeployment",
+    "claim",
+    "releaseClaim",
+  ];
   const followers = await follow([...names.map((name) => [name, 0, true] as const), ["volume", 1, true]]);
   expect(followers.filter(({ name, changes }) => name.startsWith("root") && changes === 0)).toEqual([]);
 });
@@ -251,6 +279,6 @@ test("a follower of any list ends with the same rows as the whole list", async (
   const step = fc.tuple(fc.constantFrom(...Object.keys(STEPS), "schedule", "register"), fc.nat(35), fc.boolean());
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 16, size: "max" }), async (steps) => void (await follow(steps))),
-    { numRuns: Number(process.env["CHANGES_RUNS"] ?? 12) },
+    { numRuns: 12 },
   );
 });

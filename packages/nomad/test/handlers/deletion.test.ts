@@ -98,6 +98,18 @@ test("the purge of a node keeps its allocations, as lost, and replaces them", as
   expect(statuses).toEqual(["lost", "pending"]);
 });
 
+test("an evaluation is not deleted while its allocation is live, and the allocation outlasts it", async () => {
+  await addWorker(server, uuid("a"));
+  await register(1);
+  settle(server);
+  await server.ask("PUT", "/v1/operator/scheduler/configuration", { PauseEvalBroker: true });
+  const EvalIDs = [...server.state.scan("allocations")].map(({ EvalID }) => EvalID);
+  const status = async () => (await server.ask("DELETE", "/v1/evaluations?namespace=dev", { EvalIDs })).status;
+  expect(await status()).toBe(409);
+  await stop();
+  expect([await status(), server.state.count("allocations")]).toEqual([200, 1]);
+});
+
 describe("of a job's versions", () => {
   const kept = () => server.state.withPrefix("jobVersions", jobKey("dev", "web")).map(({ Version }) => Version);
   const scale = (Count: number) =>

@@ -5,8 +5,7 @@ import { decode, EvalStatus, NodeSchema } from "@steppe/structs";
 import { secretOf, type TestServer } from "./fixture.js";
 
 /** Evaluates what is pending and applies the plans, as the leader's worker and plan applier do. */
-export function settle(server: TestServer): void {
-  const random = seededRandom(3);
+export function settle(server: TestServer, random = seededRandom(3)): void {
   for (const evaluation of [...server.state.scan("evaluations")]) {
     if (evaluation.Status !== EvalStatus.pending || evaluation.WaitUntil) continue;
     const steps = schedule(server.state.snapshotView(), evaluation, { nowMs: 1_800_000_000_000, random });
