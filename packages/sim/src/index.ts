@@ -1,5 +1,4 @@
 // Deterministic simulation of whole servers: network, disk, clocks and checkers.
-export { overcommitments } from "./capacity.js";
 export { type Mutation, mutations } from "./mutations.js";
 export { faultNames, optionNames, OPTIONS, type SimulationOptions, standardOptions } from "./options.js";
 export { changesOf, optionsOf, type Run, runSeeds } from "./runs.js";

@@ -15,13 +15,13 @@ import { type LogStore, openLogStore, openRowStore } from "@steppe/storage";
 import type { Checker } from "./checker.js";
 import { type Ending, SimulatedDisk } from "./disk.js";
 import type { Faults } from "./faults.js";
+import { runLeaderLoops } from "./leader-loops.js";
 import type { Network } from "./network.js";
 import { type MachineClock, SimulatedProcess } from "./process.js";
 import { simulatedFiles } from "./snapshot-files.js";
 import { ObservedStateMachine } from "./state-machine.js";
 import { SimulatedTransport } from "./transport.js";
 import { Violation } from "./violation.js";
-import { runLeaderLoops } from "./workload.js";
 import type { World } from "./world.js";
 
 /** How much of the log stays in memory: little, so that followers that lag are sent what is read from the disk. */

@@ -1,6 +1,4 @@
-import { SERVER_SETTINGS } from "@steppe/access";
-import { jobEvaluation, type LeaderContext, LeaderLoops, nodeEvaluations } from "@steppe/leader";
-import { makePropose, type RaftDriver } from "@steppe/peers";
+import { jobEvaluation, type LeaderContext, nodeEvaluations } from "@steppe/leader";
 import { nowNs, type Random, SteppeError } from "@steppe/shared";
 import {
   canonicalizeJob,
@@ -30,22 +28,6 @@ const DEMANDS: readonly { task?: object; group?: object }[] = [
   { group: { EphemeralDisk: { SizeMB: 6000 } } },
   { group: { Networks: [{ ReservedPorts: [{ Label: "http", Value: 8080 }] }] } },
 ];
-
-/** Runs the leader's real loops on a server whenever it leads: scheduler, plan applier, heartbeats and the rest. */
-export function runLeaderLoops(
-  driver: RaftDriver,
-  parts: Pick<LeaderContext, "state" | "clock" | "random" | "logger">,
-): LeaderContext {
-  const context: LeaderContext = {
-    ...parts,
-    config: { settings: SERVER_SETTINGS.settle({}) },
-    metrics: { increment: () => undefined },
-    propose: makePropose(driver, { olderThan: () => undefined }),
-  };
-  const loops = new LeaderLoops(context);
-  driver.onLeadership((leading) => (leading ? loops.start() : loops.stop()));
-  return context;
-}
 
 /** Users who submit more work than the nodes can hold, in bursts, so that large plans compete. */
 export class Workload {

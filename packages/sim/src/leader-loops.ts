@@ -1,0 +1,19 @@
+import { SERVER_SETTINGS } from "@steppe/access";
+import { type LeaderContext, LeaderLoops } from "@steppe/leader";
+import { makePropose, type RaftDriver } from "@steppe/peers";
+
+/** Runs the leader's real loops on a server whenever it leads: scheduler, plan applier, heartbeats and the rest. */
+export function runLeaderLoops(
+  driver: RaftDriver,
+  parts: Pick<LeaderContext, "state" | "clock" | "random" | "logger">,
+): LeaderContext {
+  const context: LeaderContext = {
+    ...parts,
+    config: { settings: SERVER_SETTINGS.settle({}) },
+    metrics: { increment: () => undefined },
+    propose: makePropose(driver, { olderThan: () => undefined }),
+  };
+  const loops = new LeaderLoops(context);
+  driver.onLeadership((leading) => (leading ? loops.start() : loops.stop()));
+  return context;
+}
