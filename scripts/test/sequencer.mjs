@@ -1,13 +1,26 @@
+import { relative } from "node:path";
+
 import TestSequencer from "@jest/test-sequencer";
 
-/**
- * Tests with real processes (test/) come first: one of them may take five minutes, and it would take them alone if it came last. Jest knows how
- * long a test took only where it has run before.
- */
+/** The files that take longest in their tiers. One of them would run alone for minutes if it started last. */
+const LONGEST = [
+  "test/quick/replicated-cluster.test.ts",
+  "packages/testing/test/cluster.test.ts",
+  "packages/peers/test/raft/driver.test.ts",
+  "test/cluster/extremes.test.ts",
+  "test/cluster/upgrade.test.ts",
+  "test/cluster/nemesis.test.ts",
+  "test/controller/fleet.test.ts",
+  "test/manual/manual.test.ts",
+  "test/compose/compose.test.ts",
+  "test/clients/schemathesis.test.ts",
+];
+
+/** Starts the longest files first, then the others in Jest's order, which is by size. */
 export default class LongestFirst extends TestSequencer {
   sort(tests) {
+    const isLong = ({ path, context }) => LONGEST.includes(relative(context.config.rootDir, path));
     const sorted = super.sort(tests);
-    const usesProcesses = ({ path, context }) => path.startsWith(`${context.config.rootDir}/test/`);
-    return [...sorted.filter(usesProcesses), ...sorted.filter((test) => !usesProcesses(test))];
+    return [...sorted.filter(isLong), ...sorted.filter((test) => !isLong(test))];
   }
 }
