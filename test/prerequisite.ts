@@ -30,7 +30,8 @@ export const withShared = unlessMissing(
 
 export const missingRoot = process.getuid?.() === 0 ? undefined : "needs root";
 
-export function missingProgram(name: string): string | undefined {
+export function missingPrograms(...names: readonly string[]): string | undefined {
   const directories = (process.env["PATH"] ?? "").split(delimiter);
-  return directories.some((directory) => existsSync(join(directory, name))) ? undefined : `${name} is not on the PATH`;
+  const missing = names.filter((name) => !directories.some((directory) => existsSync(join(directory, name))));
+  return missing.length === 0 ? undefined : `not on the PATH: ${missing.join(", ")}`;
 }

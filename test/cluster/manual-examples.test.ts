@@ -1,14 +1,11 @@
-import { describe, expect, test } from "@jest/globals";
+import { expect, test } from "@jest/globals";
 
 import { PAGES } from "../docs/blocks.js";
 import { openPage } from "../docs/reader.js";
-import { missingPrograms } from "../docs/terminal.js";
+import { missingPrograms, unlessMissing } from "../prerequisite.js";
 
 /** The pages that need only a development agent: every block, in order, with the output that the page shows. */
-const missing = missingPrograms("curl", "jq");
-if (missing.length > 0) console.warn(`the manual's examples are not typed: ${missing.join(" and ")} not found`);
-
-(missing.length === 0 ? describe : describe.skip)("every block does what the page says", () => {
+unlessMissing(missingPrograms("curl", "jq")).describe("every block does what the page says", () => {
   test.each(PAGES.inProcess.filter((page) => !/nomad|tutorial/.test(page)))("%s", async (page) => {
     await using reader = await openPage(page);
     expect(reader.steps).not.toEqual([]);

@@ -5,7 +5,7 @@ import { promisify } from "node:util";
 import { afterAll, expect } from "@jest/globals";
 
 import { Processes } from "../cluster/processes.js";
-import { missingProgram, unlessMissing } from "../prerequisite.js";
+import { missingPrograms, unlessMissing } from "../prerequisite.js";
 
 /** packages/controller/examples/agent.py, which was written from the API's documentation alone, fifty times over. */
 const [HOSTS, INSTANCES, ITEMS] = [50, 40, 500];
@@ -13,7 +13,7 @@ const [HOSTS, INSTANCES, ITEMS] = [50, 40, 500];
 let cluster: Processes | undefined;
 afterAll(() => cluster?.dispose());
 
-unlessMissing(missingProgram("python3")).test(
+unlessMissing(missingPrograms("python3")).test(
   "fifty agents in Python, whose reports are odd, do all work and run each launch once",
   async () => {
     // Real time, but shorter: a host reports each second.

@@ -1,16 +1,12 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 
 import { type Block, ROOT, typeBlock } from "./blocks.js";
 
 const PATH = [join(ROOT, "node_modules/.bin"), dirname(process.execPath), process.env["PATH"]].join(":");
-
-/** The programs that are not installed. */
-export const missingPrograms = (...names: string[]): string[] =>
-  names.filter((name) => !PATH.split(":").some((directory) => existsSync(join(directory, name))));
 
 interface Command {
   readonly child: ChildProcess;

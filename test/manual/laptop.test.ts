@@ -3,18 +3,16 @@ import { once } from "node:events";
 import { mkdirSync, readdirSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
 
-import { expect, test } from "@jest/globals";
+import { expect } from "@jest/globals";
 
 import { ROOT, stepsOf } from "../docs/blocks.js";
-import { missingPrograms, Terminal } from "../docs/terminal.js";
+import { Terminal } from "../docs/terminal.js";
 import { until } from "../until.js";
+import { missingPrograms, missingRoot, unlessMissing } from "../prerequisite.js";
 
 /** The pages that name default ports, typed as printed. Each has a network of its own, and an empty `data/`. */
 function testWith(...programs: string[]) {
-  const missing =
-    process.getuid?.() === 0 ? missingPrograms("unshare", "nsenter", "ip", "curl", ...programs) : ["root"];
-  if (missing.length > 0) console.warn(`a page of the manual is not typed: it needs ${missing.join(", ")}`);
-  return missing.length === 0 ? test : test.skip;
+  return unlessMissing(missingRoot ?? missingPrograms("unshare", "nsenter", "ip", "curl", ...programs)).test;
 }
 
 async function laptop(directory?: string) {

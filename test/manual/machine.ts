@@ -1,21 +1,19 @@
 import { execFile, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 import { notYet, until } from "../until.js";
+import { missingPrograms, missingRoot } from "../prerequisite.js";
 
 const BOOT = fileURLToPath(new URL("boot-debian.sh", import.meta.url));
 const NAMESPACES = ["--mount", "--pid", "--uts", "--ipc", "--net", "--cgroup"];
 const TOOLS = ["debootstrap", "unshare", "nsenter", "patchelf", "dpkg-deb", "ip"];
 
-/** Why there can be no such machines here; "" where there can. */
-export function missingForMachines(): string {
-  if (process.getuid?.() !== 0) return "only root may set up other systems";
-  const path = (process.env["PATH"] ?? "").split(":");
-  const tools = TOOLS.filter((tool) => !path.some((directory) => existsSync(join(directory, tool))));
-  return tools.length === 0 ? "" : `${tools.join(", ")} not found`;
+/** Why there can be no such machines here; undefined where there can. */
+export function missingForMachines(): string | undefined {
+  return missingRoot ?? missingPrograms(...TOOLS);
 }
 
 /** A Debian system of its own, with systemd, for a person to type in. */

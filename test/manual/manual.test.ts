@@ -10,13 +10,13 @@ import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
 import { type Block, blocksOf, PAGES, ROOT, stepsOf, typeBlock } from "../docs/blocks.js";
 import { notYet, until } from "../until.js";
 import { Machine, missingForMachines } from "./machine.js";
+import { unlessMissing } from "../prerequisite.js";
 
 /**
  * The manual, typed as it stands: from machines that have an empty Debian, without Node and without the Internet, to a cluster that is secured, backed up,
  * and restored after most of its servers are gone. `<!-- on NAME -->` above a block says where it is typed.
  */
 const missing = missingForMachines();
-if (missing !== "") console.warn(`the manual is not tried on machines: ${missing}`);
 
 const directory = mkdtempSync(join(tmpdir(), "steppe-manual-"));
 const base = join(directory, "base");
@@ -90,7 +90,7 @@ function newer(file: string): void {
   rmSync(unpacked, { recursive: true });
 }
 
-(missing === "" ? describe : describe.skip)("the manual", () => {
+unlessMissing(missing).describe("the manual", () => {
   beforeAll(async () => {
     const include = "--include=systemd,systemd-sysv,dbus,curl";
     const run = promisify(execFile);

@@ -1,13 +1,13 @@
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
-import { missingProgram, unlessMissing } from "../prerequisite.js";
+import { missingPrograms, unlessMissing } from "../prerequisite.js";
 import { until } from "../until.js";
 import { startPeer } from "./peer.js";
 import { SCENARIOS } from "./scenarios/index.js";
 import { startSteppe, type Target } from "./target.js";
 
 for (const { api, scenarios } of SCENARIOS)
-  unlessMissing(missingProgram(api)).describe(`the real ${api} responds as recorded`, () => {
+  unlessMissing(missingPrograms(api)).describe(`the real ${api} responds as recorded`, () => {
     let target: Target;
     beforeAll(async () => {
       target = await startPeer(api);
@@ -37,7 +37,7 @@ async function unseal(vault: Target, keys: { keys: string[]; root_token: string 
 
 const STORAGES = { "the real Consul": () => startPeer("consul"), Steppe: () => startSteppe("consul") };
 
-unlessMissing(missingProgram("vault") ?? missingProgram("consul")).describe("the real Vault", () => {
+unlessMissing(missingPrograms("vault", "consul")).describe("the real Vault", () => {
   test.each(Object.entries(STORAGES))("keeps a secret in %s, where the next Vault finds it", async (_name, start) => {
     const consul = await start();
     try {

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 import { afterAll, describe, expect, test } from "@jest/globals";
-import { missingProgram, unlessMissing } from "../../../test/prerequisite.js";
+import { missingPrograms, unlessMissing } from "../../../test/prerequisite.js";
 
 /** The scripts in the shells that they are for. Needs the build. */
 const directory = mkdtempSync(join(tmpdir(), "steppe-completion-"));
@@ -40,7 +40,7 @@ describe.each(Object.keys(SHELLS))("%s", (shell) => {
       .split("\n")
       .map((line) => line.replace(/[\t:].*/, ""));
 
-  unlessMissing(missingProgram(shell)).test("offers the words of a command, its flags, and files", () => {
+  unlessMissing(missingPrograms(shell)).test("offers the words of a command, its flags, and files", () => {
     expect(offered("steppe", "job", "st")).toEqual(["start", "status", "stop"]);
     expect(offered("steppe", "job", "run", "-det")).toEqual(["-detach"]);
     if (shell !== "bash") expect(offered("steppe", "job", "run", "")).toEqual(["steppe", "web.nomad.hcl"]);
