@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
 import { expect, test } from "@jest/globals";
-import { transformSync } from "esbuild";
+import { stop, transform } from "esbuild";
 
 /** The examples as they are, run as people would. Needs the build. */
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
@@ -33,7 +33,8 @@ test("the README's: both allocations are there when it has waited for them", asy
     'console.log((await cluster.allocations("web")).length);\n$&',
   );
   // Node 20 does not know `await using` yet.
-  const { code: script } = transformSync(counted, { loader: "ts", format: "esm", target: "node20" });
+  const { code: script } = await transform(counted, { loader: "ts", format: "esm", target: "node20" });
+  await stop();
   expect(await run(["--input-type=module", "--eval", script])).toEqual({ code: 0, text: "2\n" });
 });
 
