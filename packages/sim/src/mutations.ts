@@ -52,8 +52,8 @@ export const mutations: readonly Mutation[] = [
   {
     name: "vote not stored: lost on restart",
     file: `${DRIVER}/append-worker.ts`,
-    before: "await this.#options.log.append({ hardState, entries });",
-    after: "await this.#options.log.append({ hardState: { ...hardState, vote: 0 }, entries });",
+    before: "this.#options.log.append({ hardState, entries })",
+    after: "this.#options.log.append({ hardState: { ...hardState, vote: 0 }, entries })",
   },
   {
     name: "term and vote stored only along with entries",
