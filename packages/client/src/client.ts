@@ -17,14 +17,15 @@ import { AllocationSet } from "./allocations/allocation-set.js";
 import { artifactSettings } from "./artifacts/settings.js";
 import { AssignmentWatch } from "./servers/assignment-watch.js";
 import { type ClientConfig, inheritedVariables } from "./config.js";
-import { DisconnectGuard } from "./servers/disconnect-guard.js";
-import { DiskGuard, withDisk } from "./node/disk-guard.js";
-import { DriverWatch } from "./node/driver-watch.js";
+import type { DisconnectGuard } from "./servers/disconnect-guard.js";
+import type { DiskGuard } from "./node/disk-guard.js";
+import { makeGuards } from "./guards.js";
+import type { DriverWatch } from "./node/driver-watch.js";
 import { createDrivers } from "./drivers/index.js";
 import { driversText } from "./drivers/offer.js";
 import { computedClass } from "./fingerprint/computed-class.js";
 import { fingerprintNode, hostVolumes, type NodeDescription } from "./fingerprint/node.js";
-import { diskStatistics, HostStatistics } from "./http/host-statistics.js";
+import { HostStatistics } from "./http/host-statistics.js";
 import type { NodeRequest, NodeResponse, UPGRADED } from "./http/message.js";
 import { NodeApi } from "./http/node-api.js";
 import { UsageSampler } from "./http/usage-sampler.js";
@@ -419,40 +420,6 @@ class NodeAgent implements Client {
     transport.close();
     parts.queries.close();
   }
-}
-
-function makeGuards(options: {
-  config: ClientConfig;
-  allocations: AllocationSet;
-  registration: Registration;
-  allocationsDirectory: string;
-  drivers: RunnerContext["drivers"];
-  node: LiveNode;
-  changeNode: (row: Node) => void;
-  clock: Clock;
-  logger: Logger;
-}): Pick<Parts, "disk" | "contact" | "drivers"> {
-  const { config, allocations, registration, allocationsDirectory, node, changeNode, clock, logger } = options;
-  const { DiskMB } = node.row.NodeResources.Disk;
-  const settings = CLIENT.settle(config);
-  const disk = new DiskGuard({
-    intervalMs: settings.gc_interval,
-    diskThreshold: settings.gc_disk_usage_threshold,
-    inodeThreshold: settings.gc_inode_usage_threshold,
-    measure: () => diskStatistics(allocationsDirectory, "", ""),
-    collectOldest: () => allocations.collectOldest(),
-    onFull: (full) => changeNode(withDisk(node.row, DiskMB, full)),
-    clock,
-    logger,
-  });
-  const contact = new DisconnectGuard({
-    allocations: () => allocations.values(),
-    silentMs: () => registration.lastContactMs,
-    clock,
-    logger,
-  });
-  const drivers = new DriverWatch({ ...options, node: () => node.row, onChange: changeNode });
-  return { disk, contact, drivers };
 }
 
 /** The token that introduces the node: the configuration's, the environment's, or that of a file in `directory`. */

@@ -1,0 +1,48 @@
+import type { Clock } from "@steppe/shared";
+import type { Node } from "@steppe/structs";
+
+import type { RunnerContext } from "./allocations/allocation-runner.js";
+import type { AllocationSet } from "./allocations/allocation-set.js";
+import type { ClientConfig } from "./config.js";
+import { DisconnectGuard } from "./servers/disconnect-guard.js";
+import { DiskGuard, withDisk } from "./node/disk-guard.js";
+import { DriverWatch } from "./node/driver-watch.js";
+import { diskStatistics } from "./http/host-statistics.js";
+import type { Logger } from "./logger.js";
+import type { Registration } from "./servers/registration.js";
+import { CLIENT } from "./settings.js";
+
+/** Makes what a node agent monitors by itself: its disk, its contact with the servers, and its drivers. */
+export function makeGuards(options: {
+  config: ClientConfig;
+  allocations: AllocationSet;
+  registration: Registration;
+  allocationsDirectory: string;
+  drivers: RunnerContext["drivers"];
+  node: { readonly row: Node };
+  changeNode: (row: Node) => void;
+  clock: Clock;
+  logger: Logger;
+}): { disk: DiskGuard; contact: DisconnectGuard; drivers: DriverWatch } {
+  const { config, allocations, registration, allocationsDirectory, node, changeNode, clock, logger } = options;
+  const { DiskMB } = node.row.NodeResources.Disk;
+  const settings = CLIENT.settle(config);
+  const disk = new DiskGuard({
+    intervalMs: settings.gc_interval,
+    diskThreshold: settings.gc_disk_usage_threshold,
+    inodeThreshold: settings.gc_inode_usage_threshold,
+    measure: () => diskStatistics(allocationsDirectory, "", ""),
+    collectOldest: () => allocations.collectOldest(),
+    onFull: (full) => changeNode(withDisk(node.row, DiskMB, full)),
+    clock,
+    logger,
+  });
+  const contact = new DisconnectGuard({
+    allocations: () => allocations.values(),
+    silentMs: () => registration.lastContactMs,
+    clock,
+    logger,
+  });
+  const drivers = new DriverWatch({ ...options, node: () => node.row, onChange: changeNode });
+  return { disk, contact, drivers };
+}
