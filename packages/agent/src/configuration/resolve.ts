@@ -277,6 +277,8 @@ function driverOptions(plugin: unknown): Record<string, string> {
   for (const entry of blocks(plugin)) {
     for (const [driver, body] of Object.entries(entry)) {
       for (const config of blocks(body).flatMap((part) => blocks(part["config"]))) {
+        // As in Nomad, configuring raw_exec does not switch it on: its tasks have the agent's rights.
+        if (driver === "raw_exec" && config["enabled"] === undefined) continue;
         options[`driver.${driver}.enable`] =
           config["enabled"] === false || config["enabled"] === "false" ? "false" : "true";
       }

@@ -266,3 +266,8 @@ test("what a reload does not put into force is named", () => {
     ...["acl.replication_token", "tls.http", "server.server_join.retry_join", "audit.enabled"],
   ]);
 });
+
+test("a block that configures raw_exec without `enabled` leaves it off", () => {
+  const file = { data_dir: "/data", client: { enabled: true }, plugin: [{ raw_exec: [{ config: [{}] }] }] };
+  expect(resolveConfiguration(file, { dev: false }).client?.options).toEqual({});
+});
