@@ -13,7 +13,12 @@ import { summarize } from "./test/summary.mjs";
 import { listTestFiles, tierOf, TIERS } from "./test/tiers.mjs";
 
 // With a larger young generation, less of what a test file allocates is copied to the old one.
-const NODE_FLAGS = ["--experimental-vm-modules", "--no-warnings", "--min-semi-space-size=64", "--max-semi-space-size=64"];
+const NODE_FLAGS = [
+  "--experimental-vm-modules",
+  "--no-warnings",
+  "--min-semi-space-size=64",
+  "--max-semi-space-size=64",
+];
 const JEST = [...NODE_FLAGS, join(root, "node_modules/jest/bin/jest.js")];
 
 const [tierList, ...jestArguments] = process.argv.slice(2);

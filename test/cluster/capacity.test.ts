@@ -33,7 +33,10 @@ async function compete(server: string, version: number): Promise<string[]> {
   const violations: string[] = [];
   await until(async () => {
     const pending = await cluster.json<unknown[]>(server, "/v1/evaluations?status=pending");
-    const allocs = await cluster.json<(Allocation & { JobVersion: number })[]>(server, "/v1/allocations?resources=true");
+    const allocs = await cluster.json<(Allocation & { JobVersion: number })[]>(
+      server,
+      "/v1/allocations?resources=true",
+    );
     violations.push(...overcommitments(nodes, allocs));
     const placed = allocs.filter((alloc) => alloc.DesiredStatus === "run" && alloc.JobVersion === version);
     return pending.length === 0 && placed.length >= nodes.length;

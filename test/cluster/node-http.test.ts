@@ -218,7 +218,8 @@ describe.each(["its node", "the other node", "a server"])("asked of %s", (where)
   test("a command in a terminal, which changes its size", async () => {
     const session = await exec(
       agent(),
-      ["/bin/sh", "-c", "trap 'stty size; exit 7' WINCH; tty; while :; do sleep 0.1; done"],
+      // Rows and columns are set one after the other, with a signal for each.
+      ["/bin/sh", "-c", "trap 'stty size | grep 111 && exit 7' WINCH; tty; while :; do sleep 0.1; done"],
       true,
     );
     await until(() => Promise.resolve(session.output().includes("/dev/pts/")), "a terminal");
