@@ -6,9 +6,8 @@ import { root } from "../prepare.mjs";
 /** How test/prerequisite.ts gives the reason of a skip in the name of a test or a group of tests. */
 const REASON = / \[skipped: (.*)\]/s;
 
-/** Reads what runs have recorded: `tests` by file and name, and the `seconds` of each file. */
-export const readResults = (file) =>
-  existsSync(file) ? JSON.parse(readFileSync(file, "utf8")) : { tests: {}, seconds: {} };
+/** Reads what runs have recorded: for each file its `seconds`, and the outcomes of its `tests` by name. */
+export const readResults = (file) => (existsSync(file) ? JSON.parse(readFileSync(file, "utf8")) : {});
 
 /**
  * Records the result of every test in the file that STEPPE_TEST_RESULTS names. A run adds to what the file has, so a test
@@ -26,13 +25,14 @@ export default class SummaryReporter {
     if (resultsFile === undefined) return;
     const results = readResults(resultsFile);
     for (const result of testResults) {
-      const file = relative(root, result.testFilePath);
-      results.seconds[file] ??= result.perfStats.runtime / 1000;
-      for (const [name, outcome] of this.#listOutcomes(result)) {
-        const earlier = results.tests[`${file}: ${name}`]?.status;
-        if (earlier === "failed" || (earlier === "passed" && outcome.status === "skipped")) continue;
-        results.tests[`${file}: ${name}`] = outcome;
-      }
+      const file = (results[relative(root, result.testFilePath)] ??= {
+        seconds: result.perfStats.runtime / 1000,
+        tests: {},
+      });
+      // This run reports again what is still skipped. A skipped `test.each` has other names once it has its rows.
+      file.tests = Object.fromEntries(Object.entries(file.tests).filter(([, { status }]) => status !== "skipped"));
+      for (const [name, outcome] of this.#listOutcomes(result))
+        if (!Object.hasOwn(file.tests, name) || outcome.status === "failed") file.tests[name] = outcome;
     }
     writeFileSync(resultsFile, JSON.stringify(results));
   }

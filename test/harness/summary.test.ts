@@ -4,25 +4,27 @@ import { summarize } from "../../scripts/test/summary.mjs";
 import { tierOf } from "../../scripts/test/tiers.mjs";
 
 const results = {
-  seconds: {},
-  tests: {
-    "a.test.ts: runs": { status: "passed" },
-    "a.test.ts: mounts": { status: "skipped", reason: "needs root" },
-    "a.test.ts: replays": { status: "skipped", reason: "../shared, the recordings, is not beside the repository" },
+  "a.test.ts": {
+    seconds: 1,
+    tests: {
+      runs: { status: "passed" },
+      mounts: { status: "skipped", reason: "needs root" },
+      replays: { status: "skipped", reason: "../shared, the recordings, is not beside the repository" },
+    },
   },
 };
 
 test("on a user's machine a skip passes, and is listed by name with its reason", () => {
   const { text, ok } = summarize(results, { skipsFail: false });
   expect(ok).toBe(true);
-  expect(text).toContain("Skipped (needs root):\n  a.test.ts: mounts\n");
+  expect(text).toContain("Skipped (needs root):\n  a.test.ts\n    mounts\n");
   expect(text).toMatch(/\n1 passed, 0 failed, 2 skipped$/);
 });
 
 test("in CI a missing prerequisite fails, unless it is ../shared", () => {
   const { text, ok } = summarize(results, { skipsFail: true });
   expect(ok).toBe(false);
-  expect(text).toMatch(/Failed:\n {2}a.test.ts: mounts .*needs root/);
+  expect(text).toMatch(/Failed:\n {2}a.test.ts\n {4}mounts .*needs root/);
   expect(text).toMatch(/\n1 passed, 1 failed, 1 skipped$/);
 });
 

@@ -12,6 +12,9 @@ import {
   resolveConfiguration,
   validateConfiguration,
 } from "../../src/configuration/index.js";
+import { usePrivateAddress } from "../private-address.js";
+
+usePrivateAddress();
 
 const directory = mkdtempSync(join(tmpdir(), "steppe-configuration-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
@@ -268,6 +271,10 @@ test("what a reload does not put into force is named", () => {
 });
 
 test("a block that configures raw_exec without `enabled` leaves it off", () => {
-  const file = { data_dir: "/data", client: { enabled: true }, plugin: [{ raw_exec: [{ config: [{}] }] }] };
+  const file = {
+    data_dir: "/data",
+    client: { enabled: true, servers: ["a"] },
+    plugin: [{ raw_exec: [{ config: [{}] }] }],
+  };
   expect(resolveConfiguration(file, { dev: false }).client?.options).toEqual({});
 });

@@ -3,6 +3,9 @@ import type { Setting } from "@steppe/structs/setting";
 
 import { configurationWarnings, resolveConfiguration, SETTINGS } from "../../src/configuration/index.js";
 import { describeConfiguration } from "../../src/description.js";
+import { usePrivateAddress } from "../private-address.js";
+
+usePrivateAddress();
 
 function* settings(block: Setting, path: readonly string[] = []): Iterable<{ name: string; row: Setting }> {
   const { properties, patternProperties = {} } = block as Record<string, Record<string, Setting> | undefined>;

@@ -100,7 +100,12 @@ test("a new node comes in by a certificate for agents of its region; a person's 
   const config: ServerConfig = { ...server.context.config, introduction };
   const node = decode(NodeSchema, { ID: NODE, Name: "n1", NodePool: "default" });
   const comesIn = (names: string[]) =>
-    checkIntroduction({ ...server.context, config }, node, { IntroductionToken: "", Identity: "" }, names).then(
+    checkIntroduction(
+      { ...server.context, config },
+      { node, before: undefined },
+      { IntroductionToken: "", Identity: "" },
+      names,
+    ).then(
       () => true,
       () => false,
     );
