@@ -178,9 +178,14 @@ upgradeTest("a cluster with ACLs goes on while it is upgraded, with the nodes th
     await cluster.waitForNodes("one", 1);
   };
   try {
-    for (const name of [...SERVERS, "node"]) cluster.start(name, { program: released });
+    for (const name of SERVERS) cluster.start(name, { program: released });
     await cluster.waitForLeader("global");
     cluster.token = root = await management("/v1/acl/bootstrap", {});
+    const introduce = () =>
+      cluster.json<{ JWT: string }>("one", "/v1/acl/identity/client-introduction-token", { method: "PUT", body: {} });
+    // b0c3332 let nodes join without an introduction.
+    const env = released === programs.get("b0c3332") ? {} : { NOMAD_CLIENT_INTRO_TOKEN: (await until(introduce)).JWT };
+    cluster.start("node", { program: released, env });
     const Rules = 'namespace "default" { policy = "write" }';
     await cluster.request("one", "/v1/acl/policy/team", { method: "PUT", body: { Name: "team", Rules } });
     team = await management("/v1/acl/token", { Name: "team", Type: "client", Policies: ["team"] });

@@ -259,7 +259,7 @@ const TASKS: Readonly<Record<string, readonly [number, () => Promise<void>]>> = 
   ],
 };
 
-describeWithBrowser.each([1280, 390])("in a window of %d pixels", (width) => {
+function testInWindow(width: number): void {
   let complaints: string[];
 
   beforeAll(async () => {
@@ -298,4 +298,6 @@ describeWithBrowser.each([1280, 390])("in a window of %d pixels", (width) => {
     expect(await page.evaluate("document.documentElement.scrollWidth")).toBe(width);
     expect([...(await findAxeFaults(page)), ...complaints]).toEqual([]);
   });
-});
+}
+
+for (const width of [1280, 390]) describeWithBrowser(`in a window of ${width} pixels`, () => testInWindow(width));

@@ -36,6 +36,9 @@ export class FakeRaft implements Raft {
   waitApplied(): Promise<void> {
     return Promise.resolve();
   }
+  diskStalled(): boolean {
+    return false;
+  }
   hasLease(): boolean {
     return this.lease;
   }

@@ -1,4 +1,5 @@
 import { readFile, rename, symlink, writeFile } from "node:fs/promises";
+import type * as http from "node:http";
 import * as path from "node:path";
 
 import { afterAll, afterEach, describe, expect, test } from "@jest/globals";
