@@ -467,6 +467,11 @@ async function quotasAndVolumes(t: Transcript): Promise<void> {
     'name = "default-quota"\nlimit {\n  region_limit {\n    storage {\n      disk = 1\n    }\n  }\n}\n',
   );
   await t.do("quota apply spec.hcl");
+  writeFileSync(
+    "spec.hcl",
+    'name = "default-quota"\nlimit {\n  region = "global"\n  region_limit {\n    storage {\n      host_volumes = 1\n    }\n  }\n}\n',
+  );
+  await t.do("quota apply spec.hcl");
   await t.do("quota delete default-quota");
   await t.do("volume status");
   writeFileSync("volume.hcl", 'name = "data"\ntype = "host"\nplugin_id = "mkdir"\n');

@@ -2,7 +2,7 @@
 // test/specification/fields-are-read.test.ts fails for a field that no code reads and that has no row here.
 import { DEFAULT_UPDATE } from "./defaults.js";
 import type { WorkloadIdentity } from "./identity.js";
-import type { Job } from "./job.js";
+import type { Job, JobInput } from "./job.js";
 import type { NetworkResource } from "./network.js";
 import type { UpdateStrategy } from "./policies.js";
 import type { Resources } from "./resources.js";
@@ -157,6 +157,12 @@ export function fieldWarnings(job: Job): string[] {
     }
   }
   return [...warnings];
+}
+
+/** The same for the job's own `reschedule` block, which is only a default for the groups and not in the canonical job. */
+export function inputWarnings({ Type, Reschedule }: Pick<JobInput, "Type" | "Reschedule">): string[] {
+  const isIgnored = Reschedule && (Type === JobType.system || Type === JobType.sysbatch);
+  return isIgnored ? [`reschedule of the job has no effect: ${EVERY_NODE}`] : [];
 }
 
 function nameOf({ group, task }: Place): string {

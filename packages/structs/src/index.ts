@@ -65,4 +65,4 @@ export { type JobVerdict, validateJob } from "./validate.js";
 export { formatErrors, formatWarnings } from "./validate-text.js";
 export { DESCRIPTION_CHARACTERS_MAX } from "./fields.js";
 export { isReservedName, makeRecord, nameIndex } from "./names.js";
-export { FIELDS_WITHOUT_EFFECT } from "./field-warnings.js";
+export { FIELDS_WITHOUT_EFFECT, inputWarnings } from "./field-warnings.js";

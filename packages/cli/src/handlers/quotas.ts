@@ -36,13 +36,16 @@ export async function applyQuota(invocation: Invocation): Promise<number> {
   const body = await readSpecification(invocation, path, QUOTA_FIELDS, fileFormat(invocation));
   const name = body["Name"];
   if (typeof name !== "string" || name === "") throw errors.file({ path, reason: "it has no name" });
-  await warnOfUnknownRegions(invocation, body["Limits"]);
+  const limits = Array.isArray(body["Limits"]) ? (body["Limits"] as Partial<Limit>[]) : [];
+  await warnOfUnknownRegions(invocation, limits);
+  if (limits.some(({ RegionLimit }) => RegionLimit?.Storage?.HostVolumesMB))
+    invocation.note("Warning: storage.host_volumes has no effect: the size of host volumes is not limited.");
   return applyResource(invocation, "quota", body, name);
 }
 
 /** A region may join later; until then a limit of it holds nowhere, which a misspelt name would never tell. */
-async function warnOfUnknownRegions(invocation: Invocation, limits: unknown): Promise<void> {
-  const named = (Array.isArray(limits) ? (limits as Partial<Limit>[]) : []).flatMap(({ Region }) => Region || []);
+async function warnOfUnknownRegions(invocation: Invocation, limits: readonly Partial<Limit>[]): Promise<void> {
+  const named = limits.flatMap(({ Region }) => Region || []);
   const regions = named.length === 0 ? [] : await invocation.api.get<string[]>("/v1/regions");
   for (const region of named.filter((one) => !regions.includes(one)))
     invocation.note(

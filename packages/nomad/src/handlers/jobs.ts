@@ -9,6 +9,7 @@ import {
   EvalTrigger,
   formatErrors,
   formatWarnings,
+  inputWarnings,
   isParameterized,
   isPeriodic,
   type Job,
@@ -66,7 +67,7 @@ export const jobHandlers = {
       DriverConfigValidated: true,
       ValidationErrors: wrong.length > 0 ? wrong : null,
       Error: formatErrors(wrong),
-      Warnings: formatWarnings([...warnings, ...clusterWarnings(context.state, job)]),
+      Warnings: formatWarnings([...warnings, ...inputWarnings(input), ...clusterWarnings(context.state, job)]),
     };
     return { data };
   },

@@ -7,6 +7,7 @@ import {
   findGroup,
   formatErrors,
   formatWarnings,
+  inputWarnings,
   type Job,
   JOB_MAX_PRIORITY,
   type JobInput,
@@ -116,7 +117,7 @@ export function admit(
   requireHostVolumes(request, job);
   const waits = checkDependencies(state, request, job);
   if (state.get("schedulerConfig", SCHEDULER_CONFIG_KEY)?.RejectJobRegistration) throw errors.registrationRejected();
-  return { job, warnings: [...verdict.warnings, ...clusterWarnings(state, job), ...waits] };
+  return { job, warnings: [...verdict.warnings, ...inputWarnings(input), ...clusterWarnings(state, job), ...waits] };
 }
 
 /** What a client may not decide, though the job that it read and sends back has it. */
