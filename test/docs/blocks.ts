@@ -28,8 +28,19 @@ export const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 export const PAGES = {
   /** test/cluster/manual-examples.test.ts and tutorial.test.ts, against a cluster in the test's process. */
   inProcess: [
-    ...["tutorial", "using-the-api", "task-environment", "job-variables", "deployments", "batch-jobs"],
-    ...["jobs", "why", "nodes", "monitoring", "policies", "consul", "nomad"],
+    "tutorial",
+    "using-the-api",
+    "task-environment",
+    "job-variables",
+    "deployments",
+    "batch-jobs",
+    "jobs",
+    "why",
+    "nodes",
+    "monitoring",
+    "policies",
+    "consul",
+    "nomad",
   ].map((name) => `docs/${name}.md`),
   /** test/manual/laptop.test.ts, on the default ports of a private network. */
   laptop: ["README.md", "docs/service-discovery.md", "docs/controller.md"],

@@ -36,7 +36,9 @@ const SCHEDULER = block(
 export const SERVER_SETTINGS = block({
   enabled: toggle(undefined, "Run a server", { otherwise: "`true` with `-dev`" }),
   bootstrap_expect: integer(0, "Servers that must be present before the first election", {
-    ...{ minimum: 0, maximum: 15, otherwise: "1 with `-dev`" },
+    minimum: 0,
+    maximum: 15,
+    otherwise: "1 with `-dev`",
   }),
   server_join: block(joins()),
   ...joins(),

@@ -55,8 +55,16 @@ export async function startNodeConsulApi(
   await mkdir(registrations, { recursive: true });
   const api = new NodeConsulApi({
     ...consulApi,
-    ...{ region, nodeName: name, address: splitAddress(advertise.http).host, mainPort: bind.http.port },
-    ...{ directory: registrations, listener, audit, clock, random, logger },
+    region,
+    nodeName: name,
+    address: splitAddress(advertise.http).host,
+    mainPort: bind.http.port,
+    directory: registrations,
+    listener,
+    audit,
+    clock,
+    random,
+    logger,
     node: () => ({ id: client.nodeId, secret: client.secretId }),
     forward: (request) => forward(withChanges(request, { path: CONSUL_AGENT_PREFIX + request.path })),
     context: { config: { version: version() }, agent: { reload, leave }, metrics },

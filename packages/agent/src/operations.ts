@@ -97,7 +97,11 @@ export function makeReconciler(
 ): ServerReconciler {
   const { region } = configuration;
   return new ServerReconciler({
-    ...{ raft, membership, region, clock, logger },
+    raft,
+    membership,
+    region,
+    clock,
+    logger,
     state: { get: (table, key) => context().state.get(table, key) },
     initialize: async () => {
       const { cluster } = membership.self();

@@ -17,7 +17,13 @@ export function sideApiOptions(
 ): SideApiOptions {
   const below = (request: ApiRequest): ApiRequest => withChanges(request, { path: prefix + request.path });
   return {
-    ...{ context, access, leaderWaitMs, host, port, listener, audit },
+    context,
+    access,
+    leaderWaitMs,
+    host,
+    port,
+    listener,
+    audit,
     callLeader: (request) => callLeader(below(request)),
     forwardToRegion: (request, region) => forwardToRegion(below(request), region),
   };

@@ -52,7 +52,11 @@ export function makeContext(options: ContextParts): { context: NomadContext; loo
   const { configuration, logger, clock, random } = parts;
   const { server } = configuration.settings;
   const signing = {
-    ...{ view: state, keyring: options.keyring, clock, random, region: configuration.region },
+    view: state,
+    keyring: options.keyring,
+    clock,
+    random,
+    region: configuration.region,
     issuer: server.oidc_issuer,
     lifetimeMaxMs: server.root_key_rotation_threshold,
   };

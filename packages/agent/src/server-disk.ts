@@ -41,7 +41,11 @@ export async function openDisk({ directory, logger, configuration }: AgentParts)
   };
   try {
     await recoverFromPeersFile({
-      ...{ directory: directory.subdirectory("raft"), id: directory.nodeId, log, stateMachine: state, logger },
+      directory: directory.subdirectory("raft"),
+      id: directory.nodeId,
+      log,
+      stateMachine: state,
+      logger,
       syncState: () => rows.sync(),
     });
   } catch (error) {

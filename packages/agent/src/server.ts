@@ -201,7 +201,16 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
   const forwardToRegion = (request: ApiRequest, region: string) => forwarder.forward(request, region);
   const regions = regionCalls(forwarder, () => regionsOf(membership));
   const { context, loops } = makeContext({
-    ...{ parts, settings, state: disk.state, raft, membership, metrics, operations, nodeAgents, regions, client },
+    parts,
+    settings,
+    state: disk.state,
+    raft,
+    membership,
+    metrics,
+    operations,
+    nodeAgents,
+    regions,
+    client,
     keyring: new Keyring(disk.state, disk.keys),
     askRegion: forwardToRegion,
   });

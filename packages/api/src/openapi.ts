@@ -91,7 +91,11 @@ const text = (description: string) => ({
 });
 
 const query = (name: string, description: string, schema: JsonObject = { type: "string" }) => ({
-  ...{ name, in: "query", required: false, description, schema },
+  name,
+  in: "query",
+  required: false,
+  description,
+  schema,
 });
 
 const FLAG = { type: "string", enum: ["", "true", "false"] };

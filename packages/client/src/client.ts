@@ -342,7 +342,11 @@ class NodeAgent implements Client {
       allocations.repeat();
     });
     const watch = new AssignmentWatch({
-      ...{ pool, nodeId: identity.nodeId, clock, random, logger },
+      pool,
+      nodeId: identity.nodeId,
+      clock,
+      random,
+      logger,
       onAssignments: (assignments) => allocations.reconcile(assignments),
       onUnknownNode: () => registration.renew(),
     });
@@ -365,7 +369,9 @@ class NodeAgent implements Client {
     const pool = new ServerPool({ transport, queries, configured, secretId, agentHeaders, logger });
     const common = { pool, nodeId, clock, random, logger };
     return {
-      ...{ transport, queries, pool },
+      transport,
+      queries,
+      pool,
       registration: new Registration({ ...common, node: () => node.row, proof }),
       queue: new UpdateQueue(common),
       services: new ServiceRegistrar(common),

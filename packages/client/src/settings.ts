@@ -85,7 +85,8 @@ export const CLIENT = block({
   meta: textMap("Metadata that jobs can select"),
   options: textMap('Driver options, such as `"driver.allowlist"`'),
   network_interface: text("", "The network interface for tasks", {
-    ...{ otherwise: "the default route's", addresses: true },
+    otherwise: "the default route's",
+    addresses: true,
   }),
   network_speed: integer(undefined, "Network speed in MBit/s", { otherwise: "detected" }),
   cpu_total_compute: integer(0, "MHz of all cores", { minimum: 0, otherwise: "detected" }),

@@ -79,7 +79,10 @@ export class AgentSide {
     this.#options = options;
     this.#file = new RegistrationFile(join(settings.directory, "registrations.json"), logger);
     this.agent = new LocalAgent({
-      ...{ node, runner: new CheckRunner({ clock, random, aliasStatus }), file: this.#file, clock },
+      node,
+      runner: new CheckRunner({ clock, random, aliasStatus }),
+      file: this.#file,
+      clock,
       checkUpdateIntervalMs: settings.checkUpdateIntervalMs ?? CHECK_UPDATE_INTERVAL_MS,
       onChange: () => this.#antiEntropy.changed(),
     });
@@ -96,7 +99,9 @@ export class AgentSide {
     const { host, port, listener = {} } = settings;
     await this.agent.load();
     const http = createHttpServer({
-      ...{ ...listener, pipeline: requests, logger },
+      ...listener,
+      pipeline: requests,
+      logger,
       mounts: { "/ui": this.#showWebInterface },
     });
     await listen(http, host, port);

@@ -186,8 +186,12 @@ export class AgentCache {
     this.#entries.get(key)?.stop.abort();
     if (this.#entries.size >= ENTRIES_MAX) this.#dropOldest();
     const entry: Entry = {
-      ...{ response, fetchedAtMs: now, usedAtMs: now, disconnected: false },
-      ...{ waiters: new Waiters(clock), stop: new AbortController() },
+      response,
+      fetchedAtMs: now,
+      usedAtMs: now,
+      disconnected: false,
+      waiters: new Waiters(clock),
+      stop: new AbortController(),
     };
     this.#entries.set(key, entry);
     return entry;

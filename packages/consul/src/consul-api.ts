@@ -59,7 +59,12 @@ export class ConsulApi {
     this.#tokens = new ServerTokens(context.state, options.defaultToken);
     this.#jobServices = new JobServices(context);
     this.#side = new AgentSide({
-      ...{ settings: options, region: context.config.region, node: () => this.#node(), clock, random, logger },
+      settings: options,
+      region: context.config.region,
+      node: () => this.#node(),
+      clock,
+      random,
+      logger,
       aliasStatus: (alias) => this.#aliasStatus(alias),
       askCatalog: (method, path, body) => this.#ask(method, path, body),
     });
@@ -67,7 +72,10 @@ export class ConsulApi {
     const dialect = consulDialect(context.acl.enabled);
     this.#access = new ConsulAccess({
       access: options.access,
-      ...{ state: context.state, region: context.config.region, nodeName: options.nodeName, tokens: this.#tokens },
+      state: context.state,
+      region: context.config.region,
+      nodeName: options.nodeName,
+      tokens: this.#tokens,
     });
     this.pipeline = new Pipeline({
       context,
@@ -88,7 +96,10 @@ export class ConsulApi {
       ...(options.leaderWaitMs === undefined ? {} : { leaderWaitMs: options.leaderWaitMs }),
     });
     this.#cache = new AgentCache({
-      ...{ pipeline: this.pipeline, dialect, clock, random },
+      pipeline: this.pipeline,
+      dialect,
+      clock,
+      random,
       contact: (region) =>
         (region || context.config.region) === context.config.region ? staleMeta(context.raft) : undefined,
     });

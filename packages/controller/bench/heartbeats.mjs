@@ -128,7 +128,8 @@ try {
   children.push(bare);
   const [{ port: barePort }] = await once(bare, "message");
   const bodies = fleet.map(({ id, token, containers }) => ({
-    ...{ path: `/host/${id}/updatestatus`, token },
+    path: `/host/${id}/updatestatus`,
+    token,
     body: { ...status, containerStatus: containers },
   }));
   await ask({ action: "connect", server: "steppe", port: basePort + 3, hosts: bodies });

@@ -55,8 +55,11 @@ export class ControllerApi {
       ...(options.leaderWaitMs === undefined ? {} : { leaderWaitMs: options.leaderWaitMs }),
     });
     this.front = new ControllerFront({
-      ...{ pipeline: this.pipeline, clock: context.clock, version: context.config.version },
-      ...{ bodyTimeoutMs: settings.bodyTimeoutMs, requestsMax: settings.requestsMax },
+      pipeline: this.pipeline,
+      clock: context.clock,
+      version: context.config.version,
+      bodyTimeoutMs: settings.bodyTimeoutMs,
+      requestsMax: settings.requestsMax,
     });
   }
 

@@ -24,10 +24,18 @@ const SUCCESSES: Partial<Record<keyof ControllerEndpoints, { readonly status: st
 const ERROR_FIELDS = ["ErrorId", "ErrorDescription", "ErrorDetail"] as const;
 
 const text = (name: string, description: string): Json => ({
-  ...{ name, in: "query", required: false, description, schema: { type: "string" } },
+  name,
+  in: "query",
+  required: false,
+  description,
+  schema: { type: "string" },
 });
 const number = (name: string, description: string): Json => ({
-  ...{ name, in: "query", required: false, description, schema: { type: "integer", minimum: 0 } },
+  name,
+  in: "query",
+  required: false,
+  description,
+  schema: { type: "integer", minimum: 0 },
 });
 
 /** What lists understand in their query. */
@@ -69,7 +77,8 @@ export function controllerOpenApi(version: string): Json {
     for (const kind of query) for (const parameter of QUERIES[kind]) operation.parameters.push(parameter);
   }
   document.components.schemas["Error"] = {
-    ...{ type: "object", required: ERROR_FIELDS },
+    type: "object",
+    required: ERROR_FIELDS,
     properties: Object.fromEntries(ERROR_FIELDS.map((field) => [field, { type: "string" }])),
   };
   return { ...document, servers: [{ url: "/" }, { url: EDGE_PREFIX }] };

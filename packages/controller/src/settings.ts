@@ -12,7 +12,8 @@ export const CONTROLLER_API = block({
   missed_heartbeats: integer(3, "Missed reports until a host has failed", { minimum: 1, maximum: 1000 }),
   silence_timeout: duration("3m", "Silence until a host is removed"),
   missing_reports: integer(2, "Reports without a container until it counts as finished", {
-    ...{ minimum: 1, maximum: 10 },
+    minimum: 1,
+    maximum: 10,
   }),
   launch_timeout: duration("5m", "Time limit for a launch to appear in its host's report"),
   host_lifetime: duration("12h", "The longest lifetime of a host that expires"),

@@ -28,9 +28,7 @@ export function lastFailure(allocations: readonly Allocation[]): TaskFailure | u
 const isOutOfMemory = (event: TaskEvent): boolean => event.Details?.["oom_killed"] === "true";
 
 /** What comes before an end that somebody has asked for. */
-const ASKED: ReadonlySet<string> = new Set([
-  ...["Killing", "Restart Signaled", "Signaling", "Waiting for shutdown delay"],
-]);
+const ASKED: ReadonlySet<string> = new Set(["Killing", "Restart Signaled", "Signaling", "Waiting for shutdown delay"]);
 
 /** The last time that the task failed, as far as its events are kept. */
 export function failureIn({ Events }: TaskState): TaskEvent | undefined {

@@ -83,7 +83,10 @@ function redirected(probe: HttpProbe, { statusCode = 0, headers }: http.Incoming
   );
   const again = statusCode >= 307 || method === "HEAD";
   return {
-    ...{ ...probe, url: next.href, headers: Object.fromEntries(kept), redirectsMax: redirectsMax - 1 },
+    ...probe,
+    url: next.href,
+    headers: Object.fromEntries(kept),
+    redirectsMax: redirectsMax - 1,
     ...(again ? {} : { method: "GET", body: "" }),
   };
 }

@@ -131,28 +131,35 @@ const IDENTITY = {
 const PORT = own("Label", "Value", "To", "HostNetwork", "IgnoreCollision");
 const NETWORK = {
   ...own("Device", "CIDR", "IP", "Hostname", "MBits"),
-  ...{ DNS: own("Servers", "Searches", "Options"), ReservedPorts: PORT, DynamicPorts: PORT },
-  ...{ ...rule("network", "Mode"), CNI: rule("network", "Args") },
+  DNS: own("Servers", "Searches", "Options"),
+  ReservedPorts: PORT,
+  DynamicPorts: PORT,
+  ...rule("network", "Mode"),
+  CNI: rule("network", "Args"),
 };
 const RESOURCES = {
   ...own("CPU", "Cores", "MemoryMB", "MemoryMaxMB", "DiskMB", "IOPS", "SecretsMB"),
-  ...{ NUMA: own("Affinity", "Devices"), Networks: NETWORK },
+  NUMA: own("Affinity", "Devices"),
+  Networks: NETWORK,
   Devices: { ...own("Name", "Count"), Constraints: CONSTRAINT, Affinities: AFFINITY },
 };
 
 const ARTIFACT = {
   ...own("GetterOptions", "GetterHeaders", "GetterMode", "GetterInsecure", "Chown"),
-  ...{ ...rule("source", "GetterSource"), ...rule("path", "RelativeDest") },
+  ...rule("source", "GetterSource"),
+  ...rule("path", "RelativeDest"),
 };
 const TEMPLATE = {
   ...own("ChangeMode", "ChangeSignal", "Splay", "Perms", "Uid", "Gid", "LeftDelim", "RightDelim", "Envvars"),
   ...own("VaultGrace", "Once", "ErrMissingKey"),
-  ...{ Wait: own("Min", "Max"), ChangeScript: own("Command", "Args", "Timeout", "FailOnError") },
+  Wait: own("Min", "Max"),
+  ChangeScript: own("Command", "Args", "Timeout", "FailOnError"),
   ...rule("path", "SourcePath", "DestPath", "EmbeddedTmpl"),
 };
 const VOLUME = {
   ...own("Name", "Sticky", "AccessMode", "AttachmentMode", "PerAlloc"),
-  ...{ MountOptions: own("FSType", "MountFlags"), ...rule("hostVolume", "Type", "Source", "ReadOnly") },
+  MountOptions: own("FSType", "MountFlags"),
+  ...rule("hostVolume", "Type", "Source", "ReadOnly"),
 };
 const VOLUME_MOUNT = {
   ...own("Destination", "PropagationMode", "SELinuxLabel"),
@@ -162,22 +169,39 @@ const CHECK = {
   ...own("Name", "Type", "Command", "Args", "Path", "Protocol", "PortLabel", "Expose", "AddressMode", "Interval"),
   ...own("Timeout", "InitialStatus", "TLSServerName", "TLSSkipVerify", "Method", "Header", "GRPCService"),
   ...own("GRPCUseTLS", "TaskName", "SuccessBeforePassing", "FailuresBeforeCritical", "FailuresBeforeWarning"),
-  ...{ ...own("Body", "OnUpdate", "Notes"), CheckRestart: CHECK_RESTART },
+  ...own("Body", "OnUpdate", "Notes"),
+  CheckRestart: CHECK_RESTART,
 };
 const SERVICE = {
   ...own("Name", "TaskName", "PortLabel", "AddressMode", "Address", "EnableTagOverride", "Tags", "CanaryTags"),
   ...own("Meta", "CanaryMeta", "TaggedAddresses", "Namespace", "OnUpdate", "Provider", "Cluster", "Kind"),
-  ...{ Weights: own("Passing", "Warning"), Identity: IDENTITY, CheckRestart: CHECK_RESTART, Checks: CHECK },
+  Weights: own("Passing", "Warning"),
+  Identity: IDENTITY,
+  CheckRestart: CHECK_RESTART,
+  Checks: CHECK,
   Connect: { ...own("Native"), ...rule("refused", "SidecarService", "SidecarTask", "Gateway") },
 };
 const TASK = {
   ...own("Name", "Env", "Meta", "KillTimeout", "Leader", "ShutdownDelay", "KillSignal", "Kind"),
-  ...{ Services: SERVICE, Consul: CONSUL, Constraints: CONSTRAINT, Affinities: AFFINITY, RestartPolicy: RESTART },
-  ...{ LogConfig: LOGS, ScalingPolicies: SCALING, Lifecycle: own("Hook", "Sidecar"), Resources: RESOURCES },
-  ...{ Actions: own("Name", "Command", "Args"), Schedule: { Cron: own("Start", "End", "Timezone") } },
-  ...{ ...rule("driver", "Driver"), ...rule("user", "User"), DispatchPayload: rule("path", "File") },
-  ...{ Artifacts: ARTIFACT, Templates: TEMPLATE },
-  ...{ VolumeMounts: VOLUME_MOUNT, Identity: IDENTITY, Identities: IDENTITY },
+  Services: SERVICE,
+  Consul: CONSUL,
+  Constraints: CONSTRAINT,
+  Affinities: AFFINITY,
+  RestartPolicy: RESTART,
+  LogConfig: LOGS,
+  ScalingPolicies: SCALING,
+  Lifecycle: own("Hook", "Sidecar"),
+  Resources: RESOURCES,
+  Actions: own("Name", "Command", "Args"),
+  Schedule: { Cron: own("Start", "End", "Timezone") },
+  ...rule("driver", "Driver"),
+  ...rule("user", "User"),
+  DispatchPayload: rule("path", "File"),
+  Artifacts: ARTIFACT,
+  Templates: TEMPLATE,
+  VolumeMounts: VOLUME_MOUNT,
+  Identity: IDENTITY,
+  Identities: IDENTITY,
   Secrets: { ...own("Name", "Path", "Config"), ...rule("secretProvider", "Provider", "Env") },
   Vault: {
     ...own("Role", "Policies", "Namespace", "Cluster", "Env", "DisableFile", "ChangeMode", "ChangeSignal"),
@@ -194,14 +218,14 @@ export const JOB_FIELD_RULES: FieldRules<Job> = {
   ...own("Dispatched", "DispatchIdempotencyToken", "Payload", "Meta", "ConsulNamespace", "VaultNamespace"),
   ...own("NomadTokenID", "Status", "StatusDescription", "Stable", "Version", "SubmitTime", "CreateIndex"),
   ...own("ModifyIndex", "JobModifyIndex"),
-  ...{
-    ...rule("pool", "NodePool"),
-    Constraints: CONSTRAINT,
-    Affinities: AFFINITY,
-    Spreads: SPREAD,
-    DependsOn: DEPENDENCY,
-  },
-  ...{ Update: UPDATE, Migrate: MIGRATE, Reschedule: RESCHEDULE },
+  ...rule("pool", "NodePool"),
+  Constraints: CONSTRAINT,
+  Affinities: AFFINITY,
+  Spreads: SPREAD,
+  DependsOn: DEPENDENCY,
+  Update: UPDATE,
+  Migrate: MIGRATE,
+  Reschedule: RESCHEDULE,
   Multiregion: {
     Strategy: own("MaxParallel", "OnFailure"),
     Regions: { ...own("Name", "Count", "Datacenters", "Meta"), ...rule("pool", "NodePool") },
@@ -214,21 +238,35 @@ export const JOB_FIELD_RULES: FieldRules<Job> = {
   TaskGroups: {
     ...own("Name", "Count", "Meta", "ShutdownDelay", "MaxRunDuration", "StopAfterClientDisconnect"),
     ...own("MaxClientDisconnect", "PreventRescheduleOnLost"),
-    ...{ Update: UPDATE, Migrate: MIGRATE, ReschedulePolicy: RESCHEDULE, RestartPolicy: RESTART, Scaling: SCALING },
-    ...{ Constraints: CONSTRAINT, Affinities: AFFINITY, Spreads: SPREAD, DependsOn: DEPENDENCY, Consul: CONSUL },
+    Update: UPDATE,
+    Migrate: MIGRATE,
+    ReschedulePolicy: RESCHEDULE,
+    RestartPolicy: RESTART,
+    Scaling: SCALING,
+    Constraints: CONSTRAINT,
+    Affinities: AFFINITY,
+    Spreads: SPREAD,
+    DependsOn: DEPENDENCY,
+    Consul: CONSUL,
     Disconnect: own("LostAfter", "StopOnClientAfter", "Replace", "Reconcile"),
     EphemeralDisk: own("Sticky", "SizeMB", "Migrate"),
-    ...{ Networks: NETWORK, Volumes: VOLUME, Services: SERVICE, Tasks: TASK },
+    Networks: NETWORK,
+    Volumes: VOLUME,
+    Services: SERVICE,
+    Tasks: TASK,
   },
 };
 
 const COMMAND = own("command", "args", "work_dir");
 const ISOLATION = {
-  ...{ ...own("args", "work_dir", "cap_drop"), ...rule("capability", "cap_add") },
+  ...own("args", "work_dir", "cap_drop"),
+  ...rule("capability", "cap_add"),
   ...rule("privileged", "pid_mode", "ipc_mode"),
 };
 const MOUNT = {
-  ...{ ...own("type", "target", "readonly"), ...rule("hostPath", "source"), bind_options: own("propagation") },
+  ...own("type", "target", "readonly"),
+  ...rule("hostPath", "source"),
+  bind_options: own("propagation"),
   tmpfs_options: own("size", "mode"),
   volume_options: { ...own("no_copy", "labels"), driver_config: rule("hostPath", "name", "options") },
 };
@@ -236,7 +274,8 @@ const MOUNT = {
 /** The same for the `config` blocks of tasks, by driver, and the blocks in them. What is not in here, no driver reads. */
 export const CONFIG_FIELD_RULES = {
   raw_exec: {
-    ...{ ...COMMAND, ...own("denied_envvars", "oom_score_adj") },
+    ...COMMAND,
+    ...own("denied_envvars", "oom_score_adj"),
     ...rule("driver", "cgroup_v1_override", "cgroup_v2_override"),
   },
   exec: { ...COMMAND, ...ISOLATION },
@@ -248,10 +287,16 @@ export const CONFIG_FIELD_RULES = {
     ...own("init", "storage_opt", "ulimit", "shm_size", "pids_limit", "cpu_hard_limit", "cpu_cfs_period"),
     ...own("cpuset_cpus", "memory_hard_limit", "oom_score_adj", "auth_soft_fail", "force_pull", "isolation"),
     ...own("image_pull_timeout", "container_exists_attempts", "group_add", "sysctl"),
-    ...{ auth: own("username", "password", "email", "server_address"), healthchecks: own("disable") },
-    ...{ mount: MOUNT, mounts: MOUNT, logging: { ...own("type", "driver"), ...rule("hostPath", "config") } },
-    ...{ ...rule("path", "load"), ...rule("hostPath", "volumes", "volume_driver"), ...rule("network", "network_mode") },
-    ...{ ...rule("capability", "cap_add"), ...rule("privileged", "privileged", "security_opt", "runtime") },
+    auth: own("username", "password", "email", "server_address"),
+    healthchecks: own("disable"),
+    mount: MOUNT,
+    mounts: MOUNT,
+    logging: { ...own("type", "driver"), ...rule("hostPath", "config") },
+    ...rule("path", "load"),
+    ...rule("hostPath", "volumes", "volume_driver"),
+    ...rule("network", "network_mode"),
+    ...rule("capability", "cap_add"),
+    ...rule("privileged", "privileged", "security_opt", "runtime"),
     ...rule("privileged", "pid_mode", "ipc_mode", "uts_mode", "userns_mode", "cgroupns"),
     devices: rule("privileged", "host_path", "container_path", "cgroup_permissions"),
   },

@@ -25,8 +25,15 @@ function makeZone(name: string): ZonedTime {
   try {
     format = new Intl.DateTimeFormat("en-US", {
       // Go's name for that of the machine.
-      ...{ timeZone: name === "Local" ? undefined : name, hourCycle: "h23", era: "short" },
-      ...{ year: "numeric", month: "numeric", day: "numeric", hour: "numeric", minute: "numeric", second: "numeric" },
+      timeZone: name === "Local" ? undefined : name,
+      hourCycle: "h23",
+      era: "short",
+      year: "numeric",
+      month: "numeric",
+      day: "numeric",
+      hour: "numeric",
+      minute: "numeric",
+      second: "numeric",
     });
   } catch (cause) {
     throw new Error(`unknown time zone ${name}`, { cause });

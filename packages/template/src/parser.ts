@@ -114,9 +114,7 @@ class Parser {
   }
 }
 
-const KEYWORDS = new Set([
-  ...["if", "with", "range", "define", "block", "template", "break", "continue", "else", "end"],
-]);
+const KEYWORDS = new Set(["if", "with", "range", "define", "block", "template", "break", "continue", "else", "end"]);
 
 /** The tokens of one action. */
 class Action {

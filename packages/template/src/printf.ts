@@ -83,8 +83,13 @@ class Format {
     if (!this.#isIndexGood) return `${complaint}%!${verb}(BADINDEX)`;
     if (this.#next >= this.#values.length) return `${complaint}%!${verb}(MISSING)`;
     const flags = {
-      ...{ plus: given.includes("+"), sharp: given.includes("#"), space: given.includes(" ") },
-      ...{ minus, zero: given.includes("0") && !minus, width, precision },
+      plus: given.includes("+"),
+      sharp: given.includes("#"),
+      space: given.includes(" "),
+      minus,
+      zero: given.includes("0") && !minus,
+      width,
+      precision,
     };
     return complaint + show(verb, this.#values[this.#next++], flags);
   }
@@ -144,7 +149,13 @@ function show(verb: string, value: unknown, flags: Flags): string {
 const wrong = (verb: string, value: unknown): string => `%!${verb}(${typeOf(value)}=${printed(value)})`;
 
 const BASES: Readonly<Record<string, readonly [number, string]>> = {
-  ...{ d: [10, ""], v: [10, ""], b: [2, "0b"], o: [8, "0"], O: [8, "0o"], x: [16, "0x"], X: [16, "0X"] },
+  d: [10, ""],
+  v: [10, ""],
+  b: [2, "0b"],
+  o: [8, "0"],
+  O: [8, "0o"],
+  x: [16, "0x"],
+  X: [16, "0X"],
 };
 
 function integer(verb: string, value: bigint, flags: Flags): string | undefined {
@@ -219,7 +230,14 @@ function padded(shown: string, { width = 0, minus, zero }: Flags): string {
 }
 
 const ESCAPES: Readonly<Record<string, string>> = {
-  ...{ "\x07": "\\a", "\b": "\\b", "\f": "\\f", "\n": "\\n", "\r": "\\r", "\t": "\\t", "\v": "\\v", "\\": "\\\\" },
+  "\x07": "\\a",
+  "\b": "\\b",
+  "\f": "\\f",
+  "\n": "\\n",
+  "\r": "\\r",
+  "\t": "\\t",
+  "\v": "\\v",
+  "\\": "\\\\",
 };
 const PRINTABLE = /^[\p{L}\p{M}\p{N}\p{P}\p{S} ]$/u;
 

@@ -14,7 +14,10 @@ test("a periodic job is launched every hour", async () => {
   const task = { Name: "main", Driver: "mock_driver", Config: { run_for: "10ms" } };
   await cluster.api.put("/v1/jobs", {
     Job: {
-      ...{ ID: "report", Type: "batch", Datacenters: ["*"], TaskGroups: [{ Name: "report", Tasks: [task] }] },
+      ID: "report",
+      Type: "batch",
+      Datacenters: ["*"],
+      TaskGroups: [{ Name: "report", Tasks: [task] }],
       Periodic: { Enabled: true, SpecType: "cron", Spec: "0 * * * *", TimeZone: "UTC" },
     },
   });

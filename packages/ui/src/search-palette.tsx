@@ -33,7 +33,9 @@ interface Match {
 /** What a match of the server's fuzzy search leads to, by the search's name for it. */
 const KINDS: Readonly<Record<string, (match: Match) => Hit>> = {
   jobs: ({ ID, Scope }) => ({
-    ...{ kind: "job", title: ID, detail: Scope?.[0] ?? "" },
+    kind: "job",
+    title: ID,
+    detail: Scope?.[0] ?? "",
     to: paths.job(Scope?.[1] ?? ID, Scope?.[0] ?? "default"),
   }),
   groups: ({ ID, Scope }) => inJob("group", ID, Scope),
@@ -41,20 +43,28 @@ const KINDS: Readonly<Record<string, (match: Match) => Hit>> = {
   images: ({ ID, Scope }) => inJob("image", ID, Scope),
   commands: ({ ID, Scope }) => inJob("command", ID, Scope),
   allocs: ({ ID, Scope }) => ({
-    ...{ kind: "allocation", title: ID, detail: shortId(Scope?.[1] ?? "") },
+    kind: "allocation",
+    title: ID,
+    detail: shortId(Scope?.[1] ?? ""),
     to: paths.allocation(Scope?.[1] ?? ""),
   }),
   evals: ({ ID }) => ({ kind: "evaluation", title: shortId(ID), detail: "", to: paths.evaluation(ID) }),
   nodes: ({ ID, Scope }) => ({
-    ...{ kind: "node", title: ID, detail: shortId(Scope?.[0] ?? "") },
+    kind: "node",
+    title: ID,
+    detail: shortId(Scope?.[0] ?? ""),
     to: paths.node(Scope?.[0] ?? ""),
   }),
   services: ({ ID, Scope }) => ({
-    ...{ kind: "service", title: ID, detail: Scope?.[0] ?? "" },
+    kind: "service",
+    title: ID,
+    detail: Scope?.[0] ?? "",
     to: paths.service(ID, Scope?.[0] ?? "default"),
   }),
   vars: ({ ID, Scope }) => ({
-    ...{ kind: "variable", title: ID, detail: Scope?.[0] ?? "" },
+    kind: "variable",
+    title: ID,
+    detail: Scope?.[0] ?? "",
     to: paths.variable(Scope?.[1] ?? ID, Scope?.[0] ?? "default"),
   }),
   namespaces: ({ ID }) => ofCluster("namespace", ID, `${paths.jobs}?namespace=${encodeURIComponent(ID)}`),
@@ -64,7 +74,9 @@ const KINDS: Readonly<Record<string, (match: Match) => Hit>> = {
 const ofCluster = (kind: string, title: string, to: string): Hit => ({ kind, title, detail: "", to });
 
 const inJob = (kind: string, title: string, scope: Match["Scope"]): Hit => ({
-  ...{ kind, title, detail: scope?.[1] ?? "" },
+  kind,
+  title,
+  detail: scope?.[1] ?? "",
   to: paths.job(scope?.[1] ?? "", scope?.[0] ?? "default"),
 });
 

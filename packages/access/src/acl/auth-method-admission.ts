@@ -24,8 +24,16 @@ const DEFAULT_NAME_FORMAT = "${auth_method_type}-${auth_method_name}";
 
 /** Algorithms with a public key: one that shares a secret would let everybody sign who can verify. */
 export const SIGNING_ALGORITHMS: readonly string[] = [
-  ...["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"],
-  ...["ES256", "ES384", "ES512", "EdDSA"],
+  "RS256",
+  "RS384",
+  "RS512",
+  "PS256",
+  "PS384",
+  "PS512",
+  "ES256",
+  "ES384",
+  "ES512",
+  "EdDSA",
 ];
 
 const refuse = (reason: string, cause?: unknown): Error => aclErrors.methodInvalid({ reason }, cause);

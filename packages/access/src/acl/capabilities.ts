@@ -37,11 +37,27 @@ const NAMESPACE_SCALE = ["list-scaling-policies", "read-scaling-policy", "read-j
 
 /** Parts of what `submit-job` and others grant as a whole. */
 const NAMESPACE_FINE = [
-  ...["alloc-node-exec", "csi-register-plugin", "sentinel-override", "read-recommendation"],
-  ...["register-job", "deregister-job", "purge-job", "evaluate-job", "plan-job", "revert-job", "stable-job"],
-  ...["tag-job-version", "force-periodic-job", "promote-deployment", "pause-deployment", "fail-deployment"],
-  ...["unblock-deployment", "set-alloc-health-deployment", "pause-allocation", "gc-allocation"],
-  ...["delete-service-registration"],
+  "alloc-node-exec",
+  "csi-register-plugin",
+  "sentinel-override",
+  "read-recommendation",
+  "register-job",
+  "deregister-job",
+  "purge-job",
+  "evaluate-job",
+  "plan-job",
+  "revert-job",
+  "stable-job",
+  "tag-job-version",
+  "force-periodic-job",
+  "promote-deployment",
+  "pause-deployment",
+  "fail-deployment",
+  "unblock-deployment",
+  "set-alloc-health-deployment",
+  "pause-allocation",
+  "gc-allocation",
+  "delete-service-registration",
 ] as const;
 
 export const DENY = "deny";

@@ -39,8 +39,18 @@ const FILTERS: Readonly<Record<string, (item: InterfaceAddress, value: string) =
 };
 
 const FLAGS = [
-  ...["broadcast", "down", "forwardable", "global unicast", "interface-local multicast", "link-local multicast"],
-  ...["link-local unicast", "loopback", "multicast", "point-to-point", "unspecified", "up"],
+  "broadcast",
+  "down",
+  "forwardable",
+  "global unicast",
+  "interface-local multicast",
+  "link-local multicast",
+  "link-local unicast",
+  "loopback",
+  "multicast",
+  "point-to-point",
+  "unspecified",
+  "up",
 ];
 
 function hasFlag(item: InterfaceAddress, value: string): boolean {

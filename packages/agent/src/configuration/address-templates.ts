@@ -77,7 +77,8 @@ function render(value: string, key: string, machine: () => InterfaceAddress[]): 
   // A port that stands behind the template is no address yet.
   if (text === "" || /^:\d+$/.test(text))
     throw errors.nothing({
-      ...{ key, template: value },
+      key,
+      template: value,
       addresses: addresses.map(({ name, address }) => `${address} (${name})`).join(", "),
     });
   if (!/^[\w.:/[\]%\s-]+$/.test(text) || text.includes("map[")) throw errors.noAddress({ key, template: value, text });

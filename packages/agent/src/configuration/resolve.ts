@@ -189,8 +189,12 @@ function resolveConsulApi({ consul_api: api }: Settings, dev: boolean, bindHost:
     defaultToken: api.acl_token,
     checkUpdateIntervalMs: api.check_update_interval,
     dns: dnsListener && {
-      ...{ ...dnsListener, host: api.dns.address ?? listener.host },
-      ...{ domain, nodeTtlMs, serviceTtlMs, onlyPassing },
+      ...dnsListener,
+      host: api.dns.address ?? listener.host,
+      domain,
+      nodeTtlMs,
+      serviceTtlMs,
+      onlyPassing,
     },
   };
 }
@@ -261,7 +265,10 @@ function clientServers({ client }: Settings): string[] {
 function resolveClient(settings: Settings, file: ConfigurationFile, dev: boolean): ClientConfiguration {
   const { node_class: nodeClass, node_pool: nodePool, meta, options } = settings.client;
   return {
-    ...{ servers: clientServers(settings), nodeClass, nodePool, meta },
+    servers: clientServers(settings),
+    nodeClass,
+    nodePool,
+    meta,
     options: { ...(dev ? DEV_OPTIONS : {}), ...driverOptions(file.plugin), ...options },
     plugin: pluginBlocks(file.plugin),
     file: file.client ?? {},

@@ -183,7 +183,8 @@ export const SETTINGS = block({
         otherwise: "`200ms`",
       }),
       max_trailing_logs: integer(undefined, "The most log entries that a healthy server may lag behind", {
-        ...{ minimum: 0, otherwise: "`250`" },
+        minimum: 0,
+        otherwise: "`250`",
       }),
       min_quorum: integer(undefined, "Never remove servers below this number", { minimum: 0 }),
       server_stabilization_time: duration(

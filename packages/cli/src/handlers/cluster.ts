@@ -36,9 +36,15 @@ export async function listMembers(invocation: Invocation): Promise<number> {
   out.table(
     ["Name", "Address", "Port", "Status", "Leader", "Raft Version", "Build", "Datacenter", "Region"],
     answer.Members.map(({ Name, Addr, Port, Status, Tags }) => [
-      ...[Name, Addr, Port, Status],
+      Name,
+      Addr,
+      Port,
+      Status,
       leaders.get(Tags["region"] ?? "") === `${Addr}:${Tags["port"]}`,
-      ...[Tags["raft_vsn"], Tags["build"], Tags["dc"], Tags["region"]],
+      Tags["raft_vsn"],
+      Tags["build"],
+      Tags["dc"],
+      Tags["region"],
     ]),
   );
   return 0;

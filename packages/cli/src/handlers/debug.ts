@@ -13,14 +13,29 @@ import type { Invocation } from "../invocation.js";
 
 /** What does not change from minute to minute. */
 const ONCE = [
-  ...["/v1/agent/self", "/v1/agent/members", "/v1/regions", "/v1/namespaces", "/v1/node/pools"],
-  ...["/v1/operator/autopilot/configuration", "/v1/operator/scheduler/configuration", "/v1/operator/license"],
+  "/v1/agent/self",
+  "/v1/agent/members",
+  "/v1/regions",
+  "/v1/namespaces",
+  "/v1/node/pools",
+  "/v1/operator/autopilot/configuration",
+  "/v1/operator/scheduler/configuration",
+  "/v1/operator/license",
 ];
 /** What is looked at again and again. */
 const EACH_TIME = [
-  ...["/v1/metrics", "/v1/agent/health", "/v1/status/leader", "/v1/status/peers"],
-  ...["/v1/operator/raft/configuration", "/v1/operator/autopilot/health"],
-  ...["/v1/nodes", "/v1/jobs", "/v1/evaluations", "/v1/allocations", "/v1/deployments", "/v1/volumes?type=host"],
+  "/v1/metrics",
+  "/v1/agent/health",
+  "/v1/status/leader",
+  "/v1/status/peers",
+  "/v1/operator/raft/configuration",
+  "/v1/operator/autopilot/health",
+  "/v1/nodes",
+  "/v1/jobs",
+  "/v1/evaluations",
+  "/v1/allocations",
+  "/v1/deployments",
+  "/v1/volumes?type=host",
 ];
 const LISTS = new Set(["/v1/jobs", "/v1/evaluations", "/v1/allocations", "/v1/deployments"]);
 /** Nodes that are asked where nobody says which: a cluster may have thousands. */

@@ -35,7 +35,11 @@ export async function showDeployment(invocation: Invocation): Promise<number> {
 }
 
 const DONE: Readonly<Record<string, string>> = {
-  ...{ fail: "failed", pause: "paused", resume: "resumed", unblock: "unblocked", promote: "promoted" },
+  fail: "failed",
+  pause: "paused",
+  resume: "resumed",
+  unblock: "unblocked",
+  promote: "promoted",
 };
 
 /** fail, pause, resume, unblock and promote: one request each, then the deployment is followed. */

@@ -107,7 +107,8 @@ export async function printHostStatistics(invocation: Invocation, id: string, no
   out.table(
     ["Device", "Mount Point", "Size", "Used", "Available"],
     (host.DiskStats ?? []).map((one) => [
-      ...[one.Device, one.Mountpoint],
+      one.Device,
+      one.Mountpoint,
       ...[one.Size, one.Used, one.Available].map(sizeText),
     ]),
   );

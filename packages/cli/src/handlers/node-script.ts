@@ -35,7 +35,9 @@ export async function printNodeScript(invocation: Invocation): Promise<number> {
     .map(({ Tags }) => Tags?.["http_addr"] ?? "");
   const certificate = api.address.startsWith("https:") ? await nodeCertificate(invocation, region) : undefined;
   const { JWT: introduction } = await api.put<{ JWT: string }>("/v1/acl/identity/client-introduction-token", {
-    ...{ NodeName: name, NodePool: pool, TTL: flags.text("ttl") ?? INTRODUCTION_TTL },
+    NodeName: name,
+    NodePool: pool,
+    TTL: flags.text("ttl") ?? INTRODUCTION_TTL,
   });
   const place = { name, region, datacenter: flags.text("dc") ?? datacenter, pool, directory, dataDirectory };
   const files = { "agent.hcl": configuration(place, servers, introduction, certificate !== undefined), ...certificate };

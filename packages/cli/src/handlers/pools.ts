@@ -9,7 +9,9 @@ import { applyResource, simple } from "./resources.js";
 import { fileFormat, readSpecification, type Row } from "./specification.js";
 
 const HEADINGS: Readonly<Record<string, string>> = {
-  ...{ Datacenter: "DC", NodeClass: "Class", SchedulingEligibility: "Eligibility" },
+  Datacenter: "DC",
+  NodeClass: "Class",
+  SchedulingEligibility: "Eligibility",
 };
 
 /** What is in the pool; undefined where that was printed, or is nothing. */

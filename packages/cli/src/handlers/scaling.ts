@@ -42,7 +42,9 @@ export async function listScalingEvents(invocation: Invocation): Promise<number>
   out.table(
     ["Task Group", "Count", "PrevCount", ...(verbose ? ["Error", "Message", "Eval ID"] : []), "Date"],
     events.map((event) => [
-      ...[event.group, event.Count ?? 0, event.PreviousCount],
+      event.group,
+      event.Count ?? 0,
+      event.PreviousCount,
       ...(verbose ? [event.Error, event.Message, event.EvalID] : []),
       timeText(event.Time),
     ]),

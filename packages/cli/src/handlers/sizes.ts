@@ -23,8 +23,15 @@ function parseMegabytes(value: unknown, path: string): number {
 }
 
 const UNITS: Readonly<Record<string, number>> = {
-  ...{ "": 1, k: 1e3, m: 1e6, g: 1e9, t: 1e12 },
-  ...{ ki: 2 ** 10, mi: 2 ** 20, gi: 2 ** 30, ti: 2 ** 40 },
+  "": 1,
+  k: 1e3,
+  m: 1e6,
+  g: 1e9,
+  t: 1e12,
+  ki: 2 ** 10,
+  mi: 2 ** 20,
+  gi: 2 ** 30,
+  ti: 2 ** 40,
 };
 
 /** `10G`, `512MiB`, or a number of bytes. */

@@ -13,9 +13,14 @@ export const variablePath = (path: string): string => `/v1/var/${path.split("/")
 
 /** What a file of a variable holds. */
 export const VARIABLE = nameFields({
-  ...{ namespace: "Namespace", path: "Path", items: "Items" },
+  namespace: "Namespace",
+  path: "Path",
+  items: "Items",
   // What a file that was made of a variable has besides.
-  ...{ modify_index: "ModifyIndex", create_index: "CreateIndex", create_time: "CreateTime", modify_time: "ModifyTime" },
+  modify_index: "ModifyIndex",
+  create_index: "CreateIndex",
+  create_time: "CreateTime",
+  modify_time: "ModifyTime",
 });
 
 const isSource = (word: string | undefined): boolean => word === "-" || word?.startsWith("@") === true;

@@ -98,7 +98,10 @@ export class AllocationRunner {
     const network = this.#group && ownNetwork(this.#group);
     if (this.#group && network)
       this.#network = new AllocationNetwork({
-        ...{ ...context, allocation, group: this.#group, network },
+        ...context,
+        allocation,
+        group: this.#group,
+        network,
         resolverFile: this.directory.resolverFile,
       });
     for (const phase of ["prestart", "main", "poststart", "poststop"] as const) this.#turns.set(phase, newGate());
@@ -318,7 +321,10 @@ export class AllocationRunner {
         task.emit(events.diskMigration(`Waiting for the disk of allocation ${id}`));
       const { failed } = await migrateDisk({
         ...this.#context,
-        ...{ previous: id, nodeId: this.#allocation.NodeID, directory: this.directory, tasks },
+        previous: id,
+        nodeId: this.#allocation.NodeID,
+        directory: this.directory,
+        tasks,
         signal,
       });
       if (failed !== undefined && !signal.aborted) this.#startsEmpty(id, failed);

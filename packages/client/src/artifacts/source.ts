@@ -19,7 +19,14 @@ export interface Source {
 }
 
 const GETTERS: Readonly<Record<string, Getter>> = {
-  ...{ http: "http", https: "http", git: "git", hg: "hg", s3: "s3", gcs: "gcs", file: "file", ssh: "git" },
+  http: "http",
+  https: "http",
+  git: "git",
+  hg: "hg",
+  s3: "s3",
+  gcs: "gcs",
+  file: "file",
+  ssh: "git",
 };
 /** Options that say how to take what comes; no server hears of them. */
 const OWN_OPTIONS = ["checksum", "archive", "filename"];

@@ -211,7 +211,9 @@ export class NodeApi {
   gauges(node: Node): Promise<Gauge[]> {
     const { host, allocations } = this.#options;
     return nodeGauges({
-      ...{ node, host, allocations: allocations.values() },
+      node,
+      host,
+      allocations: allocations.values(),
       taskStatistics: (runner) => this.#running(runner),
     });
   }

@@ -101,7 +101,9 @@ export class AllocationNetwork {
     const place = { containerId: allocation.ID, namespace };
     const attachment = list
       ? {
-          ...{ ...place, list, interfaceName: INTERFACE },
+          ...place,
+          list,
+          interfaceName: INTERFACE,
           args: networkArguments(allocation, this.#options.region, network),
           portMappings: portMappings(allocation, networks.bindsAddresses),
         }

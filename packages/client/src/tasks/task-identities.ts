@@ -150,7 +150,10 @@ export class TaskIdentities {
     const usual = name === DEFAULT_NAME ? "secrets/nomad_token" : `secrets/nomad_${name}.jwt`;
     const file = insideOf(directories.task, identity.Filepath || usual);
     await writeTaskFile({
-      ...{ root: path.dirname(directories.shared), path: file, content: token, mode: isolated ? 0o644 : 0o600 },
+      root: path.dirname(directories.shared),
+      path: file,
+      content: token,
+      mode: isolated ? 0o644 : 0o600,
       owner: !isolated && task.User !== "" ? await findUser(task.User) : undefined,
     });
   }

@@ -34,7 +34,9 @@ export function logTaskEvent(
   const level = failed ? "warn" : (told ?? "debug");
   if (!logger.isLevelEnabled(level)) return;
   logger[level](`task ${type.toLowerCase()}`, {
-    ...{ job: allocation.JobID, task, allocation: allocation.ID },
+    job: allocation.JobID,
+    task,
+    allocation: allocation.ID,
     ...(told !== undefined && { text: text.replace(/\s+/g, " ").slice(0, TEXT_LENGTH_MAX) }),
   });
 }

@@ -52,7 +52,10 @@ async function readVariable({ Path: place, Config: config }: Secret, sources: Se
   const answer = await pool.request<VariableAnswer | null>({
     method: "GET",
     path: `/v1/var/${encoded(place)}?namespace=${encodeURIComponent(namespace)}`,
-    ...{ timeoutMs: TIMEOUT_MS, token, signal, nullIfMissing: true },
+    timeoutMs: TIMEOUT_MS,
+    token,
+    signal,
+    nullIfMissing: true,
   });
   if (!answer.data) throw new Error(`there is no variable ${place} in the namespace ${namespace}`);
   return answer.data.Items;

@@ -168,6 +168,11 @@ interface Pair {
   /** The name below the path that was asked for. */
   readonly Key: string;
   readonly Value: string;
+  readonly CreateIndex: number;
+  readonly ModifyIndex: number;
+  readonly LockIndex: number;
+  readonly Flags: KeyAnswer["Flags"];
+  readonly Session: string;
 }
 
 function pairOf(
@@ -175,18 +180,29 @@ function pairOf(
   folder: string,
 ): Pair {
   const [Key, text] = [Path.slice(folder.length), textOfBytes(Buffer.from(Value ?? "", "base64"))];
-  return { Path, Key, Value: text, ...{ CreateIndex, ModifyIndex, LockIndex, Flags, Session } };
+  return { Path, Key, Value: text, CreateIndex, ModifyIndex, LockIndex, Flags, Session };
 }
 
 /** A map of the API's, which templates range over by its keys. */
 const mapOf = (value: unknown): Mapping => new Mapping(new Map(Object.entries(value ?? {})));
 
 const nodeOf = ({ ID, Node, Address, Datacenter, TaggedAddresses, Meta }: NodeAnswer) => ({
-  ...{ ID, Node, Address, Datacenter, TaggedAddresses: mapOf(TaggedAddresses), Meta: mapOf(Meta) },
+  ID,
+  Node,
+  Address,
+  Datacenter,
+  TaggedAddresses: mapOf(TaggedAddresses),
+  Meta: mapOf(Meta),
 });
 
 const nodeServiceOf = ({ Tags, ID, Service, Meta, Port, Address, EnableTagOverride }: NodeServiceAnswer) => ({
-  ...{ ID, Service, Tags: sorted(Tags), Meta: mapOf(Meta), Port, Address, EnableTagOverride },
+  ID,
+  Service,
+  Tags: sorted(Tags),
+  Meta: mapOf(Meta),
+  Port,
+  Address,
+  EnableTagOverride,
 });
 
 const sorted = (tags: readonly string[] | null | undefined): string[] => [...(tags ?? [])].sort();

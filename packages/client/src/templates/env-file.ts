@@ -6,7 +6,14 @@ import { errors } from "../errors.js";
 
 /** What a backslash stands for within double quotes: JSON's escapes, so that `toJSON` writes what is read here. */
 const ESCAPES: Readonly<Record<string, string>> = {
-  ...{ '"': '"', "\\": "\\", "/": "/", b: "\b", f: "\f", n: "\n", r: "\r", t: "\t" },
+  '"': '"',
+  "\\": "\\",
+  "/": "/",
+  b: "\b",
+  f: "\f",
+  n: "\n",
+  r: "\r",
+  t: "\t",
 };
 
 /**

@@ -223,7 +223,9 @@ export class TaskTemplates {
     const { Uid: uid, Gid: gid } = template;
     const isOwned = (uid ?? -1) >= 0 || (gid ?? -1) >= 0;
     await writeTaskFile({
-      ...{ root: path.dirname(this.#options.directories.shared), path: file, content },
+      root: path.dirname(this.#options.directories.shared),
+      path: file,
+      content,
       mode: Number.parseInt(template.Perms || "0644", 8) & 0o7777,
       owner: isOwned ? { uid: Math.max(0, uid ?? 0), gid: Math.max(0, gid ?? 0) } : undefined,
     });

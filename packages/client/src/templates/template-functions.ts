@@ -111,7 +111,12 @@ function variableFunctions(options: ClusterFunctionsOptions): Record<string, Tem
 
 /** What is known of a variable, in the order in which JSON has it. */
 const metadataOf = ({ Namespace, Path, CreateIndex, ModifyIndex, CreateTime, ModifyTime }: VariableStub): object => ({
-  ...{ Namespace, Path, CreateIndex, ModifyIndex, CreateTime, ModifyTime },
+  Namespace,
+  Path,
+  CreateIndex,
+  ModifyIndex,
+  CreateTime,
+  ModifyTime,
 });
 
 function itemsOf(variable: VariableAnswer): Mapping {

@@ -26,9 +26,20 @@ const RENAMED: Readonly<Record<string, keyof AuthMethodConfig>> = {
   VerboseOIDCLogging: "VerboseLogging",
 };
 const SAME = [
-  ...["JWTValidationPubKeys", "JWKSURL", "JWKSCACert", "OIDCDiscoveryURL", "OIDCClientID", "OIDCClientSecret"],
-  ...["OIDCScopes", "AllowedRedirectURIs", "BoundAudiences", "ClaimMappings", "ListClaimMappings"],
-  ...["ExpirationLeeway", "NotBeforeLeeway", "ClockSkewLeeway"],
+  "JWTValidationPubKeys",
+  "JWKSURL",
+  "JWKSCACert",
+  "OIDCDiscoveryURL",
+  "OIDCClientID",
+  "OIDCClientSecret",
+  "OIDCScopes",
+  "AllowedRedirectURIs",
+  "BoundAudiences",
+  "ClaimMappings",
+  "ListClaimMappings",
+  "ExpirationLeeway",
+  "NotBeforeLeeway",
+  "ClockSkewLeeway",
 ] as const satisfies readonly (keyof AuthMethodConfig)[];
 /** All settings that are only spelt, not meant, otherwise: theirs and ours. */
 const SETTINGS = [...SAME.map((name) => [name, name] as const), ...Object.entries(RENAMED)];
@@ -72,9 +83,14 @@ function configOf(fields: Fields | undefined): Record<string, unknown> | null {
 export function methodStub(method: AuthMethod): Record<string, unknown> {
   const { Name, Type, DisplayName, Description, MaxTokenTTL, TokenLocality, CreateIndex, ModifyIndex } = method;
   return {
-    ...{ Name, Type: Type.toLowerCase(), DisplayName: DisplayName ?? "", Description: Description ?? "" },
+    Name,
+    Type: Type.toLowerCase(),
+    DisplayName: DisplayName ?? "",
+    Description: Description ?? "",
     ...(MaxTokenTTL === "0s" ? {} : { MaxTokenTTL }),
-    ...{ TokenLocality, CreateIndex, ModifyIndex },
+    TokenLocality,
+    CreateIndex,
+    ModifyIndex,
   };
 }
 
@@ -115,7 +131,13 @@ export function admitBindingRule(
     throw wrong(`Selector is invalid: ${errorMessage(error)}`, error);
   }
   return {
-    ...{ ID: id, Description: description, AuthMethod, Selector: selector, BindType: type, BindName: name },
-    ...{ CreateIndex: 0, ModifyIndex: 0 },
+    ID: id,
+    Description: description,
+    AuthMethod,
+    Selector: selector,
+    BindType: type,
+    BindName: name,
+    CreateIndex: 0,
+    ModifyIndex: 0,
   };
 }

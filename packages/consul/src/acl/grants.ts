@@ -28,11 +28,16 @@ const GLOBAL_RULES = (access: string): string =>
 /** Policies that are there from the start and cannot be changed. */
 export const BUILT_IN_POLICIES = [
   {
-    ...{ ...CONSUL_MANAGEMENT_POLICY, Rules: GLOBAL_RULES("write"), ...NOTHING },
+    ...CONSUL_MANAGEMENT_POLICY,
+    Rules: GLOBAL_RULES("write"),
+    ...NOTHING,
     Description: "A policy that grants unlimited access",
   },
   {
-    ...{ ID: GLOBAL_READ_ONLY_ID, Name: "builtin/global-read-only", Rules: GLOBAL_RULES("read"), ...NOTHING },
+    ID: GLOBAL_READ_ONLY_ID,
+    Name: "builtin/global-read-only",
+    Rules: GLOBAL_RULES("read"),
+    ...NOTHING,
     Description: "A policy that grants unlimited read-only access to all components",
   },
 ];

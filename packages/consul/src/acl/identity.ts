@@ -24,7 +24,13 @@ export function consulIdentity(
   const { caller, management, token, workload, policies } = inner;
   return {
     // What is kept per set of rights is kept per token here: grants belong to tokens.
-    ...{ key: management ? inner.key : `${key}\0${caller}`, caller, management, token, policies, rights, granting },
+    key: management ? inner.key : `${key}\0${caller}`,
+    caller,
+    management,
+    token,
+    policies,
+    rights,
+    granting,
     ...(workload === undefined ? {} : { workload }),
     authenticated: isAuthenticated(inner),
     allows: (capability, namespace) => inner.allows(capability, namespace),

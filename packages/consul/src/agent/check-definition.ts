@@ -85,7 +85,10 @@ export function parseCheck(
   const deregisterMs = fields.durationNs("DeregisterCriticalServiceAfter") / 1e6;
   const failuresBeforeCritical = fields.number("FailuresBeforeCritical");
   return {
-    ...{ id, name, serviceID, notes: fields.text("Notes") },
+    id,
+    name,
+    serviceID,
+    notes: fields.text("Notes"),
     ...what,
     ...(status === "" ? {} : { status: statusOf(status, "") }),
     ...(periodic ? { interval: text(fields, "Interval"), timeout: text(fields, "Timeout") } : {}),
@@ -130,7 +133,8 @@ function target(fields: Fields): Target {
 }
 
 const tlsOf = (fields: Fields): TlsProbe => ({
-  ...{ tlsSkipVerify: fields.bool("TLSSkipVerify"), tlsServerName: fields.text("TLSServerName") },
+  tlsSkipVerify: fields.bool("TLSSkipVerify"),
+  tlsServerName: fields.text("TLSServerName"),
 });
 
 /** What is known by an address. */
@@ -152,8 +156,12 @@ function httpTarget(fields: Fields): Target {
   return {
     type: "http",
     http: {
-      ...{ url, header, method: fields.text("Method") || "GET", body: fields.text("Body") },
-      ...{ tlsSkipVerify: fields.bool("TLSSkipVerify"), tlsServerName: fields.text("TLSServerName") },
+      url,
+      header,
+      method: fields.text("Method") || "GET",
+      body: fields.text("Body"),
+      tlsSkipVerify: fields.bool("TLSSkipVerify"),
+      tlsServerName: fields.text("TLSServerName"),
       disableRedirects: fields.bool("DisableRedirects"),
     },
   };

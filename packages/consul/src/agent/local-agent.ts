@@ -140,12 +140,15 @@ export class LocalAgent {
       if (check) this.#remove(check);
     } else if (!this.checks.has(id)) {
       const definition: CheckDefinition = {
-        ...{ id, name: `${what} Maintenance Mode`, serviceID: serviceID ?? "", status: CheckStatus.critical },
-        ...{
-          type: "maintenance",
-          notes: reason || `Maintenance mode is enabled for this ${what.toLowerCase()}, but no reason was provided.`,
-        },
-        ...{ successBeforePassing: 0, failuresBeforeCritical: 0, outputBytesMax: 4096 },
+        id,
+        name: `${what} Maintenance Mode`,
+        serviceID: serviceID ?? "",
+        status: CheckStatus.critical,
+        type: "maintenance",
+        notes: reason || `Maintenance mode is enabled for this ${what.toLowerCase()}, but no reason was provided.`,
+        successBeforePassing: 0,
+        failuresBeforeCritical: 0,
+        outputBytesMax: 4096,
       };
       this.#install(this.#rowOf(definition), definition);
     }
@@ -185,20 +188,23 @@ export class LocalAgent {
     const service = this.services.get(serviceID);
     const before = this.checks.get(id)?.row;
     return {
-      ...{
-        Node: this.node.Node,
-        CheckID: id,
-        Name: name,
-        Notes: notes,
-        Type: type,
-        Interval: interval,
-        Timeout: timeout,
-      },
+      Node: this.node.Node,
+      CheckID: id,
+      Name: name,
+      Notes: notes,
+      Type: type,
+      Interval: interval,
+      Timeout: timeout,
       // Services register again and again, some at each start: that says nothing of their health.
       Status: before?.Status ?? definition.status ?? CheckStatus.critical,
       Output: before?.Output ?? "",
-      ...{ ServiceID: serviceID, ServiceName: service?.ServiceName ?? "", ServiceTags: service?.ServiceTags ?? [] },
-      ...{ ExposedPort: 0, Definition: {}, CreateIndex: 0, ModifyIndex: 0 },
+      ServiceID: serviceID,
+      ServiceName: service?.ServiceName ?? "",
+      ServiceTags: service?.ServiceTags ?? [],
+      ExposedPort: 0,
+      Definition: {},
+      CreateIndex: 0,
+      ModifyIndex: 0,
     };
   }
 
@@ -206,7 +212,12 @@ export class LocalAgent {
     const before = this.checks.get(row.CheckID);
     if (before !== undefined) end(before);
     const check: LocalCheck = {
-      ...{ row, reported: row, definition, outputTimer: undefined, running: undefined, criticalSinceMs: undefined },
+      row,
+      reported: row,
+      definition,
+      outputTimer: undefined,
+      running: undefined,
+      criticalSinceMs: undefined,
     };
     this.checks.set(row.CheckID, check);
     this.#noteCritical(check);

@@ -89,12 +89,19 @@ function encoded(
   const { id, question, recursionDesired, extended } = query;
   const authority = code === "NOERROR" || code === "NXDOMAIN" || code === "SERVFAIL" ? AUTHORITATIVE_ANSWER : 0;
   const option: Answer = {
-    ...{ type: "OPT", name: ".", udpPayloadSize: UDP_BYTES_MAX, ednsVersion: 0, flags: 0 },
+    type: "OPT",
+    name: ".",
+    udpPayloadSize: UDP_BYTES_MAX,
+    ednsVersion: 0,
+    flags: 0,
     extendedRcode: CODES[code] >> 4,
-    ...{ flag_do: false, options: [] },
+    flag_do: false,
+    options: [],
   };
   return encode({
-    ...{ type: "response", id, questions: question === undefined ? [] : [question] },
+    type: "response",
+    id,
+    questions: question === undefined ? [] : [question],
     flags: authority | extra | (recursionDesired ? RECURSION_DESIRED : 0) | (CODES[code] & 0xf),
     answers: [...answers],
     authorities: [...authorities],

@@ -51,7 +51,10 @@ export const aclEndpoints = defineEndpoints({
     body: "optional",
   },
   logoutConsul: {
-    ...{ method: "PUT", path: "/v1/acl/logout", kind: "write", capability: "none" },
+    method: "PUT",
+    path: "/v1/acl/logout",
+    kind: "write",
+    capability: "none",
     summary: "Deletes the token that is shown, where a login made it.",
   },
   listConsulPolicies: row("GET", "/v1/acl/policies", "read", "acl:read", "Lists policies."),

@@ -29,7 +29,9 @@ export const aclLoginHandlers: Pick<HandlersOf<typeof aclEndpoints>, Names> = {
     const fields = new Fields(body);
     const methodName = requiredMethod(fields.text("AuthMethod"));
     const AuthURL = await beginOidc(context, {
-      ...{ methodName, redirectUri: fields.text("RedirectURI"), nonce: fields.text("ClientNonce") },
+      methodName,
+      redirectUri: fields.text("RedirectURI"),
+      nonce: fields.text("ClientNonce"),
     });
     return { data: { AuthURL } };
   },

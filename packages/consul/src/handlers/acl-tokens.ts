@@ -223,7 +223,8 @@ async function changeToken(context: ServerContext, request: ParsedRequest<"acces
   // A token that the other API made keeps the rights that it has there.
   const changed = { ...existing, Name: descriptionOf(fields) || existing.Name, Type: typeOf(grants) };
   await context.propose("consulTokenSet", {
-    ...{ token: anonymous ? null : changed, grants },
+    token: anonymous ? null : changed,
+    grants,
     checkIndex: existing.ModifyIndex,
   });
   return { data: tokenView(state, storedToken(state, AccessorID), true) };
@@ -278,7 +279,10 @@ export function tokenView(view: ReadView, token: AclToken, withSecret: boolean):
     ...(grants.AuthMethod === undefined ? {} : { AuthMethod: grants.AuthMethod }),
     Local: !Global,
     ...(ExpirationTime === null ? {} : { ExpirationTime }),
-    ...{ CreateTime, Hash: Hash ?? "", CreateIndex, ModifyIndex },
+    CreateTime,
+    Hash: Hash ?? "",
+    CreateIndex,
+    ModifyIndex,
   };
 }
 

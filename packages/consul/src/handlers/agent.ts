@@ -289,8 +289,15 @@ export function selfConfig(agent: {
   const { region, nodeName, nodeID, server, translates = false } = agent;
   return {
     Config: {
-      ...{ Datacenter: region, PrimaryDatacenter: region, NodeName: nodeName, NodeID: nodeID, Revision: "" },
-      ...{ Server: server, Version: CONSUL_API_VERSION, BuildDate: "1970-01-01T00:00:00Z", SessionTTLMin: TTL_MIN_NS },
+      Datacenter: region,
+      PrimaryDatacenter: region,
+      NodeName: nodeName,
+      NodeID: nodeID,
+      Revision: "",
+      Server: server,
+      Version: CONSUL_API_VERSION,
+      BuildDate: "1970-01-01T00:00:00Z",
+      SessionTTLMin: TTL_MIN_NS,
     },
     DebugConfig: { SessionTTLMin: formatDuration(TTL_MIN_NS), TranslateWANAddrs: translates },
   };

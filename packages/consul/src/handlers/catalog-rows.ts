@@ -202,7 +202,21 @@ export function checkView(check: CatalogCheck): Record<string, unknown> {
   const { Node, CheckID, Name, Status, Notes, Output, ServiceID, ServiceName, ServiceTags } = check;
   const { Type, Interval, Timeout, ExposedPort, Definition, CreateIndex, ModifyIndex } = check;
   return {
-    ...{ Node, CheckID, Name, Status, Notes, Output, ServiceID, ServiceName, ServiceTags, Type, Interval, Timeout },
-    ...{ ExposedPort, Definition, CreateIndex, ModifyIndex },
+    Node,
+    CheckID,
+    Name,
+    Status,
+    Notes,
+    Output,
+    ServiceID,
+    ServiceName,
+    ServiceTags,
+    Type,
+    Interval,
+    Timeout,
+    ExposedPort,
+    Definition,
+    CreateIndex,
+    ModifyIndex,
   };
 }

@@ -18,13 +18,13 @@ export function clusterHandlers(parts: ConsulParts): HandlersOf<typeof clusterEn
     readRaft: ({ raft, state, config: { region } }) => ({
       data: {
         Servers: raft.configuration().map((peer) => ({
-          ...{ ID: peer.id, Node: nodeNameOf({ name: peer.name, region }), Address: peer.address },
-          ...{
-            Leader: peer.id === raft.leader()?.id,
-            ProtocolVersion: "3",
-            Voter: peer.voter,
-            LastIndex: state.appliedIndex,
-          },
+          ID: peer.id,
+          Node: nodeNameOf({ name: peer.name, region }),
+          Address: peer.address,
+          Leader: peer.id === raft.leader()?.id,
+          ProtocolVersion: "3",
+          Voter: peer.voter,
+          LastIndex: state.appliedIndex,
         })),
         Index: state.appliedIndex,
       },

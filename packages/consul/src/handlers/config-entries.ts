@@ -10,8 +10,16 @@ import { Fields } from "../fields.js";
 
 /** Kinds of configuration entries that make sense without a service mesh, and those that clients store beside them. */
 const CONFIG_KINDS: ReadonlySet<string> = new Set([
-  ...["service-defaults", "proxy-defaults", "service-resolver", "service-router", "service-splitter"],
-  ...["service-intentions", "mesh", "exported-services", "jwt-provider", "control-plane-request-limit"],
+  "service-defaults",
+  "proxy-defaults",
+  "service-resolver",
+  "service-router",
+  "service-splitter",
+  "service-intentions",
+  "mesh",
+  "exported-services",
+  "jwt-provider",
+  "control-plane-request-limit",
 ]);
 
 type Names = "setConfigEntry" | "listConfigEntries" | "readConfigEntry" | "deleteConfigEntry";
@@ -49,7 +57,8 @@ export const configEntryHandlers: Pick<HandlersOf<typeof clusterEndpoints>, Name
     const { kind, name } = request.params;
     requireEntry(request, "write", kind, name);
     const { result } = await context.propose("configEntryDelete", {
-      ...{ kind, name },
+      kind,
+      name,
       ...(cas === undefined ? {} : { index: cas }),
     });
     return { data: cas === undefined ? {} : result };
@@ -81,5 +90,8 @@ function parseConfigEntry(body: unknown): ConfigEntry {
 
 const configView = ({ Kind, Name, Entry, CreateIndex, ModifyIndex }: ConfigEntry) => ({
   ...Entry,
-  ...{ Kind, Name, CreateIndex, ModifyIndex },
+  Kind,
+  Name,
+  CreateIndex,
+  ModifyIndex,
 });

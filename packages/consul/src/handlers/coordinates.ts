@@ -93,6 +93,7 @@ function parseCoordinate(fields: Fields): NodeCoordinate {
       Adjustment: coord.number("Adjustment"),
       Height: coord.number("Height"),
     },
-    ...{ CreateIndex: 0, ModifyIndex: 0 },
+    CreateIndex: 0,
+    ModifyIndex: 0,
   };
 }

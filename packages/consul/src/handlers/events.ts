@@ -16,9 +16,16 @@ export const eventHandlers: Pick<HandlersOf<typeof clusterEndpoints>, "fireEvent
       throw errors.valueTooLarge({ limit: PAYLOAD_BYTES_MAX, size: payload.length });
     const { query } = request;
     const event: UserEvent = {
-      ...{ ID: randomUUID(), Name: request.params.name, Payload: payload.toString("base64") },
-      ...{ NodeFilter: query.get("node") ?? "", ServiceFilter: query.get("service") ?? "" },
-      ...{ TagFilter: query.get("tag") ?? "", Version: 1, LTime: 0, CreateIndex: 0, ModifyIndex: 0 },
+      ID: randomUUID(),
+      Name: request.params.name,
+      Payload: payload.toString("base64"),
+      NodeFilter: query.get("node") ?? "",
+      ServiceFilter: query.get("service") ?? "",
+      TagFilter: query.get("tag") ?? "",
+      Version: 1,
+      LTime: 0,
+      CreateIndex: 0,
+      ModifyIndex: 0,
     };
     const { index } = await context.propose("userEventFire", { event });
     return { data: { ...eventView({ ...event, CreateIndex: index }), LTime: 0 } };
@@ -34,7 +41,13 @@ export const eventHandlers: Pick<HandlersOf<typeof clusterEndpoints>, "fireEvent
 
 function eventView({ ID, Name, Payload, NodeFilter, ServiceFilter, TagFilter, Version, CreateIndex }: UserEvent) {
   return {
-    ...{ ID, Name, Payload: Payload === "" ? null : Payload, NodeFilter, ServiceFilter, TagFilter, Version },
+    ID,
+    Name,
+    Payload: Payload === "" ? null : Payload,
+    NodeFilter,
+    ServiceFilter,
+    TagFilter,
+    Version,
     LTime: CreateIndex,
   };
 }

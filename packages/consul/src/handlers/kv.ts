@@ -71,7 +71,8 @@ export const kvHandlers: KvHandlers = {
 };
 
 const rolledBack = (Errors: readonly OperationError[]): WriteResult => ({
-  ...{ status: 409, data: { Results: null, Errors } },
+  status: 409,
+  data: { Results: null, Errors },
 });
 
 /** A node that is put under another name leaves its old one. */
@@ -275,8 +276,19 @@ function bytesOf(text: string): Buffer | undefined {
 }
 
 const KEY_VERBS: ReadonlySet<string> = new Set([
-  ...["set", "cas", "lock", "unlock", "get", "get-or-empty", "get-tree", "delete", "delete-cas", "delete-tree"],
-  ...["check-index", "check-session", "check-not-exists"],
+  "set",
+  "cas",
+  "lock",
+  "unlock",
+  "get",
+  "get-or-empty",
+  "get-tree",
+  "delete",
+  "delete-cas",
+  "delete-tree",
+  "check-index",
+  "check-session",
+  "check-not-exists",
 ]);
 
 function parseOperation(fields: Fields, index: number): Operation {

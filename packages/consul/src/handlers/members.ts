@@ -14,18 +14,24 @@ export function memberView(member: Member): Record<string, unknown> {
     Addr: address,
     Port: Number(port),
     Tags: {
-      ...{
-        role: "consul",
-        dc: member.region,
-        id: member.id,
-        port: rpcPort,
-        build: `${CONSUL_API_VERSION}:${member.build}`,
-      },
-      ...{ raft_vsn: "3", vsn: "2", vsn_min: "2", vsn_max: "3" },
+      role: "consul",
+      dc: member.region,
+      id: member.id,
+      port: rpcPort,
+      build: `${CONSUL_API_VERSION}:${member.build}`,
+      raft_vsn: "3",
+      vsn: "2",
+      vsn_min: "2",
+      vsn_max: "3",
       ...(member.expect > 0 ? { expect: String(member.expect) } : {}),
     },
     Status: STATUS[member.status],
-    ...{ ProtocolMin: 1, ProtocolMax: 5, ProtocolCur: 2, DelegateMin: 2, DelegateMax: 5, DelegateCur: 4 },
+    ProtocolMin: 1,
+    ProtocolMax: 5,
+    ProtocolCur: 2,
+    DelegateMin: 2,
+    DelegateMax: 5,
+    DelegateCur: 4,
   };
 }
 

@@ -26,9 +26,15 @@ const MEMBERS_PORT = 4648;
 const LEAVE_DELAY_MS = 100;
 
 const TOKEN_NAMES: Readonly<Record<string, AgentTokenName>> = {
-  ...{ default: "default", acl_token: "default", agent: "agent", acl_agent_token: "agent" },
-  ...{ replication: "replication", acl_replication_token: "replication", recovery: "recovery" },
-  ...{ agent_recovery: "recovery", config_file_service_registration: "config_file_service_registration" },
+  default: "default",
+  acl_token: "default",
+  agent: "agent",
+  acl_agent_token: "agent",
+  replication: "replication",
+  acl_replication_token: "replication",
+  recovery: "recovery",
+  agent_recovery: "recovery",
+  config_file_service_registration: "config_file_service_registration",
 };
 
 export function operatorHandlers(parts: ConsulParts): HandlersOf<typeof operatorEndpoints> {

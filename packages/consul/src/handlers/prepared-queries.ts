@@ -45,7 +45,9 @@ export function parseQuery(fields: Fields, id: string, existing?: PreparedQuery)
   const targets = failover?.objects("Targets").map((target) => target.text("Datacenter")) ?? [];
   const token = fields.text("Token");
   return {
-    ...{ ID: id, Name: fields.text("Name"), Session: fields.text("Session") },
+    ID: id,
+    Name: fields.text("Name"),
+    Session: fields.text("Session"),
     Token: token === HIDDEN ? (existing?.Token ?? "") : token,
     Template: {
       Type: type,
@@ -69,7 +71,8 @@ export function parseQuery(fields: Fields, id: string, existing?: PreparedQuery)
       Peer: "",
     },
     DNS: { TTL: fields.object("DNS")?.text("TTL") ?? "" },
-    ...{ CreateIndex: 0, ModifyIndex: 0 },
+    CreateIndex: 0,
+    ModifyIndex: 0,
   };
 }
 
@@ -148,10 +151,17 @@ export function executeQuery(
   const sorted = byDistance(view, request, shuffled(found, view.index), ({ node }) => node.Node, near);
   const limit = request.query.integer("limit") ?? 0;
   const Nodes = (limit > 0 ? sorted.slice(0, limit) : sorted).map(({ node, service: row, checks }) => ({
-    ...{ Node: nodeView(node), Service: serviceView(row), Checks: checks.map(checkView) },
+    Node: nodeView(node),
+    Service: serviceView(row),
+    Checks: checks.map(checkView),
   }));
   const data = {
-    ...{ Service: wanted.Service, Nodes, DNS: query.DNS, Datacenter: config.region, Failovers: 0, Wanted: wanted },
+    Service: wanted.Service,
+    Nodes,
+    DNS: query.DNS,
+    Datacenter: config.region,
+    Failovers: 0,
+    Wanted: wanted,
   };
   return { data, index: view.tableIndex("preparedQueries"), headers };
 }

@@ -13,7 +13,11 @@ const MAP: RowSchema = {};
 const CATALOG_SCHEMA: RowSchema = {
   loose: true,
   properties: {
-    ...{ Meta: MAP, NodeMeta: MAP, ServiceMeta: MAP, TaggedAddresses: MAP, ServiceTaggedAddresses: MAP },
+    Meta: MAP,
+    NodeMeta: MAP,
+    ServiceMeta: MAP,
+    TaggedAddresses: MAP,
+    ServiceTaggedAddresses: MAP,
     Kind: { type: "string", default: "" },
   },
 };

@@ -75,9 +75,16 @@ const readable = (request: ParsedRequest, rows: Session[]) =>
 function sessionView(row: Session): Record<string, unknown> {
   const { ID, Name, Node, LockDelay, Behavior, TTL, NodeChecks, ServiceChecks, CreateIndex, ModifyIndex } = row;
   return {
-    ...{ ID, Name, Node, LockDelay, Behavior, TTL, NodeChecks },
+    ID,
+    Name,
+    Node,
+    LockDelay,
+    Behavior,
+    TTL,
+    NodeChecks,
     ServiceChecks: ServiceChecks.length === 0 ? null : ServiceChecks,
-    ...{ CreateIndex, ModifyIndex },
+    CreateIndex,
+    ModifyIndex,
   };
 }
 
@@ -96,7 +103,8 @@ function parseSession(fields: Fields, agent: string): Session {
     ServiceChecks: fields
       .objects("ServiceChecks")
       .map((check) => ({ ID: check.text("ID"), Namespace: check.text("Namespace") })),
-    ...{ CreateIndex: 0, ModifyIndex: 0 },
+    CreateIndex: 0,
+    ModifyIndex: 0,
   };
 }
 

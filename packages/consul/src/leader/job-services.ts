@@ -193,7 +193,11 @@ const checkID = (check: RegisteredCheck): string => JOB_CHECK_PREFIX + check.ID;
 
 function serviceOf(row: ServiceRegistration, node: string): CatalogService {
   return {
-    ...{ Node: node, ServiceID: row.ID, ServiceName: row.ServiceName, ServiceKind: "", ServiceTags: row.Tags ?? [] },
+    Node: node,
+    ServiceID: row.ID,
+    ServiceName: row.ServiceName,
+    ServiceKind: "",
+    ServiceTags: row.Tags ?? [],
     ServiceAddress: row.Address,
     ServiceTaggedAddresses: taggedAddressesOf(row),
     ServiceWeights: { Passing: weightOf(row.Weights?.Passing, 1), Warning: weightOf(row.Weights?.Warning, 0) },
@@ -201,7 +205,8 @@ function serviceOf(row: ServiceRegistration, node: string): CatalogService {
     ServicePort: row.Port,
     ServiceSocketPath: "",
     ServiceEnableTagOverride: row.EnableTagOverride ?? false,
-    ...{ CreateIndex: 0, ModifyIndex: 0 },
+    CreateIndex: 0,
+    ModifyIndex: 0,
   };
 }
 
@@ -225,17 +230,22 @@ function taggedAddressesOf({ TaggedAddresses, Port }: ServiceRegistration): Cata
 function checkOf(check: RegisteredCheck, row: ServiceRegistration, node: string): CatalogCheck {
   const known = (Object.values(CheckStatus) as string[]).includes(check.Status);
   return {
-    ...{
-      Node: node,
-      CheckID: checkID(check),
-      Name: check.Name,
-      Notes: check.Notes ?? "",
-      Output: check.Output,
-      Type: check.Type,
-    },
+    Node: node,
+    CheckID: checkID(check),
+    Name: check.Name,
+    Notes: check.Notes ?? "",
+    Output: check.Output,
+    Type: check.Type,
     Status: known ? check.Status : CheckStatus.critical,
-    ...{ ServiceID: row.ID, ServiceName: row.ServiceName, ServiceTags: row.Tags ?? [] },
-    ...{ Interval: "", Timeout: "", ExposedPort: 0, Definition: {}, CreateIndex: 0, ModifyIndex: 0 },
+    ServiceID: row.ID,
+    ServiceName: row.ServiceName,
+    ServiceTags: row.Tags ?? [],
+    Interval: "",
+    Timeout: "",
+    ExposedPort: 0,
+    Definition: {},
+    CreateIndex: 0,
+    ModifyIndex: 0,
   };
 }
 

@@ -118,10 +118,20 @@ const serverAt = (state: ReadView, node: string): CatalogService | undefined =>
 function registrationOfMember(member: Member, region: string): CatalogRegistration {
   const node = managedNode(nodeNameOf(member), member.id, hostOf(member.httpAddress), region);
   const service: CatalogService = {
-    ...{ Node: node.Node, ServiceID: CONSUL_SERVICE, ServiceName: CONSUL_SERVICE, ServiceKind: "", ServiceTags: [] },
-    ...{ ServiceAddress: "", ServicePort: portOf(member.rpcAddress), ServiceTaggedAddresses: {}, ServiceMeta: {} },
-    ...{ ServiceWeights: { Passing: 1, Warning: 1 }, ServiceSocketPath: "", ServiceEnableTagOverride: false },
-    ...{ CreateIndex: 0, ModifyIndex: 0 },
+    Node: node.Node,
+    ServiceID: CONSUL_SERVICE,
+    ServiceName: CONSUL_SERVICE,
+    ServiceKind: "",
+    ServiceTags: [],
+    ServiceAddress: "",
+    ServicePort: portOf(member.rpcAddress),
+    ServiceTaggedAddresses: {},
+    ServiceMeta: {},
+    ServiceWeights: { Passing: 1, Warning: 1 },
+    ServiceSocketPath: "",
+    ServiceEnableTagOverride: false,
+    CreateIndex: 0,
+    ModifyIndex: 0,
   };
   return { ...registration(node, member.status === "alive"), service };
 }
@@ -137,11 +147,22 @@ export const catalogNodeOf = (node: Node, region: string): CatalogNode =>
 function registration(node: CatalogNode, alive: boolean): CatalogRegistration {
   const name = node.Node;
   const check: CatalogCheck = {
-    ...{ Node: name, CheckID: SERF_HEALTH, Name: "Serf Health Status", Notes: "", ServiceID: "", ServiceName: "" },
+    Node: name,
+    CheckID: SERF_HEALTH,
+    Name: "Serf Health Status",
+    Notes: "",
+    ServiceID: "",
+    ServiceName: "",
     Status: alive ? CheckStatus.passing : CheckStatus.critical,
     Output: alive ? "Agent alive and reachable" : "Agent not live or unreachable",
-    ...{ ServiceTags: [], Type: "", Interval: "", Timeout: "", ExposedPort: 0, Definition: {} },
-    ...{ CreateIndex: 0, ModifyIndex: 0 },
+    ServiceTags: [],
+    Type: "",
+    Interval: "",
+    Timeout: "",
+    ExposedPort: 0,
+    Definition: {},
+    CreateIndex: 0,
+    ModifyIndex: 0,
   };
   return { node, checks: [check] };
 }
@@ -149,8 +170,13 @@ function registration(node: CatalogNode, alive: boolean): CatalogRegistration {
 /** A node that the servers keep in the catalog. */
 export function managedNode(name: string, id: string, address: string, region: string): CatalogNode {
   return {
-    ...{ ID: id, Node: name, Address: address, Datacenter: region, TaggedAddresses: { lan: address, wan: address } },
+    ID: id,
+    Node: name,
+    Address: address,
+    Datacenter: region,
+    TaggedAddresses: { lan: address, wan: address },
     Meta: { [MANAGED]: "true" },
-    ...{ CreateIndex: 0, ModifyIndex: 0 },
+    CreateIndex: 0,
+    ModifyIndex: 0,
   };
 }

@@ -56,7 +56,11 @@ export class NodeConsulApi implements RequestServer {
     this.#options = options;
     this.#tokens = new AgentTokens(options.defaultToken);
     this.#side = new AgentSide({
-      ...{ settings: options, region, clock, random, logger },
+      settings: options,
+      region,
+      clock,
+      random,
+      logger,
       node: () => managedNode(nodeName, options.node().id, options.address, region),
       aliasStatus: (alias) => this.#aliasStatus(alias),
       askCatalog: (method, path, body) => this.#askCatalog(method, path, body),
@@ -64,7 +68,9 @@ export class NodeConsulApi implements RequestServer {
     const { agent } = this.#side;
     const dialect = consulDialect(true);
     this.#road = new NodeRoad({
-      ...{ dialect, region, forward },
+      dialect,
+      region,
+      forward,
       local: {
         access: new NodeAccess({ nodeName, clock, forward }),
         handlers: {

@@ -43,7 +43,10 @@ export function jobOfEngine(
           EphemeralDisk: { SizeMB: Math.max(DISK_MIN_MB, Math.ceil(build.DiskFreeBytes / MIB)) },
           Migrate: { MaxParallel: maxParallel, HealthCheck: "task_states" },
           ReschedulePolicy: {
-            ...{ Unlimited: true, Delay: 5 * SECOND_NS, DelayFunction: "exponential", MaxDelay: 60 * SECOND_NS },
+            Unlimited: true,
+            Delay: 5 * SECOND_NS,
+            DelayFunction: "exponential",
+            MaxDelay: 60 * SECOND_NS,
           },
           Tasks: [
             {

@@ -47,7 +47,8 @@ export function engineRow(detail: EngineDetail, before: Engine | undefined, cont
     Detail: { ...before?.Detail, ...rest },
     CreatedAtMs: before?.CreatedAtMs ?? context.nowMs,
     ModifiedAtMs: context.nowMs,
-    ...{ CreateIndex: 0, ModifyIndex: 0 },
+    CreateIndex: 0,
+    ModifyIndex: 0,
   };
 }
 
@@ -103,7 +104,8 @@ export function buildRow(
     Detail: { ...before?.Detail, ...rest },
     CreatedAtMs: before?.CreatedAtMs ?? context.nowMs,
     ModifiedAtMs: context.nowMs,
-    ...{ CreateIndex: 0, ModifyIndex: 0 },
+    CreateIndex: 0,
+    ModifyIndex: 0,
   };
 }
 

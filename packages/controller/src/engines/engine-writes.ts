@@ -61,7 +61,10 @@ async function proposeEngine(
     expectedIndex: before?.ModifyIndex ?? 0,
     builds: [...builds],
     deletedBuildIDs: [...deletedBuildIDs],
-    ...{ job, evaluation: evaluationOf(context, written, job), preserveCounts: !scales, nowMs },
+    job,
+    evaluation: evaluationOf(context, written, job),
+    preserveCounts: !scales,
+    nowMs,
   });
 }
 

@@ -78,7 +78,9 @@ async function terminate(context: ServerContext, instance: EngineInstance): Prom
       : [allocUpdate(alloc, AllocClientStatus.complete, "The engine instance has ended", nowMs)];
   await context.propose("instancesEnd", {
     instances: [{ id: instance.ID, reason: "it has ended" }],
-    ...{ allocs, evaluations: lossEvaluations(context, allocs), nowMs },
+    allocs,
+    evaluations: lossEvaluations(context, allocs),
+    nowMs,
   });
 }
 

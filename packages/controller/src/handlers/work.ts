@@ -94,7 +94,11 @@ export function workHandlers(parts: ControllerParts): HandlersOf<typeof workEndp
 function queueView(view: ReadView, { ID, Name, State, Namespace, Instances }: Engine): object {
   const { counts, oldestQueuedAtMs } = queueState(view, ID);
   return {
-    ...{ engineID: ID, engineName: Name, engineState: State, namespace: Namespace, instances: Instances },
+    engineID: ID,
+    engineName: Name,
+    engineState: State,
+    namespace: Namespace,
+    instances: Instances,
     ...counts,
     oldestQueuedTimestamp: Math.floor(oldestQueuedAtMs / 1000),
   };
@@ -186,7 +190,12 @@ function workRow(
     RetryDelayMs: retryDelaySeconds * 1000,
     Lease: null,
     SubmittedAtMs: clock.nowMs(),
-    ...{ DueAtMs: 0, EndedAtMs: 0, FailureReason: "", FailureDetail: "", Output: null },
-    ...{ CreateIndex: 0, ModifyIndex: 0 },
+    DueAtMs: 0,
+    EndedAtMs: 0,
+    FailureReason: "",
+    FailureDetail: "",
+    Output: null,
+    CreateIndex: 0,
+    ModifyIndex: 0,
   };
 }

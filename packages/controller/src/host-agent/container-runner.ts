@@ -76,7 +76,10 @@ export class ContainerRunner implements Runner {
     const started = containers.filter(({ State }) => RUNNING.includes(State) || ENDED.includes(State));
     return Promise.all(
       started.map(async ({ Id, Labels, State }) => ({
-        ...{ id: Id, launchID: Labels[LAUNCH_LABEL] ?? "", engineID: Labels[ENGINE_LABEL] ?? "", memoryUsed: 0 },
+        id: Id,
+        launchID: Labels[LAUNCH_LABEL] ?? "",
+        engineID: Labels[ENGINE_LABEL] ?? "",
+        memoryUsed: 0,
         logTail: await this.#logTail(Id),
         ...(ENDED.includes(State) ? { end: endOf(await this.#stateOf(Id)) } : {}),
       })),

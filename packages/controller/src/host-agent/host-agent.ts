@@ -111,8 +111,12 @@ export class HostAgent {
     const { registrationToken = "", serverTypeID = "", version = "" } = this.#options;
     const known = this.#identity;
     const info = {
-      ...{ agentLabel: "steppe host-agent", agentVersionNumber: version, ips: addresses(), serverTypeID },
-      ...{ hostID: known?.hostID ?? "", dockerHostID: await machineID() },
+      agentLabel: "steppe host-agent",
+      agentVersionNumber: version,
+      ips: addresses(),
+      serverTypeID,
+      hostID: known?.hostID ?? "",
+      dockerHostID: await machineID(),
     };
     const running = (await this.#options.runner.list()).filter(({ end }) => end === undefined);
     const body = { info, status: await this.#facts.status(this.hostID, running) };

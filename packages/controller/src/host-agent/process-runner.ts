@@ -79,7 +79,11 @@ export class ProcessRunner implements Runner {
 
   list(): Promise<readonly Running[]> {
     const running = [...this.#processes].map(([id, { launch, logTail, end }]) => ({
-      ...{ id, launchID: launch.launchId, engineID: launch.engineId, memoryUsed: 0, logTail },
+      id,
+      launchID: launch.launchId,
+      engineID: launch.engineId,
+      memoryUsed: 0,
+      logTail,
       ...(end === undefined ? {} : { end }),
     }));
     return Promise.resolve(running);

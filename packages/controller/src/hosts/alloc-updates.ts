@@ -64,7 +64,10 @@ export function healthUpdate(alloc: Allocation, nowMs: number): AllocClientUpdat
 }
 
 const healthStatus = (healthy: boolean, nowMs: number) => ({
-  ...{ Healthy: healthy, Timestamp: formatTimestamp(nowMs), Canary: false, ModifyIndex: 0 },
+  Healthy: healthy,
+  Timestamp: formatTimestamp(nowMs),
+  Canary: false,
+  ModifyIndex: 0,
 });
 
 function eventOf(running: boolean, description: string, output: string, nowMs: number): TaskEvent {

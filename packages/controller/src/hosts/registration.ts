@@ -52,7 +52,8 @@ export async function registerHost(
     OwnContainerIDs: [...ownContainers(launchConfig)],
     RegisteredAtMs: known?.RegisteredAtMs ?? nowMs,
     ExpiresAtMs: info.shouldExpire ? known?.ExpiresAtMs || nowMs + lifetimeMs(info, parts.settings) : 0,
-    ...{ CreateIndex: 0, ModifyIndex: 0 },
+    CreateIndex: 0,
+    ModifyIndex: 0,
   };
   const node = nodeOfHost(host, status, { datacenter: config.datacenter, nodePool: parts.settings.nodePool });
   const before = state.get("nodes", id);

@@ -69,7 +69,9 @@ export async function reportStatus(
   const wasLate = (await takeBack(context, host)) && !wasToEnd;
   const compare = (): Difference =>
     difference({
-      ...{ view: state, host: state.get("controllerHosts", host.ID) ?? host, node: state.get("nodes", host.ID) },
+      view: state,
+      host: state.get("controllerHosts", host.ID) ?? host,
+      node: state.get("nodes", host.ID),
       containers: status.containerStatus ?? [],
       missing: (allocID) => reports.missing(host.ID, allocID),
       missingReports: settings.missingReports,

@@ -166,7 +166,10 @@ function makeInstance(
     Info: { ...info },
     RegisteredAtMs: before?.RegisteredAtMs ?? nowMs,
     ExpiresAtMs: before?.ExpiresAtMs ?? startMs + (runtimeMs || settings.instanceRuntimeMs),
-    ...{ EndedAtMs: 0, EndReason: "", CreateIndex: 0, ModifyIndex: 0 },
+    EndedAtMs: 0,
+    EndReason: "",
+    CreateIndex: 0,
+    ModifyIndex: 0,
   };
 }
 

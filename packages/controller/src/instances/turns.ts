@@ -119,7 +119,9 @@ function settlementsOf(
     if (outcome === undefined || item === undefined || item.EndedAtMs > 0) continue;
     if (item.Lease?.InstanceID !== instance.ID) continue;
     found.push({
-      ...{ itemID: item.ID, workRequestID: status.workRequestID, outcome },
+      itemID: item.ID,
+      workRequestID: status.workRequestID,
+      outcome,
       reason: outcome === "failed" ? status.failureReason || "unknown" : "",
       detail: status.errorDetails.slice(0, DETAIL_MAX_CHARS),
       output: boundedOutput(status.taskOutput),

@@ -43,8 +43,16 @@ function entryHeader(bytes: Buffer, nameLength: number, nowMs: number): Buffer {
   const time = (date.getUTCHours() << 11) | (date.getUTCMinutes() << 5) | (date.getUTCSeconds() >> 1);
   const day = ((date.getUTCFullYear() - 1980) << 9) | ((date.getUTCMonth() + 1) << 5) | date.getUTCDate();
   return Buffer.concat([
-    ...[u16(VERSION), u16(FLAGS), u16(0), u16(time), u16(day), u32(crc32(bytes))],
-    ...[u32(bytes.length), u32(bytes.length), u16(nameLength), u16(0)],
+    u16(VERSION),
+    u16(FLAGS),
+    u16(0),
+    u16(time),
+    u16(day),
+    u32(crc32(bytes)),
+    u32(bytes.length),
+    u32(bytes.length),
+    u16(nameLength),
+    u16(0),
   ]);
 }
 

@@ -128,8 +128,14 @@ function admitPolicy(body: unknown, pathName: string): AclPolicy {
   }
   const Hash = contentHash(name, description, rules, JobACL);
   return {
-    ...{ Name: name, Description: description, Rules: rules, RulesJSON: parsed },
-    ...{ JobACL, Hash, CreateIndex: 0, ModifyIndex: 0 },
+    Name: name,
+    Description: description,
+    Rules: rules,
+    RulesJSON: parsed,
+    JobACL,
+    Hash,
+    CreateIndex: 0,
+    ModifyIndex: 0,
   };
 }
 

@@ -19,7 +19,11 @@ export const eventHandlers = {
     if (!allowed()) throw errors.permissionDenied();
     const format = (request.header("accept") ?? "").includes("text/event-stream") ? serverSentEvents : jsonLines;
     const stream = new EventStream({
-      ...{ broker: context.events, subscription, clock: context.clock, format, allowed },
+      broker: context.events,
+      subscription,
+      clock: context.clock,
+      format,
+      allowed,
       fromIndex: firstIndex(request),
     });
     return { stream, contentType: format.contentType, headers: { "Cache-Control": "no-cache" } };

@@ -60,8 +60,18 @@ export function hostVolumeStub(volume: DynamicHostVolume) {
   const { Namespace, ID, Name, PluginID, NodePool, NodeID, CapacityBytes, State } = volume;
   const { CreateIndex, CreateTime, ModifyIndex, ModifyTime } = volume;
   return {
-    ...{ Namespace, ID, Name, PluginID, NodePool, NodeID, CapacityBytes, State },
-    ...{ CreateIndex, CreateTime, ModifyIndex, ModifyTime },
+    Namespace,
+    ID,
+    Name,
+    PluginID,
+    NodePool,
+    NodeID,
+    CapacityBytes,
+    State,
+    CreateIndex,
+    CreateTime,
+    ModifyIndex,
+    ModifyTime,
   };
 }
 
@@ -98,7 +108,9 @@ async function putVolume(context: ServerContext, request: ParsedRequest, verb: V
   if (given.ID !== "" && existing?.Namespace !== namespace) throw errors.volumeNotFound();
   const volume: DynamicHostVolume = {
     ...given,
-    ...{ ID: existing?.ID ?? context.random.uuid(), Namespace: namespace, Name: existing?.Name ?? given.Name },
+    ID: existing?.ID ?? context.random.uuid(),
+    Namespace: namespace,
+    Name: existing?.Name ?? given.Name,
     PluginID: verb === "create" ? given.PluginID || PLUGIN : given.PluginID,
   };
   checkVolume(volume, verb);
@@ -107,8 +119,14 @@ async function putVolume(context: ServerContext, request: ParsedRequest, verb: V
   const timeNs = nowNs(context.clock);
   const pending: DynamicHostVolume = {
     ...volume,
-    ...{ NodeID: node.ID, NodePool: node.NodePool, State: "pending", HostPath: existing?.HostPath ?? given.HostPath },
-    ...{ CreateTime: existing?.CreateTime ?? timeNs, ModifyTime: timeNs, CreateIndex: 0, ModifyIndex: 0 },
+    NodeID: node.ID,
+    NodePool: node.NodePool,
+    State: "pending",
+    HostPath: existing?.HostPath ?? given.HostPath,
+    CreateTime: existing?.CreateTime ?? timeNs,
+    ModifyTime: timeNs,
+    CreateIndex: 0,
+    ModifyIndex: 0,
   };
   // It is in the log before it is on the node: what a leader leaves half done can be seen, and deleted.
   const enforceIndex = existing?.ModifyIndex ?? (await context.propose("hostVolumeUpsert", { volume: pending })).index;

@@ -163,7 +163,17 @@ function briefStatusOf(view: ReadView, job: Job, nowMs: number): object {
   const { ID, Namespace, Name, Type, NodePool, Priority, SubmitTime, ModifyIndex, ParentID, Stop, Status } = job;
   const summary = view.get("jobSummaries", jobKey(Namespace, ID));
   return {
-    ...{ ID, Namespace, Name, Type, NodePool, Priority, SubmitTime, ModifyIndex, ParentID, Stop, Status },
+    ID,
+    Namespace,
+    Name,
+    Type,
+    NodePool,
+    Priority,
+    SubmitTime,
+    ModifyIndex,
+    ParentID,
+    Stop,
+    Status,
     GroupCountSum: (job.TaskGroups ?? []).reduce((sum, group) => sum + group.Count, 0),
     Periodic: job.Periodic !== null,
     ParameterizedJob: isParameterized(job),

@@ -10,8 +10,18 @@ const COPY_PARAMETER = "multiregion_copy";
 
 /** What a client cannot decide, and what differs from one time to the next: no part of the text that the regions agree on. */
 const UNSENT = {
-  ...{ Region: "", SubmitTime: 0, Status: "", StatusDescription: "", Stable: false, Stop: false, Version: 0 },
-  ...{ CreateIndex: 0, ModifyIndex: 0, JobModifyIndex: 0, VersionTag: null, NomadTokenID: "" },
+  Region: "",
+  SubmitTime: 0,
+  Status: "",
+  StatusDescription: "",
+  Stable: false,
+  Stop: false,
+  Version: 0,
+  CreateIndex: 0,
+  ModifyIndex: 0,
+  JobModifyIndex: 0,
+  VersionTag: null,
+  NomadTokenID: "",
 } as const;
 
 /** Whether the job is to be spread over regions by this server. */

@@ -70,7 +70,9 @@ function* scalingPolicyIDs(view: ReadView, prefix: string, namespace: string): G
 function* jobNames(view: ReadView, namespace: string): Generator<NamedCandidate> {
   for (const job of jobsOf(view, "", namespace)) {
     const found = (context: string, ID: string, ...Scope: string[]): NamedCandidate => ({
-      ...{ context, namespace: job.Namespace, match: { ID, Scope: [job.Namespace, ...Scope] } },
+      context,
+      namespace: job.Namespace,
+      match: { ID, Scope: [job.Namespace, ...Scope] },
     });
     yield found("jobs", job.Name, job.ID);
     for (const group of job.TaskGroups ?? []) {

@@ -109,8 +109,14 @@ async function newVariable(
   await awaitActiveKey(context);
   const now = nowNs(context.clock);
   return {
-    ...{ Namespace: namespace, Path: params.path, Lock: null, FreeAtMs: 0 },
-    ...{ CreateIndex: 0, CreateTime: now, ModifyIndex: 0, ModifyTime: now },
+    Namespace: namespace,
+    Path: params.path,
+    Lock: null,
+    FreeAtMs: 0,
+    CreateIndex: 0,
+    CreateTime: now,
+    ModifyIndex: 0,
+    ModifyTime: now,
     ...encryptItems(context.keyring, namespace, params.path, items),
   };
 }

@@ -293,7 +293,12 @@ export class RaftDriver implements Raft {
   #makeSnapshots(): Snapshots {
     const { log, stateMachine, transport, logger, snapshotFiles } = this.#options;
     return new Snapshots({
-      ...{ log, stateMachine, members: this.#members, transport, logger, files: snapshotFiles },
+      log,
+      stateMachine,
+      members: this.#members,
+      transport,
+      logger,
+      files: snapshotFiles,
       report: (peer, ok) => this.#withNode((node) => node.reportSnapshot(peer, ok)),
       step: (message) => {
         this.#onMessage(message);

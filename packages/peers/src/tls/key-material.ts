@@ -48,7 +48,9 @@ export function readKeyMaterial(settings: TlsSettings, nowMs: number): KeyMateri
   if (untilMs <= nowMs) throw tlsErrors.expired({ certFile, until: validUntil });
   const lifeMs = untilMs - Date.parse(certificate.validFrom);
   return {
-    ...{ options, context, validUntil },
+    options,
+    context,
+    validUntil,
     renewFromMs: untilMs - Math.min(lifeMs / 10, RENEWAL_MS_MAX),
     isFor: (name) => certificate.checkHost(name) !== undefined,
   };

@@ -15,8 +15,15 @@ const HEAD_BYTES_MAX = 8 * 1024;
 
 /** Nothing that is read here: the first change how the rest of the connection is read, the last two are for the guard against other sites' pages. */
 const NOT_PLAIN = [
-  ...["transfer-encoding", "expect", "upgrade", "connection", "proxy-connection", "trailer", "__proto__"],
-  ...["origin", "sec-fetch-site"],
+  "transfer-encoding",
+  "expect",
+  "upgrade",
+  "connection",
+  "proxy-connection",
+  "trailer",
+  "__proto__",
+  "origin",
+  "sec-fetch-site",
 ];
 
 /** A request that has come as a whole. */

@@ -9,8 +9,17 @@ import { httpErrors } from "../http/errors.js";
 
 /** Headers that concern one connection only; whose page it is that asks is looked at where the request comes in. */
 const HOP_HEADERS: ReadonlySet<string> = new Set([
-  ...["connection", "keep-alive", "proxy-authenticate", "proxy-authorization", "te", "trailer", "transfer-encoding"],
-  ...["upgrade", "host", "origin", "proxy-connection"],
+  "connection",
+  "keep-alive",
+  "proxy-authenticate",
+  "proxy-authorization",
+  "te",
+  "trailer",
+  "transfer-encoding",
+  "upgrade",
+  "host",
+  "origin",
+  "proxy-connection",
 ]);
 /** Answers up to this length are collected; longer ones and those without a length are streamed. */
 const COLLECT_BYTES_MAX = 64 * 1024;

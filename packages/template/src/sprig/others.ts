@@ -53,7 +53,12 @@ function urlParse(value: unknown): unknown {
   const hostname = host.replace(/:\d*$/, "").replace(/^\[(.*)\]$/, "$1");
   return dictOf(
     Object.entries({
-      ...{ scheme, host, hostname, userinfo, query, fragment },
+      scheme,
+      host,
+      hostname,
+      userinfo,
+      query,
+      fragment,
       path: isOpaque ? "" : decodeURIComponent(place),
       opaque: isOpaque ? place : "",
     }),
@@ -91,7 +96,11 @@ function version(value: unknown): Named {
   const metadata = found.build.join(".");
   const shown = found.version + (metadata === "" ? "" : `+${metadata}`);
   return new Named(shown, {
-    ...{ Major: found.major, Minor: found.minor, Patch: found.patch, Original: text(value), Metadata: metadata },
+    Major: found.major,
+    Minor: found.minor,
+    Patch: found.patch,
+    Original: text(value),
+    Metadata: metadata,
     Prerelease: found.prerelease.join("."),
     Compare: (other: unknown) => found.compare(versionOf(other)),
   });
@@ -160,8 +169,16 @@ export const OTHER_FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
   getHostByName: refused("templates do not wait for DNS"),
   ...Object.fromEntries(
     [
-      ...["bcrypt", "htpasswd", "derivePassword", "genPrivateKey", "genCA", "genCAWithKey", "genSelfSignedCert"],
-      ...["genSelfSignedCertWithKey", "genSignedCert", "genSignedCertWithKey"],
+      "bcrypt",
+      "htpasswd",
+      "derivePassword",
+      "genPrivateKey",
+      "genCA",
+      "genCAWithKey",
+      "genSelfSignedCert",
+      "genSelfSignedCertWithKey",
+      "genSignedCert",
+      "genSignedCertWithKey",
     ].map((name) => [name, refused(MADE_ANEW)] as const),
   ),
 };

@@ -54,7 +54,8 @@ export function faultsIn(text: string, message: string): Fault[] {
     lines.slice(0, line - 1).reduce((sum, { length }) => sum + length + 1, 0) +
     [...(lines[line - 1] ?? "")].slice(0, column - 1).join("").length;
   const fault = (line: number, start: number, end: number, what: string): Fault => ({
-    ...{ line, message: what.replace(ALTERNATIVES, "") },
+    line,
+    message: what.replace(ALTERNATIVES, ""),
     // At the end of a line there is nothing to mark but what is before it.
     start: text[start] === undefined || text[start] === "\n" ? Math.max(0, start - 1) : start,
     end: Math.max(end, start + 1),

@@ -183,7 +183,10 @@ function optionsOf(element: HTMLElement, { max, format, color, onPoint }: PlotOp
     },
     axes: [
       {
-        ...{ ...axis, grid: { show: false }, space: 90, size: 28 },
+        ...axis,
+        grid: { show: false },
+        space: 90,
+        size: 28,
         values: (_plot, ticks) => ticks.map((time) => clockTime(time * 1e9)),
       },
       {

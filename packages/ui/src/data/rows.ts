@@ -141,7 +141,18 @@ function jobRow(row: BriefJob): JobRow {
   const { ID, Name, Namespace, ParentID, Type, Status, Priority, NodePool, Stop, SubmitTime, Health } = row;
   const parent = row.Periodic || row.ParameterizedJob;
   return {
-    ...{ ID, Name, Namespace, ParentID, Type, Status, Priority, NodePool, Stop, SubmitTime, Health, counts },
+    ID,
+    Name,
+    Namespace,
+    ParentID,
+    Type,
+    Status,
+    Priority,
+    NodePool,
+    Stop,
+    SubmitTime,
+    Health,
+    counts,
     periodic: row.Periodic,
     parameterized: row.ParameterizedJob,
     children: parent ? { ...(row.JobSummary?.Children ?? {}) } : null,
@@ -153,7 +164,16 @@ function allocationRow(row: AllocListStub): AllocationRow {
   const tasks = Object.values(row.AllocatedResources?.Tasks ?? {});
   const states = Object.values(row.TaskStates ?? {});
   return {
-    ...{ ID, Name, Namespace, JobID, JobVersion, TaskGroup, NodeID, NodeName, ClientStatus, DesiredStatus },
+    ID,
+    Name,
+    Namespace,
+    JobID,
+    JobVersion,
+    TaskGroup,
+    NodeID,
+    NodeName,
+    ClientStatus,
+    DesiredStatus,
     CreateTime: row.CreateTime,
     ModifyTime: row.ModifyTime,
     healthy: row.DeploymentStatus?.Healthy ?? null,

@@ -99,7 +99,10 @@ function WhenServed<T>({ live, children }: Parameters<typeof WhenKnown<T>>[0]) {
 }
 
 const countColumn = (title: string, status: WorkStatus): Column<QueueRow> => ({
-  ...{ title, width: "minmax(70px, 0.7fr)", align: "end", order: (row) => row[status] },
+  title,
+  width: "minmax(70px, 0.7fr)",
+  align: "end",
+  order: (row) => row[status],
   render: (row) => (row[status] === 0 ? <span class="muted">0</span> : number(row[status])),
 });
 

@@ -9,8 +9,19 @@ import { DOCKER_TASK_FIELDS } from "./task-fields.js";
 
 /** Docker's own set (docs.docker.com, "Runtime privilege and Linux capabilities") but for `net_raw`, which Nomad's `allow_caps` begins with. */
 export const DEFAULT_CAPABILITIES = [
-  ...["audit_write", "chown", "dac_override", "fowner", "fsetid", "kill", "mknod", "net_bind_service"],
-  ...["setfcap", "setgid", "setpcap", "setuid", "sys_chroot"],
+  "audit_write",
+  "chown",
+  "dac_override",
+  "fowner",
+  "fsetid",
+  "kill",
+  "mknod",
+  "net_bind_service",
+  "setfcap",
+  "setgid",
+  "setpcap",
+  "setuid",
+  "sys_chroot",
 ];
 /** What engines give a container unless they are told otherwise. */
 const ENGINE_CAPABILITIES = [...DEFAULT_CAPABILITIES, "net_raw"];

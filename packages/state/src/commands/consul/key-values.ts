@@ -70,8 +70,13 @@ export function setKey(txn: Txn, set: KeySet, nowMs: number): KeyValue | undefin
   if (before && before.Value === value && before.Flags === flags && before.Session === holder) return before;
   txn.delete("keyTombstones", key);
   return txn.put("keyValues", {
-    ...{ Key: key, Value: value, Flags: flags, Session: holder, LockIndex: lockIndex },
-    ...{ CreateIndex: 0, ModifyIndex: 0 },
+    Key: key,
+    Value: value,
+    Flags: flags,
+    Session: holder,
+    LockIndex: lockIndex,
+    CreateIndex: 0,
+    ModifyIndex: 0,
   });
 }
 

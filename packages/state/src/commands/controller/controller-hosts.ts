@@ -73,7 +73,10 @@ export const hostReinstate = command<{ hostID: string; nowMs: number; evaluation
     if (!host) throw errors.hostNotFound({ id: hostID });
     const Info = {
       ...host.Info,
-      ...{ drainReason: "none", drainDetail: "", terminationReason: "none", terminationDetail: "" },
+      drainReason: "none",
+      drainDetail: "",
+      terminationReason: "none",
+      terminationDetail: "",
     };
     txn.put("controllerHosts", { ...host, Mode: HostMode.continue, ExpiresAtMs: 0, Info });
     if (txn.get("nodes", hostID))

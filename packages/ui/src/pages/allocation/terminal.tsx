@@ -118,7 +118,10 @@ function Screen({ allocation, task, command, action, onEnd }: ScreenProps) {
     withoutInlineStyles(() => terminal.open(element));
     fit.fit();
     const session = new ExecSession({
-      ...{ id: allocation.ID, task, command, action },
+      id: allocation.ID,
+      task,
+      command,
+      action,
       onOutput: (bytes) => terminal.write(bytes),
       onEnd: (reason) => {
         terminal.write(`\r\n\x1b[2m${reason}\x1b[0m\r\n`);
