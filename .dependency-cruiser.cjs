@@ -18,7 +18,7 @@ const MAY_IMPORT = {
   // Three APIs on one state stand side by side: none knows of another.
   nomad: ["shared", "structs", "state", "scheduler", "api", "hcl", "template", "peers", "pipeline", "access", "leader"],
   client: ["api", "structs", "shared", "probes", "template"],
-  ui: ["api", "structs", "hcl"],
+  ui: ["api", "structs", "hcl", "shared"],
   controller: ["shared", "structs", "state", "api", "pipeline", "access", "leader"],
   consul: ["shared", "structs", "state", "api", "hcl", "probes", "peers", "pipeline", "access", "leader"],
   agent: [

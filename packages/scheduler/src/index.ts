@@ -3,7 +3,7 @@ export { constraintHolds, describeConstraint, resolveTarget } from "./nodes/cons
 export { unmetReason } from "./reconciliation/dependencies.js";
 export { parseTimestampMs } from "./timestamps.js";
 export { survivesDisconnect } from "./reconciliation/disconnection.js";
-export { matchesGlob, matchesRegex } from "./nodes/patterns.js";
+export { matchesRegex } from "./nodes/patterns.js";
 export {
   explain,
   type Explanation,

@@ -1,6 +1,8 @@
 import { expect, test } from "@jest/globals";
 import { seededRandom } from "@steppe/shared";
-import { constraintHolds, describeConstraint, matchesGlob, matchesRegex, resolveTarget } from "../src/index.js";
+import { matchesGlob } from "@steppe/shared";
+
+import { constraintHolds, describeConstraint, matchesRegex, resolveTarget } from "../src/index.js";
 import { makeNode } from "./fixtures.js";
 import { IS_SOAK } from "../../../test/search.js";
 

@@ -1,29 +1,42 @@
-/** A pattern in which `*` stands for any text, slashes included. */
+/** A pattern in which `*` matches any text, slashes included. */
 export class Glob {
   readonly text: string;
-  /** How many characters of a name it fixes. */
+  /** The number of characters other than `*`. A higher number means a more specific pattern. */
   readonly literalLength: number;
-  readonly #parts: readonly string[];
+  readonly #first: string;
+  readonly #middle: readonly string[];
+  /** Undefined if the pattern has no `*`. */
+  readonly #last: string | undefined;
 
   constructor(text: string) {
+    const [first = "", ...rest] = text.split("*");
     this.text = text;
-    this.#parts = text.split("*");
-    this.literalLength = text.length - (this.#parts.length - 1);
+    this.literalLength = text.length - rest.length;
+    this.#first = first;
+    this.#last = rest.pop();
+    this.#middle = rest;
   }
 
-  /** Linear: the leftmost place for each part is as good as any. */
+  /** Needs no backtracking: the leftmost occurrence of each literal part is as good as any other. */
   matches(name: string): boolean {
-    const [first = "", ...rest] = this.#parts;
-    const last = rest.pop();
+    const first = this.#first;
+    const last = this.#last;
     if (last === undefined) return name === first;
     if (!name.startsWith(first) || !name.endsWith(last) || name.length < first.length + last.length) return false;
     let at = first.length;
     const end = name.length - last.length;
-    for (const part of rest) {
+    for (const part of this.#middle) {
       const found = name.indexOf(part, at);
       if (found < 0 || found + part.length > end) return false;
       at = found + part.length;
     }
-    return at <= end;
+    return true;
   }
+}
+
+/** Matches a pattern that is used once. See `Glob`. */
+export function matchesGlob(name: string, pattern: string): boolean {
+  // The scheduler calls this for every node, mostly with one of these two kinds.
+  if (pattern === "*") return true;
+  return pattern.includes("*") ? new Glob(pattern).matches(name) : name === pattern;
 }

@@ -6,5 +6,5 @@ export { formatDuration, parseDuration } from "./duration.js";
 export { defineErrors, type ErrorKind, errorMessage, SteppeError } from "./errors.js";
 export { isUUID, type Random, seededRandom, shuffle, systemRandom } from "./random.js";
 export { EventLoopSlices, TURN_BUDGET_MS, yieldToEventLoop } from "./event-loop-slices.js";
-export { Glob } from "./glob.js";
+export { Glob, matchesGlob } from "./glob.js";
 export type { Logger } from "./logger.js";

@@ -7,7 +7,7 @@ import { errorMessage, SteppeError } from "@steppe/shared";
 
 import { archiveErrors } from "./errors.js";
 import { openScratchFile, readFileHandle } from "./scratch-file.js";
-import { readTar, TAR_END, type TarFile, tarHeader, tarPadding } from "./tar.js";
+import { readTar, TAR_END, tarEntry, type TarFile } from "./tar.js";
 
 /** The names in an archive are those of Nomad's; its state is Steppe's own. */
 const METADATA = "metadata.json";
@@ -78,7 +78,10 @@ interface Written {
   readonly hash: Hash;
 }
 
-async function writeHashed(file: FileHandle, source: AsyncIterable<Uint8Array>): Promise<Written> {
+async function writeHashed(
+  file: FileHandle,
+  source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+): Promise<Written> {
   const hash = createHash("sha256");
   let sizeBytes = 0;
   for await (const chunk of source) {
@@ -97,9 +100,7 @@ async function* tarPieces(
 ): AsyncGenerator<Buffer> {
   const description = Buffer.from(`${JSON.stringify(metadata)}\n`);
   yield* smallFile(METADATA, description, nowMs);
-  yield tarHeader(STATE, sizeBytes, nowMs);
-  yield* readFileHandle(state);
-  yield tarPadding(sizeBytes);
+  yield* tarEntry({ name: STATE, sizeBytes, content: readFileHandle(state) }, nowMs);
   const sums = [
     [createHash("sha256").update(description), METADATA],
     [hash, STATE],
@@ -109,10 +110,8 @@ async function* tarPieces(
   yield TAR_END;
 }
 
-function* smallFile(name: string, content: Buffer, nowMs: number): Generator<Buffer> {
-  yield tarHeader(name, content.byteLength, nowMs);
-  yield content;
-  yield tarPadding(content.byteLength);
+function smallFile(name: string, content: Buffer, nowMs: number): AsyncGenerator<Buffer> {
+  return tarEntry({ name, sizeBytes: content.byteLength, content: [content] }, nowMs);
 }
 
 /** An archive whose sums are right. */

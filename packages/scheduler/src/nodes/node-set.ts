@@ -1,4 +1,4 @@
-import { type Random, shuffle } from "@steppe/shared";
+import { matchesGlob, type Random, shuffle } from "@steppe/shared";
 import type { ReadView } from "@steppe/state";
 import {
   type Job,
@@ -9,7 +9,6 @@ import {
   poolServes,
   makeRecord,
 } from "@steppe/structs";
-import { matchesGlob } from "./patterns.js";
 
 const NODES_PER_SLICE = 256;
 

@@ -25,20 +25,3 @@ function compile(expression: string): RE2JS | null {
     return null; // Admission refuses such expressions; one that got here anyway (a node's attribute) is simply no match.
   }
 }
-
-/** Whether the text matches a pattern in which `*` stands for any run of characters, as in a job's datacenters. */
-export function matchesGlob(text: string, pattern: string): boolean {
-  if (!pattern.includes("*")) return text === pattern;
-  const parts = pattern.split("*");
-  const first = parts[0] ?? "";
-  const last = parts[parts.length - 1] ?? "";
-  if (text.length < first.length + last.length || !text.startsWith(first) || !text.endsWith(last)) return false;
-  let position = first.length;
-  const end = text.length - last.length;
-  for (const part of parts.slice(1, -1)) {
-    const found = text.indexOf(part, position);
-    if (found < 0 || found + part.length > end) return false;
-    position = found + part.length;
-  }
-  return true;
-}

@@ -1,3 +1,5 @@
+import { matchesGlob } from "@steppe/shared/glob";
+
 import { useLiveList } from "../data/live.js";
 import type { NodeRow } from "../data/rows.js";
 import { plural } from "../format.js";
@@ -14,7 +16,7 @@ export function NoNode({ datacenters, pool }: NoNodeProps) {
   const nodes = useLiveList<NodeRow>(nodesSpec).value;
   if (nodes === undefined) return <>No nodes were checked.</>;
   const inPool = nodes.filter((node) => pool === "all" || node.NodePool === pool);
-  const inPlace = inPool.filter((node) => datacenters.some((pattern) => matchesPattern(pattern, node.Datacenter)));
+  const inPlace = inPool.filter((node) => datacenters.some((pattern) => matchesGlob(node.Datacenter, pattern)));
   const there = [...new Set(inPool.map((node) => node.Datacenter))].sort();
   if (inPool.length === 0) return <>There is no node in the pool {pool}.</>;
   if (inPlace.length > 0)
@@ -29,19 +31,4 @@ export function NoNode({ datacenters, pool }: NoNodeProps) {
       No node is in the datacenter {datacenters.join(", ")}: those of the pool {pool} are in {there.join(", ")}.
     </>
   );
-}
-
-/** `*` stands for any letters. */
-export function matchesPattern(pattern: string, name: string): boolean {
-  const [first = "", ...rest] = pattern.split("*");
-  if (rest.length === 0) return pattern === name;
-  if (!name.startsWith(first)) return false;
-  let at = first.length;
-  for (const part of rest.slice(0, -1)) {
-    const found = name.indexOf(part, at);
-    if (found < 0) return false;
-    at = found + part.length;
-  }
-  const last = rest.at(-1) ?? "";
-  return name.length - last.length >= at && name.endsWith(last);
 }
