@@ -17,9 +17,11 @@ const MAY_IMPORT = {
   leader: ["shared", "structs", "state", "scheduler", "peers", "pipeline", "access"],
   // Three APIs on one state stand side by side: none knows of another.
   nomad: ["shared", "structs", "state", "scheduler", "api", "hcl", "template", "peers", "pipeline", "access", "leader"],
-  client: ["api", "structs", "shared", "probes", "template"],
+  linux: ["shared"],
+  drivers: ["shared", "structs", "linux"],
+  client: ["linux", "drivers", "api", "structs", "shared", "probes", "template"],
   ui: ["api", "structs", "hcl", "shared"],
-  controller: ["shared", "structs", "state", "api", "pipeline", "access", "leader"],
+  controller: ["drivers", "shared", "structs", "state", "api", "pipeline", "access", "leader"],
   consul: ["shared", "structs", "state", "api", "hcl", "probes", "peers", "pipeline", "access", "leader"],
   agent: [
     "shared",
@@ -29,6 +31,7 @@ const MAY_IMPORT = {
     "state",
     "scheduler",
     "api",
+    "drivers",
     "client",
     "hcl",
     "peers",

@@ -52,7 +52,7 @@ export default tseslint.config(
   {
     // Applying an entry must not fail, and a call takes only so many arguments (about 120,000), fewer on a deep stack.
     files: ["packages/*/src/**/*.ts"],
-    ignores: ["packages/{cli,client,sim,testing,ui}/**"],
+    ignores: ["packages/{cli,client,drivers,linux,sim,testing,ui}/**"],
     rules: {
       "no-restricted-syntax": [
         "error",

@@ -8,7 +8,7 @@ import { fileURLToPath } from "node:url";
 import { SETTINGS } from "@steppe/agent/configuration";
 import { endpointEntries, methodsOf } from "@steppe/api";
 import { CONNECTION_FLAGS, commands } from "@steppe/cli";
-import { DRIVER_FIELDS } from "@steppe/client";
+import { DRIVER_FIELDS } from "@steppe/drivers";
 import { JOB_FILE_MANUAL, JOB_FILE_WITHOUT } from "@steppe/hcl";
 import { describeMetric, METRICS } from "@steppe/structs";
 import { format } from "prettier";

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 
-import { Engine } from "../packages/client/src/drivers/docker/engine.js";
+import { Engine } from "../packages/drivers/src/engine/engine.js";
 import { unmountAllIn } from "../scripts/test/leaks.mjs";
 import { until } from "./until.js";
 

@@ -3,7 +3,7 @@ import { fileURLToPath } from "node:url";
 
 import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
 
-import { findEngine } from "../../packages/client/test/drivers/docker/engine-socket.js";
+import { findEngine } from "../../packages/drivers/test/docker/engine-socket.js";
 import { type AgentPlan, Processes } from "./processes.js";
 import { until } from "../until.js";
 import { unlessMissing } from "../prerequisite.js";

@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 
 import { afterAll, afterEach, beforeAll, expect, test } from "@jest/globals";
 
-import { findEngine, IMAGE } from "../../packages/client/test/drivers/docker/engine-socket.js";
+import { findEngine, IMAGE } from "../../packages/drivers/test/docker/engine-socket.js";
 import { Processes } from "../cluster/processes.js";
 import { statusError, until } from "../until.js";
 import { unlessMissing } from "../prerequisite.js";

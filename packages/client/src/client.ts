@@ -8,44 +8,41 @@ import {
   NODE_PROOF_HEADER,
   nodeProof,
 } from "@steppe/api";
-import { type Clock, errorMessage, must, type Random, sleep } from "@steppe/shared";
+import { createDrivers, driversText } from "@steppe/drivers";
+import { type Clock, errorMessage, type Logger, must, type Random, sleep } from "@steppe/shared";
 import { type Node, USAGE_SLOT_MS } from "@steppe/structs";
 
-import type { AllocationRunner } from "./allocations/allocation-runner.js";
-import { type RunnerContext } from "./allocations/allocation-runner.js";
-import { AllocationSet } from "./allocations/allocation-set.js";
-import { artifactSettings } from "./artifacts/settings.js";
-import { AssignmentWatch } from "./servers/assignment-watch.js";
-import { type ClientConfig, inheritedVariables } from "./config.js";
-import type { DisconnectGuard } from "./servers/disconnect-guard.js";
-import type { DiskGuard } from "./node/disk-guard.js";
-import { makeGuards } from "./guards.js";
-import type { DriverWatch } from "./node/driver-watch.js";
-import { createDrivers } from "./drivers/index.js";
-import { driversText } from "./drivers/offer.js";
+import { type ClientConfig, inheritedVariables } from "./config/config.js";
+import { CLIENT } from "./config/settings.js";
+import { LogRotator } from "./directory/log-files.js";
 import { computedClass } from "./fingerprint/computed-class.js";
 import { fingerprintNode, hostVolumes, type NodeDescription } from "./fingerprint/node.js";
-import { HostStatistics } from "./http/host-statistics.js";
+import { makeGuards } from "./guards.js";
+import { artifactSettings } from "./hooks/artifacts/settings.js";
+import { templateSettings } from "./hooks/templates/template-settings.js";
 import type { NodeRequest, NodeResponse, UPGRADED } from "./http/message.js";
 import { NodeApi } from "./http/node-api.js";
-import { UsageSampler } from "./http/usage-sampler.js";
+import { findNodeNetworks, type NodeNetworks } from "./network/node-networks.js";
+import { AllocationSet } from "./node/allocation-set.js";
+import type { DisconnectGuard } from "./node/disconnect-guard.js";
+import type { DiskGuard } from "./node/disk-guard.js";
+import type { DriverWatch } from "./node/driver-watch.js";
+import { NodeMetadata } from "./node/node-metadata.js";
+import type { AllocationRunner, RunnerContext } from "./runners/allocation-runner.js";
+import { AssignmentWatch } from "./servers/assignment-watch.js";
 import { IdentitySigner } from "./servers/identity-signer.js";
 import { loadIdentity, type NodeIdentity } from "./servers/identity.js";
-import { LogRotator } from "./tasks/log-files.js";
-import type { Logger } from "./logger.js";
-import { findNodeNetworks, type NodeNetworks } from "./network/node-networks.js";
-import type { Gauge } from "./node/node-gauges.js";
-import { NodeMetadata } from "./node/node-metadata.js";
 import { NodeProof } from "./servers/node-proof.js";
 import { Registration } from "./servers/registration.js";
 import { ServerPool } from "./servers/server-pool.js";
-import { ServiceRegistrar } from "./services/service-registrar.js";
-import { CLIENT } from "./settings.js";
-import { StateStore } from "./state-store.js";
-import { HostVolumes } from "./volumes/host-volumes.js";
-import { templateSettings } from "./templates/template-settings.js";
+import { ServiceRegistrar } from "./servers/service-registrar.js";
 import { UpdateQueue } from "./servers/update-queue.js";
-import { UsageHistory } from "./node/usage-history.js";
+import { StateStore } from "./state/state-store.js";
+import { HostStatistics } from "./usage/host-statistics.js";
+import type { Gauge } from "./usage/node-gauges.js";
+import { UsageHistory } from "./usage/usage-history.js";
+import { UsageSampler } from "./usage/usage-sampler.js";
+import { HostVolumes } from "./volumes/host-volumes.js";
 
 export interface ClientOptions {
   config: ClientConfig;

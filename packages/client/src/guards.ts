@@ -1,16 +1,15 @@
-import type { Clock } from "@steppe/shared";
+import type { Clock, Logger } from "@steppe/shared";
 import type { Node } from "@steppe/structs";
 
-import type { RunnerContext } from "./allocations/allocation-runner.js";
-import type { AllocationSet } from "./allocations/allocation-set.js";
-import type { ClientConfig } from "./config.js";
-import { DisconnectGuard } from "./servers/disconnect-guard.js";
+import type { ClientConfig } from "./config/config.js";
+import { CLIENT } from "./config/settings.js";
+import type { AllocationSet } from "./node/allocation-set.js";
+import { DisconnectGuard } from "./node/disconnect-guard.js";
 import { DiskGuard, withDisk } from "./node/disk-guard.js";
 import { DriverWatch } from "./node/driver-watch.js";
-import { diskStatistics } from "./http/host-statistics.js";
-import type { Logger } from "./logger.js";
+import type { RunnerContext } from "./runners/allocation-runner.js";
 import type { Registration } from "./servers/registration.js";
-import { CLIENT } from "./settings.js";
+import { diskStatistics } from "./usage/host-statistics.js";
 
 /** Makes what a node agent monitors by itself: its disk, its contact with the servers, and its drivers. */
 export function makeGuards(options: {

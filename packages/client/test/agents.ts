@@ -1,7 +1,7 @@
 import { seededRandom, systemClock } from "@steppe/shared";
 
 import { type Client, createClient } from "../src/client.js";
-import type { ClientConfig } from "../src/config.js";
+import type { ClientConfig } from "../src/config/config.js";
 import { FakeServer } from "./fake-server.js";
 import { quietLogger, removeTemporaryDirectories } from "./fixtures.js";
 

@@ -5,9 +5,9 @@ import { afterEach, expect } from "@jest/globals";
 import type { Artifact, Task } from "@steppe/structs";
 
 import { missingRoot, unlessMissing } from "../../../test/prerequisite.js";
-import { AllocationDirectory } from "../src/allocations/allocation-directory.js";
-import { fetchArtifact } from "../src/artifacts/index.js";
-import { artifactSettings } from "../src/artifacts/settings.js";
+import { AllocationDirectory } from "../src/directory/allocation-directory.js";
+import { fetchArtifact } from "../src/hooks/artifacts/fetch-artifact.js";
+import { artifactSettings } from "../src/hooks/artifacts/settings.js";
 import { removeTemporaryDirectories, shellTask, temporaryDirectory } from "./fixtures.js";
 
 afterEach(removeTemporaryDirectories);

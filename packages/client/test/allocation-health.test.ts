@@ -1,7 +1,7 @@
 import { describe, expect, test } from "@jest/globals";
 import type { Task, TaskState } from "@steppe/structs";
 
-import { AllocationHealth, healthRules, type HealthVerdict } from "../src/allocations/allocation-health.js";
+import { AllocationHealth, healthRules, type HealthVerdict } from "../src/runners/allocation-health.js";
 import { ManualClock } from "../../shared/test/manual-clock.js";
 import { allocation, mockTask } from "./fixtures.js";
 

@@ -18,13 +18,13 @@ import { buffer } from "node:stream/consumers";
 import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
 import type { Artifact } from "@steppe/structs";
 
-import { readXz } from "../src/artifacts/archives.js";
-import { fetchFromGcs } from "../src/artifacts/buckets.js";
-import { fetchArtifact } from "../src/artifacts/index.js";
-import { sumIn } from "../src/artifacts/checksum.js";
-import { type Download, downloadText } from "../src/artifacts/download.js";
-import { artifactSettings } from "../src/artifacts/settings.js";
-import { readSource, type Source } from "../src/artifacts/source.js";
+import { readXz } from "../src/hooks/artifacts/archives.js";
+import { fetchFromGcs } from "../src/hooks/artifacts/buckets.js";
+import { fetchArtifact } from "../src/hooks/artifacts/fetch-artifact.js";
+import { sumIn } from "../src/hooks/artifacts/checksum.js";
+import { type Download, downloadText } from "../src/hooks/artifacts/download.js";
+import { artifactSettings } from "../src/hooks/artifacts/settings.js";
+import { readSource, type Source } from "../src/hooks/artifacts/source.js";
 import { removeTemporaryDirectories, temporaryDirectory } from "./fixtures.js";
 
 let server: http.Server;

@@ -1,7 +1,7 @@
 import { expect, test } from "@jest/globals";
 import type { TaskState } from "@steppe/structs";
 
-import { clientStatus } from "../src/servers/client-status.js";
+import { clientStatus } from "../src/runners/client-status.js";
 
 const states: Record<string, Pick<TaskState, "State" | "Failed">> = {
   pending: { State: "pending", Failed: false },

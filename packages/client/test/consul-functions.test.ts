@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from "@jest/globals";
 import { evaluate, parseTemplate, PURE_FUNCTIONS } from "@steppe/template";
 
-import { clusterFunctions } from "../src/templates/template-functions.js";
+import { clusterFunctions } from "../src/hooks/templates/template-functions.js";
 
 const pair = (Key: string, value: string) => ({
   Key,

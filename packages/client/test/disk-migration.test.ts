@@ -11,9 +11,9 @@ import { createJsonTransport } from "@steppe/api";
 import { seededRandom, systemClock } from "@steppe/shared";
 import * as tar from "tar";
 
-import { AllocationDirectory } from "../src/allocations/allocation-directory.js";
-import { migrateDisk } from "../src/allocations/disk-migration.js";
-import { packDisk, unpackDisk } from "../src/allocations/disk-transfer.js";
+import { AllocationDirectory } from "../src/directory/allocation-directory.js";
+import { migrateDisk } from "../src/hooks/previous-allocation/disk-migration.js";
+import { packDisk, unpackDisk } from "../src/directory/disk-transfer.js";
 import { ServerPool } from "../src/servers/server-pool.js";
 import { quietLogger } from "./fixtures.js";
 

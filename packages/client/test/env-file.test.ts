@@ -5,7 +5,7 @@ import { describe, expect, test } from "@jest/globals";
 import { textOfBytes } from "@steppe/template";
 import fc from "fast-check";
 
-import { parseVariables } from "../src/templates/env-file.js";
+import { parseVariables } from "../src/hooks/templates/env-file.js";
 import { withShared } from "../../../test/prerequisite.js";
 
 describe("variables from a template", () => {

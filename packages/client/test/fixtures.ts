@@ -1,21 +1,11 @@
-import { mkdir, mkdtemp, rm } from "node:fs/promises";
-import * as os from "node:os";
-import * as path from "node:path";
-
-import { type Random, seededRandom } from "@steppe/shared";
+import type { Logger } from "@steppe/shared";
 import type { Allocation, Job, Task, TaskGroup } from "@steppe/structs";
 
-import type { TaskConfig } from "../src/drivers/driver.js";
-import type { Logger } from "../src/logger.js";
-import { StateStore } from "../src/state-store.js";
+import { quietLogger, random, removeTemporaryDirectories as removeDirectories } from "../../drivers/test/fixtures.js";
+import { StateStore } from "../src/state/state-store.js";
 
-export const quietLogger: Logger = {
-  error: (message, fields) => console.error(message, fields),
-  warn: () => undefined,
-  info: () => undefined,
-  debug: () => undefined,
-  isLevelEnabled: () => false,
-};
+export { quietLogger, random };
+export { preparedTask, taskConfig, temporaryDirectory } from "../../drivers/test/fixtures.js";
 
 /** A log that is kept: what it says, with the fields as JSON. */
 export function recordingLogger(): { logger: Logger; lines: string[] } {
@@ -24,16 +14,6 @@ export function recordingLogger(): { logger: Logger; lines: string[] } {
     lines.push(`${level} ${message} ${JSON.stringify(fields ?? {})}`);
   const logger = { error: write("error"), warn: write("warn"), info: write("info"), debug: write("debug") };
   return { logger: { ...logger, isLevelEnabled: () => true }, lines };
-}
-
-export const random: Random = seededRandom(7);
-
-const directories: string[] = [];
-
-export async function temporaryDirectory(): Promise<string> {
-  const directory = await mkdtemp(path.join(os.tmpdir(), "steppe-client-"));
-  directories.push(directory);
-  return directory;
 }
 
 const stores: StateStore[] = [];
@@ -47,7 +27,7 @@ export async function openStore(directory: string): Promise<StateStore> {
 
 export async function removeTemporaryDirectories(): Promise<void> {
   for (const store of stores.splice(0)) await store.close();
-  for (const directory of directories.splice(0)) await rm(directory, { recursive: true, force: true, maxRetries: 5 });
+  await removeDirectories();
 }
 
 /** A shell task under raw_exec. */
@@ -77,48 +57,6 @@ function task(overrides: Partial<Task>): Task {
     KillSignal: "",
   };
   return { ...base, ...overrides } as Task;
-}
-
-/** What a driver is told of a task in this directory. */
-export function taskConfig(directory: string, overrides: Partial<TaskConfig> = {}): TaskConfig {
-  const taskDirectory = path.join(directory, "t");
-  return {
-    allocationId: "a",
-    taskName: "t",
-    config: {},
-    env: { PATH: "/usr/bin:/bin" },
-    user: "",
-    taskDirectory,
-    stateDirectory: path.join(directory, "state"),
-    logs: { stdoutPath: path.join(directory, "out"), stderrPath: path.join(directory, "err") },
-    directories: {
-      shared: path.join(directory, "alloc"),
-      task: taskDirectory,
-      local: path.join(taskDirectory, "local"),
-      secrets: path.join(taskDirectory, "secrets"),
-      tmp: path.join(taskDirectory, "tmp"),
-    },
-    resources: { cpuShares: 100, cpuFraction: 0.1, cores: [], memoryMB: 64, memoryMaxMB: 0 },
-    ports: [],
-    mounts: [],
-    namespace: "default",
-    jobID: "web",
-    jobName: "web",
-    groupName: "g",
-    nodeID: "n",
-    nodeName: "n1",
-    killSignal: "",
-    notify: () => undefined,
-    abort: new AbortController().signal,
-    ...overrides,
-  };
-}
-
-/** The same with its directories made. */
-export async function preparedTask(overrides: Partial<TaskConfig> = {}): Promise<TaskConfig> {
-  const task = taskConfig(await temporaryDirectory(), overrides);
-  for (const directory of Object.values(task.directories)) await mkdir(directory, { recursive: true });
-  return task;
 }
 
 let registrations = 0;

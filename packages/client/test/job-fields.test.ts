@@ -3,14 +3,14 @@ import type { Node, TaskGroup } from "@steppe/structs";
 
 import { until } from "../../../test/until.js";
 import { ManualClock } from "../../shared/test/manual-clock.js";
-import { RunLimit } from "../src/allocations/run-limit.js";
-import { inheritedVariables } from "../src/config.js";
-import { ConfigReader } from "../src/drivers/config-reader.js";
-import { binds } from "../src/drivers/docker/container-mounts.js";
-import type { DockerRules } from "../src/drivers/docker/docker-rules.js";
+import { RunLimit } from "../src/runners/run-limit.js";
+import { inheritedVariables } from "../src/config/config.js";
+import { ConfigReader } from "../../drivers/src/config/config-reader.js";
+import { binds } from "../../drivers/src/docker/container-mounts.js";
+import type { DockerRules } from "../../drivers/src/docker/docker-rules.js";
 import type { TaskEnvironment } from "../src/tasks/task-environment.js";
 import { hostMounts } from "../src/tasks/task-resources.js";
-import { templateSettings, templateWait } from "../src/templates/template-settings.js";
+import { templateSettings, templateWait } from "../src/hooks/templates/template-settings.js";
 import { startClient, startServer, stopAgents } from "./agents.js";
 import { allocation, mockTask, preparedTask, temporaryDirectory } from "./fixtures.js";
 

@@ -4,7 +4,7 @@ import * as path from "node:path";
 import { afterEach, expect, test } from "@jest/globals";
 import { type Clock, systemClock } from "@steppe/shared";
 
-import { currentLogFile, logFileIndexes, LogRotator } from "../src/tasks/log-files.js";
+import { currentLogFile, logFileIndexes, LogRotator } from "../src/directory/log-files.js";
 import { until } from "../../../test/until.js";
 import { quietLogger, removeTemporaryDirectories, temporaryDirectory } from "./fixtures.js";
 

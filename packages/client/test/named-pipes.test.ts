@@ -6,10 +6,10 @@ import { afterEach, expect, test } from "@jest/globals";
 import { systemClock } from "@steppe/shared";
 import type { Template } from "@steppe/structs";
 
-import { Images } from "../src/drivers/docker/images.js";
+import { Images } from "../../drivers/src/docker/images.js";
 import type { ServerPool } from "../src/servers/server-pool.js";
-import { openTaskApi } from "../src/tasks/task-api.js";
-import { TaskTemplates } from "../src/templates/task-templates.js";
+import { openTaskApi } from "../src/hooks/task-api/task-api.js";
+import { TaskTemplates } from "../src/hooks/templates/task-templates.js";
 import { preparedTask, quietLogger, random, removeTemporaryDirectories } from "./fixtures.js";
 
 afterEach(removeTemporaryDirectories);

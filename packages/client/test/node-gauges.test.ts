@@ -1,8 +1,8 @@
 import { expect, test } from "@jest/globals";
 import type { Node } from "@steppe/structs";
 
-import type { HostStatistics } from "../src/http/host-statistics.js";
-import { type GaugeSources, nodeGauges } from "../src/node/node-gauges.js";
+import type { HostStatistics } from "../src/usage/host-statistics.js";
+import { type GaugeSources, nodeGauges } from "../src/usage/node-gauges.js";
 
 const disk = (device: string, mountpoint: string) => ({
   ...{ Device: device, Mountpoint: mountpoint, Size: 10, Used: 4, Available: 6, UsedPercent: 40, InodesUsedPercent: 1 },

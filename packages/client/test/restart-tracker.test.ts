@@ -1,6 +1,6 @@
 import { describe, expect, test } from "@jest/globals";
 
-import { RestartTracker } from "../src/tasks/restart-tracker.js";
+import { RestartTracker } from "../src/runners/restart-tracker.js";
 import { ManualClock } from "../../shared/test/manual-clock.js";
 
 const random = { next: () => 0.5, uuid: () => "" };

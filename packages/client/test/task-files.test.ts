@@ -5,9 +5,9 @@ import * as path from "node:path";
 import { afterEach, beforeEach, expect, test } from "@jest/globals";
 import { systemClock } from "@steppe/shared";
 
-import { AllocationDirectory } from "../src/allocations/allocation-directory.js";
-import { LogRotator } from "../src/tasks/log-files.js";
-import { leadingInside, openLog, writeTaskFile } from "../src/tasks/task-files.js";
+import { AllocationDirectory } from "../src/directory/allocation-directory.js";
+import { LogRotator } from "../src/directory/log-files.js";
+import { leadingInside, openLog, writeTaskFile } from "../../linux/src/untrusted-files.js";
 import { quietLogger, removeTemporaryDirectories, shellTask, temporaryDirectory } from "./fixtures.js";
 
 /** Files of the machine beside what belongs to an allocation, whose tasks put links to them wherever they may write. */

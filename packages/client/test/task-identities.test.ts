@@ -5,7 +5,7 @@ import { afterEach, describe, expect, test } from "@jest/globals";
 
 import type { IdentityRequest, IdentitySigner } from "../src/servers/identity-signer.js";
 import type { TaskChange } from "../src/tasks/task-change.js";
-import { TaskIdentities } from "../src/tasks/task-identities.js";
+import { TaskIdentities } from "../src/hooks/identity/task-identities.js";
 import { ManualClock } from "../../shared/test/manual-clock.js";
 import { allocation, mockTask, preparedTask, quietLogger, random, removeTemporaryDirectories } from "./fixtures.js";
 import { until } from "../../../test/until.js";

@@ -6,8 +6,8 @@ import * as path from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test } from "@jest/globals";
 
 import type { ServerPool } from "../src/servers/server-pool.js";
-import { openTaskApi } from "../src/tasks/task-api.js";
-import { readSecrets } from "../src/tasks/task-secrets.js";
+import { openTaskApi } from "../src/hooks/task-api/task-api.js";
+import { readSecrets } from "../src/hooks/secrets/task-secrets.js";
 import { removeTemporaryDirectories, temporaryDirectory } from "./fixtures.js";
 
 let server: http.Server;

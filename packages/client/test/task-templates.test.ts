@@ -7,8 +7,8 @@ import { type Clock, systemClock } from "@steppe/shared";
 import type { Template } from "@steppe/structs";
 
 import type { ServerPool } from "../src/servers/server-pool.js";
-import { TaskTemplates, type TaskTemplatesOptions } from "../src/templates/task-templates.js";
-import { templateSettings } from "../src/templates/template-settings.js";
+import { TaskTemplates, type TaskTemplatesOptions } from "../src/hooks/templates/task-templates.js";
+import { templateSettings } from "../src/hooks/templates/template-settings.js";
 import { until } from "../../../test/until.js";
 import { preparedTask, quietLogger, random, removeTemporaryDirectories } from "./fixtures.js";
 

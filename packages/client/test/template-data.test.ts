@@ -7,7 +7,7 @@ import { systemClock } from "@steppe/shared";
 
 import { until } from "../../../test/until.js";
 import { ServerPool } from "../src/servers/server-pool.js";
-import { TemplateData } from "../src/templates/template-data.js";
+import { TemplateData } from "../src/hooks/templates/template-data.js";
 import { quietLogger, random } from "./fixtures.js";
 
 let server: Server;

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "@jest/globals";
 import { CLUSTER_FUNCTIONS, evaluate, parseTemplate, PURE_FUNCTIONS } from "@steppe/template";
 
-import type { Dependency } from "../src/templates/template-data.js";
-import { clusterFunctions } from "../src/templates/template-functions.js";
+import type { Dependency } from "../src/hooks/templates/template-data.js";
+import { clusterFunctions } from "../src/hooks/templates/template-functions.js";
 
 const ANSWERS: Record<string, unknown> = {
   "/v1/var/nomad/jobs/web?namespace=default": {

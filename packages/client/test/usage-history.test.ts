@@ -2,9 +2,9 @@ import { expect, test } from "@jest/globals";
 import { type Clock, systemClock } from "@steppe/shared";
 import { sumUsageHistories } from "@steppe/structs";
 
-import type { AllocationRunner } from "../src/allocations/allocation-runner.js";
-import { UsageSampler } from "../src/http/usage-sampler.js";
-import { UsageHistory, UsageRing } from "../src/node/usage-history.js";
+import type { AllocationRunner } from "../src/runners/allocation-runner.js";
+import { UsageSampler } from "../src/usage/usage-sampler.js";
+import { UsageHistory, UsageRing } from "../src/usage/usage-history.js";
 import { quietLogger } from "./fixtures.js";
 
 const MINUTE_NS = 60e9;

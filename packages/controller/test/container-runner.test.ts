@@ -15,6 +15,7 @@ test.each(["error", "errorDetail"])("why a pull failed is told whole, as an engi
   // As moby's progress reports are: one object a line, and status 200 before the end is known.
   const failure = JSON.stringify({ [field]: field === "error" ? reason : { message: reason } });
   const engine = createServer((request, response) => {
+    if (request.url === "/_ping" || request.url === "/version") return void response.end();
     if (request.url?.startsWith("/images/create")) return void response.end(`{"status":"Pulling"}\r\n${failure}\r\n`);
     response.writeHead(404).end('{"message":"No such image"}');
   });

@@ -15,7 +15,7 @@ import { ContainerRunner, HostAgent, ProcessRunner, type Runner } from "../src/h
 import { groupsIn } from "../src/host-agent/process-groups.js";
 import { DEFAULT_SETTINGS } from "../src/settings.js";
 import { TestServer } from "../../nomad/test/handlers/fixture.js";
-import { findEngine, IMAGE } from "../../client/test/drivers/docker/engine-socket.js";
+import { findEngine, IMAGE } from "../../drivers/test/docker/engine-socket.js";
 import { until } from "../../../test/until.js";
 import { unlessMissing } from "../../../test/prerequisite.js";
 
@@ -262,6 +262,7 @@ describe("an agent with containers", () => {
     await runner.launch(launch, { A: "b" });
     expect(seen).toEqual([
       "GET /_ping",
+      "GET /version",
       "POST /containers/create",
       "POST /images/create",
       "POST /containers/create",

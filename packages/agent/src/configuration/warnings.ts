@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 
-import { unreadDriverSettings } from "@steppe/client";
+import { unreadDriverSettings } from "@steppe/drivers";
 import type { Setting } from "@steppe/structs/setting";
 
 import { pluginBlocks } from "./resolve.js";

@@ -5,6 +5,7 @@ import { promisify } from "node:util";
 import { gunzip } from "node:zlib";
 
 import { NODE_PROOF_ATTRIBUTE } from "@steppe/api";
+import { GO_ARCHITECTURE } from "@steppe/linux";
 
 import { formatRanges, type Processor, readProcessors } from "./processors.js";
 
@@ -15,14 +16,6 @@ export interface HostFingerprint {
   memoryMB: number;
   diskMB: number;
 }
-
-/** Go's names for architectures, which jobs' constraints are written with. */
-export const GO_ARCHITECTURES: Readonly<Record<string, string>> = {
-  x64: "amd64",
-  ia32: "386",
-  arm64: "arm64",
-  arm: "arm",
-};
 
 /** Signals that tasks can be sent on every Linux; constraints of jobs with a kill_signal name them. */
 const SIGNALS =
@@ -36,7 +29,7 @@ export async function fingerprintHost(directory: string): Promise<HostFingerprin
   const release = await osRelease();
   const disk = await statfs(directory);
   const diskBytes = disk.blocks * disk.bsize;
-  const architecture = GO_ARCHITECTURES[os.arch()] ?? os.arch();
+  const architecture = GO_ARCHITECTURE;
   return {
     processors,
     memoryMB: Math.floor(os.totalmem() / 2 ** 20),

@@ -4,7 +4,7 @@ import * as os from "node:os";
 
 import type { NetworkResource, NodeNetwork } from "@steppe/structs";
 
-import type { ClientSettings } from "../settings.js";
+import type { ClientSettings } from "../config/settings.js";
 
 type HostNetwork = Partial<ClientSettings["host_network"][string]>;
 

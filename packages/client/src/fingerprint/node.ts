@@ -1,10 +1,10 @@
+import type { Driver } from "@steppe/drivers";
 import { type Node, NodeEligibility, NodeStatus } from "@steppe/structs";
 
-import type { ClientConfig } from "../config.js";
-import type { Driver } from "../drivers/driver.js";
-import type { NodeIdentity } from "../servers/identity.js";
+import type { ClientConfig } from "../config/config.js";
+import { CLIENT, type ClientSettings } from "../config/settings.js";
 import type { NodeNetworks } from "../network/node-networks.js";
-import { CLIENT, type ClientSettings } from "../settings.js";
+import type { NodeIdentity } from "../servers/identity.js";
 import { computedClass } from "./computed-class.js";
 import { fingerprintHost, type HostFingerprint } from "./host.js";
 import { fingerprintNetwork } from "./network.js";

@@ -2,8 +2,9 @@ import { type BigIntStats, constants } from "node:fs";
 import { type FileHandle, lstat, open, readdir, readlink, realpath } from "node:fs/promises";
 import * as path from "node:path";
 
-import { isWithin } from "../tasks/task-files.js";
-import { errors } from "../errors.js";
+import { isWithin } from "@steppe/linux";
+
+import { errors } from "../errors/index.js";
 
 /** What `ls` and `stat` tell of a file. */
 export interface FileInfo {

@@ -1,10 +1,9 @@
 import type { Readable } from "node:stream";
 
-import { errorMessage } from "@steppe/shared";
+import type { ExecProcess } from "@steppe/drivers";
+import { errorMessage, type Logger } from "@steppe/shared";
 import type { WebSocket } from "ws";
 
-import type { ExecProcess } from "../drivers/driver.js";
-import type { Logger } from "../logger.js";
 import type { NodeRequest } from "./message.js";
 
 /** What a client sends: input in base64, its end, the size of its terminal. */

@@ -2,7 +2,7 @@ import { type FileHandle, lstat } from "node:fs/promises";
 
 import { type Clock, SteppeError } from "@steppe/shared";
 
-import { logFile, logFileIndexes, type LogStream } from "../tasks/log-files.js";
+import { logFile, logFileIndexes, type LogStream } from "../directory/log-files.js";
 import { pause } from "../pause.js";
 import { type Piece, POLL_MS, readToEnd } from "./file-stream.js";
 

@@ -4,7 +4,7 @@ import { type Duplex, Readable } from "node:stream";
 import { errorMessage, parseBool, SteppeError } from "@steppe/shared";
 import { readJson } from "@steppe/shared/json";
 
-import { errors } from "../errors.js";
+import { errors } from "../errors/index.js";
 
 /** A request to a node agent, whatever it came over. */
 export interface NodeRequest {

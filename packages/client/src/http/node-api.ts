@@ -1,23 +1,23 @@
 import * as path from "node:path";
 
-import { type Clock, formatDuration, must } from "@steppe/shared";
+import { type Clock, formatDuration, type Logger, must } from "@steppe/shared";
 import type { Node } from "@steppe/structs";
 
-import type { AllocationRunner } from "../allocations/allocation-runner.js";
-import type { AllocationSet } from "../allocations/allocation-set.js";
-import { packDisk } from "../allocations/disk-transfer.js";
-import { errors } from "../errors.js";
-import type { Logger } from "../logger.js";
-import { type Gauge, nodeGauges } from "../node/node-gauges.js";
+import { packDisk } from "../directory/disk-transfer.js";
+import { errors } from "../errors/index.js";
+import type { AllocationSet } from "../node/allocation-set.js";
 import type { NodeMetadata } from "../node/node-metadata.js";
-import type { NodeProof } from "../servers/node-proof.js";
-import type { HostVolumes } from "../volumes/host-volumes.js";
 import { pause } from "../pause.js";
-import type { UsageHistory } from "../node/usage-history.js";
+import type { AllocationRunner } from "../runners/allocation-runner.js";
+import type { NodeProof } from "../servers/node-proof.js";
+import type { HostStatistics } from "../usage/host-statistics.js";
+import { type Gauge, nodeGauges } from "../usage/node-gauges.js";
+import type { UsageHistory } from "../usage/usage-history.js";
+import { sumUsage, type TaskStatistics, usageOfTask, type UsageSampler } from "../usage/usage-sampler.js";
+import type { HostVolumes } from "../volumes/host-volumes.js";
 import { ConfinedFiles } from "./confined-files.js";
 import { serveExec } from "./exec-session.js";
 import { followFile, jsonFrames, type Piece, plainBytes } from "./file-stream.js";
-import type { HostStatistics } from "./host-statistics.js";
 import { followLogs } from "./log-stream.js";
 import {
   boolOf,
@@ -30,7 +30,7 @@ import {
   streamAnswer,
   UPGRADED,
 } from "./message.js";
-import { sumUsage, type TaskStatistics, usageOfTask, type UsageSampler } from "./usage-sampler.js";
+import { volumeOperations } from "./volume-operations.js";
 
 export interface NodeApiOptions {
   readonly allocations: AllocationSet;
@@ -100,7 +100,7 @@ export class NodeApi {
         return Promise.resolve(jsonAnswer({}));
       },
       "GET metadata": () => Promise.resolve(jsonAnswer(options.metadata.show())),
-      ...options.volumes.operations(),
+      ...volumeOperations(options.volumes),
       "POST metadata": async (request) => {
         const { metadata } = options;
         await metadata.change((await objectBody(request)).get("meta"));

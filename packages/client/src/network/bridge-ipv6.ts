@@ -2,7 +2,7 @@ import { readFile } from "node:fs/promises";
 import { isIPv6 } from "node:net";
 import * as os from "node:os";
 
-import { findPrograms } from "../drivers/command-search.js";
+import { findPrograms } from "@steppe/linux";
 
 /** Of /proc/net/ipv6_route: a default route that the kernel has from a router's advertisement (linux/ipv6_route.h, RTF_DEFAULT and RTF_ADDRCONF). */
 const ADVERTISED = 0x0005_0000;

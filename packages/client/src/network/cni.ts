@@ -1,8 +1,9 @@
 import { execFile } from "node:child_process";
 import * as path from "node:path";
 
-import { isExecutable } from "../drivers/command-search.js";
-import { errors } from "../errors.js";
+import { isExecutable } from "@steppe/linux";
+
+import { errors } from "../errors/index.js";
 
 /** A plugin's part of a network's configuration; what it means beyond these fields is the plugin's business. */
 export interface PluginConfig {

@@ -2,7 +2,7 @@ import { execFile } from "node:child_process";
 import { mkdir, rm, statfs, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
-import { errors } from "../errors.js";
+import { errors } from "../errors/index.js";
 import type { NamespacePrograms } from "./node-networks.js";
 
 /** Where `ip netns` looks for namespaces too, so that people can look into them: `ip netns exec ALLOCATION ip address`. */

@@ -3,13 +3,12 @@ import { readdir, readFile } from "node:fs/promises";
 import { isIPv4 } from "node:net";
 import * as path from "node:path";
 
-import { errorMessage } from "@steppe/shared";
+import { findPrograms, isExecutable } from "@steppe/linux";
+import { errorMessage, type Logger } from "@steppe/shared";
 import { readJson } from "@steppe/shared/json";
 
-import type { ClientConfig } from "../config.js";
-import { findPrograms, isExecutable } from "../drivers/command-search.js";
-import type { Logger } from "../logger.js";
-import { CLIENT } from "../settings.js";
+import type { ClientConfig } from "../config/config.js";
+import { CLIENT } from "../config/settings.js";
 import { missingForIPv6 } from "./bridge-ipv6.js";
 import { type NetworkList, NetworkPlugins, type PluginConfig, PROGRAM_PATH, VERSIONS } from "./cni.js";
 

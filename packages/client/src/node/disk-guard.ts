@@ -1,7 +1,5 @@
-import { type Clock, errorMessage, type Timer } from "@steppe/shared";
+import { type Clock, errorMessage, type Logger, type Timer } from "@steppe/shared";
 import type { Node } from "@steppe/structs";
-
-import type { Logger } from "../logger.js";
 
 /** How full a file system is, in percent. */
 export interface DiskUse {

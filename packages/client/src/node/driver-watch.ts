@@ -1,9 +1,8 @@
-import { type Clock, errorMessage, type Timer } from "@steppe/shared";
+import type { Driver } from "@steppe/drivers";
+import { type Clock, errorMessage, type Logger, type Timer } from "@steppe/shared";
 import type { Node } from "@steppe/structs";
 
-import type { Driver } from "../drivers/driver.js";
 import { fingerprintDrivers } from "../fingerprint/node.js";
-import type { Logger } from "../logger.js";
 
 const INTERVAL_MS = 30_000;
 

@@ -3,8 +3,8 @@ import * as path from "node:path";
 
 import { writeDurably } from "@steppe/shared/small-file";
 
-import { errors } from "../errors.js";
-import { readState } from "../state-file.js";
+import { errors } from "../errors/index.js";
+import { readState } from "../state/state-file.js";
 
 /** `Static` is what the configuration says, `Dynamic` what was set since, `Meta` what counts. */
 export interface MetadataView {

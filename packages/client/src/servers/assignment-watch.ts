@@ -1,9 +1,8 @@
-import { type Clock, errorMessage, type Random } from "@steppe/shared";
+import { type Clock, errorMessage, type Logger, type Random } from "@steppe/shared";
 
-import { type AnsweredAssignment, type Assignment, GatheredAssignments } from "./gathered-assignments.js";
-import type { Logger } from "../logger.js";
 import { pause } from "../pause.js";
 import { RetryDelay } from "../retry-delay.js";
+import { type AnsweredAssignment, type Assignment, GatheredAssignments } from "./gathered-assignments.js";
 import { hasStatus, type ServerPool } from "./server-pool.js";
 
 const WAIT_MS = 60_000;

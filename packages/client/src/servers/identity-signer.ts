@@ -1,6 +1,6 @@
 import type { Clock } from "@steppe/shared";
 
-import { errors } from "../errors.js";
+import { errors } from "../errors/index.js";
 import type { ServerPool } from "./server-pool.js";
 
 export interface IdentityRequest {

@@ -4,7 +4,7 @@ import * as path from "node:path";
 import { errorMessage, isUUID, type Random } from "@steppe/shared";
 import { readIfExists, writeDurably } from "@steppe/shared/small-file";
 
-import { errors } from "../errors.js";
+import { errors } from "../errors/index.js";
 
 /** Who this node is to the servers. The secret authorizes its requests and never appears in a log. */
 export interface NodeIdentity {

@@ -1,10 +1,9 @@
-import { type Clock, errorMessage, type Random } from "@steppe/shared";
+import { type Clock, errorMessage, type Logger, type Random } from "@steppe/shared";
 import { type Node, type NodeContactResponse, NodeEligibility, NodeStatus } from "@steppe/structs";
 
-import type { Logger } from "../logger.js";
-import type { NodeProof } from "./node-proof.js";
 import { pause } from "../pause.js";
 import { RetryDelay } from "../retry-delay.js";
+import type { NodeProof } from "./node-proof.js";
 import { hasStatus, type ServerPool } from "./server-pool.js";
 
 const REQUEST_TIMEOUT_MS = 10_000;

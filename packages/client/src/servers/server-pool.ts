@@ -1,10 +1,9 @@
 import type { Readable } from "node:stream";
 
 import type { JsonAnswer, JsonRequest, JsonTransport } from "@steppe/api";
-import { errorMessage, SteppeError } from "@steppe/shared";
+import { errorMessage, type Logger, SteppeError } from "@steppe/shared";
 
-import { errors } from "../errors.js";
-import type { Logger } from "../logger.js";
+import { errors } from "../errors/index.js";
 
 export interface PoolRequest {
   method: JsonRequest["method"];

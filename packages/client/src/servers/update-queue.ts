@@ -1,7 +1,6 @@
-import { type Clock, errorMessage, type Random } from "@steppe/shared";
+import { type Clock, errorMessage, type Logger, type Random } from "@steppe/shared";
 import type { AllocClientUpdate } from "@steppe/structs";
 
-import type { Logger } from "../logger.js";
 import { pause } from "../pause.js";
 import { RetryDelay } from "../retry-delay.js";
 import { hasStatus, type ServerPool } from "./server-pool.js";

@@ -1,6 +1,5 @@
+import type { TaskDirectories } from "@steppe/drivers";
 import type { Allocation, AllocNetworkStatus, NetworkResource, Node, Task, TaskGroup } from "@steppe/structs";
-
-import type { TaskDirectories } from "../drivers/driver.js";
 
 /** Variables of the agent's own environment that tasks never see: they hold credentials of the agent. */
 const DENIED_HOST_VARIABLES = new Set([

@@ -1,7 +1,7 @@
+import type { ExitResult } from "@steppe/drivers";
 import { type Clock, formatDuration, nowNs } from "@steppe/shared";
 import type { TaskEvent } from "@steppe/structs";
 
-import type { ExitResult } from "../drivers/driver.js";
 import type { EndReason } from "./task-order.js";
 
 /** How many events a task keeps; older ones are dropped first. */

@@ -1,3 +1,5 @@
+import type { TaskConfig, TaskMount } from "@steppe/drivers";
+import type { TaskLimits } from "@steppe/linux";
 import {
   type Allocation,
   nameIndex,
@@ -8,8 +10,7 @@ import {
   volumeName,
 } from "@steppe/structs";
 
-import type { TaskConfig, TaskLimits, TaskMount } from "../drivers/driver.js";
-import { errors } from "../errors.js";
+import { errors } from "../errors/index.js";
 import { networkPorts, type TaskEnvironment } from "./task-environment.js";
 
 /** What the scheduler has given to the task on this node. */

@@ -4,9 +4,8 @@ import * as path from "node:path";
 import { writeDurably } from "@steppe/shared/small-file";
 import type { HostVolume, HostVolumeOrder, HostVolumeReport, Node } from "@steppe/structs";
 
-import { errors } from "../errors.js";
-import { jsonAnswer, type NodeRequest, type NodeResponse, objectBody } from "../http/message.js";
-import { readState } from "../state-file.js";
+import { errors } from "../errors/index.js";
+import { readState } from "../state/state-file.js";
 import { freeBytes, MKDIR_PLUGIN, MkdirPlugin } from "./mkdir-plugin.js";
 import { usersOfVolume, type VolumeUser } from "./volume-users.js";
 
@@ -25,8 +24,6 @@ export interface HostVolumesOptions {
   /** The node's allocations. */
   readonly runners?: () => Iterable<VolumeUser>;
 }
-
-type Operation = (request: NodeRequest) => Promise<NodeResponse>;
 
 /**
  * The volumes of this node that servers have made or made known. They are in the node's fingerprint beside those of the configuration, and
@@ -67,21 +64,22 @@ export class HostVolumes {
     };
   }
 
-  /** What the node's API answers servers, by method and operation. */
-  operations(): Readonly<Record<string, Operation>> {
-    const ordered =
-      (run: (order: HostVolumeOrder) => Promise<unknown>): Operation =>
-      async (request) => {
-        const order = orderOf(await objectBody(request));
-        const done = this.#last.then(() => run(order));
-        this.#last = done.catch(() => undefined);
-        return jsonAnswer(await done);
-      };
-    return {
-      "PUT host-volume-create": ordered((order) => this.#create(order)),
-      "PUT host-volume-register": ordered((order) => this.#register(order)),
-      "PUT host-volume-delete": ordered((order) => this.#delete(order)),
-    };
+  create(order: HostVolumeOrder): Promise<HostVolumeReport> {
+    return this.#serialized(() => this.#create(order));
+  }
+
+  register(order: HostVolumeOrder): Promise<HostVolumeReport> {
+    return this.#serialized(() => this.#register(order));
+  }
+
+  delete(order: HostVolumeOrder): Promise<Record<string, never>> {
+    return this.#serialized(() => this.#delete(order));
+  }
+
+  #serialized<T>(change: () => Promise<T>): Promise<T> {
+    const done = this.#last.then(change);
+    this.#last = done.catch(() => undefined);
+    return done;
   }
 
   async #create(order: HostVolumeOrder): Promise<HostVolumeReport> {
@@ -126,21 +124,4 @@ export class HostVolumes {
     this.#volumes = new Map(volumes.map((volume) => [volume.ID, volume]));
     this.#options.onChange();
   }
-}
-
-function orderOf(body: ReadonlyMap<string, unknown>): HostVolumeOrder {
-  const text = (name: string): string => {
-    const value = body.get(name.toLowerCase()) ?? "";
-    if (typeof value !== "string") throw errors.volumeParameter({ name, expected: "a text" });
-    return value;
-  };
-  const parameters = body.get("parameters") ?? {};
-  if (typeof parameters !== "object") throw errors.volumeParameter({ name: "Parameters", expected: "texts by name" });
-  return {
-    ID: text("ID"),
-    Name: text("Name"),
-    PluginID: text("PluginID"),
-    HostPath: text("HostPath"),
-    Parameters: Object.fromEntries(Object.entries(parameters).map(([key, value]) => [key, String(value)])),
-  };
 }

@@ -3,7 +3,7 @@ import * as path from "node:path";
 
 import type { HostVolumeOrder, HostVolumeReport } from "@steppe/structs";
 
-import { errors } from "../errors.js";
+import { errors } from "../errors/index.js";
 
 export const MKDIR_PLUGIN = { id: "mkdir", version: "0.0.1" } as const;
 

@@ -6,7 +6,7 @@ import { gzipSync } from "node:zlib";
 import { afterEach, expect, test } from "@jest/globals";
 import { systemClock } from "@steppe/shared";
 
-import { createDrivers } from "../../src/drivers/index.js";
+import { createDrivers } from "../../../drivers/src/create-drivers.js";
 import { computedClass } from "../../src/fingerprint/computed-class.js";
 import { securityModules } from "../../src/fingerprint/host.js";
 import { fingerprintNode } from "../../src/fingerprint/node.js";

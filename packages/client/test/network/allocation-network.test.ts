@@ -8,8 +8,8 @@ import { afterEach, describe, expect, test } from "@jest/globals";
 import { systemClock } from "@steppe/shared";
 import type { Task } from "@steppe/structs";
 
-import type { Driver, ExecProcess } from "../../src/drivers/driver.js";
-import { createDrivers } from "../../src/drivers/index.js";
+import type { Driver, ExecProcess } from "../../../drivers/src/contract/driver.js";
+import { createDrivers } from "../../../drivers/src/create-drivers.js";
 import {
   AllocationNetwork,
   networkArguments,
@@ -17,10 +17,10 @@ import {
   ownNetwork,
   portMappings,
   reviewNetworks,
-} from "../../src/network/allocation-network.js";
+} from "../../src/hooks/network/allocation-network.js";
 import { NetworkPlugins } from "../../src/network/cni.js";
 import { bridgeList, findNodeNetworks, type NodeNetworks } from "../../src/network/node-networks.js";
-import { resolverText } from "../../src/network/resolver.js";
+import { resolverText } from "../../src/hooks/network/resolver.js";
 import { TaskEnvironment } from "../../src/tasks/task-environment.js";
 import { until } from "../../../../test/until.js";
 import {

@@ -7,7 +7,7 @@ import { afterEach, expect, test } from "@jest/globals";
 import { namedNetworks } from "../../src/fingerprint/network.js";
 import { advertisedRoutes, missingForIPv6 } from "../../src/network/bridge-ipv6.js";
 import { bridgeList, findNodeNetworks, readLists } from "../../src/network/node-networks.js";
-import { CLIENT } from "../../src/settings.js";
+import { CLIENT } from "../../src/config/settings.js";
 import { quietLogger, removeTemporaryDirectories, temporaryDirectory } from "../fixtures.js";
 
 afterEach(removeTemporaryDirectories);

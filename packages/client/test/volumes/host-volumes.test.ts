@@ -6,6 +6,7 @@ import type { HostVolumeReport, Node } from "@steppe/structs";
 import { afterEach, beforeEach, expect, test } from "@jest/globals";
 
 import type { NodeRequest } from "../../src/http/message.js";
+import { volumeOperations } from "../../src/http/volume-operations.js";
 import { HostVolumes } from "../../src/volumes/host-volumes.js";
 
 let directory: string;
@@ -31,7 +32,7 @@ afterEach(() => rmSync(directory, { recursive: true, force: true }));
 async function order(operation: string, body: object): Promise<HostVolumeReport> {
   const bytes = Buffer.from(JSON.stringify(body));
   const request = { readBody: () => Promise.resolve(bytes) } as unknown as NodeRequest;
-  const answer = await volumes.operations()[`PUT host-volume-${operation}`]?.(request);
+  const answer = await volumeOperations(volumes)[`PUT host-volume-${operation}`]?.(request);
   return JSON.parse(String(answer?.body)) as HostVolumeReport;
 }
 

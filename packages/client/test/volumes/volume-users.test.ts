@@ -8,6 +8,7 @@ import { until } from "../../../../test/until.js";
 import type { NodeRequest } from "../../src/http/message.js";
 import type { TaskEnvironment } from "../../src/tasks/task-environment.js";
 import { hostMounts } from "../../src/tasks/task-resources.js";
+import { volumeOperations } from "../../src/http/volume-operations.js";
 import { HostVolumes } from "../../src/volumes/host-volumes.js";
 import type { VolumeUser } from "../../src/volumes/volume-users.js";
 import { startClient, startServer, stopAgents } from "../agents.js";
@@ -31,7 +32,7 @@ async function openVolumes(dataDir: string, users: VolumeUser[] = []) {
   return (operation: string, fields: object = {}) => {
     const bytes = Buffer.from(JSON.stringify({ ID, Name: "data", PluginID: "mkdir", ...fields }));
     const request = { readBody: () => Promise.resolve(bytes) } as unknown as NodeRequest;
-    return volumes.operations()[`PUT host-volume-${operation}`]!(request);
+    return volumeOperations(volumes)[`PUT host-volume-${operation}`]!(request);
   };
 }
 

@@ -1,5 +1,14 @@
+import {
+  Engine,
+  type EngineRequest,
+  engineStatus,
+  outputFrames,
+  progressFailure,
+  progressLines,
+} from "@steppe/drivers/engine";
+import { errorMessage, SteppeError } from "@steppe/shared";
+
 import type { HostActionLaunch } from "../schemas/hosts.js";
-import { ContainerEngine, PULL_TIMEOUT_MS, reasonOf } from "./container-engine.js";
 import { errors } from "./errors.js";
 import { type End, LOG_TAIL_CHARS, type Runner, type Running, STOP_TIMEOUT_MS } from "./runner.js";
 
@@ -7,8 +16,9 @@ const LAUNCH_LABEL = "steppe.launch";
 const ENGINE_LABEL = "steppe.engine";
 const VCPU_UNITS = 1024;
 const LOG_TAIL_LINES = 20;
-/** Codes of the engine's API. */
-const [NOT_FOUND, NOT_MODIFIED, CONFLICT] = [404, 304, 409];
+const REQUEST_TIMEOUT_MS = 30_000;
+const PULL_TIMEOUT_MS = 30 * 60_000;
+const [NOT_FOUND, CONFLICT] = [404, 409];
 
 interface ListedContainer {
   readonly Id: string;
@@ -32,38 +42,45 @@ const ENDED: readonly string[] = ["exited", "stopped", "dead"];
  * restarted. A container's name is its launch's, so that the engine itself refuses a second one.
  */
 export class ContainerRunner implements Runner {
-  readonly #engine: ContainerEngine;
+  readonly #socket: string;
+  readonly #engine: Engine;
 
   /** `socket`: the path of the engine's socket. */
   constructor(socket: string) {
-    this.#engine = new ContainerEngine(socket);
+    this.#socket = socket;
+    this.#engine = new Engine(`unix://${socket}`);
   }
 
   async check(): Promise<void> {
-    await this.#engine.demand("a sign of life", "GET", "/_ping");
+    await this.#engine.version(REQUEST_TIMEOUT_MS).catch(this.#rethrow("a sign of life"));
   }
 
   async launch(launch: HostActionLaunch, environment: Readonly<Record<string, string>>): Promise<void> {
     const name = `steppe-${launch.launchId}`;
-    const wanted = containerOf(launch, environment);
-    const path = `/containers/create?name=${name}`;
-    let answer = await this.#engine.send("POST", path, wanted);
-    if (answer.status === NOT_FOUND) {
+    const body = containerOf(launch, environment);
+    const create = async (): Promise<unknown> => {
+      const created = this.#request({ method: "POST", path: `/containers/create?name=${name}`, body });
+      return await created.then(
+        () => undefined,
+        (error: unknown) => error,
+      );
+    };
+    let failure = await create();
+    if (failure && engineStatus(failure) === NOT_FOUND) {
       await this.#pull(launch.dockerImage);
-      answer = await this.#engine.send("POST", path, wanted);
+      failure = await create();
     }
-    if (answer.status >= 300) {
-      // It was made before. Podman says that with a 500.
-      const state = await this.#stateOf(name);
-      if (state === undefined)
-        throw errors.engineRefused({ what: `a container of ${launch.dockerImage}`, reason: reasonOf(answer) });
-      // One launch runs once: only where the agent went before it was started, that is still to be done.
+    if (failure) {
+      // The container may exist already, which Podman reports with status 500.
+      const state = engineStatus(failure) === undefined ? undefined : await this.#stateOf(name);
+      if (state === undefined) return this.#rethrow(`a container of ${launch.dockerImage}`)(failure);
+      // A launch runs once. It is started here only if an earlier agent exited between creating and starting it.
       if (!NEVER_STARTED.includes(state.Status)) return;
     }
     try {
-      await this.#engine.demand("to start", "POST", `/containers/${name}/start`, undefined, [NOT_MODIFIED]);
+      await this.#request({ method: "POST", path: `/containers/${name}/start` }).catch(this.#rethrow("to start"));
     } catch (error) {
-      // It would stay for ever: what never ran never ends either.
+      // A container that never ran never exits, so nothing else would remove it.
       await this.#remove(name);
       throw error;
     }
@@ -71,8 +88,8 @@ export class ContainerRunner implements Runner {
 
   async list(): Promise<readonly Running[]> {
     const filters = encodeURIComponent(JSON.stringify({ label: [LAUNCH_LABEL] }));
-    const { body } = await this.#engine.demand("a list", "GET", `/containers/json?all=true&filters=${filters}`);
-    const containers = JSON.parse(body.toString()) as ListedContainer[];
+    const path = `/containers/json?all=true&filters=${filters}`;
+    const containers = await this.#request<ListedContainer[]>({ path }).catch(this.#rethrow("a list"));
     const started = containers.filter(({ State }) => RUNNING.includes(State) || ENDED.includes(State));
     return Promise.all(
       started.map(async ({ Id, Labels, State }) => ({
@@ -88,50 +105,77 @@ export class ContainerRunner implements Runner {
 
   async terminate(id: string): Promise<void> {
     const path = `/containers/${encodeURIComponent(id)}/stop?t=${STOP_TIMEOUT_MS / 1000}`;
-    await this.#engine.demand("to stop", "POST", path, undefined, [NOT_MODIFIED, NOT_FOUND]);
+    await this.#request({ method: "POST", path }).catch(ignore(NOT_FOUND)).catch(this.#rethrow("to stop"));
     await this.#remove(id);
   }
 
-  /** Containers live on: another agent, or this one later, finds them by their labels. */
+  /** Leaves the containers running: the next agent finds them by their labels. */
   close(): Promise<void> {
     return Promise.resolve();
   }
 
-  /** By name or ID; undefined where there is none. */
+  /** Looks a container up by name or ID. Undefined if the engine does not know it. */
   async #stateOf(container: string): Promise<ContainerState | undefined> {
-    const { status, body } = await this.#engine.send("GET", `/containers/${container}/json`);
-    return status === 200 ? (JSON.parse(body.toString()) as { State: ContainerState }).State : undefined;
+    try {
+      return (await this.#request<{ State: ContainerState }>({ path: `/containers/${container}/json` })).State;
+    } catch (error) {
+      return engineStatus(error) === undefined ? this.#rethrow("a container's state")(error) : undefined;
+    }
   }
 
   async #remove(id: string): Promise<void> {
     const path = `/containers/${encodeURIComponent(id)}?force=true&v=true`;
-    await this.#engine.demand("to remove", "DELETE", path, undefined, [NOT_FOUND, CONFLICT]);
+    await this.#request({ method: "DELETE", path })
+      .catch(ignore(NOT_FOUND, CONFLICT))
+      .catch(this.#rethrow("to remove"));
   }
 
   async #pull(image: string): Promise<void> {
     const path = `/images/create?fromImage=${encodeURIComponent(withTag(image))}`;
-    const answer = await this.#engine.send("POST", path, undefined, PULL_TIMEOUT_MS);
-    if (answer.status >= 300) throw errors.engineRefused({ what: `image ${image}`, reason: reasonOf(answer) });
-    // The status comes before the pull has failed: a line of the report says so.
-    const failed = answer.body.toString().split("\n").map(pullFailure).find(Boolean);
-    if (failed !== undefined) throw errors.engineRefused({ what: `image ${image}`, reason: failed });
+    const signal = AbortSignal.timeout(PULL_TIMEOUT_MS);
+    let reason: string | undefined;
+    try {
+      const report = await this.#engine.stream({ method: "POST", path, endless: true, signal });
+      for await (const line of progressLines(report)) reason ??= progressFailure(line);
+    } catch (error) {
+      this.#rethrow(`image ${image}`)(error);
+    }
+    if (reason !== undefined) throw errors.engineRefused({ what: `image ${image}`, reason });
   }
 
+  /** Best effort: a log that cannot be read must not keep the agent from reporting its containers. */
   async #logTail(id: string): Promise<string> {
     const path = `/containers/${id}/logs?stdout=true&stderr=true&tail=${LOG_TAIL_LINES}`;
-    const { status, body } = await this.#engine.send("GET", path);
-    return status === 200 ? plainLog(body).slice(-LOG_TAIL_CHARS) : "";
+    let tail = Buffer.alloc(0);
+    try {
+      for await (const frames of outputFrames(await this.#engine.stream({ path, timeoutMs: REQUEST_TIMEOUT_MS })))
+        // A character has at most four bytes.
+        tail = Buffer.concat([tail, ...frames.map(({ payload }) => payload)]).subarray(-4 * LOG_TAIL_CHARS);
+    } catch {
+      // The part that has arrived is reported.
+    }
+    return tail.toString().slice(-LOG_TAIL_CHARS);
+  }
+
+  #request<T>(request: EngineRequest): Promise<T> {
+    return this.#engine.json<T>({ ...request, timeoutMs: REQUEST_TIMEOUT_MS });
+  }
+
+  /** Converts an error of the engine client into `engineRefused` or `noSocket`, which tell the operator what to do. */
+  #rethrow(what: string): (error: unknown) => never {
+    return (error) => {
+      const reason = String((error instanceof SteppeError && error.values["reason"]) || errorMessage(error));
+      if (engineStatus(error) !== undefined) throw errors.engineRefused({ what, reason }, error);
+      throw errors.noSocket({ socket: this.#socket, reason }, error);
+    };
   }
 }
 
-/** Newer engines fill in the detail only. */
-function pullFailure(line: string): string | undefined {
-  try {
-    const { error, errorDetail } = JSON.parse(line) as { error?: string; errorDetail?: { message?: string } };
-    return errorDetail?.message ?? error;
-  } catch {
-    return undefined;
-  }
+/** A rejection handler that treats these HTTP statuses of the engine as success. */
+function ignore(...statuses: number[]): (error: unknown) => void {
+  return (error) => {
+    if (!statuses.includes(engineStatus(error) ?? 0)) throw error;
+  };
 }
 
 function endOf(state: ContainerState | undefined): End {
@@ -166,16 +210,3 @@ function containerOf(launch: HostActionLaunch, environment: Readonly<Record<stri
 
 /** An image without a tag is `latest`: without one, all tags would be pulled. */
 const withTag = (image: string): string => (/(@|:[^/]+$)/.test(image) ? image : `${image}:latest`);
-
-/** A log of a container without a terminal comes in frames: a stream's number, three zeros, and the length in four bytes. */
-function plainLog(bytes: Buffer): string {
-  const pieces: Buffer[] = [];
-  for (let at = 0; at + 8 <= bytes.length;) {
-    const framed = (bytes[at] ?? 9) <= 2 && bytes[at + 1] === 0 && bytes[at + 2] === 0 && bytes[at + 3] === 0;
-    if (!framed) return bytes.toString();
-    const length = bytes.readUInt32BE(at + 4);
-    pieces.push(bytes.subarray(at + 8, at + 8 + length));
-    at += 8 + length;
-  }
-  return Buffer.concat(pieces).toString();
-}

@@ -1,0 +1,16 @@
+import type { CLIENT } from "./settings.js";
+
+/** The `client` block of the agent's configuration as it is written, with what the agent has made of `plugin`, `meta` and `options`. */
+export type ClientConfig = Omit<(typeof CLIENT)["static"], "meta" | "options"> & {
+  readonly meta?: Readonly<Record<string, string>> | undefined;
+  /** Free-form switches, e.g. `{"driver.raw_exec.enable": "true"}`. */
+  readonly options?: Readonly<Record<string, string>> | undefined;
+  /** The agent's `plugin` blocks by name, e.g. `{"raw_exec": {"config": {"enabled": true}}}`. */
+  readonly plugin?: Readonly<Record<string, { config?: Record<string, unknown> }>> | undefined;
+};
+
+/** The agent's environment without the variables that the option `env.denylist` names. */
+export function inheritedVariables({ options }: ClientConfig, variables: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  const denied = options?.["env.denylist"]?.split(",").map((name) => name.trim());
+  return denied ? Object.fromEntries(Object.entries(variables).filter(([name]) => !denied.includes(name))) : variables;
+}

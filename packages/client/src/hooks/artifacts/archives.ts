@@ -1,0 +1,197 @@
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { createReadStream, createWriteStream } from "node:fs";
+import { mkdir, rm } from "node:fs/promises";
+import * as path from "node:path";
+import { Readable, Transform } from "node:stream";
+import { text } from "node:stream/consumers";
+import { pipeline } from "node:stream/promises";
+import { createGunzip } from "node:zlib";
+
+import { findPrograms, insideOf, linuxErrors } from "@steppe/linux";
+
+import { limited } from "./download.js";
+
+type Compression = "gz" | "bz2" | "xz" | "zst";
+
+/** What an archive is: `tar`, `zip`, or one file that is compressed. */
+export interface ArchiveKind {
+  readonly content: "tar" | "zip" | "file";
+  readonly compression: Compression | undefined;
+}
+
+const KINDS: readonly (readonly [suffix: string, kind: ArchiveKind])[] = [
+  ["tar.gz", { content: "tar", compression: "gz" }],
+  ["tgz", { content: "tar", compression: "gz" }],
+  ["tar.bz2", { content: "tar", compression: "bz2" }],
+  ["tbz2", { content: "tar", compression: "bz2" }],
+  ["tar.xz", { content: "tar", compression: "xz" }],
+  ["txz", { content: "tar", compression: "xz" }],
+  ["tar.zst", { content: "tar", compression: "zst" }],
+  ["tzst", { content: "tar", compression: "zst" }],
+  ["tar", { content: "tar", compression: undefined }],
+  ["zip", { content: "zip", compression: undefined }],
+  ["gz", { content: "file", compression: "gz" }],
+  ["bz2", { content: "file", compression: "bz2" }],
+  ["xz", { content: "file", compression: "xz" }],
+  ["zst", { content: "file", compression: "zst" }],
+];
+
+/** The kind that a name ends in, or that the job names by `archive`. @throws for one that is named and not known */
+export function archiveKind(name: string, given: string | undefined): ArchiveKind | undefined {
+  if (given === "false" || given === "0") return undefined;
+  const isNamed = given !== undefined && given !== "" && given !== "true" && given !== "1";
+  const found = KINDS.find(([suffix]) => (isNamed ? given === suffix : name.endsWith(`.${suffix}`)));
+  if (isNamed && !found)
+    throw new Error(`archive ${given} is not known: ${KINDS.map(([suffix]) => suffix).join(", ")} are, and false`);
+  return found?.[1];
+}
+
+/** More than the highest level of compression takes. */
+const XZ_MEMORY_MAX = "512MiB";
+
+export interface UnpackLimits {
+  readonly bytesMax: number;
+  /** 0 for any number. */
+  readonly filesMax: number;
+}
+
+/** Unpacks a .tar or .zip into a directory. Nothing in it may lead out of the directory. @throws `escapesDirectory` */
+export async function unpack(file: string, kind: ArchiveKind, directory: string, limits: UnpackLimits): Promise<void> {
+  if (kind.content === "zip") return await unpackZip(file, directory, limits);
+  if (kind.compression === undefined) return await unpackTar(file, directory, limits);
+  const plain = `${file}.tar`;
+  try {
+    await decompress(file, kind.compression, plain, limits.bytesMax);
+    await unpackTar(plain, directory, limits);
+  } finally {
+    await rm(plain, { force: true });
+  }
+}
+
+export async function decompress(
+  file: string,
+  compression: Compression,
+  target: string,
+  bytesMax: number,
+): Promise<void> {
+  const plain = await DECOMPRESSORS[compression](createReadStream(file));
+  await pipeline(plain, limited(bytesMax), createWriteStream(target));
+}
+
+const DECOMPRESSORS: Readonly<Record<Compression, (packed: Readable) => Promise<Readable> | Readable>> = {
+  gz: (packed) => chained(packed, createGunzip()),
+  bz2: async (packed) => {
+    const { default: unbzip2 } = await import("unbzip2-stream");
+    return chained(packed, unbzip2());
+  },
+  xz: async (packed) => {
+    const programs = await findPrograms(["xz"]);
+    return Readable.from(typeof programs === "string" ? readXz(packed) : runXz(programs.xz, packed));
+  },
+  zst: async (packed) => {
+    const { Decompress } = await import("fzstd");
+    const plain = new Transform({
+      transform(chunk: Buffer, _encoding, done) {
+        attempt(() => void decoder.push(chunk), done);
+      },
+      flush(done) {
+        attempt(() => void decoder.push(new Uint8Array(0), true), done);
+      },
+    });
+    const decoder: InstanceType<typeof Decompress> = new Decompress((chunk) => plain.push(chunk));
+    return chained(packed, plain);
+  },
+};
+
+/** Knows every check and filter that an .xz may have. */
+async function* runXz(program: string, packed: Readable): AsyncGenerator<Buffer> {
+  const environment = { XZ_OPT: `--memlimit-decompress=${XZ_MEMORY_MAX}` };
+  const child = spawn(program, ["-dc"], { env: environment, stdio: ["pipe", "pipe", "pipe"] });
+  const result = Promise.all([once(child, "close") as Promise<[number | null]>, text(child.stderr)]);
+  // Both are told by how the program ends.
+  const fed = pipeline(packed, child.stdin).catch(() => undefined);
+  result.catch(() => undefined);
+  try {
+    yield* child.stdout as AsyncIterable<Buffer>;
+    const [[code], reason] = await result;
+    if (code !== 0) throw new Error(reason.trim() || `xz has ended with ${code}`);
+  } finally {
+    child.kill("SIGKILL");
+    await fed;
+  }
+}
+
+/** For machines without the program: it knows the usual ones. */
+export async function* readXz(packed: Readable): AsyncGenerator<Uint8Array> {
+  const { XzReadableStream } = (await import("xz-decompress")).default;
+  try {
+    yield* Readable.fromWeb(new XzReadableStream(Readable.toWeb(packed) as never)) as AsyncIterable<Uint8Array>;
+  } catch (error) {
+    const reason = "it is broken, or of a kind that takes the program xz: install the package xz-utils on this node";
+    throw new Error(reason, { cause: error });
+  }
+}
+
+function attempt(act: () => void, done: (error?: Error) => void): void {
+  try {
+    act();
+    done();
+  } catch (error) {
+    done(error as Error);
+  }
+}
+
+/** A file that cannot be read ends what is made of it. */
+function chained(packed: Readable, plain: Transform): Readable {
+  packed.on("error", (error) => plain.destroy(error));
+  return packed.pipe(plain);
+}
+
+function assertFew(files: number, { filesMax }: UnpackLimits): void {
+  if (filesMax > 0 && files > filesMax) throw new Error(`the archive has more than ${filesMax} files`);
+}
+
+/** The library itself neither follows links nor leaves the directory; what it would pass over in silence is an error here. */
+async function unpackTar(file: string, directory: string, limits: UnpackLimits): Promise<void> {
+  const tar = await import("tar");
+  let escaping: string | undefined;
+  let files = 0;
+  await tar.list({
+    file,
+    onReadEntry: ({ path: entry, type, linkpath = "" }) => {
+      files++;
+      const link = type === "SymbolicLink" ? path.join(path.dirname(entry), linkpath) : linkpath;
+      const absolute = path.isAbsolute(entry) || path.isAbsolute(linkpath);
+      if (absolute || leadsOut(entry) || leadsOut(link)) escaping ??= entry;
+    },
+  });
+  if (escaping !== undefined) throw linuxErrors.escapesDirectory({ path: escaping });
+  assertFew(files, limits);
+  await tar.extract({ file, cwd: directory, strict: true, preserveOwner: false });
+}
+
+const leadsOut = (entry: string): boolean => path.normalize(entry).split("/")[0] === "..";
+
+async function unpackZip(file: string, directory: string, limits: UnpackLimits): Promise<void> {
+  const { default: yauzl } = await import("yauzl");
+  const zip = await yauzl.openPromise(file);
+  assertFew(zip.entryCount, limits);
+  let left = limits.bytesMax;
+  for await (const entry of zip.eachEntry()) {
+    const target = insideOf(directory, entry.fileName);
+    if (entry.fileName.endsWith("/")) {
+      await mkdir(target, { recursive: true });
+      continue;
+    }
+    await mkdir(path.dirname(target), { recursive: true });
+    // Files only: a link's target would be written as the file's content.
+    const mode = (entry.externalFileAttributes >>> 16) & 0o777;
+    await pipeline(
+      await zip.openReadStreamPromise(entry),
+      limited(left),
+      createWriteStream(target, { mode: mode || 0o644 }),
+    );
+    left -= entry.uncompressedSize;
+  }
+}

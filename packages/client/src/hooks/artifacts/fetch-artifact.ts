@@ -1,0 +1,193 @@
+import { chmod, cp, lstat, mkdir, mkdtemp, readdir, realpath, rename, rm } from "node:fs/promises";
+import * as path from "node:path";
+import { fileURLToPath } from "node:url";
+
+import { assertLeadsInside, assertReallyInside, giveTo, insideOf, type TaskOwner } from "@steppe/linux";
+import { errorMessage, Glob } from "@steppe/shared";
+import type { Artifact } from "@steppe/structs";
+
+import { errors } from "../../errors/index.js";
+import { archiveKind, decompress, unpack } from "./archives.js";
+import { fetchFromGcs, fetchFromS3 } from "./buckets.js";
+import { sumIn, verify } from "./checksum.js";
+import { type Download, download, downloadText } from "./download.js";
+import { cloneGit, cloneMercurial } from "./repository.js";
+import { type ArtifactSettings, artifactSettings } from "./settings.js";
+import { readSource, type Source } from "./source.js";
+
+const SUMS_BYTES_MAX = 1024 * 1024;
+
+/** What has come: a file, or a directory whose content is meant. */
+interface Fetched {
+  readonly path: string;
+  readonly isDirectory: boolean;
+  readonly name: string;
+  /** Neither was it packed, nor is it a part of something. */
+  readonly isPlain: boolean;
+}
+
+/**
+ * Fetches what a task needs into its directory, from where go-getter's addresses lead. All texts are interpolated already. What fails may be tried
+ * again under the restart policy.
+ * @throws `artifactFailed`, `escapesDirectory`
+ */
+export async function fetchArtifact(
+  artifact: Artifact,
+  taskDirectory: string,
+  settings: ArtifactSettings = artifactSettings({}),
+  owner?: TaskOwner,
+): Promise<void> {
+  const target = insideOf(taskDirectory, artifact.RelativeDest || "local/");
+  await mkdir(taskDirectory, { recursive: true });
+  // An earlier artifact may have brought a link, or an earlier allocation left one on the disk that it handed over.
+  assertLeadsInside(taskDirectory, artifact.GetterMode === "file" ? path.dirname(target) : target);
+  // On the same disk as its place: what is only half there never has the name that the task looks for.
+  const workDirectory = await mkdtemp(path.join(taskDirectory, ".artifact-"));
+  try {
+    const source = readSource(artifact);
+    const fetched = await selectPart(source, await fetchWhole(source, artifact, settings, workDirectory));
+    // Only what was fetched changes its owner, not what the destination holds already.
+    if (artifact.Chown && owner) await giveTo(owner, fetched.path);
+    await place(fetched, target, artifact.GetterMode);
+  } catch (error) {
+    const { code } = error as { code?: string };
+    if (code === "escapesDirectory") throw error;
+    const shown = withoutSecrets(artifact.GetterSource);
+    throw Object.assign(errors.artifactFailed({ source: shown, reason: errorMessage(error) }, error), {
+      recoverable: true,
+    });
+  } finally {
+    await rm(workDirectory, { recursive: true, force: true });
+  }
+}
+
+async function fetchWhole(
+  source: Source,
+  artifact: Artifact,
+  settings: ArtifactSettings,
+  workDirectory: string,
+): Promise<Fetched> {
+  const { getter, name, address } = source;
+  const file = path.join(workDirectory, "fetched");
+  const directory = { path: file, isDirectory: true, name, isPlain: true };
+  if (getter === "git" || getter === "hg") {
+    const isLocal = !/^(https?|ssh|git):\/\//i.test(address);
+    if (isLocal) await assertAllowed(address, settings);
+    const clone = { directory: file, workDirectory, timeoutMs: settings.timeoutsMs[getter], isLocal };
+    await (getter === "git" ? cloneGit : cloneMercurial)(source, clone);
+    return directory;
+  }
+  const options: Download = {
+    headers: artifact.GetterHeaders ?? {},
+    insecure: artifact.GetterInsecure,
+    bytesMax: settings.httpBytesMax,
+    timeoutMs: settings.timeoutsMs[getter],
+  };
+  if (getter === "file") {
+    const local = await assertAllowed(address, settings);
+    await cp(local, file, { recursive: true, verbatimSymlinks: true });
+    if ((await lstat(file)).isDirectory()) return directory;
+  } else if (getter === "s3" || getter === "gcs") {
+    const fetchFrom = getter === "s3" ? fetchFromS3 : fetchFromGcs;
+    if ((await fetchFrom(source, file, settings, options)) === "directory") return directory;
+  } else await download(new URL(address), file, options);
+  if (source.checksum) await verify(file, await expectedSum(source, options));
+  return await unpacked(source, file, artifact.GetterMode, settings);
+}
+
+/** A sum, or the one that a file of sums has for what is at this address. */
+async function expectedSum({ checksum = "", address }: Source, options: Download): Promise<string> {
+  if (!checksum.startsWith("file:")) return checksum;
+  const url = new URL(checksum.slice("file:".length));
+  if (!/^https?:$/.test(url.protocol)) throw new Error("a file of checksums has an address that begins with http");
+  return sumIn(
+    await downloadText(url, { ...options, bytesMax: SUMS_BYTES_MAX }),
+    decodeURIComponent(new URL(address).pathname),
+  );
+}
+
+async function unpacked(source: Source, file: string, mode: string, settings: ArtifactSettings): Promise<Fetched> {
+  const { name, archive } = source;
+  const kind = archiveKind(name, archive);
+  if (!kind) return { path: file, isDirectory: false, name, isPlain: true };
+  const target = `${file}.unpacked`;
+  if (kind.content === "file" && kind.compression) {
+    await decompress(file, kind.compression, target, settings.unpackedBytesMax);
+    return { path: target, isDirectory: false, name: name.replace(/\.(gz|bz2|xz|zst)$/, ""), isPlain: true };
+  }
+  await mkdir(target);
+  await unpack(file, kind, target, { bytesMax: settings.unpackedBytesMax, filesMax: settings.unpackedFilesMax });
+  const all = { path: target, isDirectory: true, name, isPlain: false };
+  if (mode !== "file" || source.subdirectory !== "") return all;
+  const [only, ...others] = await readdir(target);
+  if (only === undefined || others.length > 0 || !(await lstat(path.join(target, only))).isFile())
+    throw new Error('the archive has more than one file, and mode = "file" takes one: archive = false keeps it packed');
+  return { ...all, path: path.join(target, only), isDirectory: false };
+}
+
+/** The part behind `//`; it may have stars, as long as one thing answers to it. */
+async function selectPart({ subdirectory }: Source, whole: Fetched): Promise<Fetched> {
+  if (subdirectory === "") return whole;
+  if (!whole.isDirectory) throw new Error(`there is no ${subdirectory} in it: it is one file`);
+  let found = [whole.path];
+  for (const part of subdirectory.split("/")) {
+    const pattern = new Glob(part);
+    const below = await Promise.all(
+      found.map(async (directory) =>
+        (await readdir(directory).catch(() => []))
+          .filter((name) => pattern.matches(name))
+          .map((name) => path.join(directory, name)),
+      ),
+    );
+    found = below.flat();
+  }
+  const [only, ...others] = found;
+  if (only === undefined) throw new Error(`there is no ${subdirectory} in it`);
+  if (others.length > 0) throw new Error(`${subdirectory} is more than one thing in it`);
+  await assertReallyInside(whole.path, only);
+  return { path: only, isDirectory: (await lstat(only)).isDirectory(), name: path.basename(only), isPlain: false };
+}
+
+async function place({ path: from, isDirectory, name, isPlain }: Fetched, target: string, mode: string): Promise<void> {
+  if (isDirectory) {
+    if (mode === "file") throw new Error('it is a directory, and mode = "file" takes a file');
+    return await moveInto(from, target);
+  }
+  const file = mode === "file" ? target : path.join(target, name);
+  if (isPlain && (await lstat(from)).isFile()) await chmod(from, 0o755);
+  await mkdir(path.dirname(file), { recursive: true });
+  await rename(from, file);
+}
+
+/** What is there already and not in the artifact stays. */
+async function moveInto(from: string, target: string): Promise<void> {
+  await mkdir(target, { recursive: true });
+  for (const entry of await readdir(from, { withFileTypes: true })) {
+    const [source, place] = [path.join(from, entry.name), path.join(target, entry.name)];
+    const known = await lstat(place).catch(() => undefined);
+    if (entry.isDirectory() && known?.isDirectory() && entry.name !== ".git") {
+      await moveInto(source, place);
+      continue;
+    }
+    if (known) await rm(place, { recursive: true, force: true });
+    await rename(source, place);
+  }
+}
+
+/** Jobs read no files of the node, other tasks' and the agent's own among them, but those that the node offers. */
+async function assertAllowed(address: string, { allowedDirectories }: ArtifactSettings): Promise<string> {
+  const file = await realpath(address.startsWith("file:") ? fileURLToPath(address) : address).catch(() => undefined);
+  for (const directory of allowedDirectories) {
+    const allowed = await realpath(directory).catch(() => undefined);
+    if (file !== undefined && allowed !== undefined && (file === allowed || file.startsWith(`${allowed}/`)))
+      return file;
+  }
+  throw new Error(
+    "files of the node are copied only from the directories that its setting client.artifact.allowed_directories lists",
+  );
+}
+
+/** A source as logs and events may show it. */
+function withoutSecrets(source: string): string {
+  return source.replace(/\/\/[^/@]*@/, "//").replace(/\?.*$/, "");
+}

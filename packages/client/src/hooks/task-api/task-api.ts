@@ -1,0 +1,76 @@
+import { chmod, constants, open, rm } from "node:fs/promises";
+import * as http from "node:http";
+import * as https from "node:https";
+import * as path from "node:path";
+
+import { type JsonTransportOptions, splitAddress } from "@steppe/api";
+import { errorMessage } from "@steppe/shared";
+
+import type { ServerPool } from "../../servers/server-pool.js";
+
+/** What belongs to one connection alone (RFC 9110, section 7.6.1). */
+const OWN_HEADERS = ["connection", "keep-alive", "proxy-connection", "te", "transfer-encoding", "upgrade", "host"];
+
+export interface TaskApiOptions {
+  readonly pool: ServerPool;
+  readonly tls?: JsonTransportOptions["tls"] | undefined;
+}
+
+/**
+ * The API that every task finds at `secrets/api.sock`: requests go on to a server, with the token that they bring. Without one they are refused,
+ * also where the cluster has no ACLs: what can open the socket need not be the task. Returns what takes it away.
+ */
+export async function openTaskApi(secretsDirectory: string, options: TaskApiOptions): Promise<() => void> {
+  const server = http.createServer((request, response) => {
+    try {
+      forward(request, response, options);
+    } catch (error) {
+      // Node's client refuses some paths and headers that its server accepts.
+      response.writeHead(400).end(`The request cannot be forwarded: ${errorMessage(error)}`);
+    }
+  });
+  // The path of a socket has 108 bytes at most: this one is always short.
+  const directory = await open(secretsDirectory, constants.O_RDONLY | constants.O_DIRECTORY);
+  try {
+    const file = path.join(secretsDirectory, "api.sock");
+    await rm(file, { force: true });
+    await new Promise<void>((resolve, reject) => {
+      server.on("error", reject);
+      server.listen(`/proc/self/fd/${directory.fd}/api.sock`, resolve);
+    });
+    await chmod(file, 0o666);
+  } catch (error) {
+    server.close();
+    await directory.close();
+    throw error;
+  }
+  server.unref();
+  return () => {
+    server.closeAllConnections();
+    server.close(() => void directory.close());
+  };
+}
+
+function forward(request: http.IncomingMessage, response: http.ServerResponse, { pool, tls }: TaskApiOptions): void {
+  const refuse = (status: number, text: string): void => void response.writeHead(status).end(text);
+  const { authorization, "x-nomad-token": token } = request.headers;
+  if (!authorization && !token)
+    return refuse(403, "Permission denied: the task API wants a token, such as NOMAD_TOKEN");
+  const [address] = pool.addresses();
+  if (address === undefined) return refuse(503, "No server is known");
+  const { host, port } = splitAddress(address);
+  const headers = Object.fromEntries(Object.entries(request.headers).filter(([name]) => !OWN_HEADERS.includes(name)));
+  const line = { host, port, method: request.method, path: request.url, headers: { ...headers, ...pool.agentHeaders } };
+  const secure = tls?.(address);
+  const onAnswer = (answer: http.IncomingMessage): void => {
+    response.writeHead(answer.statusCode ?? 502, answer.headers);
+    answer.pipe(response);
+    answer.on("error", () => response.destroy());
+  };
+  const outgoing = secure ? https.request({ ...line, ...secure }, onAnswer) : http.request(line, onAnswer);
+  outgoing.on("error", (error) =>
+    response.headersSent ? response.destroy() : refuse(502, `No answer from a server: ${error.message}`),
+  );
+  response.on("close", () => outgoing.destroy());
+  request.pipe(outgoing);
+}

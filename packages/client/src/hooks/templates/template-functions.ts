@@ -1,0 +1,216 @@
+import { readRegularFileSync } from "@steppe/linux";
+import { Glob } from "@steppe/shared";
+import {
+  formatTime,
+  Mapping,
+  Named,
+  scratchFunctions,
+  stringIn,
+  templateErrors,
+  type TemplateFunction,
+  textOf,
+  textOfBytes,
+} from "@steppe/template";
+
+import { encoded, type VariableAnswer } from "../../servers/variables.js";
+import { consulFunctions } from "./consul-functions.js";
+import type { ClusterData, Dependency, ServiceAnswer, VariableStub } from "./template-data.js";
+
+/** The function `file` reads on the event loop, and a task decides how large its files are. */
+const FILE_BYTES_MAX = 16 * 1024 * 1024;
+
+export interface ClusterFunctionsOptions extends ClusterData {
+  readonly namespace: string;
+  /** The node that the task runs on, as the catalog has it. */
+  readonly nodeName: string;
+  /** What the task's environment has by that name, and what is known of the node: `node.unique.name`, `attr.*`, `meta.*`. */
+  readonly env: Readonly<Record<string, string>>;
+  /** The path of a file of the task's, on this machine. @throws for one that leads out of it */
+  readonly fileOf: (path: string) => string;
+  readonly nowMs: () => number;
+  /** What a template of go-sockaddr's makes of this machine's addresses. */
+  readonly sockaddr?: (expression: string) => string;
+}
+
+/** `a/b@namespace`, as consul-template has it. */
+function splitNamespace(text: string, byDefault: string): { name: string; namespace: string } {
+  const at = text.lastIndexOf("@");
+  if (at < 0) return { name: text, namespace: byDefault };
+  return { name: text.slice(0, at), namespace: text.slice(at + 1).split(".")[0] || byDefault };
+}
+
+const query = (namespace: string): string => `namespace=${encodeURIComponent(namespace)}`;
+
+/** Functions that read the task's surroundings and the cluster (developer.hashicorp.com/nomad, job specification, "template"). */
+export function clusterFunctions(options: ClusterFunctionsOptions): Record<string, TemplateFunction> {
+  const { env, fileOf, nowMs, sockaddr } = options;
+  return {
+    ...variableFunctions(options),
+    ...serviceFunctions(options),
+    ...consulFunctions(options),
+    ...scratchFunctions(),
+    ...REFUSED,
+    env: (name) => env[textOf(name)] ?? "",
+    sprig_env: (name) => env[textOf(name)] ?? "",
+    sprig_expandenv: (text) =>
+      textOf(text).replace(
+        /\$(?:\{([^}]*)\}|(\w+))/g,
+        (_, braced?: string, bare?: string) => env[braced ?? bare ?? ""] ?? "",
+      ),
+    mustEnv: (name) => {
+      const value = env[textOf(name)];
+      if (!value) throw new Error(`environment variable ${textOf(name)} is not set`);
+      return value;
+    },
+    envOrDefault: (name, fallback) => env[textOf(name)] ?? stringIn(fallback),
+    file: (name) => (textOf(name) === "" ? "" : textOfBytes(readRegularFileSync(fileOf(textOf(name)), FILE_BYTES_MAX))),
+    timestamp: (...layouts) => {
+      if (layouts.length > 1) throw new Error(`expected 0 or 1 arguments, got ${layouts.length}`);
+      return timestamp(nowMs(), layouts.length === 0 ? "2006-01-02T15:04:05Z07:00" : textOf(layouts[0]));
+    },
+    sockaddr: (...words) => sockaddr?.(words.map(textOf).join(" ")) ?? "",
+  };
+}
+
+function variableFunctions(options: ClusterFunctionsOptions): Record<string, TemplateFunction> {
+  const { namespace: own, read, require } = options;
+  const dependency = (path: unknown): Dependency => {
+    const { name, namespace } = splitNamespace(textOf(path), own);
+    return { path: `/v1/var/${encoded(name)}?${query(namespace)}`, label: `nomad.var.block(${name}@${namespace})` };
+  };
+  const list = (prefix: unknown, needed: boolean): Named[] => {
+    const { name, namespace } = splitNamespace(textOf(prefix), own);
+    const path = `/v1/vars?prefix=${encodeURIComponent(name)}&${query(namespace)}`;
+    const wanted = { path, label: `nomad.var.list(${name}@${namespace})` };
+    const rows = (read(wanted) as VariableStub[] | null | undefined) ?? [];
+    if (needed && rows.length === 0) require(wanted);
+    return rows.map((row) => new Named(row.Path, { ...row }, metadataOf(row)));
+  };
+  return {
+    nomadVar: (path) => {
+      const wanted = dependency(path);
+      const found = read(wanted) as VariableAnswer | null | undefined;
+      if (!found) {
+        require(wanted);
+        return new Mapping(new Map());
+      }
+      return itemsOf(found);
+    },
+    nomadVarExists: (path) => Boolean(read(dependency(path))),
+    nomadVarList: (prefix = "") => list(prefix, false),
+    // A template without any is not written.
+    nomadVarListSafe: (prefix = "") => list(prefix, true),
+  };
+}
+
+/** What is known of a variable, in the order in which JSON has it. */
+const metadataOf = ({ Namespace, Path, CreateIndex, ModifyIndex, CreateTime, ModifyTime }: VariableStub): object => ({
+  Namespace,
+  Path,
+  CreateIndex,
+  ModifyIndex,
+  CreateTime,
+  ModifyTime,
+});
+
+function itemsOf(variable: VariableAnswer): Mapping {
+  const { Items: items, ...metadata } = variable;
+  const item = ([key, value]: [string, string]): Named =>
+    new Named(value, { Key: key, Value: value, K: key, V: value });
+  const pairs = Object.entries(items).sort(([a], [b]) => (a < b ? -1 : 1));
+  const named = new Map(pairs.map((pair) => [pair[0], item(pair)]));
+  return new Mapping(named, {
+    Keys: pairs.map(([key]) => key),
+    Values: pairs.map(([, value]) => value),
+    Tuples: pairs.map(item),
+    Items: new Mapping(named),
+    ItemsMap: new Mapping(new Map(pairs)),
+    Metadata: metadata,
+    Parent: { ...metadata, Items: new Mapping(named) },
+    Path: metadata.Path,
+    Namespace: metadata.Namespace,
+  });
+}
+
+/** `name@region`: without one, the task's own. */
+function splitRegion(text: string): { name: string; region: string } {
+  const [name = "", region = ""] = text.split("@");
+  return { name, region: region === "" ? "" : `&region=${encodeURIComponent(region)}` };
+}
+
+function serviceFunctions({ namespace: own, read }: ClusterFunctionsOptions): Record<string, TemplateFunction> {
+  return {
+    /** `nomadService "TAG.NAME@REGION"`, or `nomadService COUNT KEY "NAME"` for some of them, the same ones for the same key. */
+    nomadService: (...args) => {
+      if (args.length !== 1 && args.length !== 3)
+        throw new Error("expected arguments <service> or <count> <key> <service>");
+      const [count, key] = args.length === 3 ? [textOf(args[0]), textOf(args[1])] : ["", ""];
+      const { name: full, region } = splitRegion(textOf(args.at(-1)));
+      const dot = full.indexOf(".");
+      const [tag, name] = dot < 0 ? ["", full] : [full.slice(0, dot), full.slice(dot + 1)];
+      const choose = count === "" ? "" : `&choose=${encodeURIComponent(`${count}|${key}`)}`;
+      const path = `/v1/service/${encodeURIComponent(name)}?${query(own)}${region}${choose}`;
+      const rows = read({ path, label: `nomad.service(${full})` }) as ServiceAnswer[] | null | undefined;
+      return (rows ?? []).filter(({ Tags: tags }) => tag === "" || (tags ?? []).includes(tag)).map(serviceOf);
+    },
+    nomadServices: (place = "") => {
+      const path = `/v1/services?${query(own)}${splitRegion(textOf(place)).region}`;
+      const rows = read({ path, label: "nomad.services" }) as
+        { Services: { ServiceName: string; Tags: string[] | null }[] | null }[] | null | undefined;
+      return (rows ?? [])
+        .flatMap(({ Services: services }) => services ?? [])
+        .map(({ ServiceName: name, Tags: tags }) => ({ Name: name, Tags: [...(tags ?? [])].sort() }))
+        .sort((a, b) => (a.Name < b.Name ? -1 : 1))
+        .map((service) => new Named(service.Name, service, service));
+    },
+  };
+}
+
+function serviceOf(row: ServiceAnswer): Named {
+  const { ID, ServiceName: Name, NodeID: Node, Address, Port, Datacenter, JobID, AllocID } = row;
+  const service = { ID, Name, Node, Address, Port, Datacenter, Tags: [...(row.Tags ?? [])].sort(), JobID, AllocID };
+  return new Named(`${Address}:${Port}`, { ...row, ...service }, service);
+}
+
+/** Functions of consul-template that read from elsewhere. A clear word is better than an empty file. */
+const REFUSED: Record<string, TemplateFunction> = Object.fromEntries([
+  ...["connect", "caRoots", "caLeaf", "peerings", "partitions", "exportedServices"].map((name) => [
+    name,
+    refuse(
+      name,
+      "Consul's service mesh or its Enterprise edition",
+      "find the service itself with service or nomadService",
+    ),
+  ]),
+  ...["secret", "secrets", "pkiCert", "pkiSign"].map((name) => [
+    name,
+    refuse(name, "Vault", "keep it in a variable, which is encrypted, and read it with nomadVar"),
+  ]),
+]) as Record<string, TemplateFunction>;
+
+function refuse(name: string, from: string, instead: string): TemplateFunction {
+  return () => {
+    throw templateErrors.unsupported({ name, from, instead });
+  };
+}
+
+/** As the layout says, in UTC; `unix` for seconds. */
+function timestamp(nowMs: number, layout: string): string {
+  return layout === "unix" ? String(Math.floor(nowMs / 1000)) : formatTime(nowMs, layout);
+}
+
+/** `*` in a pattern stands for any part of a name: `sprig_*` is all of sprig. */
+export function withoutDenied(
+  functions: Readonly<Record<string, TemplateFunction>>,
+  patterns: readonly string[],
+): Readonly<Record<string, TemplateFunction>> {
+  if (patterns.length === 0) return functions;
+  const denied = patterns.map((pattern) => new Glob(pattern));
+  const isDenied = (name: string): boolean => denied.some((glob) => glob.matches(name));
+  const deny = (name: string) => (): never => {
+    throw new Error(`this node does not allow the function ${name}`);
+  };
+  return Object.fromEntries(
+    Object.entries(functions).map(([name, call]) => [name, isDenied(name) ? deny(name) : call]),
+  );
+}

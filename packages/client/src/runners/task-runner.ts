@@ -1,0 +1,419 @@
+import { type ExitResult, isRecoverable, type TaskHandle } from "@steppe/drivers";
+import { errorMessage } from "@steppe/shared";
+import { type Task, type TaskState, TaskStateName } from "@steppe/structs";
+
+import type { LogRotator } from "../directory/log-files.js";
+import { errors } from "../errors/index.js";
+import type { StoredTask } from "../state/state-store.js";
+import { runBeside } from "../tasks/exec-in-task.js";
+import type { TaskChange } from "../tasks/task-change.js";
+import type { TaskEnvironment } from "../tasks/task-environment.js";
+import * as events from "../tasks/task-events.js";
+import { type RestartDecision, RestartTracker } from "./restart-tracker.js";
+import { logTaskEvent } from "./task-log.js";
+import { TaskPreparation, type TaskPreparationOptions } from "./task-preparation.js";
+
+export interface TaskRunnerOptions extends Omit<TaskPreparationOptions, "emit" | "onChange" | "onFailure"> {
+  maxKillTimeoutMs: number;
+  rotator: LogRotator;
+  /** Resolves when the task's turn has come among its siblings. */
+  turn: Promise<void>;
+  /** Called when the running task is about to be ended, for good or to begin again; returns its shutdown delay in nanoseconds. */
+  onEnding: (runner: TaskRunner) => number;
+  /** Called after each change of `state` and of what `stored` returns. */
+  onChange: () => void;
+  /** What an earlier agent knew of this task. */
+  stored: StoredTask | undefined;
+}
+
+/** What makes a waiting runner act; `kill` and `detach` last, `restart` and `fail` are consumed. */
+type Interrupt = "kill" | "restart" | "fail" | "detach";
+
+/** A task that nothing has happened to yet. */
+export const NEW_TASK_STATE: TaskState = {
+  State: TaskStateName.pending,
+  Failed: false,
+  Restarts: 0,
+  LastRestart: null,
+  StartedAt: null,
+  FinishedAt: null,
+  Events: [],
+  Paused: "",
+};
+
+/**
+ * Runs one task from its first start to its last end. `run` is its only thread: kills and restarts are handed to it.
+ *
+ *     pending ──start──▶ running ──exit, kill──▶ dead
+ *        │  ▲               │                     ▲
+ *        │  └─── delay ◀────┤ exit, fail, restart │
+ *        └──────────────────┴─ no restart is left ┘
+ *
+ * `detach` leaves a running task as it is: the next agent recovers it, and goes on from `running`.
+ */
+export class TaskRunner {
+  readonly name: string;
+  readonly #options: TaskRunnerOptions;
+  readonly #restarts: RestartTracker;
+  #task: Task;
+  #state: TaskState;
+  #handle: TaskHandle | undefined;
+  #stored: Pick<StoredTask, "handle" | "ended">;
+  #interrupt: Interrupt | undefined;
+  #wake: (() => void) | undefined;
+  #killDraft: events.EventDraft | undefined;
+  #hurried = false;
+  #endDelay: () => void = () => undefined;
+  readonly #preparation: TaskPreparation;
+
+  constructor(options: TaskRunnerOptions) {
+    this.#options = options;
+    this.#task = options.task;
+    this.name = options.task.Name;
+    this.#state = options.stored?.state ?? NEW_TASK_STATE;
+    this.#preparation = new TaskPreparation({
+      ...options,
+      emit: (draft) => this.emit(draft),
+      onChange: (change) => void this.#heed(change),
+      onFailure: (reason) => this.fail(reason),
+    });
+    this.#stored = { handle: options.stored?.handle ?? null, ended: options.stored?.ended ?? false };
+    const lifecycle = options.task.Lifecycle;
+    this.#restarts = new RestartTracker({
+      policy: options.task.RestartPolicy,
+      jobType: options.allocation.Job.Type,
+      // What runs after the others has nobody to stand beside: a sidecar there would be started again for ever.
+      ephemeral: lifecycle !== null && (!lifecycle.Sidecar || lifecycle.Hook === "poststop"),
+      clock: options.clock,
+      random: options.random,
+    });
+  }
+
+  /** A frozen picture: changes replace it. */
+  get state(): TaskState {
+    return this.#state;
+  }
+
+  get dead(): boolean {
+    return this.#state.State === TaskStateName.dead;
+  }
+
+  /** What the task sees of its surroundings. */
+  get environment(): TaskEnvironment {
+    return this.#preparation.environment;
+  }
+
+  get stored(): StoredTask {
+    return { state: this.#state, ...this.#stored };
+  }
+
+  /** The running task, for signals and usage. */
+  get handle(): TaskHandle | undefined {
+    return this.#handle;
+  }
+
+  /** The job changed without replacing the allocation: what the next start and kill use. */
+  update(task: Task): void {
+    this.#task = task;
+    this.#preparation.update(task);
+    this.#restarts.setPolicy(task.RestartPolicy);
+  }
+
+  /** Records something that happened to the whole allocation. */
+  emit(draft: events.EventDraft): void {
+    this.#change({}, draft);
+  }
+
+  /** Ends the task for good; the first call's reason counts. `run` resolves when it has ended. */
+  kill(reason?: events.EventDraft): void {
+    if (this.dead || this.#interrupt === "kill" || this.#interrupt === "detach") return;
+    this.#killDraft = reason;
+    this.#preparation.abort();
+    this.#setInterrupt("kill");
+  }
+
+  /** Somebody will not wait for the shutdown delay. */
+  skipShutdownDelay(): void {
+    this.#hurried = true;
+    this.#endDelay();
+  }
+
+  /** Restarts a running task now, outside of its restart policy; throws `taskNotRunning`. */
+  restart(reason = "User requested task to restart"): void {
+    if (this.#state.State !== TaskStateName.running) throw errors.taskNotRunning();
+    this.emit(events.restartSignaled(reason));
+    if (this.#interrupt === undefined) this.#setInterrupt("restart");
+  }
+
+  /** Ends a running task that is not as it should be: what follows is what its restart policy says of a failure. */
+  fail(reason: string): void {
+    if (this.#state.State !== TaskStateName.running || this.#interrupt !== undefined) return;
+    this.emit(events.restartSignaled(reason));
+    this.#setInterrupt("fail");
+  }
+
+  /** Sends a signal on a user's behalf; throws `taskNotRunning`, `unknownSignal`. */
+  async signal(signal: string): Promise<void> {
+    if (!this.#handle) throw errors.taskNotRunning();
+    this.emit(events.signaling(signal, "User requested"));
+    await this.#handle.signal(signal);
+  }
+
+  /** Something that the task was started with has changed: does what the job says about that. */
+  async #heed({ mode, signal, script, reason }: TaskChange): Promise<void> {
+    const handle = this.#handle;
+    if (!handle || this.#state.State !== TaskStateName.running) return;
+    try {
+      if (mode === "restart") return this.restart(reason);
+      if (mode === "signal") {
+        this.emit(events.signaling(signal, reason));
+        return await handle.signal(signal);
+      }
+      if (mode !== "script" || !script) return;
+      const { Command: command, Args: args, Timeout: timeoutNs, FailOnError: failing } = script;
+      const { output, code } = await runBeside(handle, [command, ...(args ?? [])], timeoutNs / 1e6);
+      const text = code === 0 ? `Script ${command} ran: ${reason}` : `Script ${command} failed: ${output}`;
+      this.emit(events.templateMessage(text));
+      if (code !== 0 && failing) this.fail(text);
+    } catch (error) {
+      this.emit(events.templateMessage(`${reason}, but: ${errorMessage(error)}`));
+    }
+  }
+
+  /** The agent goes away without the task. */
+  detach(): void {
+    this.#preparation.abort();
+    this.#setInterrupt("detach");
+    this.#endDelay();
+  }
+
+  async run(): Promise<void> {
+    if (this.dead) return;
+    if ((this.#state.Events ?? []).length === 0) this.#change({}, events.received());
+    try {
+      this.#handle = await this.#recover();
+      if (this.#handle) void this.#preparation.resume();
+      else await this.#until(this.#options.turn);
+      while (!(await this.#runOnce()));
+    } catch (error) {
+      this.#options.logger.error("a task runner failed", this.#fields({ error }));
+      this.#die(true, events.setupFailure(errorMessage(error)));
+    } finally {
+      this.#preparation.stop();
+      this.#options.rotator.remove(this.#key);
+    }
+  }
+
+  /** One start and what comes of it; true when the task will not be started again (by this agent). */
+  async #runOnce(): Promise<boolean> {
+    if (this.#interrupt === "detach") return true;
+    if (this.#interrupt === "kill" && !this.#handle) return this.#dieUnstarted();
+    let decision: RestartDecision | undefined;
+    if (!this.#handle) decision = await this.#start();
+    // A start that was broken off is no failure.
+    if (decision && this.#leaving) return this.#interrupt === "kill" ? this.#dieUnstarted() : true;
+    decision ??= await this.#supervise();
+    if (decision === undefined) return true;
+    switch (decision.kind) {
+      case "done":
+        this.#die(false);
+        return true;
+      case "fail":
+        this.#die(true, events.notRestarting(decision.reason));
+        return true;
+      case "restart":
+        this.#markRestart(events.restarting(decision.reason, Math.round(decision.delayMs * 1e6)));
+        await this.#delay(decision.delayMs);
+        return false;
+    }
+  }
+
+  /** Starts the task; undefined when it runs, else what the restart policy says about the failure. */
+  async #start(): Promise<RestartDecision | undefined> {
+    const { driver } = this.#options;
+    try {
+      if (!driver) throw errors.unknownDriver({ driver: this.#task.Driver });
+      const task = await this.#preparation.prepare(driver, this.#isFirstStart());
+      if (task.logs) this.#addToRotator();
+      this.#handle = await driver.start(task);
+    } catch (error) {
+      if (!this.#leaving) this.emit(this.#preparation.failure(errorMessage(error)));
+      return this.#restarts.next({ startFailed: true, recoverable: isRecoverable(error) });
+    }
+    this.#stored = { handle: this.#handle.state, ended: false };
+    this.#change({ State: TaskStateName.running, StartedAt: this.#now(), FinishedAt: null }, events.started());
+    return undefined;
+  }
+
+  /** Waits for the running task's end; undefined when that settles it (killed, or left alone). */
+  async #supervise(): Promise<RestartDecision | undefined> {
+    const handle = this.#handle;
+    if (!handle) return undefined;
+    let exit: ExitResult | undefined;
+    const exited = handle.wait().then((result) => (exit = result));
+    await this.#until(exited);
+    const interrupt = exit ? undefined : this.#interrupt;
+    if (interrupt === "detach") {
+      await handle.detach();
+      return undefined;
+    }
+    if (this.#interrupt === "restart" || this.#interrupt === "fail") this.#interrupt = undefined;
+    if (interrupt) {
+      if (interrupt === "kill" && this.#killDraft) this.emit(this.#killDraft);
+      await this.#awaitShutdownDelay(exited);
+      // The agent goes away meanwhile: the next one ends the task, if the servers still want that.
+      if (this.#isDetached) {
+        await handle.detach();
+        return undefined;
+      }
+      await this.#killHandle(handle, interrupt);
+    }
+    exit ??= await exited;
+    this.#handle = undefined;
+    this.#stored = { ...this.#stored, ended: true };
+    this.emit(events.terminated(exit));
+    await this.#dispose(handle);
+    if (interrupt === "kill") {
+      this.#die(false, events.killed());
+      return undefined;
+    }
+    if (interrupt === "restart") return { kind: "restart", delayMs: 0, reason: "" };
+    const { exitCode, signal, message } = exit;
+    return this.#restarts.next({ success: interrupt !== "fail" && exitCode === 0 && signal === 0 && !message });
+  }
+
+  /** The task goes on while those who were sent to it finish; its own end cuts the delay short. */
+  async #awaitShutdownDelay(exited: Promise<unknown>): Promise<void> {
+    const delayNs = this.#options.onEnding(this);
+    if (delayNs <= 0 || this.#hurried) return;
+    this.emit(events.waitingForShutdownDelay(delayNs));
+    const ended = new Promise<void>((resolve) => (this.#endDelay = resolve));
+    const timer = this.#options.clock.after(delayNs / 1e6, this.#endDelay, true);
+    await Promise.race([ended, exited]);
+    timer.clear();
+  }
+
+  async #killHandle(handle: TaskHandle, interrupt: Interrupt): Promise<void> {
+    const { maxKillTimeoutMs, driver } = this.#options;
+    const timeoutMs = Math.min(this.#task.KillTimeout / 1e6, maxKillTimeoutMs);
+    if (interrupt === "kill") this.emit(events.killing(timeoutMs * 1e6));
+    const signal = this.#task.KillSignal || driver?.defaultKillSignal || "SIGINT";
+    try {
+      await handle.kill(signal, timeoutMs);
+    } catch (error) {
+      // A signal that this system does not know must not keep a task alive.
+      this.#options.logger.warn("cannot send a task its kill signal", this.#fields({ signal, error }));
+      await handle.kill("SIGKILL", timeoutMs);
+    }
+  }
+
+  /** Finds the task of an earlier agent again. An end that agent dealt with is no news. */
+  async #recover(): Promise<TaskHandle | undefined> {
+    const { stored, driver } = this.#options;
+    if (!stored || !driver) return undefined;
+    const { environment } = this.#preparation;
+    const logs = this.#task.LogConfig.Disabled ? undefined : await this.#preparation.logFiles(this.name);
+    const handle = await driver.recover(stored.handle ?? undefined, this.#preparation.config(environment, logs));
+    if (!handle) return undefined;
+    if (stored.ended && JSON.stringify(handle.state) === JSON.stringify(stored.handle)) {
+      await handle.detach();
+      await this.#dispose(handle);
+      return undefined;
+    }
+    this.#addToRotator();
+    this.#stored = { handle: handle.state, ended: false };
+    // The earlier agent may have died between the start and its record.
+    const startedAt = this.#state.StartedAt ?? this.#now();
+    if (this.#state.State === TaskStateName.running) this.#options.onChange();
+    else this.#change({ State: TaskStateName.running, StartedAt: startedAt }, events.started());
+    return handle;
+  }
+
+  /** What is left of a task that has ended goes; failing that, the driver's next sweep takes it. */
+  async #dispose(handle: TaskHandle): Promise<void> {
+    await handle.dispose?.().catch((error: unknown) => {
+      this.#options.logger.warn("cannot remove what is left of a task", this.#fields({ error: errorMessage(error) }));
+    });
+  }
+
+  /** Nobody waits for this task's start any more. A getter: it changes while things are awaited. */
+  get #leaving(): boolean {
+    return this.#interrupt === "kill" || this.#interrupt === "detach";
+  }
+
+  /** A getter for the same reason. */
+  get #isDetached(): boolean {
+    return this.#interrupt === "detach";
+  }
+
+  #isFirstStart(): boolean {
+    return this.#state.Restarts === 0 && !this.#state.Events?.some((event) => event.Type === "Task Setup");
+  }
+
+  #addToRotator(): void {
+    const { LogConfig: log } = this.#task;
+    if (log.Disabled) return;
+    this.#options.rotator.add(this.#key, {
+      directory: this.#options.directory.logs,
+      task: this.name,
+      maxFiles: log.MaxFiles,
+      maxBytes: log.MaxFileSizeMB * 1024 * 1024,
+    });
+  }
+
+  get #key(): string {
+    return `${this.#options.allocation.ID}/${this.name}`;
+  }
+
+  #markRestart(draft: events.EventDraft): void {
+    this.#change({ State: TaskStateName.pending, Restarts: this.#state.Restarts + 1, LastRestart: this.#now() }, draft);
+  }
+
+  #dieUnstarted(): true {
+    this.#die(false, ...(this.#killDraft ? [this.#killDraft] : []));
+    return true;
+  }
+
+  #die(failed: boolean, ...drafts: events.EventDraft[]): void {
+    const finished = this.#now();
+    this.#change({ State: TaskStateName.dead, Failed: failed, FinishedAt: finished }, ...drafts);
+  }
+
+  #change(patch: Partial<TaskState>, ...drafts: events.EventDraft[]): void {
+    const { clock, logger, allocation } = this.#options;
+    const recorded = drafts.map((draft) => events.taskEvent(draft, clock));
+    for (const draft of drafts) logTaskEvent(logger, allocation, this.name, draft, this.#interrupt === "kill");
+    const all = [...(this.#state.Events ?? []), ...recorded].slice(-events.MAX_TASK_EVENTS);
+    this.#state = { ...this.#state, ...patch, Events: all };
+    this.#options.onChange();
+  }
+
+  #now(): string {
+    return new Date(this.#options.clock.nowMs()).toISOString();
+  }
+
+  #fields(more: object): Record<string, unknown> {
+    return { allocation: this.#options.allocation.ID, task: this.name, ...more };
+  }
+
+  #setInterrupt(interrupt: Interrupt): void {
+    this.#interrupt = interrupt;
+    this.#wake?.();
+  }
+
+  /** Waits for the promise or for an interrupt, whichever comes first. */
+  async #until(promise: Promise<unknown>): Promise<void> {
+    if (this.#interrupt !== undefined) return;
+    const woken = new Promise<void>((resolve) => (this.#wake = resolve));
+    await Promise.race([promise, woken]);
+    this.#wake = undefined;
+  }
+
+  async #delay(delayMs: number): Promise<void> {
+    let fire: () => void = () => undefined;
+    const passed = new Promise<void>((resolve) => (fire = resolve));
+    const timer = this.#options.clock.after(delayMs, fire, true);
+    await this.#until(passed);
+    timer.clear();
+  }
+}

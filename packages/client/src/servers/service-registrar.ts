@@ -1,0 +1,116 @@
+import { type Clock, errorMessage, type Logger, type Random } from "@steppe/shared";
+import type { ServiceKey, ServiceRegistration } from "@steppe/structs";
+
+import { pause } from "../pause.js";
+import { RetryDelay } from "../retry-delay.js";
+import { hasStatus, type ServerPool } from "./server-pool.js";
+
+/** What happens in the same breath is told together. */
+const BATCH_DELAY_MS = 10;
+const MAX_BATCH = 500;
+const REQUEST_TIMEOUT_MS = 30_000;
+
+interface Known {
+  readonly row: ServiceRegistration;
+  readonly text: string;
+}
+
+/**
+ * Keeps the servers' list of this node's service instances in line with what the allocations offer. Only differences are sent, and each
+ * until a server has accepted it.
+ */
+export class ServiceRegistrar {
+  readonly #options: { pool: ServerPool; nodeId: string; clock: Clock; random: Random; logger: Logger };
+  /** What the allocations offer, by allocation and key. */
+  readonly #wanted = new Map<string, ReadonlyMap<string, ServiceRegistration>>();
+  /** What servers have accepted. */
+  readonly #accepted = new Map<string, Known>();
+  readonly #changed = new Set<string>();
+  readonly #stop = new AbortController();
+  readonly #retry: RetryDelay;
+  #sending: Promise<void> | undefined;
+
+  constructor(options: { pool: ServerPool; nodeId: string; clock: Clock; random: Random; logger: Logger }) {
+    this.#options = options;
+    this.#retry = new RetryDelay({ firstMs: 100, lastMs: 3_000, random: options.random });
+  }
+
+  /** What an allocation offers from now on: all of it. */
+  set(allocationId: string, rows: readonly ServiceRegistration[]): void {
+    const before = this.#wanted.get(allocationId);
+    const after = new Map(rows.map((row) => [keyOf(row), row]));
+    if (after.size > 0) this.#wanted.set(allocationId, after);
+    else this.#wanted.delete(allocationId);
+    for (const key of [...(before?.keys() ?? []), ...after.keys()]) this.#changed.add(`${allocationId}/${key}`);
+    if (this.#changed.size > 0) this.#sending ??= this.#send();
+  }
+
+  /** The servers may have forgotten what they accepted: they took this node for lost. Everything is told again. */
+  repeat(): void {
+    this.#accepted.clear();
+    for (const [id, rows] of this.#wanted) for (const key of rows.keys()) this.#changed.add(`${id}/${key}`);
+    if (this.#changed.size > 0) this.#sending ??= this.#send();
+  }
+
+  /** Resolves when everything has been accepted, or after `timeoutMs`. */
+  async drain(timeoutMs: number): Promise<void> {
+    const timeout = new AbortController();
+    await Promise.race([this.#sending, pause(this.#options.clock, timeoutMs, timeout.signal)]);
+    timeout.abort();
+  }
+
+  async stop(): Promise<void> {
+    this.#stop.abort();
+    await this.#sending;
+  }
+
+  async #send(): Promise<void> {
+    const { clock, logger } = this.#options;
+    const { signal } = this.#stop;
+    await pause(clock, BATCH_DELAY_MS, signal);
+    while (this.#changed.size > 0 && !signal.aborted) {
+      const batch = [...this.#changed].slice(0, MAX_BATCH);
+      for (const entry of batch) this.#changed.delete(entry);
+      try {
+        await this.#put(batch);
+        this.#retry.reset();
+      } catch (error) {
+        for (const entry of batch) this.#changed.add(entry);
+        if (signal.aborted) break;
+        // A node that is unknown registers again, and tells everything then.
+        if (!hasStatus(error, 404)) logger.warn("cannot register services", { error: errorMessage(error) });
+        await pause(clock, this.#retry.nextMs(), signal);
+      }
+    }
+    this.#sending = undefined;
+  }
+
+  async #put(batch: readonly string[]): Promise<void> {
+    const { pool, nodeId } = this.#options;
+    const upserts = new Map<string, Known>();
+    const deletes = new Map<string, ServiceKey>();
+    for (const entry of batch) {
+      const slash = entry.indexOf("/");
+      const row = this.#wanted.get(entry.slice(0, slash))?.get(entry.slice(slash + 1));
+      const known = this.#accepted.get(entry);
+      if (row === undefined) {
+        if (known) deletes.set(entry, known.row);
+      } else {
+        const text = JSON.stringify(row);
+        if (known?.text !== text) upserts.set(entry, { row, text });
+      }
+    }
+    if (upserts.size + deletes.size === 0) return;
+    const body = {
+      Upserts: [...upserts.values()].map(({ row }) => row),
+      Deletes: [...deletes.values()].map(({ Namespace, ServiceName, ID }) => ({ Namespace, ServiceName, ID })),
+    };
+    const path = `/v1/node/${nodeId}/services`;
+    const { signal } = this.#stop;
+    await pool.request({ method: "PUT", path, body, timeoutMs: REQUEST_TIMEOUT_MS, signal });
+    for (const entry of deletes.keys()) this.#accepted.delete(entry);
+    for (const [entry, known] of upserts) this.#accepted.set(entry, known);
+  }
+}
+
+const keyOf = ({ Namespace, ServiceName, ID }: ServiceKey): string => `${Namespace}\0${ServiceName}\0${ID}`;

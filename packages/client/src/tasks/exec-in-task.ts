@@ -1,0 +1,32 @@
+import type { TaskHandle } from "@steppe/drivers";
+import { errorMessage, systemClock } from "@steppe/shared";
+
+/** How much of an answer is kept. */
+const OUTPUT_BYTES = 3072;
+
+/** Runs a command beside a task to its end or to the time-out; `code` is undefined where it had to be ended, or did not start. */
+export async function runBeside(
+  handle: TaskHandle,
+  command: readonly string[],
+  timeoutMs: number,
+): Promise<{ output: string; code: number | undefined }> {
+  const started = await handle.exec?.({ command, tty: false }).catch((error: unknown) => errorMessage(error));
+  if (started === undefined || typeof started === "string") return { output: started ?? "", code: undefined };
+  let output = "";
+  const collect = (chunk: Buffer): void => {
+    if (output.length < OUTPUT_BYTES) output += chunk.toString();
+  };
+  started.stdin.end();
+  started.stdout.on("data", collect);
+  started.stderr?.on("data", collect);
+  let timedOut = false;
+  const timer = systemClock.after(timeoutMs, () => {
+    timedOut = true;
+    started.kill();
+  });
+  const code = await started.exited;
+  timer.clear();
+  return timedOut
+    ? { output: `the command did not end within ${timeoutMs} ms`, code: undefined }
+    : { output: output.slice(0, OUTPUT_BYTES), code };
+}

@@ -1,0 +1,27 @@
+import { defineErrors } from "@steppe/shared";
+
+/** Errors of the drivers. Their messages reach users as task events. */
+export const errors = defineErrors({
+  commandMissing: { message: "missing command for {driver} driver" },
+  commandNotFound: { message: "failed to launch command: file {command} not found under path {path}" },
+  commandNotExecutable: { message: "failed to launch command: {command} is not an executable file" },
+  supervisorFailed: { message: "failed to launch command: {reason}" },
+  classMissing: { message: "jar_path or class must be specified" },
+  mountPointUnsafe: { message: "{path} cannot be mounted upon: {found} is no directory" },
+  cgroupFailed: { message: "failed to set the task's limits: {reason}" },
+  badConfig: { message: "config: {field} must be {expected}" },
+  unknownField: { message: "config: {field} is no field of the {driver} driver" },
+  fieldRefused: { message: "config: {field} has no effect with the {driver} driver: {reason}" },
+  notAllowed: { message: "{what} are not allowed on this node: see its option {option}" },
+  badEndpoint: { message: "{endpoint} is no address of an engine: unix:///PATH or tcp://HOST:PORT is expected" },
+  engineAbsent: { message: "No container engine answers: {reason}" },
+  engineUnreachable: { message: "The container engine at {endpoint} cannot be reached: {reason}" },
+  engineRefused: { message: "{reason}" },
+  imageMissing: { message: "image name required for docker driver" },
+  imageFailed: { message: "Failed to pull `{image}`: {reason}" },
+  containerFailed: { message: "Failed to start container: {reason}" },
+  mockStartError: { message: "{text}" },
+  unknownSignal: { message: 'unknown signal "{signal}"', status: 400 },
+  taskNotRunning: { message: "Task not running", status: 400 },
+  noTerminal: { message: "A tty needs the program script (util-linux) on this node", status: 500 },
+});

@@ -1,0 +1,78 @@
+import type { Clock, Logger } from "@steppe/shared";
+
+import { driverEnabled, driverSetting, type DriverSettings } from "./config/driver-settings.js";
+import type { Driver } from "./contract/driver.js";
+import { createDockerDriver } from "./docker/index.js";
+import type { DriverName } from "./driver-fields.js";
+import { MockDriver } from "./mock/mock-driver.js";
+import { whyNotOffered } from "./offer.js";
+import { ExecDriver } from "./process/exec-driver.js";
+import type { IsolationRules } from "./process/isolation.js";
+import { JavaDriver } from "./process/java-driver.js";
+import { RawExecDriver } from "./process/raw-exec.js";
+import type { UserRules } from "./process/user-rules.js";
+
+/** The drivers that this node has, by name. raw_exec gives tasks the agent's rights, so it has to be switched on. */
+export function createDrivers(options: {
+  config: DriverSettings;
+  devMode: boolean;
+  /** Names this agent to those whom it asks to run tasks. */
+  owner: string;
+  clock: Clock;
+  logger: Logger;
+}): ReadonlyMap<string, Driver> {
+  const { config, devMode, owner, clock, logger } = options;
+  const offer = (driver: DriverName, byDefault: boolean): { enabled: boolean; reason?: string } => {
+    const reason = whyNotOffered(config, driver);
+    if (reason === undefined) return { enabled: driverEnabled(config, driver) ?? byDefault };
+    logger.warn("a driver is not offered", { driver, reason });
+    return { enabled: false, reason };
+  };
+  const drivers: Driver[] = [
+    new RawExecDriver({ ...offer("raw_exec", devMode), rules: rawExecRules(config), clock, logger }),
+    new ExecDriver({ ...offer("exec", true), rules: isolationRules(config, "exec"), clock, logger }),
+    new JavaDriver({ ...offer("java", true), rules: isolationRules(config, "java"), clock, logger }),
+    createDockerDriver({ ...offer("docker", true), config, owner, clock, logger }),
+    new MockDriver({ ...offer("mock_driver", true), clock, logger }),
+  ];
+  return new Map(drivers.map((driver) => [driver.name, driver]));
+}
+
+const DENIED_USERS = "root,Administrator";
+/** Drivers whose users are looked at; raw_exec is for those whom the operator trusts. */
+const CHECKED_DRIVERS = "exec,qemu,java";
+
+function userRules(config: DriverSettings, driver: string): UserRules {
+  const { "user.denylist": denied = DENIED_USERS, "user.checked_drivers": checked = CHECKED_DRIVERS } =
+    config.options ?? {};
+  const text = (key: string): string => {
+    const value = driverSetting(config, driver, key);
+    return typeof value === "string" || typeof value === "number" ? String(value) : "";
+  };
+  return {
+    deniedUsers: listOf(checked).includes(driver) ? listOf(denied) : [],
+    deniedUids: text("denied_host_uids"),
+    deniedGids: text("denied_host_gids"),
+  };
+}
+
+function rawExecRules(config: DriverSettings) {
+  const denied = driverSetting(config, "raw_exec", "denied_envvars");
+  return { ...userRules(config, "raw_exec"), deniedVariables: Array.isArray(denied) ? denied.map(String) : [] };
+}
+
+function isolationRules(config: DriverSettings, driver: string): IsolationRules {
+  const [allowed, pidMode, ipcMode] = ["allow_caps", "default_pid_mode", "default_ipc_mode"].map((key) =>
+    driverSetting(config, driver, key),
+  );
+  const { chroot_env: chroot } = config;
+  return {
+    ...userRules(config, driver),
+    chrootEnv: chroot && Object.fromEntries(Object.entries(chroot).map(([host, inside]) => [host, String(inside)])),
+    capabilities: Array.isArray(allowed) ? allowed.map(String) : undefined,
+    ...(typeof pidMode === "string" && { pidMode }),
+    ...(typeof ipcMode === "string" && { ipcMode }),
+  };
+}
+
+const listOf = (text: string): string[] => text.split(",").map((item) => item.trim());

@@ -1,0 +1,207 @@
+import { type Clock, errorMessage, type Logger, sleep, type Timer } from "@steppe/shared";
+
+import type { ExecProcess, ExecRequest, ExitResult, HandleState, TaskHandle, TaskUsage } from "../contract/driver.js";
+import { errors } from "../contract/errors.js";
+import { type Engine, engineStatus } from "../engine/engine.js";
+import { startContainerExec } from "./container-exec.js";
+import { type ContainerState, inspectContainer } from "./containers.js";
+import type { LogCopy } from "./log-copy.js";
+
+/** For what is left of the output after a container's end. */
+const LAST_OUTPUT_MS = 5_000;
+const LOOK_AGAIN_MS = 1_000;
+
+interface ContainerOptions {
+  readonly engine: Engine;
+  readonly id: string;
+  readonly address: string;
+  readonly user: string;
+  readonly copy: LogCopy | undefined;
+  readonly dispose: () => Promise<void>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** A container that was started, and may have ended since. */
+export class DockerHandle implements TaskHandle {
+  readonly state: HandleState;
+  readonly address: string;
+  readonly #options: ContainerOptions;
+  readonly #stop = new AbortController();
+  readonly #exited: Promise<ExitResult>;
+
+  constructor(options: ContainerOptions) {
+    this.#options = options;
+    this.state = { containerId: options.id };
+    this.address = options.address;
+    this.#exited = this.#watch();
+  }
+
+  wait(): Promise<ExitResult> {
+    return this.#exited;
+  }
+
+  async kill(signal: string, timeoutMs: number): Promise<void> {
+    const { clock } = this.#options;
+    await this.#send(signal);
+    let timer: Timer | undefined;
+    const force = (): void => {
+      // An engine that is away at that moment is asked again.
+      this.#send("SIGKILL").catch(() => undefined);
+      timer = clock.after(LOOK_AGAIN_MS, force);
+    };
+    timer = clock.after(timeoutMs, force);
+    await this.#exited;
+    timer.clear();
+  }
+
+  async signal(signal: string): Promise<void> {
+    if (!(await this.#send(signal))) throw errors.taskNotRunning();
+  }
+
+  async usage(): Promise<TaskUsage | undefined> {
+    const { engine, id } = this.#options;
+    const found = await engine
+      .json<ContainerStatistics>({ path: `/containers/${id}/stats?stream=false&one-shot=true` })
+      .catch(() => undefined);
+    return found && usageOf(found);
+  }
+
+  exec(request: ExecRequest): Promise<ExecProcess> {
+    const { engine, id, user } = this.#options;
+    return startContainerExec(engine, id, { ...request, user });
+  }
+
+  async detach(): Promise<void> {
+    this.#stop.abort();
+    await this.#options.copy?.stop();
+  }
+
+  async dispose(): Promise<void> {
+    this.#stop.abort();
+    await this.#options.copy?.stop();
+    await this.#options.dispose();
+  }
+
+  /** False when it does not run any more: engines differ in how they refuse that. */
+  async #send(signal: string): Promise<boolean> {
+    const { engine, id } = this.#options;
+    const name = signal.toUpperCase();
+    try {
+      await engine.json({ method: "POST", path: `/containers/${id}/kill?signal=${encodeURIComponent(name)}` });
+      return true;
+    } catch (error) {
+      if (engineStatus(error) === undefined) throw error;
+      const found = await inspectContainer(engine, id);
+      if (found?.State.Running) throw error;
+      return false;
+    }
+  }
+
+  /** Pending forever once the agent lets go. An engine that is restarted, or away, is asked until it answers. */
+  async #watch(): Promise<ExitResult> {
+    const { engine, id, copy, clock, logger } = this.#options;
+    const { signal } = this.#stop;
+    while (!signal.aborted) {
+      try {
+        await engine.json({ method: "POST", path: `/containers/${id}/wait`, endless: true, signal });
+        const { State: state } = await engine.json<ContainerState>({ path: `/containers/${id}/json`, signal });
+        if (state.Running) continue;
+        await copy?.finish(LAST_OUTPUT_MS);
+        return exitOf(state);
+      } catch (error) {
+        if (signal.aborted) break;
+        if (engineStatus(error) === 404) return GONE;
+        logger.debug("the engine does not answer", { container: id, error: errorMessage(error) });
+        await sleep(clock, LOOK_AGAIN_MS);
+      }
+    }
+    return await new Promise<never>(() => undefined);
+  }
+}
+
+const GONE: ExitResult = {
+  exitCode: 137,
+  signal: 9,
+  oomKilled: false,
+  message: "the container was removed by somebody else",
+};
+
+function exitOf(state: ContainerState["State"]): ExitResult {
+  const { ExitCode: exitCode, OOMKilled: oomKilled = false, Error: text = "" } = state;
+  const signal = exitCode > 128 && exitCode <= 128 + 64 ? exitCode - 128 : 0;
+  const message = oomKilled ? "OOM Killed" : text;
+  return { exitCode, signal, oomKilled, ...(message !== "" && { message }) };
+}
+
+/** A container that an earlier agent had started, and that is no more. */
+export class LostHandle implements TaskHandle {
+  readonly state: HandleState;
+
+  constructor(containerId: string) {
+    this.state = { containerId };
+  }
+
+  wait(): Promise<ExitResult> {
+    return Promise.resolve(GONE);
+  }
+
+  kill(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  signal(): Promise<void> {
+    return Promise.reject(errors.taskNotRunning());
+  }
+
+  usage(): Promise<undefined> {
+    return Promise.resolve(undefined);
+  }
+
+  detach(): void {
+    // Nothing is watched.
+  }
+}
+
+interface ContainerStatistics {
+  readonly cpu_stats?: {
+    readonly cpu_usage?: {
+      readonly total_usage?: number;
+      readonly usage_in_kernelmode?: number;
+      readonly usage_in_usermode?: number;
+    };
+    readonly throttling_data?: { readonly throttled_periods?: number; readonly throttled_time?: number };
+  };
+  readonly memory_stats?: {
+    readonly usage?: number;
+    readonly max_usage?: number;
+    readonly stats?: Readonly<Record<string, number>>;
+  };
+}
+
+function usageOf({ cpu_stats: cpu = {}, memory_stats: memory = {} }: ContainerStatistics): TaskUsage | undefined {
+  const { total_usage: total = 0, usage_in_kernelmode: kernel = 0, usage_in_usermode: user = 0 } = cpu.cpu_usage ?? {};
+  const { usage = 0, max_usage: most = 0, stats = {} } = memory;
+  if (total === 0 && usage === 0) return undefined;
+  return {
+    cpu: {
+      userSeconds: user / 1e9,
+      systemSeconds: kernel / 1e9,
+      totalSeconds: total / 1e9,
+      throttledPeriods: cpu.throttling_data?.throttled_periods ?? 0,
+      throttledNs: cpu.throttling_data?.throttled_time ?? 0,
+    },
+    memory: {
+      rssBytes: stats["rss"] ?? stats["anon"] ?? usage,
+      cacheBytes: stats["cache"] ?? stats["file"] ?? 0,
+      swapBytes: stats["swap"] ?? 0,
+      mappedFileBytes: stats["mapped_file"] ?? stats["file_mapped"] ?? 0,
+      usageBytes: usage,
+      maxUsageBytes: most,
+    },
+    measured: {
+      cpu: ["Throttled Periods", "Throttled Time", "Percent"],
+      memory: ["RSS", "Cache", "Swap", "Mapped File", "Usage", "Max Usage"],
+    },
+  };
+}

@@ -1,0 +1,113 @@
+import * as path from "node:path";
+
+import { leadingInside } from "@steppe/linux";
+
+import type { ConfigReader } from "../config/config-reader.js";
+import type { TaskConfig } from "../contract/driver.js";
+import { errors } from "../contract/errors.js";
+import type { DockerRules } from "./docker-rules.js";
+
+const MOUNT_TYPES = ["volume", "bind", "tmpfs"];
+const PROPAGATION = { "host-to-task": "rslave", bidirectional: "rshared" } as const;
+
+/**
+ * The allocation's directories, the group's volumes, and `volumes = ["SOURCE:TARGET[:OPTIONS]"]`: paths below the task's directory, or, where the
+ * node allows it, any, and names of volumes. `joined`: the container uses the group's network, and so its name servers.
+ */
+export function binds(reader: ConfigReader, task: TaskConfig, rules: DockerRules, joined: boolean): string[] {
+  const { shared, local, secrets, task: taskDirectory } = task.directories;
+  const bind = (source: string, target: string, ...options: (string | false | undefined)[]): string =>
+    [source, target, options.filter(Boolean).join(",")].filter(Boolean).join(":");
+  const label = rules.selinuxLabel;
+  const own = [bind(shared, "/alloc", label), bind(local, "/local", label), bind(secrets, "/secrets", label)];
+  if (joined) own.push(bind(task.network?.resolverFile ?? "", "/etc/resolv.conf", "ro", label));
+  for (const { hostPath, taskPath, readOnly, propagation, selinuxLabel } of task.mounts)
+    own.push(bind(hostPath, taskPath, readOnly && "ro", propagation && PROPAGATION[propagation], selinuxLabel));
+  const driver = reader.string("volume_driver");
+  if (driver !== "") assertVolumes(rules, `volumes of driver ${driver}`);
+  for (const volume of reader.strings("volumes")) {
+    const [source = "", target = "", ...options] = volume.split(":");
+    if (target === "") throw errors.badConfig({ field: "volumes", expected: '"SOURCE:TARGET" texts' });
+    const relative = !path.isAbsolute(source) && driver === "";
+    own.push(bind(sourcePath(source, taskDirectory, rules, relative), target, ...options, relative && label));
+  }
+  for (const mount of volumeMounts(reader).filter(isUncopied)) {
+    volumeOptions(mount, rules);
+    own.push(bind(mount.string("source"), mount.string("target"), "nocopy", mount.boolean("readonly") && "ro"));
+  }
+  return own;
+}
+
+const mountBlocks = (reader: ConfigReader): ConfigReader[] => [...reader.blocks("mount"), ...reader.blocks("mounts")];
+
+const typeOf = (mount: ConfigReader): string => mount.string("type") || "volume";
+
+export const volumeMounts = (reader: ConfigReader): ConfigReader[] =>
+  mountBlocks(reader).filter((mount) => typeOf(mount) === "volume");
+
+/** podman heeds `nocopy` only among the binds. */
+const isUncopied = (mount: ConfigReader): boolean =>
+  mount.string("source") !== "" && mount.blocks("volume_options").some((options) => options.boolean("no_copy"));
+
+function sourcePath(source: string, directory: string, rules: DockerRules, relative: boolean): string {
+  if (!relative) {
+    assertVolumes(rules, `mounts of the node's ${source}`);
+    return source;
+  }
+  // An earlier run of the task may have put a link there, which the engine would follow.
+  return leadingInside(directory, source);
+}
+
+/** @throws `notAllowed` */
+export function assertVolumes(rules: DockerRules, what: string): void {
+  if (!rules.volumes) throw errors.notAllowed({ what, option: "volumes.enabled" });
+}
+
+export function mounts(reader: ConfigReader, task: TaskConfig, rules: DockerRules): object[] {
+  const blocks = mountBlocks(reader).filter((mount) => typeOf(mount) !== "volume" || !isUncopied(mount));
+  return blocks.map((mount) => {
+    const type = typeOf(mount);
+    if (!MOUNT_TYPES.includes(type))
+      throw errors.badConfig({ field: "mount.type", expected: MOUNT_TYPES.join(" or ") });
+    const source = mount.string("source");
+    return {
+      Type: type,
+      Target: mount.string("target"),
+      ReadOnly: mount.boolean("readonly"),
+      ...(type === "bind" && {
+        Source: sourcePath(source, task.directories.task, rules, !path.isAbsolute(source)),
+        ...bindOptions(mount),
+      }),
+      ...(type === "volume" && { ...(source !== "" && { Source: source }), ...volumeOptions(mount, rules) }),
+      ...(type === "tmpfs" && temporaryOptions(mount)),
+    };
+  });
+}
+
+function bindOptions(mount: ConfigReader): object {
+  const propagation = mount.blocks("bind_options")[0]?.string("propagation");
+  return propagation ? { BindOptions: { Propagation: propagation } } : {};
+}
+
+function temporaryOptions(mount: ConfigReader): object {
+  const [options] = mount.blocks("tmpfs_options");
+  if (options === undefined) return {};
+  const [size, mode] = [options.number("size"), options.number("mode")];
+  return { TmpfsOptions: { ...(size > 0 && { SizeBytes: size }), ...(mode > 0 && { Mode: mode }) } };
+}
+
+/** A volume driver reaches whatever its options name, the node's own directories too. */
+function volumeOptions(mount: ConfigReader, rules: DockerRules): object {
+  const source = mount.string("source");
+  const [options] = mount.blocks("volume_options");
+  const [driver] = options?.blocks("driver_config") ?? [];
+  if (source !== "" || driver) assertVolumes(rules, `mounts of volumes (${source || driver?.string("name")})`);
+  if (options === undefined) return {};
+  return {
+    VolumeOptions: {
+      NoCopy: options.boolean("no_copy"),
+      Labels: options.map("labels"),
+      ...(driver && { DriverConfig: { Name: driver.string("name") || "local", Options: driver.map("options") } }),
+    },
+  };
+}

@@ -1,0 +1,276 @@
+import { DEFAULT_CAPABILITIES } from "../config/capabilities.js";
+import { type ConfigReader, oomScore } from "../config/config-reader.js";
+import { assertFields } from "../config/fields.js";
+import { matchesAny } from "../config/patterns.js";
+import type { TaskConfig } from "../contract/driver.js";
+import { errors } from "../contract/errors.js";
+import { assertVolumes, binds, mounts } from "./container-mounts.js";
+import type { DockerRules } from "./docker-rules.js";
+import { DOCKER_TASK_FIELDS } from "./task-fields.js";
+
+/** What engines give a container unless they are told otherwise. */
+const ENGINE_CAPABILITIES = [...DEFAULT_CAPABILITIES, "net_raw"];
+const DEFAULT_RUNTIMES = ["runc", "nvidia"];
+/** An engine's json-file grows without end by itself. This much outlasts an agent that is away for a while. */
+const BOUNDED_LOG = { "max-size": "25m", "max-file": "2" };
+
+/** @throws `unknownField`, `fieldRefused`, `badConfig` */
+export const assertKnownFields = (config: Readonly<Record<string, unknown>>): void =>
+  assertFields("docker", config, DOCKER_TASK_FIELDS);
+
+/** The body of the Engine's "Create a container". @throws `badConfig`, `notAllowed` */
+export function containerSpec(
+  image: string,
+  reader: ConfigReader,
+  task: TaskConfig,
+  rules: DockerRules,
+  owner: string,
+): Record<string, unknown> {
+  const command = [reader.string("command"), ...reader.strings("args")].filter((part, i) => i > 0 || part !== "");
+  const entrypoint = reader.strings("entrypoint");
+  const joined = joinedContainer(reader, task);
+  const networkMode = joined === undefined ? ownNetwork(reader, task, rules) : `container:${joined}`;
+  const published = joined === undefined ? publishedPorts(reader, task) : {};
+  return {
+    Image: image,
+    ...(command.length > 0 && { Cmd: command }),
+    ...(entrypoint.length > 0 && { Entrypoint: entrypoint }),
+    Env: Object.entries(task.env).map(([name, value]) => `${name}=${value}`),
+    User: task.user,
+    Hostname: networkMode === "host" || joined !== undefined ? "" : reader.string("hostname"),
+    ...(reader.string("mac_address") !== "" && { MacAddress: reader.string("mac_address") }),
+    ...(reader.string("work_dir") !== "" && { WorkingDir: reader.string("work_dir") }),
+    Tty: reader.boolean("tty"),
+    OpenStdin: reader.boolean("interactive"),
+    StopSignal: task.killSignal,
+    Labels: labels(reader, task, rules, owner),
+    ...(disablesHealthchecks(reader) && { Healthcheck: { Test: ["NONE"] } }),
+    ExposedPorts: Object.fromEntries(Object.keys(published).map((port) => [port, {}])),
+    HostConfig: {
+      NetworkMode: networkMode || "bridge",
+      PortBindings: networkMode === "host" ? {} : published,
+      Binds: binds(reader, task, rules, joined !== undefined),
+      Mounts: mounts(reader, task, rules),
+      ...(reader.string("volume_driver") !== "" && { VolumeDriver: reader.string("volume_driver") }),
+      ...security(reader, rules),
+      ...limits(reader, task, rules),
+      ...surroundings(reader, rules),
+    },
+    NetworkingConfig: networking(reader, networkMode || "bridge"),
+  };
+}
+
+/** The container whose network this one uses: the group's, unless the task names another. Engines take no ports and no hostname beside it. */
+function joinedContainer(reader: ConfigReader, task: TaskConfig): string | undefined {
+  return reader.string("network_mode") === "" ? task.network?.container : undefined;
+}
+
+/** The network of another container is its own, but for those of the same allocation: `container:TASK-${NOMAD_ALLOC_ID}`. */
+function ownNetwork(reader: ConfigReader, { allocationId }: TaskConfig, rules: DockerRules): string {
+  const mode = reader.string("network_mode");
+  const isShared =
+    /^(container|ns):/.test(mode) && !(mode.startsWith("container:") && mode.endsWith(`-${allocationId}`));
+  if (isShared) assertShared("network_mode", "network", mode, rules);
+  return mode;
+}
+
+function publishedPorts(
+  reader: ConfigReader,
+  task: TaskConfig,
+): Record<string, { HostIp: string; HostPort: string }[]> {
+  const published: Record<string, { HostIp: string; HostPort: string }[]> = {};
+  const publish = (label: string, to: number): void => {
+    const port = task.ports.find((other) => other.label === label);
+    if (port === undefined)
+      throw errors.badConfig({ field: "ports", expected: `labels of the group's ports: ${label} is none` });
+    const target = to > 0 ? to : port.to > 0 ? port.to : port.hostPort;
+    for (const protocol of ["tcp", "udp"])
+      (published[`${target}/${protocol}`] ??= []).push({ HostIp: port.hostIP, HostPort: String(port.hostPort) });
+  };
+  for (const label of reader.strings("ports")) publish(label, 0);
+  for (const [label, to] of Object.entries(reader.map("port_map"))) publish(label, Number(to));
+  return published;
+}
+
+function labels(reader: ConfigReader, task: TaskConfig, rules: DockerRules, owner: string): Record<string, string> {
+  const prefix = "com.hashicorp.nomad";
+  const known = {
+    job_name: task.jobName,
+    job_id: task.jobID,
+    task_group_name: task.groupName,
+    task_name: task.taskName,
+    namespace: task.namespace,
+    node_name: task.nodeName,
+    node_id: task.nodeID,
+  };
+  const wanted = Object.entries(known).filter(([name]) => matchesAny(name, rules.labels ?? []));
+  return {
+    ...reader.map("labels"),
+    ...Object.fromEntries(wanted.map(([name, value]) => [`${prefix}.${name}`, value])),
+    [`${prefix}.alloc_id`]: task.allocationId,
+    "steppe.owner": owner,
+  };
+}
+
+function security(reader: ConfigReader, rules: DockerRules): Record<string, unknown> {
+  const plain = (name: string): string => name.toLowerCase().replace(/^cap_/, "");
+  const added = reader.strings("cap_add").map(plain);
+  const allowed = new Set(rules.capabilities.map(plain));
+  const refused = allowed.has("all") ? [] : added.filter((name) => !allowed.has(name));
+  if (refused.length > 0) throw errors.notAllowed({ what: `capabilities ${refused.join(", ")}`, option: "allow_caps" });
+  const privileged = reader.boolean("privileged");
+  if (privileged && !rules.privileged)
+    throw errors.notAllowed({ what: "privileged containers", option: "allow_privileged" });
+  // What a container has by itself, but this node does not allow.
+  const withheld = allowed.has("all") ? [] : ENGINE_CAPABILITIES.filter((name) => !allowed.has(name));
+  const upper = (names: readonly string[]): string[] => names.map((name) => name.toUpperCase());
+  return {
+    Privileged: privileged,
+    CapAdd: upper(added),
+    CapDrop: upper([...new Set([...reader.strings("cap_drop").map(plain), ...(privileged ? [] : withheld)])]),
+    SecurityOpt: securityOptions(reader, rules),
+    ReadonlyRootfs: reader.boolean("readonly_rootfs"),
+    ...sharedNamespaces(reader, rules),
+    ...runtime(reader, rules),
+    Devices: devices(reader, rules),
+  };
+}
+
+/** Most of them take guards away; these two add some. */
+const HARMLESS_OPTION = /^(no-new-privileges([:=]true)?|apparmor[:=](?!unconfined$).+)$/;
+
+function securityOptions(reader: ConfigReader, rules: DockerRules): string[] {
+  const options = reader.strings("security_opt");
+  const refused = rules.privileged ? undefined : options.find((option) => !HARMLESS_OPTION.test(option));
+  if (refused !== undefined) throw notPrivileged(`containers with security_opt ${refused}`);
+  return options;
+}
+
+const notPrivileged = (what: string): Error => errors.notAllowed({ what, option: "allow_privileged" });
+
+/** The Engine's names of the namespaces, by the task's fields, and what `allowed_modes` calls them. */
+const MODES = [
+  { field: "pid_mode", name: "PidMode", mode: "pid" },
+  { field: "ipc_mode", name: "IpcMode", mode: "ipc" },
+  { field: "uts_mode", name: "UTSMode", mode: "uts" },
+  { field: "userns_mode", name: "UsernsMode", mode: "userns" },
+  { field: "cgroupns", name: "CgroupnsMode", mode: "cgroup" },
+];
+/** The node's own, another container's, or that of a file. */
+const SHARES = /^(host|container|ns)(:|$)/;
+
+function sharedNamespaces(reader: ConfigReader, rules: DockerRules): Record<string, string> {
+  const wanted = MODES.map((mode) => ({ ...mode, value: reader.string(mode.field) })).filter(
+    ({ value }) => value !== "",
+  );
+  for (const { field, mode, value } of wanted) if (SHARES.test(value)) assertShared(field, mode, value, rules);
+  return Object.fromEntries(wanted.map(({ name, value }) => [name, value]));
+}
+
+/** @throws `notAllowed` */
+function assertShared(field: string, mode: string, value: string, rules: DockerRules): void {
+  const allowed = rules.modes?.[mode] ?? [];
+  const listed = [value, value.split(":")[0] ?? ""].some((text) => matchesAny(text, allowed));
+  if (rules.privileged || listed) return;
+  throw errors.notAllowed({
+    what: `containers with ${field} ${value}`,
+    option: mode === "cgroup" ? "allow_privileged" : `allow_privileged, or ${mode} in allowed_modes`,
+  });
+}
+
+function runtime(reader: ConfigReader, { runtimes = DEFAULT_RUNTIMES }: DockerRules): { Runtime?: string } {
+  const wanted = reader.string("runtime");
+  if (wanted === "") return {};
+  if (!runtimes.includes(wanted))
+    throw errors.notAllowed({ what: `containers of runtime ${wanted}`, option: "allow_runtimes" });
+  return { Runtime: wanted };
+}
+
+function devices(reader: ConfigReader, rules: DockerRules): object[] {
+  const wanted = reader.blocks("devices").map((device) => ({
+    PathOnHost: device.string("host_path"),
+    PathInContainer: device.string("container_path") || device.string("host_path"),
+    CgroupPermissions: device.string("cgroup_permissions") || "rwm",
+  }));
+  if (wanted.length > 0 && !rules.privileged) throw notPrivileged("containers with devices of the node");
+  return wanted;
+}
+
+/** `resources` become shares of the processor, and a bound of the memory with nothing beyond it on a swap device. */
+function limits(reader: ConfigReader, task: TaskConfig, rules: DockerRules): Record<string, unknown> {
+  const { cpuShares, cores, memoryMB, memoryMaxMB } = task.resources;
+  const hardMB = Math.max(memoryMB, memoryMaxMB, reader.number("memory_hard_limit"));
+  const periodUs = reader.number("cpu_cfs_period") || 100_000;
+  const pinned = cores.length > 0 ? cores.join(",") : reader.string("cpuset_cpus");
+  const memory = hardMB * 1024 * 1024;
+  return {
+    CpuShares: Math.max(2, cpuShares),
+    ...(reader.boolean("cpu_hard_limit") && {
+      CpuPeriod: periodUs,
+      CpuQuota: Math.max(1_000, Math.round(task.resources.cpuFraction * periodUs)),
+    }),
+    ...(pinned !== "" && { CpusetCpus: pinned }),
+    ...(memory > 0 && { Memory: memory, MemorySwap: memory }),
+    ...(hardMB > memoryMB && memoryMB > 0 && { MemoryReservation: memoryMB * 1024 * 1024 }),
+    ...(pidsLimit(reader, rules) > 0 && { PidsLimit: pidsLimit(reader, rules) }),
+    ...(reader.number("shm_size") > 0 && { ShmSize: reader.number("shm_size") }),
+    ...(oomScore(reader) > 0 && { OomScoreAdj: oomScore(reader) }),
+    Ulimits: Object.entries(reader.map("ulimit")).map(([Name, value]) => {
+      const [soft = "", hard = soft] = value.split(":");
+      if (!/^-?\d+$/.test(soft) || !/^-?\d+$/.test(hard))
+        throw errors.badConfig({ field: "ulimit", expected: '"SOFT:HARD" texts' });
+      return { Name, Soft: Number(soft), Hard: Number(hard) };
+    }),
+  };
+}
+
+function pidsLimit(reader: ConfigReader, { pidsLimit: most = 0 }: DockerRules): number {
+  const wanted = reader.number("pids_limit");
+  if (most > 0 && wanted > most) throw errors.notAllowed({ what: `more than ${most} processes`, option: "pids_limit" });
+  return wanted > 0 ? wanted : most;
+}
+
+function surroundings(reader: ConfigReader, rules: DockerRules): Record<string, unknown> {
+  return {
+    LogConfig: logging(reader, rules),
+    Dns: reader.strings("dns_servers"),
+    DnsSearch: reader.strings("dns_search_domains"),
+    DnsOptions: reader.strings("dns_options"),
+    ExtraHosts: reader.strings("extra_hosts"),
+    GroupAdd: reader.strings("group_add"),
+    Sysctls: reader.map("sysctl"),
+    StorageOpt: reader.map("storage_opt"),
+    ...(reader.boolean("init") && { Init: true }),
+  };
+}
+
+/** Options of log drivers that name a file of the node, which the engine reads or writes as root: Podman's, then those of Docker's drivers. */
+const LOG_FILES = /^(path|syslog-tls-(ca-cert|cert|key)|splunk-capath)$/;
+const SOCKET = /^unix(gram)?:/;
+
+/** The task's word counts, then the operator's. */
+function logging(reader: ConfigReader, rules: DockerRules): { Type: string; Config: Record<string, string> } {
+  const [own] = reader.blocks("logging");
+  const type = own?.string("type") || own?.string("driver") || (own ? "" : rules.logging?.type) || "json-file";
+  const config = own ? own.map("config") : { ...rules.logging?.config };
+  const file = own && Object.entries(config).find(([name, value]) => LOG_FILES.test(name) || SOCKET.test(value));
+  if (file) assertVolumes(rules, `logging to or from the node's ${file[1]}`);
+  return { Type: type, Config: { ...(type === "json-file" && BOUNDED_LOG), ...config } };
+}
+
+/** Names and addresses belong to networks of one's own: the default one takes none but that of the network card. */
+function networking(reader: ConfigReader, network: string): object {
+  const aliases = reader.strings("network_aliases");
+  const [ipv4, ipv6, mac] = ["ipv4_address", "ipv6_address", "mac_address"].map((field) => reader.string(field));
+  const endpoint = {
+    ...(aliases.length > 0 && { Aliases: aliases }),
+    ...((ipv4 || ipv6) && { IPAMConfig: { ...(ipv4 && { IPv4Address: ipv4 }), ...(ipv6 && { IPv6Address: ipv6 }) } }),
+    // Where engines since API 1.44 look for it; older ones have it from the container itself.
+    ...(mac && { MacAddress: mac }),
+  };
+  return Object.keys(endpoint).length === 0 ? {} : { EndpointsConfig: { [network]: endpoint } };
+}
+
+function disablesHealthchecks(reader: ConfigReader): boolean {
+  return reader.blocks("healthchecks").some((block) => block.boolean("disable"));
+}

@@ -1,0 +1,46 @@
+import { type Clock, errorMessage, type Logger, type Timer } from "@steppe/shared";
+
+import { type Engine, engineStatus } from "../engine/engine.js";
+
+const CONFLICT = 409;
+
+/** Removes images some time after the last task that used them has ended. Those that others on this engine use stay: it refuses to remove them. */
+export class ImageCleaner {
+  readonly #delayMs: number;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #uses = new Map<string, number>();
+  readonly #waiting = new Map<string, Timer>();
+
+  constructor(delayMs: number, clock: Clock, logger: Logger) {
+    this.#delayMs = delayMs;
+    this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  /** A task is going to use the image, or does already. */
+  take(image: string): void {
+    this.#waiting.get(image)?.clear();
+    this.#waiting.delete(image);
+    this.#uses.set(image, (this.#uses.get(image) ?? 0) + 1);
+  }
+
+  release(engine: Engine, image: string): void {
+    const uses = (this.#uses.get(image) ?? 1) - 1;
+    this.#uses.set(image, uses);
+    if (uses > 0) return;
+    this.#uses.delete(image);
+    const timer = this.#clock.after(this.#delayMs, () => void this.#remove(engine, image), true);
+    this.#waiting.set(image, timer);
+  }
+
+  async #remove(engine: Engine, image: string): Promise<void> {
+    this.#waiting.delete(image);
+    try {
+      await engine.json({ method: "DELETE", path: `/images/${encodeURIComponent(image)}` });
+    } catch (error) {
+      if (engineStatus(error) !== CONFLICT)
+        this.#logger.warn("cannot remove an image", { image, error: errorMessage(error) });
+    }
+  }
+}

@@ -1,0 +1,131 @@
+import { existsSync } from "node:fs";
+import * as os from "node:os";
+import * as path from "node:path";
+
+import { GO_ARCHITECTURE } from "@steppe/linux";
+import type { Clock, Logger } from "@steppe/shared";
+
+import { DEFAULT_CAPABILITIES } from "../config/capabilities.js";
+import { configuredMs, driverEnabled, driverSetting, type DriverSettings } from "../config/driver-settings.js";
+import type { EngineTls } from "../engine/engine.js";
+import { DockerDriver, type DockerOptions } from "./docker-driver.js";
+import type { DockerRules } from "./docker-rules.js";
+
+/** Where engines listen unless somebody says otherwise: Docker's, and podman's service. */
+const USUAL_SOCKETS = ["/var/run/docker.sock", "/run/podman/podman.sock"];
+const DEFAULT_PULL_TIMEOUT_MS = 5 * 60_000;
+const DEFAULT_ACTIVITY_TIMEOUT_MS = 2 * 60_000;
+const MIN_ACTIVITY_TIMEOUT_MS = 60_000;
+const DEFAULT_IMAGE_DELAY_MS = 3 * 60_000;
+const DEFAULT_SWEEP_MS = 5 * 60_000;
+/** Nomad's choice: a program of a few hundred kilobytes that waits. */
+const INFRA_IMAGE = `registry.k8s.io/pause-${GO_ARCHITECTURE}:3.3`;
+
+/** The docker driver as the agent's configuration wants it; it is on unless it is switched off. */
+export function createDockerDriver(options: {
+  /** On unless it is switched off. */
+  enabled?: boolean;
+  reason?: string;
+  config: DriverSettings;
+  owner: string;
+  clock: Clock;
+  logger: Logger;
+}): DockerDriver {
+  const { enabled = driverEnabled(options.config, "docker") ?? true, reason, config, owner, clock, logger } = options;
+  const setting = (key: string): unknown => driverSetting(config, "docker", key);
+  const duration = (key: string, byDefaultMs: number): number => configuredMs(textOf(setting(key)), byDefaultMs);
+  return new DockerDriver({
+    enabled,
+    ...(reason !== undefined && { reason }),
+    ...connection(setting),
+    rules: rulesOf(setting),
+    authFile: textOf(setting("auth.config")),
+    authHelper: textOf(setting("auth.helper")),
+    pullTimeoutMs: duration("image_pull_timeout", duration("pull_timeout", DEFAULT_PULL_TIMEOUT_MS)),
+    pullActivityTimeoutMs: Math.max(
+      MIN_ACTIVITY_TIMEOUT_MS,
+      duration("pull_activity_timeout", DEFAULT_ACTIVITY_TIMEOUT_MS),
+    ),
+    infraImage: textOf(setting("infra_image")) || INFRA_IMAGE,
+    infraPullTimeoutMs: duration("infra_image_pull_timeout", DEFAULT_PULL_TIMEOUT_MS),
+    disableLogs: isTrue(setting("disable_log_collection")),
+    keepContainers: isFalse(setting("gc.container") ?? setting("cleanup.container")),
+    imageDelayMs: isTrue(setting("gc.image") ?? setting("cleanup.image"))
+      ? duration("gc.image_delay", duration("cleanup.image.delay", DEFAULT_IMAGE_DELAY_MS))
+      : undefined,
+    sweep: {
+      enabled: !isFalse(setting("gc.dangling_containers.enabled")),
+      dryRun: isTrue(setting("gc.dangling_containers.dry_run")),
+      periodMs: duration("gc.dangling_containers.period", DEFAULT_SWEEP_MS),
+      graceMs: duration("gc.dangling_containers.creation_grace", DEFAULT_SWEEP_MS),
+    },
+    owner,
+    clock,
+    logger,
+  });
+}
+
+type Setting = (key: string) => unknown;
+
+/** Where the engine is. What the environment says of TLS goes with the address that it names. */
+function connection(setting: Setting): Pick<DockerOptions, "endpoints" | "tls"> {
+  const configured = textOf(setting("endpoint"));
+  if (configured !== "") return { endpoints: [configured], tls: tlsOf(setting) };
+  const { DOCKER_HOST: named = "" } = process.env;
+  if (named !== "") return { endpoints: [named], tls: tlsOfEnvironment() };
+  const usual = USUAL_SOCKETS.filter((file, i) => i === 0 || existsSync(file));
+  return { endpoints: usual.map((file) => `unix://${file}`) };
+}
+
+function rulesOf(setting: Setting): DockerRules {
+  const modes = ["pid", "ipc", "userns", "uts", "network"].map((mode) => [
+    mode,
+    listOf(setting(`allowed_modes.${mode}`)) ?? [],
+  ]);
+  const runtimes = listOf(setting("allow_runtimes"));
+  const hasLogging = [setting("logging.type"), setting("logging.config")].some((value) => value !== undefined);
+  return {
+    privileged: isTrue(setting("allow_privileged") ?? setting("privileged.enabled")),
+    volumes: isTrue(setting("volumes.enabled")),
+    capabilities: listOf(setting("allow_caps") ?? setting("caps.allowlist")) ?? DEFAULT_CAPABILITIES,
+    ...(runtimes && { runtimes }),
+    modes: Object.fromEntries(modes) as Record<string, string[]>,
+    pidsLimit: Number(setting("pids_limit") ?? 0),
+    selinuxLabel: textOf(setting("volumes.selinuxlabel")),
+    ...(hasLogging && {
+      logging: {
+        type: textOf(setting("logging.type")),
+        config: textsOf(setting("logging.config")),
+      },
+    }),
+    labels: listOf(setting("extra_labels")) ?? [],
+  };
+}
+
+/** As Docker's own client reads them (docs.docker.com, "docker", environment variables). */
+function tlsOfEnvironment(): EngineTls | undefined {
+  const { DOCKER_TLS_VERIFY: verify = "", DOCKER_CERT_PATH: directory = "" } = process.env;
+  if (verify === "" && directory === "") return undefined;
+  const file = (name: string): string => path.join(directory || path.join(os.homedir(), ".docker"), name);
+  return { ca: file("ca.pem"), cert: file("cert.pem"), key: file("key.pem"), verify: verify !== "" };
+}
+
+function tlsOf(setting: Setting): EngineTls | undefined {
+  const [ca, cert, key] = ["tls.ca", "tls.cert", "tls.key"].map((name) => textOf(setting(name)));
+  return ca || cert || key ? { ca, cert, key, verify: true } : undefined;
+}
+
+const textOf = (value: unknown): string => (typeof value === "string" ? value : "");
+const isFalse = (value: unknown): boolean => value === false || value === "false";
+const isTrue = (value: unknown): boolean => value === true || value === "true";
+
+function listOf(value: unknown): string[] | undefined {
+  if (typeof value === "string") return value.split(",").map((item) => item.trim());
+  return Array.isArray(value) ? value.map(String) : undefined;
+}
+
+/** A block, which HCL's JSON has as a list. */
+function textsOf(value: unknown): Record<string, string> {
+  const entries = [value].flat().flatMap((block) => Object.entries(block ?? {}));
+  return Object.fromEntries(entries.map(([name, text]) => [name, String(text)]));
+}

@@ -1,0 +1,148 @@
+import { type FileHandle, mkdir, readFile, writeFile } from "node:fs/promises";
+import * as path from "node:path";
+
+import { openLog } from "@steppe/linux";
+import { type Clock, errorMessage, type Logger, sleep } from "@steppe/shared";
+
+import { type Engine, engineStatus } from "../engine/engine.js";
+import { type OutputFrame, outputFrames, terminalOutput } from "../engine/frames.js";
+import { LogPosition, type StoredPosition } from "./log-position.js";
+
+export interface LogCopyOptions {
+  readonly engine: Engine;
+  readonly containerId: string;
+  /** The container has a terminal: its output is one stream. */
+  readonly terminal: boolean;
+  readonly logs: { readonly stdoutPath: string; readonly stderrPath: string };
+  readonly stateDirectory: string;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+const RETRY_MS = 1_000;
+/** An engine that is still starting refuses for a while. */
+const REFUSALS_MAX = 10;
+/** How many of the last entries are asked for where the engine cannot read its log from the beginning. */
+const TAIL_ENTRIES = 1_000;
+/** Statuses that do not pass: no such container, or a log driver that keeps nothing to be read. */
+const FINAL: readonly (number | undefined)[] = [400, 404, 501];
+
+const TIME = /^(\d{4}-\d\d-\d\dT\S+) /;
+
+type Files = Readonly<Record<"stdout" | "stderr", FileHandle>>;
+
+/**
+ * Copies a container's output from the Engine's log into the task's log files. The Engine keeps what is written while no agent runs; the
+ * position is kept beside the task's state, so that an agent that was killed and started again goes on where the earlier one was: the Engine's
+ * times alone would not do, podman's are whole seconds.
+ */
+export class LogCopy {
+  readonly #options: LogCopyOptions;
+  readonly #stop = new AbortController();
+  readonly #done: Promise<void>;
+  #position = new LogPosition();
+  #refusals = 0;
+  /** Undefined for all. */
+  #tail: number | undefined;
+  #ended = false;
+
+  constructor(options: LogCopyOptions) {
+    this.#options = options;
+    this.#done = this.#run().catch((error: unknown) => {
+      const fields = { container: options.containerId, error: errorMessage(error) };
+      options.logger.warn("cannot copy a container's output", fields);
+    });
+  }
+
+  /** The container has ended: resolves when all of its output is there, or cannot be had. */
+  async finish(timeoutMs: number): Promise<void> {
+    this.#ended = true;
+    const timer = this.#options.clock.after(timeoutMs, () => this.#stop.abort(), true);
+    await this.#done;
+    timer.clear();
+  }
+
+  async stop(): Promise<void> {
+    this.#stop.abort();
+    await this.#done;
+  }
+
+  async #run(): Promise<void> {
+    const { logs, clock, stateDirectory } = this.#options;
+    await mkdir(stateDirectory, { recursive: true, mode: 0o711 });
+    await this.#loadPosition();
+    const stdout = await openLog(logs.stdoutPath);
+    let stderr: FileHandle | undefined;
+    try {
+      stderr = await openLog(logs.stderrPath);
+      while (!this.#stop.signal.aborted) {
+        const last = this.#ended;
+        const how = await this.#follow({ stdout, stderr });
+        // A stream that ends with its container holds everything; one that ended before the container did was cut off.
+        if (how === "impossible" || (how === "complete" && last)) return;
+        if (!this.#ended || how === "broken") await sleep(clock, RETRY_MS);
+      }
+    } finally {
+      await Promise.all([stdout.close(), stderr?.close()]);
+    }
+  }
+
+  /** One connection, up to its end. */
+  async #follow(files: Files): Promise<"complete" | "broken" | "impossible"> {
+    const { engine, containerId, terminal, logger } = this.#options;
+    const since = this.#position.reconnect();
+    const query = [since !== undefined && `&since=${since}`, this.#tail !== undefined && `&tail=${this.#tail}`];
+    const path = `/containers/${containerId}/logs?follow=1&stdout=1&stderr=1&timestamps=1${query.filter(Boolean).join("")}`;
+    try {
+      const body = await engine.stream({ path, endless: true, signal: this.#stop.signal });
+      this.#refusals = 0;
+      for await (const frames of terminal ? terminalOutput(body) : outputFrames(body)) {
+        await this.#write(files, frames);
+        const failure = frames.find(({ stream }) => stream === "engine");
+        if (failure) return this.#readFromEnd(failure.payload.toString().trim());
+      }
+      return "complete";
+    } catch (error) {
+      if (this.#stop.signal.aborted) return "broken";
+      logger.debug("a container's output broke off", { container: containerId, error: errorMessage(error) });
+      const status = engineStatus(error);
+      if (status !== undefined) this.#refusals++;
+      return FINAL.includes(status) || this.#refusals > REFUSALS_MAX ? "impossible" : "broken";
+    }
+  }
+
+  /** A crash or a full disk has left an entry that the engine cannot read: it gets past it only when it begins behind it. */
+  #readFromEnd(reason: string): "broken" {
+    const { containerId, logger } = this.#options;
+    logger.warn("the engine cannot read all of a container's output", { container: containerId, reason });
+    this.#tail = this.#tail === undefined ? TAIL_ENTRIES : Math.floor(this.#tail / 10);
+    return "broken";
+  }
+
+  async #write(files: Files, frames: readonly OutputFrame[]): Promise<void> {
+    const fresh: Record<keyof Files, Buffer[]> = { stdout: [], stderr: [] };
+    for (const { stream, payload } of frames) {
+      if (stream === "engine") break;
+      const time = TIME.exec(payload.subarray(0, 64).toString("latin1"))?.[1];
+      const text = this.#position.take(time, time === undefined ? payload : payload.subarray(time.length + 1));
+      if (text.length > 0) fresh[stream].push(text);
+    }
+    if (fresh.stdout.length + fresh.stderr.length === 0) return;
+    if (fresh.stdout.length > 0) await files.stdout.appendFile(Buffer.concat(fresh.stdout));
+    if (fresh.stderr.length > 0) await files.stderr.appendFile(Buffer.concat(fresh.stderr));
+    await writeFile(this.#positionFile, JSON.stringify(this.#position.stored));
+  }
+
+  get #positionFile(): string {
+    return path.join(this.#options.stateDirectory, `${this.#options.containerId}.position`);
+  }
+
+  async #loadPosition(): Promise<void> {
+    const text = await readFile(this.#positionFile, "utf8").catch(() => "");
+    try {
+      if (text !== "") this.#position = new LogPosition(JSON.parse(text) as StoredPosition);
+    } catch {
+      // Cut off by the earlier agent's death: some output is shown twice, none is lost.
+    }
+  }
+}

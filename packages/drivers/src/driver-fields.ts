@@ -1,0 +1,15 @@
+import type { Fields } from "./config/fields.js";
+import { DOCKER_PLUGIN_FIELDS } from "./docker/plugin-fields.js";
+import { DOCKER_TASK_FIELDS } from "./docker/task-fields.js";
+import * as processes from "./process/process-fields.js";
+
+/** Everything that drivers are configured with: `config` of tasks, and `config` of the agent's `plugin` blocks. */
+export const DRIVER_FIELDS = {
+  docker: { task: DOCKER_TASK_FIELDS, plugin: DOCKER_PLUGIN_FIELDS },
+  exec: { task: processes.EXEC_TASK_FIELDS, plugin: processes.ISOLATED_PLUGIN_FIELDS },
+  java: { task: processes.JAVA_TASK_FIELDS, plugin: processes.ISOLATED_PLUGIN_FIELDS },
+  raw_exec: { task: processes.RAW_EXEC_TASK_FIELDS, plugin: processes.RAW_EXEC_PLUGIN_FIELDS },
+  mock_driver: { task: processes.MOCK_TASK_FIELDS, plugin: processes.MOCK_PLUGIN_FIELDS },
+} satisfies Readonly<Record<string, { task: Fields; plugin: Fields }>>;
+
+export type DriverName = keyof typeof DRIVER_FIELDS;

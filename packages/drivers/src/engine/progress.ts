@@ -1,0 +1,23 @@
+/** A line of the progress report that the engine sends while it pulls or loads an image. */
+export interface PullProgress {
+  readonly status?: string;
+  readonly id?: string;
+  readonly error?: string;
+  readonly errorDetail?: { readonly message?: string };
+  readonly progressDetail?: { readonly current?: number; readonly total?: number };
+}
+
+/** The engine sends status 200 first and reports a later failure in a line. Newer engines set only `errorDetail`. */
+export const progressFailure = (line: PullProgress): string | undefined => line.errorDetail?.message ?? line.error;
+
+export async function* progressLines(body: AsyncIterable<Buffer>): AsyncGenerator<PullProgress> {
+  let waiting = "";
+  const decoder = new TextDecoder();
+  for await (const chunk of body) {
+    waiting += decoder.decode(chunk, { stream: true });
+    const parts = waiting.split("\n");
+    waiting = parts.pop() ?? "";
+    for (const part of parts) if (part.trim() !== "") yield JSON.parse(part) as PullProgress;
+  }
+  if (waiting.trim() !== "") yield JSON.parse(waiting) as PullProgress;
+}

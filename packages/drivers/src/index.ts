@@ -1,0 +1,18 @@
+export {
+  type Driver,
+  type ExecProcess,
+  type ExitResult,
+  type HandleState,
+  isRecoverable,
+  type TaskConfig,
+  type TaskDirectories,
+  type TaskHandle,
+  type TaskMount,
+  type TaskNetwork,
+  type TaskUsage,
+} from "./contract/driver.js";
+export { createDrivers } from "./create-drivers.js";
+export { DRIVER_FIELDS } from "./driver-fields.js";
+export { driversText } from "./offer.js";
+export { endOrphans } from "./process/orphans.js";
+export { unreadDriverSettings } from "./unread-settings.js";

@@ -1,0 +1,32 @@
+import { errorMessage } from "@steppe/shared";
+import type { DriverInfo } from "@steppe/structs";
+
+import type { DriverSettings } from "./config/driver-settings.js";
+import { assertFields } from "./config/fields.js";
+import { DRIVER_FIELDS, type DriverName } from "./driver-fields.js";
+
+/**
+ * Why this node's configuration keeps a driver from being offered; undefined where it does not. A `plugin` block that asks for what the driver
+ * cannot do counts: it may be a guard that somebody relies upon.
+ */
+export function whyNotOffered({ options = {}, plugin }: DriverSettings, driver: DriverName): string | undefined {
+  const listed = (key: string): boolean | undefined => options[key]?.split(",").some((name) => name.trim() === driver);
+  if (listed("driver.allowlist") === false) return "it is not in driver.allowlist";
+  if (listed("driver.denylist")) return "it is in driver.denylist";
+  try {
+    assertFields(driver, plugin?.[driver]?.config ?? {}, DRIVER_FIELDS[driver].plugin);
+    return undefined;
+  } catch (error) {
+    return `plugin "${driver}": ${errorMessage(error)}`;
+  }
+}
+
+/** What the agent says of them at its start: whoever wonders why a job has no place here looks there. */
+export function driversText(drivers: Readonly<Record<string, DriverInfo>>): string {
+  const all = Object.entries(drivers);
+  const offered = all.filter(([, { Detected }]) => Detected).map(([name]) => name);
+  const missing = all.filter(([, { Detected }]) => !Detected);
+  const reasons = missing.map(([name, { HealthDescription: reason }]) => `${name} (${reason})`);
+  const rest = reasons.length === 0 ? "" : `; not ${reasons.join(", ")}`;
+  return `this node offers ${offered.length === 0 ? "no driver" : `the drivers ${offered.join(", ")}`}${rest}`;
+}

@@ -1,0 +1,66 @@
+import { readFile } from "node:fs/promises";
+import * as path from "node:path";
+
+import { isAlive, type ProcessIdentity, processNumbers, ProcessTable, readProcessStat } from "@steppe/linux";
+import { type Clock, type Logger, sleep } from "@steppe/shared";
+
+/** How long a task without an allocation may take to end in order. */
+const GRACE_MS = 5_000;
+
+interface Orphan {
+  readonly allocation: string;
+  readonly task: string;
+  readonly supervisor: ProcessIdentity;
+}
+
+/**
+ * Ends tasks that run under this data directory though nothing in it speaks of them: it was lost while they ran. The servers give the node's
+ * allocations up and place them anew; without this they would run twice. Resolves when they have ended.
+ */
+export async function endOrphans(options: {
+  driversDirectory: string;
+  isKnown: (allocationId: string) => boolean;
+  clock: Clock;
+  logger: Logger;
+}): Promise<void> {
+  const { driversDirectory, isKnown, clock, logger } = options;
+  const orphans = (await findSupervisors(driversDirectory)).filter(({ allocation }) => !isKnown(allocation));
+  for (const { allocation, task } of orphans)
+    logger.warn("a task runs whose allocation is not known here: it is ended", { allocation, task });
+  await Promise.all(orphans.map(({ supervisor }) => endTree(supervisor, clock)));
+}
+
+/** Supervisors name the directory of their task as `$0`: DRIVERS/ALLOCATION/TASK. */
+async function findSupervisors(driversDirectory: string): Promise<Orphan[]> {
+  const found: Orphan[] = [];
+  for (const pid of await processNumbers()) {
+    const [, option, , directory = ""] = (await readFile(`/proc/${pid}/cmdline`, "utf8").catch(() => "")).split("\0");
+    const [allocation = "", task = "", ...rest] = path.relative(driversDirectory, directory).split(path.sep);
+    if (option !== "-c" || !path.isAbsolute(directory) || allocation === ".." || task === "" || rest.length > 0)
+      continue;
+    const supervisor = await readProcessStat(pid);
+    if (supervisor) found.push({ allocation, task, supervisor });
+  }
+  return found;
+}
+
+async function endTree(supervisor: ProcessIdentity, clock: Clock): Promise<void> {
+  const below = (await ProcessTable.read()).descendantsOf(supervisor.pid);
+  for (const { pid } of below) send(pid, "SIGTERM");
+  const deadlineMs = clock.monotonicMs() + GRACE_MS;
+  while ((await anyAlive([supervisor, ...below])) && clock.monotonicMs() < deadlineMs) await sleep(clock, 50);
+  for (const process of [...below, ...(await ProcessTable.read()).descendantsOf(supervisor.pid), supervisor])
+    if (await isAlive(process)) send(process.pid, "SIGKILL");
+}
+
+async function anyAlive(processes: readonly ProcessIdentity[]): Promise<boolean> {
+  return (await Promise.all(processes.map(isAlive))).includes(true);
+}
+
+function send(pid: number, signal: string): void {
+  try {
+    process.kill(pid, signal);
+  } catch {
+    // It has ended meanwhile.
+  }
+}

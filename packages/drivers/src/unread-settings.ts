@@ -1,0 +1,56 @@
+import { driverSetting, type DriverSettings } from "./config/driver-settings.js";
+import type { Fields } from "./config/fields.js";
+import { DRIVER_FIELDS } from "./driver-fields.js";
+
+const GENERAL_OPTIONS = [
+  "driver.allowlist",
+  "driver.denylist",
+  "env.denylist",
+  "user.denylist",
+  "user.checked_drivers",
+];
+
+/** Older names of settings of the docker plugin. */
+const DOCKER_OPTIONS = [
+  "caps.allowlist",
+  "cleanup.container",
+  "cleanup.image",
+  "cleanup.image.delay",
+  "privileged.enabled",
+  "pull_timeout",
+];
+
+function settingPaths(fields: Fields): string[] {
+  return Object.entries(fields)
+    .filter(([, { refused }]) => refused === undefined)
+    .flatMap(([name, field]) =>
+      field.fields ? settingPaths(field.fields).map((inner) => `${name}.${inner}`) : [name],
+    );
+}
+
+function knownOptions(): string[] {
+  const ofDrivers = Object.entries(DRIVER_FIELDS).flatMap(([driver, { plugin }]) => [
+    `driver.${driver}.enable`,
+    ...settingPaths(plugin)
+      .filter((key) => key !== "enabled")
+      .map((key) => `${driver}.${key}`),
+  ]);
+  return [...GENERAL_OPTIONS, ...DOCKER_OPTIONS.map((key) => `docker.${key}`), ...ofDrivers];
+}
+
+/** The keys of `client.options` and the `plugin` blocks that nothing reads, each with the reason. */
+export function unreadDriverSettings(
+  config: Pick<DriverSettings, "options" | "plugin">,
+): [name: string, reason: string][] {
+  const known = knownOptions();
+  const unread: [string, string][] = [];
+  for (const key of Object.keys(config.options ?? {}))
+    if (!known.includes(key)) unread.push([`client.options."${key}"`, "there is no such option here"]);
+  for (const driver of Object.keys(config.plugin ?? {})) {
+    if (!Object.hasOwn(DRIVER_FIELDS, driver))
+      unread.push([`plugin "${driver}"`, `the drivers are ${Object.keys(DRIVER_FIELDS).join(", ")}`]);
+    else if (String(driverSetting(config, driver, "no_pivot_root")) === "true")
+      unread.push([`no_pivot_root of plugin "${driver}"`, "the driver uses chroot, which works on any root"]);
+  }
+  return unread;
+}

@@ -1,0 +1,11 @@
+import { defineErrors } from "@steppe/shared";
+
+/** Errors of the Linux layer. Their messages reach users as task events. */
+export const errors = defineErrors({
+  unknownUser: { message: 'failed to launch command: user "{user}" is not known on this node' },
+  cgroupFailed: { message: "failed to set the task's limits: {reason}" },
+  escapesDirectory: { message: "path {path} escapes the allocation directory" },
+  notRegularFile: { message: "{path} is not a regular file: pipes, sockets, devices and directories cannot be read" },
+  fileTooLarge: { message: "{path} is larger than {bytesMax} bytes" },
+  replacedByTask: { message: "{path} is not what the agent made: the task has put something else in its place" },
+});
