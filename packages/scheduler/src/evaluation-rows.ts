@@ -12,25 +12,25 @@ import {
   nextEvaluation,
 } from "@steppe/structs";
 
-/** What a blocked evaluation remembers of why it is blocked. */
+/** The reasons why an evaluation is blocked, stored on its row. */
 export interface BlockedInfo {
   readonly failed: Record<string, AllocMetric>;
   readonly classEligibility: Record<string, boolean>;
   readonly escapedComputedClass: boolean;
   readonly awaited: readonly AwaitedJob[];
-  /** The quota that did not take something; "" for none. */
+  /** The name of the quota that rejected a placement; "" if none did. */
   readonly quotaReached: string;
 }
 
-/** Waits for capacity, then places what an evaluation could not. */
+/** Creates the evaluation that waits for capacity and then places the allocations that `previous` could not place. */
 export function blockedEvaluation(
-  of: Evaluation,
+  previous: Evaluation,
   info: BlockedInfo,
   snapshotIndex: number,
   nowMs: number,
   random: Random,
 ): Evaluation {
-  return nextEvaluation(of, EvalTrigger.queuedAllocs, birth(nowMs, random), {
+  return nextEvaluation(previous, EvalTrigger.queuedAllocs, newIdAndTime(nowMs, random), {
     Status: EvalStatus.blocked,
     StatusDescription: "created to place remaining allocations",
     ...blockedFields(info),
@@ -48,15 +48,15 @@ export function blockedFields(info: BlockedInfo): Partial<Evaluation> {
   };
 }
 
-/** Looks again when a delay is over: `trigger` says which. */
+/** Creates a follow-up evaluation that runs at `atMs`, after a reschedule delay or a disconnect timeout. */
 export function delayedEvaluation(
-  of: Evaluation,
+  previous: Evaluation,
   atMs: number,
   trigger: string,
   nowMs: number,
   random: Random,
 ): Evaluation {
-  return nextEvaluation(of, trigger, birth(nowMs, random), {
+  return nextEvaluation(previous, trigger, newIdAndTime(nowMs, random), {
     StatusDescription:
       trigger === EvalTrigger.maxDisconnectTimeout
         ? "created for delayed disconnect timeout"
@@ -65,13 +65,16 @@ export function delayedEvaluation(
   });
 }
 
-/** Finds another place for a job whose allocation made room for a more important one. */
+/** Creates the evaluation that replaces a preempted allocation. */
 export function preemptionEvaluation(
   { Namespace, JobID, Job: { Priority, Type } }: Allocation,
   nowMs: number,
   random: Random,
 ): Evaluation {
-  return newEvaluation({ Namespace, JobID, Priority, Type }, EvalTrigger.preemption, birth(nowMs, random));
+  return newEvaluation({ Namespace, JobID, Priority, Type }, EvalTrigger.preemption, newIdAndTime(nowMs, random));
 }
 
-export const birth = (nowMs: number, random: Random): Birth => ({ id: random.uuid(), timeNs: timestampNs(nowMs) });
+export const newIdAndTime = (nowMs: number, random: Random): Birth => ({
+  id: random.uuid(),
+  timeNs: timestampNs(nowMs),
+});

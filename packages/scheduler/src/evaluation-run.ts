@@ -15,7 +15,7 @@ import {
   makeRecord,
 } from "@steppe/structs";
 import { SchedulerCache, type SchedulerContext, type SchedulerResult } from "./context.js";
-import { awaitedBy } from "./reconciliation/dependencies.js";
+import { unmetDependencies } from "./reconciliation/dependencies.js";
 import { blockedEvaluation, blockedFields, type BlockedInfo, preemptionEvaluation } from "./evaluation-rows.js";
 import { GroupFeasibility } from "./nodes/feasibility.js";
 import { JobPlacements } from "./placement/job-placements.js";
@@ -26,12 +26,12 @@ import { type Choice, GroupPlacer } from "./placement/placer.js";
 import type { NodeSet } from "./nodes/node-set.js";
 import type { Stop } from "./reconciliation/reconciler.js";
 import { QuotaBudget } from "./nodes/quotas.js";
-import { allocationHolding } from "./nodes/resources.js";
-import { nextTurn, PLACEMENTS_PER_TURN, TASKS_PER_PLACEMENT } from "./turns.js";
+import { heldResources } from "./nodes/resources.js";
+import { nextBatchEvaluation, PLACEMENTS_PER_BATCH, TASKS_PER_PLACEMENT } from "./placement-batches.js";
 import { UsageMap } from "./nodes/usage.js";
 import { VolumeUsage } from "./nodes/volumes.js";
 
-/** The parts of one evaluation that service, batch and system jobs have in common. */
+/** The state and steps of one evaluation that the service, batch and system schedulers share. */
 export class EvaluationRun {
   readonly job: Job | undefined;
   readonly allocs: readonly Allocation[];
@@ -44,8 +44,8 @@ export class EvaluationRun {
   readonly settings: PlacementSettings;
   deploymentID = "";
   readonly #failed = makeRecord<AllocMetric>();
-  /** Groups with a failure that any other of their allocations would repeat. */
-  readonly #hopeless = new Set<string>();
+  /** Groups with a placement failure that every further allocation of the group would repeat. */
+  readonly #unplaceableGroups = new Set<string>();
   /** The index of each group's first allocation that found no node. */
   readonly failedIndex = new Map<string, number>();
   #failures = 0;
@@ -54,10 +54,10 @@ export class EvaluationRun {
   readonly #awaited = new Map<string, readonly AwaitedJob[]>();
   readonly #feasibility = new Map<string, GroupFeasibility>();
   readonly #placers = new Map<string, GroupPlacer>();
-  /** What is left of the namespace's quota, where it has one. */
+  /** The remaining quota of the namespace, if it has one. */
   readonly #budget: QuotaBudget | undefined;
   #quotaReached = "";
-  /** One of the evicted allocations of each job. */
+  /** One preempted allocation for each affected job. */
   readonly #evicted = new Map<string, Allocation>();
   #nodeSet: NodeSet | undefined;
 
@@ -80,12 +80,12 @@ export class EvaluationRun {
     this.placements = new JobPlacements(view);
   }
 
-  /** The job, unless it is stopped or gone. */
-  get wantedJob(): Job | undefined {
+  /** The job, unless it is stopped or purged. */
+  get activeJob(): Job | undefined {
     return this.job && !this.job.Stop ? this.job : undefined;
   }
 
-  /** Finds the job's nodes. To be called before anything is placed; an evaluation that places nothing does without. */
+  /** Loads the job's candidate nodes. Call it before placing; an evaluation that places nothing can skip it. */
   *loadNodes(): Generator<void, NodeSet> {
     const job = must(this.job, "Only a job that exists is placed.");
     const { nodeSets } = this.context.cache ?? new SchedulerCache();
@@ -93,7 +93,7 @@ export class EvaluationRun {
     return this.#nodeSet;
   }
 
-  /** Of the job's newest version, or of an older one that is placed beside it. */
+  /** The group's cached feasibility checks. `job` can be an older version, which is placed alongside canaries. */
   feasibility(job: Job, group: TaskGroup): GroupFeasibility {
     const key = `${job.Version}/${group.Name}`;
     let feasibility = this.#feasibility.get(key);
@@ -104,7 +104,7 @@ export class EvaluationRun {
     return feasibility;
   }
 
-  /** Made when the first allocation of the group is to be placed, after `loadNodes`. */
+  /** The group's placer, created on first use. Requires `loadNodes`. */
   placer(job: Job, group: TaskGroup): GroupPlacer {
     const key = `${job.Version}/${group.Name}`;
     let placer = this.#placers.get(key);
@@ -123,20 +123,20 @@ export class EvaluationRun {
     this.release(stop.alloc);
   }
 
-  /** Stops what is not counted among the job's placements: it has failed, or its node is lost. */
+  /** Stops an allocation that `placements` does not count, because it has failed or its node is lost. */
   stopAbsent(stop: Stop): void {
     this.builder.stop(stop);
     this.usage.stop(stop.alloc);
   }
 
-  /** Frees what an allocation holds, for the plan's own placements. */
+  /** Frees an allocation's resources for the placements of this plan. */
   release(alloc: Allocation): void {
     this.usage.stop(alloc);
     this.placements.remove(alloc.TaskGroup, alloc.NodeID);
     for (const placer of this.#placers.values()) placer.released(alloc.NodeID);
   }
 
-  /** Puts an allocation on the node that was chosen for it, and sends those away who were in the way. */
+  /** Adds an allocation to the plan on the chosen node, and evicts the allocations that it preempts. */
   place(job: Job, fresh: NewAllocation, choice: Choice): void {
     const alloc = this.builder.place(job, fresh, choice);
     this.#placed += Math.max(1, fresh.group.Tasks.length / TASKS_PER_PLACEMENT);
@@ -145,13 +145,13 @@ export class EvaluationRun {
       this.usage.stop(victim);
       this.#evicted.set(jobKey(victim.Namespace, victim.JobID), victim);
     }
-    this.usage.place(choice.node, allocationHolding(alloc));
+    this.usage.place(choice.node, heldResources(alloc));
     this.volumes.place(alloc);
     this.#budget?.take(allocationAmounts(alloc));
     this.placements.add(fresh.group.Name, choice.node.ID);
   }
 
-  /** The choice, unless the namespace's quota does not take it: then the record of that. */
+  /** Returns the choice, or a failure metric if it would exceed the namespace's quota. */
   withinQuota(job: Job, group: TaskGroup, choice: Choice): Choice | AllocMetric {
     if (!this.#budget) return choice;
     const amounts = allocationAmounts(this.builder.resources(job, group, choice));
@@ -161,53 +161,56 @@ export class EvaluationRun {
     return { ...choice.metric, QuotaExhausted: excess };
   }
 
-  /** The quota that does not take what is left of a group. */
+  /** The quota that prevents the rest of a group from being placed, if any. */
   quotaFailure(group: TaskGroup): { Name: string; Exhausted: readonly string[] } | null {
     const Exhausted = this.#failed[group.Name]?.QuotaExhausted;
     return Exhausted ? { Name: this.#quotaReached, Exhausted } : null;
   }
 
-  /** Notes that what was told to stop has ended with its node: its client will not say so any more. */
-  settleLost(): void {
+  /** Marks stopping allocations as lost if their node is down or removed: the client will never report their exit. */
+  markLostAllocations(): void {
     for (const alloc of this.allocs) {
       if (!serverTerminal(alloc) || clientTerminal(alloc)) continue;
       const status = this.view.get("nodes", alloc.NodeID)?.Status;
-      // Where a client stops its tasks only after a while, what it has keeps its place until then.
-      const gone = status === undefined || status === NodeStatus.down;
-      if (gone && disconnectPolicy(alloc).stopAfterMs === undefined) this.builder.lose(alloc);
+      // With `stop_on_client_after`, the allocation keeps its slot until the client must have stopped it.
+      const nodeLost = status === undefined || status === NodeStatus.down;
+      if (nodeLost && disconnectPolicy(alloc).stopAfterMs === undefined) this.builder.markLost(alloc);
     }
   }
 
-  /** Takes `release` back: there was no place for the replacement. */
+  /** Undoes `release` when the replacement could not be placed. */
   retain(alloc: Allocation): void {
     this.usage.restore(alloc);
     this.placements.add(alloc.TaskGroup, alloc.NodeID);
   }
 
-  /** Whether a choice of this group failed before; then so many more are only counted. */
+  /** If the group has already failed to place, counts `count` more failures without trying, and returns true. */
   coalesceFailures(group: TaskGroup, count: number): boolean {
     const metric = this.#failed[group.Name];
-    if (!metric || !this.#hopeless.has(group.Name)) return false;
+    if (!metric || !this.#unplaceableGroups.has(group.Name)) return false;
     metric.CoalescedFailures += count;
     this.queued[group.Name] = (this.queued[group.Name] ?? 0) + count;
     return true;
   }
 
-  /** It has placed as many as one evaluation may. What is to be placed all at once cannot be divided. */
-  get turnIsOver(): boolean {
-    return this.#placed >= PLACEMENTS_PER_TURN && !this.job?.AllAtOnce;
+  /** Whether this evaluation has reached its placement limit. An `all_at_once` job cannot be split into batches. */
+  get batchIsFull(): boolean {
+    return this.#placed >= PLACEMENTS_PER_BATCH && !this.job?.AllAtOnce;
   }
 
-  /** Leaves what there was no time for to another evaluation. */
-  leave(group: TaskGroup, count: number): void {
+  /** Leaves `count` placements to the evaluation of the next batch. */
+  deferToNextBatch(group: TaskGroup, count: number): void {
     this.#unfinished = true;
     this.queued[group.Name] = (this.queued[group.Name] ?? 0) + count;
   }
 
-  /** `alone`: the allocation needs a volume of its own, so others of the group may still find a node. */
+  /**
+   * Records a failed placement. `alone` means that the allocation needs its own volume, so the rest of the group may
+   * still find nodes.
+   */
   fail(group: TaskGroup, metric: AllocMetric, index = 0, alone = false): void {
     this.#failures++;
-    if (!alone) this.#hopeless.add(group.Name);
+    if (!alone) this.#unplaceableGroups.add(group.Name);
     const first = this.#failed[group.Name];
     if (first) first.CoalescedFailures++;
     else {
@@ -217,20 +220,20 @@ export class EvaluationRun {
     this.queued[group.Name] = (this.queued[group.Name] ?? 0) + 1;
   }
 
-  /** What a group waits for before any of it is placed; empty for one that waits for nothing, or has started. */
+  /** The unmet job dependencies that block the group; empty if there are none or the group has already started. */
   awaited(job: Job, group: TaskGroup): readonly AwaitedJob[] {
     let awaited = this.#awaited.get(group.Name);
-    if (!awaited) this.#awaited.set(group.Name, (awaited = awaitedBy(this.view, job, group, this.allocs)));
+    if (!awaited) this.#awaited.set(group.Name, (awaited = unmetDependencies(this.view, job, group, this.allocs)));
     return awaited;
   }
 
-  /** The evaluation's end: complete, or blocked again when it was a blocked one that still lacks room. */
+  /** Builds the result. The evaluation is complete, unless it was a blocked one and still cannot place everything. */
   finish(): SchedulerResult {
     const { evaluation, context, view, created } = this;
     const evictions = [...this.#evicted.values()].map((victim) =>
       preemptionEvaluation(victim, context.nowMs, context.random),
     );
-    if (this.#unfinished) created.push(nextTurn(evaluation, context.nowMs, context.random));
+    if (this.#unfinished) created.push(nextBatchEvaluation(evaluation, context.nowMs, context.random));
     const createdEvaluations = [...created, ...evictions];
     const done = this.#completed();
     const plan = this.builder.empty ? null : this.builder.plan;
@@ -239,8 +242,8 @@ export class EvaluationRun {
     const info = this.#blockedInfo(awaited);
     if (evaluation.Status === EvalStatus.blocked) {
       const { StatusDescription = "" } = evaluation;
-      const again = { ...done, Status: EvalStatus.blocked, StatusDescription, ...blockedFields(info) };
-      return { plan, evaluation: again, createdEvaluations };
+      const blockedAgain = { ...done, Status: EvalStatus.blocked, StatusDescription, ...blockedFields(info) };
+      return { plan, evaluation: blockedAgain, createdEvaluations };
     }
     const blocked = blockedEvaluation(evaluation, info, view.index, context.nowMs, context.random);
     const { ClassEligibility: _, EscapedComputedClass: __, ...reasons } = blockedFields(info);
@@ -248,7 +251,10 @@ export class EvaluationRun {
     return { plan, evaluation: failed, createdEvaluations: [...createdEvaluations, blocked] };
   }
 
-  /** Field by field, without what an earlier attempt or a wait left behind: copying a frozen row costs ten times as much. */
+  /**
+   * The completed evaluation, without fields left over from an earlier attempt or from being blocked. It is built field
+   * by field because spreading a frozen row is ten times slower.
+   */
   #completed(): Evaluation {
     const { evaluation } = this;
     return {

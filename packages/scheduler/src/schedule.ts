@@ -6,9 +6,9 @@ import { scheduleService } from "./service.js";
 import { scheduleSystem } from "./system.js";
 
 /**
- * Compares what a job wants with what there is, and plans the difference. Pure: the same view, evaluation and context give the same
- * result. The generator yields often enough (well under 10 ms apart) for the caller to let others run in between;
- * the view must not change meanwhile, so pass a snapshot.
+ * Compares a job's desired state with its allocations, and plans the difference. Pure: the same view, evaluation and
+ * context give the same result. The generator yields often enough (well under 10 ms apart) for the caller to return to
+ * the event loop; the view must not change meanwhile, so pass a snapshot.
  */
 export function* schedule(
   view: ReadView,
@@ -18,9 +18,9 @@ export function* schedule(
   return yield* scheduleRun(new EvaluationRun(view, evaluation, context));
 }
 
-/** The same for who wants to look at the run afterwards. */
+/** Like `schedule`, for callers that inspect the run afterwards. */
 export function* scheduleRun(run: EvaluationRun): Generator<void, SchedulerResult> {
-  run.settleLost();
+  run.markLostAllocations();
   const type = run.job?.Type ?? run.evaluation.Type;
   if (type === JobType.system || type === JobType.sysbatch) return yield* scheduleSystem(run);
   return yield* scheduleService(run);

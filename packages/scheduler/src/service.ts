@@ -17,18 +17,18 @@ import type { SchedulerResult } from "./context.js";
 import {
   beginsDeployment,
   deploymentComplete,
-  deploymentOutlook,
-  type DeploymentOutlook,
+  findDeployments,
+  type JobDeployments,
   groupRollout,
-  groupRolls,
+  usesDeployments,
   newDeployment,
 } from "./reconciliation/deployments.js";
 import type { EvaluationRun } from "./evaluation-run.js";
 import { FollowUps } from "./reconciliation/follow-ups.js";
 import { GroupFeasibility } from "./nodes/feasibility.js";
-import { nodeInReach, poolsClosedTo } from "./nodes/node-set.js";
-import { type GroupChanges, reconcileGroup, stopGroup, type UpdateJudge } from "./reconciliation/reconciler.js";
-import { holdBack, placeAll } from "./reconciliation/replacements.js";
+import { inPoolAndDatacenters, poolsClosedTo } from "./nodes/node-set.js";
+import { type GroupChanges, reconcileGroup, stopGroup, type UpdateClassifier } from "./reconciliation/reconciler.js";
+import { queueBlockedGroup, placeAll } from "./reconciliation/replacements.js";
 import { jsonEqual, needsReplacement } from "./reconciliation/task-changes.js";
 
 interface GroupWork {
@@ -36,16 +36,16 @@ interface GroupWork {
   readonly allocs: readonly Allocation[];
   readonly lists: ClassifiedAllocations;
   readonly changes: GroupChanges;
-  /** It waits for other jobs: nothing of it is placed. */
+  /** The group waits for other jobs, so nothing is placed. */
   readonly waits: boolean;
 }
 
 /** Evaluates a service or batch job. */
 export function* scheduleService(run: EvaluationRun): Generator<void, SchedulerResult> {
   const byGroup = groupAllocations(run.allocs);
-  const outlook = deploymentOutlook(run.view, run.evaluation.Namespace, run.evaluation.JobID, run.job);
-  for (const update of outlook.cancelled) run.builder.updateDeployment(update);
-  const job = run.wantedJob;
+  const deployments = findDeployments(run.view, run.evaluation.Namespace, run.evaluation.JobID, run.job);
+  for (const update of deployments.cancelled) run.builder.updateDeployment(update);
+  const job = run.activeJob;
   const groups = job?.TaskGroups ?? [];
   for (const [name, allocs] of byGroup) {
     if (findGroup(job, name) === undefined) stopRemovedGroup(run, name, allocs);
@@ -53,13 +53,13 @@ export function* scheduleService(run: EvaluationRun): Generator<void, SchedulerR
   if (!job) return run.finish();
 
   const works: GroupWork[] = [];
-  for (const group of groups) works.push(yield* reconcile(run, job, group, byGroup.get(group.Name) ?? [], outlook));
-  decideDeployment(run, job, works, outlook);
+  for (const group of groups) works.push(yield* reconcile(run, job, group, byGroup.get(group.Name) ?? [], deployments));
+  decideDeployment(run, job, works, deployments);
   for (const work of works) trackPlacements(run, work);
   for (const work of works) applyChanges(run, job, work);
   if (works.some(({ changes, waits }) => !waits && placesAny(changes))) yield* run.loadNodes();
   for (const { group, changes, waits } of works) {
-    if (waits) holdBack(run, group, changes);
+    if (waits) queueBlockedGroup(run, group, changes);
     else yield* placeAll(run, job, group, changes);
   }
   return run.finish();
@@ -80,7 +80,7 @@ function* reconcile(
   job: Job,
   group: TaskGroup,
   allocs: readonly Allocation[],
-  { current }: DeploymentOutlook,
+  { current }: JobDeployments,
 ): Generator<void, GroupWork> {
   run.queued[group.Name] = 0;
   const lists = yield* classifyAllocations(run.view, job, group, allocs, {
@@ -88,10 +88,10 @@ function* reconcile(
     nowMs: run.context.nowMs,
     failedDeploymentID: current?.Status === DeploymentStatus.failed ? current.ID : undefined,
   });
-  // The reconciler takes canaries out of the lists; what is there counts as placed all the same.
+  // The reconciler removes canaries from the lists, but they still count as placed on their nodes.
   const present = { ...lists };
   const rollout = groupRollout(job, group, current, allocs);
-  const changes = yield* reconcileGroup(job, group, lists, rollout, updateJudge(run, job, group));
+  const changes = yield* reconcileGroup(job, group, lists, rollout, updateClassifier(run, job, group));
   run.builder.countUpdates(group.Name, changes.updates);
   yield;
   const waits = placesAny(changes) && run.awaited(job, group).length > 0;
@@ -100,15 +100,18 @@ function* reconcile(
 
 const placesAny = ({ placements, missing }: GroupChanges): boolean => placements.length + missing > 0;
 
-/** The job is stopped or gone, or no longer has this group. What has ended by itself is left as it is. */
+/** The job is stopped or purged, or no longer has this group. Completed allocations are left alone. */
 function stopRemovedGroup(run: EvaluationRun, name: string, allocs: readonly Allocation[]): void {
   const changes = stopGroup(allocs);
   run.builder.countUpdates(name, changes.updates);
   for (const stop of changes.stops) run.stop(stop);
 }
 
-/** In place if the tasks stay the same and the node still satisfies the job; the comparison is made once per old version. */
-function updateJudge(run: EvaluationRun, job: Job, group: TaskGroup): UpdateJudge {
+/**
+ * In place if the tasks stay the same and the node still satisfies the job; the comparison is made once per old
+ * version.
+ */
+function updateClassifier(run: EvaluationRun, job: Job, group: TaskGroup): UpdateClassifier {
   const replaceVersion = new Map<Job, boolean>();
   const closed = poolsClosedTo(run.view, job.Namespace);
   return (alloc) => {
@@ -124,12 +127,12 @@ function updateJudge(run: EvaluationRun, job: Job, group: TaskGroup): UpdateJudg
     const node = run.view.get("nodes", alloc.NodeID);
     const index = Math.max(nameIndex(alloc), 0);
     const stays =
-      node && nodeInReach(node, job, closed) && run.feasibility(job, group).infeasible(node, index) === null;
+      node && inPoolAndDatacenters(node, job, closed) && run.feasibility(job, group).infeasible(node, index) === null;
     return stays ? "inPlace" : "destructive";
   };
 }
 
-/** A new version that wants allocations apart cannot leave them as they lie. */
+/** A new or changed distinct constraint forces a destructive update: the current placements may violate it. */
 function gainsDistinct(view: ReadView, feasibility: GroupFeasibility, oldJob: Job, groupName: string): boolean {
   if (!feasibility.distinctHosts && feasibility.distinctProperties.length === 0) return false;
   const oldGroup = findGroup(oldJob, groupName);
@@ -141,12 +144,12 @@ function gainsDistinct(view: ReadView, feasibility: GroupFeasibility, oldJob: Jo
   return !before || !jsonEqual(distinct(before), distinct(feasibility));
 }
 
-/** Begins a deployment when a version's roll-out begins, and ends it when all of it is healthy. */
+/** Creates a deployment when a version's rollout begins, and completes it when all allocations are healthy. */
 function decideDeployment(
   run: EvaluationRun,
   job: Job,
   works: readonly GroupWork[],
-  { current }: DeploymentOutlook,
+  { current }: JobDeployments,
 ): void {
   if (current) {
     if (!deploymentActive(current)) return;
@@ -162,14 +165,14 @@ function decideDeployment(
   });
   if (!begins) return;
   const goals = works
-    .filter(({ group }) => groupRolls(job, group) && group.Count > 0)
+    .filter(({ group }) => usesDeployments(job, group) && group.Count > 0)
     .map(({ group, changes }) => ({ group, total: group.Count, canaries: changes.desiredCanaries }));
   const deployment = newDeployment(job, goals, run.evaluation, run.context.nowMs, run.context.random);
   run.builder.deploy(deployment);
   run.deploymentID = deployment.ID;
 }
 
-/** A deployment all of whose allocations are healthy has succeeded, or waits for the other regions to come as far. */
+/** Marks a deployment whose allocations are all healthy as successful, or as blocked until the other regions finish. */
 export function endDeployment(run: EvaluationRun, deployment: Deployment): void {
   if (deployment.Status !== DeploymentStatus.running || !deploymentComplete(deployment, run.allocs)) return;
   const end = deployment.IsMultiregion ? "blocked" : "successful";
@@ -184,7 +187,7 @@ function trackPlacements(run: EvaluationRun, { group, lists }: GroupWork): void 
   for (const alloc of onNodes(lists)) run.placements.add(group.Name, alloc.NodeID);
 }
 
-/** What counts as being on its node, for what wants allocations apart. */
+/** The allocations that count for distinct constraints, spread and anti-affinity. */
 function onNodes(lists: ClassifiedAllocations): Allocation[] {
   return [...lists.live, ...lists.migrating, ...lists.disconnecting, ...lists.unknown, ...lists.reconnecting];
 }
@@ -195,10 +198,10 @@ function applyChanges(run: EvaluationRun, job: Job, { group, lists, changes }: G
     if (present.has(stop.alloc)) run.stop(stop);
     else run.stopAbsent(stop);
   }
-  const deploymentID = groupRolls(job, group) ? run.deploymentID : "";
+  const deploymentID = usesDeployments(job, group) ? run.deploymentID : "";
   for (const alloc of changes.inPlace) run.builder.updateInPlace(job, alloc, deploymentID);
   const followUps = new FollowUps(run);
-  for (const { alloc, atMs } of changes.later) followUps.await(alloc, atMs, EvalTrigger.retryFailedAlloc);
+  for (const { alloc, atMs } of changes.later) followUps.request(alloc, atMs, EvalTrigger.retryFailedAlloc);
   applyDisconnects(run, followUps, changes);
   followUps.create();
 }

@@ -15,21 +15,21 @@ import {
   classifyAllocations,
   type ClassifiedAllocations,
   isOfVersion,
-  mayStillRun,
+  needsStop,
 } from "./reconciliation/classification.js";
 import type { SchedulerResult } from "./context.js";
 import {
   beginsDeployment,
-  deploymentOutlook,
-  type DeploymentOutlook,
+  findDeployments,
+  type JobDeployments,
   groupRollout,
-  groupRolls,
+  usesDeployments,
   newDeployment,
   type Rollout,
 } from "./reconciliation/deployments.js";
 import { type EvaluationRun, isChoice } from "./evaluation-run.js";
 import { FollowUps } from "./reconciliation/follow-ups.js";
-import { nodeInReach, poolsClosedTo } from "./nodes/node-set.js";
+import { inPoolAndDatacenters, poolsClosedTo } from "./nodes/node-set.js";
 import { noUpdates, StopReason } from "./reconciliation/reconciler.js";
 import { endDeployment, groupAllocations } from "./service.js";
 import { needsReplacement } from "./reconciliation/task-changes.js";
@@ -43,28 +43,28 @@ interface NodeWork {
   readonly job: Job;
 }
 
-/** What a group of a system job has to do. */
+/** The changes that one group of a system job needs. */
 interface GroupWork {
   readonly group: TaskGroup;
   readonly allocs: readonly Allocation[];
   readonly updates: ReturnType<typeof noUpdates>;
-  /** Taken over by the new version as they are. */
+  /** Allocations to update in place. */
   readonly inPlace: readonly Allocation[];
   /** In the order in which they are placed. */
   readonly work: readonly NodeWork[];
   readonly waiting: number;
-  /** How many nodes are to run the group, and how many of them try a new version first. */
+  /** How many nodes are to run the group. `canaries` of them get a new version first. */
   readonly total: number;
   readonly canaries: number;
-  /** It waits for other jobs: nothing of it is placed. */
+  /** The group waits for other jobs, so nothing is placed. */
   readonly waits: boolean;
 }
 
 /** Evaluates a system or sysbatch job: one allocation of each group on every feasible node. */
 export function* scheduleSystem(run: EvaluationRun): Generator<void, SchedulerResult> {
-  const outlook = deploymentOutlook(run.view, run.evaluation.Namespace, run.evaluation.JobID, run.job);
-  for (const update of outlook.cancelled) run.builder.updateDeployment(update);
-  const job = run.wantedJob;
+  const deployments = findDeployments(run.view, run.evaluation.Namespace, run.evaluation.JobID, run.job);
+  for (const update of deployments.cancelled) run.builder.updateDeployment(update);
+  const job = run.activeJob;
   const byGroup = groupAllocations(run.allocs);
   for (const [name, allocs] of byGroup) {
     if (!job?.TaskGroups.some((group) => group.Name === name)) stopGroup(run, name, allocs);
@@ -72,10 +72,11 @@ export function* scheduleSystem(run: EvaluationRun): Generator<void, SchedulerRe
   if (!job) return run.finish();
   const works: GroupWork[] = [];
   for (const group of job.TaskGroups)
-    works.push(yield* examineGroup(run, job, group, byGroup.get(group.Name) ?? [], outlook));
-  decideDeployment(run, job, works, outlook);
+    works.push(yield* examineGroup(run, job, group, byGroup.get(group.Name) ?? [], deployments));
+  decideDeployment(run, job, works, deployments);
   for (const { group, updates, inPlace, work, waits } of works) {
-    for (const alloc of inPlace) run.builder.updateInPlace(job, alloc, groupRolls(job, group) ? run.deploymentID : "");
+    for (const alloc of inPlace)
+      run.builder.updateInPlace(job, alloc, usesDeployments(job, group) ? run.deploymentID : "");
     if (waits) {
       run.queued[group.Name] = work.length;
       continue;
@@ -92,20 +93,20 @@ export function* scheduleSystem(run: EvaluationRun): Generator<void, SchedulerRe
 function stopGroup(run: EvaluationRun, name: string, allocs: readonly Allocation[]): void {
   const updates = noUpdates();
   for (const alloc of allocs) {
-    if (!mayStillRun(alloc)) continue;
+    if (!needsStop(alloc)) continue;
     run.stop({ alloc, reason: StopReason.notNeeded });
     updates.Stop++;
   }
   run.builder.countUpdates(name, updates);
 }
 
-/** Finds out what a group lacks, and stops what it has too much of. */
+/** Finds the nodes that need a placement, and stops surplus allocations. */
 function* examineGroup(
   run: EvaluationRun,
   job: Job,
   group: TaskGroup,
   allocs: readonly Allocation[],
-  { current }: DeploymentOutlook,
+  { current }: JobDeployments,
 ): Generator<void, GroupWork> {
   run.queued[group.Name] = 0;
   const updates = noUpdates();
@@ -115,7 +116,7 @@ function* examineGroup(
     nowMs: run.context.nowMs,
     failedDeploymentID: current?.Status === DeploymentStatus.failed ? current.ID : undefined,
   });
-  const { taken, outdated, inPlace } = judgeAllocations(run, job, group, lists, updates);
+  const { taken, outdated, inPlace } = reconcileExisting(run, job, group, lists, updates);
   yield;
   const { nodes } = yield* run.loadNodes();
   const feasibility = run.feasibility(job, group);
@@ -124,7 +125,7 @@ function* examineGroup(
   const rollout = groupRollout(job, group, current, allocs);
   const { due, canaries, canarying } = dueNow(lists, outdated, rollout, total);
   const failed = new Map(lists.failed.map((alloc) => [alloc.NodeID, alloc]));
-  // Beside canaries a node that is new runs what the others run.
+  // During the canary phase, a new node gets the old version.
   const version = canarying ? (outdated[0]?.previous.Job ?? job) : job;
   const work: NodeWork[] = [
     ...due.map(({ node, previous }) => ({ node, previous, canary: canarying, job })),
@@ -141,7 +142,7 @@ interface Outdated {
   readonly previous: Allocation;
 }
 
-/** Which allocations of older versions are replaced now: as many as may be away at a time, or as are to try the new version. */
+/** The outdated allocations to replace now, limited by `max_parallel` or by the number of canaries. */
 function dueNow(
   lists: ClassifiedAllocations,
   outdated: readonly Outdated[],
@@ -157,8 +158,8 @@ function dueNow(
   return { due: outdated.slice(0, limit), canaries, canarying };
 }
 
-/** Sorts a group's allocations by node: those that stay (`taken`), and those that are of an older version. */
-function judgeAllocations(
+/** Finds the nodes that already have an allocation (`taken`) and the outdated allocations, and stops the surplus. */
+function reconcileExisting(
   run: EvaluationRun,
   job: Job,
   group: TaskGroup,
@@ -169,7 +170,7 @@ function judgeAllocations(
   const outdated: Outdated[] = [];
   const inPlace: Allocation[] = [];
   for (const alloc of [...lists.lost, ...lists.stopping]) {
-    if (!mayStillRun(alloc)) continue;
+    if (!needsStop(alloc)) continue;
     run.stopAbsent({ alloc, reason: StopReason.lost, clientStatus: "lost" });
     updates.Stop++;
   }
@@ -178,7 +179,7 @@ function judgeAllocations(
   followUps.create();
   updates.Disconnect = lists.disconnecting.length;
   updates.Reconnect = lists.reconnecting.length;
-  // What a sysbatch job ran to its end, well or not, is not run again.
+  // A sysbatch allocation that has finished, successfully or not, does not run again.
   const ended =
     job.Type === JobType.sysbatch ? [...lists.done, ...lists.failed.filter((alloc) => isOfVersion(alloc, job))] : [];
   for (const alloc of [...ended, ...lists.disconnecting, ...lists.unknown]) taken.add(alloc.NodeID);
@@ -186,7 +187,7 @@ function judgeAllocations(
   for (const alloc of [...lists.live, ...lists.migrating, ...lists.reconnecting]) {
     const node = run.view.get("nodes", alloc.NodeID);
     const migrates = alloc.DesiredTransition?.Migrate === true;
-    if (!node || migrates || !nodeInReach(node, job, closed) || taken.has(alloc.NodeID)) {
+    if (!node || migrates || !inPoolAndDatacenters(node, job, closed) || taken.has(alloc.NodeID)) {
       run.stopAbsent({ alloc, reason: migrates ? StopReason.migrating : StopReason.notNeeded });
       updates.Stop++;
       continue;
@@ -210,12 +211,12 @@ function staysInPlace(run: EvaluationRun, job: Job, group: TaskGroup, alloc: All
   return feasible && alloc.Job.CreateIndex === job.CreateIndex && !needsReplacement(alloc.Job, job, group.Name);
 }
 
-/** Begins a deployment with a version's first placements, and ends it when all of it is healthy. */
+/** Creates a deployment with a version's first placements, and completes it when all allocations are healthy. */
 function decideDeployment(
   run: EvaluationRun,
   job: Job,
   works: readonly GroupWork[],
-  { current }: DeploymentOutlook,
+  { current }: JobDeployments,
 ): void {
   if (current) {
     if (!deploymentActive(current)) return;
@@ -223,7 +224,7 @@ function decideDeployment(
     if (works.every(({ waiting, inPlace }) => waiting + inPlace.length === 0)) endDeployment(run, current);
     return;
   }
-  const rolling = works.filter(({ group, total }) => groupRolls(job, group) && total > 0);
+  const rolling = works.filter(({ group, total }) => usesDeployments(job, group) && total > 0);
   const begins = rolling.some(({ group, allocs, inPlace, work, waiting, waits }) => {
     if (waits) return false;
     const changed = inPlace.length + waiting > 0 || work.some(({ previous }) => previous !== null);
@@ -244,7 +245,7 @@ function placeOn(
   updates: ReturnType<typeof noUpdates>,
 ): void {
   const group = findGroup(job, newestGroup.Name) ?? newestGroup;
-  const running = previous !== null && mayStillRun(previous) && previous.ClientStatus !== "failed";
+  const running = previous !== null && needsStop(previous) && previous.ClientStatus !== "failed";
   if (running) run.usage.stop(previous);
   const chosen = run.placer(job, group).chooseOn(node);
   const outcome = isChoice(chosen) ? run.withinQuota(job, group, chosen) : chosen;
@@ -265,7 +266,7 @@ function placeOn(
       id: run.context.random.uuid(),
       name: allocationName(job, group.Name, 0),
       group,
-      deploymentID: job === newest && groupRolls(job, group) ? run.deploymentID : "",
+      deploymentID: job === newest && usesDeployments(job, group) ? run.deploymentID : "",
       canary,
       previous,
       rescheduleTracker: null,

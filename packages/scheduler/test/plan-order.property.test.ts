@@ -3,7 +3,7 @@ import { seededRandom } from "@steppe/shared";
 import { type Node, terminalStatus } from "@steppe/structs";
 import fc from "fast-check";
 import { planFits, type SchedulerResult, type UsageCache } from "../src/index.js";
-import { groupDemand, NodeUsage, allocationHolding } from "../src/nodes/resources.js";
+import { groupDemand, NodeUsage, heldResources } from "../src/nodes/resources.js";
 import { makeJob, makeNode, TestState } from "./fixtures.js";
 
 const jobSpec = fc.record({
@@ -42,7 +42,7 @@ function checkNode(state: TestState, node: Node): void {
   const held = state.store
     .byIndex("allocations", "byNode", node.ID)
     .filter((alloc) => !terminalStatus(alloc))
-    .map(allocationHolding);
+    .map(heldResources);
   const cores = held.flatMap((holding) => holding.cores);
   const ports = held.flatMap((holding) => holding.ports.map(({ value }) => value));
   const sum = (of: (holding: (typeof held)[number]) => number): number => held.reduce((all, each) => all + of(each), 0);
@@ -94,7 +94,7 @@ test("a node has a shortage of something exactly where a group does not fit", ()
       const [node] = [...state.store.scan("nodes")] as [Node];
       const usage = new NodeUsage(node);
       for (const alloc of state.store.byIndex("allocations", "byNode", node.ID))
-        if (!terminalStatus(alloc)) usage.add(allocationHolding(alloc));
+        if (!terminalStatus(alloc)) usage.add(heldResources(alloc));
       const [group] = jobOf(spec, 99).TaskGroups;
       const demand = groupDemand(group as never);
       const random = seededRandom(seed);

@@ -2,7 +2,7 @@ import { expect, test } from "@jest/globals";
 import type { Allocation, Node } from "@steppe/structs";
 import { terminalStatus } from "@steppe/structs";
 import fc from "fast-check";
-import { allocationHolding, NodeUsage } from "../src/nodes/resources.js";
+import { heldResources, NodeUsage } from "../src/nodes/resources.js";
 import { UsageCache, UsageMap } from "../src/nodes/usage.js";
 import { makeJob, TestState } from "./fixtures.js";
 
@@ -11,7 +11,7 @@ type View = ReturnType<TestState["store"]["snapshotView"]>;
 function reading(view: View, node: Node): NodeUsage {
   const usage = new NodeUsage(node);
   for (const alloc of view.byIndex("allocations", "byNode", node.ID))
-    if (!terminalStatus(alloc)) usage.add(allocationHolding(alloc));
+    if (!terminalStatus(alloc)) usage.add(heldResources(alloc));
   return usage;
 }
 

@@ -25,15 +25,17 @@ import { scheduleRun } from "../schedule.js";
 import { type ChangeIdea, changeIdeas } from "./smallest-change.js";
 import { changedJob, type WhatIf } from "./what-if.js";
 
-/** Why a job's allocations are where they are, or nowhere. Lists are cut to a few; counts are of everything. */
+/**
+ * Why a job's allocations were placed where they are, or cannot be placed. Lists are truncated; counts are complete.
+ */
 export interface Explanation {
   JobID: string;
   Namespace: string;
   JobVersion: number;
-  /** The state that this was found on. */
+  /** The index of the state that was examined. */
   SnapshotIndex: number;
   WhatIf: WhatIf | null;
-  /** What holds the job up besides room. */
+  /** Reasons other than capacity that hold the job back. */
   Notes: string[];
   Groups: GroupExplanation[];
 }
@@ -42,15 +44,15 @@ export interface GroupExplanation extends NodeSurvey {
   Name: string;
   Desired: number;
   Running: number;
-  /** What the scheduler would place if it looked now. */
+  /** How many allocations the scheduler would place if it ran now. */
   Placeable: number;
-  /** What has no room, or no node that may take it. */
+  /** How many allocations cannot be placed, for lack of capacity or of a feasible node. */
   Missing: number;
-  /** Conditions of other jobs that are not met: nothing is placed before they are, whatever room there is. */
+  /** Unmet dependencies on other jobs. Nothing is placed until they are met, regardless of capacity. */
   Awaits: readonly AwaitedJob[];
-  /** The namespace's quota, where it takes no more of the group, with what is exceeded. */
+  /** The namespace's quota and its exceeded dimensions, if it blocks further placements. */
   Quota: { Name: string; Exhausted: readonly string[] } | null;
-  /** One line for people. */
+  /** A human-readable line. */
   Summary: string;
   SmallestChange: {
     Description: string;
@@ -62,14 +64,14 @@ export interface GroupExplanation extends NodeSurvey {
   Placed: PlacementExplanation[];
 }
 
-/** Why an allocation went where it did. */
+/** Why an allocation was placed on its node. */
 export interface PlacementExplanation {
   AllocID: string;
   Name: string;
   NodeID: string;
   NodeName: string;
   EvalID: string;
-  /** The score it was chosen with, and those of the nodes that it was compared with, best first. */
+  /** The chosen node's score. `Compared` has the scores of the candidates, best first. */
   Score: number | null;
   Compared: NodeScore[];
   NodesEvaluated: number;
@@ -84,15 +86,15 @@ export interface ExplanationOptions {
   readonly whatIf?: WhatIf | undefined;
   /** Only placements of this evaluation are listed. */
   readonly evalID?: string | undefined;
-  /** False for those who may not know of single nodes: they get counts and reasons. */
+  /** False if the caller lacks permission to read nodes: the result then has only counts and reasons. */
   readonly namesNodes?: boolean;
 }
 
-/** Ideas that are tried before none is given. */
+/** How many suggested changes are tested before giving up. */
 const MAX_IDEAS_TRIED = 4;
 const MAX_NOTES = 10;
 
-/** Schedules the job as if it were its turn, keeps nothing, and says what was found. Pure, and yields as the scheduler does. */
+/** Runs the scheduler for the job as a dry run and reports what it found. Pure; yields like `schedule`. */
 export function* explain(
   view: ReadView,
   job: Job,
@@ -161,13 +163,13 @@ function summary(group: TaskGroup, missing: number, { Nodes, Filters, NearestMis
   return `${counted}; nearest is ${near.NodeName}: ${near.Lacks.map(({ Text }) => Text).join(", ")}`;
 }
 
-interface Hindrances {
+interface Obstacles {
   readonly awaits: readonly AwaitedJob[];
   readonly quota: GroupExplanation["Quota"];
   readonly survey: NodeSurvey;
 }
 
-function groupSummary(group: TaskGroup, missing: number, { awaits, quota, survey }: Hindrances): string {
+function groupSummary(group: TaskGroup, missing: number, { awaits, quota, survey }: Obstacles): string {
   if (awaits.length > 0) return waitSummary(group, missing, awaits);
   if (quota) return `group ${group.Name}: ${missing} would exceed quota ${quota.Name}: ${quota.Exhausted.join(", ")}`;
   return summary(group, missing, survey);
@@ -186,7 +188,7 @@ interface Missing {
   readonly ideas: readonly ChangeIdea[];
 }
 
-/** The smallest change by which more would be placed, found out by trying. */
+/** Dry-runs the ideas in order and returns the first that leaves fewer allocations unplaced. */
 function* firstThatHelps(
   view: ReadView,
   job: Job,
@@ -195,13 +197,13 @@ function* firstThatHelps(
   { group, missing, ideas }: Missing,
 ): Generator<void, GroupExplanation["SmallestChange"]> {
   for (const { description, whatIf, node } of ideas.slice(0, MAX_IDEAS_TRIED)) {
-    const answer = { Description: description, WhatIf: whatIf, ...(node === undefined ? {} : { NodeID: node }) };
-    if (!whatIf) return { ...answer, Places: 1, OfMissing: missing };
+    const suggestion = { Description: description, WhatIf: whatIf, ...(node === undefined ? {} : { NodeID: node }) };
+    if (!whatIf) return { ...suggestion, Places: 1, OfMissing: missing };
     const run = new EvaluationRun(new JobOverlay(view, changedJob(job, whatIf)), evaluation, context);
     yield* scheduleRun(run);
     const left = run.queued[group.Name] ?? 0;
-    // A lower count places no more, it asks for less: what is left over is then nothing.
-    if (left < missing) return { ...answer, Places: missing - left, OfMissing: missing };
+    // Compare unplaced allocations, not placed ones: lowering the count helps without placing more.
+    if (left < missing) return { ...suggestion, Places: missing - left, OfMissing: missing };
   }
   return null;
 }
@@ -218,7 +220,7 @@ function latest(
     .slice(0, limit);
 }
 
-/** What the scheduler noted when it placed the allocation. */
+/** Reports the metrics that the scheduler recorded when it placed the allocation. */
 function explainPlacement(alloc: Allocation): PlacementExplanation {
   const metrics = alloc.Metrics ?? null;
   const compared = metrics?.ScoreMetaData ?? [];
@@ -237,7 +239,7 @@ function explainPlacement(alloc: Allocation): PlacementExplanation {
   };
 }
 
-/** A stop, a deployment that waits or has ended, failures that wait for their delay, allocations that nobody hears of. */
+/** Notes on a stopped job, waiting or failed deployments, reschedule delays, and disconnected allocations. */
 function notes(view: ReadView, job: Job): string[] {
   const key = jobKey(job.Namespace, job.ID);
   const found: string[] = [];
@@ -260,7 +262,7 @@ function notes(view: ReadView, job: Job): string[] {
   return found;
 }
 
-/** Allocations that wait for the node of their sticky volume, and how an operator ends the wait. */
+/** Notes on allocations that wait for the node of their sticky volume, with the command that ends the wait. */
 function claimNotes(run: EvaluationRun, job: Job, namesNodes: boolean): string[] {
   const planned = [...run.builder.plan.placed.values()].flat();
   const remaining = run.allocs.filter((alloc) => !terminalStatus(alloc) && !run.usage.stops(alloc));
@@ -279,8 +281,8 @@ function claimNotes(run: EvaluationRun, job: Job, namesNodes: boolean): string[]
 }
 
 function deploymentNote({ ID, Status, StatusDescription, TaskGroups }: Deployment): string | undefined {
-  const trying = Object.values(TaskGroups).some((group) => group.DesiredCanaries > 0 && !group.Promoted);
-  if (deploymentActive({ Status }) && trying) return `deployment ${ID} waits for its canaries to be promoted`;
+  const unpromoted = Object.values(TaskGroups).some((group) => group.DesiredCanaries > 0 && !group.Promoted);
+  if (deploymentActive({ Status }) && unpromoted) return `deployment ${ID} waits for its canaries to be promoted`;
   if (Status === DeploymentStatus.failed)
     return `deployment ${ID} has failed (${StatusDescription}): it makes no more changes`;
   if (Status === DeploymentStatus.running) return `deployment ${ID} continues when allocations become healthy`;

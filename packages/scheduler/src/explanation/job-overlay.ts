@@ -1,7 +1,10 @@
 import { type IndexOf, jobKey, type RangeOptions, type ReadView, type RowOf, type TableName } from "@steppe/state";
 import type { Job } from "@steppe/structs";
 
-/** A view in which one job is another one than it is: for asking what would be if it were registered. Lists of jobs are as they are. */
+/**
+ * A view in which `get` returns a different version of one job, for dry runs of a registration. Scans and index lookups
+ * still return the stored job.
+ */
 export class JobOverlay implements ReadView {
   readonly #view: ReadView;
   readonly #job: Job;

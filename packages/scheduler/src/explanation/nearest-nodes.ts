@@ -4,13 +4,13 @@ import {
   distanceOf,
   type ExaminationScope,
   type FilterStage,
-  type Lack,
-  lacksOf,
-  lackText,
+  type Obstacle,
+  obstaclesOn,
+  obstacleText,
 } from "./node-examination.js";
 import { poolsClosedTo } from "../nodes/node-set.js";
 
-/** How many nodes a filter took out of those that came to it, with a few of their names. */
+/** How many nodes reached a filter and how many it removed, with a few example names. */
 export interface FilterCount {
   readonly Stage: FilterStage;
   readonly Reason: string;
@@ -19,22 +19,22 @@ export interface FilterCount {
   readonly Examples: string[];
 }
 
-/** A node that is not far from taking the group. */
+/** A node that almost fits the group. */
 export interface NearMiss {
   readonly NodeID: string;
   readonly NodeName: string;
   readonly NodeClass: string;
   readonly Datacenter: string;
   readonly NodePool: string;
-  /** 0 would fit; a shortage counts by its share of what is wanted, anything else as 1 or more. */
+  /** 0 means that it fits. A shortage adds the missing fraction of the request; any other obstacle adds 1 or more. */
   readonly Distance: number;
-  /** Everything that it lacks, each also in words. */
-  readonly Lacks: readonly (Lack & { readonly Text: string })[];
+  /** Every reason why the node does not fit, each with a human-readable text. */
+  readonly Lacks: readonly (Obstacle & { readonly Text: string })[];
 }
 
 export interface NodeSurvey {
   readonly Nodes: number;
-  /** Nodes that would take one more. */
+  /** How many nodes could run one more allocation. */
   readonly Fitting: number;
   readonly Filters: FilterCount[];
   readonly NearestMisses: NearMiss[];
@@ -56,25 +56,28 @@ const STAGES: readonly FilterStage[] = [
   "resources",
 ];
 
-/** Asks every node what keeps the group off it, and keeps counts and the nearest few: the answer's size does not grow with the cluster. */
+/**
+ * Examines why each node cannot run the group. Keeps only counts and the `maxNodes` nearest misses, so the result does
+ * not grow with the cluster.
+ */
 export function* surveyNodes(view: ReadView, scope: ExaminationScope, maxNodes: number): Generator<void, NodeSurvey> {
   const filters = new Map<string, FilterCount>();
-  const nearest: { node: Node; lacks: Lack[]; distance: number }[] = [];
+  const nearest: { node: Node; obstacles: Obstacle[]; distance: number }[] = [];
   const closed = poolsClosedTo(view, scope.job.Namespace);
   let nodes = 0;
   let fitting = 0;
   for (const node of view.scan("nodes")) {
     if (++nodes % NODES_PER_SLICE === 0) yield;
-    const lacks = lacksOf(node, scope, closed);
-    const first = lacks[0];
+    const obstacles = obstaclesOn(node, scope, closed);
+    const first = obstacles[0];
     if (!first) {
       fitting++;
       continue;
     }
     countFilter(filters, first, node);
-    const distance = distanceOf(lacks);
+    const distance = distanceOf(obstacles);
     if (nearest.length >= maxNodes && distance >= (nearest[nearest.length - 1]?.distance ?? 0)) continue;
-    nearest.push({ node, lacks, distance });
+    nearest.push({ node, obstacles, distance });
     nearest.sort((a, b) => a.distance - b.distance);
     if (nearest.length > maxNodes) nearest.pop();
   }
@@ -82,19 +85,19 @@ export function* surveyNodes(view: ReadView, scope: ExaminationScope, maxNodes: 
     Nodes: nodes,
     Fitting: fitting,
     Filters: inOrder(filters, scope, nodes),
-    NearestMisses: nearest.map(({ node, lacks, distance }) => ({
+    NearestMisses: nearest.map(({ node, obstacles: lacks, distance }) => ({
       NodeID: node.ID,
       NodeName: node.Name,
       NodeClass: node.NodeClass,
       Datacenter: node.Datacenter,
       NodePool: node.NodePool,
       Distance: Math.round(distance * 1000) / 1000,
-      Lacks: lacks.map((lack) => ({ ...lack, Text: lackText(lack) })),
+      Lacks: lacks.map((obstacle) => ({ ...obstacle, Text: obstacleText(obstacle) })),
     })),
   };
 }
 
-function countFilter(filters: Map<string, FilterCount>, { Stage, Reason }: Lack, node: Node): void {
+function countFilter(filters: Map<string, FilterCount>, { Stage, Reason }: Obstacle, node: Node): void {
   const key = `${Stage}\0${Reason}`;
   let count = filters.get(key);
   if (!count) filters.set(key, (count = { Stage, Reason, Nodes: 0, Removed: 0, Examples: [] }));
@@ -102,10 +105,10 @@ function countFilter(filters: Map<string, FilterCount>, { Stage, Reason }: Lack,
   if (count.Examples.length < MAX_EXAMPLES) count.Examples.push(node.Name);
 }
 
-/** In the order in which they are asked, each with the nodes that came to it. */
+/** Sorts the filters in the order in which they are applied, and sets how many nodes reached each. */
 function inOrder(filters: ReadonlyMap<string, FilterCount>, scope: ExaminationScope, nodes: number): FilterCount[] {
-  const asked = scope.placer.feasibility.filters.map(({ reason }) => reason);
-  const rank = ({ Stage, Reason }: FilterCount): number => STAGES.indexOf(Stage) * 1000 + asked.indexOf(Reason);
+  const reasons = scope.placer.feasibility.filters.map(({ reason }) => reason);
+  const rank = ({ Stage, Reason }: FilterCount): number => STAGES.indexOf(Stage) * 1000 + reasons.indexOf(Reason);
   const ordered = [...filters.values()].sort((a, b) => rank(a) - rank(b));
   let left = nodes;
   for (const count of ordered) {

@@ -1,23 +1,23 @@
 import type { Job, TaskGroup } from "@steppe/structs";
-import { distanceOf, type Lack } from "./node-examination.js";
+import { distanceOf, type Obstacle } from "./node-examination.js";
 import type { NearMiss } from "./nearest-nodes.js";
 import type { WhatIf } from "./what-if.js";
 
-/** Something that might make what is missing fit. */
+/** A suggested change that might let the unplaced allocations fit. */
 export interface ChangeIdea {
   readonly description: string;
-  /** As it can be given to `what_if`; null where it is the node that must change. */
+  /** The change in the form of the `what_if` parameter; null if the node has to change instead of the job. */
   readonly whatIf: WhatIf | null;
-  /** What of the job is given up: shares of resources, whole constraints, shares of the count. */
+  /** How much the job gives up: a fraction for reduced resources or count, 1 for each dropped constraint. */
   readonly cost: number;
-  /** The node that would take it. */
+  /** The ID of the node that would then fit. */
   readonly node: string | undefined;
 }
 
 const MIN_CPU_MHZ = 1;
 const MIN_MB = 10;
 
-/** Ideas for a group that lacks `missing` of its allocations, the smallest first. None is checked yet. */
+/** Suggestions for a group with `missing` unplaced allocations, cheapest first. The caller has to verify them. */
 export function changeIdeas(job: Job, group: TaskGroup, missing: number, misses: readonly NearMiss[]): ChangeIdea[] {
   const ideas = misses.map((miss) => ideaFor(job, group, miss)).filter((idea) => idea !== undefined);
   if (group.Count > missing)
@@ -30,22 +30,22 @@ export function changeIdeas(job: Job, group: TaskGroup, missing: number, misses:
   return ideas.sort((a, b) => a.cost - b.cost);
 }
 
-/** What would make one node take the group, or undefined if that is not the job's or its operator's to say. */
+/** The change that would make one node fit, or undefined if no job edit or eligibility change can do it. */
 function ideaFor(job: Job, group: TaskGroup, miss: NearMiss): ChangeIdea | undefined {
   const parts: string[] = [];
   const draft: { -readonly [K in keyof WhatIf]: WhatIf[K] } = { Group: group.Name };
   let node = false;
-  for (const lack of miss.Lacks) {
-    if (lack.Stage === "eligibility") {
+  for (const obstacle of miss.Lacks) {
+    if (obstacle.Stage === "eligibility") {
       parts.push(`make node ${miss.NodeName} eligible`);
       node = true;
       continue;
     }
-    const part = partFor(job, group, miss, lack, draft);
+    const part = partFor(job, group, miss, obstacle, draft);
     if (part === undefined) return undefined;
     parts.push(part);
   }
-  // A node must change, or the job; asking for both is no small change.
+  // Suggest changing either the node or the job. Changing both is not a small change.
   if (parts.length === 0 || (node && parts.length > 1)) return undefined;
   return {
     description: parts.join(", and "),
@@ -57,14 +57,14 @@ function ideaFor(job: Job, group: TaskGroup, miss: NearMiss): ChangeIdea | undef
 
 type Draft = { -readonly [K in keyof WhatIf]: WhatIf[K] };
 
-function partFor(job: Job, group: TaskGroup, miss: NearMiss, lack: Lack, draft: Draft): string | undefined {
-  switch (lack.Stage) {
+function partFor(job: Job, group: TaskGroup, miss: NearMiss, obstacle: Obstacle, draft: Draft): string | undefined {
+  switch (obstacle.Stage) {
     case "resources":
-      return resourcePart(group, lack, draft);
+      return resourcePart(group, obstacle, draft);
     case "constraint":
-      if (!lack.Constraint) return undefined;
-      draft.RemoveConstraints = [...(draft.RemoveConstraints ?? []), lack.Constraint];
-      return `drop the constraint ${lack.Reason}`;
+      if (!obstacle.Constraint) return undefined;
+      draft.RemoveConstraints = [...(draft.RemoveConstraints ?? []), obstacle.Constraint];
+      return `drop the constraint ${obstacle.Reason}`;
     case "datacenter":
       draft.Datacenters = [...(job.Datacenters ?? []), miss.Datacenter];
       return `add the datacenter ${miss.Datacenter}`;
@@ -82,8 +82,8 @@ function partFor(job: Job, group: TaskGroup, miss: NearMiss, lack: Lack, draft: 
   }
 }
 
-/** Asks for as much less as the node lacks, of the task that asks for most. */
-function resourcePart(group: TaskGroup, { Reason, Lacking, Unit }: Lack, draft: Draft): string | undefined {
+/** Reduces the largest task's request by the amount that the node lacks. */
+function resourcePart(group: TaskGroup, { Reason, Lacking, Unit }: Obstacle, draft: Draft): string | undefined {
   if (Lacking === undefined) return undefined;
   if (Reason === "disk") {
     const to = group.EphemeralDisk.SizeMB - Lacking;
@@ -94,7 +94,7 @@ function resourcePart(group: TaskGroup, { Reason, Lacking, Unit }: Lack, draft: 
   const key = Reason === "cpu" ? "CPU" : Reason === "memory" ? "MemoryMB" : Reason === "cores" ? "Cores" : undefined;
   if (!key) return undefined;
   const task = group.Tasks.reduce((most, each) => (each.Resources[key] > most.Resources[key] ? each : most));
-  // One change speaks of one task.
+  // A `WhatIf` can change only one task.
   if (draft.Task !== undefined && draft.Task !== task.Name) return undefined;
   const from = task.Resources[key];
   const to = from - Lacking;

@@ -1,11 +1,11 @@
 import { defineErrors } from "@steppe/shared";
 import type { Constraint, Job, Task, TaskGroup } from "@steppe/structs";
 
-/** A change of a job that is only tried out. What is not said stays as it is. */
+/** A hypothetical change to a job. Omitted fields stay unchanged. */
 export interface WhatIf {
-  /** Whose count and resources change; every group's unless told. */
+  /** The group whose count and resources change. Default: every group. */
   readonly Group?: string;
-  /** Whose resources change; that of the group's first main task unless told. */
+  /** The task whose resources change. Default: the group's first main task. */
   readonly Task?: string;
   readonly Count?: number;
   readonly Resources?: {
@@ -18,7 +18,7 @@ export interface WhatIf {
   readonly Datacenters?: readonly string[];
   readonly NodePool?: string;
   readonly AddConstraints?: readonly Constraint[];
-  /** Taken out of the job, its groups and tasks wherever they are. */
+  /** Removed from the job, its groups and its tasks, wherever they occur. */
   readonly RemoveConstraints?: readonly Constraint[];
 }
 
@@ -28,7 +28,8 @@ const errors = defineErrors({
 });
 
 /**
- * The job with a change. Its version stays, so that what runs is taken as it is, and only what is missing is placed by the change.
+ * Applies a change to a job. The version stays the same, so running allocations count as up to date and the change
+ * affects only the missing ones.
  *
  * @throws 400 for a group or a task that the job does not have.
  */
@@ -64,7 +65,7 @@ function changedGroup(group: TaskGroup, change: WhatIf): TaskGroup {
   };
 }
 
-/** A task has either shares of the processors or cores of its own. */
+/** A task reserves either CPU shares or whole cores, so setting one clears the other. */
 function changedResources(resources: Task["Resources"], { Resources: change }: WhatIf): Task["Resources"] {
   if (!change) return resources;
   const { DiskMB: _, ...own } = change;

@@ -7,8 +7,8 @@ export const DISTINCT_HOSTS = "distinct_hosts";
 export const DISTINCT_PROPERTY = "distinct_property";
 
 /**
- * The value of a constraint's target on a node: `${attr.kernel.name}`, `${meta.rack}`, `${node.class}` and so on.
- * A text that is not such a reference stands for itself. Undefined where the node has no such value.
+ * The value of a constraint's target on a node: `${attr.kernel.name}`, `${meta.rack}`, `${node.class}` and so on. Any
+ * other string is a literal. Undefined if the node has no such value.
  */
 export function resolveTarget(target: string, node: Node): string | undefined {
   if (!target.startsWith("${")) return target;
@@ -43,7 +43,9 @@ export interface TargetScope {
   readonly region: string;
 }
 
-/** Whether one node satisfies a constraint (or an affinity's condition). Distinct operands hold here: they are judged elsewhere. */
+/**
+ * Whether a node satisfies a constraint or an affinity. The distinct operands always hold here: the placer checks them.
+ */
 export function constraintHolds(
   constraint: Pick<Constraint, "LTarget" | "RTarget" | "Operand">,
   node: Node,
@@ -56,7 +58,7 @@ export function constraintHolds(
   return operandHolds(constraint.Operand, isKernel ? found?.replace(DISTRIBUTION_SUFFIX, "") : found, right);
 }
 
-/** Distributions count their own changes behind the kernel's version (`6.8.0-45-generic`): it is no pre-release for that. */
+/** A distribution's suffix on the kernel version (`6.8.0-45-generic`), which must not be read as a pre-release. */
 const DISTRIBUTION_SUFFIX = /(?<=^\d+(\.\d+)*)[^\d.].*$/;
 
 function resolveInScope(target: string, node: Node, scope: TargetScope): string | undefined {
@@ -77,10 +79,10 @@ export function operandHolds(operand: string, left: string | undefined, right: s
     case "is_not_set":
       return left === undefined;
   }
-  return left !== undefined && right !== undefined && bothHold(operand, left, right);
+  return left !== undefined && right !== undefined && binaryOperandHolds(operand, left, right);
 }
 
-function bothHold(operand: string, left: string, right: string): boolean {
+function binaryOperandHolds(operand: string, left: string, right: string): boolean {
   switch (operand) {
     case "=":
     case "==":
@@ -111,7 +113,7 @@ function bothHold(operand: string, left: string, right: string): boolean {
   }
 }
 
-/** Numbers compare as numbers when both sides are, everything else by its bytes. */
+/** Compares numerically if both sides are numbers, and lexically otherwise. */
 function compareValues(left: string, right: string): number {
   const a = Number(left);
   const b = Number(right);

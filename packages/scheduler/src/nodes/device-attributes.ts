@@ -1,6 +1,6 @@
 /**
- * Values of device attributes: plain ones, texts with a unit (`11 GiB`), or Nomad's structured form
- * (`{ "Int": 11, "Unit": "GiB" }`).
+ * Compares device attributes: plain values, strings with a unit (`11 GiB`), or Nomad's structured form (`{ "Int": 11,
+ * "Unit": "GiB" }`).
  */
 
 interface Quantity {
@@ -36,7 +36,7 @@ function powers(
 
 const QUANTITY = /^\s*(-?\d+(?:\.\d+)?)\s*([A-Za-z]*(?:\/s)?)\s*$/;
 
-/** Below 0, 0 or above 0; undefined for values that do not compare. Texts compare as texts. */
+/** A comparator; undefined for values that cannot be compared. Non-numeric values compare as strings. */
 export function compareAttributes(a: unknown, b: unknown): number | undefined {
   if (a === undefined || b === undefined) return undefined;
   const left = quantity(a);

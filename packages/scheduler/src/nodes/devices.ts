@@ -2,7 +2,7 @@ import type { AllocatedDevice, Constraint, Node, NodeDevice, RequestedDevice } f
 import { operandHolds } from "./constraints.js";
 import { attributeText, compareAttributes } from "./device-attributes.js";
 
-/** The devices that each task gets, and how well they serve the affinities of those who asked, -1..1. */
+/** The devices assigned to each task, and how well they match the requests' affinities, -1..1. */
 export interface DeviceGrants {
   readonly byTask: ReadonlyMap<string, readonly AllocatedDevice[]>;
   readonly score: number | undefined;
@@ -10,12 +10,12 @@ export interface DeviceGrants {
 
 type Request = { readonly task: string; readonly request: RequestedDevice };
 
-/** One instance of a device on a node. */
+/** Identifies one instance of a device on a node. */
 export function deviceKey({ Vendor, Type, Name }: Pick<NodeDevice, "Vendor" | "Type" | "Name">, id: string): string {
   return `${Vendor}/${Type}/${Name}/${id}`;
 }
 
-/** Whether a node has, busy or not, what is asked for. */
+/** Whether a node has the requested devices, in use or not. */
 export function hasDevices(requests: readonly RequestedDevice[], node: Node): boolean {
   return requests.every((request) =>
     (node.NodeResources?.Devices ?? []).some(
@@ -24,7 +24,10 @@ export function hasDevices(requests: readonly RequestedDevice[], node: Node): bo
   );
 }
 
-/** Chooses instances that are not in `used`; undefined if some request cannot be served. Of several models the one that the request likes best. */
+/**
+ * Chooses instances that are not in `used`; undefined if a request cannot be satisfied. If several models match, the
+ * one with the best affinity score wins.
+ */
 export function assignDevices(
   requests: readonly Request[],
   node: Node,
@@ -99,7 +102,7 @@ function holdsOn(constraint: Pick<Constraint, "LTarget" | "RTarget" | "Operand">
   const right = resolve(constraint.RTarget, device);
   const order = compareAttributes(left, right);
   switch (constraint.Operand) {
-    // Values with units compare by what they amount to: 2 GiB is 2048 MiB.
+    // Values with units are converted before comparing: 2 GiB equals 2048 MiB.
     case "=":
     case "==":
     case "is":
@@ -124,7 +127,10 @@ function holdsOn(constraint: Pick<Constraint, "LTarget" | "RTarget" | "Operand">
 
 const text = (value: unknown): string | undefined => (value === undefined ? undefined : attributeText(value));
 
-/** `${device.attr.memory}`, `${device.vendor}`, `${device.type}`, `${device.model}` or `${device.ids}`; another text stands for itself. */
+/**
+ * `${device.attr.memory}`, `${device.vendor}`, `${device.type}`, `${device.model}` or `${device.ids}`; any other string
+ * is a literal.
+ */
 function resolve(target: string, device: NodeDevice): unknown {
   if (!target.startsWith("${")) return target;
   const name = target.endsWith("}") ? target.slice(2, -1) : target.slice(2);

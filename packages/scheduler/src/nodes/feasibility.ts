@@ -20,29 +20,29 @@ import { hasDevices } from "./devices.js";
 import { nodePorts, portRequests } from "./ports.js";
 import { volumeUnfit, type VolumeUsage } from "./volumes.js";
 
-/** One condition that a node must fulfil, with the reason that is given when it does not (in Nomad's words). */
+/** One condition that a node must satisfy. `reason` is Nomad's message for a node that does not. */
 export interface NodeFilter {
   readonly reason: string;
   readonly kind: "constraint" | "driver" | "network" | "volume" | "device";
   readonly constraint?: Constraint;
-  /** What is asked for, and what a node that lacks it says about that; null where it says nothing. */
+  /** For explanations: `wanted` names the requirement, and `actual` gives the node's diagnosis, or null. */
   readonly wanted?: (index: number) => string;
   readonly actual?: (node: Node, index: number) => string | null;
-  /** `index` is the number in the allocation's name. */
+  /** `index` is the index in the allocation's name. */
   readonly holds: (node: Node, index: number) => boolean;
 }
 
 /**
- * Which nodes a task group may run on, as far as that depends on the node alone: a list of filters, in the order in which they are asked.
- * Outcomes of constraints on attributes that nodes of a computed class share are cached per class; drivers, volumes, networks and
- * devices are looked up on each node, because they are not part of the class.
+ * Decides which nodes a task group can run on, as far as that depends on the node alone, using an ordered list of
+ * filters. Constraints on attributes that all nodes of a computed class share are cached per class. Drivers, volumes,
+ * networks and devices are checked on each node, because they are not part of the class.
  */
 export class GroupFeasibility {
   readonly distinctHosts: "job" | "group" | undefined;
   readonly distinctProperties: readonly { constraint: Constraint; scope: "job" | "group" }[];
-  /** Whether a constraint speaks of values that differ within a class (`EscapedComputedClass`). */
+  /** Whether a constraint refers to values that differ within a class (`EscapedComputedClass`). */
   readonly escaped: boolean;
-  /** Whether each allocation asks for or has claimed a volume of its own, so that what suits one may not suit another. */
+  /** Whether each allocation has its own volume, so that a node can be feasible for one and not for another. */
   readonly perAllocation: boolean;
   readonly #classFilters: readonly NodeFilter[];
   readonly #nodeFilters: readonly NodeFilter[];
@@ -76,12 +76,12 @@ export class GroupFeasibility {
     this.perAllocation = Object.values(group.Volumes ?? {}).some(({ PerAlloc, Sticky }) => PerAlloc || Sticky);
   }
 
-  /** All conditions, in the order in which they are asked. */
+  /** All filters, in the order in which they are applied. */
   get filters(): readonly NodeFilter[] {
     return [...this.#classFilters, ...this.#nodeFilters];
   }
 
-  /** Why a node cannot run the group's allocation of that number, or null when it can. */
+  /** Why a node cannot run the allocation with that name index, or null if it can. */
   infeasible(node: Node, index = 0): string | null {
     const reason = this.#classFilters.length === 0 ? null : this.#classReason(node);
     if (reason !== null) return reason;
@@ -147,7 +147,7 @@ function driverHealthy(node: Node, driver: string): boolean {
   return attribute === "1" || attribute === "true";
 }
 
-/** Bridges and CNI networks that the node must know, and the host networks that ports are asked of. */
+/** Requires the group's bridge or CNI network, and the host networks that its ports name. */
 function networkFilters(group: TaskGroup): NodeFilter[] {
   const filters: NodeFilter[] = [];
   const mode = group.Networks?.[0]?.Mode ?? "";
@@ -171,7 +171,7 @@ function networkFilters(group: TaskGroup): NodeFilter[] {
 
 function volumeFilters(view: ReadView, { Namespace }: Job, group: TaskGroup): NodeFilter[] {
   return Object.values(group.Volumes ?? {}).map((request) => {
-    // There are no plugins that could bring such a volume to a node.
+    // CSI plugins are not supported, so no node can provide the volume.
     if (request.Type !== "host")
       return { reason: `missing CSI Volume ${request.Source}`, kind: "volume", holds: () => false };
     const unfit = (node: Node, index: number): string | null =>

@@ -12,10 +12,10 @@ import {
 
 const NODES_PER_SLICE = 256;
 
-/** The nodes that may take a job's allocations as far as its pool and datacenters say, in a shuffled order. */
+/** The ready nodes in a job's pool and datacenters, in shuffled order. */
 export interface NodeSet {
   readonly nodes: readonly Node[];
-  /** The positions 0..n-1, to be copied: a copy costs a few microseconds where filling costs a hundred. */
+  /** The positions 0..n-1, for placers to copy: copying takes a few microseconds, filling about a hundred. */
   readonly order: Int32Array;
   /** Position in `nodes` by node ID. */
   readonly positions: ReadonlyMap<string, number>;
@@ -25,12 +25,12 @@ export interface NodeSet {
   readonly nodesInPool: number;
 }
 
-/** Node sets are shared by all evaluations between two changes of the nodes table; a set per job would be a scan per job. */
+/** Shares node sets between evaluations until the nodes table changes, to avoid a table scan for every job. */
 export class NodeSetCache {
   #nodesIndex = -1;
   readonly #sets = new Map<string, NodeSet>();
 
-  /** Yields while it looks through the nodes, which is only after they have changed. */
+  /** Scans the nodes, yielding as it goes, only on a cache miss. */
   *load(view: ReadView, job: Job, random: Random): Generator<void, NodeSet> {
     const index = view.tableIndex("nodes");
     if (index !== this.#nodesIndex) {
@@ -43,22 +43,22 @@ export class NodeSetCache {
     let set = this.#sets.get(key);
     if (!set) {
       set = yield* buildNodeSet(view, job, closed, random);
-      // Another evaluation may have gone on to newer nodes while this one yielded.
+      // Another evaluation may have moved the cache to a newer index while this one yielded.
       if (index === this.#nodesIndex) this.#sets.set(key, set);
     }
     return set;
   }
 }
 
-/** The pools whose nodes run no jobs of the namespace. */
+/** The node pools that do not admit jobs of the namespace. */
 export function poolsClosedTo(view: ReadView, namespace: string): ReadonlySet<string> {
   const closed = new Set<string>();
   for (const pool of view.scan("nodePools")) if (!poolServes(pool, namespace)) closed.add(pool.Name);
   return closed;
 }
 
-/** Whether a node is in one of a job's datacenters (which may hold `*`) and in its pool. */
-export function nodeInReach(node: Node, job: Job, closed: ReadonlySet<string>): boolean {
+/** Whether a node is in the job's pool and in one of its datacenters, which can contain `*`. */
+export function inPoolAndDatacenters(node: Node, job: Job, closed: ReadonlySet<string>): boolean {
   return (
     inPool(node, job.NodePool || NODE_POOL_DEFAULT) &&
     !closed.has(node.NodePool) &&

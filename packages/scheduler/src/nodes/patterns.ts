@@ -1,12 +1,12 @@
 import { RE2JS } from "re2js";
 
-/** How many compiled expressions are kept; the cache is emptied when it is full, which bounds memory without bookkeeping. */
+/** The cache of compiled expressions is cleared at this size, which bounds memory without LRU bookkeeping. */
 const CACHE_LIMIT = 1024;
 const compiled = new Map<string, RE2JS | null>();
 
 /**
  * Whether the text contains a match of an RE2 expression. Matching takes linear time: users write these expressions,
- * and JavaScript's own engine can be made to run away. An expression that does not compile matches nothing.
+ * and JavaScript's own engine can backtrack catastrophically. An expression that does not compile matches nothing.
  */
 export function matchesRegex(text: string, expression: string): boolean {
   let pattern = compiled.get(expression);
@@ -22,6 +22,6 @@ function compile(expression: string): RE2JS | null {
   try {
     return RE2JS.compile(expression);
   } catch {
-    return null; // Admission refuses such expressions; one that got here anyway (a node's attribute) is simply no match.
+    return null; // Job validation rejects these, but a node attribute can still supply one.
   }
 }

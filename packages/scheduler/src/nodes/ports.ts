@@ -1,26 +1,26 @@
 import type { Random } from "@steppe/shared";
 import type { NetworkResource, Node, Port, TaskGroup } from "@steppe/structs";
 
-/** A port that a group asks for; `value` is 0 when any free port will do. */
+/** A port that a group requests; `value` is 0 for a dynamic port. */
 export interface PortRequest {
   readonly label: string;
   readonly value: number;
   readonly to: number;
   readonly hostNetwork: string;
-  /** May be held by several at a time (SO_REUSEPORT). */
+  /** Several allocations can hold the port at once (SO_REUSEPORT). */
   readonly shared: boolean;
-  /** The task whose own network asks (deprecated form), or "" for the group's network. */
+  /** The task whose own network block (deprecated) requests the port, or "" for the group's network. */
   readonly task: string;
 }
 
-/** A port that was given: a request with its value and address. */
+/** A port request with its assigned value and address. */
 export interface PortGrant {
   readonly request: PortRequest;
   readonly value: number;
   readonly address: string;
 }
 
-/** What a node has to offer: addresses by host network, the range for dynamic ports, and ports that nobody gets. */
+/** A node's addresses by host network, its dynamic port range, and the ports that its configuration reserves. */
 export interface NodePorts {
   readonly addressByNetwork: ReadonlyMap<string, string>;
   readonly minDynamicPort: number;
@@ -30,10 +30,10 @@ export interface NodePorts {
 
 const MIN_DYNAMIC_PORT = 20000;
 const MAX_DYNAMIC_PORT = 32000;
-/** A reserved range in a node's configuration is cut off here, so that a hostile node cannot cost memory. */
+/** Reserved ranges are clamped to this, so that a node cannot exhaust memory by reporting a huge range. */
 const MAX_PORT = 65535;
 
-/** All ports that a group's allocation needs, reserved ones first: a dynamic choice must not take what a reserved one wants. */
+/** The ports that one allocation needs. Static ports come first, so that a dynamic port cannot take their values. */
 export function portRequests(group: TaskGroup): PortRequest[] {
   const requests: PortRequest[] = [];
   collect(group.Networks, "", requests);
@@ -127,8 +127,9 @@ function parsePorts(text: string): Set<number> {
 }
 
 /**
- * Chooses a port for every request, or says which dimension is exhausted (in Nomad's words). `used` holds the ports in use on
- * the node and is not changed. Dynamic ports are searched from a random start, so that a freed port is not reused at once.
+ * Chooses a port for every request, or returns Nomad's name for the exhausted dimension. `used` holds the ports in use
+ * on the node and is not changed. Dynamic ports are searched from a random start, so that a freed port is not reused at
+ * once.
  */
 export function assignPorts(
   requests: readonly PortRequest[],

@@ -11,8 +11,8 @@ import {
 } from "@steppe/structs";
 
 /**
- * What is left of a namespace's quota, counted up and down as a plan takes from it and gives back. The scheduler and the plan applier
- * judge by it alike.
+ * The remaining quota of a namespace, adjusted as a plan places and stops allocations. The scheduler and the plan
+ * applier both use it, so they agree.
  */
 export class QuotaBudget {
   readonly #view: ReadView;
@@ -29,14 +29,14 @@ export class QuotaBudget {
     this.#used = view.get("quotaUsages", name) ?? noAmounts();
   }
 
-  /** Undefined where nothing limits the namespace in the region. */
+  /** Undefined if the namespace has no quota limit in the region. */
   static of(view: ReadView, namespace: string, region: string): QuotaBudget | undefined {
     const name = quotaOf(view, namespace);
     const limit = name && view.get("quotas", name)?.Limits.find(({ Region }) => Region === region);
     return limit ? new QuotaBudget(view, name, limit) : undefined;
   }
 
-  /** Where the budget does not take the amounts: one text for each dimension. `freed` are allocations that would have to go for them. */
+  /** One message for each dimension that `amounts` would exceed, after preempting the `freed` allocations. */
   excess(amounts: QuotaAmounts, freed: readonly Allocation[] = []): string[] {
     let used = this.#used;
     for (const alloc of freed) if (this.#counts(alloc)) used = addAmounts(used, allocationAmounts(alloc), -1);
@@ -47,12 +47,12 @@ export class QuotaBudget {
     this.#used = addAmounts(this.#used, amounts);
   }
 
-  /** An allocation of the view stops. */
+  /** Returns the resources of an existing allocation that the plan stops. */
   release(alloc: Allocation): void {
     if (this.#counts(alloc)) this.#used = addAmounts(this.#used, allocationAmounts(alloc), -1);
   }
 
-  /** Takes `release` back. */
+  /** Undoes `release`. */
   retain(alloc: Allocation): void {
     if (this.#counts(alloc)) this.take(allocationAmounts(alloc));
   }

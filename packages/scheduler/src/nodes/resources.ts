@@ -19,9 +19,9 @@ import {
   UsedPorts,
 } from "./ports.js";
 
-/** What one allocation takes from a node. */
+/** The resources that one allocation needs from a node. */
 export interface Demand {
-  /** Without that of whole cores, whose share differs from node to node. */
+  /** Excludes whole cores, whose MHz differ from node to node. */
   readonly cpuShares: number;
   readonly memoryMB: number;
   readonly diskMB: number;
@@ -31,29 +31,29 @@ export interface Demand {
   readonly ports: readonly PortRequest[];
 }
 
-/** What a node can give after its own reservations. */
+/** A node's resources, less its own reservations. */
 export interface NodeCapacity {
   readonly cpuShares: number;
   readonly memoryMB: number;
   readonly diskMB: number;
-  /** The numbers of the cores that tasks may have to themselves. */
+  /** The IDs of the cores that tasks can reserve. */
   readonly cores: readonly number[];
-  /** What a whole core counts in MHz. */
+  /** The MHz that one reserved core accounts for. */
   readonly sharesPerCore: number;
-  /** Allocations at a time; 0 for as many as fit. */
+  /** The limit on concurrent allocations; 0 means no limit. */
   readonly maxAllocs: number;
 }
 
-/** What a node would give for a demand, beside shares of CPU, memory and disk. */
+/** The specific ports, cores and devices that a node would assign for a demand. */
 export interface Grant {
   readonly ports: readonly PortGrant[];
   readonly cores: ReadonlyMap<string, readonly number[]>;
   readonly devices: ReadonlyMap<string, readonly AllocatedDevice[]>;
-  /** How well the devices serve the affinities of those who asked for them, -1..1; undefined where nobody has any. */
+  /** How well the devices match the requests' affinities, -1..1; undefined without affinities. */
   readonly deviceScore: number | undefined;
 }
 
-/** What a group asks for, per allocation. Tasks that do not run at the same time share. */
+/** The demand of one allocation of a group. Tasks that never run at the same time share resources. */
 export function groupDemand(group: TaskGroup): Demand {
   const Tasks: AllocatedResources["Tasks"] = {};
   for (const { Name, Resources } of group.Tasks) {
@@ -87,21 +87,21 @@ export function groupDemand(group: TaskGroup): Demand {
 export function nodeCapacity(node: Node): NodeCapacity {
   const total = node.NodeResources;
   const reserved = node.ReservedResources;
-  const keptCores = new Set(reserved?.Cpu?.ReservedCpuCores ?? []);
+  const reservedCores = new Set(reserved?.Cpu?.ReservedCpuCores ?? []);
   const shares = total?.Cpu?.CpuShares ?? 0;
   const reservable = total?.Cpu?.ReservableCpuCores ?? [];
   return {
     cpuShares: shares - (reserved?.Cpu?.CpuShares ?? 0),
     memoryMB: (total?.Memory?.MemoryMB ?? 0) - (reserved?.Memory?.MemoryMB ?? 0),
     diskMB: (total?.Disk?.DiskMB ?? 0) - (reserved?.Disk?.DiskMB ?? 0),
-    cores: keptCores.size === 0 ? reservable : reservable.filter((core) => !keptCores.has(core)),
+    cores: reservedCores.size === 0 ? reservable : reservable.filter((core) => !reservedCores.has(core)),
     sharesPerCore: Math.floor(shares / Math.max(total?.Cpu?.TotalCpuCores ?? 0, reservable.length, 1)),
     maxAllocs: node.NodeMaxAllocs ?? 0,
   };
 }
 
-/** What an allocation holds, read from the row. */
-export interface Holding {
+/** The resources that an existing allocation holds, read from its row. */
+export interface HeldResources {
   readonly cpuShares: number;
   readonly memoryMB: number;
   readonly diskMB: number;
@@ -112,27 +112,34 @@ export interface Holding {
 }
 
 const NOTHING: readonly never[] = [];
-const NO_HOLDING: Holding = { cpuShares: 0, memoryMB: 0, diskMB: 0, cores: NOTHING, devices: NOTHING, ports: NOTHING };
-/** Rows are frozen and most share one resources object, so what it adds up to is worth remembering with it. */
-const holdings = new WeakMap<object, Holding>();
+const NO_RESOURCES: HeldResources = {
+  cpuShares: 0,
+  memoryMB: 0,
+  diskMB: 0,
+  cores: NOTHING,
+  devices: NOTHING,
+  ports: NOTHING,
+};
+/** Caches the totals for each resources object: rows are frozen, and most allocations of a group share one object. */
+const heldResourcesCache = new WeakMap<object, HeldResources>();
 
-export function allocationHolding(alloc: Pick<Allocation, "AllocatedResources">): Holding {
+export function heldResources(alloc: Pick<Allocation, "AllocatedResources">): HeldResources {
   const resources = alloc.AllocatedResources;
-  if (!resources) return NO_HOLDING;
-  let holding = holdings.get(resources);
-  if (!holding) {
-    holding = readHolding(resources);
-    holdings.set(resources, holding);
+  if (!resources) return NO_RESOURCES;
+  let held = heldResourcesCache.get(resources);
+  if (!held) {
+    held = readHeldResources(resources);
+    heldResourcesCache.set(resources, held);
   }
-  return holding;
+  return held;
 }
 
-function readHolding(resources: AllocatedResources): Holding {
+function readHeldResources(resources: AllocatedResources): HeldResources {
   const { cpuShares, memoryMB, diskMB, cores, ports } = comparableResources({ AllocatedResources: resources });
   const devices = Object.values(resources.Tasks ?? {}).flatMap((task) =>
     (task.Devices ?? []).flatMap((device) => (device.DeviceIDs ?? []).map((id) => deviceKey(device, id))),
   );
-  const held = ports
+  const heldPorts = ports
     .filter(({ Value }) => Value > 0)
     .map(({ Value, HostIP, IgnoreCollision }) => ({
       value: Value,
@@ -145,11 +152,11 @@ function readHolding(resources: AllocatedResources): Holding {
     diskMB,
     cores: cores.length === 0 ? NOTHING : cores,
     devices: devices.length === 0 ? NOTHING : devices,
-    ports: held.length === 0 ? NOTHING : held,
+    ports: heldPorts.length === 0 ? NOTHING : heldPorts,
   };
 }
 
-/** What a node has too little of. */
+/** A dimension in which a node has too little free. */
 export interface Shortage {
   readonly dimension: string;
   readonly unit: string;
@@ -157,7 +164,7 @@ export interface Shortage {
   readonly free: number;
 }
 
-/** What the node would give, or the first dimension that does not fit, in Nomad's words. */
+/** The grant, or Nomad's name for the first dimension that does not fit. */
 export type FitResult =
   { readonly ok: true; readonly grant: Grant } | { readonly ok: false; readonly dimension: string };
 
@@ -173,8 +180,8 @@ const EXHAUSTED = {
 } as const satisfies Record<string, FitResult>;
 
 /**
- * What is in use on one node: the one place where "does it fit" is decided, for the scheduler's choice and for the plan
- * applier's check alike. Kept up to date by `add` and `remove`, never by a rescan.
+ * The resources in use on one node. This is the only place that decides whether something fits, for both the scheduler
+ * and the plan applier. `add` and `remove` update it incrementally.
  */
 export class NodeUsage {
   cpuShares = 0;
@@ -191,7 +198,6 @@ export class NodeUsage {
     readonly capacity: NodeCapacity = nodeCapacity(node),
   ) {}
 
-  /** The same, to be changed apart from it. */
   copy(): NodeUsage {
     const copy = new NodeUsage(this.node, this.capacity);
     copy.cpuShares = this.cpuShares;
@@ -205,25 +211,25 @@ export class NodeUsage {
     return copy;
   }
 
-  add(holding: Holding): void {
-    this.#count(holding, 1);
-    for (const core of holding.cores) this.#cores.add(core);
-    for (const device of holding.devices) this.#devices.add(device);
-    for (const port of holding.ports) (this.#ports ??= new UsedPorts()).add(port.address, port.value);
+  add(held: HeldResources): void {
+    this.#count(held, 1);
+    for (const core of held.cores) this.#cores.add(core);
+    for (const device of held.devices) this.#devices.add(device);
+    for (const port of held.ports) (this.#ports ??= new UsedPorts()).add(port.address, port.value);
   }
 
-  remove(holding: Holding): void {
-    this.#count(holding, -1);
-    for (const core of holding.cores) this.#cores.delete(core);
-    for (const device of holding.devices) this.#devices.delete(device);
-    for (const port of holding.ports) this.#ports?.remove(port.address, port.value);
+  remove(held: HeldResources): void {
+    this.#count(held, -1);
+    for (const core of held.cores) this.#cores.delete(core);
+    for (const device of held.devices) this.#devices.delete(device);
+    for (const port of held.ports) this.#ports?.remove(port.address, port.value);
   }
 
-  #count(holding: Holding, sign: 1 | -1): void {
+  #count(held: HeldResources, sign: 1 | -1): void {
     this.allocs += sign;
-    this.cpuShares += sign * holding.cpuShares;
-    this.memoryMB += sign * holding.memoryMB;
-    this.diskMB += sign * holding.diskMB;
+    this.cpuShares += sign * held.cpuShares;
+    this.memoryMB += sign * held.memoryMB;
+    this.diskMB += sign * held.diskMB;
   }
 
   /** The MHz that a demand takes on this node. */
@@ -233,12 +239,12 @@ export class NodeUsage {
     return shares;
   }
 
-  /** Cores that nobody has to himself. */
+  /** The cores that no task has reserved. */
   freeCores(): number[] {
     return this.capacity.cores.filter((core) => !this.#cores.has(core));
   }
 
-  /** Whether a demand fits beside what is in use, and what the node would give for it. Changes nothing. */
+  /** Whether a demand fits into the free resources, and what the node would assign. Does not modify the usage. */
   fits(demand: Demand, random: Random): FitResult {
     const { capacity } = this;
     if (this.cpuShares + this.sharesOf(demand) > capacity.cpuShares) return EXHAUSTED.cpu;
@@ -250,12 +256,12 @@ export class NodeUsage {
     if (!cores) return EXHAUSTED.cores;
     const devices = assignDevices(demand.devices, this.node, this.#devices);
     if (!devices) return EXHAUSTED.devices;
-    const ports = assignPorts(demand.ports, this.#offer(), this.#ports, random);
+    const ports = assignPorts(demand.ports, this.#portConfiguration(), this.#ports, random);
     if (typeof ports === "string") return { ok: false, dimension: ports };
     return { ok: true, grant: { ports, cores, devices: devices.byTask, deviceScore: devices.score } };
   }
 
-  /** All that a demand lacks here, in the order in which `fits` asks; empty where it fits. */
+  /** Every shortage for a demand, in the order in which `fits` checks; empty if it fits. */
   shortages(demand: Demand, random: Random): Shortage[] {
     const { capacity } = this;
     const measured: Shortage[] = [
@@ -278,25 +284,25 @@ export class NodeUsage {
       measured.push({ dimension: `devices: ${request.Name}`, unit: "devices", wanted: request.Count, free });
     }
     const short = measured.filter(({ wanted, free }) => wanted > free);
-    const ports = assignPorts(demand.ports, this.#offer(), this.#ports, random);
+    const ports = assignPorts(demand.ports, this.#portConfiguration(), this.#ports, random);
     if (typeof ports === "string") short.push({ dimension: ports, unit: "ports", wanted: 1, free: 0 });
     return short;
   }
 
-  /** Whether an allocation that already has its resources and ports fits beside what is in use: undefined, or the dimension. */
-  exhaustedBy(holding: Holding): string | undefined {
+  /** The dimension that an allocation with already assigned resources and ports would exhaust, or undefined. */
+  exhaustedBy(held: HeldResources): string | undefined {
     const { capacity } = this;
-    if (this.cpuShares + holding.cpuShares > capacity.cpuShares) return EXHAUSTED.cpu.dimension;
-    if (this.memoryMB + holding.memoryMB > capacity.memoryMB) return EXHAUSTED.memory.dimension;
-    if (this.diskMB + holding.diskMB > capacity.diskMB) return EXHAUSTED.disk.dimension;
+    if (this.cpuShares + held.cpuShares > capacity.cpuShares) return EXHAUSTED.cpu.dimension;
+    if (this.memoryMB + held.memoryMB > capacity.memoryMB) return EXHAUSTED.memory.dimension;
+    if (this.diskMB + held.diskMB > capacity.diskMB) return EXHAUSTED.disk.dimension;
     if (capacity.maxAllocs > 0 && this.allocs >= capacity.maxAllocs) return EXHAUSTED.maxAllocs.dimension;
-    if (holding.cores.some((core) => this.#cores.has(core))) return EXHAUSTED.cores.dimension;
-    if (holding.devices.some((device) => this.#devices.has(device))) return EXHAUSTED.devices.dimension;
-    const collision = holding.ports.find((port) => !port.shared && this.#ports?.has(port.address, port.value));
+    if (held.cores.some((core) => this.#cores.has(core))) return EXHAUSTED.cores.dimension;
+    if (held.devices.some((device) => this.#devices.has(device))) return EXHAUSTED.devices.dimension;
+    const collision = held.ports.find((port) => !port.shared && this.#ports?.has(port.address, port.value));
     return collision === undefined ? undefined : `network: reserved port collision ${collision.value}`;
   }
 
-  #offer(): NodePorts {
+  #portConfiguration(): NodePorts {
     return (this.#nodePorts ??= nodePorts(this.node));
   }
 

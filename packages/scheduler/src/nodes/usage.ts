@@ -2,7 +2,7 @@ import type { ReadView } from "@steppe/state";
 import type { Allocation, Node } from "@steppe/structs";
 import { terminalStatus } from "@steppe/structs";
 import type { QuotaBudget } from "./quotas.js";
-import { allocationHolding, type Holding, NodeUsage } from "./resources.js";
+import { heldResources, type HeldResources, NodeUsage } from "./resources.js";
 
 /**
  * The usage of the nodes that an evaluation looks at: read once per node, then kept up to date with what the plan stops
@@ -12,41 +12,41 @@ export class UsageMap {
   readonly #view: ReadView;
   readonly #budget: QuotaBudget | undefined;
   readonly #shared: UsageCache | undefined;
-  /** Of nodes whose usage is this plan's own. */
+  /** This plan's private copies, by node ID. */
   readonly #byNode = new Map<string, NodeUsage>();
-  /** Nodes on which the plan stops something: what others share of them is not true here. */
-  readonly #relieved = new Set<string>();
+  /** Nodes on which the plan stops an allocation, so that the shared cache does not apply. */
+  readonly #nodesWithStops = new Set<string>();
   readonly #stopped = new Set<string>();
-  readonly #placed = new Map<string, Holding[]>();
+  readonly #placed = new Map<string, HeldResources[]>();
 
-  /** `shared` is read as long as the plan leaves a node as it is: most nodes that are looked at are not chosen. */
+  /** `shared` is used for nodes that the plan has not changed: most nodes that are examined are not chosen. */
   constructor(view: ReadView, budget?: QuotaBudget, shared?: UsageCache) {
     this.#view = view;
     this.#shared = shared;
     this.#budget = budget;
   }
 
-  /** For reading only. */
+  /** The caller must not modify the result. */
   of(node: Node): NodeUsage {
     const own = this.#byNode.get(node.ID);
     if (own) return own;
     const placed = this.#placed.get(node.ID);
-    const isShared = !this.#relieved.has(node.ID) && this.#shared?.keeps(this.#view, node) === true;
+    const isShared = !this.#nodesWithStops.has(node.ID) && this.#shared?.isCurrent(this.#view, node) === true;
     const shared = isShared ? this.#shared?.of(this.#view, node) : undefined;
     if (shared && !placed) return shared;
     const usage = shared?.copy() ?? new NodeUsage(node);
-    for (const holding of (shared && placed) ?? this.holdingsOn(node)) usage.add(holding);
+    for (const held of (shared && placed) ?? this.heldOn(node)) usage.add(held);
     this.#byNode.set(node.ID, usage);
     return usage;
   }
 
-  /** What everything holds that is on a node, as the plan would leave it. */
-  holdingsOn(node: Node): Holding[] {
-    const holdings = [...(this.#placed.get(node.ID) ?? [])];
+  /** The resources of every allocation on a node after the plan. */
+  heldOn(node: Node): HeldResources[] {
+    const all = [...(this.#placed.get(node.ID) ?? [])];
     for (const alloc of this.#view.byIndex("allocations", "byNode", node.ID)) {
-      if (!terminalStatus(alloc) && !this.#stopped.has(alloc.ID)) holdings.push(allocationHolding(alloc));
+      if (!terminalStatus(alloc) && !this.#stopped.has(alloc.ID)) all.push(heldResources(alloc));
     }
-    return holdings;
+    return all;
   }
 
   /** Whether the plan stops an allocation. */
@@ -54,54 +54,57 @@ export class UsageMap {
     return this.#stopped.has(alloc.ID);
   }
 
-  /** Takes an allocation of the view out of account. False where it held nothing any more. */
+  /** Stops counting an existing allocation. Returns false if it held no resources any more. */
   stop(alloc: Allocation): boolean {
     if (terminalStatus(alloc) || this.#stopped.has(alloc.ID)) return false;
     this.#stopped.add(alloc.ID);
-    this.#relieved.add(alloc.NodeID);
+    this.#nodesWithStops.add(alloc.NodeID);
     this.#budget?.release(alloc);
-    this.#byNode.get(alloc.NodeID)?.remove(allocationHolding(alloc));
+    this.#byNode.get(alloc.NodeID)?.remove(heldResources(alloc));
     return true;
   }
 
-  /** Takes a stopped allocation back into account. */
+  /** Undoes `stop`. */
   restore(alloc: Allocation): void {
     if (!this.#stopped.delete(alloc.ID)) return;
     this.#budget?.retain(alloc);
-    this.#byNode.get(alloc.NodeID)?.add(allocationHolding(alloc));
+    this.#byNode.get(alloc.NodeID)?.add(heldResources(alloc));
   }
 
-  place(node: Node, holding: Holding): void {
-    this.#byNode.get(node.ID)?.add(holding);
+  place(node: Node, held: HeldResources): void {
+    this.#byNode.get(node.ID)?.add(held);
     const placed = this.#placed.get(node.ID);
-    if (placed) placed.push(holding);
-    else this.#placed.set(node.ID, [holding]);
+    if (placed) placed.push(held);
+    else this.#placed.set(node.ID, [held]);
   }
 }
 
 interface CachedUsage {
   readonly usage: NodeUsage;
-  /** Of the view that it was read from, or of the last change that it was told of. */
+  /** The index of the view that the usage was read from, or of the last change applied to it. */
   index: number;
 }
 
 /**
- * What is in use on nodes, for all who look at them: reading the allocations of a node costs more than anything else about a
- * choice. By itself it serves one view at a time. Told of every change as it happens, it counts along, and serves whatever view shows the
- * nodes as they are now; who comes with an older one is given what that shows.
+ * Caches node usage across evaluations, because reading a node's allocations is the most expensive part of choosing a
+ * node. By default an entry is valid for one view only. After `follow`, entries are updated incrementally and are valid
+ * for every view in which the node is current. Usage for an older view is computed from that view.
  */
 export class UsageCache {
   readonly #byNode = new Map<string, CachedUsage>();
-  /** When the allocations of each node last changed; undefined where nobody tells. */
+  /** The index at which each node's allocations last changed; undefined unless following. */
   #changes: Map<string, number> | undefined;
 
-  /** From now on `changed` is called for each allocation that an entry writes, before any view of that entry is taken. */
+  /**
+   * Starts incremental updates. The caller must then call `changed` for each allocation that a log entry writes, before
+   * any view of that entry is taken.
+   */
   follow(): void {
     this.#changes = new Map();
     this.#byNode.clear();
   }
 
-  /** Nobody tells any more. */
+  /** Stops incremental updates. */
   unfollow(): void {
     this.#changes = undefined;
     this.#byNode.clear();
@@ -110,28 +113,28 @@ export class UsageCache {
   changed(before: Allocation | undefined, after: Allocation | undefined, atIndex: number): void {
     const nodeID = (after ?? before)?.NodeID;
     if (nodeID === undefined || !this.#changes) return;
-    const known = this.#byNode.get(nodeID);
-    const current = known !== undefined && this.#changedAt(nodeID) <= known.index;
+    const cached = this.#byNode.get(nodeID);
+    const current = cached !== undefined && this.#changedAt(nodeID) <= cached.index;
     this.#changes.set(nodeID, atIndex);
-    if (!known) return;
-    if (current && recount(known.usage, before, after)) known.index = atIndex;
+    if (!cached) return;
+    if (current && recount(cached.usage, before, after)) cached.index = atIndex;
     else this.#byNode.delete(nodeID);
   }
 
-  /** For reading only, and not beyond the next turn of the event loop. */
+  /** The caller must not modify the result, or use it after this event-loop iteration. */
   of(view: ReadView, node: Node): NodeUsage {
-    const known = this.#byNode.get(node.ID);
-    // A plan that is only tried may show another row of the node.
-    if (known?.usage.node === node && this.#same(node.ID, known.index, view.index)) return known.usage;
+    const cached = this.#byNode.get(node.ID);
+    // A dry run can pass a different row for the same node.
+    if (cached?.usage.node === node && this.#same(node.ID, cached.index, view.index)) return cached.usage;
     const usage = new NodeUsage(node);
     for (const alloc of view.byIndex("allocations", "byNode", node.ID))
-      if (!terminalStatus(alloc)) usage.add(allocationHolding(alloc));
-    if (this.keeps(view, node)) this.#byNode.set(node.ID, { usage, index: view.index });
+      if (!terminalStatus(alloc)) usage.add(heldResources(alloc));
+    if (this.isCurrent(view, node)) this.#byNode.set(node.ID, { usage, index: view.index });
     return usage;
   }
 
-  /** False where the node has changed since the view. Nobody else needs that usage, so its reader must keep it. */
-  keeps(view: ReadView, node: Node): boolean {
+  /** False if the node's allocations changed after the view. Such usage is not cached, so the caller must store it. */
+  isCurrent(view: ReadView, node: Node): boolean {
     return this.#changedAt(node.ID) <= view.index;
   }
 
@@ -145,13 +148,16 @@ export class UsageCache {
   }
 }
 
-/** Counts a change. False where that cannot be told from the change alone: two may hold a core or a device at a time. */
+/**
+ * Applies a change to a node's usage. Returns false if the usage must be read again: two allocations can hold the same
+ * core or device at once, and the sets do not count holders.
+ */
 function recount(usage: NodeUsage, before: Allocation | undefined, after: Allocation | undefined): boolean {
-  const gone = before && !terminalStatus(before) ? allocationHolding(before) : undefined;
-  const come = after && !terminalStatus(after) ? allocationHolding(after) : undefined;
-  if (gone === come) return true;
-  if (gone && gone.cores.length + gone.devices.length > 0) return false;
-  if (gone) usage.remove(gone);
-  if (come) usage.add(come);
+  const removed = before && !terminalStatus(before) ? heldResources(before) : undefined;
+  const added = after && !terminalStatus(after) ? heldResources(after) : undefined;
+  if (removed === added) return true;
+  if (removed && removed.cores.length + removed.devices.length > 0) return false;
+  if (removed) usage.remove(removed);
+  if (added) usage.add(added);
   return true;
 }

@@ -1,4 +1,6 @@
-/** A parsed version: numeric segments (padded to three), pre-release identifiers, and how many segments were written. */
+/**
+ * A parsed version: numeric segments (padded to three), pre-release identifiers, and how many segments were written.
+ */
 interface Version {
   readonly segments: readonly number[];
   readonly prerelease: string;
@@ -15,9 +17,10 @@ const STRICT = /^v?(\d+(?:\.\d+)*)(?:-([0-9A-Za-z][0-9A-Za-z.-]*))?(?:\+[0-9A-Za
 const PART = /^\s*(>=|<=|!=|~>|=|>|<|)\s*(\S+)\s*$/;
 
 /**
- * Whether a version satisfies a comma-separated list of constraints (`>= 1.2, < 2`), as Nomad's `version` operator
- * does (`~>` is allowed, a pre-release only matches a constraint that names one of the same version) or, when strict, as its
- * `semver` operator does (pre-releases are ordered as Semantic Versioning orders them). False where either does not parse.
+ * Whether a version satisfies a comma-separated list of constraints (`>= 1.2, < 2`), as Nomad's `version` operator does
+ * (`~>` is allowed, a pre-release only matches a constraint that names one of the same version) or, when strict, as its
+ * `semver` operator does (pre-releases are ordered as Semantic Versioning orders them). False where either does not
+ * parse.
  */
 export function versionSatisfies(versionText: string, constraintText: string, strict: boolean): boolean {
   const version = parseVersion(versionText.trim(), strict);

@@ -16,7 +16,7 @@ import {
   writesAlone,
 } from "@steppe/structs";
 
-/** Why a node's volume does not suit a request, whoever else uses it; null if it does. */
+/** Why a node's volume cannot serve a request, ignoring its other users; null if it can. */
 export function volumeUnfit(
   view: ReadView,
   node: Node,
@@ -35,13 +35,13 @@ export function volumeUnfit(
   return `allows only ${offered.join(", ")}`;
 }
 
-/** A volume that another allocation writes to, where one of the two must be the only writer. */
+/** A conflict with another writer of a volume, when one of the two requires exclusive write access. */
 export interface VolumeContention {
   readonly reason: string;
   readonly holder: Allocation;
 }
 
-/** The first of a node's allocations that excludes these uses. */
+/** Finds the first of a node's allocations that conflicts with these uses. */
 export function volumeContention(
   node: Node,
   uses: readonly VolumeUse[],
@@ -103,7 +103,7 @@ export class VolumeUsage {
       );
   }
 
-  /** An allocation that is told to stop no longer counts: the node agent lets its successor wait for its end. */
+  /** Ignores allocations that are stopping: the node agent makes the replacement wait until they have exited. */
   contention(node: Node, uses: readonly VolumeUse[]): VolumeContention | undefined {
     if (uses.every(({ name, request }) => request.ReadOnly || !nodeVolume(node, name)?.ID)) return undefined;
     const present = this.#view

@@ -1,7 +1,7 @@
 import { type AllocMetric, type Node, type NodeScore, makeRecord } from "@steppe/structs";
 import type { NodeSet } from "../nodes/node-set.js";
 
-/** How many scored nodes an allocation remembers. */
+/** How many node scores are stored on an allocation. */
 const MAX_SCORED_NODES = 5;
 
 /** Why a node was passed over: filtered by a constraint, or exhausted in a dimension. */
@@ -10,7 +10,7 @@ export interface Rejection {
   readonly reason: string;
 }
 
-/** An empty record of one choice. `NodesAvailable` is shared with the node set: rows are frozen. */
+/** An empty metric for one placement. `NodesAvailable` can be shared with the node set because rows are frozen. */
 export function newMetric(nodeSet: NodeSet, pool: string): AllocMetric {
   return {
     NodesEvaluated: 0,
@@ -48,22 +48,22 @@ function count(counts: Record<string, number>, key: string): void {
   counts[key] = (counts[key] ?? 0) + 1;
 }
 
-/** What speaks for and against one node. */
+/** The scores of one node. */
 export interface Scored {
   readonly nodeID: string;
   readonly binpack: number;
   readonly antiAffinity: number;
   readonly penalty: number;
   readonly affinity: number;
-  /** Those below are shown only where they play a part. */
+  /** The optional scores are reported only when they apply. */
   readonly spread?: number | undefined;
   readonly devices?: number | undefined;
   readonly preemption?: number | undefined;
-  /** The mean of those that say something. */
+  /** The mean of the scores that apply. */
   readonly norm: number;
 }
 
-/** The best few, best first, as they are shown. */
+/** The highest scores, best first, in the API's format. */
 export function topScores(scored: readonly Scored[]): NodeScore[] {
   const best = [...scored].sort((a, b) => b.norm - a.norm).slice(0, MAX_SCORED_NODES);
   return best.map(({ nodeID, binpack, antiAffinity, penalty, affinity, spread, devices, preemption, norm }) => {

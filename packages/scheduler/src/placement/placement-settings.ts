@@ -3,7 +3,7 @@ import { type Job, JobType, NODE_POOL_DEFAULT, type SchedulerConfig } from "@ste
 import { preemptionEnabled } from "./preemption.js";
 import type { Algorithm } from "./scores.js";
 
-/** How a job's allocations are placed: the region's configuration, with what the job's node pool changes of it. */
+/** The region's scheduler configuration, with the overrides of the job's node pool. */
 export interface PlacementSettings {
   readonly algorithm: Algorithm;
   readonly oversubscription: boolean;

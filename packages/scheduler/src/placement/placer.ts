@@ -19,7 +19,7 @@ import { SpreadScorer } from "./spread.js";
 import type { UsageMap } from "../nodes/usage.js";
 import type { VolumeContention, VolumeUsage } from "../nodes/volumes.js";
 
-/** What the groups of one evaluation share. */
+/** The state that all group placers of one evaluation share. */
 export interface PlacementScope {
   readonly view: ReadView;
   readonly job: Job;
@@ -29,7 +29,7 @@ export interface PlacementScope {
   readonly placements: JobPlacements;
   readonly random: Random;
   readonly algorithm: Algorithm;
-  /** Whether others may be evicted when nothing is free. */
+  /** Whether lower-priority allocations can be preempted when no node has capacity. */
   readonly preempts: boolean;
 }
 
@@ -37,39 +37,40 @@ export interface Choice {
   readonly node: Node;
   readonly grant: Grant;
   readonly metric: AllocMetric;
-  /** Who has to go. */
+  /** The allocations to preempt. */
   readonly victims: readonly Allocation[];
 }
 
-/** What one allocation wants besides what its group does. */
-export interface PlacementWish {
+/** The requirements of one allocation, in addition to those of its group. */
+export interface PlacementRequest {
   /** Nodes on which the allocation failed before. */
   readonly penalized: ReadonlySet<string>;
-  /** Taken if it has room. */
+  /** Chosen if the allocation fits on it. */
   readonly preferred?: Node | undefined;
-  /** The number in the allocation's name. */
+  /** The index in the allocation's name. */
   readonly index: number;
 }
 
-/** Two candidates are enough for a good fit; a batch job's placements need no better one. */
+/** Batch jobs compare only two candidates, which is enough for a good fit. */
 const BATCH_CANDIDATES = 2;
 const EVICTIONS_PER_SLICE = 32;
-/** With affinities or spreads the best node may be far away, so more are compared. */
+/** With affinities or spreads, good nodes can be rare, so more candidates are compared. */
 const WIDE_CANDIDATES = 100;
-/** Up to so many nodes with a score of 0 or less are passed over in the hope of a better one. */
+/** Up to this many nodes with a score of 0 or less do not count towards the candidate limit. */
 const MAX_SKIPPED = 3;
-/** Of so many nodes on which an eviction would make room the best is taken. */
+/** How many nodes on which preemption would free enough capacity are compared. */
 const EVICTION_CANDIDATES = 20;
-const NOBODY: readonly Allocation[] = [];
+const NO_VICTIMS: readonly Allocation[] = [];
 /** How many nodes are looked at between two yields. */
 const NODES_PER_SLICE = 128;
 
 const DISTINCT_HOSTS_REJECTION: Rejection = { kind: "filtered", reason: "distinct_hosts" };
 
 /**
- * Chooses nodes for the allocations of one group. Nodes are visited round robin from a random start in the set's shuffled
- * order, and only until there are enough candidates to choose from; a node that was found infeasible or exhausted is taken
- * out of the round until something on it is released. So a placement's cost does not depend on the number of nodes.
+ * Chooses nodes for the allocations of one group. Nodes are visited round robin from a random start in the set's
+ * shuffled order, and only until there are enough candidates to choose from; a node that was found infeasible or
+ * exhausted is taken out of the rotation until something on it is released. So a placement's cost does not depend on
+ * the number of nodes.
  */
 export class GroupPlacer {
   readonly feasibility: GroupFeasibility;
@@ -104,14 +105,14 @@ export class GroupPlacer {
     this.#cursor = Math.floor(scope.random.next() * count);
   }
 
-  /** The best of a few feasible nodes, or the record of why there is none. */
-  *choose({ penalized, preferred, index }: PlacementWish): Generator<void, Choice | AllocMetric> {
+  /** Returns the best of a few feasible nodes, or a metric that says why there is none. */
+  *choose({ penalized, preferred, index }: PlacementRequest): Generator<void, Choice | AllocMetric> {
     const { nodeSet, job } = this.#scope;
     if (preferred && nodeSet.positions.has(preferred.ID)) {
       const outcome = this.chooseOn(preferred, index, false);
       if ("node" in outcome) return outcome;
     }
-    // What has none of one allocation's volumes may have the next one's.
+    // A node that was rejected for one allocation's volumes may have those of the next.
     if (this.feasibility.perAllocation) for (const position of [...this.#rejections.keys()]) this.#reactivate(position);
     const metric = newMetric(nodeSet, job.NodePool);
     const scored: Scored[] = [];
@@ -124,7 +125,7 @@ export class GroupPlacer {
       const node = nodeSet.nodes[position] as Node;
       metric.NodesEvaluated++;
       if (metric.NodesEvaluated % NODES_PER_SLICE === 0) yield;
-      const verdict = this.judge(node, index);
+      const verdict = this.checkNode(node, index);
       if ("kind" in verdict) {
         countRejection(metric, node, verdict);
         this.#reject(position, verdict);
@@ -138,19 +139,19 @@ export class GroupPlacer {
     }
     if (best) {
       metric.ScoreMetaData = topScores(scored);
-      return { node: best.node, grant: best.grant, metric, victims: NOBODY };
+      return { node: best.node, grant: best.grant, metric, victims: NO_VICTIMS };
     }
     return (yield* this.#preempt(index)) ?? this.#failure();
   }
 
-  /** One given node (a system job's), by the same rules. */
+  /** Like `choose`, for one given node: a system job's node or a preferred one. */
   chooseOn(node: Node, index = 0, preempts = this.#scope.preempts): Choice | AllocMetric {
     const metric = newMetric(this.#scope.nodeSet, this.#scope.job.NodePool);
     metric.NodesEvaluated = 1;
-    const verdict = this.judge(node, index);
+    const verdict = this.checkNode(node, index);
     if (!("kind" in verdict)) {
       metric.ScoreMetaData = topScores([this.#score(node, verdict.grant, false)]);
-      return { node, grant: verdict.grant, metric, victims: NOBODY };
+      return { node, grant: verdict.grant, metric, victims: NO_VICTIMS };
     }
     const eviction = preempts && verdict.kind === "exhausted" ? this.#evictionOn(node, index) : undefined;
     if (eviction) return this.#evicting(eviction, metric);
@@ -158,8 +159,8 @@ export class GroupPlacer {
     return metric;
   }
 
-  /** Whether a node is feasible and has room, with what it would give. */
-  judge(node: Node, index = 0): { readonly grant: Grant } | Rejection {
+  /** Returns the grant if a node is feasible and has capacity, and otherwise the rejection. */
+  checkNode(node: Node, index = 0): { readonly grant: Grant } | Rejection {
     const reason = this.feasibility.infeasible(node, index);
     if (reason !== null) return { kind: "filtered", reason };
     const distinct = this.distinctRejection(node);
@@ -170,13 +171,13 @@ export class GroupPlacer {
     return fit.ok ? fit : { kind: "exhausted", reason: fit.dimension };
   }
 
-  /** The allocation that keeps this one off a volume of the node. */
+  /** Finds an allocation whose use of a volume on the node conflicts with this one. */
   volumeContention(node: Node, index: number): VolumeContention | undefined {
     if (!this.#group.Volumes) return undefined;
     return this.#scope.volumes.contention(node, groupVolumeUses(this.#group, index));
   }
 
-  /** Of the nodes that would have room if less important allocations went, the one where least is lost. */
+  /** Chooses the exhausted node on which preemption evicts the least important allocations. */
   *#preempt(index: number): Generator<void, Choice | undefined> {
     if (!this.#scope.preempts) return undefined;
     let best: Eviction | undefined;
@@ -196,7 +197,7 @@ export class GroupPlacer {
   }
 
   #evictionOn(node: Node, index: number): Eviction | undefined {
-    // Preemption makes room. It does not take a volume from its writer.
+    // Preemption frees capacity, but never takes a volume from its writer.
     if (this.volumeContention(node, index)) return undefined;
     const { view, usage, job, random } = this.#scope;
     return findEviction(view, usage, node, job, this.demand, random);
@@ -213,7 +214,7 @@ export class GroupPlacer {
     return { node, grant, metric, victims };
   }
 
-  /** Something on a node was stopped: it, and nodes that only a distinct property kept out, are worth another look. */
+  /** Called when an allocation stops. Its node, and the nodes rejected for a distinct property, are tried again. */
   released(nodeID: string): void {
     const position = this.#scope.nodeSet.positions.get(nodeID);
     if (position !== undefined) this.#reactivate(position);
@@ -223,7 +224,7 @@ export class GroupPlacer {
     }
   }
 
-  /** Why the job's own other allocations keep it away from a node. */
+  /** Checks `distinct_hosts` and `distinct_property` against the job's other allocations. */
   distinctRejection(node: Node): Rejection | undefined {
     const { placements } = this.#scope;
     const { distinctHosts } = this.feasibility;
@@ -236,7 +237,7 @@ export class GroupPlacer {
     return undefined;
   }
 
-  /** Only scores that say something enter the mean. */
+  /** Scores that do not apply to the node are left out of the mean. */
   #score(node: Node, grant: Grant, penalized: boolean): Scored & { readonly counted: number } {
     const { usage, placements, algorithm, job } = this.#scope;
     const binpack = fitScore(usage.of(node), this.demand, algorithm);
@@ -268,7 +269,7 @@ export class GroupPlacer {
     this.#activeCount++;
   }
 
-  /** Every node was looked at and rejected at some time of this evaluation, or had nothing to offer. */
+  /** The metric of a failed placement, from all rejections recorded during this evaluation. */
   #failure(): AllocMetric {
     const { nodeSet, job } = this.#scope;
     const metric = newMetric(nodeSet, job.NodePool);

@@ -1,13 +1,13 @@
 import type { Random } from "@steppe/shared";
 import type { ReadView } from "@steppe/state";
 import { type Allocation, type Job, JobType, type Node, type SchedulerConfig, terminalStatus } from "@steppe/structs";
-import { allocationHolding, type Demand, type Grant, NodeUsage } from "../nodes/resources.js";
+import { heldResources, type Demand, type Grant, NodeUsage } from "../nodes/resources.js";
 import type { UsageMap } from "../nodes/usage.js";
 
-/** Whom a job may take the place of: jobs whose priority is lower by at least this. */
+/** A job can preempt only jobs whose priority is lower by at least this much. */
 const MIN_PRIORITY_DELTA = 10;
 
-/** What would have to go from a node, and what the node would then give. */
+/** The allocations to preempt on a node, and what the node would then assign. */
 export interface Eviction {
   readonly node: Node;
   readonly victims: readonly Allocation[];
@@ -35,8 +35,8 @@ export function preemptionEnabled(
 }
 
 /**
- * The fewest and least important allocations of a node that make room for a demand, or undefined. Those of the lowest priority go first, and
- * among them the biggest; who turns out not to be in the way stays.
+ * Finds a minimal set of allocations to preempt so that a demand fits, or undefined. Candidates are removed lowest
+ * priority first, then largest first; a second pass puts back those whose removal was unnecessary.
  */
 export function findEviction(
   view: ReadView,
@@ -49,18 +49,18 @@ export function findEviction(
   const candidates = evictable(view, usage, node, job);
   if (candidates.length === 0) return undefined;
   const trial = new NodeUsage(node);
-  for (const holding of usage.holdingsOn(node)) trial.add(holding);
+  for (const held of usage.heldOn(node)) trial.add(held);
   const victims: Allocation[] = [];
   for (const alloc of candidates) {
-    trial.remove(allocationHolding(alloc));
+    trial.remove(heldResources(alloc));
     victims.push(alloc);
     if (trial.fits(demand, random).ok) break;
   }
   const kept = new Set<Allocation>();
   for (const alloc of [...victims].reverse()) {
-    trial.add(allocationHolding(alloc));
+    trial.add(heldResources(alloc));
     if (trial.fits(demand, random).ok) kept.add(alloc);
-    else trial.remove(allocationHolding(alloc));
+    else trial.remove(heldResources(alloc));
   }
   const fit = trial.fits(demand, random);
   const leaving = victims.filter((alloc) => !kept.has(alloc));
@@ -71,7 +71,7 @@ export function findEviction(
 
 function evictable(view: ReadView, usage: UsageMap, node: Node, job: Job): Allocation[] {
   const size = (alloc: Allocation): number => {
-    const { cpuShares, memoryMB } = allocationHolding(alloc);
+    const { cpuShares, memoryMB } = heldResources(alloc);
     return cpuShares + memoryMB;
   };
   return view

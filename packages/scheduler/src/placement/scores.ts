@@ -9,8 +9,8 @@ export type Algorithm = "binpack" | "spread";
 const MAX_FIT_SCORE = 18;
 
 /**
- * BestFit v3 (as Nomad documents it, after Google's work on bin packing): 20 - (10^freeCpu + 10^freeMemory), each free share in
- * 0..1 after the placement, clamped to 0..18 and normalised. The spread algorithm turns it round.
+ * BestFit v3 (as Nomad documents it, after Google's work on bin packing): 20 - (10^freeCpu + 10^freeMemory), each free
+ * share in 0..1 after the placement, clamped to 0..18 and normalised. The spread algorithm inverts it.
  */
 export function fitScore(usage: NodeUsage, demand: Demand, algorithm: Algorithm): number {
   const { capacity } = usage;

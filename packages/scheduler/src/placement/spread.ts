@@ -2,7 +2,7 @@ import type { Job, Node, Spread, TaskGroup } from "@steppe/structs";
 import { resolveTarget } from "../nodes/constraints.js";
 import type { JobPlacements, PropertyCounter } from "./job-placements.js";
 
-/** A target that takes all values not named by another one. */
+/** A spread target that matches every value that no other target names. */
 const ANY_VALUE = "*";
 
 interface SpreadRule {
@@ -12,7 +12,7 @@ interface SpreadRule {
   readonly desired: ReadonlyMap<string, number>;
 }
 
-/** How well a node serves the spreads of a job and a group. A node without the property is the worst choice. */
+/** Scores a node by the spreads of a job and a group. A node without the attribute gets the lowest score. */
 export class SpreadScorer {
   readonly #rules: readonly SpreadRule[];
   readonly #totalWeight: number;

@@ -9,7 +9,7 @@ import type {
 } from "@steppe/structs";
 import { taskNeedsReplacement } from "../reconciliation/task-changes.js";
 
-/** Nomad's words for what a change brings about. */
+/** Nomad's annotations for the effect of a change. */
 const FORCES = {
   create: "forces create",
   destroy: "forces destroy",
@@ -17,7 +17,7 @@ const FORCES = {
   destructive: "forces create/destroy update",
 } as const;
 
-/** What a plan does with a group's allocations, as it is called in a difference. */
+/** The name of each kind of allocation update in a job diff. */
 const UPDATES: readonly (readonly [keyof DesiredUpdates, string])[] = [
   ["Ignore", "ignore"],
   ["Place", "create"],
@@ -29,7 +29,7 @@ const UPDATES: readonly (readonly [keyof DesiredUpdates, string])[] = [
   ["Preemptions", "preemptions"],
 ];
 
-/** The difference of two versions of a job, with what a plan makes of it. */
+/** Adds the planned effects to the diff of two job versions. */
 export function annotateDiff(
   diff: JobDiff,
   annotations: PlanAnnotations | null,

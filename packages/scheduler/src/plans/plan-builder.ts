@@ -17,7 +17,7 @@ import { clientStatusState } from "../reconciliation/disconnection.js";
 import type { Choice } from "../placement/placer.js";
 import { type Stop, StopReason } from "../reconciliation/reconciler.js";
 
-/** What is new about an allocation besides where it goes. */
+/** The fields of a new allocation that do not depend on its node. */
 export interface NewAllocation {
   readonly id: string;
   readonly name: string;
@@ -35,7 +35,7 @@ export interface PlanOptions {
   readonly oversubscription: boolean;
 }
 
-/** Health is not known yet. */
+/** The deployment status of a new canary, whose health is not known yet. */
 const CANARY: AllocDeploymentStatus = Object.freeze({
   Healthy: null,
   Timestamp: "0001-01-01T00:00:00Z",
@@ -43,7 +43,7 @@ const CANARY: AllocDeploymentStatus = Object.freeze({
   ModifyIndex: 0,
 });
 
-/** Collects what an evaluation wants into a plan. */
+/** Accumulates an evaluation's changes into a plan. */
 export class PlanBuilder {
   readonly plan: Plan;
   readonly #evaluation: Evaluation;
@@ -80,17 +80,17 @@ export class PlanBuilder {
     this.change(alloc, {
       DesiredStatus: "stop",
       DesiredDescription: reason,
-      ...(clientStatus === undefined ? {} : this.#without(alloc, clientStatus)),
+      ...(clientStatus === undefined ? {} : this.#clientStatusChange(alloc, clientStatus)),
     });
   }
 
-  /** Nobody will report the end of what was stopped before its node was lost. */
-  lose(alloc: Allocation): void {
-    this.change(alloc, this.#without(alloc, AllocClientStatus.lost));
+  /** Marks an allocation as lost: its node went down after the stop, so the client will not report the exit. */
+  markLost(alloc: Allocation): void {
+    this.change(alloc, this.#clientStatusChange(alloc, AllocClientStatus.lost));
   }
 
-  /** A status that no client reports is noted with its time. */
-  #without(alloc: Allocation, status: string): Omit<AllocationChange, "ID"> {
+  /** A client status that the server sets is recorded in `AllocStates` with its time. */
+  #clientStatusChange(alloc: Allocation, status: string): Omit<AllocationChange, "ID"> {
     const state = clientStatusState(status, this.#nowNs / 1e6);
     return { ClientStatus: status, AllocStates: [...(alloc.AllocStates ?? []), state] };
   }
@@ -101,7 +101,7 @@ export class PlanBuilder {
     this.#empty = false;
   }
 
-  /** Makes room for a more important allocation. */
+  /** Preempts an allocation in favour of a higher-priority one. */
   evict(alloc: Allocation, { ID: byAllocID, TaskGroup: group }: Pick<Allocation, "ID" | "TaskGroup">): void {
     const updates = this.#updates[group];
     if (updates) updates.Preemptions++;
@@ -147,7 +147,7 @@ export class PlanBuilder {
     return alloc;
   }
 
-  /** The same allocation under the job's new version. Its health is to be reported anew for a new deployment. */
+  /** Updates an allocation to the job's new version. A new deployment resets its health. */
   updateInPlace(job: Job, alloc: Allocation, deploymentID: string): void {
     const { DeploymentID, DeploymentStatus, ...kept } = alloc;
     const same = deploymentID !== "" && DeploymentID === deploymentID;
@@ -162,7 +162,7 @@ export class PlanBuilder {
     this.#empty = false;
   }
 
-  /** The resources of an allocation that would be placed so. */
+  /** The resources that an allocation would have with this choice. */
   resources(
     job: Job,
     group: TaskGroup,

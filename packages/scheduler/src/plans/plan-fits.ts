@@ -9,7 +9,7 @@ import {
   volumeUses,
 } from "@steppe/structs";
 import { GroupFeasibility } from "../nodes/feasibility.js";
-import { allocationHolding, NodeUsage } from "../nodes/resources.js";
+import { heldResources, NodeUsage } from "../nodes/resources.js";
 import type { UsageCache } from "../nodes/usage.js";
 import { volumeContention, volumeUnfit } from "../nodes/volumes.js";
 
@@ -17,20 +17,20 @@ export type PlanFit = { readonly ok: true } | { readonly ok: false; readonly rea
 
 const FITS: PlanFit = { ok: true };
 
-/** What is on its way to a node besides what the view shows: plans that were accepted and are not applied yet. */
+/** Changes to a node from plans that have been accepted but are not in the view yet. */
 export interface InFlight {
   readonly placed: readonly Allocation[];
   /** IDs of allocations that stop. */
   readonly stopped: ReadonlySet<string>;
   /** The state on which the plan was made; a node that has changed since is checked for feasibility again. */
   readonly snapshotIndex?: number;
-  /** What is in use on nodes, where it is followed change by change; counted from the view without. */
+  /** Incrementally updated node usage. Without it, usage is computed from the view. */
   readonly usages?: UsageCache | undefined;
 }
 
 /**
- * Whether a node can take the proposed allocations beside what it has, by the very rules by which the scheduler chose it. `proposed`
- * holds new allocations and in-place updates; `inFlight.stopped` includes what the same plan stops.
+ * Whether the proposed allocations fit on a node, by the same rules that the scheduler used to choose it. `proposed`
+ * holds new allocations and in-place updates; `inFlight.stopped` includes the stops of the same plan.
  */
 export function planFits(
   view: ReadView,
@@ -50,42 +50,41 @@ export function planFits(
   }
   const unavailable = volumeUnavailable(view, node, added, inFlight);
   if (unavailable !== null) return { ok: false, reason: unavailable };
-  const usage = usageAround(view, node, proposed, inFlight);
+  const usage = usageWithout(view, node, proposed, inFlight);
   for (const alloc of proposed) {
-    const holding = allocationHolding(alloc);
-    const dimension = usage.exhaustedBy(holding);
+    const held = heldResources(alloc);
+    const dimension = usage.exhaustedBy(held);
     if (dimension !== undefined) return { ok: false, reason: dimension };
-    usage.add(holding);
+    usage.add(held);
   }
   return FITS;
 }
 
-/** What is in use on the node without what is proposed. An allocation counts once: it may be in the view and on its way at a time. */
-function usageAround(
+/** The node's usage without the proposed allocations. One that is both in the view and in flight counts once. */
+function usageWithout(
   view: ReadView,
   node: Node,
   proposed: readonly Allocation[],
   { placed, stopped, usages }: InFlight,
 ): NodeUsage {
   const newest = new Set(proposed.map(({ ID }) => ID));
-  const onTheWay = placed.filter(({ ID }) => !newest.has(ID));
-  const isThere = ({ ID }: Allocation): boolean => view.get("allocations", ID) !== undefined;
+  const pending = placed.filter(({ ID }) => !newest.has(ID));
+  const inView = ({ ID }: Allocation): boolean => view.get("allocations", ID) !== undefined;
   let usage: NodeUsage;
-  if (usages && stopped.size === 0 && !proposed.some(isThere) && !onTheWay.some(isThere)) {
-    // Most of the time all of it is new, and comes on top of what everybody sees on the node.
+  if (usages && stopped.size === 0 && !proposed.some(inView) && !pending.some(inView)) {
+    // The common case: all allocations are new, so they are added to the cached usage.
     usage = usages.of(view, node).copy();
   } else {
-    for (const { ID } of onTheWay) newest.add(ID);
+    for (const { ID } of pending) newest.add(ID);
     usage = new NodeUsage(node);
     for (const alloc of view.byIndex("allocations", "byNode", node.ID))
-      if (!terminalStatus(alloc) && !stopped.has(alloc.ID) && !newest.has(alloc.ID))
-        usage.add(allocationHolding(alloc));
+      if (!terminalStatus(alloc) && !stopped.has(alloc.ID) && !newest.has(alloc.ID)) usage.add(heldResources(alloc));
   }
-  for (const alloc of onTheWay) if (!stopped.has(alloc.ID)) usage.add(allocationHolding(alloc));
+  for (const alloc of pending) if (!stopped.has(alloc.ID)) usage.add(heldResources(alloc));
   return usage;
 }
 
-/** Why new allocations cannot have their volumes: one has changed, or another plan has taken it. */
+/** Why new allocations cannot use their volumes: a volume has changed, or another plan has taken it. */
 function volumeUnavailable(
   view: ReadView,
   node: Node,

@@ -4,7 +4,7 @@ import type { EvaluationRun } from "../evaluation-run.js";
 import type { FollowUps } from "./follow-ups.js";
 import type { GroupChanges } from "./reconciler.js";
 
-/** Marks allocations whose node is cut off as unknown, until they count as lost, and those that are back as known. */
+/** Marks allocations on disconnected nodes as unknown, schedules their timeout, and records reconnections. */
 export function applyDisconnects(
   run: EvaluationRun,
   followUps: FollowUps,
@@ -19,7 +19,7 @@ export function applyDisconnects(
       AllocStates: [...(alloc.AllocStates ?? []), clientStatusState(unknown, nowMs)],
     });
     const atMs = lostAtMs(alloc, nowMs);
-    if (atMs < Infinity) followUps.await(alloc, atMs, EvalTrigger.maxDisconnectTimeout);
+    if (atMs < Infinity) followUps.request(alloc, atMs, EvalTrigger.maxDisconnectTimeout);
   }
   for (const alloc of reconnects) {
     const states = [...(alloc.AllocStates ?? []), clientStatusState(alloc.ClientStatus, nowMs)];

@@ -12,7 +12,7 @@ import type {
 import type { PortGrant } from "../nodes/ports.js";
 import { type Grant, nodeCapacity } from "../nodes/resources.js";
 
-/** What allocations of a group without ports share. Rows are frozen, so one object serves them all. */
+/** The resource fields of an allocation row. */
 export interface ResourceRows {
   readonly Resources: Resources;
   readonly SharedResources: Resources;
@@ -20,7 +20,10 @@ export interface ResourceRows {
   readonly AllocatedResources: AllocatedResources;
 }
 
-/** Builds the resource fields of a group's allocations: the same objects for each, unless what the node gives makes them differ. */
+/**
+ * Builds the resource fields of a group's allocations. Rows are frozen, so all allocations share the same objects
+ * unless they get ports, cores or devices.
+ */
 export class ResourceTemplate {
   readonly #group: TaskGroup;
   readonly #oversubscription: boolean;
@@ -99,14 +102,14 @@ function buildRows(group: TaskGroup, grant: Grant, sharesPerCore: number, oversu
   };
 }
 
-/** The networks that were asked for, with the address and the ports that were given. */
+/** The requested networks, with the assigned address and ports filled in. */
 function grantedNetworks(
-  asked: readonly NetworkResource[] | null,
+  requested: readonly NetworkResource[] | null,
   ports: readonly PortGrant[],
 ): NetworkResource[] | null {
-  if (!asked || asked.length === 0) return null;
-  return asked.map((network) => {
-    const given = (port: Port): Port => {
+  if (!requested || requested.length === 0) return null;
+  return requested.map((network) => {
+    const withValue = (port: Port): Port => {
       const grant = ports.find(({ request }) => request.label === port.Label);
       return grant ? { ...port, Value: grant.value } : port;
     };
@@ -115,13 +118,13 @@ function grantedNetworks(
     return {
       ...network,
       ...(address === undefined ? {} : { IP: address }),
-      ...(network.ReservedPorts ? { ReservedPorts: network.ReservedPorts.map(given) } : {}),
-      ...(network.DynamicPorts ? { DynamicPorts: network.DynamicPorts.map(given) } : {}),
+      ...(network.ReservedPorts ? { ReservedPorts: network.ReservedPorts.map(withValue) } : {}),
+      ...(network.DynamicPorts ? { DynamicPorts: network.DynamicPorts.map(withValue) } : {}),
     };
   });
 }
 
-/** As the port inside of the network namespace: the one that was given outside. */
+/** `to = -1`: the port inside the network namespace equals the assigned host port. */
 const SAME_PORT = -1;
 
 function grantedPorts(ports: readonly PortGrant[]): AllocatedPort[] | null {

@@ -4,11 +4,11 @@ import type { Rollout } from "./deployments.js";
 
 /** The canaries of a group, which are counted apart from its other allocations until they are promoted. */
 export interface CanaryGroup {
-  /** Those of the roll-out under way, in whatever state. */
+  /** The canaries of the current deployment, in any status. */
   readonly own: Allocation[];
-  /** Those of `own` that are to be placed anew. */
+  /** The subset of `own` that needs a replacement. */
   readonly replaced: { readonly alloc: Allocation; readonly cause: "lost" | "migrate" | "reschedule" }[];
-  /** Those of a roll-out that failed or was overtaken: nobody promoted them, so they go. */
+  /** Unpromoted canaries of a failed or superseded deployment, which are stopped. */
   readonly stale: Allocation[];
 }
 
@@ -26,13 +26,13 @@ export function separateCanaries(lists: ClassifiedAllocations, rollout: Rollout)
       else if (name !== "lost") canaries.stale.push(alloc);
       if (own && name in REPLACED) canaries.replaced.push({ alloc, cause: REPLACED[name as keyof typeof REPLACED] });
     }
-    // One that is lost is stopped with the others that are.
+    // Lost canaries stay in the list, to be stopped with the other lost allocations.
     if (name !== "lost") lists[name] = lists[name].filter((alloc) => !isCanary(alloc));
   }
   return canaries;
 }
 
-/** An allocation on trial; promotion makes it an ordinary one. */
+/** Promotion clears the flag. */
 export function isCanary(alloc: Allocation): boolean {
   return alloc.DeploymentStatus?.Canary === true;
 }

@@ -10,32 +10,32 @@ import {
   type TaskGroup,
   terminalStatus,
 } from "@steppe/structs";
-import { disconnectPolicy, lostAtMs, sinceMs, survivesDisconnect } from "./disconnection.js";
+import { disconnectPolicy, lostAtMs, statusSinceMs, survivesDisconnect } from "./disconnection.js";
 import { rescheduleDecision } from "./reschedule.js";
 
-/** What the reconciler sees in the allocations of one group. An allocation is in at most one list. */
+/** A group's allocations, classified for the reconciler. An allocation is in at most one list, apart from `later`. */
 export interface ClassifiedAllocations {
-  /** Runs, or is about to. */
+  /** Running or pending. */
   live: Allocation[];
-  /** Failed for good, or until later: keeps its place and its name. */
+  /** Failed, and rescheduled later or never. Keeps its slot and its name. */
   failed: Allocation[];
-  /** A batch job's that ended well: never run again. */
+  /** Batch allocations that completed successfully and never run again. */
   done: Allocation[];
-  /** Runs and shall move elsewhere. */
+  /** Running, and marked for migration. */
   migrating: Allocation[];
-  /** Its node is down or gone. */
+  /** The node is down or removed. */
   lost: Allocation[];
   /** Failed, and to be replaced now. */
   rescheduled: Allocation[];
-  /** Runs on a node that has just been cut off, and may go on: to be marked unknown. */
+  /** Running on a node that has just disconnected; to be marked unknown. */
   disconnecting: Allocation[];
-  /** Marked unknown; its node may come back. */
+  /** Marked unknown; the node may reconnect. */
   unknown: Allocation[];
-  /** Was unknown and has been heard of again. */
+  /** Was unknown, and the node has reconnected. */
   reconnecting: Allocation[];
-  /** Lost, but its client may not have stopped it yet: keeps its place until then. */
+  /** Lost, but its client may not have stopped it yet. Keeps its slot until then. */
   stopping: Allocation[];
-  /** Those of `failed` and `stopping` whose time will come. */
+  /** Allocations from `failed` and `stopping` that need a follow-up evaluation at `atMs`. */
   later: { alloc: Allocation; atMs: number }[];
 }
 
@@ -53,11 +53,11 @@ export const allocationLists = [
   "stopping",
 ] as const;
 
-/** Where an evaluation stands: what decides whether something is due. */
+/** The evaluation's ID and time, which decide whether a reschedule is due. */
 export interface ClassificationScope {
   readonly id: string;
   readonly nowMs: number;
-  /** Failures in a deployment that has failed are not made good: the deployment is over. */
+  /** Failed allocations of this failed deployment are not rescheduled. */
   readonly failedDeploymentID?: string | undefined;
 }
 
@@ -79,7 +79,7 @@ function noAllocations(): ClassifiedAllocations {
   };
 }
 
-/** Sorts a group's allocations. Those that belong to no list are history. */
+/** Classifies a group's allocations. Terminal ones that need no action are left out. */
 export function* classifyAllocations(
   view: ReadView,
   job: Job,
@@ -129,28 +129,33 @@ function classifyFailed(
   if (decision.kind === "later") lists.later.push({ alloc, atMs: decision.atMs });
 }
 
-/** A client that is cut off stops its allocations after a while: until then nothing takes their place. */
+/** With `stop_on_client_after`, a lost allocation is not replaced until its client must have stopped it. */
 function classifyLost(lists: ClassifiedAllocations, alloc: Allocation, nowMs: number): void {
   const { stopAfterMs } = disconnectPolicy(alloc);
   if (stopAfterMs === undefined || alloc.NextAllocation) return;
-  const lostMs = sinceMs(alloc, AllocClientStatus.lost);
+  const lostMs = statusSinceMs(alloc, AllocClientStatus.lost);
   if (lostMs !== undefined && lostMs + stopAfterMs > nowMs) lists.stopping.push(alloc);
 }
 
 function classifyLive(lists: ClassifiedAllocations, alloc: Allocation, view: ReadView, nowMs: number): void {
   const status = view.get("nodes", alloc.NodeID)?.Status;
-  const cutOff = status === NodeStatus.down || status === NodeStatus.disconnected;
+  const disconnected = status === NodeStatus.down || status === NodeStatus.disconnected;
   const unknown = alloc.ClientStatus === AllocClientStatus.unknown;
   if (status === undefined || (unknown && lostAtMs(alloc, nowMs) <= nowMs)) lists.lost.push(alloc);
   else if (unknown) lists.unknown.push(alloc);
-  else if (cutOff) classifyCutOff(lists, alloc, status, nowMs);
-  else if (sinceMs(alloc, AllocClientStatus.unknown) !== undefined) lists.reconnecting.push(alloc);
+  else if (disconnected) classifyDisconnected(lists, alloc, status, nowMs);
+  else if (statusSinceMs(alloc, AllocClientStatus.unknown) !== undefined) lists.reconnecting.push(alloc);
   else if (alloc.DesiredTransition?.Migrate) lists.migrating.push(alloc);
   else lists.live.push(alloc);
 }
 
-/** One that never ran has nothing that could come back. */
-function classifyCutOff(lists: ClassifiedAllocations, alloc: Allocation, nodeStatus: string, nowMs: number): void {
+/** Only a running allocation can become unknown: a pending one has nothing to reconnect to. */
+function classifyDisconnected(
+  lists: ClassifiedAllocations,
+  alloc: Allocation,
+  nodeStatus: string,
+  nowMs: number,
+): void {
   const policy = disconnectPolicy(alloc);
   const waits = !policy.replace || (nodeStatus === NodeStatus.disconnected && survivesDisconnect(alloc));
   if (waits && alloc.ClientStatus === AllocClientStatus.running) lists.disconnecting.push(alloc);
@@ -165,8 +170,8 @@ export function isOfVersion(alloc: Allocation, job: Job): boolean {
   return alloc.Job.Version === job.Version && alloc.Job.CreateIndex === job.CreateIndex;
 }
 
-/** Whether there is anything to stop: it has not ended, or failed and waits for its replacement. */
-export function mayStillRun(alloc: Allocation): boolean {
+/** Whether an allocation needs a stop: it is not terminal, or it has failed and awaits its replacement. */
+export function needsStop(alloc: Allocation): boolean {
   return !serverTerminal(alloc) && (!clientTerminal(alloc) || alloc.ClientStatus === AllocClientStatus.failed);
 }
 

@@ -17,11 +17,11 @@ import {
 } from "@steppe/structs";
 
 /**
- * What a group waits for before any of it is placed: those of its dependencies that are not met. They are conditions of a start, not of
- * a life: a group of which something is meant to run, or has run to its end, under the same dependencies waits for nothing. It follows
- * from the state alone, so that every leader comes to the same.
+ * The unmet dependencies that block a group's placements. Dependencies gate only the start: a group no longer waits
+ * once it has an allocation with the same dependencies that is intended to run or has finished. The result depends on
+ * the state alone, so every leader computes the same one.
  */
-export function awaitedBy(
+export function unmetDependencies(
   view: ReadView,
   job: Job,
   group: TaskGroup,
@@ -54,7 +54,7 @@ function hasStarted(
   );
 }
 
-/** Why a dependency is not met, for people; undefined where it is. */
+/** A human-readable reason why a dependency is not met; undefined if it is met. */
 export function unmetReason(view: ReadView, dependency: Dependency): string | undefined {
   const { Namespace, Job: jobID, Group, Condition } = dependency;
   const key = jobKey(Namespace, jobID);
@@ -69,7 +69,7 @@ export function unmetReason(view: ReadView, dependency: Dependency): string | un
   const allocs = view.byIndex("allocations", "byJob", key).filter((alloc) => alloc.Job.CreateIndex === job.CreateIndex);
   for (const group of groups) {
     const ofGroup = allocs.filter((alloc) => alloc.TaskGroup === group.Name);
-    const wanted = wantedOf(job, group, ofGroup);
+    const wanted = requiredCount(job, group, ofGroup);
     const met = new Set(
       ofGroup
         .filter((alloc) => meets(alloc, job, Condition))
@@ -82,8 +82,8 @@ export function unmetReason(view: ReadView, dependency: Dependency): string | un
 
 const everyNode = (job: Job): boolean => job.Type === JobType.system || job.Type === JobType.sysbatch;
 
-/** How many allocations are to meet the condition: the count; of what runs on every node, as many as there are. */
-function wantedOf(job: Job, group: TaskGroup, allocs: readonly Allocation[]): number {
+/** How many allocations must meet the condition: the group's count, or for a system job one on each node in use. */
+function requiredCount(job: Job, group: TaskGroup, allocs: readonly Allocation[]): number {
   if (!everyNode(job)) return group.Count;
   return new Set(
     allocs.filter(({ DesiredStatus }) => DesiredStatus === AllocDesiredStatus.run).map(({ NodeID }) => NodeID),
@@ -92,13 +92,13 @@ function wantedOf(job: Job, group: TaskGroup, allocs: readonly Allocation[]): nu
 
 function meets(alloc: Allocation, job: Job, condition: string): boolean {
   const { ClientStatus, DesiredStatus } = alloc;
-  // What was run to its end by an older version was another work.
+  // Completion of an older version does not count.
   if (condition === DependencyCondition.complete)
     return ClientStatus === AllocClientStatus.complete && alloc.Job.Version === job.Version;
   if (DesiredStatus !== AllocDesiredStatus.run) return false;
   if (condition === DependencyCondition.started)
     return ClientStatus === AllocClientStatus.running || ClientStatus === AllocClientStatus.complete;
   if (ClientStatus !== AllocClientStatus.running) return false;
-  // Outside of deployments nobody measures health: running is all that is known.
+  // Health is tracked only in deployments. Outside of one, running counts as healthy.
   return alloc.DeploymentID ? alloc.DeploymentStatus?.Healthy === true : true;
 }

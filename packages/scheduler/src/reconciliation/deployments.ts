@@ -18,21 +18,21 @@ import {
 } from "@steppe/structs";
 import { isOfVersion } from "./classification.js";
 
-/** The deployment that an evaluation has to do with, and those that it ends. */
-export interface DeploymentOutlook {
+/** The deployment that an evaluation works on, and those that it cancels. */
+export interface JobDeployments {
   /** The latest deployment of the job's current version, in whatever status. */
   readonly current: Deployment | undefined;
-  /** Deployments that are overtaken by a newer version or a stop. */
+  /** Deployments that a newer version or a job stop has superseded. */
   readonly cancelled: DeploymentStatusUpdate[];
 }
 
 /** Finds a job's deployment. An active one of another version is cancelled. */
-export function deploymentOutlook(
+export function findDeployments(
   view: ReadView,
   namespace: string,
   jobID: string,
   job: Job | undefined,
-): DeploymentOutlook {
+): JobDeployments {
   const cancelled: DeploymentStatusUpdate[] = [];
   let current: Deployment | undefined;
   for (const deployment of view.byIndex("deployments", "byJob", jobKey(namespace, jobID))) {
@@ -47,27 +47,27 @@ export function deploymentOutlook(
 }
 
 /** Whether a group's changes are rolled out step by step under a deployment. */
-export function groupRolls(job: Job, group: TaskGroup): boolean {
+export function usesDeployments(job: Job, group: TaskGroup): boolean {
   const rolling = job.Type === JobType.service || job.Type === JobType.system;
   return rolling && group.Update !== null && group.Update.MaxParallel > 0;
 }
 
-/** What the deployment of a job's version, if there is one, lets a group do at this moment. */
+/** The limits that the current deployment, if any, puts on a group's changes right now. */
 export interface Rollout {
-  /** The deployment under way. */
+  /** The active deployment. */
   readonly deploymentID: string | undefined;
-  /** New allocations may be placed beside replacements for those that were lost, moved or rescheduled. */
+  /** Whether new allocations can be placed. Lost, migrating and rescheduled ones are replaced regardless. */
   readonly mayPlace: boolean;
   /** How many allocations may be replaced by the new version now. */
   readonly replacements: number;
-  /** How many canaries a new version is tried with. */
+  /** The group's `update.canary`. */
   readonly canaries: number;
-  /** Canaries were asked for, and are not promoted. */
+  /** The deployment requires canaries and has not been promoted. */
   readonly canarying: boolean;
   readonly promoted: boolean;
 }
 
-/** What the current deployment lets a group do. A failed or paused one places nothing new and replaces nothing. */
+/** Computes a group's limits. A failed or paused deployment allows no new placements and no updates. */
 export function groupRollout(
   job: Job,
   group: TaskGroup,
@@ -75,7 +75,7 @@ export function groupRollout(
   allocs: readonly Allocation[],
 ): Rollout {
   const state = current?.TaskGroups[group.Name];
-  const rolls = groupRolls(job, group);
+  const rolls = usesDeployments(job, group);
   const base = {
     deploymentID: current && deploymentActive(current) ? current.ID : undefined,
     mayPlace: true,
@@ -84,7 +84,7 @@ export function groupRollout(
     canarying: state !== undefined && state.DesiredCanaries > 0 && !state.Promoted,
     promoted: state?.Promoted ?? false,
   };
-  // The first allocations of a version that other regions have too are placed when its deployment is let go on.
+  // A multiregion version places nothing until its deployment exists and has been started.
   const begins = rolls && !current && coordinated(job) && !allocs.some((alloc) => isOfVersion(alloc, job));
   if (begins) return { ...base, mayPlace: false, replacements: 0 };
   if (!rolls || !current) return base;
@@ -98,7 +98,7 @@ export function groupRollout(
   return { ...base, replacements: Math.max(replacements, 0) };
 }
 
-/** A deployment that has failed, is paused, or waits for another region's. */
+/** Statuses of a deployment that has failed, is paused, or waits for another region. */
 const HALTED: ReadonlySet<string> = new Set([
   DeploymentStatus.failed,
   DeploymentStatus.paused,
@@ -106,18 +106,18 @@ const HALTED: ReadonlySet<string> = new Set([
   DeploymentStatus.initializing,
 ]);
 
-/** Whether this group's changes begin a roll-out: a version of which nothing runs yet, or one that changes what runs. */
+/** Whether the group needs a new deployment: it updates existing allocations, or has none of this version yet. */
 export function beginsDeployment(
   job: Job,
   group: TaskGroup,
   allocs: readonly Allocation[],
   changesVersions: boolean,
 ): boolean {
-  if (!groupRolls(job, group) || group.Count === 0) return false;
+  if (!usesDeployments(job, group) || group.Count === 0) return false;
   return changesVersions || !allocs.some((alloc) => isOfVersion(alloc, job));
 }
 
-/** Whether all that a deployment wants is there and healthy. */
+/** Whether every group of a deployment is promoted and has its desired number of healthy allocations. */
 export function deploymentComplete(deployment: Deployment, allocs: readonly Allocation[]): boolean {
   const healthy = new Map<string, number>();
   for (const alloc of allocs) {
@@ -130,7 +130,7 @@ export function deploymentComplete(deployment: Deployment, allocs: readonly Allo
   );
 }
 
-/** What a new deployment is to reach in one group. */
+/** The desired totals of one group in a new deployment. */
 export interface RolloutGoal {
   readonly group: TaskGroup;
   readonly total: number;
@@ -172,7 +172,7 @@ function newDeploymentState({ group, total, canaries }: RolloutGoal): Deployment
     AutoRevert: group.Update?.AutoRevert ?? false,
     AutoPromote: group.Update?.AutoPromote ?? false,
     ProgressDeadline: group.Update?.ProgressDeadline ?? 0,
-    // The deadline begins with the first allocation: until there is a place for it nothing is late. Source: Nomad's documentation, `progress_deadline`.
+    // The deadline starts when the first allocation is placed. Source: Nomad's documentation, `progress_deadline`.
     RequireProgressBy: ZERO_TIME,
     Promoted: false,
     PlacedCanaries: null,

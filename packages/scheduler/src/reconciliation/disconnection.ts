@@ -4,15 +4,15 @@ import { parseTimestampMs } from "../timestamps.js";
 
 const NS_PER_MS = 1e6;
 
-/** What a group wants while a client is cut off: the `disconnect` block, or the older fields that it took the place of. */
+/** A group's behaviour while its client is disconnected, from the `disconnect` block or the deprecated fields. */
 export interface DisconnectPolicy {
   /** How long allocations may be unknown before they count as lost; 0 when they are lost at once. */
   readonly lostAfterMs: number;
-  /** After how long a client that is cut off stops them itself; undefined when it does not. */
+  /** After how long a disconnected client stops its allocations; undefined if it does not. */
   readonly stopAfterMs: number | undefined;
-  /** Whether others take their place meanwhile. */
+  /** Whether unknown allocations are replaced. */
   readonly replace: boolean;
-  /** Which one stays when the client is back: best_score, longest_running, keep_original or keep_replacement. */
+  /** Which allocation is kept on reconnect: best_score, longest_running, keep_original or keep_replacement. */
   readonly reconcile: string;
 }
 
@@ -32,48 +32,50 @@ export function disconnectPolicy(alloc: Pick<Allocation, "Job" | "TaskGroup">): 
   };
 }
 
-/** Whether an allocation outlives the loss of its client's heartbeat, so that its node is disconnected rather than down. */
+/**
+ * Whether an allocation outlives the loss of its client's heartbeat, so that its node is disconnected rather than down.
+ */
 export function survivesDisconnect(alloc: Pick<Allocation, "Job" | "TaskGroup">): boolean {
   const policy = disconnectPolicy(alloc);
   return policy.lostAfterMs > 0 || !policy.replace;
 }
 
-/** The entry that is kept when an allocation's status changes without its client. */
+/** The `AllocStates` entry for a client status that the server sets. */
 export function clientStatusState(status: string, nowMs: number): AllocState {
   return { Field: "ClientStatus", Value: status, Time: formatTimestamp(nowMs) };
 }
 
-/** When an allocation got a status that `clientStatusState` noted, if that is the last one noted. */
-export function sinceMs(alloc: Pick<Allocation, "AllocStates">, status: string): number | undefined {
+/** The time of the latest `AllocStates` entry, if that entry has the given status. */
+export function statusSinceMs(alloc: Pick<Allocation, "AllocStates">, status: string): number | undefined {
   const states = alloc.AllocStates ?? [];
   const last = states[states.length - 1];
   return last?.Value === status ? parseTimestampMs(last.Time) : undefined;
 }
 
-/** When an allocation whose client is cut off counts as lost; Infinity if it waits for its client however long it takes. */
+/** When an allocation on a disconnected client counts as lost; Infinity if never. */
 export function lostAtMs(alloc: Allocation, nowMs: number): number {
   const { lostAfterMs } = disconnectPolicy(alloc);
-  return lostAfterMs > 0 ? (sinceMs(alloc, "unknown") ?? nowMs) + lostAfterMs : Infinity;
+  return lostAfterMs > 0 ? (statusSinceMs(alloc, "unknown") ?? nowMs) + lostAfterMs : Infinity;
 }
 
-/** Which of an allocation and those that took its place stays when its client is back. */
+/** Chooses whether the original allocation or a replacement is kept when the client reconnects. */
 export function reconnectWinner(original: Allocation, replacements: readonly Allocation[]): Allocation {
   const running = replacements.filter((alloc) => alloc.ClientStatus === "running");
-  const rival = running[0];
-  if (!rival) return original;
+  const replacement = running[0];
+  if (!replacement) return original;
   switch (disconnectPolicy(original).reconcile) {
     case "keep_original":
       return original;
     case "keep_replacement":
-      return rival;
+      return replacement;
     case "longest_running":
-      return startedMs(rival) < startedMs(original) ? rival : original;
+      return startedMs(replacement) < startedMs(original) ? replacement : original;
     default:
-      return nodeScore(rival) > nodeScore(original) ? rival : original;
+      return nodeScore(replacement) > nodeScore(original) ? replacement : original;
   }
 }
 
-/** When the first task that counts began; Infinity if none has. */
+/** When the first task started; Infinity if none has. */
 function startedMs(alloc: Allocation): number {
   const times = Object.values(alloc.TaskStates ?? {}).map(
     (state) => parseTimestampMs(state.StartedAt ?? "") ?? Infinity,

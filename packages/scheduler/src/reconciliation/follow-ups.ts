@@ -2,10 +2,10 @@ import { type Allocation, EvalTrigger, evalTerminal } from "@steppe/structs";
 import { delayedEvaluation } from "../evaluation-rows.js";
 import type { EvaluationRun } from "../evaluation-run.js";
 
-/** What is due within this span shares one evaluation. */
+/** Follow-ups that are due within this window share one evaluation. */
 const DELAY_WINDOW_MS = 5000;
 
-/** Evaluations that look again when a delay is over. Each allocation remembers the one that it waits for. */
+/** Creates delayed follow-up evaluations, and records each in its allocations' `FollowupEvalID`. */
 export class FollowUps {
   readonly #run: EvaluationRun;
   readonly #waiting: { alloc: Allocation; atMs: number; trigger: string }[] = [];
@@ -14,15 +14,15 @@ export class FollowUps {
     this.#run = run;
   }
 
-  /** Asks for a look at an allocation, unless there will be one. */
-  await(alloc: Allocation, atMs: number, trigger: string): void {
+  /** Requests a follow-up evaluation for an allocation, unless one is already pending. */
+  request(alloc: Allocation, atMs: number, trigger: string): void {
     const known = alloc.FollowupEvalID ? this.#run.view.get("evaluations", alloc.FollowupEvalID) : undefined;
     const waits = known !== undefined && !evalTerminal(known) && known.ID !== this.#run.evaluation.ID;
     if (!waits || (trigger === EvalTrigger.maxDisconnectTimeout && known.TriggeredBy !== trigger))
       this.#waiting.push({ alloc, atMs, trigger });
   }
 
-  /** Makes one evaluation for all of a kind whose time comes within a window. */
+  /** Creates one evaluation for each trigger and time window. */
   create(): void {
     const { evaluation, context, created, builder } = this.#run;
     const { nowMs, random } = context;

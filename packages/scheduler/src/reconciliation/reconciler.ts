@@ -9,13 +9,13 @@ import {
 } from "@steppe/structs";
 import { allocationName } from "./allocation-row.js";
 import { type CanaryGroup, isCanary, separateCanaries } from "./canaries.js";
-import { type ClassifiedAllocations, isOfVersion, mayStillRun } from "./classification.js";
+import { type ClassifiedAllocations, isOfVersion, needsStop } from "./classification.js";
 import type { Rollout } from "./deployments.js";
 import { disconnectPolicy, reconnectWinner } from "./disconnection.js";
 import { NameIndexes } from "./names.js";
-import { PLACEMENTS_PER_TURN } from "../turns.js";
+import { PLACEMENTS_PER_BATCH } from "../placement-batches.js";
 
-/** Nomad's words for why an allocation is stopped; they reach the user as `DesiredDescription`. */
+/** Nomad's messages for why an allocation is stopped, shown to the user as `DesiredDescription`. */
 export const StopReason = {
   notNeeded: "alloc not needed due to job update",
   migrating: "alloc is being migrated",
@@ -29,43 +29,45 @@ export const StopReason = {
 export interface Stop {
   readonly alloc: Allocation;
   readonly reason: string;
-  /** Set where no client will report the end. */
+  /** Set if no client will report the exit. */
   readonly clientStatus?: string;
 }
 
-/** An allocation to be placed. Its predecessor, if any, is stopped only if there is a place for it. */
+/** An allocation to be placed. Its predecessor, if any, is stopped only if a node is found. */
 export interface Placement {
   readonly name: string;
   readonly previous: Allocation | null;
   readonly cause: "missing" | "lost" | "migrate" | "reschedule" | "update" | "disconnect" | "canary";
   readonly canary?: boolean;
-  /** The version to place when it is not the newest: what takes an old allocation's place beside unpromoted canaries. */
+  /** An older version to place, when an old allocation is replaced while canaries are unpromoted. */
   readonly job?: Job;
 }
 
-/** What is to be done for one group. */
+/** The changes that one group needs. */
 export interface GroupChanges {
   readonly stops: Stop[];
   readonly inPlace: Allocation[];
   readonly placements: Placement[];
-  /** How many are to be placed besides, that take nobody's place: one at a time, for more may be wanted than memory can hold. */
+  /**
+   * How many further allocations, without a predecessor, are to be placed. `nextMissing` creates them one at a time,
+   * because the count can be too large to hold in memory.
+   */
   missing: number;
-  /** The next of those. */
   nextMissing: () => Placement;
   readonly later: { alloc: Allocation; atMs: number }[];
-  /** To be marked unknown: their node is cut off. */
+  /** Allocations on disconnected nodes, to be marked unknown. */
   readonly disconnects: Allocation[];
-  /** Their node is back, and they go on. */
+  /** Allocations that keep running after their node has reconnected. */
   readonly reconnects: Allocation[];
   readonly updates: DesiredUpdates;
-  /** How many canaries the version is to be tried with. */
+  /** How many canaries the deployment requires. */
   desiredCanaries: number;
-  /** Allocations of older versions that wait for their turn. */
+  /** How many outdated allocations wait for a later step of the rolling update. */
   waiting: number;
 }
 
-/** How an allocation of an older version gets to the new one. */
-export type UpdateJudge = (alloc: Allocation) => "inPlace" | "destructive";
+/** Decides how an allocation of an older version is updated. */
+export type UpdateClassifier = (alloc: Allocation) => "inPlace" | "destructive";
 
 export function noUpdates(): DesiredUpdates {
   return {
@@ -100,27 +102,29 @@ function noChanges(): GroupChanges {
   };
 }
 
-/** Stops everything of a group: the job is stopped or gone, or the group is not in it any more. */
+/** Stops all allocations of a group, because the job is stopped or purged or no longer has the group. */
 export function stopGroup(allocs: readonly Allocation[]): GroupChanges {
   const changes = noChanges();
-  for (const alloc of allocs) if (mayStillRun(alloc)) changes.stops.push({ alloc, reason: StopReason.notNeeded });
+  for (const alloc of allocs) if (needsStop(alloc)) changes.stops.push({ alloc, reason: StopReason.notNeeded });
   changes.updates.Stop = changes.stops.length;
   return changes;
 }
 
-/** Compares a group with its allocations. Names stay dense: the lowest indexes are kept, and free ones are given out first. */
+/**
+ * Compares a group with its allocations. Names stay dense: the lowest indexes are kept, and free ones are given out
+ * first.
+ */
 export function* reconcileGroup(
   job: Job,
   group: TaskGroup,
   lists: ClassifiedAllocations,
   rollout: Rollout,
-  judge: UpdateJudge,
+  classifyUpdate: UpdateClassifier,
 ): Generator<void, GroupChanges> {
   const changes = noChanges();
   const canaries = separateCanaries(lists, rollout);
-  for (const alloc of canaries.stale)
-    if (mayStillRun(alloc)) changes.stops.push({ alloc, reason: StopReason.notNeeded });
-  settleReconnects(job, lists, changes);
+  for (const alloc of canaries.stale) if (needsStop(alloc)) changes.stops.push({ alloc, reason: StopReason.notNeeded });
+  resolveReconnects(job, lists, changes);
   const { kept, replaced, names } = yield* keepAndReplace(job, group, lists, changes);
   yield;
   const migrating = new Set(lists.migrating);
@@ -128,9 +132,9 @@ export function* reconcileGroup(
   const outdated = splitUpdates(
     job,
     kept.filter((alloc) => !migrating.has(alloc)),
-    judge,
+    classifyUpdate,
   );
-  const canarying = canaryTurn(group, canaries, rollout, outdated.destructive.length);
+  const canarying = inCanaryPhase(group, canaries, rollout, outdated.destructive.length);
   changes.desiredCanaries = canarying ? rollout.canaries : 0;
   replace(job, group, { lists, replaced, moved, names, keepVersion: canarying }, changes);
   const limit = canarying ? 0 : rollout.replacements;
@@ -153,38 +157,38 @@ export function* reconcileGroup(
   return changes;
 }
 
-/** The job's version is tried with canaries for as long as they are not promoted. */
-function canaryTurn(group: TaskGroup, canaries: CanaryGroup, rollout: Rollout, outdated: number): boolean {
+/** Whether the group is in its canary phase, which lasts until promotion. */
+function inCanaryPhase(group: TaskGroup, canaries: CanaryGroup, rollout: Rollout, outdated: number): boolean {
   if (rollout.canaries === 0 || rollout.promoted || group.Count === 0) return false;
   return rollout.canarying || canaries.own.length > 0 || outdated > 0;
 }
 
-/** What keeps its place, and what of the rest is replaced: as many as the count asks for, by name. */
+/** Decides which allocations keep their slot and which are replaced, up to the group's count and by name index. */
 function* keepAndReplace(
   job: Job,
   group: TaskGroup,
   lists: ClassifiedAllocations,
   changes: GroupChanges,
 ): Generator<void, { kept: Allocation[]; replaced: Set<Allocation>; names: NameIndexes }> {
-  const cutOff = [...lists.disconnecting, ...lists.unknown];
-  const awaited = cutOff.filter((alloc) => !disconnectPolicy(alloc).replace);
+  const disconnected = [...lists.disconnecting, ...lists.unknown];
+  const awaited = disconnected.filter((alloc) => !disconnectPolicy(alloc).replace);
   const holders = [...lists.live, ...lists.failed, ...lists.done, ...lists.migrating, ...lists.stopping, ...awaited];
   const { kept, excess } = splitByCount(job, holders, group.Count);
   yield;
-  const gone = [...lists.rescheduled, ...lists.lost, ...cutOff];
-  const newest = newestByName(gone.length === 0 ? [] : [...holders, ...lists.rescheduled]);
-  // One that came back outlived what had taken its place: when it is cut off again, its place is vacant again.
+  const unavailable = [...lists.rescheduled, ...lists.lost, ...disconnected];
+  const newest = newestByName(unavailable.length === 0 ? [] : [...holders, ...lists.rescheduled]);
+  // A reconnected allocation can outlive its replacement. If it disconnects again, it needs a new one.
   const isReplaced = (alloc: Allocation): boolean =>
     Boolean(alloc.NextAllocation) && (newest.get(alloc.Name) ?? 0) >= alloc.CreateIndex;
-  const vacant = gone.filter((alloc) => !isReplaced(alloc) && !isCanary(alloc) && !awaited.includes(alloc));
+  const vacant = unavailable.filter((alloc) => !isReplaced(alloc) && !isCanary(alloc) && !awaited.includes(alloc));
   const replaced = new Set(byName(vacant, job).slice(0, Math.max(group.Count - kept.length, 0)));
   for (const alloc of [...excess, ...lists.rescheduled.filter((each) => !replaced.has(each))])
-    if (mayStillRun(alloc)) changes.stops.push({ alloc, reason: StopReason.notNeeded });
+    if (needsStop(alloc)) changes.stops.push({ alloc, reason: StopReason.notNeeded });
   for (const alloc of [...lists.lost, ...lists.stopping])
     if (alloc.ClientStatus !== AllocClientStatus.lost)
       changes.stops.push({ alloc, reason: StopReason.lost, clientStatus: AllocClientStatus.lost });
   const wanted = new Set([...kept, ...replaced].map(({ Name }) => Name));
-  for (const alloc of cutOff) {
+  for (const alloc of disconnected) {
     if (excess.includes(alloc)) continue;
     if (!wanted.has(alloc.Name)) changes.stops.push({ alloc, reason: StopReason.notNeeded });
     else if (alloc.ClientStatus !== AllocClientStatus.unknown) changes.disconnects.push(alloc);
@@ -199,8 +203,8 @@ function newestByName(allocs: readonly Allocation[]): ReadonlyMap<string, number
   return newest;
 }
 
-/** Of an allocation that is back and those that took its place, one stays. */
-function settleReconnects(job: Job, lists: ClassifiedAllocations, changes: GroupChanges): void {
+/** For each reconnected allocation, keeps either it or its replacement, and stops the other. */
+function resolveReconnects(job: Job, lists: ClassifiedAllocations, changes: GroupChanges): void {
   for (const original of lists.reconnecting) {
     const others = lists.live.filter(({ Name, CreateIndex }) => {
       return Name === original.Name && CreateIndex >= original.CreateIndex;
@@ -224,7 +228,7 @@ interface Replacements {
   readonly replaced: ReadonlySet<Allocation>;
   readonly moved: readonly Allocation[];
   readonly names: NameIndexes;
-  /** Replacements are of the version that they replace: the newest one is only on trial. */
+  /** Replacements use their predecessor's version, because the newest one is not promoted yet. */
   readonly keepVersion: boolean;
 }
 
@@ -248,7 +252,7 @@ function replace(
     changes.placements.push({ name: previous.Name, previous, cause: "migrate", ...version(previous) });
 }
 
-/** Canaries bear the names of those that they are to take the place of; more of them than that bear new ones. */
+/** Canaries take the names of the allocations that they will replace; any further canaries get new names. */
 function placeCanaries(
   job: Job,
   group: TaskGroup,
@@ -272,7 +276,7 @@ function placeCanaries(
   const free = outdated.map(({ Name }) => Name).filter((name) => !taken.has(name));
   free.reverse();
   const missing = Math.max(rollout.canaries - canaries.own.length, 0);
-  for (let i = 0; i < missing && i <= PLACEMENTS_PER_TURN; i++) {
+  for (let i = 0; i < missing && i <= PLACEMENTS_PER_BATCH; i++) {
     let name = free.pop();
     while (name === undefined || taken.has(name)) name = allocationName(job, group.Name, names.next());
     taken.add(name);
@@ -326,27 +330,27 @@ function splitByCount(
 function splitUpdates(
   job: Job,
   kept: readonly Allocation[],
-  judge: UpdateJudge,
+  classifyUpdate: UpdateClassifier,
 ): { inPlace: Allocation[]; destructive: Allocation[] } {
   const inPlace: Allocation[] = [];
   const destructive: Allocation[] = [];
   for (const alloc of kept) {
-    if (isOfVersion(alloc, job) || RESTING.has(alloc.ClientStatus)) continue;
-    if (judge(alloc) === "destructive") destructive.push(alloc);
-    // One that failed has nothing running to update.
+    if (isOfVersion(alloc, job) || NOT_UPDATABLE.has(alloc.ClientStatus)) continue;
+    if (classifyUpdate(alloc) === "destructive") destructive.push(alloc);
+    // A failed allocation has no running tasks to update.
     else if (alloc.ClientStatus !== AllocClientStatus.failed) inPlace.push(alloc);
   }
   return { inPlace, destructive };
 }
 
-/** Nothing can be changed about those that have ended, or that nobody can reach. */
-const RESTING: ReadonlySet<string> = new Set([
+/** Allocations that have finished or are unreachable cannot be updated. */
+const NOT_UPDATABLE: ReadonlySet<string> = new Set([
   AllocClientStatus.complete,
   AllocClientStatus.lost,
   AllocClientStatus.unknown,
 ]);
 
-/** By name index; of several with one name the newest version comes first: the others give way to it. */
+/** Sorts by name index. Among allocations with the same name, the current version comes first, so that it is kept. */
 function byName(allocs: readonly Allocation[], job: Job): Allocation[] {
   const keyed = allocs.map((alloc) => ({ alloc, index: nameIndex(alloc), outdated: Number(!isOfVersion(alloc, job)) }));
   return keyed

@@ -7,7 +7,7 @@ import {
   NodeStatus,
   type TaskGroup,
 } from "@steppe/structs";
-import { groupRolls } from "./deployments.js";
+import { usesDeployments } from "./deployments.js";
 import { type EvaluationRun, isChoice } from "../evaluation-run.js";
 import { type GroupChanges, type Placement, StopReason } from "./reconciler.js";
 import { nextTracker, penalizedNodes } from "./reschedule.js";
@@ -15,7 +15,7 @@ import { nextTracker, penalizedNodes } from "./reschedule.js";
 const PLACEMENTS_PER_SLICE = 8;
 const NO_PENALTY: ReadonlySet<string> = new Set();
 
-/** Places what the reconciler asks for, one after the other, until there is no room or the job's turn is over. */
+/** Places the reconciler's placements in order, until capacity runs out or the batch is full. */
 export function* placeAll(
   run: EvaluationRun,
   job: Job,
@@ -23,14 +23,14 @@ export function* placeAll(
   { placements, missing, nextMissing }: GroupChanges,
 ): Generator<void, void> {
   for (const [i, placement] of placements.entries()) {
-    if (run.turnIsOver) return run.leave(group, placements.length - i + missing);
+    if (run.batchIsFull) return run.deferToNextBatch(group, placements.length - i + missing);
     yield* placeOne(run, job, group, placement);
     if (i % PLACEMENTS_PER_SLICE === 0) yield;
   }
   const lastClaimed = run.volumes.claimsOf(group).reduce((last, { AllocIndex }) => Math.max(last, AllocIndex), -1);
   for (let left = missing, index = -1; left > 0; left--) {
     if (index >= lastClaimed && run.coalesceFailures(group, left)) return;
-    if (run.turnIsOver) return run.leave(group, left);
+    if (run.batchIsFull) return run.deferToNextBatch(group, left);
     const placement = nextMissing();
     index = nameIndex({ Name: placement.name });
     yield* placeOne(run, job, group, placement);
@@ -38,14 +38,17 @@ export function* placeAll(
   }
 }
 
-/** Places nothing: the group waits for other jobs. What a drained node has goes all the same, as where there is no room. */
-export function holdBack(run: EvaluationRun, group: TaskGroup, { placements, missing }: GroupChanges): void {
+/**
+ * Queues the placements of a group that waits for other jobs. Allocations on a draining node are still stopped, as they
+ * are when capacity is lacking.
+ */
+export function queueBlockedGroup(run: EvaluationRun, group: TaskGroup, { placements, missing }: GroupChanges): void {
   run.queued[group.Name] = (run.queued[group.Name] ?? 0) + placements.length + missing;
   for (const { previous, cause } of placements)
     if (previous && cause === "migrate") run.builder.stop({ alloc: previous, reason: StopReason.migrating });
 }
 
-/** Places one allocation. A running predecessor gives way only if a node was found. */
+/** Places one allocation. A running predecessor is stopped only if a node was found, unless it is migrating. */
 function* placeOne(
   run: EvaluationRun,
   newest: Job,
@@ -54,13 +57,13 @@ function* placeOne(
 ): Generator<void, void> {
   const { name, previous, cause, job = newest } = placement;
   const group = job === newest ? newestGroup : (findGroup(job, newestGroup.Name) ?? newestGroup);
-  const running = previous !== null && GIVES_WAY.has(cause) && previous.ClientStatus !== "failed";
-  // A draining node's deadline does not wait for room elsewhere, an update does.
+  const running = previous !== null && FREES_RESOURCES.has(cause) && previous.ClientStatus !== "failed";
+  // A drain has a deadline, so its allocations stop even if no replacement fits. An update waits for capacity.
   const leaves = running && cause === "migrate";
   const index = Math.max(nameIndex({ Name: name }), 0);
   const uses = groupVolumeUses(group, index);
   const claim = uses.map((use) => run.volumes.claim(group, index, use)).find((each) => each !== undefined);
-  // One database that waits for its node must not hold up the others.
+  // An allocation that waits for the node of its own volume must not block the rest of the group.
   const alone = claim !== undefined || (previous !== null && uses.some(({ request }) => request.PerAlloc));
   if (!alone && run.coalesceFailures(group, 1)) {
     if (leaves) run.builder.stop({ alloc: previous, reason: StopReason.migrating });
@@ -86,7 +89,7 @@ function* placeOne(
       id: run.context.random.uuid(),
       name,
       group,
-      deploymentID: job === newest && groupRolls(job, group) ? run.deploymentID : "",
+      deploymentID: job === newest && usesDeployments(job, group) ? run.deploymentID : "",
       canary: placement.canary ?? false,
       previous,
       rescheduleTracker: trackerOf(placement, group, run.context.nowMs),
@@ -97,17 +100,17 @@ function* placeOne(
   if (previous && reason !== undefined) run.builder.stop({ alloc: previous, reason });
 }
 
-/** The predecessor is stopped as its successor is placed. */
+/** The causes for which the predecessor is stopped when its replacement is placed. */
 const STOP_REASONS: Partial<Record<Placement["cause"], string>> = {
   migrate: StopReason.migrating,
   update: StopReason.updating,
   reschedule: StopReason.rescheduled,
 };
 
-/** The predecessor's room is the successor's. */
-const GIVES_WAY: ReadonlySet<Placement["cause"]> = new Set(["migrate", "update"]);
+/** The causes for which the replacement can use its predecessor's resources. */
+const FREES_RESOURCES: ReadonlySet<Placement["cause"]> = new Set(["migrate", "update"]);
 
-/** It has failed, or somebody wants it to be treated as if it had. */
+/** The predecessor has failed, or an operator stopped it with a request to reschedule it. */
 const reschedules = ({ previous, cause }: Placement): boolean =>
   cause === "reschedule" || (cause === "migrate" && previous?.DesiredTransition?.Reschedule === true);
 
@@ -118,7 +121,7 @@ function trackerOf(placement: Placement, group: TaskGroup, nowMs: number) {
   return previous.RescheduleTracker ?? null;
 }
 
-/** A sticky disk is worth going back to the node that has it. */
+/** With a sticky or migrating ephemeral disk, prefer the previous node. */
 function preferredNode(run: EvaluationRun, group: TaskGroup, { previous }: Placement) {
   if (!previous || !keepsDisk(group)) return undefined;
   const node = run.view.get("nodes", previous.NodeID);

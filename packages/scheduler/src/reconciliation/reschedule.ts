@@ -3,15 +3,18 @@ import type { Allocation, RescheduleEvent, ReschedulePolicy, RescheduleTracker }
 import { parseTimestampMs } from "../timestamps.js";
 
 const NS_PER_MS = 1e6;
-/** An allocation whose time comes within this is rescheduled at once rather than by another evaluation. */
+/** A reschedule that is due within this window happens now, not in a follow-up evaluation. */
 const RESCHEDULE_WINDOW_MS = 1000;
-/** How many past events a tracker keeps where attempts are unlimited. */
+/** How many past events a tracker keeps when attempts are unlimited. */
 const MAX_PAST_EVENTS = 5;
 
 export type RescheduleDecision =
   { readonly kind: "never" } | { readonly kind: "now" } | { readonly kind: "later"; readonly atMs: number };
 
-/** Whether and when a failed allocation is replaced. `evalID` is the evaluation at work: it may be the one the allocation waits for. */
+/**
+ * Whether and when a failed allocation is replaced. `evalID` is the current evaluation, which may be the follow-up that
+ * the allocation is waiting for.
+ */
 export function rescheduleDecision(
   alloc: Allocation,
   policy: ReschedulePolicy | null,
@@ -28,7 +31,7 @@ export function rescheduleDecision(
   return { kind: "later", atMs };
 }
 
-/** When the last task of an allocation ended; the row's last change where the client did not say. */
+/** When the last task of an allocation finished, or the row's modify time if the client reported none. */
 function failureTimeMs(alloc: Allocation): number {
   let latest = 0;
   for (const state of Object.values(alloc.TaskStates ?? {})) {
@@ -38,7 +41,7 @@ function failureTimeMs(alloc: Allocation): number {
   return latest || Math.round(alloc.ModifyTime / NS_PER_MS);
 }
 
-/** How many times the allocation's line was rescheduled within the policy's interval before the failure. */
+/** How many times the allocation's predecessors were rescheduled within the policy's interval before the failure. */
 function recentAttempts(alloc: Allocation, policy: ReschedulePolicy, failedMs: number): number {
   const sinceNs = failedMs * NS_PER_MS - policy.Interval;
   return events(alloc).filter((event) => event.RescheduleTime > sinceNs).length;
@@ -52,7 +55,7 @@ function nextDelayNs(alloc: Allocation, policy: ReschedulePolicy, failedMs: numb
   const previous = past[past.length - 2];
   const grown = policy.DelayFunction === "fibonacci" ? fibonacciDelay(last, previous, policy) : last.Delay * 2;
   const delayNs = policy.MaxDelay > 0 ? Math.min(grown, policy.MaxDelay) : grown;
-  // An allocation that ran for longer than the delay is healthy enough to begin anew.
+  // The back-off resets if the allocation ran for longer than the delay.
   return failedMs * NS_PER_MS - last.RescheduleTime > delayNs ? policy.Delay : delayNs;
 }
 
@@ -62,7 +65,7 @@ function fibonacciDelay(
   policy: ReschedulePolicy,
 ): number {
   if (!previous) return policy.Delay;
-  // After a reset the sequence begins anew: the last two delays are equal to the policy's.
+  // After a reset, the sequence restarts with the policy's delay twice.
   return last.Delay === policy.Delay && previous.Delay !== policy.Delay ? last.Delay : last.Delay + previous.Delay;
 }
 
@@ -83,7 +86,7 @@ export function nextTracker(alloc: Allocation, policy: ReschedulePolicy | null, 
   return { Events: [...kept, event], LastReschedule: "ok" };
 }
 
-/** Nodes on which the allocation's line failed before. */
+/** The nodes on which the allocation or its predecessors failed. */
 export function penalizedNodes(alloc: Allocation): ReadonlySet<string> {
   return new Set([alloc.NodeID, ...events(alloc).map((event) => event.PrevNodeID)]);
 }

@@ -1,44 +1,44 @@
 import { findGroup, type Job, type Task, type TaskGroup } from "@steppe/structs";
 
 /**
- * Whether allocations of the old version can go on as they are under the new one (false), or must be replaced (true): the tasks,
- * what they run with, their resources, networks, volumes and disk decide. Services, counts, priorities, policies and
- * constraints can change in place.
+ * Whether a new version needs a destructive update rather than an in-place one. Changes to tasks, their configuration,
+ * resources, networks, volumes and disk are destructive. Services, counts, priorities, policies and constraints can
+ * change in place.
  */
 export function needsReplacement(oldJob: Job, newJob: Job, groupName: string): boolean {
   if (oldJob === newJob) return false;
   const before = findGroup(oldJob, groupName);
   const after = findGroup(newJob, groupName);
   if (!before || !after || before.Tasks.length !== after.Tasks.length) return true;
-  if (!jsonEqual(groupEssence(before), groupEssence(after))) return true;
+  if (!jsonEqual(destructiveGroupFields(before), destructiveGroupFields(after))) return true;
   return after.Tasks.some((task) => {
     const old = before.Tasks.find(({ Name }) => Name === task.Name);
-    return !old || !jsonEqual(taskEssence(oldJob, before, old), taskEssence(newJob, after, task));
+    return !old || !jsonEqual(destructiveTaskFields(oldJob, before, old), destructiveTaskFields(newJob, after, task));
   });
 }
 
-/** Whether one task's change is what makes it necessary. A task that is new or gone makes it so, too. */
+/** Whether the change to one task forces a destructive update. Adding or removing the task does. */
 export function taskNeedsReplacement(oldJob: Job, newJob: Job, groupName: string, taskName: string): boolean {
   const [before, after] = [oldJob, newJob].map((job) => {
     const group = findGroup(job, groupName);
     const task = group?.Tasks.find(({ Name }) => Name === taskName);
-    return group && task && taskEssence(job, group, task);
+    return group && task && destructiveTaskFields(job, group, task);
   });
   return !before || !after || !jsonEqual(before, after);
 }
 
-function groupEssence(group: TaskGroup): unknown {
+function destructiveGroupFields(group: TaskGroup): unknown {
   return [group.EphemeralDisk, group.Networks, group.Volumes, group.Consul, connectParts(group)];
 }
 
-/** A service mesh changes the tasks around a service; the rest of a service is the client's to update. */
+/** Connect blocks affect the group's tasks. The client updates all other service fields in place. */
 function connectParts(group: TaskGroup): unknown {
   return (group.Services ?? [])
     .filter(({ Connect }) => Connect)
     .map(({ Name, PortLabel, Connect }) => [Name, PortLabel, Connect]);
 }
 
-function taskEssence(job: Job, group: TaskGroup, task: Task): unknown {
+function destructiveTaskFields(job: Job, group: TaskGroup, task: Task): unknown {
   const { CPU, Cores, MemoryMB, MemoryMaxMB, Networks, Devices, NUMA } = task.Resources;
   return [
     task.Driver,
@@ -64,23 +64,23 @@ function taskEssence(job: Job, group: TaskGroup, task: Task): unknown {
   ];
 }
 
-/** Equality of JSON values; a missing key, null, an empty list and an empty map are the same nothing. */
+/** Equality of JSON values, treating a missing key, null, an empty list and an empty map as equal. */
 export function jsonEqual(a: unknown, b: unknown): boolean {
-  // What is still to be compared waits here and not on the stack: a task's configuration may be nested deeply.
-  const waiting: unknown[] = [a, b];
-  while (waiting.length > 0) {
-    const [right, left] = [waiting.pop(), waiting.pop()];
-    if (left === right || (isNothing(left) && isNothing(right))) continue;
+  // An explicit stack instead of recursion: a task's configuration can be nested deeply.
+  const stack: unknown[] = [a, b];
+  while (stack.length > 0) {
+    const [right, left] = [stack.pop(), stack.pop()];
+    if (left === right || (isEmpty(left) && isEmpty(right))) continue;
     if (typeof left !== "object" || typeof right !== "object" || left === null || right === null) return false;
     if (Array.isArray(left) !== Array.isArray(right)) return false;
     if (Array.isArray(left) && left.length !== (right as unknown[]).length) return false;
     const [before, after] = [left as Record<string, unknown>, right as Record<string, unknown>];
-    for (const key of new Set([...Object.keys(before), ...Object.keys(after)])) waiting.push(before[key], after[key]);
+    for (const key of new Set([...Object.keys(before), ...Object.keys(after)])) stack.push(before[key], after[key]);
   }
   return true;
 }
 
-function isNothing(value: unknown): boolean {
+function isEmpty(value: unknown): boolean {
   if (value === null || value === undefined) return true;
   if (typeof value !== "object") return false;
   return Array.isArray(value) ? value.length === 0 : Object.keys(value).length === 0;
