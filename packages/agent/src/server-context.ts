@@ -87,9 +87,13 @@ export function makeContext(options: ContextParts): { context: NomadContext; loo
     events: makeEvents(configuration, state),
     agent: makeAgentOperations(parts, membership),
     ...(configuration.client === undefined ? {} : { client: clientPart(options.client, parts.chosenServers) }),
-    propose: makePropose(raft, {
-      olderThan: (version, ids) => membership.olderThan(version, ids, rememberedLogVersions(state)),
-    }),
+    propose: makePropose(
+      raft,
+      {
+        olderThan: (version, ids) => membership.olderThan(version, ids, rememberedLogVersions(state)),
+      },
+      state,
+    ),
   };
   const loops = makeLoops(options, context);
   const { num_schedulers: workers, enabled_schedulers: kinds } = server;

@@ -11,7 +11,7 @@ export function runLeaderLoops(
     ...parts,
     config: { settings: SERVER_SETTINGS.settle({}) },
     metrics: { increment: () => undefined },
-    propose: makePropose(driver, { olderThan: () => undefined }),
+    propose: makePropose(driver, { olderThan: () => undefined }, parts.state),
   };
   const loops = new LeaderLoops(context);
   driver.onLeadership((leading) => (leading ? loops.start() : loops.stop()));

@@ -94,7 +94,7 @@ export {
   tables,
   type TableSpec,
 } from "./tables.js";
-export { checkSnapshot } from "./replacement.js";
+export { checkSnapshot, type SnapshotRow, snapshotRows } from "./replacement.js";
 export { formatTimestamp } from "./timestamp.js";
 export { type TrackedView, tracked } from "./tracked-view.js";
 export type { Change } from "./transaction.js";

@@ -61,10 +61,10 @@ export class Persistence {
     const { replaced } = this;
     this.dirty = new Map();
     this.replaced = false;
-    if (rowStore && (replaced || dirty.size > 0 || this.durableIndex < picture.index)) {
+    if (rowStore && (replaced || dirty.size > 0 || this.durableIndex < picture.appliedIndex)) {
       try {
-        if (replaced) await rowStore.replaceAll(this.allRows(picture), picture.index, picture.tableIndexes());
-        else await rowStore.write(await this.encode(picture, dirty), picture.index, picture.tableIndexes());
+        if (replaced) await rowStore.replaceAll(this.allRows(picture), picture.appliedIndex, picture.tableIndexes());
+        else await rowStore.write(await this.encode(picture, dirty), picture.appliedIndex, picture.tableIndexes());
       } catch (error) {
         this.replaced ||= replaced;
         // Nothing of the batch was written: it is due again with the next flush.
@@ -73,7 +73,7 @@ export class Persistence {
         throw error;
       }
     }
-    this.durableIndex = picture.index;
+    this.durableIndex = picture.appliedIndex;
   }
 
   private async encode(picture: TableSet, dirty: DirtyKeys): Promise<RowWrite[]> {
@@ -107,7 +107,7 @@ export class Persistence {
   async replaceAll(tables: TableSet): Promise<void> {
     await this.afterRunning();
     const replacing =
-      this.rowStore?.replaceAll(this.allRows(tables), tables.index, tables.tableIndexes()) ?? Promise.resolve();
+      this.rowStore?.replaceAll(this.allRows(tables), tables.appliedIndex, tables.tableIndexes()) ?? Promise.resolve();
     // A flush that is asked for meanwhile waits for this.
     this.running = replacing.finally(() => {
       this.running = undefined;
@@ -115,7 +115,7 @@ export class Persistence {
     await this.running;
     this.dirty = new Map();
     this.replaced = false;
-    this.durableIndex = tables.index;
+    this.durableIndex = tables.appliedIndex;
   }
 
   private async *allRows(tables: TableSet): AsyncGenerator<RowWrite> {

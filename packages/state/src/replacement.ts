@@ -1,45 +1,81 @@
 import { freshRowHash, rowHash } from "./content-hash.js";
 import { errors } from "./errors.js";
 import { JobTally } from "./job-tally.js";
-import { encodeText } from "./row-codec.js";
-import { SnapshotDecoder } from "./snapshot.js";
+import { encodeText, TableLoader } from "./row-codec.js";
+import { SnapshotDecoder, SnapshotParser } from "./snapshot.js";
 import type { AnyRow, TableSet } from "./table-data.js";
 import { type TableName, tableNames } from "./tables.js";
 import type { FreezeMode } from "./transaction.js";
 
-/** The whole state, as it is to be. */
+/** The state that a restore installs. */
 export interface Replacement {
   readonly tables: TableSet;
   readonly tally: JobTally;
 }
 
+interface StagedRows {
+  readonly parts: readonly { readonly Table: string; readonly Rows: readonly object[] }[];
+  /** The lowest index that the restored state may have. */
+  readonly index: number;
+}
+
+/** A snapshot that has gone through the log: as rows or, before log version 4, as pieces of text. */
+export type StagedSnapshot = StagedRows | { readonly texts: readonly string[] };
+
 /**
- * Builds the tables that a restore at entry `index` puts in the place of `live`, in steps of bounded work. A row that is new, or differs
- * from the one that is there, counts as written by that entry, and all tables as changed by it: no index that a client knows goes back.
- * CreateIndex stays what it was in the snapshot: rows refer to each other by it. Throws `InvariantError` if the parts are no snapshot.
+ * Builds the tables that replace `live` when the log entry `appliedIndex` is applied, in steps of bounded work. Every
+ * table counts as changed by that entry. CreateIndex keeps its value, because rows refer to each other by it.
  */
 export function* replacementTables(
   live: TableSet,
-  parts: Iterable<string>,
-  index: number,
+  staged: StagedSnapshot,
+  appliedIndex: number,
   freezeMode: FreezeMode,
 ): Generator<void, Replacement> {
-  const decoder = new SnapshotDecoder(freezeMode);
-  for (const lines of parts) {
-    decoder.add(encodeText(lines));
-    yield;
-  }
-  const tables = yield* decoder.finish({
-    index,
-    tableIndexes: allAt(live, index),
-    // Parts of a restore that was under way when the snapshot was taken.
-    without: "restoreParts",
-    amend: (table, row) => stamp(live, table, row, index),
-  });
+  const tables = yield* "texts" in staged
+    ? tablesFromText(live, staged.texts, appliedIndex, freezeMode)
+    : tablesFromRows(live, staged, appliedIndex, freezeMode);
   return { tables, tally: yield* JobTally.of(tables) };
 }
 
-function stamp(live: TableSet, table: TableName, row: AnyRow, index: number): void {
+function* tablesFromRows(
+  live: TableSet,
+  { parts, index }: StagedRows,
+  appliedIndex: number,
+  freezeMode: FreezeMode,
+): Generator<void, TableSet> {
+  const loader = new TableLoader(freezeMode);
+  for (const { Table, Rows } of parts) {
+    // The loader writes into allocations, but the staged rows belong to the live state until it is replaced.
+    for (const row of Rows) loader.addRow(Table as TableName, Table === "allocations" ? { ...row } : row);
+    yield;
+  }
+  const indexOffset = Math.max(live.indexOffset, index - appliedIndex);
+  return yield* loader.finish({ appliedIndex, tableIndexes: allChangedAt(live, appliedIndex, indexOffset) });
+}
+
+function* tablesFromText(
+  live: TableSet,
+  texts: readonly string[],
+  appliedIndex: number,
+  freezeMode: FreezeMode,
+): Generator<void, TableSet> {
+  const decoder = new SnapshotDecoder(freezeMode);
+  for (const text of texts) {
+    decoder.add(encodeText(text));
+    yield;
+  }
+  return yield* decoder.finish({
+    appliedIndex,
+    tableIndexes: allChangedAt(live, appliedIndex, live.indexOffset),
+    // Parts of a restore that was under way when the snapshot was taken.
+    without: "restoreParts",
+    amend: (table, row) => stampIfChanged(live, table, row, appliedIndex + live.indexOffset),
+  });
+}
+
+/** Marks a row as written at `index` if it is new or differs from the live one. */
+function stampIfChanged(live: TableSet, table: TableName, row: AnyRow, index: number): void {
   const { spec } = live.tables[table];
   if (!spec.stamped) return;
   const present = live.tables[table].rows.get(spec.key(row));
@@ -48,12 +84,14 @@ function stamp(live: TableSet, table: TableName, row: AnyRow, index: number): vo
     if (before.low === after.low && before.high === after.high) return;
   }
   row.ModifyIndex = index;
-  // By this one node agents tell whether the servers have changed an allocation.
+  // Node agents detect a changed allocation by this index.
   if ("AllocModifyIndex" in row) row.AllocModifyIndex = index;
 }
 
-function allAt(live: TableSet, index: number): Record<string, number> {
-  const numbers: Record<string, number> = {};
+/** The value for `TableSet.setTableIndexes` with which every table and secondary index has just changed. */
+function allChangedAt(live: TableSet, appliedIndex: number, indexOffset: number): Record<string, number> {
+  const index = appliedIndex + indexOffset;
+  const numbers: Record<string, number> = { indexOffset };
   for (const name of tableNames) {
     numbers[name] = index;
     for (const secondary of Object.keys(live.tables[name].indexes)) numbers[`${name}/${secondary}`] = index;
@@ -62,8 +100,8 @@ function allAt(live: TableSet, index: number): Record<string, number> {
 }
 
 /**
- * Reads a snapshot to its end, and keeps nothing of it. Resolves with the entry that it is of. Rejects with `snapshotInvalid` (400) if
- * it could not be restored.
+ * Builds the tables of a snapshot and discards them, to prove that servers can restore it. Resolves with the index of
+ * its state. Rejects with `snapshotInvalid` (400), or with the error of `chunks`.
  */
 export async function checkSnapshot(
   chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
@@ -71,19 +109,42 @@ export async function checkSnapshot(
 ): Promise<{ index: number }> {
   const decoder = new SnapshotDecoder("none");
   for await (const chunk of chunks) {
-    attempt(() => decoder.add(chunk));
+    asInputError(() => decoder.add(chunk));
     await yieldNow();
   }
   const steps = decoder.finish();
   for (;;) {
-    const step = attempt(() => steps.next());
+    const step = asInputError(() => steps.next());
     if (step.done) return { index: step.value.index };
     await yieldNow();
   }
 }
 
-/** What is wrong with a file that somebody sent is that one's fault, and no broken invariant of this server. */
-function attempt<T>(read: () => T): T {
+/** One row of a snapshot. */
+export interface SnapshotRow {
+  readonly table: TableName;
+  readonly row: AnyRow;
+  /** The length of its JSON text. */
+  readonly textLength: number;
+}
+
+/** Yields the rows of a snapshot, one batch for each chunk, and retains none. Throws `snapshotInvalid` (400). */
+export async function* snapshotRows(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<SnapshotRow[]> {
+  const batch: SnapshotRow[] = [];
+  const parser = new SnapshotParser((table, text) => {
+    const row: unknown = JSON.parse(text);
+    if (typeof row !== "object" || row === null) throw new Error(`A row of table ${table} is not an object.`);
+    batch.push({ table, row, textLength: text.length });
+  });
+  for await (const chunk of chunks) {
+    asInputError(() => parser.add(chunk));
+    yield batch.splice(0);
+  }
+  asInputError(() => parser.finish());
+}
+
+/** A fault in an uploaded file is the client's error, not a broken invariant of this server. */
+function asInputError<T>(read: () => T): T {
   try {
     return read();
   } catch (error) {

@@ -19,7 +19,7 @@ export const decodeText = (bytes: Uint8Array): string => decoder.decode(bytes);
 
 /** What tables that are loaded stand for. */
 export interface LoadTarget {
-  readonly index: number;
+  readonly appliedIndex: number;
   readonly tableIndexes: Readonly<Record<string, number>>;
   /** A table whose rows are left out. */
   readonly without?: TableName;
@@ -38,7 +38,11 @@ export class TableLoader {
 
   /** Adds a row by its JSON text. Throws SyntaxError if it is none. */
   add(table: TableName, text: string): void {
-    const row = JSON.parse(text) as AnyRow;
+    this.addRow(table, JSON.parse(text) as AnyRow);
+  }
+
+  /** Adds a parsed row. `finish` freezes it and, if it is an allocation, replaces its `Job`. */
+  addRow(table: TableName, row: AnyRow): void {
     const data = this.tables.tables[table];
     const key = data.spec.key(row);
     // A snapshot that somebody has put together may have one twice: the last counts, in the indexes too.
@@ -46,7 +50,7 @@ export class TableLoader {
   }
 
   /** Connects, freezes and stamps, in steps of bounded work; the last step returns the tables. */
-  *finish({ index, tableIndexes, without, amend }: LoadTarget): Generator<void, TableSet> {
+  *finish({ appliedIndex, tableIndexes, without, amend }: LoadTarget): Generator<void, TableSet> {
     let steps = 0;
     if (without !== undefined) this.empty(without);
     for (const [name, data] of Object.entries(this.tables.tables) as [TableName, TableData][]) {
@@ -58,7 +62,7 @@ export class TableLoader {
       }
       data.settle(undefined);
     }
-    this.tables.index = index;
+    this.tables.appliedIndex = appliedIndex;
     this.tables.setTableIndexes(tableIndexes);
     return this.tables;
   }

@@ -51,13 +51,10 @@ export interface MetaRow {
   ModifyIndex: number;
 }
 
-/** A part of a snapshot that is about to be restored. */
-export interface RestorePart {
-  RestoreID: string;
-  Number: number;
-  /** Whole lines of the snapshot. */
-  Lines: string;
-}
+/** A part of a snapshot that is about to be restored: rows of one table or, before log version 4, lines of text. */
+export type RestorePart = { RestoreID: string; Number: number } & (
+  { Table: string; Rows: readonly object[] } | { Lines: string }
+);
 
 /** The key of a service's instance. The prefix up to the name, with its NUL, finds all instances. */
 export const serviceKey = (row: { Namespace: string; ServiceName: string; ID: string }): string =>

@@ -38,7 +38,7 @@ function* lines(picture: TableSet, counted: () => void): Generator<string> {
   const header: Header = {
     format: "steppe-state",
     version: FORMAT_VERSION,
-    appliedIndex: picture.index,
+    appliedIndex: picture.appliedIndex,
     tableIndexes: picture.tableIndexes(),
   };
   yield `${JSON.stringify(header)}\n`;
@@ -58,18 +58,35 @@ function* pieces(bytes: Uint8Array): Generator<Uint8Array> {
     yield bytes.subarray(start, start + SNAPSHOT_CHUNK_BYTES);
 }
 
-/** Builds tables from a snapshot's chunks. Throws `InvariantError` if the stream is not a complete snapshot of this format. */
+/** Builds tables from a snapshot's chunks. Throws like `SnapshotParser`. */
 export class SnapshotDecoder {
   private readonly loader: TableLoader;
+  private readonly parser = new SnapshotParser((table, text) => this.loader.add(table, text));
+
+  constructor(freezeMode: FreezeMode) {
+    this.loader = new TableLoader(freezeMode);
+  }
+
+  add(chunk: Uint8Array): void {
+    this.parser.add(chunk);
+  }
+
+  /** Returns the finished tables, in steps of bounded work. `changes` overrides the snapshot's own indexes. */
+  *finish(changes: Partial<LoadTarget> = {}): Generator<void, TableSet> {
+    const { appliedIndex, tableIndexes } = this.parser.finish();
+    return yield* this.loader.finish({ appliedIndex, tableIndexes, ...changes });
+  }
+}
+
+/** Splits a snapshot's chunks into rows. Throws `InvariantError` unless they are a whole snapshot of this format. */
+export class SnapshotParser {
   private rest: Uint8Array[] = [];
   private header: Header | undefined;
   private table: TableName | undefined;
   private count = 0;
   private ended = false;
 
-  constructor(freezeMode: FreezeMode) {
-    this.loader = new TableLoader(freezeMode);
-  }
+  constructor(private readonly onRow: (table: TableName, text: string) => void) {}
 
   /** Takes the next chunk. */
   add(chunk: Uint8Array): void {
@@ -82,11 +99,10 @@ export class SnapshotDecoder {
     if (start < chunk.length) this.rest.push(chunk.slice(start));
   }
 
-  /** The finished tables, in steps of bounded work; at the snapshot's own index unless told. */
-  *finish(changes: Partial<LoadTarget> = {}): Generator<void, TableSet> {
+  /** Checks that the snapshot is complete, and returns its header. */
+  finish(): Header {
     assert(this.header && this.ended && this.rest.length === 0, "The snapshot is cut short.");
-    const { appliedIndex: index, tableIndexes } = this.header;
-    return yield* this.loader.finish({ index, tableIndexes, ...changes });
+    return this.header;
   }
 
   private complete(tail: Uint8Array): string {
@@ -120,7 +136,7 @@ export class SnapshotDecoder {
       this.table = text.slice(1) as TableName;
     } else {
       assert(this.table, "The snapshot has a row outside of any table.");
-      this.loader.add(this.table, text);
+      this.onRow(this.table, text);
       this.count++;
     }
   }

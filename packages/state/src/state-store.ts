@@ -6,7 +6,7 @@ import { JobTally } from "./job-tally.js";
 import { Persistence } from "./persistence.js";
 import type { RangeOptions, ReadView } from "./read-view.js";
 import { RecentChanges } from "./recent-changes.js";
-import { type Replacement, replacementTables } from "./replacement.js";
+import { type Replacement, replacementTables, type StagedSnapshot } from "./replacement.js";
 import { TableLoader } from "./row-codec.js";
 import type { RowStore } from "./row-store.js";
 import { SEED_INDEX, seed } from "./seed.js";
@@ -64,9 +64,9 @@ export class StateStore implements ReadView {
     this.recent = new RecentChanges(this.live);
   }
 
-  /** The index of the last entry that was applied. */
+  /** The position in the log of the last entry that was applied. After a restore `index` is ahead of it. */
   get appliedIndex(): number {
-    return this.live.index;
+    return this.live.appliedIndex;
   }
 
   /** The index up to which rows are on disk: a restart replays the log from the entry after it. */
@@ -84,15 +84,15 @@ export class StateStore implements ReadView {
   }
 
   private applyEntry(entry: AppliedEntry): unknown {
-    if (entry.index <= this.live.index) return undefined;
+    if (entry.index <= this.live.appliedIndex) return undefined;
     this.picture = undefined;
     if (entry.data.length === 0) {
-      this.live.index = entry.index;
+      this.live.appliedIndex = entry.index;
       return undefined;
     }
     const { id, payload } = decodeCommand(entry.data);
     const command = commandById(id);
-    const txn = new Transaction(entry.index, this.live, this.tally, this.freezeMode);
+    const txn = new Transaction(entry.index + this.live.indexOffset, this.live, this.tally, this.freezeMode);
     let result: unknown;
     try {
       result = command.apply(txn, payload);
@@ -105,7 +105,7 @@ export class StateStore implements ReadView {
           },
         );
       txn.rollback();
-      this.live.index = entry.index;
+      this.live.appliedIndex = entry.index;
       return error;
     }
     if (command.replacement) {
@@ -113,10 +113,10 @@ export class StateStore implements ReadView {
       return result;
     }
     const changes = txn.finish();
-    this.live.index = entry.index;
+    this.live.appliedIndex = entry.index;
     this.persistence.markDirty(changes);
-    this.recent.add(changes, entry.index);
-    for (const listener of this.listeners) listener(changes, entry.index, command.name);
+    this.recent.add(changes, txn.index);
+    for (const listener of this.listeners) listener(changes, txn.index, command.name);
     this.watchers.fire(changes, this.live.tables);
     return result;
   }
@@ -128,19 +128,19 @@ export class StateStore implements ReadView {
 
   /** Does most of a long entry's work, in slices. Everything before it must be applied, and nothing more until it is. */
   async prepare(entry: AppliedEntry): Promise<void> {
-    if (entry.index <= this.live.index) return;
+    if (entry.index <= this.live.appliedIndex) return;
     const { id, payload } = decodeCommand(entry.data);
-    const parts = commandById(id).replacement?.(this.live, payload);
-    if (parts) this.prepared = await this.inSlices(replacementTables(this.live, parts, entry.index, this.freezeMode));
+    const staged = commandById(id).replacement?.(this.live, payload);
+    if (staged) this.prepared = await this.inSlices(replacementTables(this.live, staged, entry.index, this.freezeMode));
   }
 
-  private replaceWhole(index: number, parts: Iterable<string>): void {
+  private replaceWhole(index: number, staged: StagedSnapshot): void {
     const { prepared } = this;
     this.prepared = undefined;
     const { tables, tally } =
-      prepared?.tables.index === index
+      prepared?.tables.appliedIndex === index
         ? prepared
-        : allAtOnce(replacementTables(this.live, parts, index, this.freezeMode));
+        : allAtOnce(replacementTables(this.live, staged, index, this.freezeMode));
     this.persistence.markReplaced();
     this.replace(tables, tally);
   }
@@ -205,7 +205,7 @@ export class StateStore implements ReadView {
       await this.yieldNow();
     }
     const tables = await this.inSlices(
-      loader.finish({ index: stored.appliedIndex, tableIndexes: stored.tableIndexes }),
+      loader.finish({ appliedIndex: stored.appliedIndex, tableIndexes: stored.tableIndexes }),
     );
     this.replace(tables, await this.inSlices(JobTally.of(tables)));
   }
@@ -228,7 +228,7 @@ export class StateStore implements ReadView {
    * No entries may be applied until it resolves. If it rejects, memory is as before.
    */
   async restore(chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>): Promise<void> {
-    const appliedIndex = this.live.index;
+    const { appliedIndex } = this.live;
     const decoder = new SnapshotDecoder(this.freezeMode);
     for await (const chunk of chunks) {
       decoder.add(chunk);
@@ -237,7 +237,7 @@ export class StateStore implements ReadView {
     const restored = await this.inSlices(decoder.finish());
     const tally = await this.inSlices(JobTally.of(restored));
     await this.persistence.replaceAll(restored);
-    assert(this.live.index === appliedIndex, "Entries were applied while a snapshot was restored.");
+    assert(this.live.appliedIndex === appliedIndex, "Entries were applied while a snapshot was restored.");
     this.replace(restored, tally);
   }
 

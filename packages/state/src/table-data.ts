@@ -152,7 +152,13 @@ export class TableData {
 
 /** All tables, live or as they were at an entry. */
 export class TableSet implements ReadView {
-  index = 0;
+  /** The position in the Raft log of the last entry that is in these tables. */
+  appliedIndex = 0;
+  /**
+   * How far the indexes in rows and in the APIs are ahead of positions in the log. It is 0 until a snapshot is
+   * restored: the log of a new cluster starts at 1, but clients must never see an index go back.
+   */
+  indexOffset = 0;
 
   constructor(
     readonly tables: Readonly<Record<TableName, TableData>> = Object.fromEntries(
@@ -160,12 +166,17 @@ export class TableSet implements ReadView {
     ) as Record<TableName, TableData>,
   ) {}
 
+  get index(): number {
+    return this.appliedIndex + this.indexOffset;
+  }
+
   /** O(number of tables and indexes). Neither sees what is later written to the other. */
   clone(): TableSet {
     const copies = {} as Record<TableName, TableData>;
     for (const name of tableNames) copies[name] = this.tables[name].clone();
     const copy = new TableSet(copies);
-    copy.index = this.index;
+    copy.appliedIndex = this.appliedIndex;
+    copy.indexOffset = this.indexOffset;
     return copy;
   }
 
@@ -217,10 +228,10 @@ export class TableSet implements ReadView {
 
   /**
    * The numbers beside the rows that must survive a restart: `<table>` is the index of its last change, `<table>/<index>` that of the last
-   * entry that took a row out of the index. Numbers of 0 are left out.
+   * entry that took a row out of the index, and `indexOffset` is the field of that name. Numbers of 0 are left out.
    */
   tableIndexes(): Record<string, number> {
-    const numbers: Record<string, number> = {};
+    const numbers: Record<string, number> = this.indexOffset > 0 ? { indexOffset: this.indexOffset } : {};
     for (const name of tableNames) {
       const data = this.tables[name];
       if (data.changedIndex > 0) numbers[name] = data.changedIndex;
@@ -233,6 +244,7 @@ export class TableSet implements ReadView {
   }
 
   setTableIndexes(numbers: Readonly<Record<string, number>>): void {
+    this.indexOffset = numbers["indexOffset"] ?? 0;
     for (const name of tableNames) {
       const data = this.tables[name];
       data.changedIndex = numbers[name] ?? 0;

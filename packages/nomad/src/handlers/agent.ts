@@ -108,9 +108,9 @@ function statistics(context: ServerContext): Record<string, Record<string, strin
     raft: {
       state: leading ? "Leader" : raft.leader() ? "Follower" : "Candidate",
       term: String(raft.term()),
-      applied_index: String(state.index),
+      applied_index: String(state.appliedIndex),
       commit_index: String(raft.committedIndex()),
-      fsm_pending: String(Math.max(0, raft.committedIndex() - state.index)),
+      fsm_pending: String(Math.max(0, raft.committedIndex() - state.appliedIndex)),
       last_log_index: String(kept.last),
       last_snapshot_index: String(kept.first - 1),
       last_contact: leading ? "0" : contactMs === undefined ? "never" : formatDuration(Math.round(contactMs) * 1e6),

@@ -26,11 +26,11 @@ function ownReadings({ context, raft, waitingQueries }: GaugeSources): Readings 
     "nomad.raft.peers": raft.configuration().length,
     "nomad.raft.term": raft.term(),
     "nomad.raft.isLeader": raft.isLeader() ? 1 : 0,
-    "nomad.raft.appliedIndex": state.index,
+    "nomad.raft.appliedIndex": state.appliedIndex,
     "nomad.raft.commitIndex": status?.commit ?? 0,
     "nomad.raft.lastIndex": status?.lastIndex ?? 0,
     "nomad.raft.lastContact": raft.lastContactMs() ?? 0,
-    "nomad.state.latestIndex": state.index,
+    "nomad.state.latestIndex": state.appliedIndex,
     "nomad.state.snapshotIndex": state.durableIndex,
     "steppe.http.blocking_queries": waitingQueries(),
   };

@@ -6,6 +6,7 @@ import {
   laterFields,
   type PayloadOf,
   type ResultOf,
+  type StateStore,
 } from "@steppe/state";
 
 import type { Membership } from "../membership/membership.js";
@@ -19,7 +20,7 @@ const errors = defineErrors({
 });
 
 /**
- * Puts a command into the log; resolves when it is applied here, with the log's index and what `apply` returned. An error that `apply` returned is
+ * Puts a command into the log; resolves when it is applied here, with the entry's index and what `apply` returned. An error that `apply` returned is
  * thrown.
  */
 export type Propose = <N extends CommandName>(
@@ -32,12 +33,14 @@ export type Propose = <N extends CommandName>(
 export function makePropose(
   raft: Pick<Raft, "propose" | "configuration">,
   membership: Pick<Membership, "olderThan">,
+  state: Pick<StateStore, "index" | "appliedIndex">,
 ): Propose {
   return async (name, payload, options) => {
     requireKnown(name);
     const { index, result } = await raft.propose(encodeCommand(name, withKnownFields(name, payload)), options);
     if (result instanceof Error) throw result;
-    return { index, result: result as never };
+    // After a restore the state's indexes are ahead of positions in the log.
+    return { index: index + state.index - state.appliedIndex, result: result as never };
   };
 
   /** Holds a command back for as long as a server would have to stop at it, because it runs an older version. */

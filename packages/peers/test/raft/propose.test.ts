@@ -14,7 +14,7 @@ function logOf(oldest: number): { entries: unknown[]; propose: ReturnType<typeof
     },
   };
   const membership = { olderThan: (version: number) => (version > oldest ? "s2" : undefined) };
-  return { entries, propose: makePropose(raft as never, membership) };
+  return { entries, propose: makePropose(raft as never, membership, { index: 0, appliedIndex: 0 }) };
 }
 
 test("a command that a server does not know is not proposed, and the error names that server", async () => {

@@ -1,4 +1,5 @@
 import type { ReadView } from "../read-view.js";
+import type { StagedSnapshot } from "../replacement.js";
 import type { Txn } from "../txn.js";
 
 /**
@@ -18,10 +19,10 @@ export interface Command<Payload, Result> {
   readonly later?: { readonly [Field in keyof Payload]?: number };
   readonly apply: (txn: Txn, payload: Payload) => Result;
   /**
-   * The snapshot, in pieces of whole lines, that takes the place of the whole state once `apply` (which writes nothing then) has not
-   * refused; undefined where it would refuse.
+   * For a command that restores a snapshot: the staged snapshot that replaces the whole state after `apply`, which
+   * must write nothing. Undefined if `apply` would refuse.
    */
-  readonly replacement?: (read: Pick<ReadView, "get">, payload: Payload) => Iterable<string> | undefined;
+  readonly replacement?: (read: Pick<ReadView, "get">, payload: Payload) => StagedSnapshot | undefined;
   /** What is put into the log of a payload; all of it unless told. */
   readonly encode?: (payload: Payload) => unknown;
 }

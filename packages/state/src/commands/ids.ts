@@ -38,6 +38,8 @@ export const COMMAND_IDS = {
   33: "jobScale",
   34: "quotaUpsert",
   35: "quotaDelete",
+  36: "restoreStageRows",
+  37: "restoreCommit",
   60: "aclBootstrap",
   61: "aclTokenUpsert",
   62: "aclTokenDelete",

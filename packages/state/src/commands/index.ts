@@ -67,7 +67,7 @@ import { metaSet, noop, reconcileSummaries, schedulerConfigSet } from "./cluster
 import { planApply } from "./jobs/plans.js";
 import { quotaDelete, quotaUpsert } from "./cluster/quotas.js";
 import { jobScale } from "./jobs/scaling.js";
-import { restoreAbandon, restoreSnapshot, restoreStage } from "./restore.js";
+import { restoreAbandon, restoreCommit, restoreSnapshot, restoreStage, restoreStageRows } from "./restore.js";
 import { serviceDelete, servicesUpdate } from "./jobs/services.js";
 import { sessionCreate, sessionDestroy } from "./consul/sessions.js";
 import { transaction } from "./consul/transaction.js";
@@ -105,6 +105,8 @@ export const commands = {
   restoreStage,
   restoreSnapshot,
   restoreAbandon,
+  restoreStageRows,
+  restoreCommit,
   keyValueSet,
   keyValueDelete,
   transaction,

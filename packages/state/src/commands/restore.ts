@@ -1,23 +1,69 @@
 import { errors } from "../errors.js";
 import type { ReadView } from "../read-view.js";
+import type { StagedSnapshot } from "../replacement.js";
 import { type RestorePart, restorePartKey } from "../rows.js";
+import type { TableName } from "../tables.js";
+import type { Txn } from "../txn.js";
 import { command } from "./command.js";
 
-export interface RestoreStagePayload {
+interface PartPayload {
   restoreID: string;
-  /** 0, 1, 2, ...: the first one makes the parts of any other restore void. */
+  /** 0, 1, 2, ... Part 0 deletes the parts of any other restore. */
   number: number;
+}
+
+export interface RestoreStageRowsPayload extends PartPayload {
+  table: TableName;
+  /** The rows exactly as they will be stored. */
+  rows: readonly object[];
+}
+
+/**
+ * Stores one part of a snapshot. Parts are ordinary state: they are replicated and survive restarts. They hold parsed
+ * rows, which the restored tables then share, so a restore keeps two copies of the state in memory and not three.
+ */
+export const restoreStageRows = command<RestoreStageRowsPayload, { index: number }>({
+  since: 4,
+  apply: (txn, { restoreID, number, table, rows }) =>
+    putPart(txn, { RestoreID: restoreID, Number: number, Table: table, Rows: rows }),
+});
+
+export interface RestoreCommitPayload extends RestoreSnapshotPayload {
+  /** The index that the state jumps to. The staged rows carry it as their ModifyIndex. */
+  index: number;
+}
+
+/** Replaces the whole state by the staged rows, in one step on every server. The leader has validated them. */
+export const restoreCommit = command<RestoreCommitPayload, { index: number }>({
+  since: 4,
+  apply: (txn, payload) => {
+    if (!stagedRows(txn, payload)) throw errors.restoreIncomplete();
+    return { index: Math.max(txn.index, payload.index) };
+  },
+  replacement: stagedRows,
+});
+
+function stagedRows(read: Pick<ReadView, "get">, payload: RestoreCommitPayload): StagedSnapshot | undefined {
+  const parts = storedParts(read, payload).filter((part) => "Rows" in part);
+  return parts.length === payload.parts ? { parts, index: payload.index } : undefined;
+}
+
+/** Deletes the parts of a restore that has failed. */
+export const restoreAbandon = command<{ restoreID: string }, { index: number }>({
+  apply: (txn, { restoreID }) => {
+    deleteParts(txn, `${restoreID}\0`);
+    return { index: txn.index };
+  },
+});
+
+export interface RestoreStagePayload extends PartPayload {
   /** Whole lines of the snapshot, each with its newline. */
   lines: string;
 }
 
-/** Puts one part of a snapshot aside. It is state like any other: replicated, kept over restarts, in followers' snapshots. */
+/** The predecessor of `restoreStageRows`, for old logs and for regions that still have a server of an older version. */
 export const restoreStage = command<RestoreStagePayload, { index: number }>({
-  apply: (txn, { restoreID, number, lines }) => {
-    if (number === 0) for (const part of txn.list("restoreParts")) txn.delete("restoreParts", partKey(part));
-    txn.put("restoreParts", { RestoreID: restoreID, Number: number, Lines: lines });
-    return { index: txn.index };
-  },
+  apply: (txn, { restoreID, number, lines }) => putPart(txn, { RestoreID: restoreID, Number: number, Lines: lines }),
 });
 
 export interface RestoreSnapshotPayload {
@@ -26,35 +72,33 @@ export interface RestoreSnapshotPayload {
   parts: number;
 }
 
-/**
- * Puts the snapshot whose parts were staged in the place of the whole state, at this entry's index, in one step on every server. Who
- * proposes it has checked that the parts are a snapshot (`checkSnapshot`).
- */
+/** The predecessor of `restoreCommit`. It cannot raise the index, so it suits only the cluster's own snapshots. */
 export const restoreSnapshot = command<RestoreSnapshotPayload, { index: number }>({
   apply: (txn, payload) => {
-    if (!replacement(txn, payload)) throw errors.restoreIncomplete();
+    if (!stagedText(txn, payload)) throw errors.restoreIncomplete();
     return { index: txn.index };
   },
-  replacement,
+  replacement: stagedText,
 });
 
-function replacement(read: Pick<ReadView, "get">, { restoreID, parts }: RestoreSnapshotPayload): string[] | undefined {
-  const lines: string[] = [];
-  for (let number = 0; number < parts; number++) {
-    const part = read.get("restoreParts", restorePartKey(restoreID, number));
-    if (!part) return undefined;
-    lines.push(part.Lines);
-  }
-  return lines;
+function stagedText(read: Pick<ReadView, "get">, payload: RestoreSnapshotPayload): StagedSnapshot | undefined {
+  const texts = storedParts(read, payload).flatMap((part) => ("Lines" in part ? [part.Lines] : []));
+  return texts.length === payload.parts ? { texts } : undefined;
 }
 
-const partKey = (part: RestorePart): string => restorePartKey(part.RestoreID, part.Number);
+/** The parts in order, without those that are missing. */
+function storedParts(read: Pick<ReadView, "get">, { restoreID, parts }: RestoreSnapshotPayload): RestorePart[] {
+  const keys = Array.from({ length: parts }, (_, number) => restorePartKey(restoreID, number));
+  return keys.flatMap((key) => read.get("restoreParts", key) ?? []);
+}
 
-/** Throws away what a restore that was given up has staged. */
-export const restoreAbandon = command<{ restoreID: string }, { index: number }>({
-  apply: (txn, { restoreID }) => {
-    for (const part of txn.list("restoreParts", { prefix: `${restoreID}\0` }))
-      txn.delete("restoreParts", partKey(part));
-    return { index: txn.index };
-  },
-});
+function putPart(txn: Txn, part: RestorePart): { index: number } {
+  if (part.Number === 0) deleteParts(txn, "");
+  txn.put("restoreParts", part);
+  return { index: txn.index };
+}
+
+function deleteParts(txn: Txn, prefix: string): void {
+  for (const part of txn.list("restoreParts", { prefix }))
+    txn.delete("restoreParts", restorePartKey(part.RestoreID, part.Number));
+}
