@@ -242,7 +242,7 @@ function makeApis(parts: AgentParts, client: () => Client | undefined, roads: Ro
       [CONSUL_PREFIX]: consul.pipeline,
       ...(controller === undefined ? {} : { [CONTROLLER_PREFIX]: controller.pipeline }),
     },
-    { [CONSUL_AGENT_PREFIX]: consul.door },
+    { [CONSUL_AGENT_PREFIX]: consul.middleware },
   );
   const requests = withDoor(apis, client, parts.configuration.region);
   const api = {

@@ -16,14 +16,14 @@ import { cacheKindOf } from "./endpoints/caching.js";
 import { errors } from "./errors.js";
 import { Waiters } from "./waiters.js";
 
-/** How long an answer is kept that nobody asks for. */
+/** How long an unused response stays in the cache. */
 const TTL_MS = 3 * 86_400_000;
 const ENTRIES_MAX = 10_000;
 const RETRY_MS = 1000;
 
 interface Entry {
   response: ApiResponse;
-  /** When it was true: of a refreshed one, until when the servers could be asked. */
+  /** When the response was fetched. For a refreshed entry, when the servers last confirmed it. */
   fetchedAtMs: number;
   usedAtMs: number;
   /** The last attempt to refresh it failed. */
@@ -32,7 +32,7 @@ interface Entry {
   readonly stop: AbortController;
 }
 
-/** What the cache stands before: the pipeline of a server, or what a node agent has instead. */
+/** The stage behind the cache: a server's pipeline, or a node agent's router. */
 export type CachedServer = Pick<Pipeline, "match" | "notFound" | "serve">;
 
 export interface AgentCacheOptions {
@@ -40,13 +40,15 @@ export interface AgentCacheOptions {
   readonly dialect: Dialect;
   readonly clock: Clock;
   readonly random: Random;
-  /** How far this agent may be behind the leader of a region; undefined for a region whose state it does not have. */
+  /**
+   * This agent's last contact with a region's leader, or undefined if the agent has no replica of that region's state.
+   */
   readonly contact: (region: string | undefined) => ReadMeta | undefined;
 }
 
 /**
- * The agent's cache, in front of the pipeline: `?cached`. It answers where the servers cannot, and spares them what many ask again and
- * again. Everything else passes through.
+ * The agent's cache for `?cached` requests. It reduces the load on the servers, and keeps serving while they are
+ * unreachable. Other requests pass through.
  */
 export class AgentCache {
   readonly #options: AgentCacheOptions;
@@ -78,44 +80,46 @@ export class AgentCache {
     if (kind === undefined) return pipeline.serve(request, match);
     try {
       if (query.has("consistent")) throw errors.conflictingCache();
-      return kind === "simple" ? this.#simple(request, match) : this.#refreshed(request, match, parseWait(query));
+      return kind === "simple"
+        ? this.#serveSimple(request, match)
+        : this.#serveRefreshed(request, match, parseWait(query));
     } catch (error) {
       return dialect.error(error, request.path);
     }
   }
 
-  async #simple(request: ApiRequest, match: Match): Promise<ApiResponse> {
+  async #serveSimple(request: ApiRequest, match: Match): Promise<ApiResponse> {
     const key = keyOf(request);
     const now = this.#options.clock.monotonicMs();
     const { maxAgeMs, staleIfErrorMs } = cacheControl(request.header("cache-control"));
-    const kept = this.#entries.get(key);
-    const ageMs = kept === undefined ? Infinity : now - kept.fetchedAtMs;
-    if (kept !== undefined && ageMs <= Math.min(maxAgeMs, TTL_MS)) {
-      kept.usedAtMs = now;
-      return hit(kept.response, ageMs);
+    const cached = this.#entries.get(key);
+    const ageMs = cached === undefined ? Infinity : now - cached.fetchedAtMs;
+    if (cached !== undefined && ageMs <= Math.min(maxAgeMs, TTL_MS)) {
+      cached.usedAtMs = now;
+      return hit(cached.response, ageMs);
     }
-    // Who sets a bound to its age wants what is true now, and to be told where nobody can say.
-    const response = await this.#fetch(plain(request, key, maxAgeMs === Infinity), match);
+    // A client that limits the age wants current data, or else an error, so its request must not be a stale read.
+    const response = await this.#fetch(upstreamRequest(request, key, maxAgeMs === Infinity), match);
     if (response.status < 400) {
-      this.#keep(key, response);
+      this.#store(key, response);
       return miss(response);
     }
-    if (kept !== undefined && ageMs <= staleIfErrorMs) return hit(kept.response, ageMs);
+    if (cached !== undefined && ageMs <= staleIfErrorMs) return hit(cached.response, ageMs);
     return miss(response);
   }
 
-  async #refreshed(request: ApiRequest, match: Match, wait: WaitSpec | undefined): Promise<ApiResponse> {
+  async #serveRefreshed(request: ApiRequest, match: Match, wait: WaitSpec | undefined): Promise<ApiResponse> {
     const { clock, random } = this.#options;
     const key = keyOf(request);
     let entry = this.#entries.get(key);
     let first = false;
     if (entry === undefined) {
-      const response = await this.#fetch(plain(request, key, false), match);
+      const response = await this.#fetch(upstreamRequest(request, key, false), match);
       if (indexOf(response) === 0) return miss(response);
       entry = this.#entries.get(key);
       if (entry === undefined) {
         first = true;
-        entry = this.#keep(key, response);
+        entry = this.#store(key, response);
         void this.#refresh(key, request, match, entry);
       }
     }
@@ -129,30 +133,33 @@ export class AgentCache {
       }
     }
     entry.usedAtMs = clock.monotonicMs();
-    return first ? miss(entry.response) : this.#current(entry, request.query.get("dc"));
+    return first ? miss(entry.response) : this.#serveEntry(entry, request.query.get("dc"));
   }
 
-  /** An answer that is kept up to date. Without a leader nobody knows what has changed, though the query that waits for it has not failed. */
-  #current(entry: Entry, region: string | undefined): ApiResponse {
+  /**
+   * Serves a refreshed entry. Without a leader the entry may be outdated even though its blocking query has not failed,
+   * so the age then counts from the last contact.
+   */
+  #serveEntry(entry: Entry, region: string | undefined): ApiResponse {
     const contact = this.#options.contact(region);
     const sinceMs = entry.disconnected ? this.#options.clock.monotonicMs() - entry.fetchedAtMs : 0;
     const { knownLeader, lastContactMs } = contact ?? { knownLeader: !entry.disconnected, lastContactMs: sinceMs };
-    const answer = hit(entry.response, Math.max(sinceMs, knownLeader ? 0 : lastContactMs));
+    const response = hit(entry.response, Math.max(sinceMs, knownLeader ? 0 : lastContactMs));
     const headers = { "X-Consul-Knownleader": String(knownLeader), "X-Consul-Lastcontact": String(lastContactMs) };
-    return { ...answer, headers: { ...answer.headers, ...headers } };
+    return { ...response, headers: { ...response.headers, ...headers } };
   }
 
-  /** One blocking query after the other, for as long as anybody has asked lately. */
+  /** Keeps an entry current with blocking queries, until it has been unused for `TTL_MS`. */
   async #refresh(key: string, request: ApiRequest, match: Match, entry: Entry): Promise<void> {
     const { clock, contact } = this.#options;
     const { signal } = entry.stop;
-    // Of another region only its leader can tell that it still has one.
+    // Read another region from its leader, because only that proves that it still has one.
     const stale = contact(request.query.get("dc")) !== undefined;
     while (!signal.aborted && clock.monotonicMs() - entry.usedAtMs < TTL_MS) {
-      // After an interruption the first question does not wait: what has changed meanwhile is to be known at once.
+      // After a failure, fetch without blocking, to pick up missed changes at once.
       const query = entry.disconnected
-        ? plain(request, key, false, undefined, signal)
-        : plain(request, key, stale, indexOf(entry.response), signal);
+        ? upstreamRequest(request, key, false, undefined, signal)
+        : upstreamRequest(request, key, stale, indexOf(entry.response), signal);
       const response = await this.#fetch(query, match);
       if (signal.aborted) break;
       entry.disconnected = response.status >= 500;
@@ -164,13 +171,13 @@ export class AgentCache {
       entry.fetchedAtMs = clock.monotonicMs();
       entry.response = response;
       if (changed) entry.waiters.wake();
-      // A refusal: the token has gone, say. Whoever asks next is told by the servers themselves.
+      // A response without an index is an error, such as a deleted token. The next request goes to the servers.
       if (indexOf(response) === 0) break;
     }
     if (this.#entries.get(key) === entry) this.#entries.delete(key);
   }
 
-  /** A long answer of another agent comes as a stream, which could be served only once. Never rejects. */
+  /** Fetches and buffers a response, because a streamed body could be served only once. Never rejects. */
   async #fetch(request: ApiRequest, match: Match): Promise<ApiResponse> {
     const { pipeline, dialect } = this.#options;
     try {
@@ -180,7 +187,7 @@ export class AgentCache {
     }
   }
 
-  #keep(key: string, response: ApiResponse): Entry {
+  #store(key: string, response: ApiResponse): Entry {
     const { clock } = this.#options;
     const now = clock.monotonicMs();
     this.#entries.get(key)?.stop.abort();
@@ -217,18 +224,24 @@ const miss = (response: ApiResponse): ApiResponse => ({
 
 const indexOf = (response: ApiResponse): number => Number(response.headers["X-Consul-Index"] ?? 0);
 
-/** What does not make the answer another one. */
-const WITHOUT: ReadonlySet<string> = new Set(["cached", "index", "wait", "stale"]);
+/** Query parameters that are not part of the cache key. */
+const NON_KEY_PARAMETERS: ReadonlySet<string> = new Set(["cached", "index", "wait", "stale"]);
 
-/** Equal for requests with equal answers; who asks is part of it. */
+/** The cache key: the path, the sorted query and the caller's token. */
 function keyOf(request: ApiRequest): string {
-  const pairs = request.query.text.split("&").filter((pair) => !WITHOUT.has(pair.split("=")[0] ?? ""));
+  const pairs = request.query.text.split("&").filter((pair) => !NON_KEY_PARAMETERS.has(pair.split("=")[0] ?? ""));
   const token = request.header("x-consul-token") ?? request.header("authorization") ?? "";
   return `${request.path}?${pairs.sort().join("&")}\0${token}`;
 }
 
-/** The request as it goes to the servers; with `stale` any of them may answer. */
-function plain(request: ApiRequest, key: string, stale: boolean, index?: number, signal?: AbortSignal): ApiRequest {
+/** Builds the request to the servers. With `stale`, any server may respond. */
+function upstreamRequest(
+  request: ApiRequest,
+  key: string,
+  stale: boolean,
+  index?: number,
+  signal?: AbortSignal,
+): ApiRequest {
   const url = key.slice(0, key.indexOf("\0"));
   const extra = (stale ? "&stale=" : "") + (index === undefined ? "" : `&index=${index}&wait=10m`);
   const headers: Record<string, string> = {};

@@ -1,24 +1,24 @@
 import type { CatalogNode } from "@steppe/structs";
 
-/** The Consul whose API this is: tells clients which behaviours to expect. */
+/** The Consul version that this API reports. Clients use it to decide which features to expect. */
 export const CONSUL_API_VERSION = "1.20.0";
 
-/** The check that the servers keep of every node: whether it is there. */
+/** The liveness check that the leader maintains for every node. */
 export const SERF_HEALTH = "serfHealth";
 
-/** The service that the servers themselves are: what other tools find them by. */
+/** The service under which the servers are registered, so that other tools can discover them. */
 export const CONSUL_SERVICE = "consul";
 
-/** Ids of services that jobs have registered begin so. */
+/** The ID prefix of services that jobs register. */
 const JOB_SERVICE_PREFIX = "_nomad-task-";
 
-/** Ids of these services' checks begin so. */
+/** The ID prefix of the checks of those services. */
 export const JOB_CHECK_PREFIX = "_nomad-check-";
 
-/** Registered by a job's allocation: no agent's anti-entropy touches it. */
-export const ofJob = (serviceID: string): boolean => serviceID.startsWith(JOB_SERVICE_PREFIX);
+/** Whether a job's allocation registered the service. Anti-entropy leaves such services alone. */
+export const isJobService = (serviceID: string): boolean => serviceID.startsWith(JOB_SERVICE_PREFIX);
 
-/** The mark, in their metadata, of nodes that the servers keep themselves. */
+/** The metadata key that marks catalog nodes that the leader maintains. */
 export const MANAGED = "steppe-managed";
 
 export const isManaged = (node: CatalogNode): boolean => node.Meta[MANAGED] === "true";

@@ -4,11 +4,11 @@ import type { CatalogNode } from "@steppe/structs";
 
 import { ServerTokens } from "./acl/agent-tokens.js";
 import { ConsulAccess } from "./acl/consul-access.js";
-import { HomeRegion } from "./acl/home-region.js";
+import { TokenRegion } from "./acl/token-region.js";
 import type { LocalAgent } from "./agent/local-agent.js";
 import { aliasResult, type ProbeResult } from "./agent/probes.js";
-import { type AgentSettings, AgentSide } from "./agent-side.js";
-import { AgentDoor } from "./agent-door.js";
+import { type AgentSettings, AgentRuntime } from "./agent-runtime.js";
+import { AgentMiddleware } from "./agent-middleware.js";
 import { AgentCache } from "./cache.js";
 import { consulDialect } from "./dialect.js";
 import { consulEndpointEntries } from "./endpoints/index.js";
@@ -25,19 +25,19 @@ import { jsonOf } from "./translated-addresses.js";
 export interface ConsulApiOptions extends SideApiOptions, AgentSettings {
   /** The address at which others reach this node. */
   readonly address: string;
-  /** Whether nodes and services of other regions are shown with their addresses there for others; default false. */
+  /** Whether to return WAN addresses for nodes and services of other regions. Default: false. */
   readonly translateWanAddresses?: boolean;
 }
 
 /**
- * The Consul-compatible API of one server: its endpoints on the common pipeline, what is registered with this agent, and the timers that
- * the leader keeps.
+ * The Consul-compatible API of one server: its endpoints on the shared pipeline, its local registrations, and the loops
+ * that run while it is the leader.
  */
 export class ConsulApi {
   readonly pipeline: Pipeline;
   readonly agent: LocalAgent;
-  /** The first that a client's request meets, and what node agents hand over. */
-  readonly door: AgentDoor;
+  /** The entry point for requests from clients and for those that node agents forward. */
+  readonly middleware: AgentMiddleware;
   readonly #options: ConsulApiOptions;
   readonly #access: ConsulAccess;
   readonly #sessionTimers: SessionTimers;
@@ -45,7 +45,7 @@ export class ConsulApi {
   readonly #jobServices: JobServices;
   readonly #serversToken: ServersToken;
   readonly #tokens: ServerTokens;
-  readonly #side: AgentSide;
+  readonly #runtime: AgentRuntime;
   readonly #cache: AgentCache;
   #stopLeading: () => void = () => undefined;
 
@@ -58,7 +58,7 @@ export class ConsulApi {
     this.#serversToken = new ServersToken(context);
     this.#tokens = new ServerTokens(context.state, options.defaultToken);
     this.#jobServices = new JobServices(context);
-    this.#side = new AgentSide({
+    this.#runtime = new AgentRuntime({
       settings: options,
       region: context.config.region,
       node: () => this.#node(),
@@ -66,9 +66,9 @@ export class ConsulApi {
       random,
       logger,
       aliasStatus: (alias) => this.#aliasStatus(alias),
-      askCatalog: (method, path, body) => this.#ask(method, path, body),
+      callCatalog: (method, path, body) => this.#callCatalog(method, path, body),
     });
-    this.agent = this.#side.agent;
+    this.agent = this.#runtime.agent;
     const dialect = consulDialect(context.acl.enabled);
     this.#access = new ConsulAccess({
       access: options.access,
@@ -103,13 +103,13 @@ export class ConsulApi {
       contact: (region) =>
         (region || context.config.region) === context.config.region ? staleMeta(context.raft) : undefined,
     });
-    this.door = new AgentDoor({
+    this.middleware = new AgentMiddleware({
       server: this.#cache,
       nodeName: options.nodeName,
       region: context.config.region,
-      translates: options.translateWanAddresses ?? false,
+      translateWanAddresses: options.translateWanAddresses ?? false,
       otherRegions: () => otherRegions(context),
-      home: new HomeRegion(context),
+      tokenRegion: new TokenRegion(context),
       tokens: this.#tokens,
       queryToken: (idOrName) => queryToken(context.state, idOrName),
     });
@@ -117,32 +117,32 @@ export class ConsulApi {
 
   async start(): Promise<void> {
     const { audit } = this.#options;
-    await this.#side.start(audit?.wrap(this.door, this.#access) ?? this.door, this.door);
+    await this.#runtime.start(audit?.wrap(this.middleware, this.#access) ?? this.middleware, this.middleware);
   }
 
   async stop(): Promise<void> {
     this.lead(false);
     this.#cache.stop();
-    await this.#side.stop();
+    await this.#runtime.stop();
   }
 
   /**
-   * This server leads, or leads no more. Where the API has no port here, what it keeps is kept as soon as another server uses it: that
-   * tells the catalog of itself.
+   * Starts or stops the leader loops. If this server does not listen on the Consul API's port, the loops start only
+   * once the catalog has a node, which shows that another agent uses the API.
    */
   lead(leading: boolean): void {
     const { state } = this.#options.context;
     this.#stopLeading();
     if (!leading) return;
     this.#serversToken.start();
-    const keepers = [this.#sessionTimers, this.#presence, this.#jobServices];
-    const begin = (): void => keepers.forEach((keeper) => keeper.start());
+    const loops = [this.#sessionTimers, this.#presence, this.#jobServices];
+    const begin = (): void => loops.forEach((loop) => loop.start());
     let unsubscribe: () => void = () => undefined;
     this.#stopLeading = () => {
       unsubscribe();
-      for (const keeper of [...keepers, this.#serversToken]) keeper.stop();
+      for (const loop of [...loops, this.#serversToken]) loop.stop();
     };
-    if (this.#side.listens || state.count("catalogNodes") > 0) return begin();
+    if (this.#runtime.isListening || state.count("catalogNodes") > 0) return begin();
     unsubscribe = state.subscribe((changes) => {
       if (!changes.some(({ table }) => table === "catalogNodes")) return;
       unsubscribe();
@@ -150,9 +150,9 @@ export class ConsulApi {
     });
   }
 
-  /** This agent's own question to the catalog. */
-  async #ask(method: "GET" | "PUT", url: string, body?: unknown): Promise<unknown> {
-    const headers = { "x-consul-token": this.#tokens.servers() };
+  /** Sends a request to the catalog with the servers' own token. */
+  async #callCatalog(method: "GET" | "PUT", url: string, body?: unknown): Promise<unknown> {
+    const headers = { "x-consul-token": this.#tokens.serversToken() };
     const request = makeRequest({ method, url, headers, body: Buffer.from(JSON.stringify(body ?? null)) });
     const response = await this.pipeline.handle(request);
     const { status, body: given } = response;

@@ -6,7 +6,7 @@ import { errors } from "./errors.js";
 
 const EFFECTIVE = { default: "leader", consistent: "consistent", stale: "stale" } as const;
 
-/** How Consul's API spells in HTTP what all APIs share. With ACLs on, what no rule grants is denied. */
+/** The HTTP conventions of Consul's API: headers, parameters and errors. With ACLs on, the default policy is deny. */
 export const consulDialect = (aclEnabled: boolean): Dialect => ({
   endpoints: consulEndpointEntries,
   regionParameter: "dc",
@@ -30,13 +30,16 @@ export const consulDialect = (aclEnabled: boolean): Dialect => ({
     return headers;
   },
 
-  error: (error) => errorResponse(inWords(error)),
+  error: (error) => errorResponse(toConsulError(error)),
   wrongMethod: (_, allow, method) =>
     bodyResponse(405, Buffer.from(`method ${method} not allowed`), TEXT_TYPE, { Allow: allow.replaceAll(", ", ",") }),
   notFound: () => emptyResponse(404),
 });
 
-/** Keys and services have no namespace or partition. A write that is meant for one would overwrite other data. */
+/**
+ * Rejects writes to a namespace or partition. Steppe has neither for keys and services, so such a write would overwrite
+ * the default one's data.
+ */
 function namespaceOf(request: ApiRequest): string {
   if (request.method === "GET") return "default";
   const { query } = request;
@@ -47,8 +50,8 @@ function namespaceOf(request: ApiRequest): string {
   return namespace;
 }
 
-/** Consul's documents promise 500 where no server can be reached, whoever was to pass the request on. */
-function inWords(error: unknown): unknown {
+/** Consul's documentation specifies status 500 when no server is reachable, whichever agent tried to forward. */
+function toConsulError(error: unknown): unknown {
   if (!(error instanceof SteppeError)) return error;
   if (error.code === "noRegionPath") return errors.noPath({}, error);
   return error.code === "regionUnreachable" ? errors.serversUnreachable({ reason: error.message }, error) : error;

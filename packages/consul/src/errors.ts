@@ -1,6 +1,6 @@
 import { defineErrors } from "@steppe/shared";
 
-/** The errors of the Consul-compatible API; clients look at several of these texts. */
+/** The errors of the Consul-compatible API. Clients match several of these texts. */
 export const errors = defineErrors({
   missingKey: { message: "Missing key name", status: 400 },
   invalidFilter: { message: "Failed to create boolean expression evaluator: {reason}", status: 400 },

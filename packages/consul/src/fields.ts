@@ -4,14 +4,15 @@ import { ITEMS_MAX } from "@steppe/structs";
 import { errors } from "./errors.js";
 
 /**
- * A JSON object of a client's. Keys are found in any case and with or without underscores, as Go's decoder and the agent's own
- * (`DeregisterCriticalServiceAfter`, `deregister_critical_service_after`) find them; values of another type are an error that names the field.
+ * Typed access to a JSON object from a request. Like Consul, it ignores case and underscores in keys
+ * (`DeregisterCriticalServiceAfter`, `deregister_critical_service_after`). A value of the wrong type is an error that
+ * names the field.
  */
 export class Fields {
   readonly #values = new Map<string, unknown>();
   readonly #path: string;
 
-  /** `path` is where the object stands in the body, for errors. @throws `invalidBody` */
+  /** `path` is the object's position in the body, for error messages. @throws `invalidBody` */
   constructor(value: unknown, path = "") {
     this.#path = path;
     if (typeof value !== "object" || value === null || Array.isArray(value))
@@ -84,7 +85,9 @@ export class Fields {
     return value as Record<string, string>;
   }
 
-  /** A duration as a Go text, or as a number of nanoseconds; in nanoseconds, 0 where absent or empty. */
+  /**
+   * Reads a Go duration string or a number of nanoseconds. Returns nanoseconds, or 0 if the field is absent or empty.
+   */
   durationNs(name: string): number {
     const value = this.raw(name) ?? 0;
     if (value === "") return 0;

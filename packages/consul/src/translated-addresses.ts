@@ -1,13 +1,13 @@
 import { type ApiResponse, bodyResponse, toWireResponse } from "@steppe/pipeline";
 
 /**
- * Where addresses are translated, nodes and services of another datacenter are shown with the address under which they are reached from
- * outside, as their `TaggedAddresses` say it. As Consul's documentation has it of `translate_wan_addrs`.
+ * Marks responses of an agent with `translate_wan_addrs`. Such an agent shows nodes and services of other datacenters
+ * with the `wan` entry of their `TaggedAddresses`, as Consul's documentation describes.
  */
 
 export const TRANSLATED_HEADER = { "X-Consul-Translate-Addresses": "true" };
 
-/** Endpoints whose answers have addresses in them. */
+/** Endpoints whose responses contain addresses. */
 export const TRANSLATED_ENDPOINTS: ReadonlySet<string> = new Set([
   "listCatalogNodes",
   "readCatalogNode",
@@ -19,25 +19,25 @@ export const TRANSLATED_ENDPOINTS: ReadonlySet<string> = new Set([
 
 type Json = Readonly<Record<string, unknown>>;
 
-/** An answer of one of these endpoints with other addresses. */
-export function translated(data: unknown): unknown {
-  if (Array.isArray(data)) return data.map(translated);
+/** Replaces the addresses in a response of one of these endpoints. */
+export function translateAddresses(data: unknown): unknown {
+  if (Array.isArray(data)) return data.map(translateAddresses);
   if (!isObject(data)) return data;
   const { Node: node, Service: service, Services: services, Nodes: nodes } = data;
   return {
-    ...ownAddress(data),
-    ...(isObject(node) ? { Node: ownAddress(node) } : {}),
-    ...(isObject(service) ? { Service: ownAddress(service) } : {}),
-    ...(Array.isArray(services) ? { Services: services.map((one) => ownAddress(one as Json)) } : {}),
+    ...withWanAddress(data),
+    ...(isObject(node) ? { Node: withWanAddress(node) } : {}),
+    ...(isObject(service) ? { Service: withWanAddress(service) } : {}),
+    ...(Array.isArray(services) ? { Services: services.map((one) => withWanAddress(one as Json)) } : {}),
     ...(isObject(services)
-      ? { Services: Object.fromEntries(Object.entries(services).map(([id, one]) => [id, ownAddress(one as Json)])) }
+      ? { Services: Object.fromEntries(Object.entries(services).map(([id, one]) => [id, withWanAddress(one as Json)])) }
       : {}),
-    ...(Array.isArray(nodes) ? { Nodes: nodes.map(translated) } : {}),
+    ...(Array.isArray(nodes) ? { Nodes: nodes.map(translateAddresses) } : {}),
   };
 }
 
-/** The tagged address takes the place of the usual one; of a service, its port too. */
-function ownAddress(row: Json): Json {
+/** Replaces one row's address with its WAN address, and for a service also the port. */
+function withWanAddress(row: Json): Json {
   const node = wanOf(row["TaggedAddresses"]);
   const service = wanOf(row["ServiceTaggedAddresses"]);
   return {
@@ -51,7 +51,7 @@ function ownAddress(row: Json): Json {
   };
 }
 
-/** A node's tagged address is a text, a service's has a port with it. */
+/** A node's tagged address is a string, and a service's is an object with a port. */
 function wanOf(tagged: unknown): { readonly address: string; readonly port: number } | undefined {
   const wan = isObject(tagged) ? tagged["wan"] : undefined;
   if (typeof wan === "string" && wan !== "") return { address: wan, port: 0 };
@@ -64,7 +64,7 @@ function wanOf(tagged: unknown): { readonly address: string; readonly port: numb
 const isObject = (value: unknown): value is Json =>
   typeof value === "object" && value !== null && !Array.isArray(value);
 
-/** The JSON of an answer; undefined where it has none. */
+/** The response's parsed JSON, or undefined if it has another content type. */
 export async function jsonOf(response: ApiResponse): Promise<unknown> {
   if (response.headers["Content-Type"]?.startsWith("application/json") !== true) return undefined;
   const { body } = toWireResponse(response);
@@ -74,7 +74,7 @@ export async function jsonOf(response: ApiResponse): Promise<unknown> {
   return JSON.parse(Buffer.concat(chunks).toString());
 }
 
-/** The answer with other data, printed as the client wants it. */
+/** A copy of the response with another JSON body. */
 export function withJson(response: ApiResponse, data: unknown, pretty: boolean): ApiResponse {
   const { "Content-Length": _length, ...headers } = response.headers;
   const body = Buffer.from(JSON.stringify(data, null, pretty ? 4 : undefined));

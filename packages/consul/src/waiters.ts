@@ -1,6 +1,6 @@
 import type { Clock } from "@steppe/shared";
 
-/** Those who wait for something to change. */
+/** A set of callers that wait for a change. */
 export class Waiters {
   readonly #clock: Clock;
   readonly #ends = new Set<() => void>();
@@ -13,7 +13,7 @@ export class Waiters {
     for (const end of [...this.#ends]) end();
   }
 
-  /** Resolves with the next change, at the end of the time, or when the client has gone; leaves nothing behind. */
+  /** Resolves on the next change, on timeout, or when the signal aborts. It removes its timer and listener. */
   next(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve) => {
       const end = (): void => {

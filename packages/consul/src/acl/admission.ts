@@ -20,7 +20,7 @@ const IDENTITY_NAME = /^[a-z0-9]([a-z0-9_-]{0,254}[a-z0-9])?$/;
 const LINKS_MAX = 1024;
 const INDEXES = { CreateIndex: 0, ModifyIndex: 0 };
 
-/** The policy that is to be stored for a body. @throws `invalidAcl`, `invalidRules` */
+/** Validates a request body and returns the policy to store. @throws `invalidAcl`, `invalidRules` */
 export function admitPolicy(fields: Fields, id: string): ConsulPolicy {
   const [name, description, rules] = [fields.text("Name"), fields.text("Description"), fields.text("Rules")];
   if (!NAME.test(name) || builtInPolicy(name))
@@ -31,7 +31,7 @@ export function admitPolicy(fields: Fields, id: string): ConsulPolicy {
   return { ID: id, Name: name, Description: description, Rules: rules, Datacenters: datacenters, Hash, ...INDEXES };
 }
 
-/** The role that is to be stored for a body. @throws `invalidAcl`, `aclMissing` */
+/** Validates a request body and returns the role to store. @throws `invalidAcl`, `aclMissing` */
 export function admitRole(view: ReadView, fields: Fields, id: string): ConsulRole {
   const [name, description] = [fields.text("Name"), fields.text("Description")];
   if (!ROLE_NAME.test(name)) throw errors.invalidAcl({ kind: "Role", reason: `invalid Name ${JSON.stringify(name)}` });
@@ -40,7 +40,7 @@ export function admitRole(view: ReadView, fields: Fields, id: string): ConsulRol
   return { ID: id, Name: name, Description: description, ...grants, Hash, ...INDEXES };
 }
 
-/** Policies, which may be named by id or by name, and identities. @throws `invalidAcl`, `aclMissing` */
+/** Validates the policies (by ID or name) and identities of a token or role. @throws `invalidAcl`, `aclMissing` */
 export function admitGrants(view: ReadView, fields: Fields): ConsulGrants {
   const templated = fields.objects("TemplatedPolicies").map(templatedPolicy);
   const grants = {

@@ -3,21 +3,21 @@ import { type ApiRequest, withChanges } from "@steppe/pipeline";
 import type { ReadView } from "@steppe/state";
 
 import { agentIdentity } from "./identity.js";
-import { RuleRights } from "./rights.js";
+import { RulePermissions } from "./permissions.js";
 
-/** The key of `meta` with the secret by which servers know each other's own requests. */
+/** The key in the `meta` table of the secret with which servers authenticate their own requests to each other. */
 export const SERVERS_TOKEN_KEY = "consulServersToken";
 
-/** The tokens that an operator gives to an agent; `default` stands for those that a request does not show. */
+/** The tokens that an operator can set on an agent. `default` is used for requests without a token. */
 export type AgentTokenName = "default" | "agent" | "recovery" | "config_file_service_registration" | "replication";
 
-/** What servers ask each other in their own name: their catalog is to say what their agents say. */
-const SERVERS_RIGHTS = new RuleRights([
+/** The permissions of the servers' own token: enough to sync their local registrations to the catalog. */
+const SERVERS_PERMISSIONS = new RulePermissions([
   { resource: "node", name: "", prefix: true, access: "write" },
   { resource: "service", name: "", prefix: true, access: "write" },
 ]);
 
-/** The tokens of this agent, in memory: who restarts it gives them again, but for the one that its configuration has. */
+/** This agent's tokens. They are held in memory, so only the configured default token survives a restart. */
 export class AgentTokens {
   readonly #tokens = new Map<AgentTokenName, string>();
 
@@ -33,8 +33,8 @@ export class AgentTokens {
     this.#tokens.set(name, token);
   }
 
-  /** The request as it was sent to this agent: without a token of its own, it has the agent's. */
-  completed(request: ApiRequest): ApiRequest {
+  /** Adds the agent's default token to a request that has no token. */
+  withDefaultToken(request: ApiRequest): ApiRequest {
     const token = this.get("default");
     if (token === "" || tokenOf(request) !== "") return request;
     return withChanges(request, { headers: { "x-consul-token": token } });
@@ -45,9 +45,9 @@ export function tokenOf(request: ApiRequest): string {
   return request.query.get("token") || request.header("x-consul-token") || bearerOf(request) || "";
 }
 
-/** The tokens of an agent that is a server, with the one that all servers know each other by. */
+/** The tokens of a server, including the token that all servers share. */
 export class ServerTokens extends AgentTokens {
-  readonly serversIdentity = agentIdentity("servers", SERVERS_RIGHTS);
+  readonly serversIdentity = agentIdentity("servers", SERVERS_PERMISSIONS);
   readonly #view: ReadView;
 
   constructor(view: ReadView, defaultToken = "") {
@@ -55,13 +55,13 @@ export class ServerTokens extends AgentTokens {
     this.#view = view;
   }
 
-  /** What this agent shows where it speaks for itself; "" while the leader has not made it. */
-  servers(): string {
+  /** The token for this server's own requests, or "" until the leader has created it. */
+  serversToken(): string {
     const value = this.#view.get("meta", SERVERS_TOKEN_KEY)?.Value;
     return typeof value === "string" ? value : "";
   }
 
-  isServers(token: string): boolean {
-    return token === this.servers();
+  isServersToken(token: string): boolean {
+    return token === this.serversToken();
   }
 }

@@ -13,13 +13,16 @@ import {
 import { errors } from "../errors.js";
 import type { Fields } from "../fields.js";
 
-/** Auth methods are those of all APIs; here is how Consul's spells them. Source: Consul's documentation, "JWT Auth Method" and "OIDC". */
+/**
+ * All APIs share the auth methods. This module converts them from and to Consul's format. Source: Consul's
+ * documentation, "JWT Auth Method" and "OIDC".
+ */
 
 const NAME = /^[A-Za-z0-9_-]{1,128}$/;
 const TYPES = ["jwt", "oidc"] as const;
 const BIND_TYPES: ReadonlySet<string> = new Set(["service", "node", "role", "policy"]);
 
-/** Where a setting is called otherwise; all others have one name in both. */
+/** The settings whose Consul name differs from the stored name. */
 const RENAMED: Readonly<Record<string, keyof AuthMethodConfig>> = {
   JWTSupportedAlgs: "SigningAlgs",
   OIDCClientUsePKCE: "OIDCEnablePKCE",
@@ -41,9 +44,9 @@ const SAME = [
   "NotBeforeLeeway",
   "ClockSkewLeeway",
 ] as const satisfies readonly (keyof AuthMethodConfig)[];
-/** All settings that are only spelt, not meant, otherwise: theirs and ours. */
+/** All settings that need no conversion of their value, as pairs of Consul's name and the stored name. */
 const SETTINGS = [...SAME.map((name) => [name, name] as const), ...Object.entries(RENAMED)];
-/** What Steppe cannot promise to keep is refused rather than forgotten. */
+/** Settings that Steppe cannot enforce. They are rejected rather than silently ignored. */
 const UNSUPPORTED = ["OIDCACRValues", "NamespaceRules"];
 
 const refuse = (kind: string, reason: string, cause?: unknown): Error => errors.invalidAcl({ kind, reason }, cause);
@@ -53,7 +56,7 @@ function refuseUnsupported(fields: Fields, at: string): void {
   if (unsupported !== undefined) throw refuse("Auth Method", `${at}${unsupported} is not supported`);
 }
 
-/** The request to the store of auth methods that a body stands for. @throws `invalidAcl` */
+/** Converts a Consul request body to the shared auth method format. @throws `invalidAcl` */
 export function methodRequest(fields: Fields, name: string): AuthMethodRequest {
   const type = fields.text("Type").toLowerCase();
   if (!NAME.test(name)) throw refuse("Auth Method", `invalid Name ${JSON.stringify(name)}`);
@@ -94,7 +97,7 @@ export function methodStub(method: AuthMethod): Record<string, unknown> {
   };
 }
 
-/** A method with its settings, without secrets. */
+/** An auth method as clients see it: with its settings, without secrets. */
 export function methodView(method: AuthMethod): Record<string, unknown> {
   const { Config: stored } = withoutSecrets(method);
   const shown: Record<string, unknown> = {};
@@ -107,7 +110,7 @@ export function methodView(method: AuthMethod): Record<string, unknown> {
 const isSet = (value: unknown): boolean =>
   value !== null && value !== undefined && value !== "" && value !== false && value !== 0;
 
-/** The rule that is to be stored for a body. @throws `invalidAcl` */
+/** Validates a request body and returns the binding rule to store. @throws `invalidAcl` */
 export function admitBindingRule(
   fields: Fields,
   id: string,

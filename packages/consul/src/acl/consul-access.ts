@@ -7,7 +7,7 @@ import type { ConsulRole } from "@steppe/structs";
 
 import { errors } from "../errors.js";
 import { type ServerTokens, tokenOf } from "./agent-tokens.js";
-import { nodeIdentity, shownNode } from "./node-tokens.js";
+import { nodeIdentity, nodeOfToken } from "./node-tokens.js";
 import { roleOf } from "./admission.js";
 import {
   ANONYMOUS_ACCESSOR,
@@ -19,71 +19,74 @@ import {
   rulesOf,
   taskRoleName,
 } from "./grants.js";
-import { ALL_RIGHTS, RuleRights } from "./rights.js";
-import { type ConsulIdentity, consulIdentity, isAuthenticated, requireRight } from "./identity.js";
+import { ALL_PERMISSIONS, RulePermissions } from "./permissions.js";
+import { type ConsulIdentity, consulIdentity, isAuthenticated, assertAllowed } from "./identity.js";
 import type { Access, Resource } from "./rules.js";
 
 export interface ConsulAccessOptions {
-  /** The one store of tokens. */
+  /** The token store that all APIs share. */
   readonly access: AccessControl;
   readonly state: StateStore;
   readonly region: string;
-  /** The agent's node, whose `agent` rules count for it. */
+  /** The agent's node name, against which `agent` rules are matched. */
   readonly nodeName: string;
   readonly tokens: ServerTokens;
 }
 
-/** What a request needs, from its endpoint's `capability`: see `requirementOf`. */
+/** The permission that a request needs, parsed from its endpoint's `capability` by `requirementOf`. */
 interface Requirement {
   readonly resource: Resource;
   readonly access: Access;
-  /** Where the name stands: a parameter of the path, `agent`, `rows` and `body` (the handler looks), or nowhere. */
+  /**
+   * Where the resource name comes from: a path parameter, `agent`, `rows` or `body` (checked by the handler), or "".
+   */
   readonly where: string;
 }
 
 const TABLES: ReadonlySet<string> = new Set(["consulPolicies", "consulRoles", "consulTokenGrants"]);
 
 /**
- * Consul's ways to show a token, for the one store of tokens: `?token=` beats `X-Consul-Token`, which beats `Authorization: Bearer`, which
- * beats the agent's default token. What a token may do is worked out once and kept until a policy, a role or a grant changes.
+ * Authenticates and authorizes Consul API requests against the shared token store. The order of precedence is
+ * `?token=`, `X-Consul-Token`, `Authorization: Bearer`, and the agent's default token. A token's permissions are cached
+ * until a policy, role or grant changes.
  */
 export class ConsulAccess implements AccessControl {
   readonly #options: ConsulAccessOptions;
-  #known = new WeakMap<Identity, ConsulIdentity>();
+  #cache = new WeakMap<Identity, ConsulIdentity>();
   #generation = 0;
 
   constructor(options: ConsulAccessOptions) {
     this.#options = options;
-    const forget = (): void => {
-      this.#known = new WeakMap();
+    const clearCache = (): void => {
+      this.#cache = new WeakMap();
       this.#generation++;
     };
     options.state.subscribe((changes: readonly Change[]) => {
-      if (changes.some((change) => TABLES.has(change.table))) forget();
+      if (changes.some((change) => TABLES.has(change.table))) clearCache();
     });
-    options.state.onRestore(forget);
+    options.state.onRestore(clearCache);
   }
 
   authenticate(request: ApiRequest): Identity | Promise<Identity> {
     const { access, tokens } = this.#options;
     const given = tokenOf(request);
-    if (given !== "" && tokens.isServers(given)) return tokens.serversIdentity;
-    const node = shownNode(this.#options.state, given);
+    if (given !== "" && tokens.isServersToken(given)) return tokens.serversIdentity;
+    const node = nodeOfToken(this.#options.state, given);
     if (node !== undefined) return nodeIdentity(node);
     try {
       const identity = access.authenticate(withToken(request, given));
-      if (!(identity instanceof Promise)) return this.#withRights(identity);
-      return identity.then((who) => this.#withRights(who)).catch(unknownToken);
+      if (!(identity instanceof Promise)) return this.#withPermissions(identity);
+      return identity.then((resolved) => this.#withPermissions(resolved)).catch(unknownToken);
     } catch (error) {
       return unknownToken(error);
     }
   }
 
-  /** Whoever has that secret: what a prepared query runs as. @throws `tokenUnknown` */
+  /** The identity of a token secret, for a prepared query that runs with its own token. @throws `tokenUnknown` */
   identityOf(secret: string): ConsulIdentity {
     const request = makeRequest({ url: "/", headers: { "x-consul-token": secret } });
     const identity = this.authenticate(request);
-    // Only identities of workloads take time to verify, and no query has one of these.
+    // Only workload identities are verified asynchronously, and prepared queries cannot use them.
     if (!(identity instanceof Promise)) return identity as ConsulIdentity;
     identity.catch(() => undefined);
     throw errors.tokenUnknown();
@@ -91,29 +94,29 @@ export class ConsulAccess implements AccessControl {
 
   readonly authorize: AccessControl["authorize"] = (identity, endpoint, _namespace, params) => {
     const { workload } = identity;
-    // Lists would be empty instead, and whoever made a file of them would not know why.
+    // Without this error a task would get empty lists, and would render its templates from them with no hint why.
     if (endpoint.capability !== "none" && workload !== undefined && this.#taskRole(workload.namespace) === undefined)
       throw errors.taskRoleMissing({ namespace: workload.namespace, role: taskRoleName(workload.namespace) });
     authorizeEndpoint(identity, endpoint, params, this.#options.nodeName);
   };
 
-  #withRights(identity: Identity): ConsulIdentity {
-    let known = this.#known.get(identity);
+  #withPermissions(identity: Identity): ConsulIdentity {
+    let known = this.#cache.get(identity);
     if (known === undefined) {
-      const granting = this.#granting(identity);
-      const rights = identity.management ? ALL_RIGHTS : new RuleRights(rulesOf(granting));
-      known = consulIdentity(identity, rights, `${identity.key}\0consul ${this.#generation}`, granting);
-      this.#known.set(identity, known);
+      const granting = this.#policiesOf(identity);
+      const permissions = identity.management ? ALL_PERMISSIONS : new RulePermissions(rulesOf(granting));
+      known = consulIdentity(identity, permissions, `${identity.key}\0consul ${this.#generation}`, granting);
+      this.#cache.set(identity, known);
     }
     return known;
   }
 
-  /** What tasks may do is one role for each namespace, and nothing where there is none. */
+  /** Tasks get their permissions from one role per namespace, and have none if that role does not exist. */
   #taskRole(namespace: string): ConsulRole | undefined {
     return roleOf(this.#options.state, taskRoleName(namespace));
   }
 
-  #granting(identity: Identity): readonly GrantingPolicy[] {
+  #policiesOf(identity: Identity): readonly GrantingPolicy[] {
     if (identity.management) return [must(builtInPolicy(GLOBAL_MANAGEMENT_ID), "it is built in")];
     const { state, region } = this.#options;
     if (identity.workload !== undefined) {
@@ -126,7 +129,7 @@ export class ConsulAccess implements AccessControl {
   }
 }
 
-/** Whether the endpoint may be asked by that one; `nodeName` is the agent's that is asked. @throws 403 */
+/** Checks that the identity may call the endpoint. `nodeName` is that of the receiving agent. @throws 403 */
 export function authorizeEndpoint(
   identity: Identity,
   { capability }: Endpoint,
@@ -138,10 +141,10 @@ export function authorizeEndpoint(
   const { resource, access, where } = requirementOf(capability);
   if (where === "rows" || where === "body") return;
   const name = where === "agent" ? nodeName : where === "" ? "" : (params[where] ?? "");
-  requireRight(identity as ConsulIdentity, resource, access, name);
+  assertAllowed(identity as ConsulIdentity, resource, access, name);
 }
 
-/** The store of tokens says "Permission denied" of a token that it does not know; clients of this API look for another text. */
+/** The token store reports an unknown token as "Permission denied", but Consul clients match "ACL not found". */
 function unknownToken(error: unknown): never {
   if (error instanceof SteppeError && error.status === 403) throw errors.tokenUnknown({}, error);
   throw error;
@@ -150,15 +153,18 @@ function unknownToken(error: unknown): never {
 const requirements = new Map<string, Requirement>();
 
 /**
- * `RESOURCE:ACCESS[@WHERE]`, as in `key:write@key` (the name is the path's parameter `key`), `agent:read@agent` (the agent that is asked),
- * `service:read@rows` (rows that the caller may not see are left out), `service:write@body` (the name is in the body or the state; the
- * handler looks), `operator:read` (there is one).
+ * Parses `RESOURCE:ACCESS[@WHERE]`. Examples:
+ * - `key:write@key`: the resource name is the path parameter `key`.
+ * - `agent:read@agent`: the name is that of the receiving agent.
+ * - `service:read@rows`: the handler omits rows that the caller may not read.
+ * - `service:write@body`: the name is in the body or the state, so the handler checks it.
+ * - `operator:read`: the resource has no names.
  */
 export function requirementOf(capability: string): Requirement {
   let known = requirements.get(capability);
   if (known === undefined) {
-    const [right = "", where = ""] = capability.split("@");
-    const [resource = "", access = ""] = right.split(":");
+    const [permission = "", where = ""] = capability.split("@");
+    const [resource = "", access = ""] = permission.split(":");
     known = { resource: resource as Resource, access: access as Access, where };
     requirements.set(capability, known);
   }

@@ -2,35 +2,35 @@ import { type Identity, openAccess, type ParsedRequest } from "@steppe/pipeline"
 
 import { errors } from "../errors.js";
 import { type GrantingPolicy, taskRoleName } from "./grants.js";
-import type { Rights } from "./rights.js";
+import type { Permissions } from "./permissions.js";
 import type { Access, Resource } from "./rules.js";
 
-/** Who asks, with the rights that Consul's rules give. */
+/** A caller, with the permissions that Consul's ACL rules give it. */
 export interface ConsulIdentity extends Identity {
-  readonly rights: Rights;
-  /** Somebody's own token was shown. */
+  readonly permissions: Permissions;
+  /** False for the anonymous token. */
   readonly authenticated: boolean;
-  /** Where the rights come from. */
-  readonly granting: readonly GrantingPolicy[];
+  /** The policies from which the permissions were computed. */
+  readonly grantingPolicies: readonly GrantingPolicy[];
 }
 
-/** An identity with rights; `inner` may be an instance with a state of its own, so that its methods are called on it. */
+/** Adds permissions to an identity. `inner` may be a class instance, so its methods are wrapped rather than copied. */
 export function consulIdentity(
   inner: Identity,
-  rights: Rights,
+  permissions: Permissions,
   key: string,
-  granting: readonly GrantingPolicy[] = [],
+  grantingPolicies: readonly GrantingPolicy[] = [],
 ): ConsulIdentity {
   const { caller, management, token, workload, policies } = inner;
   return {
-    // What is kept per set of rights is kept per token here: grants belong to tokens.
+    // Responses are cached by this key. Consul grants belong to single tokens, so the key includes the token.
     key: management ? inner.key : `${key}\0${caller}`,
     caller,
     management,
     token,
     policies,
-    rights,
-    granting,
+    permissions,
+    grantingPolicies,
     ...(workload === undefined ? {} : { workload }),
     authenticated: isAuthenticated(inner),
     allows: (capability, namespace) => inner.allows(capability, namespace),
@@ -42,25 +42,25 @@ export function consulIdentity(
   };
 }
 
-/** An agent that speaks for itself, with no rights but these; `key` names it. */
-export function agentIdentity(key: string, rights: Rights): ConsulIdentity {
-  const everybody = openAccess.authenticate({} as never) as Identity;
-  return { ...consulIdentity(everybody, rights, key), management: false, key };
+/** The identity of an agent's own requests, with exactly these permissions. `key` is its cache key. */
+export function agentIdentity(key: string, permissions: Permissions): ConsulIdentity {
+  const unrestricted = openAccess.authenticate({} as never) as Identity;
+  return { ...consulIdentity(unrestricted, permissions, key), management: false, key };
 }
 
 export const isAuthenticated = (identity: Identity): boolean =>
   identity.workload !== undefined || (identity.token !== undefined && identity.token.SecretID !== "");
 
-export const rightsOf = (request: ParsedRequest): Rights => (request.identity as ConsulIdentity).rights;
+export const permissionsOf = (request: ParsedRequest): Permissions => (request.identity as ConsulIdentity).permissions;
 
 /** @throws `permissionDenied` */
-export function requireRight(identity: ConsulIdentity, resource: Resource, access: Access, name: string): void {
-  if (!identity.rights.allows(resource, access, name)) throw deniedRight(identity, resource, access, name);
+export function assertAllowed(identity: ConsulIdentity, resource: Resource, access: Access, name: string): void {
+  if (!identity.permissions.allows(resource, access, name)) throw permissionDenied(identity, resource, access, name);
 }
 
-/** What is said to somebody who may not: which right of which name is missing. */
-export function deniedRight(identity: ConsulIdentity, resource: Resource, access: Access, name: string) {
-  const who = holderOf(identity);
+/** The "permission denied" error, which names the missing permission and the resource. */
+export function permissionDenied(identity: ConsulIdentity, resource: Resource, access: Access, name: string) {
+  const who = describeCaller(identity);
   const on = name === "" ? "" : ` on ${JSON.stringify(name)}`;
   const hint = identity.authenticated
     ? ""
@@ -68,17 +68,17 @@ export function deniedRight(identity: ConsulIdentity, resource: Resource, access
   return errors.permissionDenied({ who, right: `${resource}:${access}`, on, hint });
 }
 
-/** What would have to have the right. */
-function holderOf({ authenticated, token, workload }: ConsulIdentity): string {
+/** Describes the token or role that lacks a permission. */
+function describeCaller({ authenticated, token, workload }: ConsulIdentity): string {
   if (workload !== undefined) return `role '${taskRoleName(workload.namespace)}' of the task`;
   return authenticated ? `token with AccessorID '${token?.AccessorID ?? "unknown"}'` : "anonymous token";
 }
 
-/** The same for a handler. @throws `permissionDenied` */
-export const demand = (request: ParsedRequest, resource: Resource, access: Access, name: string): void =>
-  requireRight(request.identity as ConsulIdentity, resource, access, name);
+/** Checks a permission of a request's caller. @throws `permissionDenied` */
+export const requirePermission = (request: ParsedRequest, resource: Resource, access: Access, name: string): void =>
+  assertAllowed(request.identity as ConsulIdentity, resource, access, name);
 
-export interface Visible<T> {
+export interface AclFiltered<T> {
   readonly rows: T[];
   readonly headers: Readonly<Record<string, string>>;
 }
@@ -86,10 +86,14 @@ export interface Visible<T> {
 const FILTERED = { "X-Consul-Results-Filtered-By-Acls": "true" };
 const COMPLETE = {};
 
-/** The rows that the caller may see. Who showed a token is told that there are others. */
-export function visible<T>(request: ParsedRequest, all: T[], sees: (rights: Rights, row: T) => boolean): Visible<T> {
-  const { rights, authenticated } = request.identity as ConsulIdentity;
-  if (rights.everything) return { rows: all, headers: COMPLETE };
-  const rows = all.filter((row) => sees(rights, row));
+/** Filters rows by the caller's permissions. An authenticated caller gets a header if any row was omitted. */
+export function filterByAcl<T>(
+  request: ParsedRequest,
+  all: T[],
+  canRead: (permissions: Permissions, row: T) => boolean,
+): AclFiltered<T> {
+  const { permissions, authenticated } = request.identity as ConsulIdentity;
+  if (permissions.allowsAll) return { rows: all, headers: COMPLETE };
+  const rows = all.filter((row) => canRead(permissions, row));
   return { rows, headers: authenticated && rows.length < all.length ? FILTERED : COMPLETE };
 }

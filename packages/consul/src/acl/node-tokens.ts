@@ -3,26 +3,26 @@ import type { ReadView } from "@steppe/state";
 import type { Node } from "@steppe/structs";
 
 import { agentIdentity, type ConsulIdentity } from "./identity.js";
-import { RuleRights } from "./rights.js";
+import { RulePermissions } from "./permissions.js";
 
 const TOKEN = /^node\/([^/]+)\/(.+)$/;
 
-/** What a node agent shows the servers where it speaks for itself: they know its secret from its registration. */
+/** The token for a node agent's own requests. The servers know the node's secret from its registration. */
 export const nodeToken = (id: string, secret: string): string => `node/${id}/${secret}`;
 
-/** The node that shows its secret; undefined for any other token. */
-export function shownNode(view: ReadView, token: string): Node | undefined {
+/** The node that a node token authenticates, or undefined for any other token. */
+export function nodeOfToken(view: ReadView, token: string): Node | undefined {
   const [, id = "", secret] = TOKEN.exec(token) ?? [];
   const node = id === "" ? undefined : view.get("nodes", id);
   return node !== undefined && sameSecret(node.SecretID, secret) ? node : undefined;
 }
 
-/** A node tells the catalog of itself and of the services that are registered with it; who may register them, it has looked at. */
+/** A node may write itself and any service to the catalog. The node agent has authorized the service's registration. */
 export function nodeIdentity({ ID, Name }: Node): ConsulIdentity {
-  const rights = new RuleRights([
+  const permissions = new RulePermissions([
     { resource: "node", name: Name, prefix: false, access: "write" },
     { resource: "node", name: "", prefix: true, access: "read" },
     { resource: "service", name: "", prefix: true, access: "write" },
   ]);
-  return agentIdentity(`node ${ID}`, rights);
+  return agentIdentity(`node ${ID}`, permissions);
 }

@@ -3,19 +3,19 @@ import { errorMessage } from "@steppe/shared";
 
 import { errors } from "../errors.js";
 
-/** Resources whose rules are for names: `key "a"` for one, `key_prefix "a"` for all that begin so. */
+/** Resources with named instances: `key "a"` matches one name, and `key_prefix "a"` all names with that prefix. */
 const NAMED_RESOURCES = ["agent", "event", "key", "node", "query", "service", "session"] as const;
-/** Resources that there is one of: `operator = "read"`. */
+/** Resources without names, as in `operator = "read"`. */
 const SINGLE_RESOURCES = ["acl", "keyring", "mesh", "operator", "peering"] as const;
 export type Resource = (typeof NAMED_RESOURCES)[number] | (typeof SINGLE_RESOURCES)[number];
 
-export const ACCESS_WORDS = ["deny", "read", "list", "write"] as const;
-/** Each includes those before it; `list` is a right to keys only. */
-export type Access = (typeof ACCESS_WORDS)[number];
+export const ACCESS_LEVELS = ["deny", "read", "list", "write"] as const;
+/** Each level includes the ones before it. `list` applies to keys only. */
+export type Access = (typeof ACCESS_LEVELS)[number];
 
 export interface Rule {
   readonly resource: Resource;
-  /** Empty for a resource that there is one of. */
+  /** Empty for a resource without names. */
   readonly name: string;
   readonly prefix: boolean;
   readonly access: Access;
@@ -24,7 +24,7 @@ export interface Rule {
 const RULES_CHARACTERS_MAX = 256 * 1024;
 const NAMED: ReadonlySet<string> = new Set(NAMED_RESOURCES);
 const SINGLE: ReadonlySet<string> = new Set(SINGLE_RESOURCES);
-/** What else a block may say; it is read and means nothing, as there is no service mesh and no Sentinel. */
+/** Keys of a rule block that are accepted and ignored, because Steppe has no service mesh and no Sentinel. */
 const IGNORED: ReadonlySet<string> = new Set(["intentions", "sentinel"]);
 
 type Block = Readonly<Record<string, unknown>>;
@@ -56,7 +56,7 @@ function singleRule(resource: Resource, value: unknown): Rule {
   return { resource, name: "", prefix: true, access: accessOf(resource, last) };
 }
 
-/** Blocks of one word: `{label: body | body[]}`, or a list of such. */
+/** Parses the blocks of one resource type: `{label: body | body[]}`, or a list of such objects. */
 function namedRules(resource: Resource, prefix: boolean, value: unknown): Rule[] {
   const groups = Array.isArray(value) ? (value as unknown[]) : [value];
   return groups.flatMap((group) =>
@@ -72,7 +72,7 @@ function namedRules(resource: Resource, prefix: boolean, value: unknown): Rule[]
 }
 
 function accessOf(resource: Resource, value: unknown): Access {
-  const known = (ACCESS_WORDS as readonly unknown[]).includes(value) && (value !== "list" || resource === "key");
+  const known = (ACCESS_LEVELS as readonly unknown[]).includes(value) && (value !== "list" || resource === "key");
   if (!known) refuse(`invalid ${resource} policy: ${JSON.stringify(value ?? "")}`);
   return value as Access;
 }

@@ -2,13 +2,12 @@ import type { Http2Probe, TlsProbe } from "@steppe/probes";
 
 import { errors } from "../errors.js";
 import type { Fields } from "../fields.js";
-import { statusOf } from "../handlers/catalog-rows.js";
+import { statusOf } from "../catalog-rows.js";
 
-/** What a check looks at; one of these. */
 export type CheckType =
   ("http" | "tcp" | "udp" | "ttl" | "script" | "grpc" | "alias" | "docker" | "maintenance") | ("h2ping" | "os_service");
 
-/** A check as it was asked for. */
+/** A check as it was registered. */
 export interface CheckDefinition {
   readonly id: string;
   readonly name: string;
@@ -16,9 +15,9 @@ export interface CheckDefinition {
   /** Empty for a check of the node. */
   readonly serviceID: string;
   readonly notes: string;
-  /** What it starts as; critical unless told. */
+  /** The initial status. Default: critical. */
   readonly status?: string;
-  /** As they were written, for the catalog. */
+  /** The interval and timeout as the client wrote them, for display in the catalog. */
   readonly interval?: string;
   readonly timeout?: string;
   readonly intervalMs?: number;
@@ -26,7 +25,7 @@ export interface CheckDefinition {
   readonly ttlMs?: number;
   readonly deregisterCriticalAfterMs?: number;
   readonly successBeforePassing: number;
-  /** Absent in registrations of before there was this: then as many as before critical. */
+  /** Absent in registrations stored by older versions, where it equals `failuresBeforeCritical`. */
   readonly failuresBeforeWarning?: number;
   readonly failuresBeforeCritical: number;
   readonly outputBytesMax: number;
@@ -37,35 +36,35 @@ export interface CheckDefinition {
     readonly body: string;
     readonly tlsSkipVerify: boolean;
     readonly tlsServerName?: string;
-    /** Absent in registrations of before there was this. */
+    /** Absent in registrations stored by older versions. */
     readonly disableRedirects?: boolean;
   };
   /** `host:port`. */
   readonly tcp?: string;
-  /** Where a TCP connection is to be a TLS one. */
+  /** Set if the TCP check uses TLS. */
   readonly tcpTls?: TlsProbe;
   /** `host:port`. */
   readonly udp?: string;
   /** `host:port[/service]`. */
   readonly grpc?: { readonly address: string; readonly tls: boolean } & TlsProbe;
   readonly http2?: Http2Probe;
-  /** The unit of the system's own manager of services. */
+  /** The name of a systemd unit. */
   readonly osService?: string;
-  /** A program and its arguments; inside a container where one is named. */
+  /** A program and its arguments. It runs inside the container if `dockerContainerID` is set. */
   readonly args?: readonly string[];
   readonly dockerContainerID?: string;
   readonly alias?: { readonly node: string; readonly service: string };
 }
 
 const TIMEOUT_DEFAULT_MS = 10_000;
-/** Who asks for less gets this. */
+/** Shorter intervals are raised to this. */
 const INTERVAL_MIN_MS = 1000;
 const OUTPUT_BYTES = 4096;
-/** An application that starts again is away for a while: nobody means that its service should go for good. */
+/** A restarting application is critical for a while, and should not be deregistered because of that. */
 const DEREGISTER_MIN_MS = 60_000;
 
 /**
- * Reads a check. `fallbackId` and `fallbackName` are for checks that come with a service.
+ * Parses a check. `fallbackId` and `fallbackName` are for checks that are registered with a service.
  * @throws `invalidCheck`, `missingCheck`
  */
 export function parseCheck(
@@ -77,9 +76,9 @@ export function parseCheck(
   const name = fields.text("Name") || fallbackName;
   const id = fields.text("CheckID") || fields.text("ID") || fallbackId || name;
   if (id === "") throw errors.missingCheck();
-  const what = target(fields);
+  const target = parseTarget(fields);
   const intervalMs = fields.durationNs("Interval") / 1e6;
-  const periodic = what.type !== "ttl" && what.type !== "alias";
+  const periodic = target.type !== "ttl" && target.type !== "alias";
   if (periodic && intervalMs <= 0) throw errors.invalidCheck({ reason: `check ${id} needs an Interval, such as 10s` });
   const status = fields.text("Status");
   const deregisterMs = fields.durationNs("DeregisterCriticalServiceAfter") / 1e6;
@@ -89,7 +88,7 @@ export function parseCheck(
     name,
     serviceID,
     notes: fields.text("Notes"),
-    ...what,
+    ...target,
     ...(status === "" ? {} : { status: statusOf(status, "") }),
     ...(periodic ? { interval: text(fields, "Interval"), timeout: text(fields, "Timeout") } : {}),
     ...(periodic ? { intervalMs: Math.max(intervalMs, INTERVAL_MIN_MS) } : {}),
@@ -115,8 +114,8 @@ type Target = Pick<
 
 const TYPES = "HTTP, TCP, UDP, GRPC, H2PING, OSService, Args, DockerContainerID, AliasService and TTL";
 
-/** What the check looks at. @throws `invalidCheck` */
-function target(fields: Fields): Target {
+/** Parses the check's type and target. @throws `invalidCheck` */
+function parseTarget(fields: Fields): Target {
   if (fields.text("HTTP") !== "") return httpTarget(fields);
   const network = networkTarget(fields);
   if (network !== undefined) return network;
@@ -137,7 +136,7 @@ const tlsOf = (fields: Fields): TlsProbe => ({
   tlsServerName: fields.text("TLSServerName"),
 });
 
-/** What is known by an address. */
+/** The target of a TCP, UDP, gRPC or HTTP/2 check. */
 function networkTarget(fields: Fields): Target | undefined {
   const [tcp, udp, grpc, ping] = ["TCP", "UDP", "GRPC", "H2PING"].map((name) => fields.text(name));
   if (tcp) return { type: "tcp", tcp, ...(fields.bool("TCPUseTLS") ? { tcpTls: tlsOf(fields) } : {}) };

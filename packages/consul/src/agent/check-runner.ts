@@ -4,9 +4,8 @@ import { CheckStatus } from "@steppe/structs";
 import type { CheckDefinition } from "./check-definition.js";
 import { probe, type ProbeResult } from "./probes.js";
 
-/** A check at work. */
 export interface RunningCheck {
-  /** What a client says of it; for checks with a TTL. */
+  /** Reports the status that a client has set. Only TTL checks use it. */
   report(status: string, output: string): void;
   stop(): void;
 }
@@ -16,7 +15,7 @@ export type CheckListener = (status: string, output: string) => void;
 export interface CheckRunnerOptions {
   readonly clock: Clock;
   readonly random: Random;
-  /** How the service or node that an alias stands for does. */
+  /** The current health of the service or node that an alias check refers to. */
   readonly aliasStatus: (alias: {
     readonly node: string;
     readonly service: string;
@@ -24,9 +23,9 @@ export interface CheckRunnerOptions {
 }
 
 const ALIAS_INTERVAL_MS = 500;
-const NOTHING: RunningCheck = { report: () => undefined, stop: () => undefined };
+const NO_OP_CHECK: RunningCheck = { report: () => undefined, stop: () => undefined };
 
-/** Runs checks, each as its kind wants it: by asking again and again, or by waiting for somebody to say something. */
+/** Runs checks: most by probing at an interval, and TTL checks by waiting for the client's updates. */
 export class CheckRunner {
   readonly #options: CheckRunnerOptions;
 
@@ -36,24 +35,24 @@ export class CheckRunner {
 
   start(definition: CheckDefinition, status: string, listener: CheckListener): RunningCheck {
     const { type } = definition;
-    if (type === "maintenance") return NOTHING;
+    if (type === "maintenance") return NO_OP_CHECK;
     if (type === "ttl") return this.#startTtl(definition, status, listener);
     return type === "alias" ? this.#startAlias(definition, listener) : this.#startProbes(definition, status, listener);
   }
 
-  /** Silence for longer than the TTL is critical; what was said before stays part of the output. */
+  /** The check turns critical if the client sends no update within the TTL. */
   #startTtl(definition: CheckDefinition, status: string, listener: CheckListener): RunningCheck {
     const { clock } = this.#options;
     const ttlMs = definition.ttlMs ?? 0;
     let timer: Timer | undefined;
-    const wind = (): void => {
+    const resetTimer = (): void => {
       timer?.clear();
       timer = clock.after(ttlMs, () => listener(CheckStatus.critical, "TTL expired"), true);
     };
-    if (status !== CheckStatus.critical) wind();
+    if (status !== CheckStatus.critical) resetTimer();
     return {
       report: (reported, output) => {
-        wind();
+        resetTimer();
         listener(reported, output.slice(0, definition.outputBytesMax));
       },
       stop: () => timer?.clear(),
@@ -62,7 +61,7 @@ export class CheckRunner {
 
   #startAlias({ alias }: CheckDefinition, listener: CheckListener): RunningCheck {
     let stopped = false;
-    const look = async (): Promise<void> => {
+    const poll = async (): Promise<void> => {
       let result: ProbeResult;
       try {
         result = await this.#options.aliasStatus(alias ?? { node: "", service: "" });
@@ -71,7 +70,7 @@ export class CheckRunner {
       }
       if (!stopped) listener(result.status, result.output);
     };
-    const timer = this.#options.clock.every(ALIAS_INTERVAL_MS, () => void look(), true);
+    const timer = this.#options.clock.every(ALIAS_INTERVAL_MS, () => void poll(), true);
     return {
       report: () => undefined,
       stop: () => {
@@ -81,7 +80,7 @@ export class CheckRunner {
     };
   }
 
-  /** The first probe comes after a part of the interval drawn by lot, so that a thousand checks do not run at once. */
+  /** The first probe has a random delay, so that a thousand checks do not run at once. */
   #startProbes(definition: CheckDefinition, status: string, listener: CheckListener): RunningCheck {
     const { clock, random } = this.#options;
     const intervalMs = definition.intervalMs ?? 0;
@@ -112,9 +111,12 @@ export class CheckRunner {
   }
 }
 
-/** `SuccessBeforePassing`, `FailuresBeforeWarning` and `FailuresBeforeCritical`: how many results in a row turn a check. */
+/**
+ * Applies `SuccessBeforePassing`, `FailuresBeforeWarning` and `FailuresBeforeCritical`: the numbers of consecutive
+ * results that change a check's status.
+ */
 class StatusThreshold {
-  #row = 0;
+  #consecutive = 0;
   #last: string | undefined;
 
   constructor(
@@ -126,10 +128,10 @@ class StatusThreshold {
     const { successBeforePassing, failuresBeforeCritical } = this.definition;
     const { failuresBeforeWarning = failuresBeforeCritical } = this.definition;
     const kind = result === CheckStatus.critical ? "failure" : "success";
-    this.#row = kind === this.#last ? this.#row + 1 : 1;
+    this.#consecutive = kind === this.#last ? this.#consecutive + 1 : 1;
     this.#last = kind;
-    if (this.#row >= (kind === "failure" ? failuresBeforeCritical : successBeforePassing)) this.status = result;
-    else if (kind === "failure" && this.#row >= failuresBeforeWarning && this.status === CheckStatus.passing)
+    if (this.#consecutive >= (kind === "failure" ? failuresBeforeCritical : successBeforePassing)) this.status = result;
+    else if (kind === "failure" && this.#consecutive >= failuresBeforeWarning && this.status === CheckStatus.passing)
       this.status = CheckStatus.warning;
     return this.status;
   }

@@ -8,22 +8,22 @@ import {
 } from "@steppe/structs";
 
 import { errors } from "../errors.js";
-import { listCopiedFields } from "../handlers/catalog-rows.js";
+import { listCopiedFields } from "../catalog-rows.js";
 import { Waiters } from "../waiters.js";
 import type { CheckDefinition } from "./check-definition.js";
 import type { CheckRunner, RunningCheck } from "./check-runner.js";
 import type { RegistrationFile, StoredRegistrations } from "./registration-file.js";
 
-/** A check of this agent's: what was asked for and how it stands. */
+/** A check that is registered with this agent: its definition and its current state. */
 export interface LocalCheck {
   row: CatalogCheck;
-  /** What the catalog is to say of it: `row`, but for an output that has changed only lately. */
+  /** The version to sync to the catalog. It equals `row`, except while a change of the output is being delayed. */
   reported: CatalogCheck;
-  /** When a new output is told, though the status is the same. */
+  /** Delays the sync of a new output while the status is unchanged. */
   outputTimer: Timer | undefined;
   readonly definition: CheckDefinition;
   running: RunningCheck | undefined;
-  /** Since when it has been critical, by the monotonic clock; undefined while it is not. */
+  /** The monotonic time at which the check turned critical, or undefined while it is not critical. */
   criticalSinceMs: number | undefined;
 }
 
@@ -31,10 +31,10 @@ export interface LocalAgentOptions {
   readonly node: () => CatalogNode;
   readonly runner: CheckRunner;
   readonly file: RegistrationFile;
-  /** Something is to be told to the catalog. */
+  /** Called when the catalog needs a sync. */
   readonly onChange: () => void;
   readonly clock: Clock;
-  /** How long an output may be new before the catalog is told of it alone; each time wakes all that watch the service. */
+  /** How long to delay syncing a change of only a check's output. Every sync wakes all watchers of the service. */
   readonly checkUpdateIntervalMs: number;
 }
 
@@ -42,14 +42,14 @@ const MAINTENANCE_NODE = "_node_maintenance";
 const maintenanceOf = (id: string): string => `_service_maintenance:${id}`;
 
 /**
- * What is registered with this agent: it runs the checks, and anti-entropy makes the catalog say the same. Registrations survive a restart;
- * a check's last status does too, so that a restart is no outage.
+ * The services and checks that are registered with this agent. The agent runs the checks, and anti-entropy syncs both
+ * to the catalog. Registrations and each check's last status are persisted, so that a restart causes no outage.
  */
 export class LocalAgent {
   readonly services = new Map<string, CatalogService>();
   readonly checks = new Map<string, LocalCheck>();
-  /** Services that somebody has registered and the catalog was not told of yet: their tags count, whatever it says. */
-  readonly registered = new Set<string>();
+  /** Services that were registered since their last sync. Their local tags override those in the catalog. */
+  readonly newlyRegistered = new Set<string>();
   readonly #options: LocalAgentOptions;
   readonly #waiters: Waiters;
 
@@ -62,7 +62,7 @@ export class LocalAgent {
     return this.#options.node();
   }
 
-  /** Takes up what was registered before the last stop. */
+  /** Loads the persisted registrations and starts their checks. */
   async load(): Promise<void> {
     const { services, checks } = await this.#options.file.read();
     for (const service of services) this.services.set(service.ServiceID, service);
@@ -70,7 +70,7 @@ export class LocalAgent {
   }
 
   stop(): void {
-    for (const check of this.checks.values()) end(check);
+    for (const check of this.checks.values()) stopCheck(check);
   }
 
   registerService(service: CatalogService, checks: readonly CheckDefinition[], replaceChecks: boolean): void {
@@ -78,7 +78,7 @@ export class LocalAgent {
     const wanted = new Set(checks.map((check) => check.id));
     this.#limitChecks(service, wanted, replaceChecks);
     this.services.set(id, service);
-    this.registered.add(id);
+    this.newlyRegistered.add(id);
     if (replaceChecks)
       for (const check of this.#checksOf(id))
         if (!wanted.has(check.row.CheckID) && check.row.CheckID !== maintenanceOf(id)) this.#remove(check);
@@ -91,11 +91,11 @@ export class LocalAgent {
     if (!this.services.has(id)) throw errors.unknownService({ id });
     for (const check of this.#checksOf(id)) this.#remove(check);
     this.services.delete(id);
-    this.registered.delete(id);
+    this.newlyRegistered.delete(id);
     this.#changed();
   }
 
-  /** Somebody has changed the tags in the catalog, as the service allows. */
+  /** Adopts tags that were changed in the catalog, for a service with EnableTagOverride. */
   adoptTags(service: CatalogService, tags: readonly string[]): void {
     this.services.set(service.ServiceID, { ...service, ServiceTags: [...tags] });
     this.#changed();
@@ -123,15 +123,18 @@ export class LocalAgent {
     return check;
   }
 
-  /** What a client says of a check with a TTL. @throws `unknownCheck`, `notTtlCheck` */
+  /** Sets the status of a TTL check. @throws `unknownCheck`, `notTtlCheck` */
   reportTtl(id: string, status: string, output: string): void {
     const check = this.check(id);
     if (check.definition.ttlMs === undefined) throw errors.notTtlCheck({ id });
     check.running?.report(status, output);
   }
 
-  /** Ends or begins the maintenance of the node (`serviceID` undefined) or of a service: a check that is critical while it lasts. */
-  maintain(serviceID: string | undefined, enable: boolean, reason: string): void {
+  /**
+   * Enables or disables maintenance mode for a service, or for the node if `serviceID` is undefined. Maintenance mode
+   * is a check that is always critical.
+   */
+  setMaintenance(serviceID: string | undefined, enable: boolean, reason: string): void {
     if (serviceID !== undefined && !this.services.has(serviceID)) throw errors.unknownService({ id: serviceID });
     const id = serviceID === undefined ? MAINTENANCE_NODE : maintenanceOf(serviceID);
     const what = serviceID === undefined ? "Node" : "Service";
@@ -155,7 +158,7 @@ export class LocalAgent {
     this.#changed();
   }
 
-  /** Takes away the services whose checks have been critical for longer than they allow. Returns their ids. */
+  /** Deregisters services with a check that has been critical for longer than its limit. Returns their IDs. */
   reapCritical(): string[] {
     const now = this.#options.clock.monotonicMs();
     const reaped: string[] = [];
@@ -177,10 +180,10 @@ export class LocalAgent {
     return [...this.checks.values()].filter((check) => check.row.ServiceID === serviceID);
   }
 
-  /** Refuses now what the catalog would refuse later, when the client has gone. */
+  /** Enforces the catalog's limit now, while the client can still receive the error. */
   #limitChecks(service: CatalogService, added: Iterable<string>, replaceChecks: boolean): void {
-    const kept = replaceChecks ? [] : this.checksOf(service.ServiceID).map(({ CheckID }) => CheckID);
-    limitCheckCopies(new Set([...kept, ...added]), () => listCopiedFields(service.Node, service));
+    const existing = replaceChecks ? [] : this.checksOf(service.ServiceID).map(({ CheckID }) => CheckID);
+    limitCheckCopies(new Set([...existing, ...added]), () => listCopiedFields(service.Node, service));
   }
 
   #rowOf(definition: CheckDefinition): CatalogCheck {
@@ -195,7 +198,7 @@ export class LocalAgent {
       Type: type,
       Interval: interval,
       Timeout: timeout,
-      // Services register again and again, some at each start: that says nothing of their health.
+      // Keep the status: services often register again, for example at each start, without a change in health.
       Status: before?.Status ?? definition.status ?? CheckStatus.critical,
       Output: before?.Output ?? "",
       ServiceID: serviceID,
@@ -210,7 +213,7 @@ export class LocalAgent {
 
   #install(row: CatalogCheck, definition: CheckDefinition): void {
     const before = this.checks.get(row.CheckID);
-    if (before !== undefined) end(before);
+    if (before !== undefined) stopCheck(before);
     const check: LocalCheck = {
       row,
       reported: row,
@@ -220,7 +223,7 @@ export class LocalAgent {
       criticalSinceMs: undefined,
     };
     this.checks.set(row.CheckID, check);
-    this.#noteCritical(check);
+    this.#trackCriticalSince(check);
     check.running = this.#options.runner.start(definition, row.Status, (status, output) => {
       this.#update(check, status, output);
     });
@@ -230,10 +233,10 @@ export class LocalAgent {
     const { row, definition } = check;
     if (row.Status === status && row.Output === output) return;
     check.row = { ...row, Status: status, Output: output };
-    // What somebody says of a check with a TTL is meant to be read.
-    const prompt = row.Status !== status || definition.type === "ttl";
+    // The output of a TTL check is written deliberately by the client, so it is synced without delay.
+    const urgent = row.Status !== status || definition.type === "ttl";
     const { clock, checkUpdateIntervalMs } = this.#options;
-    if (prompt) this.#report(check);
+    if (urgent) this.#report(check);
     else check.outputTimer ??= clock.after(checkUpdateIntervalMs, () => this.#report(check), true);
   }
 
@@ -241,21 +244,21 @@ export class LocalAgent {
     check.outputTimer?.clear();
     check.outputTimer = undefined;
     check.reported = check.row;
-    this.#noteCritical(check);
+    this.#trackCriticalSince(check);
     this.#changed();
   }
 
-  #noteCritical(check: LocalCheck): void {
+  #trackCriticalSince(check: LocalCheck): void {
     if (check.row.Status !== CheckStatus.critical) check.criticalSinceMs = undefined;
     else check.criticalSinceMs ??= this.#options.clock.monotonicMs();
   }
 
   #remove(check: LocalCheck): void {
-    end(check);
+    stopCheck(check);
     this.checks.delete(check.row.CheckID);
   }
 
-  /** Resolves with the next change, at the end of the time, or when the client has gone. */
+  /** Resolves on the next change, on timeout, or when the signal aborts. */
   nextChange(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     return this.#waiters.next(timeoutMs, signal);
   }
@@ -274,7 +277,7 @@ export class LocalAgent {
   }
 }
 
-function end({ running, outputTimer }: LocalCheck): void {
+function stopCheck({ running, outputTimer }: LocalCheck): void {
   running?.stop();
   outputTimer?.clear();
 }

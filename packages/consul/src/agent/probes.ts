@@ -11,16 +11,16 @@ export interface ProbeResult {
   readonly output: string;
 }
 
-/** Looks once at what a check is about. Rejects or says `critical` where that fails; gives up after the check's time-out. */
+/** Runs one probe of a check, within the check's timeout. A failure either rejects or resolves with `critical`. */
 export function probe(definition: CheckDefinition, signal: AbortSignal): Promise<ProbeResult> {
   const { http: target, grpc, http2, osService, args = [], dockerContainerID } = definition;
   const timeoutMs = Math.min(DELAY_MAX_MS, Math.ceil(definition.timeoutMs ?? 10_000));
   const { tcp, tcpTls, udp, outputBytesMax } = definition;
-  if (target !== undefined) return probeWeb(target, timeoutMs, outputBytesMax, signal);
+  if (target !== undefined) return probeHttpCheck(target, timeoutMs, outputBytesMax, signal);
   if (tcp !== undefined)
     return probeSocket("TCP", tcp, (host, port) => probeTcp(host, port, timeoutMs, signal, tcpTls));
   if (udp !== undefined) return probeSocket("UDP", udp, (host, port) => probeUdp(host, port, timeoutMs, signal));
-  if (grpc !== undefined) return probeHealth(grpc, timeoutMs);
+  if (grpc !== undefined) return probeGrpcCheck(grpc, timeoutMs);
   if (http2 !== undefined) return probePing(http2, timeoutMs, signal);
   if (osService !== undefined) return probeUnit(osService, timeoutMs, signal);
   const command = dockerContainerID === undefined ? args : ["docker", "exec", dockerContainerID, ...args];
@@ -32,20 +32,20 @@ const passing = (output: string): ProbeResult => ({ status: CheckStatus.passing,
 const warning = (output: string): ProbeResult => ({ status: CheckStatus.warning, output });
 const critical = (output: string): ProbeResult => ({ status: CheckStatus.critical, output });
 
-/** An alias: a service is as well as its worst check and that of its node; a node as its own ones. */
+/** The result of an alias check: the worst status among the checks of the node and, if one is named, of the service. */
 export function aliasResult(checks: readonly Pick<CatalogCheck, "ServiceID" | "Status" | "Type">[], service: string) {
-  const counting = checks.filter(
+  const relevant = checks.filter(
     ({ ServiceID, Type }) => (ServiceID === "" || ServiceID === service) && Type !== "alias",
   );
   const worst = [CheckStatus.critical, CheckStatus.warning].find((status) =>
-    counting.some((check) => check.Status === status),
+    relevant.some((check) => check.Status === status),
   );
   return worst === undefined ? passing("All checks passing.") : { status: worst, output: `Aliased check is ${worst}` };
 }
 
 const REDIRECTS_MAX = 10;
 
-async function probeWeb(
+async function probeHttpCheck(
   target: NonNullable<CheckDefinition["http"]>,
   timeoutMs: number,
   outputBytesMax: number,
@@ -53,8 +53,8 @@ async function probeWeb(
 ): Promise<ProbeResult> {
   const { url, method, header, body, tlsSkipVerify, tlsServerName, disableRedirects = false } = target;
   const redirectsMax = disableRedirects ? 0 : REDIRECTS_MAX;
-  const asked = { url, method, headers: header, body, tlsSkipVerify, tlsServerName, outputBytesMax, redirectsMax };
-  const { reached, status, code, message, detail } = await probeHttp(asked, timeoutMs, signal);
+  const request = { url, method, headers: header, body, tlsSkipVerify, tlsServerName, outputBytesMax, redirectsMax };
+  const { reached, status, code, message, detail } = await probeHttp(request, timeoutMs, signal);
   const output = reached ? `${code} ${message} Output: ${detail}` : detail;
   return { status: STATUS[status], output: `HTTP ${method} ${url}: ${output}` };
 }
@@ -62,16 +62,16 @@ async function probeWeb(
 async function probeSocket(
   protocol: "TCP" | "UDP",
   address: string,
-  look: (host: string, port: number) => Promise<ProbeFinding>,
+  connect: (host: string, port: number) => Promise<ProbeFinding>,
 ): Promise<ProbeResult> {
   const colon = address.lastIndexOf(":");
   const host = address.slice(0, colon).replace(/^\[|\]$/g, "");
-  const { status, detail } = await look(host, Number(address.slice(colon + 1)));
+  const { status, detail } = await connect(host, Number(address.slice(colon + 1)));
   return { status: STATUS[status], output: `${protocol} connect ${address}: ${detail || "Success"}` };
 }
 
 /** `host:port[/service]`. */
-async function probeHealth(target: NonNullable<CheckDefinition["grpc"]>, timeoutMs: number): Promise<ProbeResult> {
+async function probeGrpcCheck(target: NonNullable<CheckDefinition["grpc"]>, timeoutMs: number): Promise<ProbeResult> {
   const { address } = target;
   const slash = address.indexOf("/");
   const [authority, service] = slash < 0 ? [address, ""] : [address.slice(0, slash), address.slice(slash + 1)];
@@ -88,17 +88,17 @@ async function probePing(
   return { status: STATUS[status], output: `HTTP2 ping ${target.address}: ${detail || "success"}` };
 }
 
-/** A unit on its way from one state to another is neither there nor gone. */
-const UNIT_CHANGES: ReadonlySet<string> = new Set(["activating", "deactivating", "reloading"]);
+/** The transitional states of a systemd unit. They are reported as a warning. */
+const TRANSITIONAL_STATES: ReadonlySet<string> = new Set(["activating", "deactivating", "reloading"]);
 
-/** What systemd says of one of its units. */
+/** Checks a systemd unit with `systemctl is-active`. */
 function probeUnit(unit: string, timeoutMs: number, signal: AbortSignal): Promise<ProbeResult> {
   return new Promise((resolve) => {
     execFile("systemctl", ["is-active", "--", unit], { timeout: timeoutMs, signal }, (error, stdout) => {
       const state = stdout.trim();
       const output = `systemd unit ${unit}: ${state || errorMessage(error)}`;
       if (state === "active") resolve(passing(output));
-      else resolve(UNIT_CHANGES.has(state) ? warning(output) : critical(output));
+      else resolve(TRANSITIONAL_STATES.has(state) ? warning(output) : critical(output));
     });
   });
 }

@@ -9,7 +9,7 @@ export interface StoredRegistrations {
   readonly checks: readonly { readonly row: CatalogCheck; readonly definition: CheckDefinition }[];
 }
 
-/** Where an agent's registrations outlive it: one JSON file, replaced as a whole. Writes that come fast share one. */
+/** Persists an agent's registrations in one JSON file that is replaced atomically. Rapid writes are coalesced. */
 export class RegistrationFile {
   readonly #path: string;
   readonly #logger: Logger;
@@ -26,7 +26,7 @@ export class RegistrationFile {
     return text === undefined ? { services: [], checks: [] } : (JSON.parse(text) as StoredRegistrations);
   }
 
-  /** `collect` is called when the write begins: thousands of checks can change in one moment. */
+  /** `collect` is called only when the write begins, because thousands of checks can change at once. */
   write(collect: () => StoredRegistrations): void {
     this.#next = collect;
     this.#writing ??= this.#writeAll().finally(() => (this.#writing = undefined));

@@ -7,22 +7,22 @@ import type { Answer } from "dns-packet";
 import { errors } from "../errors.js";
 import { type DnsAnswer, type DnsQuery, readQuery, writeAnswer } from "./messages.js";
 import { parseName } from "./names.js";
-import { type Ask, DnsResolution } from "./resolution.js";
+import { type GetJson, DnsResolution } from "./resolution.js";
 import type { DnsSettings } from "./settings.js";
 
 export interface DnsServerOptions {
   readonly host: string;
-  /** Of UDP and TCP alike; 0 takes a free one. */
+  /** The port for both UDP and TCP. 0 picks a free one. */
   readonly port: number;
   readonly settings: DnsSettings;
   readonly region: string;
-  readonly ask: Ask;
+  readonly getJson: GetJson;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
 }
 
-/** Questions that are being answered; what comes beyond is dropped, and asked again by the client. */
+/** The maximum number of concurrent UDP queries. Further ones are dropped, and the client retries. */
 const IN_FLIGHT_MAX = 1000;
 const CONNECTIONS_MAX = 256;
 const CONNECTION_IDLE_MS = 10_000;
@@ -30,8 +30,8 @@ const PIPELINED_MAX = 16;
 const TCP_BYTES_MAX = 65_535;
 
 /**
- * The catalog as names: UDP and TCP on one port. It is authoritative for its domain and resolves nothing else. Source: RFC 1035, RFC 2782,
- * RFC 6891; Consul's documentation, "Discover services with DNS".
+ * Serves the catalog over DNS, on UDP and TCP. It is authoritative for its domain and does no recursion. Sources: RFC
+ * 1035, RFC 2782, RFC 6891; Consul's documentation, "Discover services with DNS".
  */
 export class DnsServer {
   readonly #options: DnsServerOptions;
@@ -99,7 +99,7 @@ export class DnsServer {
     const query = readQuery(message);
     if (query === undefined || this.#inFlight >= IN_FLIGHT_MAX) return;
     const bytes = await this.#respond(query, query.udpBytesMax);
-    // Whoever asked may be gone, or this server may be stopping: there is nobody to tell.
+    // Ignore send errors: the client may be unreachable, or this server may be stopping.
     if (this.#udp === udp) udp.send(bytes, port, address, () => undefined);
   }
 
@@ -116,7 +116,7 @@ export class DnsServer {
       while (pending.length >= 2 && pending.length >= 2 + pending.readUInt16BE(0)) {
         const message = pending.subarray(2, 2 + pending.readUInt16BE(0));
         pending = pending.subarray(2 + message.length);
-        // Back-pressure: read no more from a client until it has taken the answers to what it has sent.
+        // Back-pressure: pause a pipelining client until its responses have been written.
         if (++unanswered > PIPELINED_MAX) connection.pause();
         last = last
           .then(() => this.#serveMessage(connection, Buffer.from(message)))
@@ -140,7 +140,7 @@ export class DnsServer {
     await new Promise((resolve) => connection.write(Buffer.concat([length, bytes]), resolve));
   }
 
-  /** The catalog holds what clients have registered, so encoding an answer can fail as well as finding it. */
+  /** Clients can register any data in the catalog, so encoding an answer can fail as well as looking it up. */
   async #respond(query: DnsQuery, bytesMax: number): Promise<Buffer> {
     this.#inFlight++;
     try {
@@ -165,7 +165,7 @@ export class DnsServer {
     const resolved = await this.#resolution.resolve(question.name, question.type, lookup);
     if (lookup.kind === "apex" && isStartOfAuthority(question.type))
       return { ...resolved, answers: [this.#startOfAuthority(), ...resolved.answers] };
-    // Who finds nothing is told for how long that holds; of addresses others may know more.
+    // A negative answer carries the SOA record, which sets its TTL. This server is no authority for reverse zones.
     return resolved.answers.length > 0 || lookup.kind === "reverse"
       ? resolved
       : { ...resolved, authorities: [this.#startOfAuthority()] };

@@ -10,27 +10,27 @@ import {
 
 import type { ResponseCode } from "./resolution.js";
 
-/** Those above 15 have their upper bits in the answer's EDNS record (RFC 6891 6.1.3). */
+/** Response codes. Those above 15 have their upper bits in the EDNS record (RFC 6891 6.1.3). */
 const CODES = { NOERROR: 0, FORMERR: 1, SERVFAIL: 2, NXDOMAIN: 3, NOTIMP: 4, REFUSED: 5, BADVERS: 16 } as const;
 const RECURSION_DESIRED = 1 << 8;
-/** What every resolver takes over UDP, and what is sent at most, however much one says that it takes. */
+/** The UDP size that every resolver accepts, and the maximum that is sent, whatever size the client offers. */
 const UDP_BYTES_MIN = 512;
 const UDP_BYTES_MAX = 4096;
 
-/** A message that can be answered. */
+/** A parsed query. */
 export interface DnsQuery {
   readonly id: number;
   readonly question: Question | undefined;
   readonly recursionDesired: boolean;
-  /** How many bytes the client takes over UDP. */
+  /** The largest UDP response that the client accepts. */
   readonly udpBytesMax: number;
-  /** It speaks EDNS, and so must the answer. */
+  /** Whether the query uses EDNS, in which case the response must too. */
   readonly extended: boolean;
-  /** Set where it cannot be answered otherwise. */
+  /** The error code to respond with if the query is malformed or unsupported. */
   readonly refusal: "FORMERR" | "NOTIMP" | "BADVERS" | undefined;
 }
 
-/** Reads a message; undefined for what is no query at all, which is best left without an answer. */
+/** Parses a message. Returns undefined if it is not a query, and should get no response. */
 export function readQuery(bytes: Buffer): DnsQuery | undefined {
   if (bytes.length < 12 || (bytes.readUInt16BE(2) & 0x8000) !== 0) return undefined;
   const base = { id: bytes.readUInt16BE(0), question: undefined, recursionDesired: false };
@@ -63,22 +63,25 @@ export interface DnsAnswer {
   readonly additionals?: readonly Answer[];
 }
 
-/** The answer's bytes; where there are too many, with fewer records, and marked as truncated so that the client comes back over TCP. */
+/**
+ * Encodes an answer. If it exceeds `bytesMax`, records are dropped and the truncation flag is set, so that the client
+ * retries over TCP.
+ */
 export function writeAnswer(query: DnsQuery, answer: DnsAnswer, bytesMax: number): Buffer {
   const { answers = [], additionals = [] } = answer;
   const whole = encoded(query, answer, 0);
   if (whole.length <= bytesMax) return whole;
-  // Additional records are a courtesy: without them nothing is missing.
+  // Additional records are optional, so dropping them is no truncation.
   const bare = encoded(query, { ...answer, additionals: [] }, 0);
   if (additionals.length > 0 && bare.length <= bytesMax) return bare;
-  let [few, many] = [0, answers.length];
-  while (few < many) {
-    const middle = Math.ceil((few + many) / 2);
+  let [low, high] = [0, answers.length];
+  while (low < high) {
+    const middle = Math.ceil((low + high) / 2);
     const tried = encoded(query, { ...answer, answers: answers.slice(0, middle), additionals: [] }, TRUNCATED_RESPONSE);
-    if (tried.length <= bytesMax) few = middle;
-    else many = middle - 1;
+    if (tried.length <= bytesMax) low = middle;
+    else high = middle - 1;
   }
-  return encoded(query, { ...answer, answers: answers.slice(0, few), additionals: [] }, TRUNCATED_RESPONSE);
+  return encoded(query, { ...answer, answers: answers.slice(0, low), additionals: [] }, TRUNCATED_RESPONSE);
 }
 
 function encoded(

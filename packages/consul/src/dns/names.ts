@@ -2,32 +2,35 @@ import { isIPv4, isIPv6, SocketAddress } from "node:net";
 
 import { CONSUL_SERVICE } from "../catalog-names.js";
 
-/** What a name below the domain asks for; names and regions in lower case. */
+/** The meaning of a queried name. Names and regions are in lower case. */
 export type DnsLookup =
   | { readonly kind: "service"; readonly service: string; readonly tag: string; readonly datacenter: string }
   | { readonly kind: "node"; readonly node: string; readonly datacenter: string }
   | { readonly kind: "query"; readonly query: string; readonly datacenter: string }
   | { readonly kind: "address"; readonly address: string }
-  /** Whose address it is. */
+  /** A reverse (PTR) lookup. */
   | { readonly kind: "reverse"; readonly address: string }
   /** The domain itself. */
   | { readonly kind: "apex" }
-  /** Below the domain, and nothing that there could be. */
+  /** A name in the domain that matches none of the forms. */
   | { readonly kind: "none" };
 
 const KINDS: ReadonlySet<string> = new Set(["service", "node", "query", "addr"]);
 const NONE: DnsLookup = { kind: "none" };
 
 /**
- * Reads a name; undefined where it is not below `domain` (in lower case, without a dot at its end). Forms, each with `.DC` or `.DC.dc`
- * after it where another region is meant: `[TAG.]NAME.service`, `_NAME._TAG[.service]` (RFC 2782; `_tcp` and `_udp` are no tags),
- * `NAME.node`, `NAME.query`, `HEX.addr`; and addresses the other way round, below `in-addr.arpa` and `ip6.arpa`. Source: Consul's
- * documentation, "Discover services with DNS"; RFC 1035 3.5, RFC 3596 2.5.
+ * Parses a name. Returns undefined if it is outside `domain`, which must be in lower case without a trailing dot.
+ *
+ * The forms are `[TAG.]NAME.service`, `_NAME._TAG[.service]` (RFC 2782; `_tcp` and `_udp` are not tags), `NAME.node`,
+ * `NAME.query` and `HEX.addr`, each optionally followed by `.DC` or `.DC.dc`, and reverse names under `in-addr.arpa`
+ * and `ip6.arpa`.
+ *
+ * Sources: Consul's documentation, "Discover services with DNS"; RFC 1035 3.5, RFC 3596 2.5.
  */
 export function parseName(name: string, domain: string): DnsLookup | undefined {
   const lower = name.toLowerCase().replace(/\.$/, "");
   if (lower === domain) return { kind: "apex" };
-  // The name server that the start of authority names: the servers.
+  // The name server in the SOA record resolves to the servers.
   if (lower === `ns.${domain}`) return { kind: "service", service: CONSUL_SERVICE, tag: "", datacenter: "" };
   if (lower.endsWith(".arpa")) return reverse(lower.split("."));
   if (!lower.endsWith(`.${domain}`)) return undefined;
@@ -52,7 +55,7 @@ export function parseName(name: string, domain: string): DnsLookup | undefined {
   }
 }
 
-/** Undefined where it is no whole address. */
+/** Parses a reverse name. Returns undefined if it is not a complete address. */
 function reverse(labels: readonly string[]): DnsLookup | undefined {
   const [parts, zone] = [labels.slice(0, -2).reverse(), labels.at(-2)];
   if (zone === "in-addr" && isIPv4(parts.join("."))) return { kind: "reverse", address: parts.join(".") };
@@ -60,7 +63,7 @@ function reverse(labels: readonly string[]): DnsLookup | undefined {
   return { kind: "reverse", address: ipv6Of(parts.join("")) };
 }
 
-/** The address of 32 hexadecimal digits as people write it: without zeros that say nothing. */
+/** Converts 32 hexadecimal digits to the compressed IPv6 notation. */
 function ipv6Of(hex: string): string {
   const groups = hex.match(/.{4}/g) ?? [];
   return new SocketAddress({ address: groups.join(":"), family: "ipv6" }).address;
@@ -72,8 +75,8 @@ const isRfc2782 = ([service, tag]: readonly string[]): boolean =>
 function rfc2782([service = "", tag = ""]: readonly string[], rest: readonly string[]): DnsLookup {
   const datacenter = datacenterOf(rest);
   if (datacenter === undefined) return NONE;
-  const meant = tag === "_tcp" || tag === "_udp" ? "" : tag.slice(1);
-  return { kind: "service", service: service.slice(1), tag: meant, datacenter };
+  const serviceTag = tag === "_tcp" || tag === "_udp" ? "" : tag.slice(1);
+  return { kind: "service", service: service.slice(1), tag: serviceTag, datacenter };
 }
 
 /** `[]`, `[DC]` or `[DC, "dc"]`; "" for this region, undefined for anything else. */
@@ -82,16 +85,16 @@ function datacenterOf(labels: readonly string[]): string | undefined {
   return labels.length <= 1 ? (labels[0] ?? "") : undefined;
 }
 
-/** The name of an IP address that no node has: targets of SRV records must be names. */
+/** A name for an IP address that belongs to no node, because the target of an SRV record must be a name. */
 export function addressName(address: string, datacenter: string, domain: string): string {
   return `${isIPv6(address) ? hexOfIpv6(address) : hexOfIpv4(address)}.addr.${datacenter}.${domain}`;
 }
 
 const hexOfIpv4 = (address: string): string => Buffer.from(address.split(".").map(Number)).toString("hex");
 
-/** All 32 digits. A zone (`%eth0`) means nothing to others. */
+/** Expands an IPv6 address to 32 digits. A zone (`%eth0`) is dropped, because it is local to one host. */
 function hexOfIpv6(address: string): string {
-  // A URL writes the last 32 bits as it does the others, whoever wrote them as IPv4.
+  // `URL` normalizes an embedded IPv4 address (`::ffff:1.2.3.4`) to hexadecimal groups.
   const [before = "", after = ""] = new URL(`http://[${address.split("%")[0]}]`).hostname.slice(1, -1).split("::");
   const digits = (part: string): string =>
     part.replace(/[^:]+/g, (group) => group.padStart(4, "0")).replaceAll(":", "");

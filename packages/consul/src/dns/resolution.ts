@@ -9,8 +9,8 @@ import type { ExecutedQuery, InstanceView } from "../handlers/prepared-queries.j
 import { addressName, type DnsLookup, isDnsName } from "./names.js";
 import { type DnsSettings, wholeSeconds } from "./settings.js";
 
-/** Where the answers come from: this agent's API, in the name of its default token. */
-export type Ask = (url: string) => Promise<{ readonly status: number; readonly data: unknown }>;
+/** Sends a GET request to this agent's HTTP API, with its default token. */
+export type GetJson = (url: string) => Promise<{ readonly status: number; readonly data: unknown }>;
 
 export type ResponseCode = "NOERROR" | "SERVFAIL" | "NXDOMAIN";
 
@@ -20,7 +20,7 @@ export interface Resolution {
   readonly additionals: Answer[];
 }
 
-const nothing = (code: ResponseCode): Resolution => ({ code, answers: [], additionals: [] });
+const emptyResolution = (code: ResponseCode): Resolution => ({ code, answers: [], additionals: [] });
 
 interface Found {
   readonly instances: readonly InstanceView[];
@@ -28,33 +28,33 @@ interface Found {
   readonly ttlSeconds: number;
 }
 
-/** Answers one question out of the catalog: healthy instances only, in an order drawn by lot. */
+/** Answers DNS questions from the catalog, with healthy instances only, in random order. */
 export class DnsResolution {
-  readonly #ask: Ask;
+  readonly #getJson: GetJson;
   readonly #settings: DnsSettings;
   readonly #region: string;
   readonly #random: Random;
 
-  constructor(options: { ask: Ask; settings: DnsSettings; region: string; random: Random }) {
-    this.#ask = options.ask;
+  constructor(options: { getJson: GetJson; settings: DnsSettings; region: string; random: Random }) {
+    this.#getJson = options.getJson;
     this.#settings = options.settings;
     this.#region = options.region;
     this.#random = options.random;
   }
 
-  async resolve(name: string, type: RecordType | "ANY", asked: DnsLookup): Promise<Resolution> {
-    const lookup = await this.#spelled(asked);
+  async resolve(name: string, type: RecordType | "ANY", queried: DnsLookup): Promise<Resolution> {
+    const lookup = await this.#withCanonicalRegion(queried);
     switch (lookup.kind) {
       case "none":
-        return nothing("NXDOMAIN");
+        return emptyResolution("NXDOMAIN");
       case "apex":
-        return type === "NS" || type === "ANY" ? this.#nameServers(name) : nothing("NOERROR");
+        return type === "NS" || type === "ANY" ? this.#nameServers(name) : emptyResolution("NOERROR");
       case "address":
-        return { ...nothing("NOERROR"), answers: addressRecords(name, lookup.address, type, 0) };
+        return { ...emptyResolution("NOERROR"), answers: addressRecords(name, lookup.address, type, 0) };
       case "node":
         return this.#node(name, type, lookup);
       case "reverse":
-        return type === "PTR" || type === "ANY" ? this.#nodesAt(name, lookup.address) : nothing("NOERROR");
+        return type === "PTR" || type === "ANY" ? this.#nodesAt(name, lookup.address) : emptyResolution("NOERROR");
       case "service":
         return this.#instances(name, type, await this.#service(lookup));
       case "query":
@@ -62,19 +62,22 @@ export class DnsResolution {
     }
   }
 
-  /** The lookup with its region as that spells itself. One that there is not has no names: resolvers need not ask the next server. */
-  async #spelled(lookup: DnsLookup): Promise<DnsLookup> {
+  /**
+   * Restores the case of the lookup's region. An unknown region gives NXDOMAIN, so that resolvers do not try another
+   * server.
+   */
+  async #withCanonicalRegion(lookup: DnsLookup): Promise<DnsLookup> {
     if (!("datacenter" in lookup) || lookup.datacenter === "" || lookup.datacenter === this.#region) return lookup;
-    const { status, data } = await this.#ask("/v1/catalog/datacenters");
+    const { status, data } = await this.#getJson("/v1/catalog/datacenters");
     if (status !== 200) return lookup;
     const datacenter = (data as readonly string[]).find((region) => region.toLowerCase() === lookup.datacenter);
     return datacenter === undefined ? { kind: "none" } : { ...lookup, datacenter };
   }
 
-  /** The servers, of which each could be asked. */
+  /** NS records for the servers, each of which can answer queries. */
   async #nameServers(name: string): Promise<Resolution> {
     const found = await this.#service({ kind: "service", service: CONSUL_SERVICE, tag: "", datacenter: "" });
-    if (found === undefined) return nothing("SERVFAIL");
+    if (found === undefined) return emptyResolution("SERVFAIL");
     const { answers, additionals } = this.#srv(name, found);
     const targets = answers.flatMap((answer) => (answer.type === "SRV" ? [answer.data.target] : []));
     const records = targets.map((data): Answer => ({ name, type: "NS", class: "IN", ttl: 0, data }));
@@ -82,35 +85,37 @@ export class DnsResolution {
   }
 
   async #node(name: string, type: RecordType | "ANY", { node, datacenter }: Extract<DnsLookup, { kind: "node" }>) {
-    const { status, data } = await this.#ask(`/v1/catalog/node/${encodeURIComponent(node)}?${parameters(datacenter)}`);
-    if (status >= 500) return nothing("SERVFAIL");
+    const { status, data } = await this.#getJson(
+      `/v1/catalog/node/${encodeURIComponent(node)}?${parameters(datacenter)}`,
+    );
+    if (status >= 500) return emptyResolution("SERVFAIL");
     const found = data as { readonly Node: InstanceView["Node"] } | null | undefined;
-    if (status !== 200 || !found) return nothing("NXDOMAIN");
+    if (status !== 200 || !found) return emptyResolution("NXDOMAIN");
     const { Address, Meta } = found.Node;
     const { nodeTtl: ttl } = this.#settings;
-    // Where there is an alias there is nothing else (RFC 1034 3.6.2).
+    // A CNAME excludes all other records (RFC 1034 3.6.2).
     const texts = (type === "TXT" || type === "ANY") && isIP(Address) !== 0 ? textRecords(name, Meta, ttl) : [];
-    return { ...nothing("NOERROR"), answers: [...addressRecords(name, Address, type, ttl), ...texts] };
+    return { ...emptyResolution("NOERROR"), answers: [...addressRecords(name, Address, type, ttl), ...texts] };
   }
 
   /** The names of the nodes with that address. */
   async #nodesAt(name: string, address: string): Promise<Resolution> {
     const filter = encodeURIComponent(`Address == ${JSON.stringify(address)}`);
-    const { status, data } = await this.#ask(`/v1/catalog/nodes?${parameters("")}&filter=${filter}`);
-    if (status !== 200) return nothing("SERVFAIL");
+    const { status, data } = await this.#getJson(`/v1/catalog/nodes?${parameters("")}&filter=${filter}`);
+    if (status !== 200) return emptyResolution("SERVFAIL");
     const nodes = data as readonly { readonly Node: string }[];
     const { domain, nodeTtl: ttl } = this.#settings;
     const names = nodes.map(({ Node }) => `${Node}.node.${this.#region}.${domain}`).filter(isDnsName);
     const answers = names.map((data): Answer => ({ name, type: "PTR", class: "IN", ttl, data }));
-    return { ...nothing(nodes.length === 0 ? "NXDOMAIN" : "NOERROR"), answers };
+    return { ...emptyResolution(nodes.length === 0 ? "NXDOMAIN" : "NOERROR"), answers };
   }
 
-  /** Undefined where the servers cannot say. */
+  /** Returns undefined if the request to the catalog fails. */
   async #service(lookup: Extract<DnsLookup, { kind: "service" }>): Promise<Found | undefined> {
     const { service, tag, datacenter } = lookup;
     const tagged = tag === "" ? "" : `&tag=${encodeURIComponent(tag)}`;
     const url = `/v1/health/service/${encodeURIComponent(service)}?${parameters(datacenter)}${tagged}`;
-    const { status, data } = await this.#ask(url);
+    const { status, data } = await this.#getJson(url);
     if (status !== 200) return undefined;
     const instances = (data as readonly InstanceView[]).filter((instance) => this.#isHealthy(instance));
     const ttlSeconds = this.#settings.serviceTtl.get(service) ?? this.#settings.serviceTtl.get("*") ?? 0;
@@ -119,7 +124,7 @@ export class DnsResolution {
 
   async #query(lookup: Extract<DnsLookup, { kind: "query" }>): Promise<Found | undefined> {
     const { query, datacenter } = lookup;
-    const { status, data } = await this.#ask(
+    const { status, data } = await this.#getJson(
       `/v1/query/${encodeURIComponent(query)}/execute?${parameters(datacenter)}`,
     );
     if (status === 404) return { instances: [], datacenter: "", ttlSeconds: 0 };
@@ -139,21 +144,21 @@ export class DnsResolution {
   }
 
   #instances(name: string, type: RecordType | "ANY", found: Found | undefined): Resolution {
-    if (found === undefined) return nothing("SERVFAIL");
+    if (found === undefined) return emptyResolution("SERVFAIL");
     const { instances, ttlSeconds } = found;
-    if (instances.length === 0) return nothing("NXDOMAIN");
+    if (instances.length === 0) return emptyResolution("NXDOMAIN");
     if (type === "SRV") return this.#srv(name, found);
     const addresses = [...new Set(instances.map(addressOf))].filter((one) => isIP(one) !== 0 || isDnsName(one));
-    const numbers = addresses.filter((address) => isIP(address) !== 0);
-    // A name has one alias at most, and none beside addresses (RFC 2181 10.1).
-    const shown = numbers.length > 0 ? numbers : addresses.slice(0, 1);
-    const answers = shown.flatMap((address) => addressRecords(name, address, type, ttlSeconds));
-    return { ...nothing("NOERROR"), answers };
+    const ipAddresses = addresses.filter((address) => isIP(address) !== 0);
+    // A name has at most one CNAME, and none beside addresses (RFC 2181 10.1).
+    const selected = ipAddresses.length > 0 ? ipAddresses : addresses.slice(0, 1);
+    const answers = selected.flatMap((address) => addressRecords(name, address, type, ttlSeconds));
+    return { ...emptyResolution("NOERROR"), answers };
   }
 
   #srv(name: string, { instances, datacenter, ttlSeconds }: Found): Resolution {
     const { domain } = this.#settings;
-    // No set has one record twice (RFC 2181 5), whoever has registered one place twice.
+    // A record set has no duplicates (RFC 2181 5), even if one address and port is registered twice.
     const answers = new Map<string, Answer>();
     const additionals = new Map<string, Answer[]>();
     for (const instance of instances) {
@@ -172,7 +177,7 @@ export class DnsResolution {
   }
 }
 
-/** Any server may answer: a name that is a moment old is better than none. */
+/** DNS uses stale reads, because a slightly outdated answer is better than none. */
 const parameters = (datacenter: string): string =>
   datacenter === "" ? "stale=" : `stale=&dc=${encodeURIComponent(datacenter)}`;
 
@@ -180,14 +185,14 @@ const toUint16 = (value: number): number => Math.min(65_535, Math.max(0, Math.tr
 
 const addressOf = ({ Node, Service }: InstanceView): string => Service.Address || Node.Address;
 
-/** The name behind which the instance is: its own, its node's, or one made of its address. */
+/** The SRV target of an instance: its own host name, its node's name, or a name that encodes its address. */
 function targetOf(node: InstanceView["Node"], address: string, datacenter: string, domain: string): string {
   if (isIP(address) === 0) return address;
   const nodeName = `${node.Node}.node.${datacenter}.${domain}`;
   return address === node.Address && isDnsName(nodeName) ? nodeName : addressName(address, datacenter, domain);
 }
 
-/** What a record of this type may say of an address; nothing where it is one of another family. */
+/** The A, AAAA or CNAME record for an address, or none if it does not match the queried type. */
 function addressRecords(name: string, address: string, type: RecordType | "ANY", ttl: number): Answer[] {
   const common = { name, class: "IN", ttl, data: address } as const;
   const wants = (record: RecordType): boolean => type === record || type === "ANY";
@@ -198,10 +203,10 @@ function addressRecords(name: string, address: string, type: RecordType | "ANY",
 
 const TEXT_BYTES_MAX = 255;
 
-/** What is said of a node, each as `key=value` (RFC 1464). What is longer than a text may be is told in pieces. */
+/** A node's metadata as `key=value` TXT records (RFC 1464). Long values are split into strings of 255 bytes. */
 function textRecords(name: string, meta: Readonly<Record<string, string>>, ttl: number): Answer[] {
   return Object.entries(meta).map(([key, value]) => {
-    const text = key.startsWith(PLAIN_TEXT) ? value : `${key.replace(/[`=]/g, "`$&")}=${value}`;
+    const text = key.startsWith(PLAIN_TEXT_PREFIX) ? value : `${key.replace(/[`=]/g, "`$&")}=${value}`;
     const bytes = Buffer.from(text);
     const pieces = [];
     for (let at = 0; at === 0 || at < bytes.length; at += TEXT_BYTES_MAX)
@@ -210,5 +215,5 @@ function textRecords(name: string, meta: Readonly<Record<string, string>>, ttl: 
   });
 }
 
-/** Metadata with such keys are texts by themselves. Source: Consul's documentation, "DNS interface". */
-const PLAIN_TEXT = "rfc1035-";
+/** Metadata with this key prefix is returned without its key. Source: Consul's documentation, "DNS interface". */
+const PLAIN_TEXT_PREFIX = "rfc1035-";

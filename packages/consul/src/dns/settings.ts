@@ -1,10 +1,10 @@
-/** How the DNS interface answers; the defaults are those of the agent's settings. */
+/** The options of the DNS interface. The defaults equal those of the agent's settings. */
 export interface DnsOptions {
   readonly domain?: string;
   readonly nodeTtlMs?: number;
   /** By service; `*` for all others. */
   readonly serviceTtlMs?: Readonly<Record<string, number>>;
-  /** Instances with a warning are left out too. */
+  /** Also omit instances with a warning. */
   readonly onlyPassing?: boolean;
 }
 
@@ -24,7 +24,7 @@ const TTL_SECONDS_MAX = 2 ** 31 - 1;
 /** Times to live are whole seconds (RFC 1035 3.2.1). */
 export const wholeSeconds = (ms: number): number => Math.min(TTL_SECONDS_MAX, Math.max(0, Math.floor(ms / 1000)));
 
-/** The settings as names are compared and records are written. */
+/** Normalizes the options: lower-case names, and TTLs in seconds. */
 export function dnsSettings(options: DnsOptions): DnsSettings {
   const { domain = "consul", nodeTtlMs = 0, serviceTtlMs = {}, onlyPassing = false } = options;
   return {

@@ -8,7 +8,7 @@ const row = <const Method extends Endpoint["method"], const Path extends string,
   summary: string,
 ) => ({ method, path, kind, capability, summary, ...(method === "PUT" ? { putOnly: true } : {}) }) as const;
 
-/** Writes what all regions share, in the authoritative one. */
+/** An endpoint that writes data that all regions share, and therefore runs in the authoritative region. */
 const shared = <const Method extends Endpoint["method"], const Path extends string>(
   method: Method,
   path: Path,
@@ -21,15 +21,15 @@ const shared = <const Method extends Endpoint["method"], const Path extends stri
     ...(body === undefined ? {} : { body }),
   }) as const;
 
-/** What needs no token: whoever logs in has none yet. POST, as clients do, and PUT. */
+/** A login endpoint, which needs no token. It accepts POST, which clients use, and PUT. */
 const login = <const Path extends string>(path: Path, summary: string) =>
   ({ method: "PUT", path, kind: "write", capability: "none", body: "required", summary }) as const;
 
-/** Tokens, policies and roles in Consul's language, on the token store of all APIs. */
+/** Tokens, policies and roles in Consul's format, on the token store that all APIs share. */
 export const aclEndpoints = defineEndpoints({
   bootstrapConsulAcl: {
     ...row("PUT", "/v1/acl/bootstrap", "write", "none", "Makes the first management token of all regions."),
-    // Elsewhere there is no token yet to tell from, and whoever asked first would manage that region.
+    // Otherwise the first caller in a region that has not replicated any token yet would take that region over.
     authoritative: true,
     body: "optional",
   },

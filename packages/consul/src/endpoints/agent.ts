@@ -1,6 +1,6 @@
 import { defineEndpoints } from "@steppe/api";
 
-/** What concerns the agent that is asked, and the services that it speaks for. */
+/** Endpoints about the receiving agent and the services that are registered with it. */
 export const agentEndpoints = defineEndpoints({
   readAgentSelf: {
     method: "GET",

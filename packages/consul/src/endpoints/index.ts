@@ -8,7 +8,7 @@ import { operatorEndpoints } from "./operator.js";
 import { sessionEndpoints } from "./sessions.js";
 import { unsupportedEndpoints } from "./unsupported.js";
 
-/** Every endpoint of the Consul-compatible API; a handler that is missing for one of them does not compile. */
+/** Every endpoint of the Consul-compatible API. A missing handler is a compile error. */
 const consulEndpoints = {
   ...kvEndpoints,
   ...sessionEndpoints,

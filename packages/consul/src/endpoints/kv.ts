@@ -1,6 +1,6 @@
 import { defineEndpoints } from "@steppe/api";
 
-/** Keys may have slashes, also at their ends. */
+/** Keys may contain slashes, including leading and trailing ones. */
 export const kvEndpoints = defineEndpoints({
   readKey: {
     method: "GET",

@@ -1,6 +1,6 @@
 import { defineEndpoints } from "@steppe/api";
 
-/** What operators do to the cluster and to the agent that is asked. */
+/** Operator endpoints for the cluster and for the receiving agent. */
 export const operatorEndpoints = defineEndpoints({
   saveConsulSnapshot: {
     method: "GET",

@@ -1,6 +1,6 @@
 import { defineEndpoints, type Endpoint } from "@steppe/api";
 
-/** What is answered with 501: the service mesh, and what only makes sense with it. */
+/** An endpoint that responds with 501: the service mesh and Enterprise features. */
 const unsupported = <const Path extends string>(method: Endpoint["method"], path: Path) =>
   ({
     method,

@@ -14,7 +14,7 @@ type Names =
   | ("deleteConsulAuthMethod" | "listConsulBindingRules" | "createConsulBindingRule" | "readConsulBindingRule")
   | ("updateConsulBindingRule" | "deleteConsulBindingRule");
 
-/** Auth methods, which all APIs share, and what a login by one of them gives in this API. */
+/** Auth methods, which all APIs share, and the binding rules that give a login its Consul permissions. */
 export const aclAuthMethodHandlers: Pick<HandlersOf<typeof aclEndpoints>, Names> = {
   listConsulAuthMethods: (view, _request, context) => {
     requireAcl(context);
@@ -99,7 +99,7 @@ async function putMethod(
   existing: AuthMethod | undefined,
 ): Promise<WriteResult> {
   const described = { DisplayName: fields.text("DisplayName"), Description: fields.text("Description") };
-  // Without an end are tokens of machines, which log in by themselves; people's end.
+  // JWT logins are for machines, whose tokens need not expire. Tokens of people (OIDC) must.
   const endless = fields.text("Type").toLowerCase() === "jwt";
   const { acl, clock } = context;
   const method = admitAuthMethod(methodRequest(fields, name), existing, acl, clock.nowMs(), { ...described, endless });

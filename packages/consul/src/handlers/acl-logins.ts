@@ -9,7 +9,7 @@ type Names = "loginConsul" | "beginConsulOidc" | "completeConsulOidc";
 
 const META_CHARACTERS_MAX = 1024;
 
-/** Logging in, as Consul's API spells it. */
+/** Login in Consul's request and response formats. */
 export const aclLoginHandlers: Pick<HandlersOf<typeof aclEndpoints>, Names> = {
   loginConsul: async (context, { body }) => {
     requireAcl(context);
@@ -21,7 +21,7 @@ export const aclLoginHandlers: Pick<HandlersOf<typeof aclEndpoints>, Names> = {
       fields.text("BearerToken"),
       describe("login", fields),
     );
-    return { data: shown(context, login) };
+    return { data: loginResponse(context, login) };
   },
 
   beginConsulOidc: async (context, { body }) => {
@@ -40,18 +40,18 @@ export const aclLoginHandlers: Pick<HandlersOf<typeof aclEndpoints>, Names> = {
     requireAcl(context);
     const fields = new Fields(body);
     const methodName = requiredMethod(fields.text("AuthMethod"));
-    const back = {
+    const callback = {
       methodName,
       nonce: fields.text("ClientNonce"),
       state: fields.text("State"),
       code: fields.text("Code"),
     };
-    const login = await logInByOidc(context, { ...back, redirectUri: undefined }, describe("OIDC login", fields));
-    return { data: shown(context, login) };
+    const login = await logInByOidc(context, { ...callback, redirectUri: undefined }, describe("OIDC login", fields));
+    return { data: loginResponse(context, login) };
   },
 };
 
-const shown = ({ state }: ServerContext, { token }: Login) => tokenView(state, token, true);
+const loginResponse = ({ state }: ServerContext, { token }: Login) => tokenView(state, token, true);
 
 /** @throws `invalidAcl` */
 function requiredMethod(name: string): string {
@@ -59,7 +59,7 @@ function requiredMethod(name: string): string {
   return name;
 }
 
-/** What the token says of itself; with what the client said of itself. @throws `invalidAcl` */
+/** The description of a login token, which includes the client's `Meta`. @throws `invalidAcl` */
 function describe(how: string, fields: Fields): string {
   const meta = fields.textMap("Meta");
   if (Object.keys(meta).length === 0) return `token created via ${how}`;

@@ -41,7 +41,7 @@ export const aclPolicyHandlers: Pick<HandlersOf<typeof aclEndpoints>, Names> = {
   updateConsulPolicy: async (context, request) => {
     requireAcl(context);
     const { id } = request.params;
-    changeable(knownPolicy(context.state, id));
+    assertMutable(knownPolicy(context.state, id));
     const policy = admitPolicy(new Fields(request.body).matching("ID", id), id);
     const { result } = await context.propose("consulPolicySet", { policy });
     return { data: result.rows[0] };
@@ -49,7 +49,7 @@ export const aclPolicyHandlers: Pick<HandlersOf<typeof aclEndpoints>, Names> = {
 
   deleteConsulPolicy: async (context, { params }) => {
     requireAcl(context);
-    changeable(knownPolicy(context.state, params.id));
+    assertMutable(knownPolicy(context.state, params.id));
     await context.propose("consulPolicyDelete", { id: params.id });
     return { data: true };
   },
@@ -109,7 +109,7 @@ function knownRole(view: ReadView, idOrName: string): ConsulRole {
 }
 
 /** @throws `aclImmutable` */
-function changeable(policy: ConsulPolicy): void {
+function assertMutable(policy: ConsulPolicy): void {
   if (builtInPolicy(policy.ID)) throw errors.aclImmutable({ kind: "policy", name: policy.Name });
 }
 

@@ -5,13 +5,13 @@ import type { ReadView } from "@steppe/state";
 import { DESCRIPTION_CHARACTERS_MAX, type AclToken, type ConsulTokenGrants, TokenType } from "@steppe/structs";
 
 import { admitGrants, admitRoles, policyOf } from "../acl/admission.js";
-import { type ConsulIdentity, rightsOf } from "../acl/identity.js";
+import { type ConsulIdentity, permissionsOf } from "../acl/identity.js";
 import { ANONYMOUS_ACCESSOR, GLOBAL_MANAGEMENT_ID } from "../acl/grants.js";
 import type { aclEndpoints } from "../endpoints/acl.js";
 import { errors } from "../errors.js";
 import { Fields } from "../fields.js";
 
-/** Refuses where ACLs are off. @throws `aclDisabled` */
+/** @throws `aclDisabled` if ACLs are off */
 export function requireAcl({ acl }: Pick<ServerContext, "acl">): void {
   if (!acl.enabled) throw errors.aclDisabled();
 }
@@ -32,7 +32,7 @@ export const aclTokenHandlers: Pick<HandlersOf<typeof aclEndpoints>, Names> = {
       context.clock.nowMs(),
     );
     const resetIndex = await context.acl.takeBootstrapReset();
-    await context.propose("aclBootstrap", { token, resetIndex }).catch(bootstrapped);
+    await context.propose("aclBootstrap", { token, resetIndex }).catch(rethrowAlreadyBootstrapped);
     return { data: tokenView(context.state, storedToken(context.state, token.AccessorID), true) };
   },
 
@@ -41,7 +41,7 @@ export const aclTokenHandlers: Pick<HandlersOf<typeof aclEndpoints>, Names> = {
     return {
       data: {
         Enabled: region !== undefined,
-        // The leader copies.
+        // Replication runs on the leader.
         Running: region !== undefined && context.raft.leaderId() !== 0,
         SourceDatacenter: region ?? context.config.region,
         ReplicationType: "tokens",
@@ -75,7 +75,7 @@ export const aclTokenHandlers: Pick<HandlersOf<typeof aclEndpoints>, Names> = {
 
   readOwnConsulToken: (view, { identity, query }, context) => {
     requireAcl(context);
-    const { authenticated, token, granting } = identity as ConsulIdentity;
+    const { authenticated, token, grantingPolicies: granting } = identity as ConsulIdentity;
     const own = authenticated && token !== undefined ? token : ANONYMOUS_TOKEN;
     const expanded = query.has("expanded") && query.get("expanded") !== "false";
     const rules = expanded ? { ExpandedPolicies: granting, AgentACLDefaultPolicy: "deny" } : {};
@@ -85,7 +85,7 @@ export const aclTokenHandlers: Pick<HandlersOf<typeof aclEndpoints>, Names> = {
   readConsulToken: (view, request, context) => {
     requireAcl(context);
     const token = storedToken(view, request.params.accessor);
-    const secret = rightsOf(request).allows("acl", "write", "");
+    const secret = permissionsOf(request).allows("acl", "write", "");
     return { data: tokenView(view, token, secret), index: view.tableIndex(...TOKEN_TABLES) };
   },
 
@@ -119,7 +119,7 @@ export const aclTokenHandlers: Pick<HandlersOf<typeof aclEndpoints>, Names> = {
     requireAcl(context);
     const { authenticated, token } = identity as ConsulIdentity;
     if (!authenticated || token === undefined) throw errors.tokenUnknown();
-    // Only logins end so: whoever was given a token keeps it until it is deleted.
+    // Only a token from a login can log out. Any other token must be deleted.
     if (context.state.get("consulTokenGrants", token.AccessorID)?.AuthMethod === undefined) throw errors.notLoggedIn();
     await context.propose("aclTokenDelete", { accessorIDs: [token.AccessorID] });
     return { data: true };
@@ -128,13 +128,13 @@ export const aclTokenHandlers: Pick<HandlersOf<typeof aclEndpoints>, Names> = {
 
 const TOKEN_TABLES = ["aclTokens", "consulTokenGrants", "consulPolicies", "consulRoles"] as const;
 
-function bootstrapped(error: unknown): never {
+function rethrowAlreadyBootstrapped(error: unknown): never {
   if (!(error instanceof SteppeError) || error.code !== "aclBootstrapped") throw error;
   const [index = "0"] = /\d+/.exec(error.message) ?? [];
   throw errors.aclBootstrapped({ index }, error);
 }
 
-/** Stands for those who show no token; what they may do is stored under its accessor. */
+/** Represents callers without a token. Their grants are stored under its accessor ID. */
 const ANONYMOUS_TOKEN = standInToken({
   AccessorID: ANONYMOUS_ACCESSOR,
   SecretID: "anonymous",
@@ -166,7 +166,7 @@ function grantsIn(view: ReadView, fields: Fields): Omit<ConsulTokenGrants, "Acce
   return { ...admitGrants(view, fields), Roles: admitRoles(view, fields), CreateIndex: 0, ModifyIndex: 0 };
 }
 
-/** Who has the policy that grants everything is a management token, in every API. */
+/** A token with the global-management policy is a management token in every API. */
 const typeOf = (grants: Pick<ConsulTokenGrants, "Policies">): string =>
   grants.Policies.includes(GLOBAL_MANAGEMENT_ID) ? TokenType.management : TokenType.client;
 
@@ -198,14 +198,14 @@ async function storeNewToken(
 ): Promise<WriteResult> {
   const region = followedRegion(context);
   if (fields.Global && region !== undefined) throw errors.globalToken({ region });
-  const rights = { Type: typeOf(grants), Policies: null, Roles: null };
-  const token = newToken(context.random, { ...fields, ...rights }, context.clock.nowMs());
+  const permissions = { Type: typeOf(grants), Policies: null, Roles: null };
+  const token = newToken(context.random, { ...fields, ...permissions }, context.clock.nowMs());
   const { AccessorID } = token;
   await context.propose("consulTokenSet", { token, grants: { ...grants, AccessorID }, checkIndex: 0 });
   return { data: tokenView(context.state, storedToken(context.state, AccessorID), true) };
 }
 
-/** Changes what a token says and may do; its secret, its end and where it counts stay. */
+/** Updates a token's description and grants. Its secret, expiration time and locality cannot change. */
 async function changeToken(context: ServerContext, request: ParsedRequest<"accessor">): Promise<WriteResult> {
   const { state } = context;
   const existing = storedToken(state, request.params.accessor);
@@ -220,7 +220,7 @@ async function changeToken(context: ServerContext, request: ParsedRequest<"acces
   const anonymous = AccessorID === ANONYMOUS_ACCESSOR;
   if (anonymous && typeOf(grants) === TokenType.management)
     throw errors.invalidAcl({ kind: "token", reason: "the anonymous token cannot have global-management" });
-  // A token that the other API made keeps the rights that it has there.
+  // A token that was created through the Nomad API keeps its permissions there.
   const changed = { ...existing, Name: descriptionOf(fields) || existing.Name, Type: typeOf(grants) };
   await context.propose("consulTokenSet", {
     token: anonymous ? null : changed,
@@ -230,7 +230,10 @@ async function changeToken(context: ServerContext, request: ParsedRequest<"acces
   return { data: tokenView(state, storedToken(state, AccessorID), true) };
 }
 
-/** Ignoring these would let the caller believe that the token now expires, or is local. @throws `invalidAcl` */
+/**
+ * Rejects changes of locality and expiration time. Ignoring them would let the caller believe that they took effect.
+ * @throws `invalidAcl`
+ */
 function checkUnchanged(fields: Fields, { AccessorID, Global, ExpirationTime }: AclToken): void {
   if (AccessorID === ANONYMOUS_ACCESSOR) return;
   if (fields.has("Local") && fields.bool("Local") === Global)
@@ -256,26 +259,26 @@ function descriptionOf(fields: Fields): string {
   return description;
 }
 
-/** A token as clients know it; the secret only for those who could change it anyway. */
+/** A token as clients see it. `withSecret` is for callers that own the token or could change it anyway. */
 export function tokenView(view: ReadView, token: AclToken, withSecret: boolean): Record<string, unknown> {
   const grants = grantsOf(view, token);
   const { AccessorID, SecretID, Name, Global, CreateTime, ExpirationTime, Hash, CreateIndex, ModifyIndex } = token;
-  const some = (name: string, list: readonly unknown[]): object => (list.length === 0 ? {} : { [name]: list });
+  const ifAny = (name: string, list: readonly unknown[]): object => (list.length === 0 ? {} : { [name]: list });
   return {
     AccessorID,
     SecretID: withSecret ? SecretID : "<hidden>",
     Description: Name,
-    ...some(
+    ...ifAny(
       "Policies",
       grants.Policies.flatMap((id) => link(policyOf(view, id))),
     ),
-    ...some(
+    ...ifAny(
       "Roles",
       grants.Roles.flatMap((id) => link(view.get("consulRoles", id))),
     ),
-    ...some("ServiceIdentities", grants.ServiceIdentities),
-    ...some("NodeIdentities", grants.NodeIdentities),
-    ...some("TemplatedPolicies", grants.TemplatedPolicies ?? []),
+    ...ifAny("ServiceIdentities", grants.ServiceIdentities),
+    ...ifAny("NodeIdentities", grants.NodeIdentities),
+    ...ifAny("TemplatedPolicies", grants.TemplatedPolicies ?? []),
     ...(grants.AuthMethod === undefined ? {} : { AuthMethod: grants.AuthMethod }),
     Local: !Global,
     ...(ExpirationTime === null ? {} : { ExpirationTime }),

@@ -6,7 +6,7 @@ import { type HandlersWith, type LocalResult, type Metrics, type ParsedRequest, 
 import { type Clock, formatDuration, nowNs, parseDuration } from "@steppe/shared";
 import { type CatalogCheck, type CatalogService, CheckStatus } from "@steppe/structs";
 
-import { demand, visible } from "../acl/identity.js";
+import { requirePermission, filterByAcl } from "../acl/identity.js";
 import type { Access } from "../acl/rules.js";
 import { CONSUL_API_VERSION } from "../catalog-names.js";
 import { type CheckDefinition, parseCheck } from "../agent/check-definition.js";
@@ -14,15 +14,15 @@ import type { LocalAgent } from "../agent/local-agent.js";
 import type { agentEndpoints } from "../endpoints/agent.js";
 import { errors } from "../errors.js";
 import { Fields } from "../fields.js";
-import type { ConsulParts } from "../parts.js";
-import { checkView, serviceRow, serviceView, statusOf } from "./catalog-rows.js";
+import type { ConsulDependencies } from "../dependencies.js";
+import { checkView, serviceRow, serviceView, statusOf } from "../catalog-rows.js";
 import { memberView, nodeNameOf } from "./members.js";
 import { filtered } from "./query-filters.js";
 import { TTL_MIN_NS } from "./sessions.js";
 
 const HASH_WAIT_MAX_MS = 600_000;
 
-/** What the handlers need that every agent can answer, be it a server or not. */
+/** The context of the handlers that both servers and node agents have. */
 export interface AgentContext {
   readonly config: Pick<ServerContext["config"], "version">;
   readonly agent: Pick<ServerContext["agent"], "reload" | "leave">;
@@ -30,27 +30,27 @@ export interface AgentContext {
   readonly metrics: Metrics;
 }
 
-export type AgentParts = Pick<ConsulParts, "agent" | "nodeName" | "scriptChecks">;
+export type AgentDependencies = Pick<ConsulDependencies, "agent" | "nodeName" | "scriptChecks">;
 
 type AgentHandlers = HandlersWith<typeof agentEndpoints, AgentContext>;
 type Part<Names extends keyof AgentHandlers> = Pick<AgentHandlers, Names>;
 
-export function agentHandlers(parts: ConsulParts): HandlersOf<typeof agentEndpoints> {
-  return { ...ownAgentHandlers(parts), ...serverHandlers(parts) };
+export function agentHandlers(deps: ConsulDependencies): HandlersOf<typeof agentEndpoints> {
+  return { ...localAgentHandlers(deps), ...serverHandlers(deps) };
 }
 
-/** What an agent says of itself and of what is registered with it. */
-export function ownAgentHandlers(parts: AgentParts): Omit<AgentHandlers, ServerNames> {
-  return { ...factHandlers(parts), ...serviceHandlers(parts), ...checkHandlers(parts) };
+/** The handlers about the agent itself and its local registrations. */
+export function localAgentHandlers(deps: AgentDependencies): Omit<AgentHandlers, ServerNames> {
+  return { ...agentInfoHandlers(deps), ...serviceHandlers(deps), ...checkHandlers(deps) };
 }
 
 type ServerNames = "readAgentSelf" | "listAgentMembers";
 
-const serverHandlers = (parts: ConsulParts): Pick<HandlersOf<typeof agentEndpoints>, ServerNames> => ({
-  readAgentSelf: (context) => ({ data: self(context, parts) }),
+const serverHandlers = (deps: ConsulDependencies): Pick<HandlersOf<typeof agentEndpoints>, ServerNames> => ({
+  readAgentSelf: (context) => ({ data: self(context, deps) }),
   listAgentMembers: (context, request) => {
-    const { rows, headers } = visible(request, [...context.members.members()], (rights, member) =>
-      rights.allows("node", "read", nodeNameOf(member)),
+    const { rows, headers } = filterByAcl(request, [...context.members.members()], (permissions, member) =>
+      permissions.allows("node", "read", nodeNameOf(member)),
     );
     return { data: rows.map(memberView), headers };
   },
@@ -58,9 +58,9 @@ const serverHandlers = (parts: ConsulParts): Pick<HandlersOf<typeof agentEndpoin
 
 const done: LocalResult = {};
 
-type FactNames = ("readAgentHost" | "readAgentVersion" | "reloadAgent") | ("readAgentMetrics" | "maintainAgent");
+type AgentInfoNames = ("readAgentHost" | "readAgentVersion" | "reloadAgent") | ("readAgentMetrics" | "maintainAgent");
 
-function factHandlers({ agent }: AgentParts): Part<FactNames> {
+function agentInfoHandlers({ agent }: AgentDependencies): Part<AgentInfoNames> {
   return {
     readAgentHost: ({ clock }) => ({ data: host(clock) }),
     readAgentVersion: ({ config }) => ({
@@ -78,7 +78,7 @@ function factHandlers({ agent }: AgentParts): Part<FactNames> {
     },
     readAgentMetrics: ({ metrics }, { source }) => shownMetrics(metrics, source),
     maintainAgent: (_, request) => {
-      agent.maintain(undefined, enableOf(request), request.query.get("reason") ?? "");
+      agent.setMaintenance(undefined, enableOf(request), request.query.get("reason") ?? "");
       return done;
     },
   };
@@ -88,25 +88,25 @@ type ServiceNames =
   | ("listAgentServices" | "readAgentService" | "registerAgentService" | "deregisterAgentService")
   | ("maintainAgentService" | "readAgentServiceHealthById" | "readAgentServiceHealthByName");
 
-function serviceHandlers(parts: AgentParts): Part<ServiceNames> {
-  const { agent } = parts;
+function serviceHandlers(deps: AgentDependencies): Part<ServiceNames> {
+  const { agent } = deps;
   return {
     listAgentServices: (_, request) => {
-      const { rows, headers } = visible(request, [...agent.services.values()], (rights, row) =>
-        rights.allows("service", "read", row.ServiceName),
+      const { rows, headers } = filterByAcl(request, [...agent.services.values()], (permissions, row) =>
+        permissions.allows("service", "read", row.ServiceName),
       );
-      const views = rows.map((service) => agentServiceView(service, parts));
+      const views = rows.map((service) => agentServiceView(service, deps));
       return { data: Object.fromEntries(filtered(request.query, views).map((view) => [view["ID"], view])), headers };
     },
-    readAgentService: (context, request) => hashedService(context, request, parts),
+    readAgentService: (context, request) => hashedService(context, request, deps),
     registerAgentService: (_, request) => {
       const fields = new Fields(request.body);
-      const service = { ...serviceRow(fields, parts.nodeName) };
+      const service = { ...serviceRow(fields, deps.nodeName) };
       requireService(agent, request, "write", service.ServiceID);
-      demand(request, "service", "write", service.ServiceName);
+      requirePermission(request, "service", "write", service.ServiceName);
       agent.registerService(
         service,
-        serviceChecks(fields, service, parts),
+        serviceChecks(fields, service, deps),
         request.query.has("replace-existing-checks"),
       );
       return done;
@@ -118,7 +118,7 @@ function serviceHandlers(parts: AgentParts): Part<ServiceNames> {
     },
     maintainAgentService: (_, request) => {
       requireService(agent, request, "write", request.params.id);
-      agent.maintain(request.params.id, enableOf(request), request.query.get("reason") ?? "");
+      agent.setMaintenance(request.params.id, enableOf(request), request.query.get("reason") ?? "");
       return done;
     },
     readAgentServiceHealthById: (_, request) => {
@@ -126,12 +126,12 @@ function serviceHandlers(parts: AgentParts): Part<ServiceNames> {
       requireService(agent, request, "read", params.id);
       const service = agent.services.get(params.id);
       if (service === undefined) return { status: 404, text: `ServiceId ${params.id} not found` };
-      return healthAnswer([service], parts, query.get("format") === "text", true);
+      return healthResponse([service], deps, query.get("format") === "text", true);
     },
     readAgentServiceHealthByName: (_, { params, query }) => {
       const services = [...agent.services.values()].filter((service) => service.ServiceName === params.name);
       if (services.length === 0) return { status: 404, text: `ServiceName ${params.name} Not Found` };
-      return healthAnswer(services, parts, query.get("format") === "text", false);
+      return healthResponse(services, deps, query.get("format") === "text", false);
     },
   };
 }
@@ -140,8 +140,8 @@ type CheckNames =
   | ("listAgentChecks" | "registerAgentCheck" | "deregisterAgentCheck" | "updateAgentCheck")
   | ("passAgentCheck" | "warnAgentCheck" | "failAgentCheck");
 
-function checkHandlers(parts: AgentParts): Part<CheckNames> {
-  const { agent } = parts;
+function checkHandlers(deps: AgentDependencies): Part<CheckNames> {
+  const { agent } = deps;
   const ttl = (status: string) => (_: AgentContext, request: ParsedRequest<"id">) => {
     requireCheck(agent, request, request.params.id);
     agent.reportTtl(request.params.id, status, request.query.get("note") ?? "");
@@ -150,17 +150,19 @@ function checkHandlers(parts: AgentParts): Part<CheckNames> {
   return {
     listAgentChecks: (_, request) => {
       const all = [...agent.checks.values()].map(({ row }) => row);
-      const { rows, headers } = visible(request, all, (rights, { Node, ServiceID, ServiceName }) =>
-        ServiceID === "" ? rights.allows("node", "read", Node) : rights.allows("service", "read", ServiceName),
+      const { rows, headers } = filterByAcl(request, all, (permissions, { Node, ServiceID, ServiceName }) =>
+        ServiceID === ""
+          ? permissions.allows("node", "read", Node)
+          : permissions.allows("service", "read", ServiceName),
       );
       const views = filtered(request.query, rows.map(checkView));
       return { data: Object.fromEntries(views.map((view) => [view["CheckID"], view])), headers };
     },
     registerAgentCheck: (_, request) => {
       const fields = new Fields(request.body);
-      const definition = allowedCheck(parseCheck(fields, fields.text("ServiceID"), "", ""), parts);
+      const definition = allowedCheck(parseCheck(fields, fields.text("ServiceID"), "", ""), deps);
       if (agent.checks.has(definition.id)) requireCheck(agent, request, definition.id);
-      if (definition.serviceID === "") demand(request, "node", "write", agent.node.Node);
+      if (definition.serviceID === "") requirePermission(request, "node", "write", agent.node.Node);
       else requireService(agent, request, "write", definition.serviceID);
       agent.registerCheck(definition);
       return done;
@@ -182,17 +184,17 @@ function checkHandlers(parts: AgentParts): Part<CheckNames> {
   };
 }
 
-/** The right of the service with an id of this agent; of one that there is not, nothing is asked. */
+/** Checks the caller's permission on a local service. An unknown ID needs none. */
 function requireService(agent: LocalAgent, request: ParsedRequest, access: Access, id: string): void {
   const service = agent.services.get(id);
-  if (service !== undefined) demand(request, "service", access, service.ServiceName);
+  if (service !== undefined) requirePermission(request, "service", access, service.ServiceName);
 }
 
-/** A check of a service is changed by those who may change the service, one of the node by those who may change that. */
+/** Changing a check needs write permission on its service, or on the node for a node check. */
 function requireCheck(agent: LocalAgent, request: ParsedRequest, id: string): void {
   const { ServiceID, ServiceName, Node } = agent.check(id).row;
-  if (ServiceID === "") demand(request, "node", "write", Node);
-  else demand(request, "service", "write", ServiceName);
+  if (ServiceID === "") requirePermission(request, "node", "write", Node);
+  else requirePermission(request, "service", "write", ServiceName);
 }
 
 function enableOf({ query }: ParsedRequest): boolean {
@@ -201,67 +203,67 @@ function enableOf({ query }: ParsedRequest): boolean {
   return enable;
 }
 
-/** The checks that come with a service: `Check`, `Checks`, named after it unless they have names. */
-function serviceChecks(fields: Fields, service: CatalogService, parts: AgentParts): CheckDefinition[] {
+/** Parses `Check` and `Checks` of a service registration. Unnamed checks are named after the service. */
+function serviceChecks(fields: Fields, service: CatalogService, deps: AgentDependencies): CheckDefinition[] {
   const single = fields.object("Check");
   const all = [...(single === undefined ? [] : [single]), ...fields.objects("Checks")];
   const id = service.ServiceID;
   return all.map((check, position) => {
     const fallbackId = all.length === 1 ? `service:${id}` : `service:${id}:${position + 1}`;
-    return allowedCheck(parseCheck(check, id, fallbackId, `Service '${service.ServiceName}' check`), parts);
+    return allowedCheck(parseCheck(check, id, fallbackId, `Service '${service.ServiceName}' check`), deps);
   });
 }
 
 /** @throws `scriptsDisabled` */
-function allowedCheck(definition: CheckDefinition, { scriptChecks }: AgentParts): CheckDefinition {
+function allowedCheck(definition: CheckDefinition, { scriptChecks }: AgentDependencies): CheckDefinition {
   const runs = definition.type === "script" || definition.type === "docker";
   if (runs && !scriptChecks) throw errors.scriptsDisabled();
   return definition;
 }
 
-function agentServiceView(service: CatalogService, parts: AgentParts): Record<string, unknown> {
+function agentServiceView(service: CatalogService, deps: AgentDependencies): Record<string, unknown> {
   const { CreateIndex: _, ModifyIndex: __, Connect: ___, Proxy: ____, ...view } = serviceView(service);
-  return { ...view, Datacenter: parts.agent.node.Datacenter };
+  return { ...view, Datacenter: deps.agent.node.Datacenter };
 }
 
-/** With `hash`, answers once the service is another one than the client knows; the hash stands for the content, not for an index. */
+/** Reads a local service. With `?hash=`, blocks until the hash of its content differs from the client's. */
 async function hashedService(
   context: AgentContext,
   request: ParsedRequest<"id">,
-  parts: AgentParts,
+  deps: AgentDependencies,
 ): Promise<LocalResult> {
   const known = request.query.get("hash") ?? "";
   const waitNs = parseDuration(request.query.get("wait") ?? "") ?? 300e9;
   const deadlineMs = context.clock.monotonicMs() + Math.min(waitNs / 1e6, HASH_WAIT_MAX_MS);
   for (;;) {
-    const service = parts.agent.services.get(request.params.id);
+    const service = deps.agent.services.get(request.params.id);
     if (service === undefined) return { status: 404, text: `unknown service ID: ${request.params.id}` };
-    demand(request, "service", "read", service.ServiceName);
-    const view = agentServiceView(service, parts);
+    requirePermission(request, "service", "read", service.ServiceName);
+    const view = agentServiceView(service, deps);
     const hash = createHash("sha256").update(JSON.stringify(view)).digest("hex").slice(0, 16);
     const remainingMs = deadlineMs - context.clock.monotonicMs();
     if (hash !== known || remainingMs <= 0)
       return { data: { ...view, ContentHash: hash }, headers: { "X-Consul-Contenthash": hash } };
-    await parts.agent.nextChange(remainingMs, request.source.signal);
+    await deps.agent.nextChange(remainingMs, request.source.signal);
   }
 }
 
 const RANK: Readonly<Record<string, number>> = { passing: 0, warning: 1, critical: 2, maintenance: 3 };
 const STATUS_CODE: Readonly<Record<string, number>> = { passing: 200, warning: 429, critical: 503, maintenance: 503 };
 
-/** The worst status of services; maintenance is worse than critical. */
-function healthAnswer(
+/** Responds with the worst status of the services. Maintenance is worse than critical. */
+function healthResponse(
   services: readonly CatalogService[],
-  parts: AgentParts,
+  deps: AgentDependencies,
   text: boolean,
   single: boolean,
 ): LocalResult {
   const all = services.map((service) => {
-    const nodeChecks = parts.agent.checksOf("");
-    const checks = [...nodeChecks, ...parts.agent.checksOf(service.ServiceID)];
+    const nodeChecks = deps.agent.checksOf("");
+    const checks = [...nodeChecks, ...deps.agent.checksOf(service.ServiceID)];
     return {
       AggregatedStatus: aggregated(checks),
-      Service: agentServiceView(service, parts),
+      Service: agentServiceView(service, deps),
       Checks: checks.map(checkView),
     };
   });
@@ -278,15 +280,15 @@ function aggregated(checks: readonly CatalogCheck[]): string {
   return checks.reduce((worst, check) => worse(worst, status(check)), "passing");
 }
 
-/** What an agent says of its configuration. Patroni takes the shortest time to live of sessions from `Config`, in nanoseconds. */
+/** The configuration in `/v1/agent/self`. Patroni reads the minimum session TTL from `Config`, in nanoseconds. */
 export function selfConfig(agent: {
   readonly region: string;
   readonly nodeName: string;
   readonly nodeID: string;
   readonly server: boolean;
-  readonly translates?: boolean;
+  readonly translateWanAddresses?: boolean;
 }) {
-  const { region, nodeName, nodeID, server, translates = false } = agent;
+  const { region, nodeName, nodeID, server, translateWanAddresses = false } = agent;
   return {
     Config: {
       Datacenter: region,
@@ -299,18 +301,18 @@ export function selfConfig(agent: {
       BuildDate: "1970-01-01T00:00:00Z",
       SessionTTLMin: TTL_MIN_NS,
     },
-    DebugConfig: { SessionTTLMin: formatDuration(TTL_MIN_NS), TranslateWANAddrs: translates },
+    DebugConfig: { SessionTTLMin: formatDuration(TTL_MIN_NS), TranslateWANAddrs: translateWanAddresses },
   };
 }
 
-function self({ config, members, raft }: ServerContext, parts: ConsulParts): unknown {
+function self({ config, members, raft }: ServerContext, deps: ConsulDependencies): unknown {
   const member = members.members().find((other) => other.id === config.id);
-  const { nodeName, translateWanAddresses: translates } = parts;
+  const { nodeName, translateWanAddresses: translateWanAddresses } = deps;
   return {
-    ...selfConfig({ region: config.region, nodeName, nodeID: config.id, server: true, translates }),
+    ...selfConfig({ region: config.region, nodeName, nodeID: config.id, server: true, translateWanAddresses }),
     Coord: null,
     Member: member === undefined ? null : memberView(member),
-    Meta: parts.agent.node.Meta,
+    Meta: deps.agent.node.Meta,
     Stats: {
       consul: { server: "true", leader: String(raft.isLeader()), leader_addr: raft.leader()?.address ?? "" },
       raft: { term: String(raft.term()), state: raft.isLeader() ? "Leader" : "Follower" },

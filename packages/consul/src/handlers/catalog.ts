@@ -3,7 +3,7 @@ import type { ParsedRequest, ReadResult } from "@steppe/pipeline";
 import { caselessName, type Operation, type ReadView } from "@steppe/state";
 import { type CatalogCheck, type CatalogNode, type CatalogService, CheckStatus, makeRecord } from "@steppe/structs";
 
-import { demand, visible } from "../acl/identity.js";
+import { requirePermission, filterByAcl } from "../acl/identity.js";
 import type { catalogEndpoints } from "../endpoints/catalog.js";
 import { errors } from "../errors.js";
 import { Fields } from "../fields.js";
@@ -18,19 +18,19 @@ import {
   serviceRow,
   serviceView,
   statusOf,
-} from "./catalog-rows.js";
+} from "../catalog-rows.js";
 import { filtered, nodeFilter, tagFilter } from "./query-filters.js";
 import { otherRegions } from "./members.js";
-import { requireDeregistration, requireRegistration } from "./registration-rights.js";
+import { requireDeregistration, requireRegistration } from "./write-permissions.js";
 import {
   formerNode,
   instancesOf,
   nodeIndex,
   nodeNamed,
-  seesCheck,
-  seesInstance,
+  canReadCheck,
+  canReadInstance,
   serviceIndex,
-  spelledNode,
+  canonicalNodeName,
 } from "./service-instances.js";
 
 export const catalogHandlers: HandlersOf<typeof catalogEndpoints> = {
@@ -38,7 +38,7 @@ export const catalogHandlers: HandlersOf<typeof catalogEndpoints> = {
     const fields = new Fields(request.body);
     const given = nodeRow(fields, context.config.region);
     if (given.Node === "" || given.Address === "") throw errors.missingRegistration();
-    const node = { ...given, Node: spelledNode(context.state, given.Node) };
+    const node = { ...given, Node: canonicalNodeName(context.state, given.Node) };
     const service = fields.object("Service");
     const row = service && serviceRow(service, node.Node);
     const single = fields.object("Check");
@@ -49,7 +49,7 @@ export const catalogHandlers: HandlersOf<typeof catalogEndpoints> = {
     requireRegistration(context.state, request, node, row, checks, fields.bool("SkipNodeUpdate"));
     const former = formerNode(context.state, node);
     if (former !== undefined) {
-      demand(request, "node", "write", former.Node);
+      requirePermission(request, "node", "write", former.Node);
       await replaceNode(context, former, { node, service: row, checks });
       return { data: true };
     }
@@ -62,7 +62,7 @@ export const catalogHandlers: HandlersOf<typeof catalogEndpoints> = {
     const fields = new Fields(request.body);
     const name = fields.text("Node");
     if (name === "") throw errors.missingNode();
-    const node = spelledNode(context.state, name);
+    const node = canonicalNodeName(context.state, name);
     const [serviceID, checkID] = [fields.text("ServiceID"), fields.text("CheckID")];
     requireDeregistration(context.state, request, { node, serviceID, checkID });
     const what = serviceID === "" ? (checkID === "" ? {} : { checkID }) : { serviceID };
@@ -74,7 +74,9 @@ export const catalogHandlers: HandlersOf<typeof catalogEndpoints> = {
 
   listCatalogNodes: (view, request) => {
     const all = [...view.scan("catalogNodes")].filter(nodeFilter(request.query, (row) => row));
-    const { rows, headers } = visible(request, all, (rights, row) => rights.allows("node", "read", row.Node));
+    const { rows, headers } = filterByAcl(request, all, (permissions, row) =>
+      permissions.allows("node", "read", row.Node),
+    );
     const sorted = byDistance(view, request, rows, (row) => row.Node);
     return { data: filtered(request.query, sorted.map(nodeView)), index: view.tableIndex("catalogNodes"), headers };
   },
@@ -82,10 +84,10 @@ export const catalogHandlers: HandlersOf<typeof catalogEndpoints> = {
   listCatalogServices: (view, request) => {
     const { query } = request;
     const onNodes = query.has("node-meta") ? nodesWithMeta(view, request.query) : undefined;
-    const { rows: seen, headers } = visible(request, [...view.scan("catalogServices")], (rights, row) =>
-      rights.allows("service", "read", row.ServiceName),
+    const { rows: allowed, headers } = filterByAcl(request, [...view.scan("catalogServices")], (permissions, row) =>
+      permissions.allows("service", "read", row.ServiceName),
     );
-    const placed = seen.filter((row) => onNodes?.has(row.Node) ?? true);
+    const placed = allowed.filter((row) => onNodes?.has(row.Node) ?? true);
     const rows = filtered(query, placed, (row) => {
       const node = view.get("catalogNodes", row.Node);
       return node === undefined ? row : serviceNodeView(node, row);
@@ -101,7 +103,7 @@ export const catalogHandlers: HandlersOf<typeof catalogEndpoints> = {
 
   listServiceNodes: (view, request) => {
     const { query, params } = request;
-    const { rows, headers } = visible(request, instancesOf(view, params.name), seesInstance);
+    const { rows, headers } = filterByAcl(request, instancesOf(view, params.name), canReadInstance);
     const instances = rows
       .filter(({ service }) => tagFilter(query)(service.ServiceTags))
       .filter(nodeFilter(query, ({ node }) => node));
@@ -127,24 +129,24 @@ export const catalogHandlers: HandlersOf<typeof catalogEndpoints> = {
 
   listNodeChecks: (view, request) => {
     const { query, params } = request;
-    const node = spelledNode(view, params.node);
-    const { rows, headers } = visible(request, view.byIndex("catalogChecks", "byNode", node), seesCheck);
+    const node = canonicalNodeName(view, params.node);
+    const { rows, headers } = filterByAcl(request, view.byIndex("catalogChecks", "byNode", node), canReadCheck);
     return { data: filtered(query, rows.map(checkView)), index: nodeIndex(view, params.node), headers };
   },
 
   listServiceChecks: (view, request) => {
     const { query, params } = request;
     const checks = view.byIndex("catalogChecks", "byService", caselessName(params.name));
-    const { rows, headers } = visible(request, checks, seesCheck);
-    const kept = rows.filter(nodeFilter(query, (check) => view.get("catalogNodes", check.Node)));
-    const sorted = byDistance(view, request, kept, (check) => check.Node);
+    const { rows, headers } = filterByAcl(request, checks, canReadCheck);
+    const matching = rows.filter(nodeFilter(query, (check) => view.get("catalogNodes", check.Node)));
+    const sorted = byDistance(view, request, matching, (check) => check.Node);
     return { data: filtered(query, sorted.map(checkView)), index: serviceIndex(view, params.name), headers };
   },
 
   readServiceHealth: (view, request) => {
     const { query, params } = request;
     const passing = query.has("passing") && query.get("passing") !== "false";
-    const { rows, headers } = visible(request, instancesOf(view, params.name), seesInstance);
+    const { rows, headers } = filterByAcl(request, instancesOf(view, params.name), canReadInstance);
     const instances = rows
       .filter(({ service }) => tagFilter(query)(service.ServiceTags))
       .filter(nodeFilter(query, ({ node }) => node))
@@ -164,9 +166,9 @@ export const catalogHandlers: HandlersOf<typeof catalogEndpoints> = {
     const checks = any
       ? [...view.scan("catalogChecks")]
       : view.byIndex("catalogChecks", "byStatus", statusOf(params.state, ""));
-    const { rows, headers } = visible(request, checks, seesCheck);
-    const kept = rows.filter(nodeFilter(query, (check) => view.get("catalogNodes", check.Node)));
-    const sorted = byDistance(view, request, kept, (check) => check.Node);
+    const { rows, headers } = filterByAcl(request, checks, canReadCheck);
+    const matching = rows.filter(nodeFilter(query, (check) => view.get("catalogNodes", check.Node)));
+    const sorted = byDistance(view, request, matching, (check) => check.Node);
     const index = any
       ? view.tableIndex("catalogChecks")
       : view.valueIndex("catalogChecks", "byStatus", params.state.toLowerCase());
@@ -174,7 +176,7 @@ export const catalogHandlers: HandlersOf<typeof catalogEndpoints> = {
   },
 };
 
-/** Puts a node in the place of the one that it was, so that nobody sees none or both. */
+/** Renames a node in one transaction, so that readers never see both nodes or neither. */
 async function replaceNode(
   context: ServerContext,
   former: CatalogNode,
@@ -194,7 +196,9 @@ async function replaceNode(
   await context.propose("transaction", { operations, nowMs: context.clock.nowMs() });
 }
 
-/** A node with those of its services that the caller may see; as if there were none where the node may not be seen. */
+/**
+ * Reads a node with the services that the caller may read. A node that the caller may not read appears not to exist.
+ */
 function nodeWithServices(
   view: ReadView,
   request: ParsedRequest<"node">,
@@ -202,13 +206,13 @@ function nodeWithServices(
 ): ReadResult {
   const index = nodeIndex(view, request.params.node);
   const node = nodeNamed(view, request.params.node);
-  const seen = visible(request, node === undefined ? [] : [node], (rights, row) =>
-    rights.allows("node", "read", row.Node),
+  const allowed = filterByAcl(request, node === undefined ? [] : [node], (permissions, row) =>
+    permissions.allows("node", "read", row.Node),
   );
-  const [found] = seen.rows;
-  if (found === undefined) return { data: null, index, headers: seen.headers };
-  const services = visible(request, view.byIndex("catalogServices", "byNode", found.Node), (rights, row) =>
-    rights.allows("service", "read", row.ServiceName),
+  const [found] = allowed.rows;
+  if (found === undefined) return { data: null, index, headers: allowed.headers };
+  const services = filterByAcl(request, view.byIndex("catalogServices", "byNode", found.Node), (permissions, row) =>
+    permissions.allows("service", "read", row.ServiceName),
   );
   return { data: render(found, services.rows), index, headers: services.headers };
 }

@@ -4,14 +4,14 @@ import type { LocalResult } from "@steppe/pipeline";
 import type { clusterEndpoints } from "../endpoints/cluster.js";
 import type { unsupportedEndpoints } from "../endpoints/unsupported.js";
 import { errors } from "../errors.js";
-import type { ConsulParts } from "../parts.js";
+import type { ConsulDependencies } from "../dependencies.js";
 import { configEntryHandlers } from "./config-entries.js";
 import { coordinateHandlers } from "./coordinates.js";
 import { eventHandlers } from "./events.js";
 import { nodeNameOf } from "./members.js";
 import { queryHandlers } from "./queries.js";
 
-export function clusterHandlers(parts: ConsulParts): HandlersOf<typeof clusterEndpoints> {
+export function clusterHandlers(deps: ConsulDependencies): HandlersOf<typeof clusterEndpoints> {
   return {
     readLeaderStatus: ({ raft }) => ({ data: raft.leader()?.address ?? "" }),
     listPeers: ({ raft }) => ({ data: raft.configuration().map((peer) => peer.address) }),
@@ -31,12 +31,12 @@ export function clusterHandlers(parts: ConsulParts): HandlersOf<typeof clusterEn
     }),
     ...eventHandlers,
     ...coordinateHandlers,
-    ...queryHandlers(parts),
+    ...queryHandlers(deps),
     ...configEntryHandlers,
   };
 }
 
-/** Every endpoint of the mesh says that there is none. */
+/** The handlers of unsupported endpoints, which all respond with 501. */
 export function unsupportedHandlers(endpoints: typeof unsupportedEndpoints): HandlersOf<typeof unsupportedEndpoints> {
   const refuse = (_: unknown, request: { readonly source: { readonly path: string } }): LocalResult => {
     throw errors.notSupported({ what: request.source.path });

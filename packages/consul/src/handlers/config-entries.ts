@@ -2,13 +2,13 @@ import type { HandlersOf } from "@steppe/access";
 import type { ParsedRequest } from "@steppe/pipeline";
 import type { ConfigEntry } from "@steppe/structs";
 
-import { demand, visible } from "../acl/identity.js";
+import { requirePermission, filterByAcl } from "../acl/identity.js";
 import type { Access, Resource } from "../acl/rules.js";
 import type { clusterEndpoints } from "../endpoints/cluster.js";
 import { errors } from "../errors.js";
 import { Fields } from "../fields.js";
 
-/** Kinds of configuration entries that make sense without a service mesh, and those that clients store beside them. */
+/** The accepted kinds of config entries. Some concern only the service mesh, but clients store them anyway. */
 const CONFIG_KINDS: ReadonlySet<string> = new Set([
   "service-defaults",
   "proxy-defaults",
@@ -37,9 +37,9 @@ export const configEntryHandlers: Pick<HandlersOf<typeof clusterEndpoints>, Name
   },
   listConfigEntries: (view, request) => {
     const all = view.withPrefix("configEntries", `${request.params.kind}\0`);
-    const { rows, headers } = visible(request, all, (rights, { Kind, Name }) => {
-      const right = rightFor(Kind, Name);
-      return right === undefined || rights.allows(right.resource, "read", right.name);
+    const { rows, headers } = filterByAcl(request, all, (permissions, { Kind, Name }) => {
+      const permission = permissionFor(Kind, Name);
+      return permission === undefined || permissions.allows(permission.resource, "read", permission.name);
     });
     return { data: rows.map(configView), index: view.tableIndex("configEntries"), headers };
   },
@@ -65,16 +65,19 @@ export const configEntryHandlers: Pick<HandlersOf<typeof clusterEndpoints>, Name
   },
 };
 
-/** Of a service's entries its service's right counts, of others the operator's; the proxies' defaults everybody may read. */
-function rightFor(kind: string, name: string): { resource: Resource; name: string } | undefined {
+/**
+ * Entries of a service need the permission on that service, and others need `operator`. Any caller may read the proxy
+ * defaults.
+ */
+function permissionFor(kind: string, name: string): { resource: Resource; name: string } | undefined {
   if (kind.startsWith("service-")) return { resource: "service", name };
   return kind === "proxy-defaults" ? undefined : { resource: "operator", name: "" };
 }
 
 function requireEntry(request: ParsedRequest, access: Access, kind: string, name: string): void {
-  const right = rightFor(kind, name);
-  if (right !== undefined) demand(request, right.resource, access, right.name);
-  else if (access === "write") demand(request, "operator", access, "");
+  const permission = permissionFor(kind, name);
+  if (permission !== undefined) requirePermission(request, permission.resource, access, permission.name);
+  else if (access === "write") requirePermission(request, "operator", access, "");
 }
 
 function parseConfigEntry(body: unknown): ConfigEntry {

@@ -3,16 +3,17 @@ import type { ParsedRequest } from "@steppe/pipeline";
 import type { ReadView } from "@steppe/state";
 import type { NodeCoordinate } from "@steppe/structs";
 
-import { demand, visible } from "../acl/identity.js";
+import { requirePermission, filterByAcl } from "../acl/identity.js";
 import type { clusterEndpoints } from "../endpoints/cluster.js";
 import { errors } from "../errors.js";
 import { Fields } from "../fields.js";
-import { spelledNode } from "./service-instances.js";
+import { canonicalNodeName } from "./service-instances.js";
 
 type Coordinate = NodeCoordinate["Coord"];
 
 /**
- * `?near=NODE`: rows in the order of the estimated round trip from that node. Nodes without coordinates come last, and equals keep their order. Source: Dabek et al., "Vivaldi: A Decentralized Network Coordinate System".
+ * Sorts rows by the estimated round-trip time from `?near=NODE`. The sort is stable, and nodes without coordinates come
+ * last. Source: Dabek et al., "Vivaldi: A Decentralized Network Coordinate System".
  */
 export function byDistance<T>(
   view: ReadView,
@@ -22,7 +23,7 @@ export function byDistance<T>(
   near = request.query.get("near"),
 ): T[] {
   if (near === undefined || near === "") return rows;
-  const from = view.get("nodeCoordinates", spelledNode(view, near));
+  const from = view.get("nodeCoordinates", canonicalNodeName(view, near));
   if (from === undefined) return rows;
   const distances = rows.map((row) => {
     const to = view.get("nodeCoordinates", nodeOf(row));
@@ -45,31 +46,33 @@ function roundTripSeconds(a: Coordinate, b: Coordinate): number {
   return adjusted > 0 ? adjusted : raw;
 }
 
-const NOWHERE = { Vec: [0, 0, 0, 0, 0, 0, 0, 0], Error: 1.5, Adjustment: 0, Height: 1e-5 };
+const DEFAULT_COORDINATE = { Vec: [0, 0, 0, 0, 0, 0, 0, 0], Error: 1.5, Adjustment: 0, Height: 1e-5 };
 
 type Names = "listCoordinateDatacenters" | "listCoordinates" | "readCoordinate" | "updateCoordinate";
 
 export const coordinateHandlers: Pick<HandlersOf<typeof clusterEndpoints>, Names> = {
   listCoordinateDatacenters: ({ config, members }) => {
     const servers = members.members().filter((member) => member.region === config.region);
-    const Coordinates = servers.map((member) => ({ Node: member.name, Coord: NOWHERE }));
+    const Coordinates = servers.map((member) => ({ Node: member.name, Coord: DEFAULT_COORDINATE }));
     return { data: [{ Datacenter: config.region, AreaID: "wan", Coordinates }] };
   },
   listCoordinates: (view, request) => {
     const all = [...view.scan("nodeCoordinates")];
-    const { rows, headers } = visible(request, all, (rights, row) => rights.allows("node", "read", row.Node));
+    const { rows, headers } = filterByAcl(request, all, (permissions, row) =>
+      permissions.allows("node", "read", row.Node),
+    );
     return { data: rows.map(coordinateView), index: view.tableIndex("nodeCoordinates"), headers };
   },
   readCoordinate: (view, { params }) => {
-    const node = spelledNode(view, params.node);
+    const node = canonicalNodeName(view, params.node);
     const row = view.get("nodeCoordinates", node);
     const index = view.rowIndex("nodeCoordinates", node);
     return row === undefined ? { missing: "", index } : { data: [coordinateView(row)], index };
   },
   updateCoordinate: async (context, request) => {
     const given = parseCoordinate(new Fields(request.body));
-    const coordinate = { ...given, Node: spelledNode(context.state, given.Node) };
-    demand(request, "node", "write", coordinate.Node);
+    const coordinate = { ...given, Node: canonicalNodeName(context.state, given.Node) };
+    requirePermission(request, "node", "write", coordinate.Node);
     await context.propose("nodeCoordinatesSet", { coordinates: [coordinate] });
     return {};
   },

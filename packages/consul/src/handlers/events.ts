@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import type { HandlersOf } from "@steppe/access";
 import type { UserEvent } from "@steppe/structs";
 
-import { visible } from "../acl/identity.js";
+import { filterByAcl } from "../acl/identity.js";
 import type { clusterEndpoints } from "../endpoints/cluster.js";
 import { errors } from "../errors.js";
 
@@ -34,7 +34,9 @@ export const eventHandlers: Pick<HandlersOf<typeof clusterEndpoints>, "fireEvent
   listEvents: (view, request) => {
     const name = request.query.get("name") ?? "";
     const named = [...view.scan("userEvents")].filter((row) => name === "" || row.Name === name);
-    const { rows, headers } = visible(request, named, (rights, row) => rights.allows("event", "read", row.Name));
+    const { rows, headers } = filterByAcl(request, named, (permissions, row) =>
+      permissions.allows("event", "read", row.Name),
+    );
     return { data: rows.map(eventView), index: view.tableIndex("userEvents"), headers };
   },
 };

@@ -2,7 +2,7 @@ import type { HandlersOf } from "@steppe/access";
 
 import type { ConsulEndpoints } from "../endpoints/index.js";
 import { unsupportedEndpoints } from "../endpoints/unsupported.js";
-import type { ConsulParts } from "../parts.js";
+import type { ConsulDependencies } from "../dependencies.js";
 import { aclAuthMethodHandlers } from "./acl-auth-methods.js";
 import { aclLoginHandlers } from "./acl-logins.js";
 import { aclPolicyHandlers } from "./acl-policies.js";
@@ -15,18 +15,18 @@ import { operatorHandlers } from "./operator.js";
 import { sessionHandlers } from "./sessions.js";
 
 /** One handler for each endpoint of the Consul-compatible API. */
-export function consulHandlers(parts: ConsulParts): HandlersOf<ConsulEndpoints> {
+export function consulHandlers(deps: ConsulDependencies): HandlersOf<ConsulEndpoints> {
   return {
     ...kvHandlers,
-    ...sessionHandlers(parts),
+    ...sessionHandlers(deps),
     ...catalogHandlers,
     ...aclTokenHandlers,
     ...aclPolicyHandlers,
     ...aclAuthMethodHandlers,
     ...aclLoginHandlers,
-    ...agentHandlers(parts),
-    ...clusterHandlers(parts),
-    ...operatorHandlers(parts),
+    ...agentHandlers(deps),
+    ...clusterHandlers(deps),
+    ...operatorHandlers(deps),
     ...unsupportedHandlers(unsupportedEndpoints),
   };
 }

@@ -12,18 +12,21 @@ import {
 } from "@steppe/state";
 import type { KeyValue } from "@steppe/structs";
 
-import { demand, visible, type Visible } from "../acl/identity.js";
+import { requirePermission, filterByAcl, type AclFiltered } from "../acl/identity.js";
 import type { kvEndpoints } from "../endpoints/kv.js";
 import { errors } from "../errors.js";
 import { Fields } from "../fields.js";
-import { catalogOperation, checkView, limitChecks, nodeView, serviceView } from "./catalog-rows.js";
-import { requireBelow, requireOperation, seesResult } from "./registration-rights.js";
-import { formerNode, spelledNode } from "./service-instances.js";
+import { catalogOperation, checkView, limitChecks, nodeView, serviceView } from "../catalog-rows.js";
+import { requirePrefixWrite, requireOperation, canReadResult } from "./write-permissions.js";
+import { formerNode, canonicalNodeName } from "./service-instances.js";
 
 /** The largest value of a key. */
 const VALUE_BYTES_MAX = 512 * 1024;
 const OPERATIONS_MAX = 128;
-/** How many keys a transaction that also writes may read with one `get-tree`: every server reads them as it applies the entry. */
+/**
+ * The maximum number of keys that one `get-tree` may read in a transaction that also writes. Every server reads them
+ * when it applies the entry.
+ */
 const TREE_KEYS_MAX = 10_000;
 
 type KvHandlers = HandlersOf<typeof kvEndpoints>;
@@ -53,13 +56,17 @@ export const kvHandlers: KvHandlers = {
   deleteAllKeys: (context, request) => deleteKeys(context, withKey(request, "")),
 
   transact: async (context, request) => {
-    const operations = parseOperations(bodyOf(request.rawBody)).map((given) => atSpelledNode(context.state, given));
-    const refusals = operations.flatMap((operation, OpIndex) => refusal(context.state, request, operation, OpIndex));
-    if (refusals.length > 0) return rolledBack(refusals);
-    const renamed = operations.flatMap((operation) => removalOfFormer(context.state, operation));
+    const operations = parseOperations(bodyOf(request.rawBody)).map((given) =>
+      withCanonicalNodeName(context.state, given),
+    );
+    const denials = operations.flatMap((operation, OpIndex) =>
+      permissionErrors(context.state, request, operation, OpIndex),
+    );
+    if (denials.length > 0) return rolledBack(denials);
+    const renamed = operations.flatMap((operation) => removalOfRenamedNode(context.state, operation));
     try {
-      const result = await transacted(context, [...renamed, ...operations]);
-      const { rows, headers } = visible(request, result, (rights, row) => seesResult(rights, row));
+      const result = await runTransaction(context, [...renamed, ...operations]);
+      const { rows, headers } = filterByAcl(request, result, (permissions, row) => canReadResult(permissions, row));
       const results = rows.map(resultJson).join(",");
       return { text: `{"Results":[${results}],"Errors":null}`, contentType: "application/json", headers };
     } catch (error) {
@@ -75,15 +82,20 @@ const rolledBack = (Errors: readonly OperationError[]): WriteResult => ({
   data: { Results: null, Errors },
 });
 
-/** A node that is put under another name leaves its old one. */
-function removalOfFormer(view: ReadView, operation: Operation): Operation[] {
+/** The operation that deletes a renamed node's old row, if `operation` renames a node. */
+function removalOfRenamedNode(view: ReadView, operation: Operation): Operation[] {
   if (operation.type !== "Node" || (operation.verb !== "set" && operation.verb !== "cas")) return [];
   const row = formerNode(view, operation.row);
   return row === undefined ? [] : [{ type: "Node", verb: "delete", row, index: 0 }];
 }
 
-/** Why the caller may not do an operation, with its place; nothing where it may. */
-function refusal(view: ReadView, request: ParsedRequest, operation: Operation, OpIndex: number): OperationError[] {
+/** The permission error of an operation with its position, or an empty list if it is allowed. */
+function permissionErrors(
+  view: ReadView,
+  request: ParsedRequest,
+  operation: Operation,
+  OpIndex: number,
+): OperationError[] {
   try {
     requireOperation(view, request, operation);
     return [];
@@ -93,8 +105,11 @@ function refusal(view: ReadView, request: ParsedRequest, operation: Operation, O
   }
 }
 
-/** What only reads is read here: the pipeline hands a write to a server that leads. What writes too has results that fit an answer. */
-async function transacted(context: ServerContext, operations: readonly Operation[]): Promise<OperationResult[]> {
+/**
+ * Runs a transaction. A read-only one reads the local state, since the pipeline has forwarded it to the leader. One
+ * that writes goes through the log, so the size of its results is limited.
+ */
+async function runTransaction(context: ServerContext, operations: readonly Operation[]): Promise<OperationResult[]> {
   if (onlyReads(operations)) return readOperations(context.state, operations);
   for (const operation of operations)
     if (operation.type === "KV" && operation.verb === "get-tree" && isLargeTree(context.state, operation.key))
@@ -117,15 +132,15 @@ const withKey = (request: ParsedRequest, key: string): ParsedRequest<"key"> => (
 
 function readKeys(view: ReadView, request: ParsedRequest<"key">): ReadResult {
   const { query, params } = request;
-  if (query.has("keys")) return names(view, request, query.get("separator") ?? "");
-  if (query.has("recurse")) return tree(view, request);
+  if (query.has("keys")) return listKeys(view, request, query.get("separator") ?? "");
+  if (query.has("recurse")) return readTree(view, request);
   if (params.key === "") throw errors.missingKey();
-  demand(request, "key", "read", params.key);
+  requirePermission(request, "key", "read", params.key);
   const row = view.get("keyValues", params.key);
   const index = view.rowIndex("keyValues", params.key);
   if (row === undefined) return { missing: "", index };
   if (query.has("raw")) return raw(row, index);
-  // What JSON's numbers here cannot say is put together by hand; hardly anybody uses such flags.
+  // Flags above 2^53 are rare, and need hand-built JSON because a JavaScript number would round them.
   if (!fitsNumber(row)) return { bytes: jsonOf([row]), contentType: "application/json", index };
   return { row, render: asList, index };
 }
@@ -135,8 +150,8 @@ async function deleteKeys(context: ServerContext, request: ParsedRequest<"key">)
   const recurse = query.has("recurse");
   if (recurse && query.has("cas")) throw errors.conflictingFlags({ flags: "recurse and cas" });
   if (params.key === "" && !recurse) throw errors.missingKey();
-  if (!recurse) demand(request, "key", "write", params.key);
-  else requireBelow(request, params.key);
+  if (!recurse) requirePermission(request, "key", "write", params.key);
+  else requirePrefixWrite(request, params.key);
   const mode = recurse ? "delete-tree" : query.has("cas") ? "delete-cas" : "delete";
   const { result } = await context.propose("keyValueDelete", {
     key: params.key,
@@ -147,7 +162,7 @@ async function deleteKeys(context: ServerContext, request: ParsedRequest<"key">)
   return { data: result };
 }
 
-/** How clients see a key. */
+/** A key as clients see it. */
 function keyView(row: KeyValue): Record<string, unknown> {
   return {
     LockIndex: row.LockIndex,
@@ -163,7 +178,7 @@ function keyView(row: KeyValue): Record<string, unknown> {
 const asList = (row: KeyValue): unknown => [keyView(row)];
 const fitsNumber = (row: KeyValue): boolean => Number.isSafeInteger(Number(row.Flags));
 
-/** What a client sees of a row in JSON, with flags of 64 bits to the last digit. */
+/** Serializes a key's view without rounding its 64-bit flags. */
 function exactJson(row: KeyValue, view: Record<string, unknown>): string {
   if (fitsNumber(row)) return JSON.stringify(view);
   const { Flags: _rounded, ...rest } = view;
@@ -178,23 +193,29 @@ function raw(row: KeyValue, index: number): ReadResult {
 }
 
 /** The keys below a prefix that the caller may read. */
-function visibleBelow(view: ReadView, request: ParsedRequest<"key">): Visible<KeyValue> & { readonly index: number } {
+function readableKeys(
+  view: ReadView,
+  request: ParsedRequest<"key">,
+): AclFiltered<KeyValue> & { readonly index: number } {
   const prefix = request.params.key;
   const all = view.withPrefix("keyValues", prefix);
-  const seen = visible(request, all, (rights, row) => rights.allows("key", "read", row.Key));
-  return { ...seen, index: prefixIndex(view, prefix, all) };
+  const allowed = filterByAcl(request, all, (permissions, row) => permissions.allows("key", "read", row.Key));
+  return { ...allowed, index: prefixIndex(view, prefix, all) };
 }
 
-function tree(view: ReadView, request: ParsedRequest<"key">): ReadResult {
-  const { rows, headers, index } = visibleBelow(view, request);
+function readTree(view: ReadView, request: ParsedRequest<"key">): ReadResult {
+  const { rows, headers, index } = readableKeys(view, request);
   if (rows.length === 0) return { missing: "", index };
   if (!rows.every(fitsNumber)) return { bytes: jsonOf(rows), contentType: "application/json", index };
   return { rows, render: keyView, index, headers };
 }
 
-/** The keys below a prefix; with a separator up to and with its next occurrence, each once. */
-function names(view: ReadView, request: ParsedRequest<"key">, separator: string): ReadResult {
-  const { rows, headers, index } = visibleBelow(view, request);
+/**
+ * Lists the keys under a prefix. With a separator, each key is cut after the next separator, and duplicates are
+ * removed.
+ */
+function listKeys(view: ReadView, request: ParsedRequest<"key">, separator: string): ReadResult {
+  const { rows, headers, index } = readableKeys(view, request);
   const prefix = request.params.key;
   if (rows.length === 0) return { missing: "", index };
   if (separator === "") return { data: rows.map((row) => row.Key), index, headers };
@@ -206,7 +227,7 @@ function names(view: ReadView, request: ParsedRequest<"key">, separator: string)
   return { data: [...found], index, headers };
 }
 
-/** The highest index of what is or was below a prefix; the table's where nothing is and nothing is remembered. */
+/** The highest index of the keys and tombstones under a prefix. If there are none, the index of a missing row. */
 function prefixIndex(view: ReadView, prefix: string, rows: readonly KeyValue[]): number {
   let index = 0;
   for (const row of rows) index = Math.max(index, row.ModifyIndex);
@@ -243,10 +264,13 @@ function resultJson(result: OperationResult): string {
   return `{"KV":${exactJson(result.KV, result.KV.withValue ? view : { ...view, Value: null })}}`;
 }
 
-/** Flags that JSON's numbers here would round, as texts. Within a string a quote has a backslash before it: no key looks like this. */
+/**
+ * Matches flags that `JSON.parse` would round, so that they can be quoted. It cannot match inside a string, where
+ * quotes are escaped.
+ */
 const LONG_FLAGS = /("flags"\s*:\s*)(\d{16,20})(?=\s*[,}])/gi;
 
-/** The body's JSON, with flags to the last digit. @throws `invalidBody` */
+/** Parses the body without rounding 64-bit flags. @throws `invalidBody` */
 function bodyOf(body: Buffer | undefined): unknown {
   try {
     const text = body === undefined ? "null" : decodeText(body, "the body");
@@ -262,15 +286,15 @@ function parseOperations(body: unknown): Operation[] {
   return body.map((item, index) => parseOperation(new Fields(item, `operation ${index}`), index));
 }
 
-/** Nodes go by their names in any spelling. */
-function atSpelledNode(view: ReadView, operation: Operation): Operation {
+/** Node names are case-insensitive, so this replaces the operation's node name with the stored one. */
+function withCanonicalNodeName(view: ReadView, operation: Operation): Operation {
   if (operation.type === "KV") return operation;
-  const row = { ...operation.row, Node: spelledNode(view, operation.row.Node) };
+  const row = { ...operation.row, Node: canonicalNodeName(view, operation.row.Node) };
   return { ...operation, row } as Operation;
 }
 
-/** The bytes of a text in base64, as Go's encoder writes them; undefined for any other text, of which Node.js would decode what it can. */
-function bytesOf(text: string): Buffer | undefined {
+/** Decodes strict base64, as Go writes it. Returns undefined for other text, which Node.js would decode partially. */
+function decodeBase64(text: string): Buffer | undefined {
   const digits = text.replace(/[\r\n]/g, "");
   return digits.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(digits) ? Buffer.from(digits, "base64") : undefined;
 }
@@ -298,7 +322,7 @@ function parseOperation(fields: Fields, index: number): Operation {
   if (!KEY_VERBS.has(verb)) throw errors.invalidOperation({ index, reason: `unknown KV verb ${JSON.stringify(verb)}` });
   const key = kv.text("Key");
   if (key === "" && !verb.endsWith("-tree")) throw errors.invalidOperation({ index, reason: "missing Key" });
-  const value = bytesOf(kv.text("Value"));
+  const value = decodeBase64(kv.text("Value"));
   if (value === undefined) throw errors.invalidOperation({ index, reason: "Value is not in base64" });
   if (value.length > VALUE_BYTES_MAX) throw errors.valueTooLarge({ limit: VALUE_BYTES_MAX, size: value.length });
   return {

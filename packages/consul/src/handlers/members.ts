@@ -5,7 +5,7 @@ import { CONSUL_API_VERSION } from "../catalog-names.js";
 
 const STATUS: Readonly<Record<Member["status"], number>> = { alive: 1, left: 3, failed: 4 };
 
-/** A server as a member of the gossip pool that other daemons have. */
+/** A server in the format of a member of Consul's gossip pool. */
 export function memberView(member: Member): Record<string, unknown> {
   const [address = "", port = "0"] = splitPort(member.serfAddress);
   const [, rpcPort = "0"] = splitPort(member.rpcAddress);
@@ -35,13 +35,13 @@ export function memberView(member: Member): Record<string, unknown> {
   };
 }
 
-/** Members are called `NAME.REGION`; in its own region a node is called by its name. */
+/** Strips the region from a member name, which has the form `NAME.REGION`. */
 export function nodeNameOf(member: Pick<Member, "name" | "region">): string {
   const suffix = `.${member.region}`;
   return member.name.endsWith(suffix) ? member.name.slice(0, -suffix.length) : member.name;
 }
 
-/** The other regions that there are servers of, by name. */
+/** The names of the other regions with known servers. */
 export function otherRegions({ config, members }: Pick<ServerContext, "config" | "members">): string[] {
   return regionsOf(members).filter((region) => region !== config.region);
 }

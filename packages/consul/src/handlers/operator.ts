@@ -16,13 +16,13 @@ import { cacheKindOf } from "../endpoints/caching.js";
 import type { operatorEndpoints } from "../endpoints/operator.js";
 import { errors } from "../errors.js";
 import { Fields } from "../fields.js";
-import type { ConsulParts } from "../parts.js";
+import type { ConsulDependencies } from "../dependencies.js";
 import type { AgentContext } from "./agent.js";
 import { nodeNameOf } from "./members.js";
 
-/** The port of the exchange of members, where an address has none. */
+/** The default membership (Serf) port. */
 const MEMBERS_PORT = 4648;
-/** How long a client gets to read that the agent leaves, before it does. */
+/** Delays leaving, so that the response reaches the client first. */
 const LEAVE_DELAY_MS = 100;
 
 const TOKEN_NAMES: Readonly<Record<string, AgentTokenName>> = {
@@ -37,18 +37,20 @@ const TOKEN_NAMES: Readonly<Record<string, AgentTokenName>> = {
   config_file_service_registration: "config_file_service_registration",
 };
 
-export function operatorHandlers(parts: ConsulParts): HandlersOf<typeof operatorEndpoints> {
-  return { ...clusterHandlers, ...agentHandlers(parts), readConsulOpenApi: openApi(parts) };
+export function operatorHandlers(deps: ConsulDependencies): HandlersOf<typeof operatorEndpoints> {
+  return { ...clusterHandlers, ...agentHandlers(deps), readConsulOpenApi: openApi(deps) };
 }
 
 type ClusterNames =
   | ("saveConsulSnapshot" | "restoreConsulSnapshot" | "removeConsulPeer" | "transferConsulLeader")
   | ("readConsulAutopilot" | "setConsulAutopilot" | "readConsulAutopilotHealth" | "readConsulAutopilotState");
 
-/** What the main API does too, in Consul's words. */
+/** Operator functions that the Nomad API has too, in Consul's formats. */
 const clusterHandlers: Pick<HandlersOf<typeof operatorEndpoints>, ClusterNames> = {
-  saveConsulSnapshot: async (context, request) => inWords(await saveSnapshot(belowPrefix(context), request)),
-  restoreConsulSnapshot: async (context, request) => inWords(await restoreSnapshot(belowPrefix(context), request)),
+  saveConsulSnapshot: async (context, request) =>
+    withConsulHeaders(await saveSnapshot(withConsulPrefix(context), request)),
+  restoreConsulSnapshot: async (context, request) =>
+    withConsulHeaders(await restoreSnapshot(withConsulPrefix(context), request)),
 
   removeConsulPeer: removePeer,
 
@@ -72,25 +74,25 @@ const clusterHandlers: Pick<HandlersOf<typeof operatorEndpoints>, ClusterNames> 
 
   setConsulAutopilot: setAutopilotConfiguration,
 
-  readConsulAutopilotHealth: seenHealth,
+  readConsulAutopilotHealth: autopilotHealth,
 
   readConsulAutopilotState: async (context) => {
-    const { Servers, ...rest } = (await seenHealth(context)).data;
+    const { Servers, ...rest } = (await autopilotHealth(context)).data;
     const byID = Object.fromEntries(Servers.map((server) => [server.ID, serverState(server)]));
     return { data: { ...rest, OptimisticFailureTolerance: rest.FailureTolerance, Servers: byID } };
   },
 };
 
-/** The servers' health, each by the name that its node has in the catalog. */
-async function seenHealth(context: ServerContext) {
-  const { data, ...answer } = await readAutopilotHealth(context);
-  const { Servers, ...rest } = data as { readonly Servers: readonly SeenServer[]; readonly FailureTolerance: number };
+/** Autopilot health, with each server under its catalog node name. */
+async function autopilotHealth(context: ServerContext) {
+  const { data, ...response } = await readAutopilotHealth(context);
+  const { Servers, ...rest } = data as { readonly Servers: readonly ServerHealth[]; readonly FailureTolerance: number };
   const { region } = context.config;
   const named = Servers.map((server) => ({ ...server, Name: nodeNameOf({ name: server.Name, region }) }));
-  return { ...answer, data: { ...rest, Servers: named } };
+  return { ...response, data: { ...rest, Servers: named } };
 }
 
-interface SeenServer extends Readonly<Record<string, unknown>> {
+interface ServerHealth extends Readonly<Record<string, unknown>> {
   readonly ID: string;
   readonly Name: string;
   readonly Leader: boolean;
@@ -98,13 +100,13 @@ interface SeenServer extends Readonly<Record<string, unknown>> {
   readonly SerfStatus: string;
 }
 
-function serverState({ Leader, Voter, SerfStatus, ...rest }: SeenServer): Record<string, unknown> {
+function serverState({ Leader, Voter, SerfStatus, ...rest }: ServerHealth): Record<string, unknown> {
   const Status = Leader ? "leader" : Voter ? "voter" : "non-voter";
   return { ...rest, NodeStatus: SerfStatus, Status, NodeType: "voter", ReadReplica: false, Meta: {} };
 }
 
-/** Where an archive must come from or go to the leader, it is asked below this API's prefix. */
-function belowPrefix(context: ServerContext): ServerContext {
+/** Wraps the context so that a snapshot request is forwarded to the leader under the Consul API's path prefix. */
+function withConsulPrefix(context: ServerContext): ServerContext {
   const { operations } = context;
   const forwardToLeader: typeof operations.forwardToLeader = (request) =>
     operations.forwardToLeader(withChanges(request, { path: CONSUL_PREFIX + request.path }));
@@ -113,8 +115,8 @@ function belowPrefix(context: ServerContext): ServerContext {
   }) as ServerContext;
 }
 
-/** The same answer with Consul's names of headers. */
-function inWords<T extends StreamResult | ApiResponse>(result: T): T {
+/** Renames `X-Nomad-*` response headers to `X-Consul-*`. */
+function withConsulHeaders<T extends StreamResult | ApiResponse>(result: T): T {
   const headers = Object.entries(result.headers ?? {}).map(([name, value]) => [
     name.replace(/^X-Nomad-/, "X-Consul-"),
     value,
@@ -122,8 +124,8 @@ function inWords<T extends StreamResult | ApiResponse>(result: T): T {
   return { ...result, headers: Object.fromEntries(headers) as Record<string, string> };
 }
 
-/** What operators tell any agent, be it a server or not. */
-export const ownOperatorHandlers = (
+/** The operator handlers that both servers and node agents have. */
+export const localOperatorHandlers = (
   tokens: AgentTokens,
 ): Pick<HandlersWith<typeof operatorEndpoints, AgentContext>, "leaveAgent" | "setAgentToken"> => ({
   leaveAgent: ({ agent, clock }) => {
@@ -141,7 +143,7 @@ export const ownOperatorHandlers = (
 
 type AgentNames = "joinAgent" | "leaveAgent" | "forceLeaveAgent" | "monitorAgent" | "setAgentToken";
 
-function agentHandlers({ tokens }: ConsulParts): Pick<HandlersOf<typeof operatorEndpoints>, AgentNames> {
+function agentHandlers({ tokens }: ConsulDependencies): Pick<HandlersOf<typeof operatorEndpoints>, AgentNames> {
   return {
     joinAgent: async ({ agent }, { params }) => {
       const { address } = params;
@@ -167,7 +169,7 @@ function agentHandlers({ tokens }: ConsulParts): Pick<HandlersOf<typeof operator
       return { stream, contentType: "text/plain", headers: { "Cache-Control": "no-cache" } };
     },
 
-    ...ownOperatorHandlers(tokens),
+    ...localOperatorHandlers(tokens),
   };
 }
 
@@ -176,7 +178,7 @@ const CACHED: Readonly<Record<string, string>> = {
   simple: "The agent answers with what it has, as old as the header Cache-Control allows (simple caching).",
 };
 
-const openApi = ({ endpoints }: ConsulParts) => {
+const openApi = ({ endpoints }: ConsulDependencies) => {
   let document: string | undefined;
   return ({ config }: ServerContext) => {
     const about = {

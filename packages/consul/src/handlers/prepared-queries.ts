@@ -3,20 +3,20 @@ import type { ServerContext } from "@steppe/access";
 import { caselessName, type ReadView } from "@steppe/state";
 import { CheckStatus, type PreparedQuery } from "@steppe/structs";
 
-import { visible } from "../acl/identity.js";
+import { filterByAcl } from "../acl/identity.js";
 import { errors } from "../errors.js";
 import type { Fields } from "../fields.js";
-import { checkView, nodeView, serviceView } from "./catalog-rows.js";
+import { checkView, nodeView, serviceView } from "../catalog-rows.js";
 import { byDistance } from "./coordinates.js";
 import { type QueriedService, renderQuery, templatePattern } from "./query-templates.js";
-import { instancesOf, seesInstance } from "./service-instances.js";
+import { instancesOf, canReadInstance } from "./service-instances.js";
 
 const PREFIX_TEMPLATE = "name_prefix_match";
 
-/** What is read in the place of a query's token. Written back, it leaves the token as it is. */
+/** Replaces a query's token in responses. An update that sends it back leaves the token unchanged. */
 const HIDDEN = "<hidden>";
 
-/** The token that a query runs with is a secret, which only those see who could read all secrets. */
+/** A prepared query as clients see it. Its token is shown only to callers that could read all secrets anyway. */
 export function queryView(row: PreparedQuery, withToken: boolean): Record<string, unknown> {
   const { ID, Name, Session, Template, Service, DNS, CreateIndex, ModifyIndex } = row;
   return {
@@ -77,13 +77,13 @@ export function parseQuery(fields: Fields, id: string, existing?: PreparedQuery)
 }
 
 /**
- * A query by its id, its name, or the longest name that is a prefix where it is a template. Names in any spelling: over DNS there is but one.
+ * Finds a query by ID, by name, or by the longest matching template prefix. Names are case-insensitive, as in DNS.
  * @throws `queryNotFound`
  */
 export function resolveQuery(view: ReadView, idOrName: string): PreparedQuery {
   const wanted = caselessName(idOrName);
-  const alike = view.byIndex("preparedQueries", "byName", wanted);
-  const found = view.get("preparedQueries", idOrName) ?? alike.find(({ Name }) => Name === idOrName) ?? alike[0];
+  const sameName = view.byIndex("preparedQueries", "byName", wanted);
+  const found = view.get("preparedQueries", idOrName) ?? sameName.find(({ Name }) => Name === idOrName) ?? sameName[0];
   if (found !== undefined) return found;
   let best: PreparedQuery | undefined;
   for (const query of view.scan("preparedQueries")) {
@@ -94,7 +94,7 @@ export function resolveQuery(view: ReadView, idOrName: string): PreparedQuery {
   return best;
 }
 
-/** The token that the query of that id or name runs with; "" for none, and where this server does not know the query. */
+/** The token with which a query runs, or "" if it has none or this server does not know the query. */
 export function queryToken(view: ReadView, idOrName: string): string {
   try {
     return resolveQuery(view, idOrName).Token;
@@ -108,7 +108,7 @@ export function explainQuery(query: PreparedQuery, name: string, nodeName: strin
   return { Query: { ...queryView(query, withToken), Service: renderQuery(query, name, nodeName) } };
 }
 
-/** What clients and other regions see of an instance. */
+/** A service instance as clients and other regions see it. */
 export interface InstanceView {
   readonly Node: { readonly Node: string; readonly Address: string; readonly Meta: Readonly<Record<string, string>> };
   readonly Service: {
@@ -122,7 +122,9 @@ export interface InstanceView {
   readonly Checks: readonly { readonly CheckID: string; readonly Status: string }[];
 }
 
-/** What a query has found, with what it looked for: the agent that was asked goes on to other regions where that was nothing. */
+/**
+ * The result of a query, with its criteria in `Wanted`. The receiving agent uses them to fail over to other regions.
+ */
 export interface ExecutedQuery {
   readonly Service: string;
   readonly Nodes: readonly InstanceView[];
@@ -132,7 +134,7 @@ export interface ExecutedQuery {
   readonly Wanted: QueriedService;
 }
 
-/** The healthy instances of the query's service in this region that its own token may see, or the caller's where it has none. */
+/** Finds the query's healthy instances in this region, filtered by the query's token or else by the caller's. */
 export function executeQuery(
   view: ReadView,
   request: ParsedRequest<"id">,
@@ -144,11 +146,11 @@ export function executeQuery(
   const agent = request.query.get("agent") ?? "";
   const wanted = renderQuery(query, request.params.id, agent);
   const all = instancesOf(view, wanted.Service).filter(({ node, service, checks }) =>
-    holds({ nodeMeta: node.Meta, meta: service.ServiceMeta, tags: service.ServiceTags, checks }, wanted),
+    matches({ nodeMeta: node.Meta, meta: service.ServiceMeta, tags: service.ServiceTags, checks }, wanted),
   );
-  const { rows: found, headers } = visible({ ...request, identity }, all, seesInstance);
+  const { rows: found, headers } = filterByAcl({ ...request, identity }, all, canReadInstance);
   const near = request.query.get("near") ?? (wanted.Near === "_agent" ? agent : wanted.Near);
-  const sorted = byDistance(view, request, shuffled(found, view.index), ({ node }) => node.Node, near);
+  const sorted = byDistance(view, request, rotated(found, view.index), ({ node }) => node.Node, near);
   const limit = request.query.integer("limit") ?? 0;
   const Nodes = (limit > 0 ? sorted.slice(0, limit) : sorted).map(({ node, service: row, checks }) => ({
     Node: nodeView(node),
@@ -166,9 +168,9 @@ export function executeQuery(
   return { data, index: view.tableIndex("preparedQueries"), headers };
 }
 
-/** Whether an instance of another region is one that the query looks for. */
-export const holdsInstance = ({ Node, Service, Checks }: InstanceView, wanted: QueriedService): boolean =>
-  holds({ nodeMeta: Node.Meta, meta: Service.Meta, tags: Service.Tags, checks: Checks }, wanted);
+/** Whether an instance from another region matches the query. */
+export const matchesInstance = ({ Node, Service, Checks }: InstanceView, wanted: QueriedService): boolean =>
+  matches({ nodeMeta: Node.Meta, meta: Service.Meta, tags: Service.Tags, checks: Checks }, wanted);
 
 interface Candidate {
   readonly nodeMeta: Readonly<Record<string, string>>;
@@ -177,12 +179,12 @@ interface Candidate {
   readonly checks: readonly { readonly CheckID: string; readonly Status: string }[];
 }
 
-function holds({ nodeMeta, meta, tags, checks }: Candidate, wanted: QueriedService): boolean {
-  const looked = checks.filter((check) => !wanted.IgnoreCheckIDs.includes(check.CheckID));
-  const sick = looked.some(({ Status }) =>
+function matches({ nodeMeta, meta, tags, checks }: Candidate, wanted: QueriedService): boolean {
+  const relevant = checks.filter((check) => !wanted.IgnoreCheckIDs.includes(check.CheckID));
+  const unhealthy = relevant.some(({ Status }) =>
     wanted.OnlyPassing ? Status !== CheckStatus.passing : Status === CheckStatus.critical,
   );
-  if (sick) return false;
+  if (unhealthy) return false;
   const own = new Set(tags.map((tag) => tag.toLowerCase()));
   const tagged = wanted.Tags.every((tag) =>
     tag.startsWith("!") ? !own.has(tag.slice(1).toLowerCase()) : own.has(tag.toLowerCase()),
@@ -193,8 +195,8 @@ function holds({ nodeMeta, meta, tags, checks }: Candidate, wanted: QueriedServi
 const includes = (meta: Readonly<Record<string, string>>, wanted: Readonly<Record<string, string>>): boolean =>
   Object.entries(wanted).every(([key, value]) => meta[key] === value);
 
-/** Spreads clients over the instances: each index begins with another one. */
-function shuffled<T>(rows: readonly T[], seed: number): T[] {
+/** Spreads load over the instances by rotating the list by the state's index. */
+function rotated<T>(rows: readonly T[], seed: number): T[] {
   if (rows.length === 0) return [];
   const start = seed % rows.length;
   return [...rows.slice(start), ...rows.slice(0, start)];

@@ -5,26 +5,29 @@ import type { ParsedRequest } from "@steppe/pipeline";
 import type { ReadView } from "@steppe/state";
 import type { PreparedQuery } from "@steppe/structs";
 
-import { demand, visible } from "../acl/identity.js";
+import { requirePermission, filterByAcl } from "../acl/identity.js";
 import type { Access } from "../acl/rules.js";
 import type { clusterEndpoints } from "../endpoints/cluster.js";
 import { errors } from "../errors.js";
 import { Fields } from "../fields.js";
-import type { ConsulParts } from "../parts.js";
+import type { ConsulDependencies } from "../dependencies.js";
 import { executeQuery, explainQuery, parseQuery, queryView, resolveQuery } from "./prepared-queries.js";
 
 type Names =
   ("listQueries" | "createQuery" | "readQuery" | "updateQuery" | "deleteQuery") | ("executeQuery" | "explainQuery");
 
-export function queryHandlers({ nodeName, identityOf }: ConsulParts): Pick<HandlersOf<typeof clusterEndpoints>, Names> {
+export function queryHandlers({
+  nodeName,
+  identityOf,
+}: ConsulDependencies): Pick<HandlersOf<typeof clusterEndpoints>, Names> {
   return {
     listQueries: (view, request) => {
       const all = [...view.scan("preparedQueries")];
-      // A query without a name belongs to those who know its id.
-      const { rows, headers } = visible(
+      // An unnamed query is protected only by its secret ID, so it is never listed.
+      const { rows, headers } = filterByAcl(
         request,
         all,
-        (rights, row) => named(row) && rights.allows("query", "read", row.Name),
+        (permissions, row) => named(row) && permissions.allows("query", "read", row.Name),
       );
       return {
         data: rows.map((row) => queryView(row, seesTokens(request))),
@@ -80,7 +83,7 @@ const seesTokens = ({ identity }: ParsedRequest): boolean => identity.management
 
 const named = (query: PreparedQuery): boolean => query.Name !== "" || query.Template.Type !== "";
 
-/** Whoever knows the id of a query without a name may do with it what they like. */
+/** An unnamed query needs no permission: knowing its ID is enough. */
 function requireQuery(request: ParsedRequest, access: Access, query: PreparedQuery): void {
-  if (named(query)) demand(request, "query", access, query.Name);
+  if (named(query)) requirePermission(request, "query", access, query.Name);
 }

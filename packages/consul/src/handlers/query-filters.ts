@@ -4,12 +4,12 @@ import type { CatalogNode } from "@steppe/structs";
 
 import { errors } from "../errors.js";
 
-/** The parameters by which lists of the catalog are narrowed down. */
+/** The query parameters that filter catalog lists. */
 
-/** A map of anything. Its keys are the users' own: one that a row does not have is no match, and no error. */
+/** A map with user-defined keys. A filter on a missing key does not match, and is not an error. */
 const MAP: RowSchema = {};
 
-/** What clients see of nodes, services and checks, one within the other. */
+/** The filter schema for nodes, services and checks, including nested ones. */
 const CATALOG_SCHEMA: RowSchema = {
   loose: true,
   properties: {
@@ -22,19 +22,19 @@ const CATALOG_SCHEMA: RowSchema = {
   },
 };
 
-/** `?filter=`, over what clients see of each row. @throws `invalidFilter` */
-export function filtered<T extends object>(query: Query, rows: T[], seen: (row: T) => object = (row) => row): T[] {
+/** Applies `?filter=` to the client's view of each row. @throws `invalidFilter` */
+export function filtered<T extends object>(query: Query, rows: T[], viewOf: (row: T) => object = (row) => row): T[] {
   const text = query.get("filter");
   if (text === undefined || text === "") return rows;
   try {
     const filter = compileFilter(text, CATALOG_SCHEMA);
-    return rows.filter((row) => filter.matches(seen(row)));
+    return rows.filter((row) => filter.matches(viewOf(row)));
   } catch (error) {
     throw errors.invalidFilter({ reason: filterProblem(error) }, error);
   }
 }
 
-/** `?tag=`, given any number of times: all of them, in any case. */
+/** Matches rows that have every `?tag=`, ignoring case. */
 export function tagFilter(query: Query): (tags: readonly string[]) => boolean {
   const wanted = query
     .getAll("tag")
@@ -47,7 +47,7 @@ export function tagFilter(query: Query): (tags: readonly string[]) => boolean {
   };
 }
 
-/** `?node-meta=key:value`, given any number of times: all of them. */
+/** Matches rows whose node has every `?node-meta=key:value`. */
 export function nodeFilter<T>(query: Query, nodeOf: (row: T) => CatalogNode | undefined): (row: T) => boolean {
   const wanted = query.getAll("node-meta").map((pair): [string, string] => {
     const colon = pair.indexOf(":");

@@ -4,7 +4,7 @@ import { RE2JS } from "re2js";
 
 import { errors } from "../errors.js";
 
-/** What a prepared query looks for; rows hold it as it was admitted. */
+/** The criteria of a prepared query, as validated by `parseQuery`. */
 export interface QueriedService {
   readonly Service: string;
   readonly Failover: { readonly NearestN: number; readonly Datacenters: readonly string[] };
@@ -16,7 +16,9 @@ export interface QueriedService {
   readonly ServiceMeta: Readonly<Record<string, string>>;
 }
 
-/** The compiled `Template.Regexp`; undefined for none. RE2, so that no pattern can be made to run away. @throws `invalidQuery` */
+/**
+ * Compiles `Template.Regexp` with RE2, which cannot backtrack exponentially. Undefined if empty. @throws `invalidQuery`
+ */
 export function templatePattern(source: string): RE2JS | undefined {
   if (source === "") return undefined;
   try {
@@ -27,8 +29,8 @@ export function templatePattern(source: string): RE2JS | undefined {
 }
 
 /**
- * What the query looks for when it is asked for by `name`: a template has `${name.full}`, `${name.prefix}`, `${name.suffix}`,
- * `${match(N)}`, `${agent.segment}` and `${agent.node}` put in. What is none of these stays as it is.
+ * The query's criteria when it is called as `name`. In a template, `${name.full}`, `${name.prefix}`, `${name.suffix}`,
+ * `${match(N)}`, `${agent.segment}` and `${agent.node}` are substituted. Unknown variables stay unchanged.
  */
 export function renderQuery(query: PreparedQuery, name: string, agentNode: string): QueriedService {
   if (query.Template.Type === "") return query.Service as unknown as QueriedService;
@@ -49,7 +51,7 @@ export function renderQuery(query: PreparedQuery, name: string, agentNode: strin
   return { ...service, Tags: service.Tags.filter((tag) => tag !== "" && tag !== "!") };
 }
 
-/** The whole match, and its groups; nothing where the name does not match. */
+/** The whole match and its groups, or an empty list if the name does not match. */
 function matchGroups(source: string, name: string): readonly string[] {
   const matcher = templatePattern(source)?.matcher(name);
   if (matcher?.find() !== true) return [];

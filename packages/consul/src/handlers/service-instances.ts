@@ -3,9 +3,9 @@ import { caselessName, nodeSubject, serviceSubject } from "@steppe/state";
 import type { CatalogCheck, CatalogNode, CatalogService } from "@steppe/structs";
 
 import { isManaged } from "../catalog-names.js";
-import type { Rights } from "../acl/rights.js";
+import type { Permissions } from "../acl/permissions.js";
 
-/** One instance of a service: where it runs, and the checks of it and of its node. */
+/** One instance of a service: its node, and the checks of both. */
 export interface ServiceInstance {
   readonly node: CatalogNode;
   readonly service: CatalogService;
@@ -13,8 +13,8 @@ export interface ServiceInstance {
 }
 
 /**
- * The instances of a service in the order of nodes and ids: the same wherever services are listed, for there are clients that
- * put two lists together by position.
+ * A service's instances, ordered by node and ID. All endpoints use this order, because some clients join two lists by
+ * position.
  */
 export function instancesOf(view: ReadView, name: string): ServiceInstance[] {
   const instances: ServiceInstance[] = [];
@@ -29,14 +29,15 @@ export function instancesOf(view: ReadView, name: string): ServiceInstance[] {
   return instances;
 }
 
-/** The node that goes by that name in any spelling; the very same one first, where there are several. */
+/** Finds a node by name, ignoring case. An exact match wins. */
 export function nodeNamed(view: ReadView, name: string): CatalogNode | undefined {
   const found = view.byIndex("catalogNodes", "byName", caselessName(name));
   return found.find((node) => node.Node === name) ?? found[0];
 }
 
 /**
- * The node that has been given another name: it had the ID before. Those that the servers keep themselves are renamed by them.
+ * The old row of a renamed node: the one with the same ID and another name. Nodes that the leader manages are excluded,
+ * because the leader renames them itself.
  */
 export function formerNode(view: ReadView, { ID, Node }: CatalogNode): CatalogNode | undefined {
   if (ID === "" || view.get("catalogNodes", Node)?.ID === ID) return undefined;
@@ -44,19 +45,22 @@ export function formerNode(view: ReadView, { ID, Node }: CatalogNode): CatalogNo
   return undefined;
 }
 
-/** The name as that node spells it; a node that is not there keeps the one given. */
-export const spelledNode = (view: ReadView, name: string): string => nodeNamed(view, name)?.Node ?? name;
+/** A node's name in its stored case, or the given name if there is no such node. */
+export const canonicalNodeName = (view: ReadView, name: string): string => nodeNamed(view, name)?.Node ?? name;
 
-/** Both the service and its node may be read. */
-export const seesInstance = (rights: Rights, { node, service }: ServiceInstance): boolean =>
-  rights.allows("service", "read", service.ServiceName) && rights.allows("node", "read", node.Node);
+/** Reading an instance needs read permission on both the service and its node. */
+export const canReadInstance = (permissions: Permissions, { node, service }: ServiceInstance): boolean =>
+  permissions.allows("service", "read", service.ServiceName) && permissions.allows("node", "read", node.Node);
 
-/** A check of a service is the service's, one of a node the node's. */
-export const seesCheck = (rights: Rights, check: Pick<CatalogCheck, "Node" | "ServiceID" | "ServiceName">): boolean =>
-  rights.allows("node", "read", check.Node) &&
-  (check.ServiceID === "" || rights.allows("service", "read", check.ServiceName));
+/** Reading a check needs read permission on its node, and on its service if it has one. */
+export const canReadCheck = (
+  permissions: Permissions,
+  check: Pick<CatalogCheck, "Node" | "ServiceID" | "ServiceName">,
+): boolean =>
+  permissions.allows("node", "read", check.Node) &&
+  (check.ServiceID === "" || permissions.allows("service", "read", check.ServiceName));
 
-/** When a service, its checks or its nodes were touched last; of one that never was, when any was. */
+/** The index of the last change to a service, its checks or its nodes. For an unknown service, that of any service. */
 export function serviceIndex(view: ReadView, name: string): number {
   return view.rowIndex("catalogIndexes", serviceSubject(name));
 }

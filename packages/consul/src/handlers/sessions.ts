@@ -5,37 +5,36 @@ import type { ParsedRequest } from "@steppe/pipeline";
 import { formatDuration, parseDuration } from "@steppe/shared";
 import type { Session } from "@steppe/structs";
 
-import { demand, visible } from "../acl/identity.js";
+import { requirePermission, filterByAcl } from "../acl/identity.js";
 import { SERF_HEALTH } from "../catalog-names.js";
 import type { sessionEndpoints } from "../endpoints/sessions.js";
 import { errors } from "../errors.js";
 import { Fields } from "../fields.js";
-import type { ConsulParts } from "../parts.js";
-import { spelledNode } from "./service-instances.js";
+import type { ConsulDependencies } from "../dependencies.js";
+import { canonicalNodeName } from "./service-instances.js";
 
 const SECOND_NS = 1e9;
-/** Sessions may not ask for less. */
 export const TTL_MIN_NS = 10 * SECOND_NS;
 const TTL_MAX_NS = 86_400 * SECOND_NS;
 const LOCK_DELAY_DEFAULT_NS = 15 * SECOND_NS;
 const LOCK_DELAY_MAX_NS = 60 * SECOND_NS;
-/** Old clients give seconds as a number; so small a number of nanoseconds makes no sense. */
+/** A numeric lock delay below this is in seconds, which old clients send, rather than in nanoseconds. */
 const SECONDS_BELOW = 1000;
 
-export function sessionHandlers(parts: ConsulParts): HandlersOf<typeof sessionEndpoints> {
+export function sessionHandlers(deps: ConsulDependencies): HandlersOf<typeof sessionEndpoints> {
   return {
     createSession: async (context, request) => {
-      const agent = request.query.get("agent") || parts.nodeName;
+      const agent = request.query.get("agent") || deps.nodeName;
       const given = parseSession(new Fields(request.body ?? {}), agent);
-      const session = { ...given, Node: spelledNode(context.state, given.Node) };
-      demand(request, "session", "write", session.Node);
+      const session = { ...given, Node: canonicalNodeName(context.state, given.Node) };
+      requirePermission(request, "session", "write", session.Node);
       await context.propose("sessionCreate", { session });
       return { data: { ID: session.ID } };
     },
 
     destroySession: async (context, request) => {
       const session = context.state.get("sessions", request.params.id);
-      if (session !== undefined) demand(request, "session", "write", session.Node);
+      if (session !== undefined) requirePermission(request, "session", "write", session.Node);
       await context.propose("sessionDestroy", { ids: [request.params.id], nowMs: context.clock.nowMs() });
       return { data: true };
     },
@@ -45,8 +44,8 @@ export function sessionHandlers(parts: ConsulParts): HandlersOf<typeof sessionEn
       const session = context.state.get("sessions", id);
       const notFound = { status: 404, text: `Session id '${id}' not found` };
       if (session === undefined) return Promise.resolve(notFound);
-      demand(request, "session", "write", session.Node);
-      return Promise.resolve(parts.sessionTimers.renew(session) ? { data: [sessionView(session)] } : notFound);
+      requirePermission(request, "session", "write", session.Node);
+      return Promise.resolve(deps.sessionTimers.renew(session) ? { data: [sessionView(session)] } : notFound);
     },
 
     readSession: (view, request) => {
@@ -56,7 +55,7 @@ export function sessionHandlers(parts: ConsulParts): HandlersOf<typeof sessionEn
     },
 
     listNodeSessions: (view, request) => {
-      const node = spelledNode(view, request.params.node);
+      const node = canonicalNodeName(view, request.params.node);
       const index = view.valueIndex("sessions", "byNode", node);
       return { ...readable(request, view.byIndex("sessions", "byNode", node)), render: sessionView, index };
     },
@@ -70,7 +69,7 @@ export function sessionHandlers(parts: ConsulParts): HandlersOf<typeof sessionEn
 }
 
 const readable = (request: ParsedRequest, rows: Session[]) =>
-  visible(request, rows, (rights, row) => rights.allows("session", "read", row.Node));
+  filterByAcl(request, rows, (permissions, row) => permissions.allows("session", "read", row.Node));
 
 function sessionView(row: Session): Record<string, unknown> {
   const { ID, Name, Node, LockDelay, Behavior, TTL, NodeChecks, ServiceChecks, CreateIndex, ModifyIndex } = row;
@@ -88,7 +87,7 @@ function sessionView(row: Session): Record<string, unknown> {
   };
 }
 
-/** `agent`: the node of the agent that was asked. */
+/** `agent` is the node name of the receiving agent. */
 function parseSession(fields: Fields, agent: string): Session {
   const behavior = fields.text("Behavior") || "release";
   if (behavior !== "release" && behavior !== "delete") throw errors.invalidSessionBehavior({ behavior });
@@ -108,7 +107,7 @@ function parseSession(fields: Fields, agent: string): Session {
   };
 }
 
-/** The checks of its node that the session lives with: the one of the node itself, unless the client says otherwise. */
+/** The node checks whose failure invalidates the session. Default: `serfHealth`. */
 function nodeChecks(fields: Fields): string[] {
   if (fields.has("NodeChecks")) return fields.texts("NodeChecks");
   return fields.has("Checks") ? fields.texts("Checks") : [SERF_HEALTH];

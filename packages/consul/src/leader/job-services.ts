@@ -15,30 +15,32 @@ import {
   type ServiceRegistration,
 } from "@steppe/structs";
 
-import { JOB_CHECK_PREFIX, ofJob } from "../catalog-names.js";
+import { JOB_CHECK_PREFIX, isJobService } from "../catalog-names.js";
 import { catalogNodeOf } from "./node-presence.js";
 
-/** How long changes gather before they are proposed. */
-const GATHER_MS = 5;
+/** How long changes are batched before they are proposed. */
+const BATCH_DELAY_MS = 5;
 const RETRY_MS = 500;
-/** Rows in one command, and rows compared in one turn of the event loop. */
+/** The number of rows per command, and per time slice of a full comparison. */
 const BATCH = 256;
 
 /**
- * Puts, on the leader, what node agents register for jobs into the catalog, with the checks: a deployment is seen at
- * `/v1/health/service/web?passing` a round of Raft after the node agent has said so. Everything is compared once on election; from then
- * on the log says what has changed.
+ * A leader loop that copies the service registrations of jobs, with their checks, into the catalog. A change shows at
+ * `/v1/health/service/NAME` one Raft round after the node agent has reported it. A new leader compares everything once,
+ * and then follows the changes of the state.
  */
 export class JobServices {
   readonly #context: ServerContext;
-  /** Registrations to look at, with where they were when they are gone. */
+  /** Registrations to sync. Each value is the earlier row, which locates a deleted registration in the catalog. */
   #changed = new Map<string, ServiceRegistration>();
   #timer: Timer | undefined;
   #unsubscribe: () => void = () => undefined;
   #busy = false;
-  /** Which of the times that this server has led it is; 0 while it does not. */
-  #reign = 0;
-  #reigns = 0;
+  /**
+   * Identifies the current period of leadership, to detect outdated async work. 0 while this server is not the leader.
+   */
+  #epoch = 0;
+  #epochCount = 0;
 
   constructor(context: ServerContext) {
     this.#context = context;
@@ -46,14 +48,17 @@ export class JobServices {
 
   start(): void {
     const { state } = this.#context;
-    this.#reign = ++this.#reigns;
-    const ends = [state.subscribe((changes) => this.#observe(changes)), state.onRestore(() => void this.#compare())];
-    this.#unsubscribe = () => ends.forEach((end) => end());
+    this.#epoch = ++this.#epochCount;
+    const subscriptions = [
+      state.subscribe((changes) => this.#observe(changes)),
+      state.onRestore(() => void this.#compare()),
+    ];
+    this.#unsubscribe = () => subscriptions.forEach((unsubscribe) => unsubscribe());
     void this.#compare();
   }
 
   stop(): void {
-    this.#reign = 0;
+    this.#epoch = 0;
     this.#unsubscribe();
     this.#unsubscribe = () => undefined;
     this.#timer?.clear();
@@ -65,44 +70,44 @@ export class JobServices {
     for (const change of changes) {
       if (change.table !== "serviceRegistrations") continue;
       const row = change.before ?? change.after;
-      // The first place that it had since the last look is the one that the catalog knows.
+      // Keep the oldest version since the last sync, because that is the one in the catalog.
       if (row !== undefined && !this.#changed.has(change.key)) this.#changed.set(change.key, row);
     }
-    if (this.#changed.size > 0) this.#wind(GATHER_MS);
-    // With a node its services have left the catalog, and their jobs may still run.
+    if (this.#changed.size > 0) this.#schedule(BATCH_DELAY_MS);
+    // Deleting a catalog node also deletes its services, whose jobs may still be running.
     if (changes.some(({ table, after }) => table === "catalogNodes" && after === undefined)) void this.#compare();
   }
 
-  #wind(delayMs: number): void {
-    if (this.#busy || this.#reign === 0) return;
+  #schedule(delayMs: number): void {
+    if (this.#busy || this.#epoch === 0) return;
     this.#timer ??= this.#context.clock.after(delayMs, () => void this.#run(), true);
   }
 
   async #run(): Promise<void> {
-    const reign = this.#reign;
+    const epoch = this.#epoch;
     this.#timer = undefined;
     this.#busy = true;
     const batch = new Map([...this.#changed].slice(0, BATCH));
     for (const key of batch.keys()) this.#changed.delete(key);
-    let delayMs = GATHER_MS;
+    let delayMs = BATCH_DELAY_MS;
     try {
-      await this.#tell(batch);
+      await this.#sync(batch);
     } catch (error) {
       this.#context.logger.debug(`consul: jobs' services are not in the catalog yet: ${errorMessage(error)}`);
-      if (reign === this.#reign) for (const [key, row] of batch) this.#changed.set(key, row);
+      if (epoch === this.#epoch) for (const [key, row] of batch) this.#changed.set(key, row);
       delayMs = RETRY_MS;
     }
     this.#busy = false;
-    if (this.#changed.size > 0) this.#wind(delayMs);
+    if (this.#changed.size > 0) this.#schedule(delayMs);
   }
 
-  async #tell(batch: ReadonlyMap<string, ServiceRegistration>): Promise<void> {
+  async #sync(batch: ReadonlyMap<string, ServiceRegistration>): Promise<void> {
     const { state, clock } = this.#context;
     const registrations: CatalogRegistration[] = [];
     const deregistrations: CatalogDeregistration[] = [];
     for (const [key, before] of batch) {
       const now = state.get("serviceRegistrations", key);
-      for (const each of this.#gone(before, now)) deregistrations.push(each);
+      for (const each of this.#deregistrations(before, now)) deregistrations.push(each);
       const registration = now && this.#registration(now);
       if (registration) registrations.push(registration);
     }
@@ -111,17 +116,17 @@ export class JobServices {
     if (registrations.length > 0) await this.#context.propose("catalogRegister", { registrations, nowMs });
   }
 
-  /** What the catalog must forget of a registration: all of it, or checks that it has no more. */
-  #gone(before: ServiceRegistration, now: ServiceRegistration | undefined): CatalogDeregistration[] {
+  /** What to deregister after a registration has changed: the whole service, or the checks that were removed. */
+  #deregistrations(before: ServiceRegistration, now: ServiceRegistration | undefined): CatalogDeregistration[] {
     const { state } = this.#context;
     const node = state.get("nodes", before.NodeID)?.Name;
-    // With a node that is gone its services have gone too.
+    // The services of a deleted node leave the catalog together with the node.
     if (node === undefined) return [];
     if (now === undefined || now.NodeID !== before.NodeID) return [{ node, serviceID: before.ID }];
-    const kept = new Set((now.Checks ?? []).map(checkID));
+    const remaining = new Set((now.Checks ?? []).map(checkID));
     return state
       .byIndex("catalogChecks", "byNode", node)
-      .filter((check) => check.ServiceID === before.ID && !kept.has(check.CheckID))
+      .filter((check) => check.ServiceID === before.ID && !remaining.has(check.CheckID))
       .map((check) => ({ node, checkID: check.CheckID }));
   }
 
@@ -142,18 +147,18 @@ export class JobServices {
     };
   }
 
-  /** Marks what the catalog has and should not have, and what it has not as it should. */
+  /** A full comparison: queues registrations that the catalog lacks or has outdated, and removes orphans. */
   async #compare(): Promise<void> {
-    const reign = this.#reign;
+    const epoch = this.#epoch;
     const { state, clock } = this.#context;
-    let looked = 0;
+    let compared = 0;
     for (const row of [...state.scan("serviceRegistrations")]) {
-      if (!this.#isThere(row)) this.#mark(row);
-      if (++looked % BATCH === 0) await sleep(clock, 0);
-      if (reign !== this.#reign) return;
+      if (!this.#isInCatalog(row)) this.#mark(row);
+      if (++compared % BATCH === 0) await sleep(clock, 0);
+      if (epoch !== this.#epoch) return;
     }
-    await this.#forgetStrays();
-    if (this.#changed.size > 0) this.#wind(GATHER_MS);
+    await this.#removeOrphans();
+    if (this.#changed.size > 0) this.#schedule(BATCH_DELAY_MS);
   }
 
   #mark(row: ServiceRegistration): void {
@@ -161,7 +166,7 @@ export class JobServices {
     if (!this.#changed.has(key)) this.#changed.set(key, row);
   }
 
-  #isThere(row: ServiceRegistration): boolean {
+  #isInCatalog(row: ServiceRegistration): boolean {
     const { state } = this.#context;
     const wanted = this.#registration(row);
     if (wanted?.service === undefined) return true;
@@ -173,14 +178,14 @@ export class JobServices {
     return known.size === now.length && now.every((check) => known.get(check.CheckID) === check.Status);
   }
 
-  /** Takes away what jobs registered once and what no registration stands for any more. */
-  async #forgetStrays(): Promise<void> {
+  /** Deregisters job services whose registration no longer exists. */
+  async #removeOrphans(): Promise<void> {
     const { state, clock, logger } = this.#context;
     const ids = new Set<string>();
     for (const row of state.scan("serviceRegistrations")) ids.add(row.ID);
     const deregistrations: CatalogDeregistration[] = [];
     for (const row of state.scan("catalogServices"))
-      if (ofJob(row.ServiceID) && !ids.has(row.ServiceID))
+      if (isJobService(row.ServiceID) && !ids.has(row.ServiceID))
         deregistrations.push({ node: row.Node, serviceID: row.ServiceID });
     if (deregistrations.length === 0) return;
     await this.#context
@@ -226,7 +231,7 @@ function taggedAddressesOf({ TaggedAddresses, Port }: ServiceRegistration): Cata
   return Object.fromEntries(entries);
 }
 
-/** A check that has not been made yet does not pass. */
+/** A check that has not run yet is critical. */
 function checkOf(check: RegisteredCheck, row: ServiceRegistration, node: string): CatalogCheck {
   const known = (Object.values(CheckStatus) as string[]).includes(check.Status);
   return {
@@ -249,7 +254,7 @@ function checkOf(check: RegisteredCheck, row: ServiceRegistration, node: string)
   };
 }
 
-/** Equal but for the indexes; both have their fields in one order. */
+/** Compares two services, ignoring their indexes. Both must have their fields in the same order. */
 function same(before: CatalogService | undefined, after: CatalogService): boolean {
   const text = (row: CatalogService): string => JSON.stringify({ ...row, CreateIndex: 0, ModifyIndex: 0 });
   return before !== undefined && text(before) === text(after);

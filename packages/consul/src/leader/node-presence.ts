@@ -23,8 +23,9 @@ import { hostOf, nodeNameOf, portOf } from "../handlers/members.js";
 const INTERVAL_MS = 1000;
 
 /**
- * Keeps, on the leader, the catalog's nodes in step with those that there are: servers by the exchange of members, node agents by their
- * heartbeats. Their check `serfHealth` is what sessions and services live with. Servers are the service `consul`, by which others find them.
+ * A leader loop that mirrors the cluster's nodes in the catalog: servers from the membership, and node agents from
+ * their heartbeats. It maintains each node's `serfHealth` check, on which sessions and services depend, and registers
+ * the servers as the service `consul`.
  */
 export class NodePresence {
   readonly #context: ServerContext;
@@ -36,8 +37,8 @@ export class NodePresence {
   }
 
   start(): void {
-    this.#timer = this.#context.clock.every(INTERVAL_MS, () => void this.#look(), true);
-    void this.#look();
+    this.#timer = this.#context.clock.every(INTERVAL_MS, () => void this.#sync(), true);
+    void this.#sync();
   }
 
   stop(): void {
@@ -45,16 +46,16 @@ export class NodePresence {
     this.#timer = undefined;
   }
 
-  async #look(): Promise<void> {
+  async #sync(): Promise<void> {
     if (this.#busy) return;
     this.#busy = true;
     try {
       const wanted = this.#wanted();
       const { state, clock } = this.#context;
-      const registrations = [...wanted.values()].filter((registration) => !isThere(state, registration));
+      const registrations = [...wanted.values()].filter((registration) => !isInCatalog(state, registration));
       if (registrations.length > 0)
         await this.#context.propose("catalogRegister", { registrations, nowMs: clock.nowMs() });
-      await this.#removeGone(wanted);
+      await this.#removeDeparted(wanted);
     } catch (error) {
       this.#context.logger.debug(`consul: the catalog's nodes are not up to date yet: ${errorMessage(error)}`);
     } finally {
@@ -62,8 +63,8 @@ export class NodePresence {
     }
   }
 
-  /** What was put here and is no more: members that left, node agents that were purged, nodes that are servers no longer. */
-  async #removeGone(wanted: ReadonlyMap<string, CatalogRegistration>): Promise<void> {
+  /** Deregisters members that have left and purged node agents, and the `consul` service of former servers. */
+  async #removeDeparted(wanted: ReadonlyMap<string, CatalogRegistration>): Promise<void> {
     const { state, clock } = this.#context;
     const deregistrations: CatalogDeregistration[] = [];
     for (const row of state.scan("catalogNodes")) {
@@ -78,7 +79,7 @@ export class NodePresence {
     await this.#context.propose("catalogDeregister", { deregistrations, nowMs: clock.nowMs() });
   }
 
-  /** A machine that is server and node agent at once is one node; it is there as long as one of the two is. */
+  /** The desired registrations. An agent that is both server and node agent is one node, alive while either role is. */
   #wanted(): Map<string, CatalogRegistration> {
     const { config, members, state } = this.#context;
     const wanted = new Map<string, CatalogRegistration>();
@@ -99,10 +100,10 @@ export class NodePresence {
 }
 
 /**
- * Whether the catalog says so. The state is asked each time, not what was told before: anybody may take a node out of the catalog, and a
- * restored snapshot may know other ones.
+ * Whether the catalog matches a registration. The state is read each time instead of remembering earlier writes,
+ * because any client may deregister a node, and a restored snapshot may have other nodes.
  */
-function isThere(state: ReadView, { node, service, checks = [] }: CatalogRegistration): boolean {
+function isInCatalog(state: ReadView, { node, service, checks = [] }: CatalogRegistration): boolean {
   const known = state.get("catalogNodes", node.Node);
   if (known?.ID !== node.ID || known.Address !== node.Address || known.Datacenter !== node.Datacenter) return false;
   if (known.Meta[MANAGED] !== node.Meta[MANAGED]) return false;
@@ -167,7 +168,7 @@ function registration(node: CatalogNode, alive: boolean): CatalogRegistration {
   return { node, checks: [check] };
 }
 
-/** A node that the servers keep in the catalog. */
+/** A catalog node that the leader maintains. */
 export function managedNode(name: string, id: string, address: string, region: string): CatalogNode {
   return {
     ID: id,

@@ -5,7 +5,7 @@ import { SERVERS_TOKEN_KEY } from "../acl/agent-tokens.js";
 
 const RETRY_MS = 500;
 
-/** Makes, on the leader, the secret by which servers know each other's own requests, where ACLs are on and there is none yet. */
+/** A leader loop that creates the servers' shared token if ACLs are on and it does not exist yet. */
 export class ServersToken {
   readonly #context: ServerContext;
   #timer: Timer | undefined;
@@ -19,7 +19,7 @@ export class ServersToken {
   start(): void {
     if (!this.#context.acl.enabled) return;
     this.#leading = true;
-    // The state of another cluster may have come in.
+    // A restored snapshot may lack the token.
     this.#unsubscribe = this.#context.state.onRestore(() => void this.#ensure());
     void this.#ensure();
   }

@@ -4,8 +4,8 @@ import { errorMessage, parseDuration, type Timer } from "@steppe/shared";
 import type { Session } from "@steppe/structs";
 
 /**
- * A session ends when twice its TTL has passed since it was last renewed. The documentation promises less, but clients ask for half of the
- * time that they mean, and two of them hold one lock where it ends before.
+ * A session expires twice its TTL after its last renewal. The documentation guarantees only one TTL, but clients rely
+ * on the doubling and request half of the time they need. An earlier expiry would let two of them hold one lock.
  */
 const GRACE = 2;
 const SESSIONS_PER_COMMAND = 64;
@@ -14,8 +14,8 @@ const COLLECT_INTERVAL_MS = 30_000;
 const TOMBSTONE_MS = 15 * 60_000;
 
 /**
- * Ends sessions whose time is over, on the leader. Renewals are kept in its memory only: a new leader gives every session its whole time
- * anew, so that a failover ends none too early.
+ * Expires sessions on the leader. Renewals are held only in memory. A new leader restarts every session's timer, so
+ * that a failover never expires one early.
  */
 export class SessionTimers {
   readonly #context: ServerContext;
@@ -55,7 +55,7 @@ export class SessionTimers {
     this.#deadlines.stop();
   }
 
-  /** Gives the session another TTL. False if that is too late, because its end has been proposed. */
+  /** Restarts the session's timer. Returns false if its expiry has already been proposed. */
   renew(session: Session): boolean {
     if (this.#deadlines.isExpiring(session.ID)) return false;
     this.#arm(session);

@@ -18,8 +18,8 @@ afterEach(() => consul.stop());
 function compare(): void {
   const { logger } = consul.server.context;
   const ask = (method: string, path: string, body?: unknown) => consul.json<unknown>(method, path, body);
-  const comparison = new AntiEntropy({ agent: consul.api.agent, ask, clock: systemClock, logger });
-  comparison.compareAll();
+  const comparison = new AntiEntropy({ agent: consul.api.agent, callCatalog: ask, clock: systemClock, logger });
+  comparison.scheduleFullSync();
 }
 
 interface Instance {
@@ -123,7 +123,7 @@ test("a service that the catalog refuses keeps no other out of it", async () => 
     return Promise.resolve(path.includes("health") ? [] : null);
   };
   const { logger } = consul.server.context;
-  const antiEntropy = new AntiEntropy({ agent: consul.api.agent, ask, clock: systemClock, logger });
+  const antiEntropy = new AntiEntropy({ agent: consul.api.agent, callCatalog: ask, clock: systemClock, logger });
   antiEntropy.start();
   await until(() => told.length > 0, "a service in the catalog").finally(() => antiEntropy.stop());
   expect(told).toEqual(["accepted"]);

@@ -8,7 +8,7 @@ import { decode, encode, type DecodedPacket, type Packet } from "dns-packet";
 
 import { DnsServer } from "../../src/dns/dns-server.js";
 import { readQuery } from "../../src/dns/messages.js";
-import type { Ask } from "../../src/dns/resolution.js";
+import type { GetJson } from "../../src/dns/resolution.js";
 import { type DnsOptions, dnsSettings } from "../../src/dns/settings.js";
 
 const logger = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };
@@ -18,9 +18,9 @@ afterEach(async () => {
   for (const server of servers.splice(0)) await server.stop();
 });
 
-async function start(ask: Ask, options: DnsOptions = {}): Promise<{ port: number; resolver: Resolver }> {
+async function start(ask: GetJson, options: DnsOptions = {}): Promise<{ port: number; resolver: Resolver }> {
   const server = new DnsServer({
-    ...{ host: "127.0.0.1", port: 0, settings: dnsSettings(options), region: "global", ask },
+    ...{ host: "127.0.0.1", port: 0, settings: dnsSettings(options), region: "global", getJson: ask },
     ...{ clock: systemClock, random: seededRandom(1), logger },
   });
   servers.push(server);
@@ -37,7 +37,7 @@ const instance = (number: number, statuses: readonly string[] = ["passing"], Add
 });
 
 const answering =
-  (...instances: object[]): Ask =>
+  (...instances: object[]): GetJson =>
   (url) =>
     Promise.resolve({ status: 200, data: url.startsWith("/v1/health/service/web?") ? instances : [] });
 

@@ -18,7 +18,7 @@ const server = new DnsServer({
   port: 0,
   settings: dnsSettings({}),
   region: "global",
-  ask: () => Promise.resolve({ status: 200, data }),
+  getJson: () => Promise.resolve({ status: 200, data }),
   clock: systemClock,
   random: seededRandom(1),
   logger: { debug: quiet, info: quiet, warn: quiet, error: quiet },

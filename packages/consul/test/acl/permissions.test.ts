@@ -1,9 +1,9 @@
 import { describe, expect, test } from "@jest/globals";
 
-import { RuleRights } from "../../src/acl/rights.js";
+import { RulePermissions } from "../../src/acl/permissions.js";
 import { parseRules } from "../../src/acl/rules.js";
 
-const rights = (...policies: string[]): RuleRights => new RuleRights(policies.flatMap(parseRules));
+const rights = (...policies: string[]): RulePermissions => new RulePermissions(policies.flatMap(parseRules));
 
 describe("rules", () => {
   test("in HCL and in JSON say the same", () => {
@@ -64,10 +64,10 @@ describe("rights", () => {
 
   test("everything below a prefix needs a rule above it and none below that takes it away", () => {
     const all = 'key_prefix "a" { policy = "write" }';
-    expect(rights(all).allowsBelow("key", "write", "a/b")).toBe(true);
-    expect(rights(all).allowsBelow("key", "write", "")).toBe(false);
-    expect(rights(all, 'key "a/b/c" { policy = "read" }').allowsBelow("key", "write", "a/b")).toBe(false);
-    expect(rights(all, 'key_prefix "a/b/" { policy = "deny" }').allowsBelow("key", "write", "a/")).toBe(false);
-    expect(rights('key "a/b" { policy = "write" }').allowsBelow("key", "write", "a/b")).toBe(false);
+    expect(rights(all).allowsPrefix("key", "write", "a/b")).toBe(true);
+    expect(rights(all).allowsPrefix("key", "write", "")).toBe(false);
+    expect(rights(all, 'key "a/b/c" { policy = "read" }').allowsPrefix("key", "write", "a/b")).toBe(false);
+    expect(rights(all, 'key_prefix "a/b/" { policy = "deny" }').allowsPrefix("key", "write", "a/")).toBe(false);
+    expect(rights('key "a/b" { policy = "write" }').allowsPrefix("key", "write", "a/b")).toBe(false);
   });
 });

@@ -10,42 +10,49 @@ import {
 } from "@steppe/pipeline";
 
 import { type AgentTokens, tokenOf } from "./acl/agent-tokens.js";
-import type { HomeRegion } from "./acl/home-region.js";
-import { askServer } from "./agent-side.js";
+import type { TokenRegion } from "./acl/token-region.js";
+import { getJsonFrom } from "./agent-runtime.js";
 import type { AgentCache } from "./cache.js";
-import { type ExecutedQuery, holdsInstance, type InstanceView } from "./handlers/prepared-queries.js";
-import { jsonOf, translated, TRANSLATED_ENDPOINTS, TRANSLATED_HEADER, withJson } from "./translated-addresses.js";
+import { type ExecutedQuery, matchesInstance, type InstanceView } from "./handlers/prepared-queries.js";
+import {
+  jsonOf,
+  translateAddresses,
+  TRANSLATED_ENDPOINTS,
+  TRANSLATED_HEADER,
+  withJson,
+} from "./translated-addresses.js";
 
-export interface AgentDoorOptions {
+export interface AgentMiddlewareOptions {
   /** The agent's cache, and the pipeline behind it. */
   readonly server: AgentCache;
-  /** The agent's node: what `_agent` stands for. */
+  /** The agent's node name, which replaces `_agent`. */
   readonly nodeName: string;
   /** The agent's own region. */
   readonly region: string;
-  /** Whether addresses of other regions are translated. */
-  readonly translates: boolean;
-  /** The other regions, in the order in which they are asked. */
+  /** Whether to return WAN addresses for nodes and services of other regions. */
+  readonly translateWanAddresses: boolean;
+  /** The other regions, in failover order. */
   readonly otherRegions: () => readonly string[];
-  /** The token that a prepared query runs with; "" for that of whoever asks. */
+  /** The token with which a prepared query runs, or "" to use the caller's. */
   readonly queryToken: (idOrName: string) => string;
-  /** Where tokens are made. */
-  readonly home: HomeRegion;
-  /** The tokens of this agent: its default one goes with the requests that show none, wherever they are answered. */
+  /** Finds the region in which tokens are written. */
+  readonly tokenRegion: TokenRegion;
+  /** This agent's tokens. The default token is added here, so that it also applies when a request is forwarded. */
   readonly tokens: AgentTokens;
 }
 
-/** Failover asks so many regions at most. */
+/** The maximum number of regions that a failover tries. */
 const REGIONS_MAX = 10;
 
 /**
- * The first that a client's request meets: what depends on which agent it asked is done here, for a server that the request is handed to
- * knows nothing of it. Sessions and `near=_agent` get the agent's name; a prepared query without healthy instances here goes on to other regions.
+ * The first stage of a server's Consul API. It does everything that depends on which agent received the request,
+ * because a server that the request is forwarded to cannot know that. It fills in the agent's name for sessions and
+ * `near=_agent`, and fails a prepared query over to other regions if this one has no healthy instance.
  */
-export class AgentDoor implements RequestServer {
-  readonly #options: AgentDoorOptions;
+export class AgentMiddleware implements RequestServer {
+  readonly #options: AgentMiddlewareOptions;
 
-  constructor(options: AgentDoorOptions) {
+  constructor(options: AgentMiddlewareOptions) {
     this.#options = options;
   }
 
@@ -59,9 +66,11 @@ export class AgentDoor implements RequestServer {
   }
 
   #respond(source: ApiRequest, match: Match): ApiResponse | Promise<ApiResponse> {
-    const request = this.#options.tokens.completed(source);
+    const request = this.#options.tokens.withDefaultToken(source);
     const name = match.route.methods.get(request.method)?.name ?? "";
-    return this.#options.translates ? this.#serveTranslated(request, match, name) : this.#serve(request, match, name);
+    return this.#options.translateWanAddresses
+      ? this.#serveTranslated(request, match, name)
+      : this.#serve(request, match, name);
   }
 
   async #serveTranslated(source: ApiRequest, match: Match, name: string): Promise<ApiResponse> {
@@ -71,29 +80,29 @@ export class AgentDoor implements RequestServer {
     const response = await this.#serve(request, match, name);
     const marked = { ...response, headers: { ...response.headers, ...TRANSLATED_HEADER } };
     if (!foreign || response.status !== 200) return marked;
-    return withJson(marked, translated(await jsonOf(marked)), wantsPretty(request));
+    return withJson(marked, translateAddresses(await jsonOf(marked)), wantsPretty(request));
   }
 
   #serve(request: ApiRequest, match: Match, name: string): ApiResponse | Promise<ApiResponse> {
-    const { server, region, home } = this.#options;
+    const { server, region, tokenRegion } = this.#options;
     const nodeName = this.#agentOf(request);
     if (name === "executeQuery") return this.#execute(request, match);
-    if (home.matters(name, request)) return this.#serveAtHome(request, match, name);
-    // A session lives on the node of the agent that was asked, not on that of the leader, with which its locks would be lost.
+    if (tokenRegion.mayForward(name, request)) return this.#serveInTokenRegion(request, match, name);
+    // A session belongs to the receiving agent's node. On the leader's node, its locks would be lost with the leader.
     const isHere = (request.query.get("dc") || region) === region;
     if (name === "createSession" && isHere) return server.serve(withQuery(request, { agent: nodeName }), match);
     if (request.query.get("near") !== "_agent") return server.serve(request, match);
     return server.serve(withQuery(request, { near: nodeName }), match);
   }
 
-  /** Which agent was asked: where a node agent hands over what it was asked, it says so. */
+  /** The agent that received the request from the client. A node agent that forwards a request sets `?agent=`. */
   #agentOf({ query }: ApiRequest): string {
     return query.get("agent") || this.#options.nodeName;
   }
 
-  async #serveAtHome(source: ApiRequest, match: Match, name: string): Promise<ApiResponse> {
-    const { server, home } = this.#options;
-    const { request, region } = await home.of(name, match.params, source);
+  async #serveInTokenRegion(source: ApiRequest, match: Match, name: string): Promise<ApiResponse> {
+    const { server, tokenRegion } = this.#options;
+    const { request, region } = await tokenRegion.resolve(name, match.params, source);
     return server.serve(region === undefined ? request : withQuery(request, { dc: region }), match);
   }
 
@@ -105,11 +114,11 @@ export class AgentDoor implements RequestServer {
     const response = await server.serve(plain, match);
     const executed = response.status === 200 ? ((await jsonOf(response)) as ExecutedQuery | undefined) : undefined;
     if (executed === undefined) return response;
-    const { Wanted: _, ...answer } = await this.#failOver(request, executed, match.params["id"] ?? "");
-    return withJson(response, answer, wantsPretty(request));
+    const { Wanted: _, ...result } = await this.#failOver(request, executed, match.params["id"] ?? "");
+    return withJson(response, result, wantsPretty(request));
   }
 
-  /** The same from the first of the other regions that has healthy instances; as it is where none has. */
+  /** Repeats the query in other regions, and returns the first result with healthy instances, or else the empty one. */
   async #failOver(request: ApiRequest, executed: ExecutedQuery, id: string): Promise<ExecutedQuery> {
     const { Wanted } = executed;
     if (executed.Nodes.length > 0) return executed;
@@ -123,8 +132,8 @@ export class AgentDoor implements RequestServer {
     for (const region of regions) {
       Failovers++;
       const url = `/v1/health/service/${encodeURIComponent(executed.Service)}?stale=&dc=${encodeURIComponent(region)}`;
-      const { status, data } = await askServer(this, url, token);
-      const found = (status === 200 ? (data as InstanceView[]) : []).filter((one) => holdsInstance(one, Wanted));
+      const { status, data } = await getJsonFrom(this, url, token);
+      const found = (status === 200 ? (data as InstanceView[]) : []).filter((one) => matchesInstance(one, Wanted));
       const Nodes = limit > 0 ? found.slice(0, limit) : found;
       if (Nodes.length > 0) return { ...executed, Nodes, Datacenter: region, Failovers };
     }
@@ -132,11 +141,11 @@ export class AgentDoor implements RequestServer {
   }
 }
 
-/** The request with other values of some parameters. */
+/** A copy of the request with the given query parameters replaced. */
 export function withQuery(request: ApiRequest, values: Readonly<Record<string, string>>): ApiRequest {
-  const kept = request.query.text.split("&").filter((pair) => !((pair.split("=")[0] ?? "") in values));
+  const unchanged = request.query.text.split("&").filter((pair) => !((pair.split("=")[0] ?? "") in values));
   const added = Object.entries(values).map(([name, value]) => `${name}=${encodeURIComponent(value)}`);
-  return withChanges(request, { query: new Query([...kept, ...added].filter((pair) => pair !== "").join("&")) });
+  return withChanges(request, { query: new Query([...unchanged, ...added].filter((pair) => pair !== "").join("&")) });
 }
 
 function withoutCompression(request: ApiRequest): ApiRequest {

@@ -2,7 +2,7 @@ import { expect, test } from "@jest/globals";
 import type { ServerContext } from "@steppe/access";
 import { makeRequest } from "@steppe/pipeline";
 
-import { HomeRegion } from "../../src/acl/home-region.js";
+import { TokenRegion } from "../../src/acl/token-region.js";
 
 const context = { acl: { authoritativeRegion: "eu" }, config: { region: "us" } } as unknown as ServerContext;
 
@@ -11,9 +11,9 @@ test.each([
   ["with a byte-order mark", Buffer.from('\uFEFF{"Local": true}')],
   ["in UTF-16", Buffer.from('\uFEFF{"Local": true}', "utf16le")],
 ])("a local token stays in its region when its body comes %s", async (_name, body) => {
-  const home = new HomeRegion(context);
+  const home = new TokenRegion(context);
   const request = makeRequest({ method: "PUT", url: "/v1/acl/token", body });
-  expect((await home.of("createConsulToken", {}, request)).region).toBeUndefined();
+  expect((await home.resolve("createConsulToken", {}, request)).region).toBeUndefined();
   const everywhere = makeRequest({ method: "PUT", url: "/v1/acl/token", body: Buffer.from("{}") });
-  expect((await home.of("createConsulToken", {}, everywhere)).region).toBe("eu");
+  expect((await home.resolve("createConsulToken", {}, everywhere)).region).toBe("eu");
 });

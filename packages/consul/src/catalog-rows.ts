@@ -7,21 +7,21 @@ import {
   limitCheckCopies,
 } from "@steppe/structs";
 
-import { errors } from "../errors.js";
-import type { Fields } from "../fields.js";
+import { errors } from "./errors.js";
+import type { Fields } from "./fields.js";
 
-/** Rows of the catalog out of what clients send, and what clients see of them. */
+/** Converts request bodies to catalog rows, and catalog rows to the JSON that clients see. */
 
 const INDEXES = { CreateIndex: 0, ModifyIndex: 0 };
 const STATUSES: ReadonlySet<string> = new Set(Object.values(CheckStatus));
 
 /**
- * A service's part of a registration; `node` is where it runs. One that is only looked for (`wanted`) may be given by its ID alone.
+ * Parses the service of a registration on `node`. With `lookupOnly`, an ID without a name is enough.
  * @throws `missingService`, `invalidWeight`
  */
-export function serviceRow(fields: Fields, node: string, wanted = false): CatalogService {
+export function serviceRow(fields: Fields, node: string, lookupOnly = false): CatalogService {
   const name = fields.text("Service") || fields.text("Name");
-  if (name === "" && !(wanted && fields.text("ID") !== "")) throw errors.missingService();
+  if (name === "" && !(lookupOnly && fields.text("ID") !== "")) throw errors.missingService();
   const addresses = fields.object("TaggedAddresses") === undefined ? {} : fields.raw("TaggedAddresses");
   return {
     Node: node,
@@ -42,7 +42,7 @@ export function serviceRow(fields: Fields, node: string, wanted = false): Catalo
 
 const WEIGHT_MAX = 65_535;
 
-/** SRV records have 16 bits for them. An instance that warns may weigh nothing: others are then asked before it. */
+/** Weights must fit the 16 bits of an SRV record. A warning weight of 0 makes clients prefer other instances. */
 function weightsOf(fields: Fields | undefined): CatalogService["ServiceWeights"] {
   const weights = {
     Passing: fields?.number("Passing") || 1,
@@ -53,7 +53,7 @@ function weightsOf(fields: Fields | undefined): CatalogService["ServiceWeights"]
   return weights;
 }
 
-/** A check's part of a registration. @throws `missingCheck`, `invalidStatus` */
+/** Parses a check of a registration. @throws `missingCheck`, `invalidStatus` */
 export function checkRow(fields: Fields, node: string): CatalogCheck {
   const name = fields.text("Name");
   const id = fields.text("CheckID") || name;
@@ -77,7 +77,7 @@ export function checkRow(fields: Fields, node: string): CatalogCheck {
   };
 }
 
-/** What the row of a check repeats of its node and its service. */
+/** The fields that a check's row copies from its node and its service. */
 export const listCopiedFields = (node: string, service: CatalogService | undefined): unknown[] => [
   node,
   service?.ServiceID,
@@ -85,7 +85,9 @@ export const listCopiedFields = (node: string, service: CatalogService | undefin
   service?.ServiceTags,
 ];
 
-/** Limits the checks of one request. Their services are in the same request, or stored. @throws 400 */
+/**
+ * Limits the data that one request's checks copy from their services, which are in the request or stored. @throws 400
+ */
 export function limitChecks(
   view: ReadView,
   services: readonly CatalogService[],
@@ -98,14 +100,14 @@ export function limitChecks(
   });
 }
 
-/** The name of a status, which may be empty for the usual one. @throws `invalidStatus` */
-export function statusOf(text: string, usual: string): string {
-  const status = text === "" ? usual : text.toLowerCase();
+/** Validates a status. An empty text gives `fallback`. @throws `invalidStatus` */
+export function statusOf(text: string, fallback: string): string {
+  const status = text === "" ? fallback : text.toLowerCase();
   if (!STATUSES.has(status)) throw errors.invalidStatus({ status: text });
   return status;
 }
 
-/** A node's part of a registration. */
+/** Parses the node of a registration. */
 export function nodeRow(fields: Fields, datacenter: string): CatalogNode {
   return {
     ID: fields.text("ID"),
@@ -120,7 +122,7 @@ export function nodeRow(fields: Fields, datacenter: string): CatalogNode {
 
 const CATALOG_VERBS: ReadonlySet<string> = new Set(["set", "cas", "get", "delete", "delete-cas"]);
 
-/** A step of a transaction that concerns the catalog. @throws `invalidOperation` */
+/** Parses a catalog operation of a transaction. @throws `invalidOperation` */
 export function catalogOperation(fields: Fields, index: number): Operation {
   for (const type of ["Node", "Service", "Check"] as const) {
     const step = fields.object(type);
@@ -147,10 +149,10 @@ export function nodeView(row: CatalogNode): Record<string, unknown> {
   return { ID, Node, Address, Datacenter, TaggedAddresses, Meta, CreateIndex, ModifyIndex };
 }
 
-/** The parts that clients expect of every service, though nothing here uses them. */
+/** Proxy settings that clients expect on every service, although Steppe does not use them. */
 const NO_PROXY = { Mode: "", MeshGateway: {}, Expose: {} };
 
-/** A service beside its node: `/v1/catalog/service`. */
+/** A service merged with its node, as in `/v1/catalog/service`. */
 export function serviceNodeView(node: CatalogNode, service: CatalogService): Record<string, unknown> {
   return {
     ID: node.ID,
@@ -177,7 +179,7 @@ export function serviceNodeView(node: CatalogNode, service: CatalogService): Rec
   };
 }
 
-/** A service by itself: below its node, in `/v1/health/service`, and in the agent's lists. */
+/** A service without its node, as in a node's list of services, `/v1/health/service` and the agent's lists. */
 export function serviceView(service: CatalogService): Record<string, unknown> {
   return {
     ...(service.ServiceKind === "" ? {} : { Kind: service.ServiceKind }),

@@ -3,7 +3,7 @@ import { type ApiRequest, type ApiResponse, bodyResponse, makeRequest, type Matc
 import { must } from "@steppe/shared";
 
 import { AgentTokens } from "../src/acl/agent-tokens.js";
-import { AgentDoor } from "../src/agent-door.js";
+import { AgentMiddleware } from "../src/agent-middleware.js";
 import type { AgentCache } from "../src/cache.js";
 
 /** A node with a service as a region shows them, with other addresses for those outside. */
@@ -26,11 +26,16 @@ const ROW = {
 function door(name: string, data: unknown, translates: boolean): (query: string) => Promise<ApiResponse> {
   const body = Buffer.from(JSON.stringify(data));
   const serve = (_: ApiRequest): ApiResponse => bodyResponse(200, body, "application/json", { "X-Consul-Index": "7" });
-  const agent = new AgentDoor({
-    ...{ server: { serve, match: () => match } as unknown as AgentCache, nodeName: "n1", region: "global", translates },
+  const agent = new AgentMiddleware({
+    ...{
+      server: { serve, match: () => match } as unknown as AgentCache,
+      nodeName: "n1",
+      region: "global",
+      translateWanAddresses: translates,
+    },
     otherRegions: () => [],
     queryToken: () => "",
-    home: { matters: () => false } as never,
+    tokenRegion: { mayForward: () => false } as never,
     tokens: new AgentTokens(),
   });
   const match = { route: { methods: new Map([["GET", { name }]]) }, params: {} } as unknown as Match;
@@ -87,10 +92,10 @@ function recorder(name: string) {
     served.push(request);
     return bodyResponse(200, Buffer.from("true"), "application/json");
   };
-  const agent = new AgentDoor({
+  const agent = new AgentMiddleware({
     ...{ server: { serve, match: () => match } as unknown as AgentCache, nodeName: "n1" },
-    ...{ region: "global", translates: false },
-    ...{ otherRegions: () => [], queryToken: () => "", home: { matters: () => false } as never },
+    ...{ region: "global", translateWanAddresses: false },
+    ...{ otherRegions: () => [], queryToken: () => "", tokenRegion: { mayForward: () => false } as never },
     tokens: new AgentTokens("default-token"),
   });
   const match = { route: { methods: new Map([["PUT", { name }]]) }, params: {} } as unknown as Match;

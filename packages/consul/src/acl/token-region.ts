@@ -5,7 +5,7 @@ import { Fields } from "../fields.js";
 
 type Parameters = Readonly<Record<string, string>>;
 
-/** Whether what an endpoint makes or changes belongs to all regions: then the authoritative one does it. */
+/** For each endpoint, whether a request concerns a global token. Only the authoritative region writes those. */
 const GLOBAL: Readonly<Record<string, (context: ServerContext, parameters: Parameters, body: Fields) => boolean>> = {
   createConsulToken: (_context, _parameters, body) => !body.bool("Local"),
   updateConsulToken: isGlobalToken,
@@ -17,7 +17,7 @@ const GLOBAL: Readonly<Record<string, (context: ServerContext, parameters: Param
 };
 
 function isGlobalToken({ state }: ServerContext, { accessor = "" }: Parameters): boolean {
-  // The anonymous token, which nobody stores, is everybody's.
+  // The anonymous token is not stored, and is global.
   return state.get("aclTokens", accessor)?.Global ?? true;
 }
 
@@ -25,21 +25,23 @@ function byGlobalMethod({ state }: ServerContext, _parameters: Parameters, body:
   return state.get("authMethods", body.text("AuthMethod"))?.TokenLocality === "global";
 }
 
-/** Finds the region that tokens are made and changed in: clients, as they do elsewhere, ask the agent beside them. */
-export class HomeRegion {
+/**
+ * Finds the region in which a token must be written. Clients send these requests to their local agent, like any other.
+ */
+export class TokenRegion {
   readonly #context: ServerContext;
 
   constructor(context: ServerContext) {
     this.#context = context;
   }
 
-  /** Whether an endpoint's requests may belong elsewhere. */
-  matters(name: string, request: ApiRequest): boolean {
+  /** Whether the request may have to be forwarded to the authoritative region. */
+  mayForward(name: string, request: ApiRequest): boolean {
     return name in GLOBAL && !request.query.has("dc") && followedRegion(this.#context) !== undefined;
   }
 
-  /** The request with its body, and the region that it belongs to; undefined for this one. */
-  async of(
+  /** Returns the request with its body read, and the region to forward it to (undefined for this region). */
+  async resolve(
     name: string,
     parameters: Parameters,
     request: ApiRequest,
@@ -51,7 +53,7 @@ export class HomeRegion {
   }
 }
 
-/** What is no JSON has no fields: the endpoint says what is wrong with it. */
+/** Treats invalid JSON as an empty object. The handler reports the error later. */
 function fieldsOf(body: Buffer | undefined): Fields {
   try {
     return new Fields(body === undefined ? {} : parseJsonBody(body));

@@ -1,30 +1,31 @@
-import { type Access, ACCESS_WORDS, type Resource, type Rule } from "./rules.js";
+import { type Access, ACCESS_LEVELS, type Resource, type Rule } from "./rules.js";
 
-const RANK = Object.fromEntries(ACCESS_WORDS.map((word, rank) => [word, rank])) as Readonly<Record<Access, number>>;
+const RANK = Object.fromEntries(ACCESS_LEVELS.map((word, rank) => [word, rank])) as Readonly<Record<Access, number>>;
 
 interface NameRules {
   readonly exact: Map<string, Access>;
-  /** Longest prefix first: that which says most about a name counts. */
+  /** Sorted by descending length, because the longest matching prefix wins. */
   prefixes: { readonly prefix: string; access: Access }[];
 }
 
-/** What a caller may do. A name without a rule may not be touched. */
-export interface Rights {
-  /** Nothing needs to be looked at. */
-  readonly everything: boolean;
+/** A caller's permissions. Access to a name that no rule matches is denied. */
+export interface Permissions {
+  /** True if everything is allowed, so that checks can be skipped. */
+  readonly allowsAll: boolean;
   allows(resource: Resource, access: Access, name: string): boolean;
-  /** May do it with every name that begins so, whatever names there are. */
-  allowsBelow(resource: Resource, access: Access, prefix: string): boolean;
+  /** Whether the access is allowed for every possible name with this prefix. */
+  allowsPrefix(resource: Resource, access: Access, prefix: string): boolean;
 }
 
-export const ALL_RIGHTS: Rights = { everything: true, allows: () => true, allowsBelow: () => true };
+export const ALL_PERMISSIONS: Permissions = { allowsAll: true, allows: () => true, allowsPrefix: () => true };
 
 /**
- * The rights of several policies together. Of the rules that match a name, the exact one counts, else the one with the longest prefix;
- * of two with one and the same name `deny` beats `write`, which beats `list` and `read`. Source: Consul's documentation, "ACL Rules".
+ * The merged permissions of several policies. An exact rule wins over prefix rules, and a longer prefix over a shorter
+ * one. Between rules for the same name, `deny` wins over `write`, which wins over `list` and `read`. Source: Consul's
+ * documentation, "ACL Rules".
  */
-export class RuleRights implements Rights {
-  readonly everything = false;
+export class RulePermissions implements Permissions {
+  readonly allowsAll = false;
   readonly #rules = new Map<Resource, NameRules>();
 
   constructor(rules: readonly Rule[]) {
@@ -39,13 +40,14 @@ export class RuleRights implements Rights {
     return granted !== undefined && RANK[granted] >= RANK[access];
   }
 
-  allowsBelow(resource: Resource, access: Access, prefix: string): boolean {
+  allowsPrefix(resource: Resource, access: Access, prefix: string): boolean {
     const rules = this.#rules.get(resource);
     const covering = rules?.prefixes.find((rule) => prefix.startsWith(rule.prefix))?.access;
     if (rules === undefined || covering === undefined || RANK[covering] < RANK[access]) return false;
-    const less = (name: string, granted: Access): boolean => name.startsWith(prefix) && RANK[granted] < RANK[access];
-    for (const [name, granted] of rules.exact) if (less(name, granted)) return false;
-    return !rules.prefixes.some((rule) => less(rule.prefix, rule.access));
+    const isWeaker = (name: string, granted: Access): boolean =>
+      name.startsWith(prefix) && RANK[granted] < RANK[access];
+    for (const [name, granted] of rules.exact) if (isWeaker(name, granted)) return false;
+    return !rules.prefixes.some((rule) => isWeaker(rule.prefix, rule.access));
   }
 
   #add({ resource, name, prefix, access }: Rule): void {

@@ -6,27 +6,27 @@ import type { Identity } from "@steppe/pipeline";
 import type { AgentTokens } from "./acl/agent-tokens.js";
 import type { LocalAgent } from "./agent/local-agent.js";
 
-/** Starts the time of a session anew; on the leader. */
+/** Restarts a session's timer on the leader. */
 export interface SessionRenewal {
-  /** False if it is too late. */
+  /** Returns false if the session is already expiring. */
   renew(session: Session): boolean;
 }
 
-/** What the handlers need beside the server's context. */
-export interface ConsulParts {
+/** The handlers' dependencies in addition to the server context. */
+export interface ConsulDependencies {
   /** The name of the agent's node in the catalog. */
   readonly nodeName: string;
   readonly sessionTimers: SessionRenewal;
-  /** What is registered with this very agent. */
+  /** The services and checks that are registered with this agent. */
   readonly agent: LocalAgent;
   /** Whether checks may run programs. */
   readonly scriptChecks: boolean;
-  /** Whether addresses of other regions are translated. */
+  /** Whether to return WAN addresses for nodes and services of other regions. */
   readonly translateWanAddresses: boolean;
-  /** The tokens that operators gave to this agent. */
+  /** The tokens that operators have set on this agent. */
   readonly tokens: AgentTokens;
-  /** Whoever has that secret. @throws `tokenUnknown` */
+  /** The identity of a token secret. @throws `tokenUnknown` */
   readonly identityOf: (secret: string) => Identity;
-  /** The table of this API, for its description. */
+  /** The endpoint table, for the OpenAPI document. */
   readonly endpoints: readonly (readonly [string, Endpoint])[];
 }

@@ -27,55 +27,58 @@ const CHECK_UPDATE_INTERVAL_MS = 300_000;
 export interface DnsListener {
   readonly host: string;
   readonly port: number;
-  /** Nobody asked for it: where its port is taken, the agent does without. */
+  /** True if the operator did not configure DNS explicitly. The agent then starts without it if the port is in use. */
   readonly optional: boolean;
 }
 
-/** What its operator sets for an agent of this API, be it a server or not. */
+/** The settings of the Consul API that servers and node agents have in common. */
 export interface AgentSettings {
   readonly host: string;
   readonly port: number;
-  /** How the agent's listeners are set up: certificates and limits. */
+  /** TLS, limits and response headers of the HTTP listener. */
   readonly listener?: Pick<HttpServerOptions, "tls" | "limiter" | "bodyBytesMax" | "headers">;
-  /** Where registrations are kept. */
+  /** The directory in which registrations are stored. */
   readonly directory: string;
   readonly nodeName: string;
   /** Whether checks may run programs; default false. */
   readonly scriptChecks?: boolean;
-  /** What requests without a token may do is what this one may. */
+  /** The token for requests that have none. */
   readonly defaultToken?: string;
-  /** The port of the main API, which has the web interface. */
+  /** The port of the Nomad API, which serves the web interface. */
   readonly mainPort?: number;
-  /** How long a check's output may be new before the catalog is told of it alone; 5 minutes unless told. */
+  /** How long to delay syncing a check whose output has changed but whose status has not. Default: 5 minutes. */
   readonly checkUpdateIntervalMs?: number;
   /** The DNS interface; undefined for none. */
   readonly dns?: (DnsOptions & DnsListener) | undefined;
 }
 
-export interface AgentSideOptions {
+export interface AgentRuntimeOptions {
   readonly settings: AgentSettings;
   readonly region: string;
   readonly node: () => CatalogNode;
   readonly aliasStatus: CheckRunnerOptions["aliasStatus"];
-  /** Asks the catalog in the agent's own name. */
-  readonly askCatalog: AntiEntropyOptions["ask"];
+  /** Sends a request to the catalog with the agent's own token. */
+  readonly callCatalog: AntiEntropyOptions["callCatalog"];
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
 }
 
-/** What every agent does for those beside it: it keeps their registrations, runs their checks, and answers at its ports. */
-export class AgentSide {
+/**
+ * The part that servers and node agents share: local registrations, checks, anti-entropy, and the HTTP and DNS
+ * listeners.
+ */
+export class AgentRuntime {
   readonly agent: LocalAgent;
-  readonly #options: AgentSideOptions;
+  readonly #options: AgentRuntimeOptions;
   readonly #antiEntropy: AntiEntropy;
   readonly #file: RegistrationFile;
   #http: Server | undefined;
   #dns: DnsServer | undefined;
   #stopReaping: () => void = () => undefined;
 
-  constructor(options: AgentSideOptions) {
-    const { settings, node, aliasStatus, askCatalog: ask, clock, random, logger } = options;
+  constructor(options: AgentRuntimeOptions) {
+    const { settings, node, aliasStatus, callCatalog: callCatalog, clock, random, logger } = options;
     this.#options = options;
     this.#file = new RegistrationFile(join(settings.directory, "registrations.json"), logger);
     this.agent = new LocalAgent({
@@ -86,15 +89,15 @@ export class AgentSide {
       checkUpdateIntervalMs: settings.checkUpdateIntervalMs ?? CHECK_UPDATE_INTERVAL_MS,
       onChange: () => this.#antiEntropy.changed(),
     });
-    this.#antiEntropy = new AntiEntropy({ agent: this.agent, clock, logger, ask });
+    this.#antiEntropy = new AntiEntropy({ agent: this.agent, clock, logger, callCatalog });
   }
 
-  get listens(): boolean {
+  get isListening(): boolean {
     return this.#http !== undefined;
   }
 
-  /** `requests` are those of clients; names are resolved by `door`, which nobody's log needs to know of. */
-  async start(requests: RequestServer, door: RequestServer): Promise<void> {
+  /** `requests` serves HTTP clients. DNS lookups use `unaudited`, so that they stay out of the audit log. */
+  async start(requests: RequestServer, unaudited: RequestServer): Promise<void> {
     const { settings, clock, logger } = this.#options;
     const { host, port, listener = {} } = settings;
     await this.agent.load();
@@ -102,11 +105,11 @@ export class AgentSide {
       ...listener,
       pipeline: requests,
       logger,
-      mounts: { "/ui": this.#showWebInterface },
+      mounts: { "/ui": this.#redirectToWebInterface },
     });
     await listen(http, host, port);
     this.#http = http;
-    await this.#startDns(door);
+    await this.#startDns(unaudited);
     this.#antiEntropy.start();
     const timer = clock.every(REAP_INTERVAL_MS, () => this.agent.reapCritical(), true);
     this.#stopReaping = () => timer.clear();
@@ -121,21 +124,21 @@ export class AgentSide {
     await this.#file.settled();
   }
 
-  /** Who opens this API's port in a browser wants to see something: the main API has it. */
-  readonly #showWebInterface = ({ headers }: IncomingMessage, response: ServerResponse): void => {
+  /** Redirects `/ui` to the web interface, which the Nomad API's port serves. */
+  readonly #redirectToWebInterface = ({ headers }: IncomingMessage, response: ServerResponse): void => {
     const { mainPort = 4646, listener } = this.#options.settings;
     const host = (headers.host ?? "localhost").replace(/:\d+$/, "");
     const Location = `${listener?.tls === undefined ? "http" : "https"}://${host}:${mainPort}/ui/`;
     response.writeHead(307, { Location }).end();
   };
 
-  async #startDns(door: RequestServer): Promise<void> {
+  async #startDns(unaudited: RequestServer): Promise<void> {
     const { settings, region, clock, random, logger } = this.#options;
     const { dns } = settings;
     if (dns === undefined) return;
-    const ask = (url: string) => askServer(door, url, "");
+    const getJson = (url: string) => getJsonFrom(unaudited, url, "");
     const { host, port } = dns;
-    const server = new DnsServer({ host, port, settings: dnsSettings(dns), region, ask, clock, random, logger });
+    const server = new DnsServer({ host, port, settings: dnsSettings(dns), region, getJson, clock, random, logger });
     try {
       await server.start();
       this.#dns = server;
@@ -146,8 +149,8 @@ export class AgentSide {
   }
 }
 
-/** A question of the agent's own, in the name of whoever shows the token: status and JSON of the answer. */
-export async function askServer(
+/** Sends an in-process GET request with the given token, and returns the response's status and JSON. */
+export async function getJsonFrom(
   server: RequestServer,
   url: string,
   token: string,

@@ -1,0 +1,103 @@
+import type { ParsedRequest } from "@steppe/pipeline";
+import { catalogServiceKey, checkKey, type Operation, type OperationResult, type ReadView } from "@steppe/state";
+import type { CatalogCheck, CatalogNode, CatalogService } from "@steppe/structs";
+
+import { type ConsulIdentity, permissionDenied, requirePermission, permissionsOf } from "../acl/identity.js";
+import type { Permissions } from "../acl/permissions.js";
+import { formerNode, canReadCheck } from "./service-instances.js";
+
+/** Permission checks for catalog writes and transactions, whose resource names come from the body and the state. */
+
+/** @throws `permissionDenied` */
+export function requireRegistration(
+  view: ReadView,
+  request: ParsedRequest,
+  node: CatalogNode,
+  service: CatalogService | undefined,
+  checks: readonly CatalogCheck[],
+  skipNodeUpdate: boolean,
+): void {
+  const known = view.get("catalogNodes", node.Node) !== undefined;
+  if (!(known && skipNodeUpdate)) requirePermission(request, "node", "write", node.Node);
+  if (service !== undefined) {
+    requirePermission(request, "service", "write", service.ServiceName);
+    requireStoredService(view, request, node.Node, service.ServiceID);
+  }
+  for (const check of checks) {
+    if (check.ServiceID === "") requirePermission(request, "node", "write", node.Node);
+    else if (check.ServiceID !== service?.ServiceID) requireStoredService(view, request, node.Node, check.ServiceID);
+  }
+}
+
+/** Write permission on a node allows deregistering anything on it. @throws `permissionDenied` */
+export function requireDeregistration(
+  view: ReadView,
+  request: ParsedRequest,
+  what: { readonly node: string; readonly serviceID: string; readonly checkID: string },
+): void {
+  const { node, serviceID, checkID } = what;
+  if (permissionsOf(request).allows("node", "write", node)) return;
+  const check = checkID === "" ? undefined : view.get("catalogChecks", checkKey(node, checkID));
+  const id = serviceID || check?.ServiceID;
+  const service = id ? view.get("catalogServices", catalogServiceKey(node, id)) : undefined;
+  if (service === undefined) throw permissionDenied(request.identity as ConsulIdentity, "node", "write", node);
+  requirePermission(request, "service", "write", service.ServiceName);
+}
+
+/** Replacing a stored service also needs write permission on the stored name, which may differ. */
+function requireStoredService(view: ReadView, request: ParsedRequest, node: string, id: string): void {
+  const service = view.get("catalogServices", catalogServiceKey(node, id));
+  if (service !== undefined) requirePermission(request, "service", "write", service.ServiceName);
+}
+
+/** Requires write permission on every possible key under a prefix. @throws `permissionDenied` */
+export function requirePrefixWrite(request: ParsedRequest, prefix: string): void {
+  if (!permissionsOf(request).allowsPrefix("key", "write", prefix))
+    throw permissionDenied(request.identity as ConsulIdentity, "key", "write", prefix);
+}
+
+/** The verbs that need only read permission. `get-tree` needs none, because its results are filtered instead. */
+const READ_VERBS: ReadonlySet<string> = new Set([
+  "get",
+  "get-or-empty",
+  "check-index",
+  "check-session",
+  "check-not-exists",
+]);
+
+/** @throws `permissionDenied` */
+export function requireOperation(view: ReadView, request: ParsedRequest, operation: Operation): void {
+  if (operation.type === "KV") {
+    const { verb, key } = operation;
+    if (verb === "get-tree") return;
+    if (verb === "delete-tree") return requirePrefixWrite(request, key);
+    return requirePermission(request, "key", READ_VERBS.has(verb) ? "read" : "write", key);
+  }
+  const access = operation.verb === "get" ? "read" : "write";
+  if (operation.type === "Node") {
+    const former = access === "write" ? formerNode(view, operation.row) : undefined;
+    if (former !== undefined) requirePermission(request, "node", access, former.Node);
+    return requirePermission(request, "node", access, operation.row.Node);
+  }
+  if (operation.type === "Service") {
+    const { Node, ServiceID, ServiceName } = operation.row;
+    const stored = view.get("catalogServices", catalogServiceKey(Node, ServiceID))?.ServiceName;
+    const puts = operation.verb === "set" || operation.verb === "cas";
+    // A read or delete affects the stored service, whatever name the request gives.
+    if (puts || stored === undefined) requirePermission(request, "service", access, ServiceName);
+    if (stored !== undefined) requirePermission(request, "service", access, stored);
+    return;
+  }
+  const { Node, ServiceID } = operation.row;
+  const service = ServiceID === "" ? undefined : view.get("catalogServices", catalogServiceKey(Node, ServiceID));
+  if (service === undefined) requirePermission(request, "node", access, Node);
+  else requirePermission(request, "service", access, service.ServiceName);
+}
+
+/** Whether the caller may see a result of a transaction. */
+export function canReadResult(permissions: Permissions, result: OperationResult): boolean {
+  if ("KV" in result) return permissions.allows("key", "read", result.KV.Key) || !result.KV.withValue;
+  if ("Node" in result) return permissions.allows("node", "read", result.Node.Node);
+  if ("Service" in result) return permissions.allows("service", "read", result.Service.ServiceName);
+  return canReadCheck(permissions, result.Check);
+}
