@@ -8,14 +8,14 @@ import { errors } from "./errors.js";
 import { hashToken } from "./tokens.js";
 
 export interface ControllerAccessOptions {
-  /** The server's one store of tokens, for operators. */
+  /** The server's shared token store, which authenticates operators. */
   readonly access: AccessControl;
   readonly state: Pick<ReadView, "byIndex" | "get">;
-  /** Tokens are needed: without them everybody is an operator, but nobody is a host. */
+  /** With ACLs off, a caller without a token is an operator. Hosts and instances always need their own tokens. */
   readonly aclEnabled: boolean;
 }
 
-/** Who shows a token of a host or an instance may do what is its own, and nothing else. One is made for each request. */
+/** The identity of a host or an engine instance. It may access only its own resources. One is created per request. */
 class Actor implements Identity {
   readonly key: string;
   readonly caller: string;
@@ -25,7 +25,7 @@ class Actor implements Identity {
 
   constructor(
     readonly kind: "host" | "instance",
-    /** "" is nobody. */
+    /** "" for a caller that is registering with a token that is not a host's or an instance's. */
     readonly id: string,
   ) {
     this.key = this.caller = `${kind}:${id}`;
@@ -58,12 +58,12 @@ class Actor implements Identity {
 
 const NO_POLICIES: readonly string[] = [];
 
-/** The tokens that stand for those who have shown none. */
-const NOBODY: ReadonlySet<string> = new Set(["anonymous", DISABLED_TOKEN.AccessorID]);
+/** The accessor IDs of the tokens that represent callers without a token. */
+const ANONYMOUS_ACCESSORS: ReadonlySet<string> = new Set(["anonymous", DISABLED_TOKEN.AccessorID]);
 
 /**
- * Who asks: a host, an engine instance or an operator. A token that nobody has is 401; one that is for something else is 403. Looked up by
- * its hash, so that no comparison tells how much of it is right.
+ * Access control for hosts, engine instances and operators. An unknown token gets 401, and a known token without the
+ * permission gets 403. Tokens are looked up by their hash, so that timing reveals nothing about them.
  */
 export function controllerAccess({ access, state, aclEnabled }: ControllerAccessOptions): AccessControl {
   return {
@@ -76,7 +76,7 @@ export function controllerAccess({ access, state, aclEnabled }: ControllerAccess
       const [instance] = state.byIndex("engineInstances", "byToken", hash);
       if (instance !== undefined) return new Actor("instance", instance.ID);
       if (!aclEnabled) return unknownToken(request);
-      return operator(access, request, token);
+      return authenticateOperator(access, request, token);
     },
 
     authorize: (identity, endpoint, namespace, params) => {
@@ -85,12 +85,13 @@ export function controllerAccess({ access, state, aclEnabled }: ControllerAccess
       if (identity instanceof Actor) return authorizeActor(identity, alternatives, params["id"] ?? "");
       const capabilities = alternatives.filter((name) => name !== "host" && name !== "instance");
       if (identity.management && capabilities.length > 0) return;
-      // This access control stands before the endpoints of the Controller API alone.
+      // The cast is safe: this access control is used only for the Controller API's endpoints.
       const { idOf } = endpoint as ControllerEndpoint;
-      const own = idOf === undefined ? undefined : NAMESPACE_OF[idOf](state, (params["id"] ?? "").toLowerCase());
-      const place = own ?? namespace;
-      if (capabilities.some((name) => identity.allows(name, place))) return;
-      if (NOBODY.has(identity.token?.AccessorID ?? "")) throw errors.unauthenticated();
+      const objectNamespace =
+        idOf === undefined ? undefined : NAMESPACE_OF[idOf](state, (params["id"] ?? "").toLowerCase());
+      const targetNamespace = objectNamespace ?? namespace;
+      if (capabilities.some((name) => identity.allows(name, targetNamespace))) return;
+      if (ANONYMOUS_ACCESSORS.has(identity.token?.AccessorID ?? "")) throw errors.unauthenticated();
       throw errors.permissionDenied({ capability: endpoint.capability });
     },
   };
@@ -98,7 +99,7 @@ export function controllerAccess({ access, state, aclEnabled }: ControllerAccess
 
 type Objects = Pick<ReadView, "get">;
 
-/** The namespace of what has that ID; undefined where nothing has. */
+/** For each kind of object, finds the namespace by ID. Undefined if there is no such object. */
 const NAMESPACE_OF: Readonly<Record<ObjectKind, (state: Objects, id: string) => string | undefined>> = {
   engine: namespaceOfEngine,
   build: (state, id) => namespaceOfEngine(state, state.get("engineBuilds", id)?.EngineID ?? ""),
@@ -111,40 +112,40 @@ const NAMESPACE_OF: Readonly<Record<ObjectKind, (state: Objects, id: string) => 
     NAMESPACE_OF[state.get("engineInstances", id) === undefined ? "engine" : "instance"](state, id),
 };
 
-/** The token of a request, in any of the spellings; undefined where there is none. */
+/** The request's token from any of the supported headers, or undefined. */
 export function tokenOf(request: Pick<ApiRequest, "header">): string | undefined {
   return bearerOf(request) ?? (request.header("api_key") || request.header("x-nomad-token") || undefined);
 }
 
-/** The host or instance that asks; undefined for everybody else. */
-export function actorIn(identity: Identity): { readonly kind: "host" | "instance"; readonly id: string } | undefined {
+/** The calling host or instance, or undefined for any other caller. */
+export function actorOf(identity: Identity): { readonly kind: "host" | "instance"; readonly id: string } | undefined {
   return identity instanceof Actor ? identity : undefined;
 }
 
 /**
- * Whether a caller who may read a host may also see something that runs on it. The host itself sees everything.
- * `namespace` is undefined for what belongs to none that is known: that needs the capability in all of them.
+ * Whether a caller who may read a host may also see something that runs on it. The host itself sees everything. If
+ * `namespace` is unknown (undefined), the caller needs the capability in all namespaces.
  */
 export function allowsOnHost(identity: Identity, capability: string, namespace: string | undefined): boolean {
-  if (identity.management || actorIn(identity)?.kind === "host") return true;
+  if (identity.management || actorOf(identity)?.kind === "host") return true;
   return namespace === undefined ? identity.allowsEverywhere(capability) : identity.allows(capability, namespace);
 }
 
-function authorizeActor({ kind, id }: Actor, alternatives: readonly string[], asked: string): void {
-  if (!alternatives.includes(kind) || id !== asked) throw errors.wrongActor({ actor: `${kind} ${id}` });
+function authorizeActor({ kind, id }: Actor, alternatives: readonly string[], requestedID: string): void {
+  if (!alternatives.includes(kind) || id !== requestedID) throw errors.wrongActor({ actor: `${kind} ${id}` });
 }
 
-/** Registration reads its token itself; everybody else is refused. */
+/** Rejects an unknown token, except at registration, whose handler checks the token itself. */
 function unknownToken(request: ApiRequest): Identity {
   if (/\/register$/.test(request.path)) return new Actor("host", "");
   throw errors.unauthenticated();
 }
 
-async function operator(access: AccessControl, request: ApiRequest, token: string): Promise<Identity> {
+async function authenticateOperator(access: AccessControl, request: ApiRequest, token: string): Promise<Identity> {
   try {
     return await access.authenticate(withToken(request, token));
   } catch (error) {
-    // Here a token that nobody has is 401, not 403.
+    // This API responds to an unknown token with 401, not 403.
     if (error instanceof SteppeError && error.status === 403) return unknownToken(request);
     throw error;
   }

@@ -5,7 +5,7 @@ import type { SideApiOptions } from "@steppe/access";
 
 import { controllerAccess } from "./access.js";
 import { controllerDialect } from "./dialect.js";
-import { ControllerFront } from "./front.js";
+import { ControllerMiddleware } from "./middleware.js";
 import { controllerHandlers } from "./handlers/index.js";
 import { HostReports } from "./hosts/host-reports.js";
 import { HostTimers } from "./leader/host-timers.js";
@@ -14,7 +14,7 @@ import { WorkLeases } from "./leader/work-leases.js";
 import type { InstanceStatus } from "./schemas/work.js";
 import type { ControllerSettings } from "./settings.js";
 
-/** The prefix under which servers hand each other requests of this API. */
+/** The path prefix under which servers forward this API's requests to each other. */
 export const CONTROLLER_PREFIX = "/controller";
 
 const BODY_BYTES_MAX = 4 * 1024 * 1024;
@@ -23,10 +23,10 @@ export interface ControllerApiOptions extends SideApiOptions {
   readonly settings: ControllerSettings;
 }
 
-/** The Controller API of one server: its endpoints on the common pipeline, and the deadlines that the leader keeps. */
+/** The Controller API of one server: its endpoints on the shared pipeline, and the leader's expiry loops. */
 export class ControllerApi {
   readonly pipeline: Pipeline;
-  readonly front: ControllerFront;
+  readonly middleware: ControllerMiddleware;
   readonly #options: ControllerApiOptions;
   readonly #access: AccessControl;
   readonly #loops: readonly { start(): void; stop(): void }[];
@@ -54,7 +54,7 @@ export class ControllerApi {
       forwardToRegion: options.forwardToRegion,
       ...(options.leaderWaitMs === undefined ? {} : { leaderWaitMs: options.leaderWaitMs }),
     });
-    this.front = new ControllerFront({
+    this.middleware = new ControllerMiddleware({
       pipeline: this.pipeline,
       clock: context.clock,
       version: context.config.version,
@@ -63,7 +63,7 @@ export class ControllerApi {
     });
   }
 
-  /** Where it listens; undefined before the start. */
+  /** The listening address, or undefined before `start`. */
   get address(): { readonly address: string; readonly port: number } | undefined {
     const address = this.#http?.address();
     return typeof address === "object" && address !== null ? address : undefined;
@@ -72,7 +72,7 @@ export class ControllerApi {
   async start(): Promise<void> {
     const { context, host, port, listener, audit } = this.#options;
     const { logger } = context;
-    const pipeline = audit?.wrap(this.front, this.#access) ?? this.front;
+    const pipeline = audit?.wrap(this.middleware, this.#access) ?? this.middleware;
     const http = createHttpServer({ ...listener, pipeline, logger, bodyBytesMax: BODY_BYTES_MAX, gathers: isReport });
     await listen(http, host, port);
     this.#http = http;
@@ -85,7 +85,7 @@ export class ControllerApi {
     if (this.#http !== undefined) await closeServer(this.#http);
   }
 
-  /** This server leads, or leads no more. What the loops know is rebuilt from state each time. */
+  /** Starts or stops the leader loops. They rebuild their memory from the state each time. */
   lead(leading: boolean): void {
     this.#leading = leading;
     for (const loop of this.#loops) {
@@ -95,5 +95,5 @@ export class ControllerApi {
   }
 }
 
-/** A host's report: each host sends one every few seconds, over a connection of its own. */
+/** Whether a request line is a host's report. Each host sends one every few seconds on its own connection. */
 const isReport = (start: string): boolean => /^(POST|PUT) (\/edge\/v1)?\/host\//.test(start);

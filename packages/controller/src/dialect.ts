@@ -5,10 +5,9 @@ import { controllerEndpointEntries } from "./endpoints/index.js";
 import { EDGE_PREFIX } from "./endpoints/endpoint.js";
 import { errors } from "./errors.js";
 
-/** What a client is told to wait before it asks again, in seconds. */
 const RETRY_AFTER_SECONDS = "1";
 
-/** How the Controller API spells in HTTP what all APIs share. */
+/** The HTTP conventions of the Controller API: headers, parameters and errors. */
 export const controllerDialect: Dialect = {
   endpoints: controllerEndpointEntries,
   regionParameter: "region",
@@ -35,8 +34,8 @@ export const controllerDialect: Dialect = {
 };
 
 /**
- * The API's body of an error. There is no 500: whatever fails here is a 503, which says when to come again. What it was is in the log only,
- * unless it is one of the server's own errors.
+ * Builds an error response. Every server error becomes a 503 with Retry-After. The details of an unexpected error (one
+ * that is no `SteppeError`) appear only in the log.
  */
 export function controllerError(
   error: unknown,
@@ -46,7 +45,7 @@ export function controllerError(
   const known = error instanceof SteppeError ? error : errors.unavailable({}, error);
   const status = known.status >= 500 ? 503 : known.status;
   const edge = path.startsWith(`${EDGE_PREFIX}/`);
-  // The ID that stands in the way, where the request does not name it itself.
+  // The detail is the ID that caused the error, or the path if that already contains the ID.
   const id = String(known.values["id"] ?? "");
   const ErrorDetail = path.includes(id) ? path : id;
   const fields = { ErrorId: known.code, ErrorDescription: errorMessage(known), ErrorDetail };
@@ -55,7 +54,7 @@ export function controllerError(
     : fields;
   const { "Retry-After": retryAfter = RETRY_AFTER_SECONDS, ...headers }: Record<string, string> = extra;
   if (status === 429 || status === 503) headers["Retry-After"] = retryAfter;
-  // What is left of the body was not read: the connection is of no further use.
+  // The rest of the body has not been read, so the connection cannot be reused.
   if (status === 408 || status === 413) headers["Connection"] = "close";
   return bodyResponse(status, Buffer.from(JSON.stringify(body)), JSON_TYPE, headers);
 }

@@ -1,6 +1,6 @@
 import { defineErrors } from "@steppe/shared";
 
-/** The errors of the Controller API: the code is the `ErrorId` that a client sees. */
+/** The errors of the Controller API. The key is the `ErrorId` that clients see. */
 export const errors = defineErrors({
   unauthenticated: {
     message: "No valid token: send the one that the registration returned, as `Authorization: Bearer TOKEN`",

@@ -2,7 +2,7 @@ import { isUUID } from "@steppe/shared";
 
 import { errors } from "./errors.js";
 
-/** The id in lower case; one that was not given is made. @throws `invalid` */
+/** Validates a UUID and returns it in lower case, or generates one if it is empty. @throws `invalid` */
 export function idOr(field: string, given: string, make: () => string): string {
   if (given === "") return make();
   const id = given.toLowerCase();

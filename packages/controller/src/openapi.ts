@@ -10,7 +10,7 @@ interface Operation {
   responses: Record<string, Json>;
 }
 
-/** The operations that answer with something else than 200 and JSON. */
+/** The operations whose success response is not 200 with JSON. */
 const SUCCESSES: Partial<Record<keyof ControllerEndpoints, { readonly status: string; readonly content?: Json }>> = {
   registerHost: { status: "201" },
   createEngine: { status: "201" },
@@ -38,7 +38,7 @@ const number = (name: string, description: string): Json => ({
   schema: { type: "integer", minimum: 0 },
 });
 
-/** What lists understand in their query. */
+/** The query parameters of lists. */
 const QUERIES: Readonly<Record<QueryKind, readonly Json[]>> = {
   status: [text("status", "Only what has this status; a word that there is not is refused with the list.")],
   filter: [text("filter", 'An expression over the fields of the rows, such as `serverTypeID == "gold"`.')],
@@ -49,7 +49,9 @@ const QUERIES: Readonly<Record<QueryKind, readonly Json[]>> = {
   ],
 };
 
-/** The OpenAPI document: each operation once, by POST where PUT will do as well. The other spellings of its path are told with it. */
+/**
+ * The OpenAPI document. Each operation appears once, with POST instead of PUT, and lists its aliases in its summary.
+ */
 export function controllerOpenApi(version: string): Json {
   const table: readonly (readonly [string, ControllerEndpoint])[] = Object.entries(controllerEndpoints);
   const entries = table.map(([name, endpoint]) => {

@@ -1,6 +1,6 @@
 import { block, duration, integer, port, text, textMap, toggle } from "@steppe/structs/setting";
 
-/** The block `controller_api`: the Controller's API, and its timing rules. */
+/** The `controller_api` block of the agent's configuration. */
 export const CONTROLLER_API = block({
   enabled: toggle(undefined, "Enable this API", { otherwise: "`true` with `-dev`" }),
   address: text(undefined, "The address to listen on", {
@@ -36,10 +36,9 @@ export const CONTROLLER_API = block({
   config_properties: textMap("Properties that hosts receive when they register"),
 });
 
-/** What the API goes by. */
 export type ControllerSettings = ReturnType<typeof controllerSettings>;
 
-/** The settings in force, with their units; those that agents of this API expect where nothing is set. */
+/** Resolves the configured settings, with defaults that existing host agents expect. */
 export function controllerSettings(written?: (typeof CONTROLLER_API)["static"]) {
   const settings = CONTROLLER_API.settle(written);
   return {

@@ -2,14 +2,14 @@ import { createHmac, hash, randomBytes } from "node:crypto";
 
 import type { ControllerHost } from "@steppe/structs";
 
-/** A token as a host or an instance shows it. Only its hash is kept, so that the state gives no token away. */
+/** Generates a token for a host or an instance. Only its hash is stored, so the state reveals no token. */
 export function makeToken(): string {
   return asUUID(randomBytes(16));
 }
 
 /**
- * What a launch proves itself with: it stands for the launch's ID in the container's environment, where that is not to be guessed. It follows from
- * what the servers and the host know, so that an order that is given again says the same.
+ * The secret with which a launch authenticates. It replaces the launch ID in the container's environment. It is derived
+ * from the host's token hash, so that a repeated order contains the same secret.
  */
 export function launchSecret(host: Pick<ControllerHost, "TokenHash">, launchID: string): string {
   return asUUID(createHmac("sha256", host.TokenHash).update(launchID).digest().subarray(0, 16));

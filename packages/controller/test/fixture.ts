@@ -70,8 +70,8 @@ export class World {
     const bytes = body === undefined ? undefined : Buffer.from(typeof body === "string" ? body : JSON.stringify(body));
     const headers = { ...(token === undefined ? {} : { authorization: `Bearer ${token}` }), ...extra };
     const request = makeRequest({ method, url, headers, ...(bytes === undefined ? {} : { body: bytes }) });
-    const respond = this.api.front.find(request.path);
-    const answer = respond === undefined ? this.api.front.notFound(request.path) : await respond(request);
+    const respond = this.api.middleware.find(request.path);
+    const answer = respond === undefined ? this.api.middleware.notFound(request.path) : await respond(request);
     const { body: given, status, headers: sent } = answer;
     const raw = given instanceof Readable ? Buffer.concat(await given.toArray()) : Buffer.from(given as Buffer);
     const isJson = sent["Content-Type"]?.startsWith("application/json") === true;

@@ -1,4 +1,4 @@
-import { type ControllerEndpoint, defineControllerEndpoints, spellings } from "./endpoint.js";
+import { type ControllerEndpoint, defineControllerEndpoints, expandPaths } from "./endpoint.js";
 import { buildEndpoints, engineEndpoints } from "./engines.js";
 import { hostEndpoints } from "./hosts.js";
 import { instanceEndpoints } from "./instances.js";
@@ -16,7 +16,7 @@ export const referenceEndpoints = defineControllerEndpoints({
   },
 });
 
-/** Every endpoint of the Controller API; a handler that is missing for one of them does not compile. */
+/** Every endpoint of the Controller API. A missing handler is a compile error. */
 export const controllerEndpoints = {
   ...hostEndpoints,
   ...instanceEndpoints,
@@ -29,6 +29,6 @@ export const controllerEndpoints = {
 
 export type ControllerEndpoints = typeof controllerEndpoints;
 
-/** All paths in all their spellings. */
+/** One entry for each path and alias. */
 export const controllerEndpointEntries: readonly (readonly [string, ControllerEndpoint])[] =
-  spellings(controllerEndpoints);
+  expandPaths(controllerEndpoints);

@@ -2,8 +2,8 @@ import { EngineInstanceInfoSchema, RegistrationInfoSchema } from "../schemas/eng
 import { InstanceStatusSchema, WorkDetailSchema, WorkRequestSchema, WorkResponseSchema } from "../schemas/work.js";
 import { defineControllerEndpoints } from "./endpoint.js";
 
-/** Documents of different years spell an instance's path differently. */
-const spelt = <const Action extends string>(action: Action) =>
+/** The paths of an action on an instance. Versions of the API's specification differ, so all are served. */
+const instancePaths = <const Action extends string>(action: Action) =>
   ({
     path: `/engine_instance/:id/${action}`,
     aliases: [`/engine/:id/${action}`, `/engine/instance/:id/${action}`],
@@ -32,7 +32,7 @@ export const instanceEndpoints = defineControllerEndpoints({
     summary: "Registers an engine instance of this host.",
   },
   getWork: {
-    ...spelt("getwork"),
+    ...instancePaths("getwork"),
     method: "PUT",
     kind: "write",
     body: "required",
@@ -42,7 +42,7 @@ export const instanceEndpoints = defineControllerEndpoints({
     summary: "Settles what has been done, and leases the next work item of the engines that are asked for.",
   },
   updateInstanceStatus: {
-    ...spelt("updatestatus"),
+    ...instancePaths("updatestatus"),
     method: "PUT",
     kind: "write",
     body: "required",
@@ -51,7 +51,7 @@ export const instanceEndpoints = defineControllerEndpoints({
     summary: "An instance checks in: its work stays leased to it. 201 without a body.",
   },
   terminateInstance: {
-    ...spelt("terminate"),
+    ...instancePaths("terminate"),
     method: "PUT",
     kind: "write",
     body: "optional",
@@ -59,7 +59,7 @@ export const instanceEndpoints = defineControllerEndpoints({
     summary: "Ends an instance; its work goes back into the queue. 204.",
   },
   getInstanceStatus: {
-    ...spelt("status"),
+    ...instancePaths("status"),
     method: "GET",
     kind: "read",
     capability: "instance|read-job",
@@ -67,7 +67,7 @@ export const instanceEndpoints = defineControllerEndpoints({
     summary: "The last check-in of an instance; the leader has it.",
   },
   getInstanceWork: {
-    ...spelt("workdetail"),
+    ...instancePaths("workdetail"),
     method: "GET",
     kind: "read",
     capability: "instance|read-job",
@@ -75,7 +75,7 @@ export const instanceEndpoints = defineControllerEndpoints({
     summary: "What an instance works on.",
   },
   getInstanceLogs: {
-    ...spelt("logs"),
+    ...instancePaths("logs"),
     method: "GET",
     kind: "read",
     capability: "instance|read-logs",

@@ -4,7 +4,7 @@ import { defineControllerEndpoints } from "./endpoint.js";
 const ofEngine = { method: "GET", kind: "read", blocking: true, idOf: "engine", capability: "read-job" } as const;
 const ofHost = { method: "GET", kind: "read", blocking: true, capability: "host|node:read" } as const;
 
-/** Steppe's own: what runs, by engine and by host. */
+/** Lists of launches and instances, by engine and by host. These are Steppe's extensions to the API. */
 export const launchEndpoints = defineControllerEndpoints({
   listEngineInstances: {
     ...ofEngine,

@@ -19,7 +19,7 @@ const changeAll = {
   responseSchema: WorkChangedSchema,
 } as const;
 
-/** How work comes in. The seed only says how it goes out: these are Steppe's own. */
+/** Endpoints to submit and inspect work. They are Steppe's extensions: the original API only hands work out. */
 export const workEndpoints = defineControllerEndpoints({
   submitWork: {
     method: "PUT",

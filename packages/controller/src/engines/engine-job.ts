@@ -10,11 +10,13 @@ import type { ControllerSettings } from "../settings.js";
 
 const MIB = 1024 * 1024;
 const [CPU_DEFAULT, MEMORY_MIN_MB, DISK_MIN_MB] = [100, 32, 10];
-/** How many of an engine's instances are replaced at a time, as a part of all. */
-const PARALLEL_PART = 0.25;
+/** The fraction of an engine's instances that are replaced at a time. */
+const PARALLEL_FRACTION = 0.25;
 const SECOND_NS = 1e9;
 
-/** The job that runs a build of an engine: one container for each instance, on any host that has room. @throws `invalid` */
+/**
+ * The job for a build of an engine: one container per instance, on any host with enough resources. @throws `invalid`
+ */
 export function jobOfEngine(
   context: ServerContext,
   settings: ControllerSettings,
@@ -22,7 +24,7 @@ export function jobOfEngine(
   build: EngineBuild,
 ): Job {
   const count = engine.Instances;
-  const maxParallel = Math.max(1, Math.ceil(count * PARALLEL_PART));
+  const maxParallel = Math.max(1, Math.ceil(count * PARALLEL_FRACTION));
   const job = canonicalizeJob(
     {
       ID: engine.ID,
@@ -54,7 +56,7 @@ export function jobOfEngine(
               Driver: "docker",
               Config: { ...build.ContainerConfig, image: build.DockerImage },
               Env: { ...build.Environment },
-              // Its log is the host's affair.
+              // The host manages the container's log, so reserve the minimum of disk for it.
               LogConfig: { MaxFiles: 1, MaxFileSizeMB: 1 },
               Resources: {
                 CPU: Math.round((build.SoftVCPULimit * VCPU_UNITS) / 1024) || CPU_DEFAULT,
@@ -73,10 +75,10 @@ export function jobOfEngine(
       uuid: () => context.random.uuid(),
     },
   );
-  const known = context.state.get("jobs", jobKey(engine.Namespace, engine.ID));
-  if (known) job.Priority = known.Priority;
-  const verdict = validateJob(job);
-  if (verdict.errors.length > 0)
-    throw errors.invalid({ field: "the build", expected: `a job that can run: ${formatErrors(verdict.errors)}` });
+  const existing = context.state.get("jobs", jobKey(engine.Namespace, engine.ID));
+  if (existing) job.Priority = existing.Priority;
+  const validation = validateJob(job);
+  if (validation.errors.length > 0)
+    throw errors.invalid({ field: "the build", expected: `a job that can run: ${formatErrors(validation.errors)}` });
   return job;
 }

@@ -15,7 +15,7 @@ interface RowContext {
   readonly namespace: string;
 }
 
-/** An engine out of what a client gives of it, over what there was. @throws `invalid` */
+/** Merges a client's fields into the stored engine, or creates one. @throws `invalid` */
 export function engineRow(detail: EngineDetail, before: Engine | undefined, context: RowContext): Engine {
   checkTexts(detail);
   const { engineID, engineName, engineState, engineType, replacementEngineID, instances, namespace } = detail;
@@ -70,7 +70,7 @@ export function engineView(engine: Engine): Record<string, unknown> {
   };
 }
 
-/** A build out of what a client gives of it, over what there was. @throws `invalid` */
+/** Merges a client's fields into the stored build, or creates one. @throws `invalid` */
 export function buildRow(
   detail: BuildDetail,
   engine: Engine,
@@ -85,8 +85,8 @@ export function buildRow(
   const state = (buildState || (before?.State ?? BuildState.active)) as BuildState;
   if (!Object.values(BuildState).includes(state))
     throw errors.invalid({ field: "buildState", expected: "active, paused or replaced" });
-  const number = (field: keyof BuildDetail & keyof typeof rest, kept: number | undefined): number =>
-    inRange(field, (rest[field] as number | undefined) ?? kept ?? 0, 0, Number.MAX_SAFE_INTEGER);
+  const number = (field: keyof BuildDetail & keyof typeof rest, previous: number | undefined): number =>
+    inRange(field, (rest[field] as number | undefined) ?? previous ?? 0, 0, Number.MAX_SAFE_INTEGER);
   return {
     ID: before?.ID ?? idOr("buildID", buildID ?? "", context.makeID),
     EngineID: engine.ID,
@@ -143,8 +143,8 @@ export function activeBuild(builds: readonly EngineBuild[], nowMs: number): Engi
   );
 }
 
-function inRange(field: string, value: number, least: number, most: number): number {
-  if (value < least || value > most) throw errors.invalid({ field, expected: `between ${least} and ${most}` });
+function inRange(field: string, value: number, min: number, max: number): number {
+  if (value < min || value > max) throw errors.invalid({ field, expected: `between ${min} and ${max}` });
   return value;
 }
 

@@ -5,26 +5,26 @@ import { jobKey } from "@steppe/state";
 import { type Engine, type EngineBuild, type Evaluation, EvalTrigger, type Job } from "@steppe/structs";
 
 import { errors } from "../errors.js";
-import type { ControllerParts } from "../parts.js";
+import type { ControllerDependencies } from "../dependencies.js";
 import { jobOfEngine } from "./engine-job.js";
 import { activeBuild } from "./engine-rows.js";
 
 const ATTEMPTS = 5;
 
-/** What is to become of an engine; made from what is there now, and anew where somebody else was faster. */
+/** A change to an engine. It is computed from the current state, and again after a conflict with a concurrent write. */
 export interface EngineChange {
   readonly engine: Engine;
   /** Builds that are new or changed. */
   readonly builds?: readonly EngineBuild[];
   readonly deletedBuildIDs?: readonly string[];
-  /** Run as many instances as the engine says, rather than what its job has been scaled to. */
-  readonly scales: boolean;
+  /** Whether to apply the engine's instance count. Otherwise the job keeps the count that it was scaled to. */
+  readonly appliesCount: boolean;
 }
 
-/** Writes an engine with its builds and the job that follows from them; all or none. */
+/** Atomically writes an engine, its builds and the job derived from them. Retries after a concurrent change. */
 export async function writeEngine(
   context: ServerContext,
-  parts: ControllerParts,
+  deps: ControllerDependencies,
   engineID: string | undefined,
   change: (engine: Engine | undefined, builds: readonly EngineBuild[]) => EngineChange,
 ): Promise<{ engine: Engine; builds: readonly EngineBuild[] }> {
@@ -32,28 +32,28 @@ export async function writeEngine(
     const before = engineID === undefined ? undefined : context.state.get("engines", engineID);
     if (engineID !== undefined && before === undefined) throw errors.engineNotFound({ id: engineID });
     const known = before === undefined ? [] : context.state.byIndex("engineBuilds", "byEngine", before.ID);
-    const { engine, builds = [], deletedBuildIDs = [], scales } = change(before, known);
+    const { engine, builds = [], deletedBuildIDs = [], appliesCount } = change(before, known);
     try {
-      await proposeEngine(context, parts, { engine, builds, deletedBuildIDs, scales }, before, known);
+      await proposeEngine(context, deps, { engine, builds, deletedBuildIDs, appliesCount }, before, known);
       return { engine, builds };
     } catch (error) {
-      const outrun = error instanceof SteppeError && error.code === "engineChanged";
-      if (!outrun || attempt === ATTEMPTS) throw error;
+      const conflict = error instanceof SteppeError && error.code === "engineChanged";
+      if (!conflict || attempt === ATTEMPTS) throw error;
     }
   }
 }
 
 async function proposeEngine(
   context: ServerContext,
-  { settings }: ControllerParts,
-  { engine, builds = [], deletedBuildIDs = [], scales }: EngineChange,
+  { settings }: ControllerDependencies,
+  { engine, builds = [], deletedBuildIDs = [], appliesCount }: EngineChange,
   before: Engine | undefined,
   known: readonly EngineBuild[],
 ): Promise<void> {
   const nowMs = context.clock.nowMs();
   const changed = new Set(builds.map(({ ID }) => ID));
-  const kept = known.filter(({ ID }) => !changed.has(ID) && !deletedBuildIDs.includes(ID));
-  const active = activeBuild([...kept, ...builds], nowMs);
+  const unchanged = known.filter(({ ID }) => !changed.has(ID) && !deletedBuildIDs.includes(ID));
+  const active = activeBuild([...unchanged, ...builds], nowMs);
   const written = { ...engine, ActiveBuildID: active?.ID ?? "" };
   const job = active === undefined ? null : jobOfEngine(context, settings, written, active);
   await context.propose("engineWrite", {
@@ -63,12 +63,12 @@ async function proposeEngine(
     deletedBuildIDs: [...deletedBuildIDs],
     job,
     evaluation: evaluationOf(context, written, job),
-    preserveCounts: !scales,
+    preserveCounts: !appliesCount,
     nowMs,
   });
 }
 
-/** For the job that is to run, or for the one that is to stop. */
+/** The evaluation for registering `job`, or for stopping the engine's job if `job` is null. */
 export function evaluationOf(context: ServerContext, engine: Engine, job: Job | null): Evaluation | null {
   const subject = job ?? context.state.get("jobs", jobKey(engine.Namespace, engine.ID));
   if (subject === undefined) return null;

@@ -7,7 +7,7 @@ import type { buildEndpoints } from "../endpoints/engines.js";
 import { buildRow, buildView } from "../engines/engine-rows.js";
 import { writeEngine } from "../engines/engine-writes.js";
 import { errors } from "../errors.js";
-import type { ControllerParts } from "../parts.js";
+import type { ControllerDependencies } from "../dependencies.js";
 import { type BuildDetail, BuildDetailSchema, BuildReplaceSchema } from "../schemas/engines.js";
 import { engineOf, rowContext } from "./engines.js";
 import { filterOf, page } from "./pages.js";
@@ -15,16 +15,16 @@ import { filterOf, page } from "./pages.js";
 const BUILDS_MAX = 1000;
 
 /** Builds: the versions of an engine. The newest active one runs. */
-export function buildHandlers(parts: ControllerParts): HandlersOf<typeof buildEndpoints> {
+export function buildHandlers(deps: ControllerDependencies): HandlersOf<typeof buildEndpoints> {
   /** Changes one build of its engine. */
   const change = async (context: ServerContext, id: string, detail: BuildDetail): Promise<WriteResult> => {
     const { EngineID: engineID } = buildOf(context.state, id);
-    const { builds } = await writeEngine(context, parts, engineID, (engine, known) => {
+    const { builds } = await writeEngine(context, deps, engineID, (engine, known) => {
       const before = existing(known, id);
       return {
         engine: { ...(engine as Engine) },
-        builds: [buildRow(detail, engine as Engine, before.Version, before, rowContext(context, parts))],
-        scales: false,
+        builds: [buildRow(detail, engine as Engine, before.Version, before, rowContext(context, deps))],
+        appliesCount: false,
       };
     });
     return { data: buildView(builds[0] as EngineBuild) };
@@ -34,14 +34,14 @@ export function buildHandlers(parts: ControllerParts): HandlersOf<typeof buildEn
   return {
     createBuild: async (context, { params, body }) => {
       const detail = decodeInput(BuildDetailSchema, body ?? {}) as BuildDetail;
-      const { builds } = await writeEngine(context, parts, engineOf(context.state, params.id).ID, (engine, known) => {
+      const { builds } = await writeEngine(context, deps, engineOf(context.state, params.id).ID, (engine, known) => {
         if (known.length >= BUILDS_MAX)
           throw errors.tooMany({ what: "builds", count: known.length, limit: BUILDS_MAX });
         const version = known.map((build) => build.Version).reduce((most, each) => Math.max(most, each), 0) + 1;
-        const row = buildRow(detail, engine as Engine, version, undefined, rowContext(context, parts));
+        const row = buildRow(detail, engine as Engine, version, undefined, rowContext(context, deps));
         if (context.state.get("engineBuilds", row.ID) !== undefined)
           throw errors.invalid({ field: "buildID", expected: "one that is not in use: update the build instead" });
-        return { engine: { ...(engine as Engine) }, builds: [row], scales: known.length === 0 };
+        return { engine: { ...(engine as Engine) }, builds: [row], appliesCount: known.length === 0 };
       });
       return { status: 201, data: buildView(builds[0] as EngineBuild) };
     },
@@ -49,9 +49,9 @@ export function buildHandlers(parts: ControllerParts): HandlersOf<typeof buildEn
     listBuilds: (view, { params, query }) => {
       const engine = engineOf(view, params.id);
       const builds = view.byIndex("engineBuilds", "byEngine", engine.ID).sort((a, b) => a.Version - b.Version);
-      const placeOf = ({ Version }: EngineBuild): string => String(Version).padStart(10, "0");
-      const keep = filterOf(query, Object.values(BuildState), buildView, ({ State }: EngineBuild) => State);
-      const found = page({ rows: () => builds, placeOf, keep }, query);
+      const cursorOf = ({ Version }: EngineBuild): string => String(Version).padStart(10, "0");
+      const include = filterOf(query, Object.values(BuildState), buildView, ({ State }: EngineBuild) => State);
+      const found = page({ rows: () => builds, cursorOf, include }, query);
       return { data: { ...found, result: found.result.map(buildView) }, index: view.tableIndex("engineBuilds") };
     },
 
@@ -69,22 +69,22 @@ export function buildHandlers(parts: ControllerParts): HandlersOf<typeof buildEn
     replaceBuild: async (context, { params, body }) => {
       const { replacementBuildID } = decode(BuildReplaceSchema, body);
       if (replacementBuildID === "") throw errors.missing({ what: "replacementBuildID" });
-      return replace(context, parts, buildOf(context.state, params.id), replacementBuildID);
+      return replace(context, deps, buildOf(context.state, params.id), replacementBuildID);
     },
 
-    deleteBuild: (context, { params }) => remove(context, parts, params.id),
-    deleteBuildByAction: (context, { params }) => remove(context, parts, params.id),
+    deleteBuild: (context, { params }) => remove(context, deps, params.id),
+    deleteBuildByAction: (context, { params }) => remove(context, deps, params.id),
   };
 }
 
-/** Takes `replacementID` into use and everything newer than it, `build` among them, out of it. */
+/** Activates the build `replacementID`, and marks `build` and all newer active builds as replaced. */
 async function replace(
   context: ServerContext,
-  parts: ControllerParts,
+  deps: ControllerDependencies,
   build: EngineBuild,
   replacementID: string,
 ): Promise<WriteResult> {
-  const { builds } = await writeEngine(context, parts, build.EngineID, (engine, known) => {
+  const { builds } = await writeEngine(context, deps, build.EngineID, (engine, known) => {
     const replacement = existing(known, replacementID);
     if (replacement.ID === build.ID) throw errors.invalid({ field: "replacementBuildID", expected: "another build" });
     const ModifiedAtMs = context.clock.nowMs();
@@ -95,18 +95,18 @@ async function replace(
     return {
       engine: { ...(engine as Engine) },
       builds: [{ ...replacement, State: BuildState.active, ModifiedAtMs }, ...replaced],
-      scales: false,
+      appliesCount: false,
     };
   });
   return { data: buildView(builds[0] as EngineBuild) };
 }
 
-async function remove(context: ServerContext, parts: ControllerParts, id: string): Promise<WriteResult> {
+async function remove(context: ServerContext, deps: ControllerDependencies, id: string): Promise<WriteResult> {
   const build = buildOf(context.state, id);
-  await writeEngine(context, parts, build.EngineID, (engine) => ({
+  await writeEngine(context, deps, build.EngineID, (engine) => ({
     engine: { ...(engine as Engine) },
     deletedBuildIDs: [build.ID],
-    scales: false,
+    appliesCount: false,
   }));
   return { data: { success: true } };
 }

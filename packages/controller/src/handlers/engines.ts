@@ -7,16 +7,16 @@ import type { engineEndpoints } from "../endpoints/engines.js";
 import { engineRow, engineView } from "../engines/engine-rows.js";
 import { evaluationOf, writeEngine } from "../engines/engine-writes.js";
 import { errors } from "../errors.js";
-import type { ControllerParts } from "../parts.js";
+import type { ControllerDependencies } from "../dependencies.js";
 import { type EngineDetail, EngineDetailSchema, EngineReplaceSchema } from "../schemas/engines.js";
 import { filterOf, type Page, page } from "./pages.js";
 
-/** Engines: what is to run, and where its work goes. */
-export function engineHandlers(parts: ControllerParts): HandlersOf<typeof engineEndpoints> {
+/** Engines: the definitions of what runs, each with a work queue. */
+export function engineHandlers(deps: ControllerDependencies): HandlersOf<typeof engineEndpoints> {
   const update = async (context: ServerContext, id: string, detail: EngineDetail): Promise<WriteResult> => {
-    const { engine } = await writeEngine(context, parts, id.toLowerCase(), (before) => ({
-      engine: engineRow(detail, before, rowContext(context, parts)),
-      scales: detail.instances !== undefined,
+    const { engine } = await writeEngine(context, deps, id.toLowerCase(), (before) => ({
+      engine: engineRow(detail, before, rowContext(context, deps)),
+      appliesCount: detail.instances !== undefined,
     }));
     return { data: engineView(engine) };
   };
@@ -27,11 +27,14 @@ export function engineHandlers(parts: ControllerParts): HandlersOf<typeof engine
     createEngine: async (context, { body, query, identity }) => {
       const detail = decodeInput(EngineDetailSchema, body ?? {}) as EngineDetail;
       const namespace = detail.namespace || query.get("namespace");
-      const row = engineRow({ ...detail, ...(namespace && { namespace }) }, undefined, rowContext(context, parts));
-      if (!mayIn(identity, "submit-job", row.Namespace)) throw errors.permissionDenied({ capability: "submit-job" });
+      const row = engineRow({ ...detail, ...(namespace && { namespace }) }, undefined, rowContext(context, deps));
+      if (!allowsIn(identity, "submit-job", row.Namespace)) throw errors.permissionDenied({ capability: "submit-job" });
       if (context.state.get("namespaces", row.Namespace) === undefined)
         throw errors.invalid({ field: "namespace", expected: `one that exists, not ${row.Namespace}` });
-      const { engine } = await writeEngine(context, parts, undefined, () => ({ engine: { ...row }, scales: true }));
+      const { engine } = await writeEngine(context, deps, undefined, () => ({
+        engine: { ...row },
+        appliesCount: true,
+      }));
       return { status: 201, data: engineView(engine) };
     },
 
@@ -71,24 +74,24 @@ export function engineHandlers(parts: ControllerParts): HandlersOf<typeof engine
   };
 }
 
-/** A page of the engines that one may know of, each as it is `shown`. */
+/** A page of the engines that the caller may list, each rendered by `render`. */
 export function enginesPage(
   view: ReadView,
   { query, identity }: Pick<ParsedRequest, "query" | "identity">,
-  shown: (engine: Engine) => object,
+  render: (engine: Engine) => object,
 ): { data: Page<object> } {
-  const known = ({ Namespace }: Engine): boolean => mayIn(identity, "list-jobs", Namespace);
-  const fits = filterOf(query, Object.values(EngineState), shown, ({ State }: Engine) => State);
-  const keep = (engine: Engine): boolean => known(engine) && fits?.(engine) !== false;
-  const found = page({ rows: () => view.scan("engines"), placeOf: ({ ID }) => ID, keep }, query);
-  return { data: { ...found, result: found.result.map(shown) } };
+  const mayList = ({ Namespace }: Engine): boolean => allowsIn(identity, "list-jobs", Namespace);
+  const matches = filterOf(query, Object.values(EngineState), render, ({ State }: Engine) => State);
+  const include = (engine: Engine): boolean => mayList(engine) && matches?.(engine) !== false;
+  const found = page({ rows: () => view.scan("engines"), cursorOf: ({ ID }) => ID, include }, query);
+  return { data: { ...found, result: found.result.map(render) } };
 }
 
-/** Engines are in namespaces that no path names: a right in one of them is none in another. */
-const mayIn = (identity: Identity, capability: string, namespace: string): boolean =>
+/** The path names no namespace, so the handler checks the capability in each engine's own namespace. */
+const allowsIn = (identity: Identity, capability: string, namespace: string): boolean =>
   identity.management || identity.allows(capability, namespace);
 
-export const rowContext = (context: ServerContext, { settings }: ControllerParts) => ({
+export const rowContext = (context: ServerContext, { settings }: ControllerDependencies) => ({
   nowMs: context.clock.nowMs(),
   makeID: () => context.random.uuid(),
   namespace: settings.namespace,
@@ -112,7 +115,7 @@ async function remove(context: ServerContext, id: string): Promise<WriteResult> 
   return { data: { success: true } };
 }
 
-/** `EngineInstanceInfo`, as far as the servers know better than the instance itself. */
+/** An instance's `EngineInstanceInfo`: what it reported, overridden by what the servers know. */
 export function instanceView(instance: EngineInstance): Record<string, unknown> {
   return {
     ...instance.Info,

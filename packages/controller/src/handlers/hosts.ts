@@ -11,36 +11,36 @@ import { changeMode, drainFor, forcedDrain } from "../hosts/host-modes.js";
 import { hostState, stateOf } from "../hosts/host-state.js";
 import { registerHost } from "../hosts/registration.js";
 import { reportStatus } from "../hosts/status-report.js";
-import type { ControllerParts } from "../parts.js";
+import type { ControllerDependencies } from "../dependencies.js";
 import { HOST_STATES, HostReasonRequestSchema, HostsRequestSchema, HostStatusSchema } from "../schemas/hosts.js";
 import { filterFrom, filterOf, page } from "./pages.js";
 
 const DETAIL_MAX_CHARS = 4096;
 const HOSTS_MAX = 10_000;
 
-/** Hosts: registering, reporting, and what operators ask of them. */
-export function hostHandlers(parts: ControllerParts): HandlersOf<typeof hostEndpoints> {
-  const { settings, reports } = parts;
+/** Hosts: registration, status reports, and the operators' mode changes. */
+export function hostHandlers(deps: ControllerDependencies): HandlersOf<typeof hostEndpoints> {
+  const { settings, reports } = deps;
   const drains = ({ clock }: ServerContext): DrainStrategy => drainFor(clock, settings.drainBeforeMs);
   const forced = ({ clock }: ServerContext): DrainStrategy => forcedDrain(clock);
 
   return {
-    registerHost: (context, request) => registerHost(context, parts, request),
+    registerHost: (context, request) => registerHost(context, deps, request),
 
     updateHostStatus: async (context, request) => {
       const host = hostOf(context.state, request.params.id);
       const status = decode(HostStatusSchema, request.body);
-      return { data: await reportStatus(context, parts, host, status) };
+      return { data: await reportStatus(context, deps, host, status) };
     },
 
-    drainHost: order(parts, HostMode.drain, drains),
-    terminateHost: order(parts, HostMode.terminate, forced),
-    pauseHost: order(parts, HostMode.pause),
-    resumeHost: order(parts, HostMode.continue),
-    drainHosts: orderAll(parts, HostMode.drain, drains),
-    terminateHosts: orderAll(parts, HostMode.terminate, forced),
-    pauseHosts: orderAll(parts, HostMode.pause),
-    resumeHosts: orderAll(parts, HostMode.continue),
+    drainHost: modeHandler(deps, HostMode.drain, drains),
+    terminateHost: modeHandler(deps, HostMode.terminate, forced),
+    pauseHost: modeHandler(deps, HostMode.pause),
+    resumeHost: modeHandler(deps, HostMode.continue),
+    drainHosts: bulkModeHandler(deps, HostMode.drain, drains),
+    terminateHosts: bulkModeHandler(deps, HostMode.terminate, forced),
+    pauseHosts: bulkModeHandler(deps, HostMode.pause),
+    resumeHosts: bulkModeHandler(deps, HostMode.continue),
 
     getHostDetail: (view, { params }) => {
       const host = hostOf(view, params.id);
@@ -50,7 +50,7 @@ export function hostHandlers(parts: ControllerParts): HandlersOf<typeof hostEndp
     getHostStatus: (view, { params, identity }) => {
       const host = hostOf(view, params.id);
       const status = reports.last(host.ID) ?? decode(HostStatusSchema, {});
-      // A list that is empty is one all the same: agents need not know of null.
+      // Return an empty list rather than null, so that agents need not handle null.
       const containerStatus = (status.containerStatus ?? []).flatMap((container) => {
         const namespace = view.get("allocations", container.launchID)?.Namespace;
         if (!allowsOnHost(identity, "read-job", namespace)) return [];
@@ -60,16 +60,16 @@ export function hostHandlers(parts: ControllerParts): HandlersOf<typeof hostEndp
       return { data, index: host.ModifyIndex };
     },
 
-    getHostLaunch: (view, { params }) => launchAnswer(view, hostOf(view, params.id)),
+    getHostLaunch: (view, { params }) => launchResponse(view, hostOf(view, params.id)),
 
     listHosts: (view, { query }) => {
-      const shown = (host: ControllerHost): object => hostState(view, reports, host);
-      const keep = filterOf(query, HOST_STATES, shown, (host: ControllerHost) => stateOf(view, host));
+      const render = (host: ControllerHost): object => hostState(view, reports, host);
+      const include = filterOf(query, HOST_STATES, render, (host: ControllerHost) => stateOf(view, host));
       const rows = ({ from, skip }: { from: string; skip: number }) => view.scan("controllerHosts", { from, skip });
-      const total = keep === undefined ? view.count("controllerHosts") : undefined;
-      const found = page({ rows, placeOf: ({ ID }) => ID, keep, total }, query);
+      const total = include === undefined ? view.count("controllerHosts") : undefined;
+      const found = page({ rows, cursorOf: ({ ID }) => ID, include, total }, query);
       const index = view.tableIndex("controllerHosts", "nodes");
-      return { data: { ...found, result: found.result.map(shown) }, index };
+      return { data: { ...found, result: found.result.map(render) }, index };
     },
   };
 }
@@ -78,29 +78,29 @@ type DrainMaker = (context: ServerContext) => DrainStrategy | null;
 
 const noDrain: DrainMaker = () => null;
 
-/** Asks something of one host. */
-const order =
-  ({ reports }: ControllerParts, mode: HostMode, drain = noDrain) =>
+/** A handler that changes the mode of one host. */
+const modeHandler =
+  ({ reports }: ControllerDependencies, mode: HostMode, drain = noDrain) =>
   async (context: ServerContext, { params, body }: ParsedRequest<"id">): Promise<WriteResult> => {
     const host = hostOf(context.state, params.id);
     await change(context, reports, host, decode(HostReasonRequestSchema, body ?? {}), mode, drain);
     return { data: { success: true } };
   };
 
-/** Asks the same of many: those that are named, or those that an expression fits. */
-const orderAll =
-  ({ reports }: ControllerParts, mode: HostMode, drain = noDrain) =>
+/** A handler that changes the mode of many hosts, selected by ID or by a filter expression. */
+const bulkModeHandler =
+  ({ reports }: ControllerDependencies, mode: HostMode, drain = noDrain) =>
   async (context: ServerContext, { body }: ParsedRequest<never>): Promise<WriteResult> => {
     const { state } = context;
-    const asked = decode(HostsRequestSchema, body);
-    const { hostIDs: ids, filter: text } = asked;
+    const request = decode(HostsRequestSchema, body);
+    const { hostIDs: ids, filter: text } = request;
     if (ids === null && text === "") throw errors.missing({ what: "hostIDs or filter: which hosts are meant" });
     if ((ids?.length ?? 0) > HOSTS_MAX)
       throw errors.tooMany({ what: "hostIDs", count: ids?.length ?? 0, limit: HOSTS_MAX });
-    const fits = filterFrom(text);
+    const matches = filterFrom(text);
     const named = ids === null ? [...state.scan("controllerHosts")] : ids.map((id) => hostOf(state, id));
-    const hosts = named.filter((host) => fits === undefined || fits(hostState(state, reports, host)));
-    for (const host of hosts) await change(context, reports, host, asked, mode, drain);
+    const hosts = named.filter((host) => matches === undefined || matches(hostState(state, reports, host)));
+    for (const host of hosts) await change(context, reports, host, request, mode, drain);
     return { data: { result: hosts.map(({ ID }) => ID), success: true } };
   };
 
@@ -123,8 +123,8 @@ export function hostOf(view: Pick<ReadView, "get">, id: string): ControllerHost 
   return host;
 }
 
-/** How the host itself was launched: its registration is the end of that. */
-function launchAnswer(view: ReadView, host: ControllerHost): ReadResult {
+/** The launch of the host itself, which counts as completed at its registration. */
+function launchResponse(view: ReadView, host: ControllerHost): ReadResult {
   const failed = view.get("nodes", host.ID)?.Status === NodeStatus.down;
   const ending = host.Mode === HostMode.terminate;
   const created = formatTimestamp(host.RegisteredAtMs);

@@ -2,7 +2,7 @@ import type { HandlersOf } from "@steppe/access";
 
 import type { ControllerEndpoints, referenceEndpoints } from "../endpoints/index.js";
 import { controllerOpenApi } from "../openapi.js";
-import type { ControllerParts } from "../parts.js";
+import type { ControllerDependencies } from "../dependencies.js";
 import { buildHandlers } from "./builds.js";
 import { engineHandlers } from "./engines.js";
 import { hostHandlers } from "./hosts.js";
@@ -20,14 +20,14 @@ const referenceHandlers: HandlersOf<typeof referenceEndpoints> = {
 };
 
 /** One handler for each endpoint of the Controller API. */
-export function controllerHandlers(parts: ControllerParts): HandlersOf<ControllerEndpoints> {
+export function controllerHandlers(deps: ControllerDependencies): HandlersOf<ControllerEndpoints> {
   return {
-    ...hostHandlers(parts),
-    ...instanceHandlers(parts),
+    ...hostHandlers(deps),
+    ...instanceHandlers(deps),
     ...launchHandlers,
-    ...engineHandlers(parts),
-    ...buildHandlers(parts),
-    ...workHandlers(parts),
+    ...engineHandlers(deps),
+    ...buildHandlers(deps),
+    ...workHandlers(deps),
     ...referenceHandlers,
   };
 }

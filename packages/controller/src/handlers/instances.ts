@@ -8,27 +8,27 @@ import { errors } from "../errors.js";
 import { allocUpdate } from "../hosts/alloc-updates.js";
 import { lossEvaluations } from "../hosts/status-report.js";
 import { registerInstance } from "../instances/registration.js";
-import { checkIn, workFor } from "../instances/turns.js";
+import { checkIn, pollWork } from "../instances/work-poll.js";
 import { workView } from "../instances/work-view.js";
 import { zipArchive } from "../instances/zip.js";
-import type { ControllerParts } from "../parts.js";
+import type { ControllerDependencies } from "../dependencies.js";
 import { type InstanceStatus, InstanceStatusSchema, WorkRequestSchema } from "../schemas/work.js";
 
-/** Engine instances: registering, checking in, and working. */
-export function instanceHandlers(parts: ControllerParts): HandlersOf<typeof instanceEndpoints> {
+/** Engine instances: registration, check-ins and work polling. */
+export function instanceHandlers(deps: ControllerDependencies): HandlersOf<typeof instanceEndpoints> {
   return {
-    registerInstance: (context, request) => registerInstance(context, parts, request, ""),
-    registerHostInstance: (context, request) => registerInstance(context, parts, request, request.params.id),
+    registerInstance: (context, request) => registerInstance(context, deps, request, ""),
+    registerHostInstance: (context, request) => registerInstance(context, deps, request, request.params.id),
 
     getWork: async (context, request) => {
       const instance = instanceOf(context.state, request.params.id);
-      const result = await workFor(context, parts, instance, decode(WorkRequestSchema, request.body));
+      const result = await pollWork(context, deps, instance, decode(WorkRequestSchema, request.body));
       return { data: { success: true, result } };
     },
 
     updateInstanceStatus: async (context, request) => {
       const instance = instanceOf(context.state, request.params.id);
-      await checkIn(context, parts, instance, decode(InstanceStatusSchema, request.body));
+      await checkIn(context, deps, instance, decode(InstanceStatusSchema, request.body));
       return { status: 201 };
     },
 
@@ -39,13 +39,13 @@ export function instanceHandlers(parts: ControllerParts): HandlersOf<typeof inst
 
     getInstanceStatus: (view, { params }) => {
       const instance = instanceOf(view, params.id);
-      return { data: statusOf(view, parts, instance), index: instance.ModifyIndex };
+      return { data: statusOf(view, deps, instance), index: instance.ModifyIndex };
     },
 
     getInstanceWork: (view, { params }) => {
       const instance = instanceOf(view, params.id);
       const items = view.byIndex("workItems", "byInstance", instance.ID);
-      const status = parts.statuses.get(instance.ID);
+      const status = deps.statuses.get(instance.ID);
       const result = {
         workItem: items.map(workView),
         workRequestDetails: status?.workRequestDetails ?? "",
@@ -55,7 +55,7 @@ export function instanceHandlers(parts: ControllerParts): HandlersOf<typeof inst
       return { data: { result, success: true }, index: view.tableIndex("workItems", "engineInstances") };
     },
 
-    getInstanceLogs: (view, { params }, context) => logsOf(view, parts, instanceOf(view, params.id), context),
+    getInstanceLogs: (view, { params }, context) => logsOf(view, deps, instanceOf(view, params.id), context),
   };
 }
 
@@ -66,7 +66,10 @@ function instanceOf(view: Pick<ReadView, "get">, id: string): EngineInstance {
   return instance;
 }
 
-/** An instance that ends by itself has done what it was there for: its launch is complete, and replaced where one is wanted. */
+/**
+ * Terminates an instance at its own or an operator's request. Its launch completes, and is replaced if the job needs
+ * it.
+ */
 async function terminate(context: ServerContext, instance: EngineInstance): Promise<void> {
   const { state, clock } = context;
   if (instance.Status === "terminated") return;
@@ -84,27 +87,27 @@ async function terminate(context: ServerContext, instance: EngineInstance): Prom
   });
 }
 
-function statusOf(view: ReadView, parts: ControllerParts, instance: EngineInstance): InstanceStatus {
-  const known = parts.statuses.get(instance.ID);
+function statusOf(view: ReadView, deps: ControllerDependencies, instance: EngineInstance): InstanceStatus {
+  const known = deps.statuses.get(instance.ID);
   if (known !== undefined) return known;
   const working = view.byIndex("workItems", "byInstance", instance.ID).length > 0;
   const empty = decode(InstanceStatusSchema, { hostID: instance.HostID, mode: working ? "processing" : "idle" });
   return { ...empty, taskStatuses: [] };
 }
 
-/** What the servers know of an instance: they have what it and its host have told, not what is on the host's disk. */
+/** A zip archive of what the instance and its host have reported. The servers cannot read the host's disk. */
 function logsOf(
   view: ReadView,
-  parts: ControllerParts,
+  deps: ControllerDependencies,
   instance: EngineInstance,
   { clock }: ServerContext,
 ): ReadResult {
-  const host = parts.reports.last(instance.HostID);
+  const host = deps.reports.last(instance.HostID);
   const container = host?.containerStatus?.find(({ launchID }) => launchID !== "" && launchID === instance.LaunchID);
-  const { TokenHash: _, ...shown } = instance;
+  const { TokenHash: _, ...publicFields } = instance;
   const files = {
-    "instance.json": JSON.stringify(shown, null, 2),
-    "status.json": JSON.stringify(statusOf(view, parts, instance), null, 2),
+    "instance.json": JSON.stringify(publicFields, null, 2),
+    "status.json": JSON.stringify(statusOf(view, deps, instance), null, 2),
     ...(container === undefined || container.logTail === "" ? {} : { "container.log": container.logTail }),
   };
   const bytes = zipArchive(files, clock.nowMs());

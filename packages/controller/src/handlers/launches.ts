@@ -19,7 +19,7 @@ import { filterOf, page } from "./pages.js";
 
 const INSTANCE_STATUSES = ["active", "terminated"] as const;
 
-/** What an engine, or a host, has running: its launches, and the instances that have made themselves known. */
+/** The launches and registered instances of an engine or a host. */
 export const launchHandlers: HandlersOf<typeof launchEndpoints> = {
   listEngineInstances: (view, { params, query }) =>
     instancesPage(view, view.byIndex("engineInstances", "byEngine", engineOf(view, params.id).ID), query),
@@ -41,31 +41,31 @@ export const launchHandlers: HandlersOf<typeof launchEndpoints> = {
 };
 
 function instancesPage(view: ReadView, instances: readonly EngineInstance[], query: Query): ReadResult {
-  const shown = (instance: EngineInstance): object => {
-    const works = view.byIndex("workItems", "byInstance", instance.ID).length > 0;
-    return { ...instanceView(instance), mode: works ? "processing" : "idle" };
+  const render = (instance: EngineInstance): object => {
+    const isWorking = view.byIndex("workItems", "byInstance", instance.ID).length > 0;
+    return { ...instanceView(instance), mode: isWorking ? "processing" : "idle" };
   };
   const found = page(
     {
       ...inOrder(instances),
-      keep: filterOf(query, INSTANCE_STATUSES, shown, ({ Status }) => Status),
+      include: filterOf(query, INSTANCE_STATUSES, render, ({ Status }) => Status),
     },
     query,
   );
   const index = view.tableIndex("engineInstances", "workItems");
-  return { data: { ...found, result: found.result.map(shown) }, index };
+  return { data: { ...found, result: found.result.map(render) }, index };
 }
 
 function launchesPage(view: ReadView, allocs: readonly Allocation[], query: Query): ReadResult {
-  const keep = filterOf(query, LAUNCH_STATUSES, launchView, statusOf);
-  const found = page({ ...inOrder(allocs), keep }, query);
+  const include = filterOf(query, LAUNCH_STATUSES, launchView, statusOf);
+  const found = page({ ...inOrder(allocs), include }, query);
   return { data: { ...found, result: found.result.map(launchView) }, index: view.tableIndex("allocations") };
 }
 
-/** Rows that come in the order of their IDs. */
+/** A page source for rows that are sorted by ID. */
 const inOrder = <Row extends { ID: string }>(rows: readonly Row[]) => ({
   rows: () => rows,
-  placeOf: ({ ID }: Row) => ID,
+  cursorOf: ({ ID }: Row) => ID,
 });
 
 function launchView(alloc: Allocation): Record<string, unknown> {

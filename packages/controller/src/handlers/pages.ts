@@ -5,31 +5,31 @@ import { errors } from "../errors.js";
 
 const PAGE_MAX = 1000;
 
-/** Where the rows of a list come from, in an order that they keep. */
+/** The rows of a list, in a stable order. */
 export interface PageSource<Row> {
-  /** The rows. Where the list's length is known, those from this place on, without the first `skip` of them. */
+  /** Iterates the rows. If `total` is set, it must start at the cursor `from` and skip `skip` rows. */
   readonly rows: (options: { readonly from: string; readonly skip: number }) => Iterable<Row>;
-  /** A row's place in the order. */
-  readonly placeOf: (row: Row) => string;
-  /** Which rows are in the list; all of them unless told. */
-  readonly keep?: ((row: Row) => boolean) | undefined;
-  /** How many rows the list has, where that is known without reading them. */
+  /** The row's sort key, which serves as the page token. */
+  readonly cursorOf: (row: Row) => string;
+  /** Selects the rows of the list. Default: all. */
+  readonly include?: ((row: Row) => boolean) | undefined;
+  /** The number of rows, if it is known without reading them. */
   readonly total?: number | undefined;
 }
 
 export interface Page<Row> {
   readonly result: Row[];
   readonly total: number;
-  /** Where the next page begins; missing on the last one. */
+  /** The cursor of the next page. Absent on the last page. */
   readonly nextToken?: string;
   readonly success: true;
 }
 
 /**
- * A page of a list: `limit` rows from `next_token` on, or after the first `offset`. Of a list whose length is known no more is read; any
- * other one is read once, from beginning to end. @throws `invalid`
+ * Reads a page: `limit` rows from `next_token`, or after `offset` rows. If the total is known, only the page is read.
+ * Otherwise the whole list is scanned once, to count it. @throws `invalid`
  */
-export function page<Row>({ rows, placeOf, keep, total }: PageSource<Row>, query: Query): Page<Row> {
+export function page<Row>({ rows, cursorOf, include, total }: PageSource<Row>, query: Query): Page<Row> {
   const limit = Math.min(wholeNumber(query, "limit") ?? PAGE_MAX, PAGE_MAX);
   const offset = wholeNumber(query, "offset") ?? 0;
   const from = query.get("next_token") ?? "";
@@ -37,34 +37,36 @@ export function page<Row>({ rows, placeOf, keep, total }: PageSource<Row>, query
   let next: Row | undefined;
   let [counted, skipped] = [0, 0];
   for (const row of rows(total === undefined ? { from: "", skip: 0 } : { from, skip: offset })) {
-    if (keep?.(row) === false) continue;
+    if (include?.(row) === false) continue;
     counted++;
-    if (total === undefined && (placeOf(row) < from || skipped++ < offset)) continue;
+    if (total === undefined && (cursorOf(row) < from || skipped++ < offset)) continue;
     if (result.length < limit) result.push(row);
     else next ??= row;
     if (total !== undefined && next !== undefined) break;
   }
-  const token = next !== undefined && limit > 0 ? { nextToken: placeOf(next) } : {};
+  const token = next !== undefined && limit > 0 ? { nextToken: cursorOf(next) } : {};
   return { result, total: total ?? counted, ...token, success: true };
 }
 
-/** The rows, as clients see them, that `status` and `filter` of a query let through; undefined where it has neither. @throws 400 */
+/**
+ * The predicate for `?status=` and `?filter=` (applied to the client's view), or undefined without both. @throws 400
+ */
 export function filterOf<Row>(
   query: Query,
-  words: readonly string[],
+  statuses: readonly string[],
   view: (row: Row) => object,
   statusOf: (row: Row) => string,
 ): ((row: Row) => boolean) | undefined {
   const status = query.get("status") ?? "";
-  if (status !== "" && !words.includes(status))
-    throw errors.invalid({ field: "status", expected: `one of ${words.join(", ")}, not ${status.slice(0, 60)}` });
+  if (status !== "" && !statuses.includes(status))
+    throw errors.invalid({ field: "status", expected: `one of ${statuses.join(", ")}, not ${status.slice(0, 60)}` });
   const text = query.get("filter") ?? "";
   if (status === "" && text === "") return undefined;
-  const fits = filterFrom(text);
-  return (row) => (status === "" || statusOf(row) === status) && (fits === undefined || fits(view(row)));
+  const matches = filterFrom(text);
+  return (row) => (status === "" || statusOf(row) === status) && (matches === undefined || matches(view(row)));
 }
 
-/** A filter expression, compiled; undefined for none. @throws 400 */
+/** Compiles a filter expression. Undefined if it is empty. @throws 400 */
 export function filterFrom(text: string): ((row: object) => boolean) | undefined {
   if (text === "") return undefined;
   const filter = compileFilter(text);

@@ -15,7 +15,7 @@ import type { workEndpoints } from "../endpoints/work.js";
 import { errors } from "../errors.js";
 import { idOr } from "../ids.js";
 import { workState } from "../instances/work-view.js";
-import type { ControllerParts } from "../parts.js";
+import type { ControllerDependencies } from "../dependencies.js";
 import { type SubmittedItem, WorkRetrySchema, WorkSubmissionSchema } from "../schemas/work.js";
 import { engineOf, enginesPage } from "./engines.js";
 import { page } from "./pages.js";
@@ -25,8 +25,8 @@ const ITEM_MAX_CHARS = 256 * 1024;
 const ATTEMPTS_MAX = 1000;
 const RETRY_DELAY_MAX_SECONDS = 86_400;
 
-/** Work: what engines' instances are given to do. */
-export function workHandlers(parts: ControllerParts): HandlersOf<typeof workEndpoints> {
+/** Work items: the queue from which an engine's instances take their work. */
+export function workHandlers(deps: ControllerDependencies): HandlersOf<typeof workEndpoints> {
   return {
     submitWork: async (context, { params, body }) => {
       const engine = engineOf(context.state, params.id);
@@ -34,7 +34,7 @@ export function workHandlers(parts: ControllerParts): HandlersOf<typeof workEndp
       if (workItem === null || workItem.length === 0) throw errors.missing({ what: "workItem: what is to be done" });
       if (workItem.length > ITEMS_MAX)
         throw errors.tooMany({ what: "work items", count: workItem.length, limit: ITEMS_MAX });
-      const items = workItem.map((item, position) => workRow(context, parts, engine, item, position));
+      const items = workItem.map((item, position) => workRow(context, deps, engine, item, position));
       // The command checks again, for submissions that race, but only once all servers are upgraded.
       checkWorkIDs(context.state, items);
       await context.propose("workSubmit", { items, nowMs: context.clock.nowMs(), checkIDs: true });
@@ -116,7 +116,7 @@ function listOf(view: ReadView, engine: Engine, query: Query): ReadResult {
   const found = page(
     {
       rows: ({ from, skip }) => view.scanIndex("workItems", index, { prefix, from: prefix + from, skip }),
-      placeOf: createKey,
+      cursorOf: createKey,
       total: statuses.reduce((sum, each) => sum + countOf(view, engine, each), 0),
     },
     query,
@@ -127,7 +127,9 @@ function listOf(view: ReadView, engine: Engine, query: Query): ReadResult {
 const countOf = (view: ReadView, { ID }: Engine, status: string): number =>
   view.countOf("workItems", "byStatus", statusPrefix(ID, status));
 
-/** Changes all items with these statuses, some at a time: the log and the event loop are others' too. Returns how many it were. */
+/**
+ * Changes all items with these statuses, in batches so as not to block the log or the event loop. Returns their number.
+ */
 async function changeAll(
   { state, clock, propose }: ServerContext,
   { ID: engineID }: Engine,
@@ -144,7 +146,7 @@ async function changeAll(
       for (const item of state.scanIndex("workItems", "byStatus", { prefix, from })) {
         if (seen++ === ITEMS_MAX) break;
         from = `${prefix}${createKey(item)}\x01`;
-        // What has ended since is somebody else's: it would be tried for ever.
+        // Skip items that have ended since this request began. Otherwise an item that keeps failing is retried forever.
         if (item.EndedAtMs <= startMs) itemIDs.push(item.ID);
       }
       if (seen === 0) break;
@@ -163,7 +165,7 @@ function itemOf(view: Pick<ReadView, "get">, id: string): WorkItem {
 
 function workRow(
   { random, clock }: ServerContext,
-  { settings }: ControllerParts,
+  { settings }: ControllerDependencies,
   engine: Engine,
   given: SubmittedItem,
   position: number,

@@ -10,13 +10,13 @@ import {
   TaskStateName,
 } from "@steppe/structs";
 
-import { isJudged, minHealthyMs } from "./health.js";
+import { tracksHealth, minHealthyMs } from "./health.js";
 
 /** How many events a task keeps; older ones are dropped first. */
 const EVENTS_MAX = 10;
 const OUTPUT_MAX_CHARS = 4096;
 
-/** What a host's report means for an allocation, in the words of a node agent. `output`: the end of what it has written. */
+/** Converts a host's report to the allocation update that a node agent would send. `output` is the tail of the log. */
 export function allocUpdate(
   alloc: Allocation,
   status: AllocClientStatus,
@@ -43,8 +43,8 @@ export function allocUpdate(
     };
     return [Name, state] as const;
   });
-  // Who has just begun to run has yet to show that it goes on.
-  const healthy = running && isJudged(alloc) && minHealthyMs(alloc) === 0;
+  // A new allocation is healthy at once only if there is no minimum healthy time.
+  const healthy = running && tracksHealth(alloc) && minHealthyMs(alloc) === 0;
   const unhealthy = failed && (alloc.DeploymentID ?? "") !== "";
   return {
     ID: alloc.ID,
@@ -56,7 +56,7 @@ export function allocUpdate(
   };
 }
 
-/** An allocation has run for long enough to count as healthy. */
+/** Marks an allocation as healthy after it has run for the minimum healthy time. */
 export function healthUpdate(alloc: Allocation, nowMs: number): AllocClientUpdate {
   const { ID, ClientStatus, ClientDescription = "", TaskStates = {} } = alloc;
   const DeploymentStatus = healthStatus(true, nowMs);

@@ -15,7 +15,7 @@ import {
 
 import type { HostReports } from "./host-reports.js";
 
-/** What of a server is needed to change a host: handlers have it, and the leader's loops. */
+/** The part of the server context that is needed to change a host. Handlers and leader loops both have it. */
 export type HostContext = Pick<ServerContext, "state" | "clock" | "random" | "propose">;
 
 interface ModeChange {
@@ -26,8 +26,8 @@ interface ModeChange {
 }
 
 /**
- * What a host is to do. Its node can be drained and resumed through the Nomad API too, and whoever was last is right: a node that is open to
- * placements is no paused host's.
+ * A host's effective mode. Its node can also be drained and resumed through the Nomad API, and the latest change wins:
+ * a host whose node is eligible is not paused.
  */
 export function modeOf(host: ControllerHost, node: Node | undefined): HostMode {
   if (host.Mode === HostMode.terminate || node === undefined || node.Status === NodeStatus.down)
@@ -36,7 +36,7 @@ export function modeOf(host: ControllerHost, node: Node | undefined): HostMode {
   return node.SchedulingEligibility === NodeEligibility.eligible ? HostMode.continue : host.Mode;
 }
 
-/** Asks something of a host, and of its node with it. Nothing is written where that has been asked already. */
+/** Changes the mode of a host and its node. Writes nothing if both are in that mode already. */
 export async function changeMode(
   context: HostContext,
   reports: HostReports,
@@ -45,31 +45,33 @@ export async function changeMode(
 ): Promise<void> {
   const { state, clock } = context;
   const node = state.get("nodes", host.ID);
-  const closed = node?.SchedulingEligibility !== NodeEligibility.eligible;
-  if (host.Mode === change.mode && closed === (change.mode !== HostMode.continue) && change.mode !== HostMode.drain)
+  const ineligible = node?.SchedulingEligibility !== NodeEligibility.eligible;
+  if (host.Mode === change.mode && ineligible === (change.mode !== HostMode.continue) && change.mode !== HostMode.drain)
     return;
   const nowMs = clock.nowMs();
   if (host.Mode === HostMode.terminate && change.mode === HostMode.continue)
-    return reinstate(context, host.ID, reports.mayHaveEnded(host.ID));
+    return reinstate(context, host.ID, reports.mayHaveExited(host.ID));
   const trigger = change.drainStrategy === null ? EvalTrigger.nodeUpdate : EvalTrigger.nodeDrain;
   const evaluations = node === undefined ? [] : nodeEvaluations(context, node, trigger);
   await context.propose("hostMode", { hostID: host.ID, ...change, nowMs, evaluations });
 }
 
-/** Takes the order to terminate a host back. One that may have ended already counts as silent, and gets no work, until it reports. */
-async function reinstate(context: HostContext, hostID: string, mayHaveEnded: boolean): Promise<void> {
+/**
+ * Cancels a host's termination. If its agent may have exited already, the node is down until the host reports again.
+ */
+async function reinstate(context: HostContext, hostID: string, mayHaveExited: boolean): Promise<void> {
   const { state, clock, propose } = context;
   const nowMs = clock.nowMs();
   const node = state.get("nodes", hostID);
   const evaluations = node === undefined ? [] : nodeEvaluations(context, node);
-  if (mayHaveEnded && node !== undefined && node.Status !== NodeStatus.down) {
+  if (mayHaveExited && node !== undefined && node.Status !== NodeStatus.down) {
     const message = "Host resumed, and to be heard of";
     await propose("nodeStatusUpdate", { nodeID: hostID, status: NodeStatus.down, nowMs, message, evaluations });
   }
   await propose("hostReinstate", { hostID, nowMs, evaluations });
 }
 
-/** What runs moves away in turn, and all at once when the time is over. */
+/** A drain that migrates allocations gradually, and all remaining ones at the deadline. */
 export function drainFor(clock: Pick<Clock, "nowMs">, deadlineMs: number): DrainStrategy {
   const nowMs = clock.nowMs();
   return {
@@ -80,7 +82,7 @@ export function drainFor(clock: Pick<Clock, "nowMs">, deadlineMs: number): Drain
   };
 }
 
-/** Everything moves away at once. */
+/** A drain that migrates all allocations at once. */
 export function forcedDrain(clock: Pick<Clock, "nowMs">): DrainStrategy {
   const startedAt = formatTimestamp(clock.nowMs());
   return { Deadline: -1, IgnoreSystemJobs: false, ForceDeadline: ZERO_TIME, StartedAt: startedAt };

@@ -5,22 +5,22 @@ import { type ControllerHost, decode, type Node, NodeSchema, NodeStatus } from "
 import type { HostStatus } from "../schemas/hosts.js";
 
 const MIB = 1024 * 1024;
-/** A processor's share: the API counts processors in 1024ths. */
+/** The API measures CPU in 1024ths of a processor. */
 export const VCPU_UNITS = 1024;
 
-/** What marks the nodes of hosts in the Nomad API. */
+/** The node attribute that marks hosts in the Nomad API. */
 const HOST_ATTRIBUTE = "steppe.controller_host";
 
-export interface HostPlace {
+export interface HostLocation {
   readonly datacenter: string;
   readonly nodePool: string;
 }
 
 /**
- * What the scheduler sees of a host: a node that runs containers, whose processors count 1024 each. Hosts have no host network that ports
- * could be taken from, no volumes and no templates, so that jobs which need any of these are not placed on them.
+ * The node that the scheduler sees for a host. It runs containers and has 1024 CPU shares per processor. It has no host
+ * network for ports, no volumes and no templates, so jobs that need any of these are not placed on it.
  */
-export function nodeOfHost(host: ControllerHost, status: HostStatus, { datacenter, nodePool }: HostPlace): Node {
+export function nodeOfHost(host: ControllerHost, status: HostStatus, { datacenter, nodePool }: HostLocation): Node {
   const { Info: info } = host;
   const attributes: Record<string, string> = {
     [HOST_ATTRIBUTE]: "true",

@@ -5,29 +5,33 @@ import type { HostAction, HostStatus } from "../schemas/hosts.js";
 interface Report {
   readonly status: HostStatus;
   readonly atMs: number;
-  /** By launch: how many reports in a row have not mentioned a container that an earlier one did. */
+  /** By launch ID: the number of consecutive reports that lack a container that was reported earlier. */
   readonly missing: Map<string, number>;
-  /** By launch: the container before the one that was reported last; "" where its changing back was told. */
+  /** By launch ID: the container before the current one, or "" once a switch back to it has been warned about. */
   readonly replaced: Map<string, string>;
-  /** What the host was last told to launch, and when it was first told so. */
+  /** The launches in the last response, each with the time of its first order. */
   readonly orders: ReadonlyMap<string, number>;
-  /** The last answer told it to end: its agent may have done so. */
-  readonly ends: boolean;
+  /** Whether the last response ordered the host to terminate, so that its agent may have exited. */
+  readonly terminating: boolean;
 }
 
-/** What is missing for so long was acted upon, or is nobody's: it is forgotten. */
-const COUNT_MAX = 20;
+/** A launch that has been missing from this many reports is forgotten: it has been handled, or was never ours. */
+const MISSING_COUNT_MAX = 20;
 
 /**
- * The last report of each host, in the leader's memory: reports are far too many for the log, and the next one replaces them within seconds.
+ * The last report of each host, in the leader's memory. Reports are too frequent for the Raft log, and each is replaced
+ * within seconds.
  */
 export class HostReports {
   readonly #reports = new Map<string, Report>();
 
-  /** Returns the launches whose container has changed back to an earlier one: two machines take turns. Each is told once. */
+  /**
+   * Stores a report. Returns, once each, the launches whose container has switched back to an earlier one, which
+   * suggests that two machines share the host's identity.
+   */
   record(hostID: string, status: HostStatus, atMs: number): readonly string[] {
     const before = this.#reports.get(hostID);
-    // Nearly all reports: the same containers as in the one before.
+    // Fast path: nearly every report has the same containers as the previous one.
     if (before !== undefined && before.missing.size === 0 && sameContainers(before.status, status)) {
       this.#reports.set(hostID, { ...before, status, atMs });
       return [];
@@ -36,42 +40,44 @@ export class HostReports {
       missing: new Map<string, number>(),
       replaced: new Map<string, string>(),
       orders: NONE,
-      ends: false,
+      terminating: false,
     };
     const { missing, replaced } = known;
     const containers = status.containerStatus ?? [];
     const now = new Map(containers.map(({ launchID, dockerContainerId }) => [launchID, dockerContainerId]));
-    const turns: string[] = [];
-    for (const { launchID, dockerContainerId: was } of before?.status.containerStatus ?? []) {
+    const flapping: string[] = [];
+    for (const { launchID, dockerContainerId: previous } of before?.status.containerStatus ?? []) {
       if (launchID === "") continue;
-      const is = now.get(launchID);
-      if (is === undefined) {
+      const current = now.get(launchID);
+      if (current === undefined) {
         if (!missing.has(launchID)) missing.set(launchID, 0);
-      } else if (is !== was && replaced.get(launchID) !== "") {
-        const back = replaced.get(launchID) === is;
-        if (back) turns.push(launchID);
-        replaced.set(launchID, back ? "" : was);
+      } else if (current !== previous && replaced.get(launchID) !== "") {
+        const switchedBack = replaced.get(launchID) === current;
+        if (switchedBack) flapping.push(launchID);
+        replaced.set(launchID, switchedBack ? "" : previous);
       }
     }
     for (const [launchID, count] of missing) {
-      if (now.has(launchID) || count >= COUNT_MAX) missing.delete(launchID);
+      if (now.has(launchID) || count >= MISSING_COUNT_MAX) missing.delete(launchID);
       else missing.set(launchID, count + 1);
     }
     for (const launchID of replaced.keys()) if (!now.has(launchID)) replaced.delete(launchID);
     this.#reports.set(hostID, { ...known, status, atMs });
-    return turns;
+    return flapping;
   }
 
   last(hostID: string): HostStatus | undefined {
     return this.#reports.get(hostID)?.status;
   }
 
-  /** When the last report came; 0 where none has come to this leader. */
+  /** The time of the last report, or 0 if this leader has received none. */
   lastAtMs(hostID: string): number {
     return this.#reports.get(hostID)?.atMs ?? 0;
   }
 
-  /** A launch that no report of this leader's time has mentioned counts from its first report on. */
+  /**
+   * The number of consecutive reports that lack a launch. For one that this leader has never seen, counting starts now.
+   */
   missing(hostID: string, launchID: string): number {
     const report = this.#reports.get(hostID);
     if (report === undefined) return 0;
@@ -83,22 +89,28 @@ export class HostReports {
     return 1;
   }
 
-  /** Keeps what a host is told: a launch that it does not show for long has failed there, and who is to end may be gone. */
-  ordered(hostID: string, { mode, launchContainer }: HostAction, nowMs: number): void {
+  /** Records the response to a host, for the launch timeout and for `mayHaveExited`. */
+  recordResponse(hostID: string, { mode, launchContainer }: HostAction, nowMs: number): void {
     const report = this.#reports.get(hostID);
     const launches = launchContainer ?? [];
-    const ends = mode === HostMode.terminate;
-    if (report === undefined || (launches.length === 0 && report.orders.size === 0 && report.ends === ends)) return;
+    const terminating = mode === HostMode.terminate;
+    if (
+      report === undefined ||
+      (launches.length === 0 && report.orders.size === 0 && report.terminating === terminating)
+    )
+      return;
     const orders = new Map(launches.map(({ launchId: id }) => [id, report.orders.get(id) ?? nowMs]));
-    this.#reports.set(hostID, { ...report, orders, ends });
+    this.#reports.set(hostID, { ...report, orders, terminating });
   }
 
-  /** Whether a host that was to be terminated may have ended: it has heard so, or this leader has never heard of it. */
-  mayHaveEnded(hostID: string): boolean {
-    return this.#reports.get(hostID)?.ends ?? true;
+  /**
+   * Whether a terminating host's agent may have exited: it has received the order, or has not reported to this leader.
+   */
+  mayHaveExited(hostID: string): boolean {
+    return this.#reports.get(hostID)?.terminating ?? true;
   }
 
-  /** When a host was first told of a launch that it has not shown yet. */
+  /** When the host was first ordered to start a launch that it has not reported yet. */
   orderedAtMs(hostID: string, launchID: string): number | undefined {
     return this.#reports.get(hostID)?.orders.get(launchID);
   }

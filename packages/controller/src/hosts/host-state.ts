@@ -12,14 +12,14 @@ const STATE_OF_MODE: Readonly<Record<HostMode, (typeof HOST_STATES)[number]>> = 
   terminate: "terminated",
 };
 
-/** How a host stands, in one word. */
+/** A host's status as one of `HOST_STATES`. */
 export function stateOf(view: Pick<ReadView, "get">, host: ControllerHost): (typeof HOST_STATES)[number] {
   const node = view.get("nodes", host.ID);
   const isLate = host.Mode !== HostMode.terminate && node?.Status === NodeStatus.down;
   return isLate ? "late" : STATE_OF_MODE[modeOf(host, node)];
 }
 
-/** A host as operators see it. What it reported is known to the leader alone. */
+/** A host as operators see it. Only the leader has the fields that come from reports. */
 export function hostState(view: Pick<ReadView, "get">, reports: HostReports, host: ControllerHost): object {
   return {
     ...host.Info,

@@ -5,13 +5,13 @@ import type { HostActionLaunch } from "../schemas/hosts.js";
 import { launchSecret } from "../tokens.js";
 import { VCPU_UNITS } from "./host-node.js";
 
-/** Where a job of an engine says which build it runs, and how long an instance lives. */
+/** The job metadata keys for the build's ID and for the lifetime of an instance. */
 export const BUILD_META = "controller.build_id";
 export const RUNTIME_META = "controller.runtime_ttl";
 
 const MIB = 1024 * 1024;
 
-/** Why a host cannot run an allocation; undefined where it can. A host launches one container for each. */
+/** The reason why a host cannot run an allocation, or undefined if it can. A host runs one container per allocation. */
 export function unlaunchable(alloc: Allocation): string | undefined {
   const tasks = tasksOf(alloc);
   if (tasks.length !== 1) return `A host runs groups of one task: ${alloc.TaskGroup} has ${tasks.length}`;
@@ -23,10 +23,15 @@ const tasksOf = (alloc: Allocation): readonly Task[] =>
   alloc.Job.TaskGroups.find(({ Name }) => Name === alloc.TaskGroup)?.Tasks ?? [];
 
 /**
- * The order to launch an allocation. A job that is no engine's is launched from what its task says. `proves`: whoever registers as this launch has
- * to show more than the allocation's ID, which many know.
+ * The order to launch an allocation. A job that does not belong to an engine is launched from its task's settings. With
+ * `useSecret`, `LAUNCH_ID` is a secret instead of the allocation's ID, which many callers can read.
  */
-export function launchOf(view: ReadView, host: ControllerHost, alloc: Allocation, proves: boolean): HostActionLaunch {
+export function launchOf(
+  view: ReadView,
+  host: ControllerHost,
+  alloc: Allocation,
+  useSecret: boolean,
+): HostActionLaunch {
   const [task] = tasksOf(alloc);
   const { image, ...config } = (task?.Config ?? {}) as { image?: unknown } & Record<string, unknown>;
   const engine = view.get("engines", alloc.JobID);
@@ -36,7 +41,7 @@ export function launchOf(view: ReadView, host: ControllerHost, alloc: Allocation
   const env = {
     ENGINE_ID: alloc.JobID,
     BUILD_ID: buildID,
-    LAUNCH_ID: proves ? launchSecret(host, alloc.ID) : alloc.ID,
+    LAUNCH_ID: useSecret ? launchSecret(host, alloc.ID) : alloc.ID,
     HOST_ID: host.ID,
     RUNTIME_TTL: String(runtime),
     ...task?.Env,
@@ -57,5 +62,5 @@ export function launchOf(view: ReadView, host: ControllerHost, alloc: Allocation
   };
 }
 
-/** How long an allocation runs, in seconds; 0 where nothing limits it. */
+/** An allocation's maximum runtime in seconds, or 0 if it is unlimited. */
 export const runtimeSeconds = (alloc: Allocation): number => Number(alloc.Job.Meta?.[RUNTIME_META] ?? 0);

@@ -4,45 +4,46 @@ import type { ServerContext } from "@steppe/access";
 import type { ReadView } from "@steppe/state";
 import { type ControllerHost, decode, HostMode, type HostInfo, NodeStatus } from "@steppe/structs";
 
-import { actorIn, tokenOf } from "../access.js";
+import { actorOf, tokenOf } from "../access.js";
 import { errors } from "../errors.js";
 import { idOr } from "../ids.js";
-import type { ControllerParts } from "../parts.js";
+import type { ControllerDependencies } from "../dependencies.js";
 import { type HostRegisterRequest, HostRegisterRequestSchema, type HostStatus } from "../schemas/hosts.js";
 import type { ControllerSettings } from "../settings.js";
 import { hashToken, makeToken } from "../tokens.js";
 import { nodeOfHost } from "./host-node.js";
-import { requireHostProof } from "./registration-proof.js";
+import { authorizeHostRegistration } from "./registration-auth.js";
 import { checkStatus, reportStatus } from "./status-report.js";
 
 const TEXT_MAX_CHARS = 64 * 1024;
 const IPS_MAX = 64;
 
 /**
- * Registers a host. Who shows the token of a known host registers that one anew, and keeps the token; who names a known one without it, where
- * that is allowed, gets a new token, and the old one is void. 201.
+ * Registers a host and responds with 201. A known host that sends its token keeps it. If a known host is registered
+ * again without its token, where that is allowed, it gets a new token and the old one becomes invalid.
  */
 export async function registerHost(
   context: ServerContext,
-  parts: ControllerParts,
+  deps: ControllerDependencies,
   request: ParsedRequest,
 ): Promise<WriteResult> {
   const { state, clock, random, config } = context;
-  const shown = tokenOf(request.source);
-  const proven = shown === undefined ? undefined : actorIn(request.identity);
+  const sentToken = tokenOf(request.source);
+  const actor = sentToken === undefined ? undefined : actorOf(request.identity);
   const { info, launchConfig, status } = checkedRequest(request.body);
   const nowMs = clock.nowMs();
-  const named = knownHost(state, info, proven?.kind === "host" ? proven.id : "");
-  const lives = named !== undefined && !isOver(named) && state.get("nodes", named.ID)?.Status !== NodeStatus.down;
-  const isClone = lives && isOtherMachine(named.Info, info);
-  requireHostProof(context, parts, request, named && { host: named, lives: lives && !isClone });
+  const named = knownHost(state, info, actor?.kind === "host" ? actor.id : "");
+  const isAlive =
+    named !== undefined && !isTerminated(named) && state.get("nodes", named.ID)?.Status !== NodeStatus.down;
+  const isClone = isAlive && isOtherMachine(named.Info, info);
+  authorizeHostRegistration(context, deps, request, named && { host: named, isAlive: isAlive && !isClone });
   if (isClone)
     context.logger.warn(
       `controller: another machine has the identity of host ${named.ID}, which lives: it is a new host`,
     );
   const known = isClone ? undefined : named;
-  const keepsToken = known !== undefined && proven?.id === known.ID && shown !== undefined;
-  const token = keepsToken ? shown : makeToken();
+  const keepsToken = known !== undefined && actor?.id === known.ID && sentToken !== undefined;
+  const token = keepsToken ? sentToken : makeToken();
   const id = known?.ID ?? idOr("info.hostID", isClone ? "" : info.hostID, () => random.uuid());
   const host: ControllerHost = {
     ID: id,
@@ -51,17 +52,17 @@ export async function registerHost(
     Mode: HostMode.continue,
     OwnContainerIDs: [...ownContainers(launchConfig)],
     RegisteredAtMs: known?.RegisteredAtMs ?? nowMs,
-    ExpiresAtMs: info.shouldExpire ? known?.ExpiresAtMs || nowMs + lifetimeMs(info, parts.settings) : 0,
+    ExpiresAtMs: info.shouldExpire ? known?.ExpiresAtMs || nowMs + lifetimeMs(info, deps.settings) : 0,
     CreateIndex: 0,
     ModifyIndex: 0,
   };
-  const node = nodeOfHost(host, status, { datacenter: config.datacenter, nodePool: parts.settings.nodePool });
+  const node = nodeOfHost(host, status, { datacenter: config.datacenter, nodePool: deps.settings.nodePool });
   const before = state.get("nodes", id);
   const changed = before?.Status !== NodeStatus.ready || before.ComputedClass !== node.ComputedClass;
   const evaluations = changed ? nodeEvaluations(context, node) : [];
   await context.propose("hostRegister", { host, node, nowMs, evaluations });
-  const action = await reportStatus(context, parts, state.get("controllerHosts", id) ?? host, status);
-  const { heartbeatMs, checkInMs, configProperties } = parts.settings;
+  const action = await reportStatus(context, deps, state.get("controllerHosts", id) ?? host, status);
+  const { heartbeatMs, checkInMs, configProperties } = deps.settings;
   const timing = { heartbeatSeconds: String(heartbeatMs / 1000), checkInSeconds: String(checkInMs / 1000) };
   return {
     status: 201,
@@ -94,32 +95,32 @@ function checkedRequest(body: unknown): {
 }
 
 /**
- * The host that registers again: by the token that it shows, by the ID that it names, or by the machine that it runs on where the host
- * there has failed or is to go for good. A live one is not taken for its clone.
+ * Finds the host that is registering again: by its token, by the ID that it sends, or by its machine ID. The machine ID
+ * matches only a failed or terminated host, so that a clone of a live host becomes a new host.
  */
-function knownHost(view: ReadView, info: HostInfo, provenID: string): ControllerHost | undefined {
-  if (provenID !== "") return view.get("controllerHosts", provenID);
+function knownHost(view: ReadView, info: HostInfo, authenticatedID: string): ControllerHost | undefined {
+  if (authenticatedID !== "") return view.get("controllerHosts", authenticatedID);
   if (info.hostID !== "") return view.get("controllerHosts", info.hostID.toLowerCase());
   const machine = info.cloudProviderInstanceId || info.dockerHostID;
   if (machine === "") return undefined;
   return view
     .byIndex("controllerHosts", "byMachine", machine)
-    .find((host) => (isOver(host) ? !hasExpired(host) : view.get("nodes", host.ID)?.Status === NodeStatus.down));
+    .find((host) => (isTerminated(host) ? !hasExpired(host) : view.get("nodes", host.ID)?.Status === NodeStatus.down));
 }
 
-/** Somebody has asked for its end: it hears so again, whenever it comes back. */
-const isOver = ({ Mode: mode }: ControllerHost): boolean => mode === HostMode.terminate;
+/** Whether the host has been ordered to terminate. It receives that order again whenever it returns. */
+const isTerminated = ({ Mode: mode }: ControllerHost): boolean => mode === HostMode.terminate;
 
-/** Nothing was wrong with the machine: set up anew it is another host. */
+/** Whether the host was terminated because its lifetime ended. Its machine may then register as a new host. */
 const hasExpired = ({ Info: info }: ControllerHost): boolean => info.terminationReason === "expiration";
 
-/** Which machine it is: what a host leaves out this time is as it said before. */
+/** The machine IDs of a host. IDs that this registration omits keep their previous values. */
 const machineOf = (info: HostInfo, before: HostInfo | undefined) => ({
   cloudProviderInstanceId: info.cloudProviderInstanceId || (before?.cloudProviderInstanceId ?? ""),
   dockerHostID: info.dockerHostID || (before?.dockerHostID ?? ""),
 });
 
-/** Whether two hosts say that they are on different machines. */
+/** Whether two registrations report different machine IDs. */
 function isOtherMachine(one: HostInfo, other: HostInfo): boolean {
   const knowsCloud = one.cloudProviderInstanceId !== "" && other.cloudProviderInstanceId !== "";
   const field = knowsCloud ? "cloudProviderInstanceId" : "dockerHostID";

@@ -14,10 +14,10 @@ import {
 } from "@steppe/structs";
 
 import { errors } from "../errors.js";
-import type { ControllerParts } from "../parts.js";
+import type { ControllerDependencies } from "../dependencies.js";
 import type { HostAction, HostStatus } from "../schemas/hosts.js";
-import { type Difference, difference } from "./difference.js";
-import { isGuarded } from "./registration-proof.js";
+import { type Reconciliation, reconcile } from "./reconcile.js";
+import { requiresRegistrationAuth } from "./registration-auth.js";
 
 const CONTAINERS_MAX = 4096;
 const LOG_TAIL_MAX_CHARS = 64 * 1024;
@@ -27,10 +27,10 @@ const NUMBERS = [
   ...(["numCPU", "numContainers", "numEngineInstances", "numGPU", "vCPUAvailable"] as const),
 ];
 
-/** A host's node has a row for each of its graphics processors, and shares for each processor: nobody may make up a million of them. */
-const MOST: Partial<Record<keyof HostStatus, number>> = { numCPU: 65_536, numGPU: 1024 };
+/** Upper bounds on reported counts. The node gets one device entry per GPU, so a huge number would exhaust memory. */
+const MAXIMA: Partial<Record<keyof HostStatus, number>> = { numCPU: 65_536, numGPU: 1024 };
 
-/** What a host reports, within bounds. @throws 400 */
+/** Validates the sizes and numbers of a report. @throws 400 */
 export function checkStatus(status: HostStatus): void {
   const containers = status.containerStatus ?? [];
   if (containers.length > CONTAINERS_MAX)
@@ -41,34 +41,34 @@ export function checkStatus(status: HostStatus): void {
     if (dockerContainerId === "") throw errors.missing({ what: `dockerContainerId of launch ${launchID || "(none)"}` });
   }
   for (const field of NUMBERS) {
-    const [value, most] = [status[field], MOST[field] ?? Number.MAX_SAFE_INTEGER];
-    if (value < 0 || value > most) throw errors.invalid({ field, expected: `between 0 and ${most}` });
+    const [value, max] = [status[field], MAXIMA[field] ?? Number.MAX_SAFE_INTEGER];
+    if (value < 0 || value > max) throw errors.invalid({ field, expected: `between 0 and ${max}` });
   }
 }
 
 /**
- * Takes a host's report and answers with what it is to do. Nothing is written unless the report changes the state of an allocation: a fleet
- * that just goes on costs memory and time of this server only.
+ * Processes a host's report and returns its orders. It writes to the log only if the status of an allocation or the
+ * node changes, so a fleet in steady state costs only this server's memory and CPU.
  */
 export async function reportStatus(
   context: ServerContext,
-  parts: ControllerParts,
+  deps: ControllerDependencies,
   host: ControllerHost,
   status: HostStatus,
 ): Promise<HostAction> {
   checkStatus(status);
   const { state, clock } = context;
-  const { reports, settings } = parts;
+  const { reports, settings } = deps;
   for (const launchID of reports.record(host.ID, status, clock.nowMs()))
     context.logger.warn(
       `controller: host ${host.ID} reports changing containers for launch ${launchID}: do two machines have its identity?`,
     );
-  parts.hosts.beat(host.ID);
-  // One that was told to end, and is wanted again, has missed nothing.
-  const wasToEnd = reports.mayHaveEnded(host.ID);
-  const wasLate = (await takeBack(context, host)) && !wasToEnd;
-  const compare = (): Difference =>
-    difference({
+  deps.hosts.renew(host.ID);
+  // A host that was ordered to terminate and then resumed is not late.
+  const wasTerminating = reports.mayHaveExited(host.ID);
+  const wasLate = (await markReadyIfDown(context, host)) && !wasTerminating;
+  const compare = (): Reconciliation =>
+    reconcile({
       view: state,
       host: state.get("controllerHosts", host.ID) ?? host,
       node: state.get("nodes", host.ID),
@@ -78,24 +78,25 @@ export async function reportStatus(
       orderedAtMs: (allocID) => reports.orderedAtMs(host.ID, allocID),
       launchTimeoutMs: settings.launchTimeoutMs,
       graceMs: settings.instanceGraceMs,
-      launchesProve: isGuarded(context, parts),
+      useLaunchSecrets: requiresRegistrationAuth(context, deps),
       nowMs: clock.nowMs(),
     });
-  const answer = ({ action }: Difference): HostAction => {
-    reports.ordered(host.ID, action, clock.nowMs());
+  const respond = ({ action }: Reconciliation): HostAction => {
+    reports.recordResponse(host.ID, action, clock.nowMs());
     return wasLate && action.mode === HostMode.continue ? { ...action, ...LATE } : action;
   };
   const found = compare();
   const { updates, moves } = found;
-  if (updates.length === 0 && moves.length === 0) return answer(found);
+  if (updates.length === 0 && moves.length === 0) return respond(found);
   if (moves.length > 0) await moveAllocations(context, moves, EvalTrigger.allocStop);
   if (updates.length > 0) await reportAllocations(context, updates);
   reports.forget(
     host.ID,
     updates.map(({ ID }) => ID),
   );
-  // The write may have taken long. An order from before it could arrive after those that a later report was answered with, and undo them.
-  return answer(compare());
+  // Reconcile again, because the write may have been slow. Orders computed before it could arrive after the response to
+  // a later report, and undo that.
+  return respond(compare());
 }
 
 const LATE = {
@@ -103,8 +104,8 @@ const LATE = {
   detail: "The host missed its reports, and goes on. What was placed elsewhere meanwhile is to be terminated.",
 };
 
-/** A host that was missed and reports again is one as before. Returns whether it was missed. */
-async function takeBack(context: ServerContext, host: ControllerHost): Promise<boolean> {
+/** Marks the node of a late host as ready again. Returns whether the host was late. */
+async function markReadyIfDown(context: ServerContext, host: ControllerHost): Promise<boolean> {
   const { state, clock, propose } = context;
   const node = state.get("nodes", host.ID);
   if (node?.Status !== NodeStatus.down || state.get("controllerHosts", host.ID)?.Mode === HostMode.terminate)
@@ -116,7 +117,7 @@ async function takeBack(context: ServerContext, host: ControllerHost): Promise<b
   return true;
 }
 
-/** Writes what has become of allocations, with the evaluations of the jobs that have lost one. */
+/** Proposes allocation updates, with evaluations for the jobs that have lost an allocation. */
 export async function reportAllocations(
   context: Pick<ServerContext, "state" | "clock" | "random" | "propose">,
   updates: readonly AllocClientUpdate[],
@@ -125,7 +126,7 @@ export async function reportAllocations(
   await context.propose("allocClientUpdate", { allocs: [...updates], evaluations, nowNs: nowNs(context.clock) });
 }
 
-/** One evaluation for each job that wants an allocation back which has ended. */
+/** One evaluation for each job with an allocation that has finished but should be running. */
 export function lossEvaluations(
   context: Pick<ServerContext, "state" | "clock" | "random">,
   updates: readonly AllocClientUpdate[],

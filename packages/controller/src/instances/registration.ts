@@ -14,14 +14,14 @@ import {
   serverTerminal,
 } from "@steppe/structs";
 
-import { actorIn, tokenOf } from "../access.js";
+import { actorOf, tokenOf } from "../access.js";
 import { errors } from "../errors.js";
 import { allocUpdate } from "../hosts/alloc-updates.js";
 import { runtimeSeconds } from "../hosts/launches.js";
-import { isGuarded, mayRegister, provenLaunch } from "../hosts/registration-proof.js";
+import { requiresRegistrationAuth, mayRegister, authorizedLaunch } from "../hosts/registration-auth.js";
 import { reportAllocations } from "../hosts/status-report.js";
 import { idOr } from "../ids.js";
-import type { ControllerParts } from "../parts.js";
+import type { ControllerDependencies } from "../dependencies.js";
 import { type EngineInstanceInfo, EngineInstanceInfoSchema } from "../schemas/engines.js";
 import { hashToken, makeToken } from "../tokens.js";
 
@@ -30,39 +30,47 @@ const INFO_MAX_CHARS = 64 * 1024;
 const REASON_MAX_CHARS = 1000;
 
 /**
- * Registers an engine instance. Its launch must be one that is wanted, else it is told to terminate; a launch that has an instance already
- * is 409, unless that instance shows its token, or is in the same container: then it has not heard the answer, and gets a new token. A host tells in the same way of a launch that came to nothing.
+ * Registers an engine instance.
+ * - If its launch should no longer run, the response orders it to terminate.
+ * - If the launch already has an instance, the response is 409, unless the caller sends that instance's token or runs
+ *   in the same container. The latter is a retry after a lost response, and gets a new token.
+ * - Hosts use this endpoint too, to report a launch that has failed or finished.
  */
 export async function registerInstance(
   context: ServerContext,
-  parts: ControllerParts,
+  deps: ControllerDependencies,
   request: ParsedRequest,
   pathHostID: string,
 ): Promise<WriteResult> {
   const given = checkedInfo(request.body, pathHostID);
   const { state } = context;
-  const alloc = given.launchID === "" ? undefined : provenLaunch(context, parts, request, given);
+  const alloc = given.launchID === "" ? undefined : authorizedLaunch(context, deps, request, given);
   const info = alloc === undefined ? given : withoutLaunchSecret(given, alloc.ID);
-  const proof = tokenOf(request.source);
-  const actor = proof === undefined ? undefined : actorIn(request.identity);
+  const sentToken = tokenOf(request.source);
+  const actor = sentToken === undefined ? undefined : actorOf(request.identity);
   if (info.launchID === "" && context.acl.enabled) throw errors.missing({ what: "launchID: the launch that this is" });
-  if (info.launchID === "" && isGuarded(context, parts) && !actor?.id && !mayRegister(context, parts, request))
+  if (
+    info.launchID === "" &&
+    requiresRegistrationAuth(context, deps) &&
+    !actor?.id &&
+    !mayRegister(context, deps, request)
+  )
     throw errors.registrationToken();
-  if (alloc !== undefined && isOver(info)) return endLaunch(context, info, alloc);
-  if (info.launchID !== "" && !isWanted(context, alloc)) return answer(info, "", "terminate", 0);
-  const shown = actor?.kind === "instance" ? state.get("engineInstances", actor.id) : undefined;
-  const repeated = shown ?? inSameContainer(state, info);
-  const keeps = repeated !== undefined && repeated.LaunchID === info.launchID && repeated.Status === "active";
-  const token = keeps && shown !== undefined && proof !== undefined ? proof : makeToken();
-  const instance = makeInstance(context, parts, info, alloc, token, keeps ? repeated : undefined);
-  if (!keeps && state.get("engineInstances", instance.ID)?.Status === "active")
+  if (alloc !== undefined && reportsExit(info)) return endLaunch(context, info, alloc);
+  if (info.launchID !== "" && !shouldRun(context, alloc)) return registrationResponse(info, "", "terminate", 0);
+  const authenticated = actor?.kind === "instance" ? state.get("engineInstances", actor.id) : undefined;
+  const repeated = authenticated ?? inSameContainer(state, info);
+  const isRepeat = repeated !== undefined && repeated.LaunchID === info.launchID && repeated.Status === "active";
+  const token = isRepeat && authenticated !== undefined && sentToken !== undefined ? sentToken : makeToken();
+  const instance = makeInstance(context, deps, info, alloc, token, isRepeat ? repeated : undefined);
+  if (!isRepeat && state.get("engineInstances", instance.ID)?.Status === "active")
     throw errors.instanceRegistered({ id: instance.ID });
   await context.propose("instanceRegister", { instance });
-  parts.instances.beat(instance.ID);
-  // A container that speaks runs, whether or not its host has reported it yet.
+  deps.instances.renew(instance.ID);
+  // A container that registers is running, even if its host has not reported it yet.
   if (alloc !== undefined && alloc.ClientStatus === AllocClientStatus.pending)
     await reportAllocations(context, [allocUpdate(alloc, AllocClientStatus.running, "", context.clock.nowMs())]);
-  return answer(
+  return registrationResponse(
     { ...info, engineInstanceID: instance.ID },
     token,
     "launch",
@@ -80,7 +88,7 @@ function withoutLaunchSecret(info: EngineInstanceInfo, launchID: string): Engine
   return { ...info, launchID, launchEnvVariables: reported && Object.fromEntries(entries) };
 }
 
-/** The instance of a launch that says it runs in this container. */
+/** The launch's active instance that has the same container ID. */
 function inSameContainer(view: Pick<ReadView, "byIndex">, info: EngineInstanceInfo): EngineInstance | undefined {
   const { launchID, dockerContainerID: containerID } = info;
   if (launchID === "" || containerID === "") return undefined;
@@ -101,7 +109,7 @@ function checkedInfo(body: unknown, pathHostID: string): EngineInstanceInfo {
   const id = (field: string, value: string) => idOr(field, value, () => "");
   return {
     ...info,
-    // A launch of a job that is no engine's has that job's ID.
+    // The launch of a job that does not belong to an engine has the job's ID here, which need not be a UUID.
     engineID: info.launchID === "" || isUUID(info.engineID) ? id("engineID", info.engineID) : info.engineID,
     hostID: id("hostID", hostID),
     launchID: id("launchID", info.launchID),
@@ -110,31 +118,31 @@ function checkedInfo(body: unknown, pathHostID: string): EngineInstanceInfo {
   };
 }
 
-/** Somebody has placed it, nobody has stopped it, and its host is to go on. */
-function isWanted({ state }: ServerContext, alloc: Allocation | undefined): alloc is Allocation {
+/** Whether the allocation exists, has not been stopped, and is on a host that is neither down nor terminating. */
+function shouldRun({ state }: ServerContext, alloc: Allocation | undefined): alloc is Allocation {
   if (alloc === undefined || serverTerminal(alloc) || clientTerminal(alloc)) return false;
   const host = state.get("controllerHosts", alloc.NodeID);
   if (host?.Mode === HostMode.terminate) return false;
   return state.get("nodes", alloc.NodeID)?.Status !== NodeStatus.down;
 }
 
-/** A launch that came to nothing, with the reason; or one that has ended by itself. */
-const isOver = ({ launchStatus, errors: reasons, status }: EngineInstanceInfo): boolean =>
+/** Whether the request reports a launch that has failed or has exited by itself. */
+const reportsExit = ({ launchStatus, errors: reasons, status }: EngineInstanceInfo): boolean =>
   launchStatus === "complete" && ((reasons?.length ?? 0) > 0 || status === "terminated");
 
 async function endLaunch(context: ServerContext, info: EngineInstanceInfo, alloc: Allocation): Promise<WriteResult> {
   const nowMs = context.clock.nowMs();
   const [error] = info.errors ?? [];
   const reason = error?.errorDescription || info.launchStatusInfo || "The launch failed on its host";
-  const done = serverTerminal(alloc) || (error === undefined && mayEnd(alloc, nowMs));
+  const done = serverTerminal(alloc) || (error === undefined && isExitExpected(alloc, nowMs));
   const status = done ? AllocClientStatus.complete : AllocClientStatus.failed;
   const update = allocUpdate(alloc, status, reason.slice(0, REASON_MAX_CHARS), nowMs, error?.errorDetail);
   if (!clientTerminal(alloc)) await reportAllocations(context, [update]);
-  return answer(info, "", "terminate", 0);
+  return registrationResponse(info, "", "terminate", 0);
 }
 
-/** Whether a launch may end by itself: its job is one that comes to an end, or its time is over. */
-function mayEnd(alloc: Allocation, nowMs: number): boolean {
+/** Whether an exit counts as success: the job is a batch job, or the launch's runtime is over. */
+function isExitExpected(alloc: Allocation, nowMs: number): boolean {
   if (alloc.Job.Type === JobType.batch || alloc.Job.Type === JobType.sysbatch) return true;
   const runtimeMs = runtimeSeconds(alloc) * 1000;
   return runtimeMs > 0 && nowMs >= alloc.CreateTime / 1e6 + runtimeMs;
@@ -142,7 +150,7 @@ function mayEnd(alloc: Allocation, nowMs: number): boolean {
 
 function makeInstance(
   { clock, random, state }: ServerContext,
-  { settings }: ControllerParts,
+  { settings }: ControllerDependencies,
   info: EngineInstanceInfo,
   alloc: Allocation | undefined,
   token: string,
@@ -173,7 +181,12 @@ function makeInstance(
   };
 }
 
-function answer(info: EngineInstanceInfo, token: string, action: "launch" | "terminate", leftMs: number): WriteResult {
+function registrationResponse(
+  info: EngineInstanceInfo,
+  token: string,
+  action: "launch" | "terminate",
+  leftMs: number,
+): WriteResult {
   return {
     data: {
       action,

@@ -1,6 +1,6 @@
 import type { WorkItem } from "@steppe/structs";
 
-/** A work item as an instance gets it. */
+/** A work item as an instance receives it. */
 export function workView(item: WorkItem): Record<string, unknown> {
   return {
     ...item.Item,
@@ -11,7 +11,7 @@ export function workView(item: WorkItem): Record<string, unknown> {
   };
 }
 
-/** A work item with what has become of it, as operators see it. */
+/** A work item with its status and result, as operators see it. */
 export function workState(item: WorkItem): Record<string, unknown> {
   return {
     workItem: workView(item),

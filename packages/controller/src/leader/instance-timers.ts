@@ -12,7 +12,7 @@ import {
 import { allocUpdate } from "../hosts/alloc-updates.js";
 import { runtimeSeconds } from "../hosts/launches.js";
 import { lossEvaluations } from "../hosts/status-report.js";
-import type { Beats } from "../parts.js";
+import type { RenewableDeadlines } from "../dependencies.js";
 import type { ControllerSettings } from "../settings.js";
 import { attempt, type LeaderLoop, type LoopContext, repeat, resolutionOf, ROWS_PER_COMMAND } from "./loop-context.js";
 
@@ -20,19 +20,20 @@ const RUNTIME_CHECKS_PER_GRACE = 20;
 const RUNTIME_CHECK_MAX_MS = 30_000;
 
 /**
- * The deadlines of engine instances, on the leader. One that does not check in has failed, and its launch with it. One whose launch is over
- * has ended. A launch that outlives its time and the grace is stopped and replaced.
+ * A leader loop for the deadlines of engine instances. An instance that misses its check-ins fails, with its launch. An
+ * instance whose launch has finished is terminated. A launch that exceeds its runtime and the grace period is stopped
+ * and replaced.
  */
-export class InstanceTimers implements LeaderLoop, Beats {
+export class InstanceTimers implements LeaderLoop, RenewableDeadlines {
   readonly #context: LoopContext;
   readonly #settings: ControllerSettings;
   readonly #checkIns: Deadlines;
-  /** Instances whose launch is over. */
+  /** Instances whose launch has finished. */
   readonly #orphans: Deadlines;
   readonly #statuses: Map<string, unknown>;
   #stops: (() => void)[] = [];
 
-  /** `statuses`: what is kept in memory of each instance while it runs. */
+  /** `statuses` holds each running instance's last check-in. This loop removes the entries of finished ones. */
   constructor(context: LoopContext, settings: ControllerSettings, statuses: Map<string, unknown>) {
     this.#statuses = statuses;
     this.#context = context;
@@ -48,7 +49,7 @@ export class InstanceTimers implements LeaderLoop, Beats {
       action: "end engine instances",
       resolutionMs: 1,
       batchSize: ROWS_PER_COMMAND,
-      expire: (ids) => this.#end(ids),
+      expire: (ids) => this.#terminate(ids),
     });
   }
 
@@ -59,8 +60,8 @@ export class InstanceTimers implements LeaderLoop, Beats {
     this.#orphans.start();
     for (const instance of state.scan("engineInstances")) {
       if (instance.Status !== "active") continue;
-      this.beat(instance.ID);
-      if (instance.LaunchID !== "" && isOver(state.get("allocations", instance.LaunchID)))
+      this.renew(instance.ID);
+      if (instance.LaunchID !== "" && isFinished(state.get("allocations", instance.LaunchID)))
         this.#orphans.set(instance.ID, 0);
     }
     const intervalMs = Math.min(RUNTIME_CHECK_MAX_MS, Math.max(100, instanceGraceMs / RUNTIME_CHECKS_PER_GRACE));
@@ -77,32 +78,32 @@ export class InstanceTimers implements LeaderLoop, Beats {
     this.#statuses.clear();
   }
 
-  beat(id: string): void {
+  renew(id: string): void {
     this.#checkIns.set(id, this.#settings.checkInMs * this.#settings.missedCheckIns);
   }
 
   #observe(changes: readonly Change[]): void {
     for (const change of changes) {
       if (change.table === "engineInstances") {
-        if (change.after?.Status === "active") this.beat(change.key);
+        if (change.after?.Status === "active") this.renew(change.key);
         else {
           this.#checkIns.delete(change.key);
           this.#statuses.delete(change.key);
         }
-      } else if (change.table === "allocations" && isOver(change.after) && !isOver(change.before)) {
+      } else if (change.table === "allocations" && isFinished(change.after) && !isFinished(change.before)) {
         for (const instance of this.#context.state.byIndex("engineInstances", "byLaunch", change.key))
           if (instance.Status === "active") this.#orphans.set(instance.ID, 0);
       }
     }
   }
 
-  async #end(ids: readonly string[]): Promise<void> {
+  async #terminate(ids: readonly string[]): Promise<void> {
     const { clock, propose } = this.#context;
     const instances = ids.map((id) => ({ id, reason: "its launch is over" }));
     await propose("instancesEnd", { instances, allocs: [], evaluations: [], nowMs: clock.nowMs() });
   }
 
-  /** Silent instances: their launches have failed. */
+  /** Terminates instances that have missed their check-ins, and fails their launches. */
   async #fail(ids: readonly string[]): Promise<void> {
     const { state, clock, propose } = this.#context;
     const nowMs = clock.nowMs();
@@ -143,5 +144,5 @@ export class InstanceTimers implements LeaderLoop, Beats {
   }
 }
 
-/** The allocation is gone, or will do nothing more. */
-const isOver = (alloc: Allocation | undefined): boolean => alloc === undefined || clientTerminal(alloc);
+/** Whether the allocation has been deleted or has finished. */
+const isFinished = (alloc: Allocation | undefined): boolean => alloc === undefined || clientTerminal(alloc);

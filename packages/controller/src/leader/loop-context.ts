@@ -4,16 +4,16 @@ import { errorMessage } from "@steppe/shared";
 
 export type { LeaderLoop };
 
-/** What the leader's loops use of the server. */
+/** The part of the server context that the leader loops use. */
 export type LoopContext = Pick<ServerContext, "state" | "clock" | "random" | "logger" | "propose">;
 
-/** Rows of one command: more would hold up the log. */
+/** The maximum number of rows in one command. A larger entry would delay other writes. */
 export const ROWS_PER_COMMAND = 500;
 
-/** How precisely a deadline of this length is kept. */
+/** The timer resolution for a deadline of this length. */
 export const resolutionOf = (spanMs: number): number => Math.min(1000, Math.max(20, Math.round(spanMs / 50)));
 
-/** Runs what may fail for now: whoever leads later, or this leader a moment later, tries again. */
+/** Runs a step and logs a failure instead of throwing. The next iteration, or the next leader, retries it. */
 export async function attempt(context: LoopContext, what: string, run: () => Promise<unknown>): Promise<boolean> {
   try {
     await run();

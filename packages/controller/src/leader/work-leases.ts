@@ -2,7 +2,7 @@ import { Deadlines } from "@steppe/leader";
 import { type Change, queuePrefix } from "@steppe/state";
 import { type WorkItem, WorkStatus } from "@steppe/structs";
 
-import type { Beats } from "../parts.js";
+import type { RenewableDeadlines } from "../dependencies.js";
 import type { ControllerSettings } from "../settings.js";
 import { attempt, type LeaderLoop, type LoopContext, repeat, resolutionOf, ROWS_PER_COMMAND } from "./loop-context.js";
 
@@ -10,10 +10,10 @@ const DUE_CHECK_MS = 200;
 const COLLECT_MS = 10_000;
 
 /**
- * Takes work back whose instance is silent, lets delayed items go on, and forgets what is over; on the leader. That an instance still works
- * is kept in memory only: a new leader gives every lease its whole time anew, so that none is taken back because of a failover.
+ * A leader loop that requeues work with an expired lease, releases delayed items, and deletes old finished ones. Lease
+ * renewals are held only in memory. A new leader restarts every lease, so that a failover expires none.
  */
-export class WorkLeases implements LeaderLoop, Beats {
+export class WorkLeases implements LeaderLoop, RenewableDeadlines {
   readonly #context: LoopContext;
   readonly #settings: ControllerSettings;
   readonly #leases: Deadlines;
@@ -47,8 +47,8 @@ export class WorkLeases implements LeaderLoop, Beats {
     this.#leases.stop();
   }
 
-  /** The instance still works on the item. */
-  beat(id: string): void {
+  /** Renews an item's lease. */
+  renew(id: string): void {
     if (this.#leases.has(id)) this.#leases.set(id, this.#settings.leaseMs);
   }
 
@@ -96,7 +96,7 @@ export class WorkLeases implements LeaderLoop, Beats {
     );
   }
 
-  /** Work of engines that are gone: looks at one item of each engine, and jumps over the rest. */
+  /** Finds items of deleted engines. It reads one item per engine, and skips the rest of an existing engine's queue. */
   #orphans(limit: number): string[] {
     const { state } = this.#context;
     const found: string[] = [];

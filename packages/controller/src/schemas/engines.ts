@@ -1,9 +1,9 @@
 import type { Static } from "@sinclair/typebox";
 import { any, bool, described, int, list, map, needed, omit, str, struct, word } from "@steppe/structs";
 
-import { LAUNCH_STATUSES, listed } from "./hosts.js";
+import { LAUNCH_STATUSES, listFields } from "./hosts.js";
 
-/** `instances`, `namespace` are Steppe's own: how many instances run, and where the engine's job is. */
+/** `instances` (how many run) and `namespace` (of the engine's job) are Steppe's extensions. */
 export const EngineDetailSchema = struct("EngineDetail", {
   applicationIDsJSON: omit(str()),
   child_priority_adjustment_on_complete: omit(int()),
@@ -31,7 +31,7 @@ export const EngineDetailSchema = struct("EngineDetail", {
 });
 export type EngineDetail = Static<typeof EngineDetailSchema>;
 
-/** `env` and `containerConfig` are Steppe's own: handed to the host with each launch. */
+/** `env` and `containerConfig` are Steppe's extensions. The host receives them with each launch. */
 export const BuildDetailSchema = struct("BuildDetail", {
   buildDefaultTTL: omit(int()),
   buildID: omit(str()),
@@ -57,8 +57,8 @@ export const BuildDetailSchema = struct("BuildDetail", {
 });
 export type BuildDetail = Static<typeof BuildDetailSchema>;
 
-export const EnginesSchema = struct("EnginesResponse", listed(EngineDetailSchema));
-export const BuildsSchema = struct("BuildsResponse", listed(BuildDetailSchema));
+export const EnginesSchema = struct("EnginesResponse", listFields(EngineDetailSchema));
+export const BuildsSchema = struct("BuildsResponse", listFields(BuildDetailSchema));
 
 export const EngineReplaceSchema = struct("EngineReplaceRequest", { replacementEngineID: str() });
 export const BuildReplaceSchema = struct("BuildReplaceRequest", { replacementBuildID: str() });
@@ -89,7 +89,7 @@ export interface EngineInstanceInfo extends Static<typeof EngineInstanceInfoSche
 /** An instance as operators see it. */
 export const InstancesSchema = struct(
   "EngineInstances",
-  listed(
+  listFields(
     struct("EngineInstanceState", {
       ...EngineInstanceInfoSchema.properties,
       mode: described("Whether it has work now.", word(["idle", "processing"], "idle")),
@@ -97,10 +97,10 @@ export const InstancesSchema = struct(
   ),
 );
 
-/** One container that is to run, runs or has run on a host. */
+/** A launch is one container on a host: pending, running or finished. */
 export const LaunchesSchema = struct(
   "Launches",
-  listed(
+  listFields(
     struct("Launch", {
       launchID: str(),
       engineID: str(),

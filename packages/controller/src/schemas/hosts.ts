@@ -19,7 +19,7 @@ import {
 /** Why a host is drained or terminated. */
 const REASONS = ["none", "controller", "expiration", "spot", "user", "hardware", "other"] as const;
 
-/** What a host says of itself. */
+/** The description that a host sends of itself. */
 export const HostDetailSchema = struct("HostDetail", {
   agentCommitID: str(),
   agentLabel: str(),
@@ -38,7 +38,7 @@ export const HostDetailSchema = struct("HostDetail", {
   terminationReason: word(REASONS, "none"),
 });
 
-/** A container of a host. Memory and disk in bytes; the processor in percent. `logTail` is the end of its log, where the agent sends it. */
+/** A container on a host. Memory and disk are in bytes, and CPU in percent. `logTail` is optional. */
 export const HostStatusContainerSchema = struct("HostStatusContainer", {
   CPUUtilization: float(),
   diskAvailableRoot: int(),
@@ -56,7 +56,7 @@ export const HostStatusContainerSchema = struct("HostStatusContainer", {
 });
 export interface HostStatusContainer extends Static<typeof HostStatusContainerSchema> {}
 
-/** What a host has left and what it runs. `vCPUAvailable` is the idle part of its processors in 1024ths. */
+/** A host's free resources and running containers. `vCPUAvailable` is idle CPU in 1024ths of a processor. */
 export const HostStatusSchema = struct("HostStatus", {
   CPUUtilized: float(),
   containerStatus: described(
@@ -78,7 +78,7 @@ export interface HostStatus extends Static<typeof HostStatusSchema> {}
 
 const OwnContainerSchema = struct("HostLaunchService", { containerId: str() });
 
-/** What runs on a host beside engines. Only its containers' ids are kept: they are the host's own. */
+/** A host's own services. Only their container IDs are stored, so that these containers are never terminated. */
 const HostLaunchConfigSchema = struct("HostLaunchConfig", {
   controller: ptr(OwnContainerSchema),
   modes: list(str()),
@@ -94,7 +94,7 @@ export const HostRegisterRequestSchema = struct("HostRegisterRequest", {
 });
 export interface HostRegisterRequest extends Static<typeof HostRegisterRequestSchema> {}
 
-/** One container to launch. `launchId` is the allocation's: to be told twice of one launch means one launch. */
+/** An order to launch one container. `launchId` is the allocation's ID, so a repeated order is idempotent. */
 export const HostActionLaunchSchema = struct("HostActionLaunch", {
   buildId: str(),
   containerConfig: map(any()),
@@ -111,7 +111,7 @@ export const HostActionLaunchSchema = struct("HostActionLaunch", {
 });
 export interface HostActionLaunch extends Static<typeof HostActionLaunchSchema> {}
 
-/** What a host is to do: its own mode, what to launch, and what to terminate. */
+/** The orders to a host: its mode, and the containers to launch and to terminate. */
 export const HostActionSchema = struct("HostAction", {
   launchContainer: list(HostActionLaunchSchema),
   launchNodeRedContainer: list(any()),
@@ -139,10 +139,10 @@ export const HostReasonRequestSchema = struct("HostReasonRequest", { detail: str
 
 export const SuccessSchema = struct("AdminOperationResponse", { success: bool() });
 
-/** How a host stands: `late` has missed its reports, `terminated` is to go for good. */
+/** A host's status. A `late` host has missed its reports, and a `terminated` one has been ordered to shut down. */
 export const HOST_STATES = ["ready", "draining", "paused", "late", "terminated"] as const;
 
-/** A host as operators see it: what it said of itself, and how it stands. */
+/** A host as operators see it: its own description and its status. */
 export const HostStateSchema = struct("HostState", {
   ...HostDetailSchema.properties,
   mode: word(["continue", "drain", "pause", "terminate"], "continue"),
@@ -155,17 +155,17 @@ export const HostStateSchema = struct("HostState", {
   registeredTimestamp: int(),
 });
 
-/** What lists say beside their rows. */
-export const listed = <S extends TSchema>(row: S) => ({
+/** The fields of a paginated list response. */
+export const listFields = <S extends TSchema>(row: S) => ({
   result: always(list(row), []),
   total: described("How many there are on all pages.", int()),
   nextToken: omit(described("`next_token` of the next page; missing on the last one.", str())),
   success: bool(),
 });
 
-export const HostsSchema = struct("AdminHostsGetResponse", listed(HostStateSchema));
+export const HostsSchema = struct("AdminHostsGetResponse", listFields(HostStateSchema));
 
-/** Which hosts an order is for: those that are named, or those that the expression fits. */
+/** Selects the hosts of a bulk mode change, by ID or by a filter expression. */
 export const HostsRequestSchema = struct("HostsRequest", {
   hostIDs: list(str()),
   filter: described('An expression over the fields of the list, such as `serverTypeID == "gold"`.', str()),
@@ -174,7 +174,6 @@ export const HostsRequestSchema = struct("HostsRequest", {
 
 export const HostsChangedSchema = struct("HostsChanged", { result: always(list(str()), []), success: bool() });
 
-/** How a launch stands. */
 export const LAUNCH_STATUSES = ["pending", "running", "complete", "pending_terminate"] as const;
 
 export const HostLaunchSchema = struct("GetHostLaunchResponse", {

@@ -15,9 +15,9 @@ import {
   WorkStatus,
 } from "@steppe/structs";
 
-import { listed } from "./hosts.js";
+import { listFields } from "./hosts.js";
 
-/** What an instance may say of an item: the first four end it, the others say that it goes on. */
+/** The statuses that an instance reports for an item. The first four are final. */
 const TASK_STATUSES = [
   "complete",
   "failed",
@@ -40,7 +40,7 @@ const ContainerStatusSchema = struct("ContainerStatus", {
 
 const TaskIOStatusSchema = struct("TaskIOStatus", { id: str(), processedCount: int(), processedTotalCount: int() });
 
-/** What an instance says of one work item; `internalTaskID` is the item's ID. */
+/** An instance's report on one work item. `internalTaskID` is the item's ID. */
 export const TaskStatusSchema = struct("TaskStatusDetail", {
   engineID: str(),
   errorCount: int(),
@@ -63,7 +63,7 @@ export const TaskStatusSchema = struct("TaskStatusDetail", {
 });
 export interface TaskStatus extends Static<typeof TaskStatusSchema> {}
 
-/** Of a work request as a whole, where an instance does not tell of each item. */
+/** The statuses of a whole work request, for instances that do not report on each item. */
 const WORK_REQUEST_STATUSES = ["complete", "failed", "aborted", "timeout", "running", "pending"] as const;
 
 export const WorkRequestSchema = struct("EngineInstanceWorkRequest", {
@@ -92,7 +92,7 @@ export const InstanceStatusSchema = struct("EngineInstanceStatus", {
 });
 export interface InstanceStatus extends Static<typeof InstanceStatusSchema> {}
 
-/** What an instance is given to do. `attempt` is Steppe's own: how often the item has been leased, this time included. */
+/** A leased work item. `attempt` is Steppe's extension: the number of leases, including this one. */
 export const WorkItemSchema = struct("EngineInstanceWorkItem", {
   engineID: str(),
   engineType: str(),
@@ -129,7 +129,10 @@ export const WorkDetailSchema = struct("EngineInstanceWorkDetailsResponse", {
   success: bool(),
 });
 
-/** Work to be done. `maxAttempts` and `retryDelaySeconds` are its retry rule; `internalTaskID` makes the submission repeatable. */
+/**
+ * A submitted work item. `maxAttempts` and `retryDelaySeconds` control retries. `internalTaskID` makes the submission
+ * idempotent.
+ */
 const SubmittedItemSchema = struct("WorkSubmissionItem", {
   internalJobID: str(),
   internalOrganizationID: str(),
@@ -149,7 +152,7 @@ export interface SubmittedItem extends Static<typeof SubmittedItemSchema> {}
 
 export const WorkSubmissionSchema = struct("WorkSubmission", { workItem: list(SubmittedItemSchema) });
 
-/** A work item with what has become of it. */
+/** A work item with its status and result. */
 export const WorkStateSchema = struct("WorkItemState", {
   workItem: WorkItemSchema,
   status: word(Object.keys(WorkStatus), "queued"),
@@ -165,14 +168,14 @@ export const WorkStateSchema = struct("WorkItemState", {
 });
 
 export const WorkSubmittedSchema = struct("WorkSubmitted", { result: list(str()), success: bool() });
-export const WorkListSchema = struct("WorkList", listed(WorkStateSchema));
-/** Which of an engine's items are tried again; the failed ones unless it says `aborted`. */
+export const WorkListSchema = struct("WorkList", listFields(WorkStateSchema));
+/** Selects the items to retry by their status. */
 export const WorkRetrySchema = struct("WorkRetry", { status: word(["failed", "aborted"], "failed") });
 export const WorkChangedSchema = struct("WorkChanged", { count: int(), success: bool() });
-/** An engine's queue: how many items have each status, and how long the first of those that wait has done so. */
+/** An engine's queue: the number of items by status, and the age of the oldest queued one. */
 export const QueuesSchema = struct(
   "Queues",
-  listed(
+  listFields(
     struct("Queue", {
       engineID: str(),
       engineName: str(),

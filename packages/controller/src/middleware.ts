@@ -13,7 +13,7 @@ import type { Clock } from "@steppe/shared";
 import { controllerError } from "./dialect.js";
 import { errors } from "./errors.js";
 
-export interface FrontOptions {
+export interface ControllerMiddlewareOptions {
   readonly pipeline: Pipeline;
   readonly clock: Clock;
   readonly version: string;
@@ -22,48 +22,51 @@ export interface FrontOptions {
 }
 
 const CORRELATION_MAX_CHARS = 128;
-/** Those who are refused come back spread over so many seconds, not all together. */
+/** Retry-After varies over this many seconds, so that rejected clients do not all retry at once. */
 const RETRY_SPREAD_SECONDS = 5;
 
-/** What belongs to HTTP in this API alone: its headers on every answer, its types of body, and how much it takes at a time. */
-export class ControllerFront implements RequestServer {
-  readonly #options: FrontOptions;
-  #running = 0;
-  #refused = 0;
+/**
+ * The HTTP rules that only this API has: its response headers, the JSON content type, a timeout for the body, and a
+ * limit on concurrent requests.
+ */
+export class ControllerMiddleware implements RequestServer {
+  readonly #options: ControllerMiddlewareOptions;
+  #inFlight = 0;
+  #rejectedCount = 0;
 
-  constructor(options: FrontOptions) {
+  constructor(options: ControllerMiddlewareOptions) {
     this.#options = options;
   }
 
   find(path: string): Responder | undefined {
-    const known = joinedHost(path);
-    const respond = this.#options.pipeline.find(known);
-    return respond && ((request) => this.#respond(request, known, respond));
+    const normalized = normalizePath(path);
+    const respond = this.#options.pipeline.find(normalized);
+    return respond && ((request) => this.#respond(request, normalized, respond));
   }
 
   notFound(path: string): ApiResponse {
-    return this.#stamped(this.#options.pipeline.notFound(path), undefined);
+    return this.#withApiHeaders(this.#options.pipeline.notFound(path), undefined);
   }
 
   #respond(request: ApiRequest, path: string, respond: Responder): ApiResponse | Promise<ApiResponse> {
-    const refused = this.#refusal(request);
-    if (refused !== undefined) {
-      const seconds = 1 + (this.#refused++ % RETRY_SPREAD_SECONDS);
-      return this.#stamped(controllerError(refused, path, { "Retry-After": String(seconds) }), request);
+    const rejection = this.#check(request);
+    if (rejection !== undefined) {
+      const seconds = 1 + (this.#rejectedCount++ % RETRY_SPREAD_SECONDS);
+      return this.#withApiHeaders(controllerError(rejection, path, { "Retry-After": String(seconds) }), request);
     }
-    this.#running++;
-    const answer = respond(this.#bounded(request, path));
-    if (answer instanceof Promise)
-      return answer.then((ready) => {
-        this.#running--;
-        return this.#stamped(ready, request);
+    this.#inFlight++;
+    const result = respond(this.#withBodyTimeout(request, path));
+    if (result instanceof Promise)
+      return result.then((ready) => {
+        this.#inFlight--;
+        return this.#withApiHeaders(ready, request);
       });
-    this.#running--;
-    return this.#stamped(answer, request);
+    this.#inFlight--;
+    return this.#withApiHeaders(result, request);
   }
 
-  #refusal(request: ApiRequest): Error | undefined {
-    if (this.#running >= this.#options.requestsMax) return errors.tooManyRequests();
+  #check(request: ApiRequest): Error | undefined {
+    if (this.#inFlight >= this.#options.requestsMax) return errors.tooManyRequests();
     if (request.method === "GET") return undefined;
     const type = request.header("content-type");
     if (type === undefined || /^application\/([\w.+-]+\+)?json\s*(;|$)/i.test(type)) return undefined;
@@ -71,16 +74,16 @@ export class ControllerFront implements RequestServer {
     return empty ? undefined : errors.notJson({ type: type.slice(0, 100) });
   }
 
-  /** The same request; who does not send its body in time is told so. */
-  #bounded(request: ApiRequest, path: string): ApiRequest {
+  /** Wraps the request so that reading its body fails with 408 after the timeout. */
+  #withBodyTimeout(request: ApiRequest, path: string): ApiRequest {
     if (request.body !== undefined) return path === request.path ? request : withChanges(request, { path });
     const { clock, bodyTimeoutMs } = this.#options;
     return withChanges(request, {
       path,
       readBody: () =>
         new Promise<Buffer | undefined>((resolve, reject) => {
-          const late = (): void => reject(errors.bodyTimeout({ seconds: Math.ceil(bodyTimeoutMs / 1000) }));
-          const timer = clock.after(bodyTimeoutMs, late, true);
+          const onTimeout = (): void => reject(errors.bodyTimeout({ seconds: Math.ceil(bodyTimeoutMs / 1000) }));
+          const timer = clock.after(bodyTimeoutMs, onTimeout, true);
           request
             .readBody()
             .then(resolve, reject)
@@ -89,7 +92,7 @@ export class ControllerFront implements RequestServer {
     });
   }
 
-  #stamped(response: ApiResponse, request: ApiRequest | undefined): ApiResponse {
+  #withApiHeaders(response: ApiResponse, request: ApiRequest | undefined): ApiResponse {
     const given = request?.header("x-correlation-id");
     const id =
       given !== undefined && /^[\x20-\x7e]+$/.test(given) ? given.slice(0, CORRELATION_MAX_CHARS) : randomUUID();
@@ -98,8 +101,8 @@ export class ControllerFront implements RequestServer {
   }
 }
 
-/** One document writes `/host{id}/terminate`, without the slash. */
-function joinedHost(path: string): string {
+/** One version of the specification has `/host{id}/terminate`, without the slash. This inserts it. */
+function normalizePath(path: string): string {
   const [, prefix = "", id] = /^(\/edge\/v1)?\/host([0-9a-fA-F-]{36})\/terminate$/.exec(path) ?? [];
   return id === undefined ? path : `${prefix}/host/${id}/terminate`;
 }

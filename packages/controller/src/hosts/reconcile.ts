@@ -13,53 +13,54 @@ import {
 
 import type { HostAction, HostActionLaunch, HostStatusContainer } from "../schemas/hosts.js";
 import { allocUpdate, healthUpdate } from "./alloc-updates.js";
-import { isProven } from "./health.js";
+import { hasBecomeHealthy } from "./health.js";
 import { modeOf } from "./host-modes.js";
 import { launchOf, unlaunchable } from "./launches.js";
 
-export interface Difference {
+export interface Reconciliation {
   readonly action: HostAction;
-  /** What the report says of allocations that the state does not know yet. */
+  /** Status changes of allocations that follow from the report. */
   readonly updates: readonly AllocClientUpdate[];
-  /** What has not started on a host that is closed, and is to start elsewhere. */
+  /** Pending allocations on a paused or draining host, which must be placed elsewhere. */
   readonly moves: readonly Allocation[];
 }
 
-export interface DifferenceOptions {
+export interface ReconcileOptions {
   readonly view: ReadView;
   readonly host: ControllerHost;
-  /** Undefined where somebody has deleted it. */
+  /** Undefined if the node has been purged. */
   readonly node: Node | undefined;
   readonly containers: readonly HostStatusContainer[];
-  /** How many reports in a row an allocation's container has been missing from, this one included. */
+  /** The number of consecutive reports, including this one, that lack an allocation's container. */
   readonly missing: (allocID: string) => number;
   readonly missingReports: number;
-  /** When the host was first told of a launch; undefined where it is told now. */
+  /** When the host was first ordered to start a launch. Undefined if this response is the first order. */
   readonly orderedAtMs: (allocID: string) => number | undefined;
   readonly launchTimeoutMs: number;
-  /** How long an instance that is to make room may go on with its work. */
+  /** How long a stopped instance may continue its current work. */
   readonly graceMs: number;
-  /** Launches are told what they prove themselves with. */
-  readonly launchesProve: boolean;
+  /** Whether `LAUNCH_ID` is a secret with which the instance authenticates its registration. */
+  readonly useLaunchSecrets: boolean;
   readonly nowMs: number;
 }
 
 /**
- * What should run on a host minus what it reports. It follows from the state and the report alone, so that a lost answer is repaired by the
- * next one; the launch's ID is the allocation's, so that to say it twice launches nothing twice.
+ * Compares what should run on a host with what it reports. The result depends only on the state and the report, so the
+ * next response repairs a lost one. A launch has its allocation's ID, so a repeated order is idempotent.
  */
-export function difference(options: DifferenceOptions): Difference {
+export function reconcile(options: ReconcileOptions): Reconciliation {
   const { view, host, node, containers } = options;
   const mode = modeOf(host, node);
-  const work = new Comparison(options);
+  const reconciler = new Reconciler(options);
   const allocs = view.byIndex("allocations", "byNode", host.ID);
-  for (const alloc of allocs) work.compare(alloc, mode);
+  for (const alloc of allocs) reconciler.compare(alloc, mode);
   const terminate = containers.filter(
-    ({ dockerContainerId: id }) => id !== "" && !work.kept.has(id) && !host.OwnContainerIDs.includes(id),
+    ({ dockerContainerId: id }) =>
+      id !== "" && !reconciler.containersToKeep.has(id) && !host.OwnContainerIDs.includes(id),
   );
   return {
     action: {
-      launchContainer: work.launches,
+      launchContainer: reconciler.launches,
       launchNodeRedContainer: [],
       mode,
       ...reasonFor(mode, host),
@@ -67,29 +68,29 @@ export function difference(options: DifferenceOptions): Difference {
       registries: [],
       terminateContainer: terminate.map(({ dockerContainerId }) => ({ dockerContainerId })),
     },
-    updates: work.updates,
-    moves: work.moves,
+    updates: reconciler.updates,
+    moves: reconciler.moves,
   };
 }
 
-/** Why a host is to drain or to end, for whoever reads its log. */
+/** The reason for a drain or termination, for the host's log. */
 function reasonFor(mode: HostMode, { Info: info }: ControllerHost): Pick<HostAction, "reason" | "detail"> {
   if (mode === HostMode.terminate) return { reason: info.terminationReason, detail: info.terminationDetail };
   return mode === HostMode.drain ? { reason: info.drainReason, detail: info.drainDetail } : {};
 }
 
-class Comparison {
+class Reconciler {
   readonly launches: HostActionLaunch[] = [];
   readonly updates: AllocClientUpdate[] = [];
   readonly moves: Allocation[] = [];
-  /** Containers that are to go on. */
-  readonly kept = new Set<string>();
-  readonly #options: DifferenceOptions;
+  /** The containers that should keep running. */
+  readonly containersToKeep = new Set<string>();
+  readonly #options: ReconcileOptions;
   readonly #byLaunch = new Map<string, string>();
 
-  constructor(options: DifferenceOptions) {
+  constructor(options: ReconcileOptions) {
     this.#options = options;
-    // Of several containers of one launch, the first one reported goes on.
+    // If a launch has several containers, the first one reported is kept.
     for (const { launchID, dockerContainerId } of options.containers)
       if (launchID !== "" && !this.#byLaunch.has(launchID)) this.#byLaunch.set(launchID, dockerContainerId);
   }
@@ -99,48 +100,49 @@ class Comparison {
     const container = this.#byLaunch.get(alloc.ID);
     if (serverTerminal(alloc) || mode === HostMode.terminate) this.#stopped(alloc, container, mode);
     else if (container !== undefined) {
-      this.kept.add(container);
+      this.containersToKeep.add(container);
       if (alloc.ClientStatus !== AllocClientStatus.running) this.#update(alloc, AllocClientStatus.running, "");
-      else if (isProven(alloc, this.#options.nowMs)) this.updates.push(healthUpdate(alloc, this.#options.nowMs));
+      else if (hasBecomeHealthy(alloc, this.#options.nowMs))
+        this.updates.push(healthUpdate(alloc, this.#options.nowMs));
     } else this.#absent(alloc, mode);
   }
 
   #stopped(alloc: Allocation, container: string | undefined, mode: HostMode): void {
     if (container !== undefined) {
-      if (mode !== HostMode.terminate && this.#finishesWork(alloc)) this.kept.add(container);
+      if (mode !== HostMode.terminate && this.#finishesWork(alloc)) this.containersToKeep.add(container);
       return;
     }
-    // On a host that is to end, what the scheduler has not moved yet is not over.
+    // On a terminating host, an allocation is not complete until the scheduler has stopped it.
     if (!serverTerminal(alloc)) return;
-    if (alloc.ClientStatus === AllocClientStatus.pending || this.#isGone(alloc))
+    if (alloc.ClientStatus === AllocClientStatus.pending || this.#isMissing(alloc))
       this.#update(alloc, AllocClientStatus.complete, "The container has been terminated");
   }
 
   #absent(alloc: Allocation, mode: HostMode): void {
-    const { view, host, launchesProve, orderedAtMs, launchTimeoutMs, nowMs } = this.#options;
+    const { view, host, useLaunchSecrets, orderedAtMs, launchTimeoutMs, nowMs } = this.#options;
     if (alloc.ClientStatus === AllocClientStatus.pending) {
       const reason = unlaunchable(alloc);
       if (reason !== undefined) this.#update(alloc, AllocClientStatus.failed, reason);
       else if (mode !== HostMode.continue) this.#move(alloc);
       else if (nowMs < (orderedAtMs(alloc.ID) ?? nowMs) + launchTimeoutMs)
-        this.launches.push(launchOf(view, host, alloc, launchesProve));
+        this.launches.push(launchOf(view, host, alloc, useLaunchSecrets));
       else
         this.#update(alloc, AllocClientStatus.failed, `No container was reported within ${launchTimeoutMs / 1000} s`);
-    } else if (this.#isGone(alloc))
+    } else if (this.#isMissing(alloc))
       this.#update(alloc, AllocClientStatus.failed, "The host does not report its container any more");
   }
 
-  /** A closed host starts nothing. What belongs on every host waits there until it is open again. */
+  /** A paused or draining host starts nothing. System allocations cannot move, so they wait until it resumes. */
   #move(alloc: Allocation): void {
-    const everywhere = alloc.Job.Type === JobType.system || alloc.Job.Type === JobType.sysbatch;
-    if (!everywhere && alloc.DesiredTransition?.Migrate !== true) this.moves.push(alloc);
+    const isSystemJob = alloc.Job.Type === JobType.system || alloc.Job.Type === JobType.sysbatch;
+    if (!isSystemJob && alloc.DesiredTransition?.Migrate !== true) this.moves.push(alloc);
   }
 
-  #isGone(alloc: Allocation): boolean {
+  #isMissing(alloc: Allocation): boolean {
     return this.#options.missing(alloc.ID) >= this.#options.missingReports;
   }
 
-  /** An instance that is to make room, for another build or because its host drains, may finish what it works on. */
+  /** An instance that is stopped by a new build or a drain may finish its current work item. */
   #finishesWork(alloc: Allocation): boolean {
     const { view, graceMs, nowMs } = this.#options;
     if (nowMs >= this.#finishByMs(alloc)) return false;
@@ -152,7 +154,9 @@ class Comparison {
       );
   }
 
-  /** Until the drain's deadline, or for a while after the stop; not at all where nobody wants the job any more. */
+  /**
+   * The deadline for finishing work: the drain's deadline, or the grace period after the stop, or 0 for a stopped job.
+   */
   #finishByMs(alloc: Allocation): number {
     const { view, node, graceMs } = this.#options;
     const drain = node?.DrainStrategy;

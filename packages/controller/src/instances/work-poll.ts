@@ -11,7 +11,7 @@ import { clientTerminal, type EngineInstance, HostMode, serverTerminal, type Wor
 
 import { errors } from "../errors.js";
 import { modeOf } from "../hosts/host-modes.js";
-import type { ControllerParts } from "../parts.js";
+import type { ControllerDependencies } from "../dependencies.js";
 import type { InstanceStatus, TaskStatus, WorkRequest } from "../schemas/work.js";
 import { workView } from "./work-view.js";
 
@@ -27,58 +27,59 @@ export interface Work {
 }
 
 /**
- * One turn of an instance: settles what it reports, and leases it the next item. Nothing is written where there is nothing to settle and
- * nothing to do, so that instances may ask as often as they like.
+ * Handles an instance's poll for work: settles the items that it reports as finished, and leases it the next one. It
+ * writes nothing if there is nothing to settle or lease, so instances may poll as often as they like.
  */
-export async function workFor(
+export async function pollWork(
   context: ServerContext,
-  parts: ControllerParts,
+  deps: ControllerDependencies,
   instance: EngineInstance,
-  asked: WorkRequest,
+  poll: WorkRequest,
 ): Promise<Work> {
   const { state, clock, random } = context;
-  const engineIDs = requestedEngines(instance, asked);
-  const held = heard(context, parts, instance, asked.taskStatuses);
-  const settlements = settlementsOf(state, instance, asked, held);
-  await acceptLate(context, instance, asked.taskStatuses);
+  const engineIDs = requestedEngines(instance, poll);
+  const leased = renewLeases(context, deps, instance, poll.taskStatuses);
+  const settlements = settlementsOf(state, instance, poll, leased);
+  await acceptLateResults(context, instance, poll.taskStatuses);
   const nowMs = clock.nowMs();
-  const verdict = verdictOn(state, instance, nowMs);
-  const settled = new Set(settlements.flatMap(({ itemID }) => (itemID === "" ? held.map(({ ID }) => ID) : [itemID])));
-  const left = held.filter(({ ID }) => !settled.has(ID));
-  // An instance that is still at its work gets nothing else.
+  const action = nextAction(state, instance, nowMs);
+  const settled = new Set(settlements.flatMap(({ itemID }) => (itemID === "" ? leased.map(({ ID }) => ID) : [itemID])));
+  const remaining = leased.filter(({ ID }) => !settled.has(ID));
+  // An instance that is still working on an item gets no other.
   const working =
-    left.length > 0 && asked.taskStatuses?.some(({ internalTaskID }) => left.some(({ ID }) => ID === internalTaskID));
-  // It has not heard of its lease, since the answer was lost: it gets it again.
-  if (left.length > 0 && settlements.length === 0 && working !== true && verdict !== "terminate")
-    return processing(left);
-  const queues = verdict === "process" && working !== true ? ownQueues(state, instance, engineIDs) : [];
-  const someWaits = queues.some((id) => hasQueued(state, id));
-  const request = someWaits ? { workRequestID: random.uuid(), engineIDs: queues } : null;
-  if (settlements.length === 0 && request === null) return idle(verdict);
+    remaining.length > 0 &&
+    poll.taskStatuses?.some(({ internalTaskID }) => remaining.some(({ ID }) => ID === internalTaskID));
+  // The instance does not know of its lease, because the response was lost. Send the items again.
+  if (remaining.length > 0 && settlements.length === 0 && working !== true && action !== "terminate")
+    return processing(remaining);
+  const queues = action === "process" && working !== true ? ownQueues(state, instance, engineIDs) : [];
+  const hasWork = queues.some((id) => hasQueued(state, id));
+  const request = hasWork ? { workRequestID: random.uuid(), engineIDs: queues } : null;
+  if (settlements.length === 0 && request === null) return idle(action);
   const { result } = await context.propose("workTurn", { instanceID: instance.ID, settlements, request, nowMs });
-  return result.items.length > 0 ? processing(result.items) : idle(verdict);
+  return result.items.length > 0 ? processing(result.items) : idle(action);
 }
 
-/** An instance says that it lives and what it does: its work stays its own, and what it has done is settled. */
+/** Handles an instance's check-in: renews its leases, and settles the items that it has finished. */
 export async function checkIn(
   context: ServerContext,
-  parts: ControllerParts,
+  deps: ControllerDependencies,
   instance: EngineInstance,
   status: InstanceStatus,
 ): Promise<void> {
-  const held = heard(context, parts, instance, status.taskStatuses);
-  parts.statuses.set(instance.ID, status);
-  const settlements = settlementsOf(context.state, instance, status, held);
-  await acceptLate(context, instance, status.taskStatuses);
+  const leased = renewLeases(context, deps, instance, status.taskStatuses);
+  deps.statuses.set(instance.ID, status);
+  const settlements = settlementsOf(context.state, instance, status, leased);
+  await acceptLateResults(context, instance, status.taskStatuses);
   if (settlements.length === 0) return;
   const nowMs = context.clock.nowMs();
   await context.propose("workTurn", { instanceID: instance.ID, settlements, request: null, nowMs });
 }
 
-/** The instance lives, and so does what it holds. Returns that. @throws 400 */
-function heard(
+/** Validates the statuses, and renews the instance's deadline and leases. Returns the leased items. @throws 400 */
+function renewLeases(
   { state }: ServerContext,
-  parts: ControllerParts,
+  deps: ControllerDependencies,
   instance: EngineInstance,
   statuses: readonly TaskStatus[] | null,
 ): readonly WorkItem[] {
@@ -86,31 +87,31 @@ function heard(
   if (count > STATUSES_MAX) throw errors.tooMany({ what: "taskStatuses", count, limit: STATUSES_MAX });
   if (statuses?.some(({ internalTaskID }) => internalTaskID === "") === true)
     throw errors.missing({ what: "taskStatuses.internalTaskID: the item that a status is about" });
-  if (instance.Status === "active") parts.instances.beat(instance.ID);
-  const held = state.byIndex("workItems", "byInstance", instance.ID);
-  for (const { ID } of held) parts.leases.beat(ID);
-  return held;
+  if (instance.Status === "active") deps.instances.renew(instance.ID);
+  const leased = state.byIndex("workItems", "byInstance", instance.ID);
+  for (const { ID } of leased) deps.leases.renew(ID);
+  return leased;
 }
 
-/** The engines that work is asked for. @throws `foreignEngine` */
-function requestedEngines(instance: EngineInstance, { requestWorkForEngineIds: asked }: WorkRequest): string[] {
+/** The engines whose work the instance requests. @throws `foreignEngine` */
+function requestedEngines(instance: EngineInstance, { requestWorkForEngineIds: requested }: WorkRequest): string[] {
   const own = [instance.EngineID, ...instance.AdditionalEngineIDs];
-  if (asked === null || asked.length === 0) return own;
-  if (asked.length > ENGINES_MAX)
-    throw errors.tooMany({ what: "requestWorkForEngineIds", count: asked.length, limit: ENGINES_MAX });
-  for (const id of asked) if (!own.includes(id.toLowerCase())) throw errors.foreignEngine({ id });
-  return [...new Set(asked.map((id) => id.toLowerCase()))];
+  if (requested === null || requested.length === 0) return own;
+  if (requested.length > ENGINES_MAX)
+    throw errors.tooMany({ what: "requestWorkForEngineIds", count: requested.length, limit: ENGINES_MAX });
+  for (const id of requested) if (!own.includes(id.toLowerCase())) throw errors.foreignEngine({ id });
+  return [...new Set(requested.map((id) => id.toLowerCase()))];
 }
 
 /**
- * What of a report ends work: each item's own status, or else the status of the work request as a whole. What was settled before is left
- * out: it is said again by those who have not heard the answer.
+ * The outcomes in a report: each item's own status, or else the status of the whole work request. Items that are
+ * already settled are skipped, because an instance repeats them after a lost response.
  */
 function settlementsOf(
   view: ReadView,
   instance: EngineInstance,
   { taskStatuses, workRequestID, workRequestStatus, workRequestDetails }: WorkRequest | InstanceStatus,
-  held: readonly WorkItem[],
+  leased: readonly WorkItem[],
 ): WorkSettlement[] {
   const found: WorkSettlement[] = [];
   for (const status of taskStatuses ?? []) {
@@ -129,14 +130,16 @@ function settlementsOf(
   }
   const whole = outcomeOf(workRequestStatus);
   if (found.length > 0 || whole === undefined || workRequestID === "") return found;
-  if (!held.some(({ Lease: lease }) => lease?.WorkRequestID === workRequestID)) return found;
+  if (!leased.some(({ Lease: lease }) => lease?.WorkRequestID === workRequestID)) return found;
   const reason = whole === "failed" ? workRequestStatus : "";
   const detail = workRequestDetails.slice(0, DETAIL_MAX_CHARS);
   return [{ itemID: "", workRequestID, outcome: whole, reason, detail, output: null }];
 }
 
-/** Takes what an instance has finished after its silence had made the item fail: nobody else will do it. */
-async function acceptLate(
+/**
+ * Accepts results for items that failed because this instance's lease expired, since no other instance will run them.
+ */
+async function acceptLateResults(
   { state, clock, propose }: ServerContext,
   instance: EngineInstance,
   statuses: readonly TaskStatus[] | null,
@@ -162,8 +165,8 @@ function boundedOutput(output: unknown): unknown {
   return output;
 }
 
-/** Whether an instance may get work: not where it, its launch or its host is to end, or its host waits. */
-function verdictOn(view: ReadView, instance: EngineInstance, nowMs: number): Work["action"] {
+/** `terminate` if the instance, its launch or its host should stop, `wait` if its host is paused or draining. */
+function nextAction(view: ReadView, instance: EngineInstance, nowMs: number): Work["action"] {
   if (instance.Status === "terminated" || nowMs >= instance.ExpiresAtMs) return "terminate";
   if (instance.LaunchID !== "") {
     const alloc = view.get("allocations", instance.LaunchID);
@@ -176,10 +179,10 @@ function verdictOn(view: ReadView, instance: EngineInstance, nowMs: number): Wor
   return mode === HostMode.continue ? "process" : "wait";
 }
 
-/** Who may start an instance in one namespace must not come to the work of another by naming its engines, or by replacing them. */
+/** An instance may lease work only from its own namespace, whichever engines it names and whatever replaces them. */
 function ownQueues(view: ReadView, instance: EngineInstance, engineIDs: readonly string[]): string[] {
-  const place = namespaceOfInstance(view, instance);
-  return queuesOf(view, engineIDs).filter((id) => view.get("engines", id)?.Namespace === place);
+  const namespace = namespaceOfInstance(view, instance);
+  return queuesOf(view, engineIDs).filter((id) => view.get("engines", id)?.Namespace === namespace);
 }
 
 const hasQueued = (view: ReadView, engineID: string): boolean => {
@@ -187,8 +190,8 @@ const hasQueued = (view: ReadView, engineID: string): boolean => {
   return false;
 };
 
-const idle = (verdict: Work["action"]): Work => ({
-  action: verdict === "terminate" ? "terminate" : "wait",
+const idle = (action: Work["action"]): Work => ({
+  action: action === "terminate" ? "terminate" : "wait",
   workRequestID: "",
   workItem: [],
 });
