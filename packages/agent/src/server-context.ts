@@ -155,7 +155,7 @@ function replicationOf(
   const authoritativeRegion = followedRegion(context);
   return authoritativeRegion === undefined
     ? []
-    : [new AclReplication({ context, authoritativeRegion, token: settings.acl.replication_token, ask })];
+    : [new AclReplication({ context, authoritativeRegion, token: settings.acl.replication_token, send: ask })];
 }
 
 /** What was written last, unless the configuration switches that off. */

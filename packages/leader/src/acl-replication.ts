@@ -23,30 +23,31 @@ const errors = defineErrors({
 export interface AclReplicationOptions {
   readonly context: Pick<ServerContext, "state" | "clock" | "logger" | "propose">;
   readonly authoritativeRegion: string;
-  /** A management token of that region; "" where ACLs are off. */
+  /** A management token of the authoritative region; "" if ACLs are disabled. */
   readonly token: string;
-  /** Asks a server of the region. */
-  readonly ask: (request: ApiRequest, region: string) => Promise<ApiResponse>;
+  /** Sends a request to a server of the region. */
+  readonly send: (request: ApiRequest, region: string) => Promise<ApiResponse>;
 }
 
 const WAIT_S = 60;
-/** What an answer may take beyond its wait, which servers stretch by a sixteenth. */
-const ANSWER_TIMEOUT_MS = (WAIT_S + WAIT_S / 16 + 5) * 1000;
+/** The blocking query's wait, plus the jitter of up to 1/16 that servers add, plus 5 s. */
+const RESPONSE_TIMEOUT_MS = (WAIT_S + WAIT_S / 16 + 5) * 1000;
 const RETRY_MS_MIN = 1000;
-/** A region that comes back is followed soon: its tokens may have been taken away meanwhile. */
+/** Kept short, so that tokens that were revoked while the region was unreachable are deleted here soon. */
 const RETRY_MS_MAX = 5000;
 const ROWS_PER_COMMAND = 256;
-/** Some hundred thousand tokens. */
-const ANSWER_BYTES_MAX = 256 * 1024 * 1024;
+/** Enough for several hundred thousand tokens. */
+const RESPONSE_BYTES_MAX = 256 * 1024 * 1024;
 
 /**
- * Keeps this region's copy of what the authoritative region says of access, namespaces and pools: one blocking query for each table, which brings what has changed since
- * and the keys of all that is there. Runs on the leader of every other region; while the authoritative one is away, the copy stays as it is.
+ * Replicates ACL objects, namespaces and node pools from the authoritative region. Each table has one blocking query,
+ * which returns the changed rows and the keys of all rows. Runs on the leader of every other region. While the
+ * authoritative region is unreachable, the local copy stays unchanged.
  */
 export class AclReplication implements LeaderLoop {
   readonly #options: AclReplicationOptions;
   #stop: AbortController | undefined;
-  /** Why a table is not up to date. */
+  /** The last error of each table that is out of date. */
   readonly #reasons = new Map<string, string>();
 
   constructor(options: AclReplicationOptions) {
@@ -56,7 +57,7 @@ export class AclReplication implements LeaderLoop {
   start(): void {
     const stop = (this.#stop = new AbortController());
     this.#reasons.clear();
-    // A signal for each: a dozen listeners on one look like a leak to Node.
+    // One signal for each table: Node warns of a leak when one signal has more than ten listeners.
     for (const [name, replicated] of Object.entries(REPLICATED_TABLES))
       void this.#follow(name, replicated, AbortSignal.any([stop.signal]));
   }
@@ -72,12 +73,12 @@ export class AclReplication implements LeaderLoop {
     let failures = 0;
     while (!signal.aborted) {
       try {
-        // After a failure at once: only an answer says that the copy is up to date again.
-        const answer = await this.#ask(name, index, failures > 0 ? "1ms" : `${WAIT_S}s`, signal);
+        // After a failure, do not block: only a response proves that the copy is up to date again.
+        const response = await this.#fetch(name, index, failures > 0 ? "1ms" : `${WAIT_S}s`, signal);
         if (signal.aborted) return;
-        // An index that went back is another state's: nothing of what was learnt before holds.
-        if (answer.index >= index) await this.#copy(replicated, answer.data);
-        index = answer.index >= index ? answer.index : 0;
+        // A lower index means that the region's state was replaced, so replication restarts from index 0.
+        if (response.index >= index) await this.#copy(replicated, response.data);
+        index = response.index >= index ? response.index : 0;
         failures = 0;
         this.#succeeded(name);
       } catch (error) {
@@ -88,7 +89,7 @@ export class AclReplication implements LeaderLoop {
     }
   }
 
-  /** What keeps one table from being copied mostly keeps all: it is said once. */
+  /** One cause usually affects all tables, so each distinct reason is logged once. */
   #failed(name: string, reason: string): void {
     const { authoritativeRegion: region, context } = this.#options;
     const known = [...this.#reasons.values()].includes(reason);
@@ -102,47 +103,51 @@ export class AclReplication implements LeaderLoop {
       context.logger.info(`acl: the copy of region ${region} is up to date again`);
   }
 
-  async #ask(
+  async #fetch(
     name: string,
     index: number,
     wait: string,
     signal: AbortSignal,
   ): Promise<{ data: ReplicationAnswer; index: number }> {
-    const { ask, token, authoritativeRegion: region } = this.#options;
+    const { send: ask, token, authoritativeRegion: region } = this.#options;
     const url = `/v1/acl/replication/${name}?index=${index}&wait=${wait}&after=${index}`;
     const headers: Record<string, string> = token === "" ? {} : { "x-nomad-token": token };
-    // A signal of its own: whatever listens to it is gone with it.
-    const timeout = AbortSignal.timeout(ANSWER_TIMEOUT_MS);
-    const own = { signal: AbortSignal.any([signal, timeout]) };
-    const answer = await ask(makeRequest({ url, headers }, own), region).catch((error: unknown) => {
-      throw timeout.aborted ? errors.replicationSilent({ region, seconds: ANSWER_TIMEOUT_MS / 1000 }, error) : error;
+    // A signal for this request alone, so that its listeners are garbage-collected with it.
+    const timeout = AbortSignal.timeout(RESPONSE_TIMEOUT_MS);
+    const options = { signal: AbortSignal.any([signal, timeout]) };
+    const response = await ask(makeRequest({ url, headers }, options), region).catch((error: unknown) => {
+      throw timeout.aborted ? errors.replicationSilent({ region, seconds: RESPONSE_TIMEOUT_MS / 1000 }, error) : error;
     });
-    const text = await bodyText(answer, ANSWER_BYTES_MAX);
-    if (answer.status === 403) throw errors.replicationDenied({ region, status: answer.status });
-    if (answer.status !== 200)
-      throw errors.replicationRefused({ region, status: answer.status, text: text.slice(0, 200) });
-    return { data: JSON.parse(text) as ReplicationAnswer, index: indexOf(answer) };
+    const text = await bodyText(response, RESPONSE_BYTES_MAX);
+    if (response.status === 403) throw errors.replicationDenied({ region, status: response.status });
+    if (response.status !== 200)
+      throw errors.replicationRefused({ region, status: response.status, text: text.slice(0, 200) });
+    return { data: JSON.parse(text) as ReplicationAnswer, index: indexOf(response) };
   }
 
-  /** Writes what differs and removes what is gone. */
+  /** Writes the rows that differ and removes those that were deleted in the authoritative region. */
   async #copy(replicated: ReplicatedTable, { Rows: rows, Keys: keys }: ReplicationAnswer): Promise<void> {
     const { state } = this.#options.context;
     const { table, keyOf, includes, upsert, remove, holds } = replicated;
     const local = new Map<string, Row>();
     for (const row of state.scan(table) as Iterable<unknown> as Iterable<Row>)
       if (includes(row, state)) local.set(keyOf(row), row);
-    const kept = new Set(keys);
-    // First what is gone: the name or the default of a method may have gone over to another one.
-    const gone = [...local.keys()].filter((key) => !kept.has(key) && holds?.(state, key) !== true);
-    await this.#propose(gone, (batch) => remove(batch));
-    // In the order in which they were written there: a name that one row gave up is free before another takes it.
+    const remoteKeys = new Set(keys);
+    // Delete first: another auth method may have taken over the name or the default flag of a deleted one.
+    const deleted = [...local.keys()].filter((key) => !remoteKeys.has(key) && holds?.(state, key) !== true);
+    await this.#propose(deleted, (batch) => remove(batch));
+    // Keep the source's write order, so that a name that one row gave up is free before another takes it.
     const changed = rows
       .filter((row) => !sameContent(local.get(keyOf(row)), row))
       .sort((a, b) => a.ModifyIndex - b.ModifyIndex);
     await this.#propose(changed, (batch) => upsert(batch));
   }
 
-  /** Proposes in batches; where one is refused, one by one, so that one row does not keep the others out. @throws the first refusal */
+  /**
+   * Proposes in batches. A rejected batch is retried row by row, so that one bad row does not block the others.
+   *
+   * @throws the first rejection
+   */
   async #propose<T>(
     items: readonly T[],
     proposalOf: (batch: T[]) => ReturnType<ReplicatedTable["remove"]>,
@@ -165,7 +170,7 @@ export class AclReplication implements LeaderLoop {
   }
 }
 
-/** Regions count their indexes for themselves. */
+/** Ignores the Raft indexes, which differ between regions. */
 function sameContent(local: Row | undefined, remote: Row): boolean {
   if (local === undefined) return false;
   const indexes = { CreateIndex: 0, ModifyIndex: 0 };

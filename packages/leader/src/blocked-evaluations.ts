@@ -13,24 +13,24 @@ import {
 import type { EvaluationBroker } from "./evaluation-broker.js";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
 
-/** Capacity that comes within this wakes evaluations once. */
+/** Capacity changes within this window unblock evaluations once. */
 const COALESCE_MS = 20;
-/** No evaluation has ruled this class out, so capacity in it wakes all that wait for room. */
+/** A class that no evaluation has ruled out, so new capacity in it unblocks all that wait for capacity. */
 const ANY_CLASS = "*";
 
 /**
- * Evaluations that wait for room: at most one per job. When a node comes up or gives something free, those that may run on its class are
- * handed to the broker; the scheduler then finds out whether the room is enough.
+ * Tracks blocked evaluations, at most one per job. When a node becomes ready or frees resources, the evaluations that
+ * can run on its computed class are enqueued in the broker. The scheduler then decides whether they fit.
  */
 export class BlockedEvaluations implements LeaderLoop {
   readonly #context: LeaderContext;
   readonly #broker: EvaluationBroker;
   readonly #byJob = new Map<string, Evaluation>();
-  /** When (at which index) each class last had capacity to give. */
+  /** The index at which each computed class last gained capacity. */
   readonly #capacityIndex = new Map<string, number>();
   readonly #pendingClasses = new Set<string>();
-  /** Which jobs (by their keys) evaluations wait for, and the keys of the jobs that wait. */
-  readonly #awaiting = new Map<string, Set<string>>();
+  /** Maps the key of a job to the keys of the blocked jobs that depend on it. */
+  readonly #dependents = new Map<string, Set<string>>();
   readonly #pendingJobs = new Set<string>();
   readonly #pendingQuotas = new Set<string>();
   readonly #superseded: Evaluation[] = [];
@@ -49,7 +49,7 @@ export class BlockedEvaluations implements LeaderLoop {
     for (const evaluation of this.#context.state.snapshotView().scan("evaluations")) {
       if (evaluation.Status === EvalStatus.blocked) this.#track(evaluation);
     }
-    // Room may have come while nobody led: each is tried once.
+    // Capacity may have appeared while there was no leader, so each evaluation is retried once.
     for (const evaluation of this.#byJob.values()) this.#broker.enqueue(evaluation);
   }
 
@@ -59,13 +59,12 @@ export class BlockedEvaluations implements LeaderLoop {
     this.#byJob.clear();
     this.#capacityIndex.clear();
     this.#pendingClasses.clear();
-    this.#awaiting.clear();
+    this.#dependents.clear();
     this.#pendingJobs.clear();
     this.#pendingQuotas.clear();
     this.#superseded.length = 0;
   }
 
-  /** Follows what an entry changed. */
   observe(changes: readonly Change[], index: number): void {
     for (const change of changes) {
       if (change.table === "evaluations") this.#evaluationChanged(change);
@@ -75,14 +74,14 @@ export class BlockedEvaluations implements LeaderLoop {
       else if (change.table === "quotas") this.#quotaChanged(change.key);
       else if (change.table === "quotaUsages") this.#usageChanged(change);
       else if (change.table === "namespaces") this.#quotaChanged(change.before?.Quota ?? "");
-      else if (freesVolume(change)) this.#capacity(ANY_CLASS, index);
+      else if (freesVolume(change)) this.#capacityGained(ANY_CLASS, index);
     }
   }
 
   #evaluationChanged({ before, after }: Change<"evaluations">): void {
     if (after?.Status === EvalStatus.blocked) this.#track(after);
     else if (before?.Status === EvalStatus.blocked) this.#forget(before);
-    // All that its job wants is placed: what waited for it has nothing left to do.
+    // The job is fully placed, so its blocked evaluation is no longer needed.
     if (after?.Status === EvalStatus.complete && !after.FailedTGAllocs && !after.AwaitedJobs) {
       const waiting = this.#byJob.get(keyOf(after));
       if (waiting && waiting.ID !== after.ID) {
@@ -100,14 +99,14 @@ export class BlockedEvaluations implements LeaderLoop {
     if (known && known.CreateIndex > evaluation.CreateIndex) return;
     if (known) this.#forget(known);
     this.#byJob.set(key, evaluation);
-    // They may have come to it between the snapshot on which the evaluation was computed and now.
-    for (const { Namespace, JobID } of evaluation.AwaitedJobs ?? []) this.#await(jobKey(Namespace, JobID), key);
+    // A dependency may have been met since the snapshot that the evaluation was computed on.
+    for (const { Namespace, JobID } of evaluation.AwaitedJobs ?? []) this.#addDependent(jobKey(Namespace, JobID), key);
     const quota = evaluation.QuotaLimitReached ?? "";
     const { state } = this.#context;
     const seen = evaluation.SnapshotIndex ?? 0;
     if (quota !== "" && Math.max(state.rowIndex("quotas", quota), state.rowIndex("quotaUsages", quota)) > seen)
       this.#quotaChanged(quota);
-    // Room may have come between the snapshot on which the evaluation was computed and now.
+    // Capacity may have appeared since the snapshot that the evaluation was computed on.
     for (const [nodeClass, index] of this.#capacityIndex) {
       if (index > (evaluation.SnapshotIndex ?? 0) && mayRunOn(evaluation, nodeClass))
         return this.#unblockSoon(nodeClass);
@@ -121,22 +120,22 @@ export class BlockedEvaluations implements LeaderLoop {
     this.#byJob.delete(key);
     for (const { Namespace, JobID } of known.AwaitedJobs ?? []) {
       const awaited = jobKey(Namespace, JobID);
-      const waiting = this.#awaiting.get(awaited);
+      const waiting = this.#dependents.get(awaited);
       waiting?.delete(key);
-      if (waiting?.size === 0) this.#awaiting.delete(awaited);
+      if (waiting?.size === 0) this.#dependents.delete(awaited);
     }
   }
 
-  #await(awaited: string, by: string): void {
-    const waiting = this.#awaiting.get(awaited);
+  #addDependent(awaited: string, by: string): void {
+    const waiting = this.#dependents.get(awaited);
     if (waiting) waiting.add(by);
-    else this.#awaiting.set(awaited, new Set([by]));
+    else this.#dependents.set(awaited, new Set([by]));
     this.#jobProgressed(awaited);
   }
 
-  /** Something of a job has changed that others may wait for. */
+  /** A job or one of its allocations has changed, which may meet another job's dependency. */
   #jobProgressed(key: string): void {
-    if (!this.#awaiting.has(key)) return;
+    if (!this.#dependents.has(key)) return;
     this.#pendingJobs.add(key);
     this.#schedule();
   }
@@ -144,10 +143,10 @@ export class BlockedEvaluations implements LeaderLoop {
   #nodeChanged({ before, after }: Change<"nodes">, index: number): void {
     if (!after || !nodeReady(after)) return;
     const gained = !before || !nodeReady(before) || changedForPlacement(before, after);
-    if (gained) this.#capacity(after.ComputedClass, index);
+    if (gained) this.#capacityGained(after.ComputedClass, index);
   }
 
-  /** More may be allowed than before. */
+  /** The quota may allow more than before. */
   #quotaChanged(quota: string): void {
     if (quota === "" || this.#byJob.size === 0) return;
     this.#pendingQuotas.add(quota);
@@ -160,16 +159,16 @@ export class BlockedEvaluations implements LeaderLoop {
 
   #allocationChanged({ before, after }: Change<"allocations">, index: number): void {
     const row = after ?? before;
-    if (row && this.#awaiting.size > 0) this.#jobProgressed(jobKey(row.Namespace, row.JobID));
+    if (row && this.#dependents.size > 0) this.#jobProgressed(jobKey(row.Namespace, row.JobID));
     if (!before) return;
     const held = !clientTerminal(before) && before.DesiredStatus === "run";
     const holds = after !== undefined && !clientTerminal(after) && after.DesiredStatus === "run";
     if (!held || holds) return;
     const node = this.#context.state.get("nodes", before.NodeID);
-    if (node && nodeReady(node)) this.#capacity(node.ComputedClass, index);
+    if (node && nodeReady(node)) this.#capacityGained(node.ComputedClass, index);
   }
 
-  #capacity(nodeClass: string, index: number): void {
+  #capacityGained(nodeClass: string, index: number): void {
     this.#capacityIndex.set(nodeClass, index);
     if (this.#byJob.size > 0) this.#unblockSoon(nodeClass);
   }
@@ -195,17 +194,17 @@ export class BlockedEvaluations implements LeaderLoop {
     const quotas = new Set(this.#pendingQuotas);
     this.#pendingQuotas.clear();
     for (const evaluation of this.#byJob.values()) {
-      const roomier = classes.some((nodeClass) => mayRunOn(evaluation, nodeClass));
-      if (roomier || quotas.has(evaluation.QuotaLimitReached ?? "")) this.#broker.enqueue(evaluation);
+      const hasNewCapacity = classes.some((nodeClass) => mayRunOn(evaluation, nodeClass));
+      if (hasNewCapacity || quotas.has(evaluation.QuotaLimitReached ?? "")) this.#broker.enqueue(evaluation);
     }
     this.#wakeDependents();
     this.#cancelSuperseded();
   }
 
-  /** Those wake for which one of the jobs has come to the condition; the scheduler finds out whether that was all. */
+  /** Enqueues evaluations for which at least one dependency is now met. The scheduler checks the rest. */
   #wakeDependents(): void {
     const { state } = this.#context;
-    const waiting = new Set([...this.#pendingJobs].flatMap((key) => [...(this.#awaiting.get(key) ?? [])]));
+    const waiting = new Set([...this.#pendingJobs].flatMap((key) => [...(this.#dependents.get(key) ?? [])]));
     this.#pendingJobs.clear();
     for (const key of waiting) {
       const evaluation = this.#byJob.get(key);
@@ -231,7 +230,7 @@ export class BlockedEvaluations implements LeaderLoop {
   }
 }
 
-/** A volume may admit requests that it did not admit before, or a claim no longer binds its allocation to a node. */
+/** A volume may accept requests that it rejected before, or a claim no longer binds its allocation to a node. */
 function freesVolume(change: Change): boolean {
   if (change.table === "volumeClaims") return change.after?.Released === true;
   return change.table === "hostVolumes" && change.after?.State === HostVolumeState.ready;
@@ -241,7 +240,10 @@ function keyOf(evaluation: Evaluation): string {
   return jobKey(evaluation.Namespace, evaluation.JobID);
 }
 
-/** A class that the evaluation has not seen may do. One that only waits for other jobs, or for its quota, has all the room that it wants. */
+/**
+ * Whether new capacity in a class can help; a class that the evaluation has not checked counts as eligible. Capacity
+ * does not help an evaluation that waits only for other jobs or for its quota.
+ */
 function mayRunOn(evaluation: Evaluation, nodeClass: string): boolean {
   const waits = evaluation.AwaitedJobs !== undefined || evaluation.QuotaLimitReached !== undefined;
   if (waits && Object.values(evaluation.FailedTGAllocs ?? {}).every((metric) => metric.QuotaExhausted !== null))

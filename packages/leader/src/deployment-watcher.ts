@@ -10,30 +10,31 @@ import {
 import {
   cannotSucceed,
   deploymentEvaluation,
-  failedAtOnce,
+  failsWithoutDeadline,
   healthChanged,
   overdue,
   progressDeadlineMs,
-  promotesItself,
+  readyToAutoPromote,
 } from "./rules/deployment-progress.js";
 import { rollbackOf } from "./rules/deployment-rollback.js";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
 
-/** Health reports that come within this share one evaluation per deployment. */
+/** Health reports within this window share one evaluation per deployment. */
 const COALESCE_MS = 100;
 const DEADLINE_CHECK_MS = 1000;
 
 /**
- * Moves deployments on. When allocations of one become healthy or unhealthy its job is evaluated: the scheduler rolls out the next ones, or
- * finds it complete. Healthy canaries are promoted where the job says so. A deployment that makes no progress within its deadline, or cannot
- * make any, fails, and with it goes the version: the latest stable one takes its place where the job says so.
+ * Drives active deployments. When allocations become healthy or unhealthy, it evaluates the job, and the scheduler
+ * rolls out the next ones or completes the deployment. It promotes healthy canaries if `auto_promote` is set. It fails
+ * a deployment that misses its progress deadline or cannot succeed, and reverts to the latest stable version if
+ * `auto_revert` is set.
  */
 export class DeploymentWatcher implements LeaderLoop {
   readonly #context: LeaderContext;
-  /** With the time before which nothing is to be looked at: there may be thousands of them. */
+  /** The progress deadline of each active deployment, cached because there can be thousands. */
   readonly #active = new Map<string, number>();
   readonly #changed = new Set<string>();
-  /** Deployments about which a proposal is on its way. */
+  /** Deployments with a proposal in flight. */
   readonly #busy = new Set<string>();
   #flushTimer: Timer | undefined;
   #deadlineTimer: Timer | undefined;
@@ -51,9 +52,9 @@ export class DeploymentWatcher implements LeaderLoop {
     for (const deployment of state.scan("deployments")) {
       if (!deploymentActive(deployment)) continue;
       this.#active.set(deployment.ID, progressDeadlineMs(deployment));
-      // Reports that the last leader did not act on are looked at once.
+      // The previous leader may not have acted on the latest health reports.
       if (Object.values(deployment.TaskGroups).some((group) => group.HealthyAllocs + group.UnhealthyAllocs > 0))
-        this.#touch(deployment.ID);
+        this.#markChanged(deployment.ID);
     }
     this.#deadlineTimer = clock.every(DEADLINE_CHECK_MS, () => this.#checkDeadlines(), true);
   }
@@ -77,11 +78,11 @@ export class DeploymentWatcher implements LeaderLoop {
         continue;
       }
       this.#active.set(key, progressDeadlineMs(after));
-      if (before && healthChanged(before, after)) this.#touch(key);
+      if (before && healthChanged(before, after)) this.#markChanged(key);
     }
   }
 
-  #touch(deploymentID: string): void {
+  #markChanged(deploymentID: string): void {
     this.#changed.add(deploymentID);
     this.#flushTimer ??= this.#context.clock.after(COALESCE_MS, () => this.#flush(), true);
   }
@@ -93,17 +94,19 @@ export class DeploymentWatcher implements LeaderLoop {
     for (const id of this.#changed) {
       const deployment = state.get("deployments", id);
       if (!deployment || !deploymentActive(deployment) || this.#busy.has(id)) continue;
-      const isLost = failedAtOnce(state, deployment) || cannotSucceed(state, deployment, this.#context.clock.nowMs());
-      if (isLost) void this.#fail(deployment, DeploymentStatusDescription.failedAllocations);
-      else if (promotesItself(state, deployment)) void this.#promote(deployment);
+      const mustFail =
+        failsWithoutDeadline(state, deployment) || cannotSucceed(state, deployment, this.#context.clock.nowMs());
+      if (mustFail) void this.#fail(deployment, DeploymentStatusDescription.failedAllocations);
+      else if (readyToAutoPromote(state, deployment)) void this.#promote(deployment);
       else evaluations.push(deploymentEvaluation(this.#context, deployment));
     }
     this.#changed.clear();
     if (evaluations.length === 0) return;
     this.#context.propose("evalUpsert", { evaluations }).catch((error: unknown) => {
       this.#context.logger.warn("deployments were not evaluated", { error: String(error) });
-      // The health is in state; what is lost is only the look at it.
-      if (this.#deadlineTimer) for (const { DeploymentID } of evaluations) if (DeploymentID) this.#touch(DeploymentID);
+      // The health reports are in the state, so retrying the evaluation loses nothing.
+      if (this.#deadlineTimer)
+        for (const { DeploymentID } of evaluations) if (DeploymentID) this.#markChanged(DeploymentID);
     });
   }
 
@@ -122,7 +125,7 @@ export class DeploymentWatcher implements LeaderLoop {
     const { state, clock, propose } = this.#context;
     const nowMs = clock.nowMs();
     const { job, description } = rollbackOf(state, deployment, reason, nowMs);
-    return this.#once(deployment, () =>
+    return this.#proposeExclusively(deployment, () =>
       propose("deploymentStatusUpdate", {
         update: {
           DeploymentID: deployment.ID,
@@ -140,7 +143,7 @@ export class DeploymentWatcher implements LeaderLoop {
 
   #promote(deployment: Deployment): Promise<void> {
     const { clock, propose } = this.#context;
-    return this.#once(deployment, () =>
+    return this.#proposeExclusively(deployment, () =>
       propose("deploymentPromote", {
         deploymentID: deployment.ID,
         groups: null,
@@ -155,14 +158,14 @@ export class DeploymentWatcher implements LeaderLoop {
     );
   }
 
-  /** One decision about a deployment at a time; one that could not be recorded is made again. */
-  async #once({ ID }: Deployment, act: () => Promise<unknown>): Promise<void> {
+  /** Allows one proposal for a deployment at a time. If it fails, the decision is made again. */
+  async #proposeExclusively({ ID }: Deployment, act: () => Promise<unknown>): Promise<void> {
     this.#busy.add(ID);
     try {
       await act();
     } catch (error) {
       this.#context.logger.warn("deployment could not be changed", { deploymentID: ID, error: String(error) });
-      if (this.#deadlineTimer) this.#touch(ID);
+      if (this.#deadlineTimer) this.#markChanged(ID);
     } finally {
       this.#busy.delete(ID);
     }

@@ -10,8 +10,9 @@ const CHECK_MS = 1000;
 const COALESCE_MS = 50;
 
 /**
- * Empties draining nodes. Service allocations move a few at a time, as the group's migrate block says; batch ones may finish; system ones
- * go last. At the deadline everything that is left moves. An empty node's drain is complete.
+ * Empties draining nodes. Service allocations migrate a few at a time, as the group's `migrate` block allows; batch
+ * allocations are left to finish; system allocations stop last. At the deadline, all remaining allocations migrate. The
+ * drain is complete when the node is empty.
  */
 export class Drainer implements LeaderLoop {
   readonly #context: LeaderContext;
@@ -92,7 +93,7 @@ export class Drainer implements LeaderLoop {
     const others = left.filter((alloc) => !isSystem(alloc));
     const remaining = strategy.IgnoreSystemJobs ? others : left;
     if (remaining.length === 0) {
-      // A plan that was accepted before the drain began would land on a node that counts as empty.
+      // A plan that was accepted before the drain began could still place an allocation on this node.
       if (this.#applier.isPlacingOn(node.ID)) return;
       await propose("nodeDrain", {
         nodeID: node.ID,
@@ -108,29 +109,29 @@ export class Drainer implements LeaderLoop {
       for (const alloc of remaining) this.#choose(alloc, moves);
       return;
     }
-    this.#chooseInTurn(others, moves);
+    this.#chooseWithinMaxParallel(others, moves);
     if (others.length === 0 && !strategy.IgnoreSystemJobs) for (const alloc of system) this.#choose(alloc, moves);
   }
 
-  /** As many of each group as may be away at a time. Batch allocations are left to finish. */
-  #chooseInTurn(allocs: readonly Allocation[], moves: Map<string, Allocation>): void {
+  /** Chooses service allocations up to each group's `max_parallel`. Batch allocations are left to finish. */
+  #chooseWithinMaxParallel(allocs: readonly Allocation[], moves: Map<string, Allocation>): void {
     for (const alloc of allocs) {
       if (alloc.Job.Type !== JobType.service || alloc.DesiredTransition?.Migrate) continue;
       const group = findGroup(alloc.Job, alloc.TaskGroup);
       const maxParallel = group?.Migrate?.MaxParallel ?? 1;
-      // A task that waits for its next restart serves nobody. It would hold the drain until the deadline.
-      if (waitsForRestart(alloc) || this.#away(alloc, group?.Count ?? 0, moves) < maxParallel)
+      // A task in restart back-off serves no traffic, and would hold up the drain until the deadline.
+      if (waitsForRestart(alloc) || this.#unavailableCount(alloc, group?.Count ?? 0, moves) < maxParallel)
         this.#choose(alloc, moves);
     }
   }
 
-  /** How many allocations of the group are moving, or not yet healthy where they moved to. */
-  #away(of: Allocation, count: number, moves: ReadonlyMap<string, Allocation>): number {
+  /** How many of the group's allocations are unavailable: migrating, or not yet healthy. */
+  #unavailableCount(sibling: Allocation, count: number, moves: ReadonlyMap<string, Allocation>): number {
     const { state } = this.#context;
     let staying = 0;
-    for (const alloc of state.byIndex("allocations", "byJob", jobKey(of.Namespace, of.JobID))) {
+    for (const alloc of state.byIndex("allocations", "byJob", jobKey(sibling.Namespace, sibling.JobID))) {
       if (
-        alloc.TaskGroup !== of.TaskGroup ||
+        alloc.TaskGroup !== sibling.TaskGroup ||
         terminalStatus(alloc) ||
         alloc.DesiredTransition?.Migrate ||
         moves.has(alloc.ID)
@@ -149,18 +150,18 @@ export class Drainer implements LeaderLoop {
 const waitsForRestart = ({ ClientStatus, TaskStates }: Allocation): boolean =>
   ClientStatus === "pending" && Object.values(TaskStates ?? {}).some(({ Restarts }) => Restarts > 0);
 
-/** Where nobody judges health, running has to do. */
+/** If the client does not track the allocation's health, running counts as healthy. */
 function countsAsHealthy(alloc: Allocation): boolean {
   const group = findGroup(alloc.Job, alloc.TaskGroup);
-  const judged = alloc.Job.Type === JobType.service && group?.Migrate && group.Migrate.HealthCheck !== "manual";
-  return judged ? alloc.DeploymentStatus?.Healthy === true : alloc.ClientStatus === "running";
+  const tracksHealth = alloc.Job.Type === JobType.service && group?.Migrate && group.Migrate.HealthCheck !== "manual";
+  return tracksHealth ? alloc.DeploymentStatus?.Healthy === true : alloc.ClientStatus === "running";
 }
 
 function isSystem(alloc: Allocation): boolean {
   return alloc.Job.Type === JobType.system || alloc.Job.Type === JobType.sysbatch;
 }
 
-/** A deadline below 0 has passed from the start, one of 0 never does. */
+/** A negative deadline forces the drain at once; 0 means no deadline. */
 function deadlinePassed(strategy: NonNullable<Node["DrainStrategy"]>, nowMs: number): boolean {
   if (strategy.Deadline === 0) return false;
   return strategy.Deadline < 0 || (parseTimestampMs(strategy.ForceDeadline) ?? Infinity) <= nowMs;

@@ -4,7 +4,7 @@ import type { Evaluation } from "@steppe/structs";
 
 import { SCHEDULER_KINDS } from "./scheduler-kinds.js";
 
-/** How often an evaluation is handed out before it is given up. */
+/** How many times an evaluation is delivered before it is marked as failed. */
 export const DELIVERY_LIMIT = 3;
 const FIRST_RETRY_DELAY_MS = 1000;
 const RETRY_DELAY_MS = 20_000;
@@ -22,24 +22,22 @@ interface Delayed {
   readonly latestMs: number;
 }
 
-/** The evaluations of one job: at most one is ready or handed out, the others wait for it. */
+/** The evaluations of one job. Only `current` can be ready or in progress; the others wait for it. */
 interface JobQueue {
   current: Entry;
   readonly waiting: Entry[];
 }
 
-/** What came of giving an evaluation back. */
 export type NackOutcome = "retried" | "exhausted";
 
 /**
- * Which evaluation is next: by priority, then by age; never two of one job at a time. Those that come while one of their job is at work
- * wait for it, and then only the newest of them runs: it sees all that the others would have seen.
+ * Queues pending evaluations by priority, then by age, and never delivers two of the same job at once. Of those that
+ * arrive while their job is being evaluated, only the newest runs: it sees all that the others would have seen.
  *
- *     delayed ──its time──▶ waiting ──the job's last one is done──▶ ready ──take──▶ handed out ──ack──▶ complete, or blocked
- *                                                                    ▲                  │
- *                                                                    └── after a delay ─┴─ nack: failed after DELIVERY_LIMIT
- *
- * One that is blocked is in `BlockedEvaluations`, and comes back as pending when there is room.
+ * - `enqueue`: an evaluation is delayed until its wait time, then waits for the job's current one, then is ready.
+ * - `take`: it is unacknowledged until `ack` or `nack`.
+ * - `ack`: it is complete or blocked. `BlockedEvaluations` enqueues a blocked one again when there is capacity.
+ * - `nack`: it is ready again after a delay, or fails after DELIVERY_LIMIT deliveries.
  */
 export class EvaluationBroker {
   readonly #clock: Clock;
@@ -51,7 +49,7 @@ export class EvaluationBroker {
   readonly #known = new Set<string>();
   readonly #delayed = new Map<string, Delayed>();
   #timer: Timer | undefined;
-  /** What would be ready but for its kind, which is not handed out. */
+  /** Evaluations that would be ready if their scheduler were enabled. */
   #held: Entry[] = [];
   #heldKinds: ReadonlySet<string> = new Set();
   #readyCount = 0;
@@ -67,12 +65,12 @@ export class EvaluationBroker {
     return this.#readyCount;
   }
 
-  /** Ready, waiting, delayed and handed out. */
+  /** Ready, waiting, delayed and unacknowledged evaluations together. */
   get size(): number {
     return this.#known.size;
   }
 
-  /** How many are ready, handed out, waiting for another of their job or for their kind, and waiting for their time. */
+  /** Nomad's broker metrics. `pending` wait for their job or for a disabled scheduler; `waiting` are delayed. */
   counts(): { ready: number; unacked: number; pending: number; waiting: number } {
     const waiting = this.#delayed.size;
     let pending = this.#held.length;
@@ -84,18 +82,18 @@ export class EvaluationBroker {
     return this.#paused;
   }
 
-  /** While it is paused it forgets what it has and takes nothing in: afterwards it is to be filled from the state. */
+  /** Pausing drops all evaluations and ignores new ones. After resuming, the caller must refill it from the state. */
   setPaused(paused: boolean): void {
     this.#paused = paused;
     if (paused) this.clear();
   }
 
-  /** The kinds of jobs whose evaluations are handed out. */
+  /** The job types whose schedulers are enabled. */
   get kinds(): readonly string[] {
     return SCHEDULER_KINDS.filter((kind) => !this.#heldKinds.has(kind));
   }
 
-  /** Hands out evaluations of jobs of these kinds only; those of others wait until theirs is among them again. */
+  /** Delivers only evaluations of these job types. Others are held until their type is enabled again. */
   setKinds(kinds: readonly string[]): void {
     this.#heldKinds = new Set(SCHEDULER_KINDS.filter((kind) => !kinds.includes(kind)));
     const ready = [...this.#ready].flatMap(([priority, queue]) => queue.slice(this.#heads.get(priority) ?? 0));
@@ -105,7 +103,7 @@ export class EvaluationBroker {
     for (const entry of entries) this.#push(entry);
   }
 
-  /** Takes an evaluation in, unless it is here already. One with a time to wait for comes up when it is due. */
+  /** Adds an evaluation, unless it is already queued. One with a wait time becomes ready when that has passed. */
   enqueue(evaluation: Evaluation): void {
     if (this.#paused || this.#known.has(evaluation.ID)) return;
     this.#known.add(evaluation.ID);
@@ -115,7 +113,7 @@ export class EvaluationBroker {
     else this.#admit(entry);
   }
 
-  /** Hands out up to `limit` evaluations, each until `ack` or `nack`. */
+  /** Delivers up to `limit` evaluations. The caller must `ack`, `nack` or `requeue` each. */
   take(limit: number): Evaluation[] {
     const taken: Evaluation[] = [];
     for (const priority of [...this.#ready.keys()].sort((a, b) => b - a)) {
@@ -136,7 +134,7 @@ export class EvaluationBroker {
     return taken;
   }
 
-  /** The evaluation is done. Returns those of its job that are superseded: they are to be canceled. */
+  /** Completes an evaluation. Returns the superseded evaluations of its job, which the caller must cancel. */
   ack(evaluation: Evaluation): Evaluation[] {
     this.#known.delete(evaluation.ID);
     const key = keyOf(evaluation);
@@ -151,7 +149,7 @@ export class EvaluationBroker {
     return queue.waiting.map((entry) => entry.evaluation);
   }
 
-  /** Gives an evaluation back: it comes up again after a pause, or not at all when it was handed out too often. */
+  /** Retries an evaluation after a delay, unless it has reached the delivery limit. */
   nack(evaluation: Evaluation): NackOutcome {
     const queue = this.#jobs.get(keyOf(evaluation));
     if (queue?.current.evaluation.ID !== evaluation.ID) return "retried";
@@ -161,7 +159,7 @@ export class EvaluationBroker {
     return "retried";
   }
 
-  /** Gives an evaluation back to be taken again at once, on newer state; that is no failure. */
+  /** Makes an evaluation ready again at once, to run on newer state. This does not count as a failed delivery. */
   requeue(evaluation: Evaluation): void {
     const entry = this.#jobs.get(keyOf(evaluation))?.current;
     if (entry?.evaluation.ID !== evaluation.ID) return;
@@ -169,7 +167,6 @@ export class EvaluationBroker {
     this.#push(entry);
   }
 
-  /** Forgets everything. */
   clear(): void {
     this.#timer?.clear();
     this.#timer = undefined;
@@ -219,7 +216,7 @@ export class EvaluationBroker {
     return ({ atMs, latestMs }) => Math.min(atMs - nowMs, latestMs - monotonicMs);
   }
 
-  /** One timer, for the earliest. */
+  /** A single timer serves all delayed evaluations. */
   #schedule(): void {
     this.#timer?.clear();
     this.#timer = undefined;
@@ -236,7 +233,7 @@ export class EvaluationBroker {
       if (remainingMs(delayed) > 0) continue;
       const { entry } = delayed;
       this.#delayed.delete(id);
-      // One that was handed out before still holds its job's place.
+      // A nacked evaluation is still its job's current one.
       if (this.#jobs.get(keyOf(entry.evaluation))?.current === entry) this.#push(entry);
       else this.#admit(entry);
     }

@@ -5,19 +5,19 @@ import { type Evaluation, EvalStatus, EvalTrigger, nextEvaluation } from "@stepp
 import { DELIVERY_LIMIT, type EvaluationBroker } from "./evaluation-broker.js";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
 import type { PlanApplier } from "./plan-applier.js";
-import { birth } from "./rules/job-evaluation.js";
+import { newIdAndTime } from "./rules/job-evaluation.js";
 
-/** Evaluations that are taken at a time. */
+/** How many evaluations are taken from the broker at once. */
 const EVALUATIONS_PER_ROUND = 256;
 /** How often an evaluation is tried again because parts of its plan did not fit any more. */
 const MAX_PLAN_ATTEMPTS = 5;
-/** When an evaluation that failed for good is tried anew: a minute, and up to nine more. */
+/** An evaluation that reached the delivery limit gets a follow-up after one to ten minutes. */
 const FAILED_FOLLOW_UP_MS = 60_000;
 const FAILED_FOLLOW_UP_SPREAD_MS = 540_000;
 
 /**
- * Computes what is ready, each evaluation on the newest state, and hands the results to the plan applier without waiting for
- * them: the next round begins while the last one's plans are on their way.
+ * Runs the scheduler for ready evaluations, each on the newest state, and submits the results to the plan applier
+ * without waiting: the next round starts while the previous round's plans are being committed.
  */
 export class EvaluationWorker implements LeaderLoop {
   readonly #context: LeaderContext;
@@ -30,7 +30,7 @@ export class EvaluationWorker implements LeaderLoop {
   #generation = 0;
   readonly #slices: EventLoopSlices;
 
-  /** `usages` is told of every change. */
+  /** The caller keeps `usages` up to date. */
   constructor(context: LeaderContext, broker: EvaluationBroker, applier: PlanApplier, usages: UsageCache) {
     this.#context = context;
     this.#usages = usages;
@@ -51,7 +51,7 @@ export class EvaluationWorker implements LeaderLoop {
     this.#generation++;
   }
 
-  /** Something may be ready. */
+  /** Wakes the worker when the broker may have ready evaluations. */
   notify(): void {
     if (this.#running) return;
     this.#running = true;
@@ -74,7 +74,7 @@ export class EvaluationWorker implements LeaderLoop {
   async #round(generation: number): Promise<void> {
     this.#slices.begin();
     for (const evaluation of this.#broker.take(EVALUATIONS_PER_ROUND)) {
-      // The newer the view, the more nodes are as the shared usages show them, and the fewer plans collide.
+      // A fresh view hits the usage cache more often, and leads to fewer plan conflicts.
       const view = this.#context.state.snapshotView();
       const result = await this.#compute(view, evaluation);
       if (generation !== this.#generation) return;
@@ -112,10 +112,10 @@ export class EvaluationWorker implements LeaderLoop {
     this.#cancel(this.#broker.ack(evaluation));
   }
 
-  /** Plans keep colliding: let others go first, and wait for capacity. */
+  /** The plan was rejected too often. Fails the evaluation and creates a blocked one, so that other jobs go first. */
   async #block(evaluation: Evaluation): Promise<void> {
     const nowNs = timestampNs(this.#context.clock.nowMs());
-    const blocked = nextEvaluation(evaluation, EvalTrigger.maxPlans, birth(this.#context), {
+    const blocked = nextEvaluation(evaluation, EvalTrigger.maxPlans, newIdAndTime(this.#context), {
       Status: EvalStatus.blocked,
       StatusDescription: "created due to placement conflicts",
       EscapedComputedClass: true,
@@ -128,7 +128,7 @@ export class EvaluationWorker implements LeaderLoop {
       BlockedEval: blocked.ID,
       ModifyTime: nowNs,
     };
-    await this.#end(evaluation, [failed, blocked]);
+    await this.#recordFailure(evaluation, [failed, blocked]);
   }
 
   async #retryLater(evaluation: Evaluation): Promise<void> {
@@ -136,7 +136,7 @@ export class EvaluationWorker implements LeaderLoop {
     const { random, clock } = this.#context;
     const nowNs = timestampNs(clock.nowMs());
     const waitMs = FAILED_FOLLOW_UP_MS + Math.floor(random.next() * FAILED_FOLLOW_UP_SPREAD_MS);
-    const followUp = nextEvaluation(evaluation, EvalTrigger.failedFollowUp, birth(this.#context), {
+    const followUp = nextEvaluation(evaluation, EvalTrigger.failedFollowUp, newIdAndTime(this.#context), {
       WaitUntil: new Date(clock.nowMs() + waitMs).toISOString(),
     });
     const StatusDescription = `evaluation reached delivery limit (${DELIVERY_LIMIT})`;
@@ -147,10 +147,10 @@ export class EvaluationWorker implements LeaderLoop {
       NextEval: followUp.ID,
       ModifyTime: nowNs,
     };
-    await this.#end(evaluation, [failed, followUp]);
+    await this.#recordFailure(evaluation, [failed, followUp]);
   }
 
-  async #end(evaluation: Evaluation, evaluations: Evaluation[]): Promise<void> {
+  async #recordFailure(evaluation: Evaluation, evaluations: Evaluation[]): Promise<void> {
     const generation = this.#generation;
     try {
       await this.#context.propose("evalUpsert", { evaluations });
@@ -160,7 +160,7 @@ export class EvaluationWorker implements LeaderLoop {
     if (generation === this.#generation) this.#finish(evaluation);
   }
 
-  /** The newest evaluation of a job sees all that those before it would have seen. */
+  /** Cancels evaluations that a newer one of the same job makes redundant. */
   #cancel(superseded: readonly Evaluation[]): void {
     if (superseded.length === 0) return;
     const nowNs = timestampNs(this.#context.clock.nowMs());

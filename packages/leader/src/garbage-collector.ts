@@ -3,7 +3,7 @@ import { jobFinished, jobKey, modifyKey, type ReadView, type RowOf, type TableNa
 import { dependenciesOf, hasDependencies, type Job } from "@steppe/structs";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
 import {
-  type Collection,
+  type CollectionRun,
   type GarbageThresholds,
   isGarbageAllocation,
   isGarbageDeployment,
@@ -21,7 +21,7 @@ const THRESHOLDS: GarbageThresholds = {
   deploymentMs: HOUR_MS,
   nodeMs: 24 * HOUR_MS,
 };
-const AT_ONCE: GarbageThresholds = { evaluationMs: 0, batchEvaluationMs: 0, jobMs: 0, deploymentMs: 0, nodeMs: 0 };
+const FORCED: GarbageThresholds = { evaluationMs: 0, batchEvaluationMs: 0, jobMs: 0, deploymentMs: 0, nodeMs: 0 };
 const INTERVAL_MS = 300e3;
 const ROWS_PER_COMMAND = 500;
 const ROWS_PER_SLICE = 1000;
@@ -58,9 +58,12 @@ export class GarbageCollector implements LeaderLoop {
     this.#timer = undefined;
   }
 
-  /** Collects what is old enough, or with `force` (system/gc) all that has ended. One run at a time; rejects when a proposal does. */
+  /**
+   * Collects finished objects that are old enough, or with `force` (`system gc`) all of them. Runs are serialized.
+   * Rejects if a proposal fails.
+   */
   collect(force: boolean): Promise<void> {
-    const thresholds = force ? AT_ONCE : this.#thresholds;
+    const thresholds = force ? FORCED : this.#thresholds;
     this.#running = this.#running.then(
       () => this.#collect(thresholds),
       () => this.#collect(thresholds),
@@ -68,17 +71,17 @@ export class GarbageCollector implements LeaderLoop {
     return this.#running;
   }
 
-  /** Rows that refer to others go first, so that one run deletes both. */
+  /** Rows that refer to others are deleted first, so that one run can delete both. */
   async #collect(thresholds: GarbageThresholds): Promise<void> {
     const { state, clock, propose } = this.#context;
     const dependencies = new Dependencies();
     await dependencies.load(state.snapshotView());
     const deletedJobs = new Set<string>();
-    const run: Collection = { thresholds, nowMs: clock.nowMs(), dependedOn: dependencies.targets, deletedJobs };
+    const run: CollectionRun = { thresholds, nowMs: clock.nowMs(), dependedOn: dependencies.targets, deletedJobs };
 
     const sweep = async <T extends TableName>(
       table: T,
-      isGarbage: (view: ReadView, row: RowOf<T>, run: Collection) => boolean,
+      isGarbage: (view: ReadView, row: RowOf<T>, run: CollectionRun) => boolean,
       remove: (rows: RowOf<T>[], decidedAt: number) => Promise<unknown>,
     ): Promise<void> => {
       const snapshot = state.snapshotView();
@@ -86,7 +89,7 @@ export class GarbageCollector implements LeaderLoop {
       const keys: string[] = [];
       for await (const row of sliced(snapshot.scan(table))) if (isGarbage(snapshot, row, run)) keys.push(keyOf(row));
       for (const part of chunks(keys)) {
-        // The scan took time: decide again on the live state. The command keeps what changes after that.
+        // The scan took time, so decide again on the live state. The command skips rows changed after `decidedAt`.
         dependencies.catchUp(state);
         const rows = part.flatMap((key) => state.get(table, key) ?? []).filter((row) => isGarbage(state, row, run));
         if (rows.length > 0) await remove(rows, state.index);
@@ -99,7 +102,7 @@ export class GarbageCollector implements LeaderLoop {
       for (const key of rows.map(tables.jobs.key)) if (!state.get("jobs", key)) deletedJobs.add(key);
     };
     await sweep("jobs", isGarbageJob, removeJobs);
-    // The parents of the jobs that have just gone.
+    // A second pass finds the parents of the jobs that were just deleted.
     if (deletedJobs.size > 0) await sweep("jobs", isGarbageJob, removeJobs);
     await sweep("allocations", isGarbageAllocation, (rows, decidedAt) =>
       propose("evalDelete", { evalIDs: [], allocIDs: idsOf(rows), decidedAt }),
@@ -107,7 +110,7 @@ export class GarbageCollector implements LeaderLoop {
     await sweep("evaluations", isGarbageEvaluation, (rows, decidedAt) =>
       propose("evalDelete", { evalIDs: idsOf(rows), allocIDs: [], decidedAt }),
     );
-    // A deployment that has ended never changes again.
+    // A finished deployment never changes again, so this needs no `decidedAt`.
     await sweep("deployments", isGarbageDeployment, (rows) => propose("deploymentDelete", { ids: idsOf(rows) }));
     await sweep("nodes", isGarbageNode, (rows, decidedAt) =>
       propose("nodeDelete", { nodeIDs: idsOf(rows), decidedAt }),

@@ -24,7 +24,7 @@ export class Heartbeats implements LeaderLoop {
     });
   }
 
-  /** Nodes that are watched. */
+  /** How many nodes have a heartbeat deadline. */
   get size(): number {
     return this.#deadlines.size;
   }
@@ -40,8 +40,8 @@ export class Heartbeats implements LeaderLoop {
   }
 
   /**
-   * A node has shown that it lives. Returns the milliseconds within which it is to do so again: they grow with the number of nodes, so
-   * that all together beat no more often than the configuration allows, and vary, so that they do not beat at the same time.
+   * Records a heartbeat and returns the TTL for the next one, in milliseconds. The TTL grows with the number of nodes,
+   * to keep the total under `max_heartbeats_per_second`, and has jitter so that nodes do not synchronize.
    */
   beat(nodeID: string): number {
     const { config, random } = this.#context;
@@ -52,7 +52,7 @@ export class Heartbeats implements LeaderLoop {
     return ttlMs;
   }
 
-  /** Nodes that are new or come back are watched from then on, those that are down or gone no longer. */
+  /** Starts tracking new and reconnected nodes, and stops tracking those that are down or removed. */
   observe(changes: readonly Change[]): void {
     for (const change of changes) {
       if (change.table !== "nodes") continue;
@@ -62,7 +62,7 @@ export class Heartbeats implements LeaderLoop {
     }
   }
 
-  /** Hosts of the Controller API report to that, and have deadlines of their own. */
+  /** Hosts of the Controller API send their reports there, and have separate deadlines. */
   #reportsHere(nodeID: string): boolean {
     return this.#context.state.get("controllerHosts", nodeID) === undefined;
   }
@@ -85,7 +85,7 @@ export class Heartbeats implements LeaderLoop {
 
 const isUp = ({ Status }: Node): boolean => Status !== NodeStatus.down && Status !== NodeStatus.disconnected;
 
-/** A node some of whose allocations may go on without it being heard of is cut off rather than down. */
+/** A node is disconnected rather than down if any of its allocations can survive a disconnect. */
 function statusWithoutHeartbeat(view: ReadView, nodeID: string): string {
   const survives = view
     .byIndex("allocations", "byNode", nodeID)

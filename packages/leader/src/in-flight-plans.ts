@@ -9,13 +9,13 @@ interface NodePlans {
   readonly stopped: Set<string>;
 }
 
-/** What a plan takes of its namespace's quota. */
+/** The amounts that a plan takes from its namespace's quota. */
 export interface QuotaShare {
   readonly name: string;
   readonly amounts: QuotaAmounts;
 }
 
-/** What accepted plans do to nodes while they are on their way through the log. */
+/** The placements and stops of plans that have been accepted but not yet applied. */
 export class InFlightPlans {
   readonly #byNode = new Map<string, NodePlans>();
   readonly #byQuota = new Map<string, QuotaAmounts>();
@@ -25,7 +25,7 @@ export class InFlightPlans {
     return plans ? { placed: [...plans.placed.values()], stopped: plans.stopped } : NOTHING;
   }
 
-  /** What is on its way to be taken of a quota. */
+  /** The amounts that in-flight plans take from a quota. */
   ofQuota(name: string): QuotaAmounts {
     return this.#byQuota.get(name) ?? noAmounts();
   }

@@ -22,8 +22,9 @@ const INTERVAL_MS = 2000;
 const VARIABLES_PER_COMMAND = 100;
 
 /**
- * Looks after the root keys: makes the first one, seals them for servers that have come, makes prepublished ones active when it is time,
- * publishes the next one halfway through the active one's period, encrypts variables anew after a full rotation, and forgets keys that nothing needs.
+ * Looks after the root keys: makes the first one, seals them for servers that have come, makes prepublished ones active
+ * when it is time, publishes the next one halfway through the active one's period, encrypts variables anew after a full
+ * rotation, and forgets keys that nothing needs.
  */
 export class KeyringKeeper implements LeaderLoop {
   readonly #context: KeeperContext;

@@ -1,7 +1,7 @@
 import type { ServerConfig, ServerContext } from "@steppe/access";
 import type { Change } from "@steppe/state";
 
-/** What the leader loops use of the server. `ServerContext` is one; tests make do with less. */
+/** The part of `ServerContext` that the leader loops use, so that tests can supply less. */
 export type LeaderContext = Pick<ServerContext, "state" | "clock" | "random" | "logger" | "propose"> & {
   readonly metrics: Pick<ServerContext["metrics"], "increment">;
   readonly config: Pick<ServerConfig, "settings">;
@@ -11,6 +11,6 @@ export type LeaderContext = Pick<ServerContext, "state" | "clock" | "random" | "
 export interface LeaderLoop {
   start(): void;
   stop(): void;
-  /** Told of every entry that is applied while it runs. */
+  /** Called for every log entry that is applied while the loop runs. */
   observe?(changes: readonly Change[], index: number): void;
 }

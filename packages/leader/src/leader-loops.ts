@@ -19,15 +19,15 @@ import { VariableLocks } from "./variable-locks.js";
 export interface LeaderOptions {
   readonly failoverHeartbeatTTLMs?: number;
   readonly garbage?: Partial<GarbageThresholds & { intervalMs: number }>;
-  /** Loops of parts beside these: started and stopped with them. */
+  /** Additional loops from other packages, started and stopped with the built-in ones. */
   readonly more?: readonly LeaderLoop[];
-  /** How long after their end tokens are forgotten. */
+  /** How long expired tokens are kept before they are deleted. */
   readonly tokenGarbageMs?: number | undefined;
 }
 
 /**
- * All that only the leader does. `start` when this server has become leader and has applied everything up to its own term; `stop` when it
- * leads no more. What they know is rebuilt from state each time and followed entry by entry from then on.
+ * All background work of the leader. Call `start` once this server leads and has applied the log up to its own term,
+ * and `stop` when it loses leadership. Each loop rebuilds its memory from the state, then follows applied entries.
  */
 export class LeaderLoops implements LeaderLoop {
   readonly broker: EvaluationBroker;
@@ -39,11 +39,11 @@ export class LeaderLoops implements LeaderLoop {
   readonly periodic: PeriodicDispatcher;
   readonly garbageCollector: GarbageCollector;
   readonly variableLocks: VariableLocks;
-  /** In the order in which they start and are told of changes: what waits for room comes before what makes work. */
+  /** In start and notification order: blocked evaluations come before the loops that create work. */
   readonly #loops: readonly LeaderLoop[];
   readonly #context: LeaderContext;
   readonly #worker: EvaluationWorker;
-  /** What is in use on the nodes, for the scheduler and the plan applier alike. */
+  /** Node usage, shared by the scheduler and the plan applier. */
   readonly #usages = new UsageCache();
   #unsubscribe: (() => void)[] = [];
 
@@ -110,7 +110,7 @@ export class LeaderLoops implements LeaderLoop {
   }
 
   #observe(changes: readonly Change[], index: number): void {
-    // First of all: whatever is enqueued below may be computed on a view of this entry.
+    // Update the usage cache first: evaluations enqueued below may be computed on a view of this entry.
     for (const change of changes)
       if (change.table === "allocations") this.#usages.changed(change.before, change.after, index);
     for (const change of changes) {
@@ -120,7 +120,7 @@ export class LeaderLoops implements LeaderLoop {
     for (const loop of this.#loops) loop.observe?.(changes, index);
   }
 
-  /** An operator holds the evaluations back, to delete some of them, or lets them go on. */
+  /** Follows `PauseEvalBroker`, which an operator sets in order to delete evaluations. */
   #pause(paused: boolean): void {
     if (paused === this.broker.paused) return;
     this.#context.logger.warn(paused ? "The evaluation broker is paused" : "The evaluation broker goes on");

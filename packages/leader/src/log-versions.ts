@@ -12,8 +12,8 @@ export const rememberedLogVersions = (view: Pick<ReadView, "get">): Readonly<Rec
   (view.get("meta", KEY)?.Value ?? {}) as Record<string, number>;
 
 /**
- * Keeps the servers' log versions in the state. Without them a leader that starts while a server is down would have to
- * take that server for the oldest release, and hold back every newer command until it returns.
+ * Records the servers' log versions in the state. Otherwise a leader that starts while a server is down would have to
+ * assume that the server runs the oldest release, and refuse every newer command until it returns.
  */
 export class LogVersions implements LeaderLoop {
   readonly #context: LeaderContext;

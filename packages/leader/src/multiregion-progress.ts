@@ -8,12 +8,12 @@ import {
 } from "@steppe/structs";
 
 /**
- * How far a region has come with a job: the status of its deployment of the very same text. `absent`: it has not got the job, has another
- * text of it, or does not answer. `none`: it has the job, and nothing of it to deploy.
+ * A region's progress with a job: the status of its deployment of the same specification. `absent`: the region lacks
+ * the job, has a different specification, or is unreachable. `none`: it has the job but nothing to deploy.
  */
 export type RegionProgress = string;
 export const ABSENT = "absent";
-export const NOTHING = "none";
+export const NOTHING_TO_DEPLOY = "none";
 
 export interface DeploymentStep {
   readonly Status: string;
@@ -29,8 +29,8 @@ const WAITING: Readonly<Record<string, string>> = {
 };
 
 /**
- * What a deployment that stays as it is tells those who wait for it: why other regions hold it up, while they do. Undefined: it says so
- * already, or does not wait.
+ * Updates the description of a waiting deployment with the reasons why other regions hold it up. Undefined if the
+ * deployment is not waiting, or already has that description.
  */
 export function waitingStep(
   { Status, StatusDescription }: Pick<Deployment, "Status" | "StatusDescription">,
@@ -42,14 +42,15 @@ export function waitingStep(
   return description === StatusDescription ? undefined : step(Status, description);
 }
 
-/** Has done all that it does by itself. */
-const DONE: ReadonlySet<string> = new Set([blocked, unblocking, successful, cancelled, NOTHING]);
-const LEAVING: ReadonlySet<string> = new Set([unblocking, successful, cancelled, NOTHING, ABSENT]);
+/** The region has finished its own part of the deployment. */
+const DONE: ReadonlySet<string> = new Set([blocked, unblocking, successful, cancelled, NOTHING_TO_DEPLOY]);
+const LEAVING: ReadonlySet<string> = new Set([unblocking, successful, cancelled, NOTHING_TO_DEPLOY, ABSENT]);
 
 /**
- * What a region's deployment does next, from what its peers are at. Each region decides for itself only, by the same rules on the
- * same facts: pending until all have the job and it is its turn, running, blocked until all others are as far, unblocking until all others
- * know that, successful. Undefined: it stays as it is.
+ * The next status of this region's deployment, given the progress of the others; undefined for no change. Each region
+ * decides only for itself, by the same rules: pending until all regions have the job and `max_parallel` allows it to
+ * start, then running, then blocked until all others have finished, then unblocking until all others have noticed, then
+ * successful.
  */
 export function nextStep(
   { Strategy, Regions }: Multiregion,

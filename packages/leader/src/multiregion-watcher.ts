@@ -17,20 +17,20 @@ import {
   ABSENT,
   type DeploymentStep,
   nextStep,
-  NOTHING,
+  NOTHING_TO_DEPLOY,
   type RegionProgress,
   waitingStep,
 } from "./multiregion-progress.js";
 
-const LOOK_INTERVAL_MS = 1000;
-/** How many looks a deployment rests before it is written why it waits: each time costs an entry of the log. */
-const LOOKS_BEFORE_REASON = 10;
+const POLL_INTERVAL_MS = 1000;
+/** A deployment must be unchanged for this many polls before its wait reason is written, which costs a log entry. */
+const POLLS_BEFORE_REASON = 10;
 
 /**
- * `reason`: why nothing better is known of the region, in words that stay the same while that is so. `cause`: what differs from one look to the next,
- * such as the address of the server that was asked.
+ * The result of polling a region. `reason` says why its progress is unknown, in text that is stable between polls.
+ * `cause` has the details that vary, such as the address of the server that was contacted.
  */
-interface Found {
+interface PollResult {
   readonly progress: RegionProgress;
   readonly reason?: string;
   readonly cause?: unknown;
@@ -38,22 +38,22 @@ interface Found {
 
 export interface MultiregionOptions {
   readonly regions: RegionCalls;
-  /** The own region. */
+  /** The local region. */
   readonly region: string;
-  /** What the other regions know this one by; "" where they have no ACLs. */
+  /** The token that authenticates this region to the others; "" if they have no ACLs. */
   readonly token: string;
   readonly intervalMs?: number;
 }
 
 /**
- * Takes deployments that span regions from one status to the next. It asks the other regions how far they are, and changes its own
- * deployment only, so that a region that is cut off holds the others up and harms none.
+ * Advances multiregion deployments. It polls the other regions' progress and changes only the local deployment, so an
+ * unreachable region delays the others but cannot harm them.
  */
 export class MultiregionWatcher implements LeaderLoop {
   readonly #context: LeaderContext;
   readonly #options: MultiregionOptions;
   #timer: Timer | undefined;
-  #looking = false;
+  #polling = false;
 
   constructor(context: LeaderContext, options: MultiregionOptions) {
     this.#context = context;
@@ -61,8 +61,8 @@ export class MultiregionWatcher implements LeaderLoop {
   }
 
   start(): void {
-    const { intervalMs = LOOK_INTERVAL_MS } = this.#options;
-    this.#timer = this.#context.clock.every(intervalMs, () => void this.#look(), true);
+    const { intervalMs = POLL_INTERVAL_MS } = this.#options;
+    this.#timer = this.#context.clock.every(intervalMs, () => void this.#poll(), true);
   }
 
   stop(): void {
@@ -70,9 +70,9 @@ export class MultiregionWatcher implements LeaderLoop {
     this.#timer = undefined;
   }
 
-  async #look(): Promise<void> {
-    if (this.#looking) return;
-    this.#looking = true;
+  async #poll(): Promise<void> {
+    if (this.#polling) return;
+    this.#polling = true;
     try {
       const waiting = [...this.#context.state.scan("deployments")].filter(
         (deployment) => deployment.IsMultiregion && deploymentActive(deployment),
@@ -81,7 +81,7 @@ export class MultiregionWatcher implements LeaderLoop {
     } catch (error) {
       this.#context.logger.warn("multiregion deployment was not moved on", { error: errorMessage(error) });
     } finally {
-      this.#looking = false;
+      this.#polling = false;
     }
   }
 
@@ -92,11 +92,11 @@ export class MultiregionWatcher implements LeaderLoop {
     if (!job || !multiregion) return;
     const { region } = this.#options;
     const others = (multiregion.Regions ?? []).map(({ Name }) => Name).filter((name) => name !== region);
-    const found = await Promise.all(others.map(async (name) => [name, await this.#ask(name, job)] as const));
-    const progress = new Map(found);
+    const results = await Promise.all(others.map(async (name) => [name, await this.#pollRegion(name, job)] as const));
+    const progress = new Map(results);
     const step = nextStep(multiregion, region, deployment.Status, (name) => progress.get(name)?.progress ?? ABSENT);
     const next = step ?? this.#reasonStep(deployment, [...progress.values()]);
-    // Health may have ended it while the others were asked.
+    // Unhealthy allocations may have failed the deployment during the poll.
     if (!next || state.get("deployments", deployment.ID)?.Status !== deployment.Status) return;
     const nowMs = clock.nowMs();
     const fails = next.Status === DeploymentStatus.failed;
@@ -113,30 +113,30 @@ export class MultiregionWatcher implements LeaderLoop {
     });
   }
 
-  /** Undefined where the deployment says already what it waits for, or has changed a moment ago. */
-  #reasonStep(deployment: Deployment, found: readonly Found[]): DeploymentStep | undefined {
+  /** Undefined if the description is already current, or the deployment changed recently. */
+  #reasonStep(deployment: Deployment, results: readonly PollResult[]): DeploymentStep | undefined {
     const { clock, logger } = this.#context;
-    const { intervalMs = LOOK_INTERVAL_MS } = this.#options;
-    if (clock.nowMs() < deployment.ModifyTime / 1e6 + LOOKS_BEFORE_REASON * intervalMs) return undefined;
-    const troubles = found.filter(({ reason }) => reason !== undefined);
+    const { intervalMs = POLL_INTERVAL_MS } = this.#options;
+    if (clock.nowMs() < deployment.ModifyTime / 1e6 + POLLS_BEFORE_REASON * intervalMs) return undefined;
+    const problems = results.filter(({ reason }) => reason !== undefined);
     const next = waitingStep(
       deployment,
-      troubles.map(({ reason = "" }) => reason),
+      problems.map(({ reason = "" }) => reason),
     );
-    if (next && troubles.length > 0)
+    if (next && problems.length > 0)
       logger.warn("a multiregion deployment waits", {
         deployment: deployment.ID,
         reason: next.StatusDescription,
-        causes: troubles.flatMap(({ cause }) => (cause === undefined ? [] : [errorMessage(cause)])),
+        causes: problems.flatMap(({ cause }) => (cause === undefined ? [] : [errorMessage(cause)])),
       });
     return next;
   }
 
   /**
-   * How far another region is with the text of the job that is here. Where it has failed with it, it may have gone back to an older text by now: that
-   * it has failed is what counts.
+   * Polls another region's progress with the local specification of the job. A region that failed to deploy it counts
+   * as failed, even if it has since reverted to an older version.
    */
-  async #ask(region: string, job: Job): Promise<Found> {
+  async #pollRegion(region: string, job: Job): Promise<PollResult> {
     try {
       const progress = await this.#progressOf(region, job);
       if (progress !== undefined) return { progress };
@@ -146,23 +146,23 @@ export class MultiregionWatcher implements LeaderLoop {
     }
   }
 
-  /** Undefined where the region has not got this text. */
+  /** Undefined if the region does not have this specification. */
   async #progressOf(region: string, job: Job): Promise<RegionProgress | undefined> {
     const versions = (await this.#get<{ Versions: Job[] }>(region, job, "/versions"))?.Versions ?? [];
     const theirs = versions.find((version) => version.Multiregion?.Hash === job.Multiregion?.Hash);
     if (theirs === undefined) return undefined;
     const isCurrent = versions.every(({ Version }) => Version <= theirs.Version);
-    if (isCurrent && theirs.Stop) return NOTHING;
+    if (isCurrent && theirs.Stop) return NOTHING_TO_DEPLOY;
     const deployments = (await this.#get<Deployment[]>(region, job, "/deployments")) ?? [];
     const deployment = deployments.find(({ JobVersion }) => JobVersion === theirs.Version);
     if (!isCurrent) return deployment?.Status === DeploymentStatus.failed ? deployment.Status : undefined;
     if (deployment) return deployment.Status;
-    // What is still to be evaluated may yet begin a deployment.
+    // A pending evaluation may still create a deployment.
     const evaluations = (await this.#get<Evaluation[]>(region, job, "/evaluations")) ?? [];
-    return evaluations.every(evalTerminal) ? NOTHING : DeploymentStatus.pending;
+    return evaluations.every(evalTerminal) ? NOTHING_TO_DEPLOY : DeploymentStatus.pending;
   }
 
-  /** Undefined for what is not there. */
+  /** Undefined on 404. */
   async #get<T>(region: string, { ID, Namespace }: Job, part: string): Promise<T | undefined> {
     const { regions, region: own, token } = this.#options;
     const path = `/v1/job/${encodeURIComponent(ID)}${part}?namespace=${encodeURIComponent(Namespace)}`;

@@ -6,14 +6,14 @@ import { launchPeriodic } from "./rules/periodic-launch.js";
 
 /** A smaller step of the wall clock only shifts the next launch by as much. */
 const JUMP_MS = 5000;
-/** A launch that the log did not take is tried again. */
+/** The delay before a failed launch proposal is retried. */
 const RETRY_MS = 1000;
-/** Launches on their way at a time: many jobs may be due at midnight. */
+/** Limits concurrent launches: many jobs may be due at midnight. */
 const MAX_CONCURRENT = 16;
 
 /**
- * Launches periodic jobs at their times. What is due comes from state: a leader that takes over finds the last launch of each job, and makes
- * up for the first that was missed, once. Each launch is named after its time, so that two leaders cannot make it twice.
+ * Launches periodic jobs on schedule. A new leader reads each job's last launch from the state, and makes up for the
+ * first missed launch only. A launch is named after its time, so two leaders cannot both create it.
  */
 export class PeriodicDispatcher implements LeaderLoop {
   readonly #context: LeaderContext;
@@ -29,7 +29,7 @@ export class PeriodicDispatcher implements LeaderLoop {
     this.#jumps = new ClockJumps(context.clock);
   }
 
-  /** Jobs that are launched at times. */
+  /** How many periodic jobs are tracked. */
   get size(): number {
     return this.#due.size;
   }
@@ -70,7 +70,7 @@ export class PeriodicDispatcher implements LeaderLoop {
     for (const change of changes) {
       if (change.table !== "jobs" || (!change.before?.Periodic && !change.after?.Periodic)) continue;
       const { key, before, after } = change;
-      // A change of anything else must not move a launch that is due.
+      // Other changes to the job must not move a launch that is due.
       if (before && after && before.Stop === after.Stop && deepEqual(before.Periodic, after.Periodic)) continue;
       this.#due.delete(key);
       if (after) this.#track(key, after, this.#context.clock.nowMs());
@@ -84,7 +84,7 @@ export class PeriodicDispatcher implements LeaderLoop {
     if (nextMs !== undefined) this.#due.set(key, nextMs);
   }
 
-  /** One timer, for the earliest. */
+  /** A single timer, set for the earliest launch. */
   #schedule(atLeastMs = 0): void {
     this.#timer?.clear();
     this.#timer = undefined;
@@ -119,7 +119,7 @@ export class PeriodicDispatcher implements LeaderLoop {
     let retryMs = 0;
     try {
       await this.#launchOrSkip(job, key, atMs);
-      // Whatever was missed besides is not made up for.
+      // Any further missed launches are skipped.
       if (this.#due.get(key) === atMs) {
         this.#due.delete(key);
         this.#track(key, state.get("jobs", key) ?? job, Math.max(atMs, clock.nowMs()));

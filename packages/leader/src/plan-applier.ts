@@ -16,18 +16,17 @@ import { InFlightPlans, type QuotaShare } from "./in-flight-plans.js";
 import type { LeaderContext } from "./leader-context.js";
 
 /**
- * How many allocations one command carries. Encoding and applying one holds the event loop of every server, for a few milliseconds at this size;
- * a bigger plan is committed in parts, and its evaluation with the last of them.
+ * How many allocations one command carries. Encoding and applying one blocks the event loop of every server, for a few
+ * milliseconds at this size; a bigger plan is committed in parts, and its evaluation with the last of them.
  */
 const ALLOCATIONS_PER_COMMAND = 64;
-/** The same for groups of many tasks: each of them is told in full. */
+/** Also limits tasks, because a command spells out the resources of each task. */
 const TASKS_PER_COMMAND = 640;
 const EVALUATIONS_PER_COMMAND = 256;
-/** Commands on their way at a time: enough to keep the log busy, few enough that they are not applied in one go. */
+/** Enough concurrent commands to keep the log busy, but too few to block the event loop when applied together. */
 const MAX_IN_FLIGHT = 2;
 const NODES_PER_SLICE = 64;
 
-/** What became of a result that was handed in. */
 export type PlanOutcome = "applied" | "partial" | "failed";
 
 interface Admission {
@@ -40,7 +39,7 @@ interface Part {
   readonly payload: PlanPayload;
   readonly stopped: { nodeID: string; allocID: string }[];
   readonly done: (applied: boolean) => void;
-  /** What it takes of its namespace's quota, once it is reserved. */
+  /** The amounts taken from the namespace's quota, once reserved. */
   quota?: QuotaShare | undefined;
 }
 
@@ -48,11 +47,11 @@ interface Part {
  * The one place through which plans enter the log. A plan was made on a snapshot, so each of its nodes is checked
  * again, by the scheduler's rules, against the newest state and the plans in flight. What no longer fits is left out.
  *
- * Two invariants keep a resource from being given out twice:
+ * Two invariants keep a resource from being assigned twice:
  * - Plans are checked and reserved one at a time. A large check yields to the event loop, but no other plan can take
- *   the room that it has found. Only the commits overlap.
- * - A plan may count on room that an earlier command frees. So when the log refuses a command, all queued commands are
- *   dropped with it, and a check in progress starts again.
+ *   the capacity that it has found. Only the commits overlap.
+ * - A plan may count on capacity that an earlier command frees. So when the log refuses a command, all queued commands
+ *   are dropped with it, and a check in progress starts again.
  */
 export class PlanApplier {
   readonly #context: LeaderContext;
@@ -70,13 +69,13 @@ export class PlanApplier {
   #refusals = 0;
   #wakeups: (() => void)[] = [];
 
-  /** `usages` is told of every change. */
+  /** The caller keeps `usages` up to date. */
   constructor(context: LeaderContext, usages: UsageCache) {
     this.#context = context;
     this.#usages = usages;
   }
 
-  /** Forgets what is on its way: leadership has changed, and what becomes of it shows in state. */
+  /** Drops all in-flight plans after a leadership change. Whether they were committed will show in the state. */
   reset(): void {
     this.#generation++;
     this.#inFlight.clear();
@@ -85,7 +84,7 @@ export class PlanApplier {
     this.#wake();
   }
 
-  /** How much waits to be committed, and is on its way. */
+  /** How many plans and commands are queued or in flight. */
   get depth(): number {
     return this.#uncheckedPlans + this.#parts.length + this.#commandsInFlight;
   }
@@ -97,12 +96,14 @@ export class PlanApplier {
 
   /** Resolves when the queue is short enough to take more. */
   async ready(): Promise<void> {
-    while (this.depth > MAX_IN_FLIGHT * 2 * EVALUATIONS_PER_COMMAND) await this.#change();
+    while (this.depth > MAX_IN_FLIGHT * 2 * EVALUATIONS_PER_COMMAND) await this.#nextChange();
   }
 
   /**
-   * Checks a result and puts what fits into the log. `applied`: all of it, and the evaluation's end with it. `partial`: the evaluation
-   * is to run again, on a state that has what was applied. `failed`: the log did not take it, or its fate is unknown.
+   * Checks a scheduler result and commits the part that fits.
+   * - `applied`: the whole plan and the finished evaluation were committed.
+   * - `partial`: some nodes were rejected, and the evaluation must run again on the newer state.
+   * - `failed`: the proposal was rejected, or its outcome is unknown.
    */
   async apply(result: SchedulerResult): Promise<PlanOutcome> {
     const { plan, evaluation, createdEvaluations } = result;
@@ -147,7 +148,7 @@ export class PlanApplier {
     return { complete, committed: this.#propose(parts) };
   }
 
-  /** The nodes that do not take what the plan has for them. */
+  /** Returns the nodes on which the plan no longer fits. */
   async #verify(plan: Plan): Promise<Set<string>> {
     const rejected = new Set<string>();
     for (const [nodeID, proposed] of plan.placed) {
@@ -180,13 +181,13 @@ export class PlanApplier {
     const stopping = (plan.changed.get(nodeID) ?? []).filter((change) => change.DesiredStatus !== undefined);
     const stopped =
       stopping.length === 0 ? inFlight.stopped : new Set([...inFlight.stopped, ...stopping.map(({ ID }) => ID)]);
-    const around = { placed: inFlight.placed, stopped, snapshotIndex: plan.snapshotIndex, usages: this.#usages };
-    return planFits(state, state.get("nodes", nodeID), proposed, around);
+    const pending = { placed: inFlight.placed, stopped, snapshotIndex: plan.snapshotIndex, usages: this.#usages };
+    return planFits(state, state.get("nodes", nodeID), proposed, pending);
   }
 
   /**
-   * Adds the nodes whose allocations the namespace's quota does not take beside what is on its way. What stops on a node that is
-   * rejected does not stop, so that each rejection is a reason to count anew.
+   * Rejects the nodes whose placements, with those in flight, would exceed the namespace's quota. Rejecting a node also
+   * drops the plan's stops on it, which were counted as freed, so each rejection restarts the count.
    */
   #rejectOverQuota(plan: Plan, rejected: Set<string>): void {
     const { state, logger } = this.#context;
@@ -219,7 +220,7 @@ export class PlanApplier {
     }
   }
 
-  /** What those take that are not there yet. */
+  /** The quota amounts of the new allocations, excluding in-place updates. */
   #freshAmounts(proposed: readonly Pick<Allocation, "ID" | "AllocatedResources">[]): QuotaAmounts {
     const fresh = proposed.filter(({ ID }) => this.#context.state.get("allocations", ID) === undefined);
     return fresh.map(allocationAmounts).reduce((sum, amounts) => addAmounts(sum, amounts), noAmounts());
@@ -242,7 +243,7 @@ export class PlanApplier {
     return (await Promise.all(outcomes)).every(Boolean);
   }
 
-  /** Waits for the end of this turn, so that plans that come together share a command. */
+  /** Waits for the next event-loop iteration, so that plans that arrive together share a command. */
   #queueFlush(): void {
     if (this.#flushQueued) return;
     this.#flushQueued = true;
@@ -270,7 +271,7 @@ export class PlanApplier {
     this.#commandsInFlight++;
     let applied = false;
     try {
-      // The next registration takes it along; a queue that is longer than one command must not wait for any.
+      // The last queued command can wait to share a disk write with the next proposal. A backlog must not wait.
       const patient = this.#parts.length === 0;
       const plans = batch.map((part) => part.payload);
       const nowNs = timestampNs(this.#context.clock.nowMs());
@@ -299,7 +300,7 @@ export class PlanApplier {
     this.#wake();
   }
 
-  #change(): Promise<void> {
+  #nextChange(): Promise<void> {
     return new Promise((resolve) => this.#wakeups.push(resolve));
   }
 
@@ -320,28 +321,28 @@ function emptyPayload(evalID: string, snapshotIndex: number): PlanPayload {
   };
 }
 
-/** Cuts a plan into commands. The deployment goes with the first part: allocations are counted in it. */
+/** Splits a plan into commands. The deployment goes into the first part, because allocations are counted in it. */
 function splitPlan(plan: Plan, rejected: ReadonlySet<string>): Omit<Part, "done">[] {
   const parts: Omit<Part, "done">[] = [];
   let part = addPart(parts, plan);
   part.payload.deployment = plan.deployment;
   part.payload.deploymentUpdates = plan.deploymentUpdates;
   let tasks = 0;
-  const withRoom = (tasksMore = 0): Omit<Part, "done"> => {
+  const partWithSpace = (tasksMore = 0): Omit<Part, "done"> => {
     const { allocsPlaced, allocsUpdated } = part.payload;
     if (allocsPlaced.length + allocsUpdated.length >= ALLOCATIONS_PER_COMMAND || tasks > TASKS_PER_COMMAND)
       [part, tasks] = [addPart(parts, plan), 0];
     tasks += tasksMore;
     return part;
   };
-  // What stops goes first: what is placed was counted on the room that it leaves.
+  // Stops go first: the placements rely on the capacity that they free.
   for (const [nodeID, changes] of plan.changed) {
-    if (!rejected.has(nodeID)) for (const change of changes) addChange(withRoom(), nodeID, change);
+    if (!rejected.has(nodeID)) for (const change of changes) addChange(partWithSpace(), nodeID, change);
   }
   for (const [nodeID, allocs] of plan.placed) {
     if (rejected.has(nodeID)) continue;
     for (const alloc of allocs)
-      withRoom(Object.keys(alloc.AllocatedResources.Tasks ?? {}).length).payload.allocsPlaced.push(alloc);
+      partWithSpace(Object.keys(alloc.AllocatedResources.Tasks ?? {}).length).payload.allocsPlaced.push(alloc);
   }
   return parts;
 }

@@ -12,7 +12,7 @@ import { Deadlines } from "./deadlines.js";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
 import { jobEvaluation } from "./rules/job-evaluation.js";
 
-/** Long enough for the evaluations that came with the node's change to be done, as a rule. */
+/** Usually long enough for the evaluations created by the node's status change to finish. */
 const CHECK_AFTER_MS = 1000;
 
 /**

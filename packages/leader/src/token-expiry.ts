@@ -7,8 +7,8 @@ const ROWS_PER_COMMAND = 500;
 const THRESHOLD_MS = 3600e3;
 
 /**
- * Forgets tokens whose time is over. They are refused from that moment on, wherever they are shown; here only the room that they take
- * is given back, some time later, so that operators can still see them.
+ * Deletes expired tokens. Authentication already rejects them from the moment they expire; this only frees the space,
+ * after a delay during which operators can still see them.
  */
 export class TokenExpiry implements LeaderLoop {
   readonly #context: LeaderContext;
@@ -33,7 +33,7 @@ export class TokenExpiry implements LeaderLoop {
     this.#timer = undefined;
   }
 
-  /** Deletes what has been over for long enough; rejects when a proposal does. */
+  /** Deletes tokens that expired longer ago than the threshold. Rejects if a proposal fails. */
   async collect(): Promise<void> {
     const { state, clock, propose } = this.#context;
     const nowMs = clock.nowMs();

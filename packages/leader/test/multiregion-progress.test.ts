@@ -2,7 +2,7 @@ import { describe, expect, test } from "@jest/globals";
 import type { Multiregion } from "@steppe/structs";
 import fc from "fast-check";
 
-import { ABSENT, nextStep, NOTHING } from "../src/multiregion-progress.js";
+import { ABSENT, nextStep, NOTHING_TO_DEPLOY } from "../src/multiregion-progress.js";
 
 const NAMES = ["north", "south", "west", "east"];
 
@@ -34,7 +34,7 @@ describe("a region's next step", () => {
   });
 
   test("a region that has nothing to deploy, or was stopped, holds nobody up", () => {
-    const statuses = { north: NOTHING, south: "cancelled", east: "successful" };
+    const statuses = { north: NOTHING_TO_DEPLOY, south: "cancelled", east: "successful" };
     expect(of("west", "pending", statuses)).toBe("running");
     expect(of("west", "blocked", statuses)).toBe("unblocking");
     expect(of("west", "unblocking", statuses)).toBe("successful");

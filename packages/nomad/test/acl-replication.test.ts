@@ -48,7 +48,7 @@ beforeEach(async () => {
   // Retries come at once.
   const quick = { ...clock, after: (_: number, fn: () => void) => clock.after(1, fn, true) };
   const context = { state, logger, propose, clock: quick };
-  replication = new AclReplication({ context, authoritativeRegion: "far", token: token.SecretID, ask });
+  replication = new AclReplication({ context, authoritativeRegion: "far", token: token.SecretID, send: ask });
 });
 
 afterEach(() => replication.stop());

@@ -32,14 +32,14 @@ export async function setAutopilotConfiguration(
     if (!(error instanceof RangeError)) throw error;
     throw errors.autopilotConfig({ reason: error.message }, error);
   }
-  // What the body leaves out is taken from the row as it is, so the row must still be that one.
+  // Omitted fields are taken from the current row, so the write is a check-and-set on that row.
   const checkIndex = cas ?? modified;
   const { index, result } = await context.propose("metaSet", { key: AUTOPILOT_KEY, value, checkIndex });
   if (!result.updated && cas === undefined) throw errors.autopilotConflict();
   return { data: result.updated, index };
 }
 
-/** How each server is, and how many may fail. */
+/** Reports each server's health, and how many servers can fail without losing the quorum. */
 export function readAutopilotHealth(context: ServerContext): Promise<WriteResult> {
   const servers = context.operations.serverHealth();
   const conflict = context.members.conflict();
@@ -48,14 +48,14 @@ export function readAutopilotHealth(context: ServerContext): Promise<WriteResult
     FailureTolerance: failureTolerance(servers),
     Healthy: healthy,
     Leader: servers.find((server) => server.leader)?.id ?? "",
-    Servers: servers.map((server) => healthAnswer(server, context.config.region)),
+    Servers: servers.map((server) => serverHealthResponse(server, context.config.region)),
     Voters: servers.filter((server) => server.voter).map((server) => server.id),
     ...(conflict && { Warning: conflict.message }),
   };
   return Promise.resolve({ data, status: healthy ? 200 : 429 });
 }
 
-function healthAnswer(server: ServerHealth, region: string): Record<string, unknown> {
+function serverHealthResponse(server: ServerHealth, region: string): Record<string, unknown> {
   const contactMs = server.lastContactMs;
   return {
     LastContact: contactMs === undefined ? "" : formatDuration(Math.round(contactMs) * 1e6),

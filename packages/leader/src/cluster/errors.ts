@@ -1,6 +1,6 @@
 import { defineErrors } from "@steppe/shared";
 
-/** What is refused of requests about the cluster itself; texts are Nomad's. */
+/** Errors of the operator endpoints for the cluster itself. The messages are Nomad's. */
 export const clusterErrors = defineErrors({
   peerMissing: { message: "Must specify the peer's ID to remove", status: 400 },
   transferTargetMissing: { message: "must specify id or address", status: 400 },

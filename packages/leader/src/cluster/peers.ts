@@ -11,7 +11,7 @@ export async function removePeer(context: ServerContext, request: ParsedRequest)
   return {};
 }
 
-/** Has the server that `?id=` or `?address=` names lead from now on. */
+/** Transfers leadership to the server that `?id=` or `?address=` names. */
 export async function transferLeadership(context: ServerContext, request: ParsedRequest): Promise<WriteResult> {
   const to = namedPeer(context, request, errors.transferTargetMissing());
   const from = context.raft.leader();
@@ -36,7 +36,7 @@ function namedPeer(context: ServerContext, { query }: ParsedRequest, missing: Er
   return found;
 }
 
-/** `NAME.REGION`. Servers of the first configuration are stored with it, those added later without. */
+/** `NAME.REGION`. Bootstrap servers are stored with the region suffix, and servers added later without it. */
 export function memberName(name: string, region: string): string {
   return name.endsWith(`.${region}`) ? name : `${name}.${region}`;
 }

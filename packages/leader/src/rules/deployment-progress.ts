@@ -10,19 +10,19 @@ import {
   newEvaluation,
 } from "@steppe/structs";
 
-import { birth, type RowSource } from "./job-evaluation.js";
+import { newIdAndTime, type RowSource } from "./job-evaluation.js";
 
-/** An evaluation that moves a deployment on. */
+/** An evaluation that advances a deployment. */
 export function deploymentEvaluation(
   { state, ...source }: RowSource & { readonly state: Pick<ReadView, "get"> },
   { ID, Namespace, JobID, EvalPriority }: Deployment,
 ): Evaluation {
   const job = state.get("jobs", jobKey(Namespace, JobID));
-  const of = { Namespace, JobID, Priority: EvalPriority || (job?.Priority ?? 50), Type: job?.Type ?? "service" };
-  return newEvaluation(of, EvalTrigger.deploymentWatcher, birth(source), { DeploymentID: ID });
+  const fields = { Namespace, JobID, Priority: EvalPriority || (job?.Priority ?? 50), Type: job?.Type ?? "service" };
+  return newEvaluation(fields, EvalTrigger.deploymentWatcher, newIdAndTime(source), { DeploymentID: ID });
 }
 
-/** The scheduler has something to look at. */
+/** Whether the deployment changed in a way that needs an evaluation. */
 export function healthChanged(before: Deployment, after: Deployment): boolean {
   if (before.Status !== after.Status && after.Status === DeploymentStatus.running) return true;
   return Object.entries(after.TaskGroups).some(([name, group]) => {
@@ -36,14 +36,14 @@ export function healthChanged(before: Deployment, after: Deployment): boolean {
   });
 }
 
-/** When the first of its groups that is not done must have progressed, in ms since the epoch; Infinity where none has to. */
+/** The earliest progress deadline of the unfinished groups, in Unix milliseconds; Infinity if there is none. */
 export function progressDeadlineMs(deployment: Deployment): number {
   return Object.values(deployment.TaskGroups)
     .map(groupDeadlineMs)
     .reduce((least, each) => Math.min(least, each), Infinity);
 }
 
-/** Canaries that are healthy wait for people, however long these take. */
+/** Whether a group has missed its progress deadline. Healthy canaries can wait for manual promotion indefinitely. */
 export function overdue(view: ReadView, deployment: Deployment, nowMs: number): boolean {
   return Object.values(deployment.TaskGroups).some((group) => {
     if (groupDeadlineMs(group) > nowMs) return false;
@@ -58,8 +58,8 @@ function groupDeadlineMs(group: DeploymentState): number {
   return byMs !== undefined && byMs > 0 ? byMs : Infinity;
 }
 
-/** Whether an allocation is unhealthy in a group that has no deadline to become healthy by: then the first one ends it. */
-export function failedAtOnce(view: ReadView, deployment: Deployment): boolean {
+/** Whether a group without a progress deadline has an unhealthy allocation, which fails the deployment at once. */
+export function failsWithoutDeadline(view: ReadView, deployment: Deployment): boolean {
   const strict = Object.entries(deployment.TaskGroups)
     .filter(([, group]) => group.ProgressDeadline === 0 && group.UnhealthyAllocs > 0)
     .map(([name]) => name);
@@ -69,7 +69,7 @@ export function failedAtOnce(view: ReadView, deployment: Deployment): boolean {
     .some((alloc) => strict.includes(alloc.TaskGroup) && alloc.DeploymentStatus?.Healthy === false);
 }
 
-/** Whether a group has an unhealthy allocation that nothing will take the place of: it has not what it needs any more. */
+/** Whether a group cannot reach its desired total, because an unhealthy allocation will never be rescheduled. */
 export function cannotSucceed(view: ReadView, deployment: Deployment, nowMs: number): boolean {
   const behind = Object.entries(deployment.TaskGroups)
     .filter(([, group]) => group.UnhealthyAllocs > 0 && group.HealthyAllocs < group.DesiredTotal)
@@ -83,8 +83,8 @@ export function cannotSucceed(view: ReadView, deployment: Deployment, nowMs: num
   });
 }
 
-/** All canaries are healthy, and all groups that have some are promoted on their own. */
-export function promotesItself(view: ReadView, deployment: Deployment): boolean {
+/** Whether all canaries are healthy and every group with canaries has `auto_promote`. */
+export function readyToAutoPromote(view: ReadView, deployment: Deployment): boolean {
   if (deployment.Status !== DeploymentStatus.running) return false;
   const groups = Object.values(deployment.TaskGroups).filter((group) => group.DesiredCanaries > 0);
   if (!groups.some(awaitsPromotion) || !groups.every((group) => group.AutoPromote)) return false;
@@ -93,7 +93,7 @@ export function promotesItself(view: ReadView, deployment: Deployment): boolean 
 
 export const awaitsPromotion = (group: DeploymentState): boolean => group.DesiredCanaries > 0 && !group.Promoted;
 
-/** How many of a group's canaries are healthy and still wanted. */
+/** How many of a group's canaries are healthy and not being stopped. */
 export function healthyCanaries(view: Pick<ReadView, "get">, group: DeploymentState): number {
   return (group.PlacedCanaries ?? []).filter((id) => {
     const alloc = view.get("allocations", id);

@@ -28,7 +28,7 @@ export interface GarbageThresholds {
 }
 
 /** One run of the collector. */
-export interface Collection {
+export interface CollectionRun {
   readonly thresholds: GarbageThresholds;
   readonly nowMs: number;
   /** Keys of the jobs that an unfinished job names in `depends_on`. */
@@ -37,7 +37,7 @@ export interface Collection {
   readonly deletedJobs: ReadonlySet<string>;
 }
 
-export function isGarbageJob(view: ReadView, job: Job, run: Collection): boolean {
+export function isGarbageJob(view: ReadView, job: Job, run: CollectionRun): boolean {
   const key = jobKey(job.Namespace, job.ID);
   const isOld = (timeNs: number): boolean => olderThan(run, timeNs, run.thresholds.jobMs);
   if (!jobFinished(job) || !isOld(job.SubmitTime) || run.dependedOn.has(key)) return false;
@@ -49,8 +49,8 @@ export function isGarbageJob(view: ReadView, job: Job, run: Collection): boolean
   );
 }
 
-/** An allocation may go when nothing runs and the scheduler would decide the same without it. */
-export function isGarbageAllocation(view: ReadView, alloc: Allocation, run: Collection): boolean {
+/** An allocation can be deleted when it has stopped and the scheduler would decide the same without it. */
+export function isGarbageAllocation(view: ReadView, alloc: Allocation, run: CollectionRun): boolean {
   if (!clientTerminal(alloc)) return false;
   const key = jobKey(alloc.Namespace, alloc.JobID);
   if (!olderThan(run, alloc.ModifyTime, historyMs(run, key, alloc.Job.Type))) return false;
@@ -65,11 +65,11 @@ export function isGarbageAllocation(view: ReadView, alloc: Allocation, run: Coll
   if (alloc.NextAllocation)
     return view.get("allocations", alloc.NextAllocation)?.ClientStatus !== AllocClientStatus.pending;
   if (alloc.ClientStatus === AllocClientStatus.lost) return olderThan(run, alloc.ModifyTime, stopOnClientMs(alloc));
-  // A failed one carries the reschedule attempts and their delay.
+  // A failed allocation carries the reschedule attempts and their delay.
   return alloc.ClientStatus !== AllocClientStatus.failed || serverTerminal(alloc);
 }
 
-export function isGarbageEvaluation(view: ReadView, evaluation: Evaluation, run: Collection): boolean {
+export function isGarbageEvaluation(view: ReadView, evaluation: Evaluation, run: CollectionRun): boolean {
   const keptMs = historyMs(run, jobKey(evaluation.Namespace, evaluation.JobID), evaluation.Type);
   return (
     evalTerminal(evaluation) &&
@@ -78,7 +78,7 @@ export function isGarbageEvaluation(view: ReadView, evaluation: Evaluation, run:
   );
 }
 
-export function isGarbageDeployment(view: ReadView, deployment: Deployment, run: Collection): boolean {
+export function isGarbageDeployment(view: ReadView, deployment: Deployment, run: CollectionRun): boolean {
   if (deploymentActive(deployment) || !olderThan(run, deployment.ModifyTime, run.thresholds.deploymentMs)) return false;
   const key = jobKey(deployment.Namespace, deployment.JobID);
   const job = view.get("jobs", key);
@@ -91,7 +91,7 @@ export function isGarbageDeployment(view: ReadView, deployment: Deployment, run:
   return view.byIndex("allocations", "byDeployment", deployment.ID).every(clientTerminal);
 }
 
-export function isGarbageNode(view: ReadView, node: Node, run: Collection): boolean {
+export function isGarbageNode(view: ReadView, node: Node, run: CollectionRun): boolean {
   return (
     node.Status === NodeStatus.down &&
     olderThan(run, node.StatusUpdatedAt * 1e9, run.thresholds.nodeMs) &&
@@ -105,7 +105,7 @@ export function isGarbageNode(view: ReadView, node: Node, run: Collection): bool
 const isBatch = (type: string): boolean => type === JobType.batch || type === JobType.sysbatch;
 
 /** How long a job's finished allocations and evaluations are kept. */
-function historyMs({ thresholds, deletedJobs }: Collection, key: string, type: string): number {
+function historyMs({ thresholds, deletedJobs }: CollectionRun, key: string, type: string): number {
   if (deletedJobs.has(key)) return 0;
   return isBatch(type) ? thresholds.batchEvaluationMs : thresholds.evaluationMs;
 }
@@ -116,6 +116,6 @@ function stopOnClientMs(alloc: Allocation): number {
   return (group?.Disconnect?.StopOnClientAfter ?? group?.StopAfterClientDisconnect ?? 0) / 1e6;
 }
 
-function olderThan({ nowMs }: Collection, timeNs: number, ageMs: number): boolean {
+function olderThan({ nowMs }: CollectionRun, timeNs: number, ageMs: number): boolean {
   return ageMs <= 0 || nowMs - timeNs / 1e6 >= ageMs;
 }

@@ -1,13 +1,13 @@
 import { type Clock, nowNs, type Random } from "@steppe/shared";
 import { type Birth, type Evaluation, type Job, newEvaluation } from "@steppe/structs";
 
-/** Where the time and the ids of new rows come from. */
+/** The source of timestamps and IDs for new rows. */
 export interface RowSource {
   readonly clock: Pick<Clock, "nowMs">;
   readonly random: Random;
 }
 
-export const birth = ({ clock, random }: RowSource): Birth => ({ id: random.uuid(), timeNs: nowNs(clock) });
+export const newIdAndTime = ({ clock, random }: RowSource): Birth => ({ id: random.uuid(), timeNs: nowNs(clock) });
 
 /** A pending evaluation of a job. */
 export function jobEvaluation(
@@ -16,5 +16,5 @@ export function jobEvaluation(
   triggeredBy: string,
   fields: Partial<Evaluation> = {},
 ): Evaluation {
-  return newEvaluation({ ...job, JobID: job.ID }, triggeredBy, birth(source), fields);
+  return newEvaluation({ ...job, JobID: job.ID }, triggeredBy, newIdAndTime(source), fields);
 }

@@ -4,7 +4,7 @@ import type { Allocation, Evaluation } from "@steppe/structs";
 
 import { jobEvaluation } from "./job-evaluation.js";
 
-/** Has the scheduler stop allocations where they are and place them elsewhere: one evaluation for each of their jobs. */
+/** Marks allocations for migration, with one evaluation for each of their jobs. */
 export async function moveAllocations(
   context: Pick<ServerContext, "clock" | "random" | "propose">,
   allocs: readonly Allocation[],

@@ -1,11 +1,11 @@
 import { jobKey, type ReadView } from "@steppe/state";
 import { type Evaluation, EvalTrigger, type Job, JobType, newEvaluation, type Node } from "@steppe/structs";
 
-import { birth, type RowSource } from "./job-evaluation.js";
+import { newIdAndTime, type RowSource } from "./job-evaluation.js";
 
 /**
- * The evaluations that a change of a node calls for: one per job that has allocations on it, and one per system job that may run on it.
- * They go into the command that changes the node.
+ * The evaluations that a change of a node calls for: one per job that has allocations on it, and one per system job
+ * that may run on it. They go into the command that changes the node.
  *
  * @param trigger `node-update` or `node-drain`
  */
@@ -26,5 +26,5 @@ export function nodeEvaluations(
   for (const type of [JobType.system, JobType.sysbatch])
     for (const job of state.byIndex("jobs", "onEveryNode", type)) if (!job.Stop) add(job.Namespace, job.ID, job, type);
   const fields = { NodeID: node.ID, ...(node.ModifyIndex > 0 ? { NodeModifyIndex: node.ModifyIndex } : {}) };
-  return [...jobs.values()].map((job) => newEvaluation(job, trigger, birth(source), fields));
+  return [...jobs.values()].map((job) => newEvaluation(job, trigger, newIdAndTime(source), fields));
 }

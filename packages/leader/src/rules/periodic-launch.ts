@@ -7,13 +7,13 @@ import { jobEvaluation } from "./job-evaluation.js";
 
 export interface PeriodicLaunchOutcome {
   readonly index: number;
-  /** Null where the same launch was made before. */
+  /** Null if this launch already exists. */
   readonly evaluation: Evaluation | null;
 }
 
 /**
- * Makes the child of a periodic job for a time. One that is `forced` takes the next second that has no child yet, and does not count as
- * one of the job's own times.
+ * Creates the child job of a periodic job for a launch time. A `forced` launch takes the next second that has no child
+ * yet, and is not recorded as a scheduled launch.
  */
 export async function launchPeriodic(
   context: Pick<LeaderContext, "state" | "clock" | "random" | "propose">,
@@ -29,7 +29,7 @@ export async function launchPeriodic(
   const evaluation = isParameterized(job) ? null : jobEvaluation(context, job, EvalTrigger.periodicJob);
   const launchNs = options.forced ? {} : { launchNs: launchMs * 1e6 };
   const { index, result } = await propose("jobLaunch", { job, evaluation, ...launchNs });
-  // Another launch took this second between the look above and the write.
+  // Another launch took this second between the check above and the write.
   if (options.forced && !result.created) return launchPeriodic(context, parent, launchMs, options);
   return { index, evaluation: result.created ? evaluation : null };
 }

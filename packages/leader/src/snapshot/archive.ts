@@ -15,8 +15,8 @@ const STATE = "state.bin";
 const SUMS = "SHA256SUMS";
 
 /**
- * The largest state that is saved, and restored: what is saved beyond it would be found useless on the day it is needed. It goes through the
- * log in parts, and each server reads it into memory.
+ * The largest state that is saved, and restored: what is saved beyond it would be found useless on the day it is
+ * needed. It goes through the log in parts, and each server reads it into memory.
  */
 const STATE_BYTES_MAX = 4 * 1024 * 1024 * 1024;
 const SMALL_BYTES_MAX = 1024 * 1024;
@@ -39,8 +39,8 @@ export interface Archive {
 }
 
 /**
- * Writes the state into a gzipped tar. It is made on disk, never in memory: a tar says a file's size before its content, and an answer
- * its digest. `id` tells apart the files of archives that are made at the same time.
+ * Writes the state into a gzipped tar. It is made on disk, never in memory: a tar says a file's size before its
+ * content, and an answer its digest. `id` tells apart the files of archives that are made at the same time.
  */
 export async function createArchive(options: {
   readonly directory: string;
@@ -122,8 +122,8 @@ export interface OpenArchive {
 }
 
 /**
- * Receives an archive onto the disk and checks its sums. Rejects with `archiveInvalid`, `archiveTooLarge` or `archiveCanceled`. What is
- * left of `source` then is read and thrown away, so that the sender can finish and hear why.
+ * Receives an archive onto the disk and checks its sums. Rejects with `archiveInvalid`, `archiveTooLarge` or
+ * `archiveCanceled`. What is left of `source` then is read and thrown away, so that the sender can finish and hear why.
  */
 export async function openArchive(source: Readable, directory: string, id: string): Promise<OpenArchive> {
   const state = await openScratchFile(directory, `${id}.restore`);

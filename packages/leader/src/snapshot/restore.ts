@@ -15,10 +15,10 @@ const NEWLINE = 10;
 const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 /**
- * Replaces the state of the cluster by an archive's; on the leader. Before anything is proposed the archive is received, its sums are
- * checked, and its state is read to the end: a damaged one changes nothing. The parts then go through the log, and one last
- * entry puts them in the place of the state, on every server at the same index. Whatever fails before that entry leaves the state as
- * it was; if its own fate is unknown the error says so.
+ * Replaces the state of the cluster by an archive's; on the leader. Before anything is proposed the archive is
+ * received, its sums are checked, and its state is read to the end: a damaged one changes nothing. The parts then go
+ * through the log, and one last entry puts them in the place of the state, on every server at the same index. Whatever
+ * fails before that entry leaves the state as it was; if its own fate is unknown the error says so.
  */
 export async function restoreArchive(
   context: ServerContext,

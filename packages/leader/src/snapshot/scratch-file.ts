@@ -2,8 +2,8 @@ import { mkdir, open, unlink, type FileHandle } from "node:fs/promises";
 import { join } from "node:path";
 
 /**
- * A file without a name: whatever becomes of the process, the kernel frees its blocks with the last handle. `name` need only differ from
- * those of files that are being made at the same time.
+ * A file without a name: whatever becomes of the process, the kernel frees its blocks with the last handle. `name` need
+ * only differ from those of files that are being made at the same time.
  */
 export async function openScratchFile(directory: string, name: string): Promise<FileHandle> {
   await mkdir(directory, { recursive: true });
