@@ -68,6 +68,13 @@ module.exports = {
       from: { path: "^packages/(raft-ts|state|scheduler)/src" },
       to: { dependencyTypes: ["core"] },
     },
+    {
+      name: "hooks-stand-alone",
+      severity: "error",
+      comment: "Only hook-list.ts imports a hook. Runners and other hooks use the interfaces of hooks/hook.ts",
+      from: { path: "^packages/client/src/(hooks/[^/]+/|[^/]+/|[^/]+$)", pathNot: "/hook-list\\.ts$" },
+      to: { path: "^packages/client/src/hooks/[^/]+/", pathNot: "^packages/client/src/$1[^/]+$" },
+    },
     { name: "no-utils", severity: "error", from: {}, to: { path: "packages/[^/]+/src/.*(utils?|helpers?)(/|\\.ts$)" } },
     { name: "resolvable", severity: "error", from: { path: "^packages/[^/]+/src" }, to: { couldNotResolve: true } },
   ],

@@ -18,8 +18,8 @@ import { LogRotator } from "./directory/log-files.js";
 import { computedClass } from "./fingerprint/computed-class.js";
 import { fingerprintNode, hostVolumes, type NodeDescription } from "./fingerprint/node.js";
 import { makeGuards } from "./guards.js";
-import { artifactSettings } from "./hooks/artifacts/settings.js";
-import { templateSettings } from "./hooks/templates/template-settings.js";
+import { HOOKS } from "./hook-list.js";
+import type { HookFactory, NodeContext } from "./hooks/node-context.js";
 import type { NodeRequest, NodeResponse, UPGRADED } from "./http/message.js";
 import { NodeApi } from "./http/node-api.js";
 import { findNodeNetworks, type NodeNetworks } from "./network/node-networks.js";
@@ -28,7 +28,7 @@ import type { DisconnectGuard } from "./node/disconnect-guard.js";
 import type { DiskGuard } from "./node/disk-guard.js";
 import type { DriverWatch } from "./node/driver-watch.js";
 import { NodeMetadata } from "./node/node-metadata.js";
-import type { AllocationRunner, RunnerContext } from "./runners/allocation-runner.js";
+import type { AllocationRunner } from "./runners/allocation-runner.js";
 import { AssignmentWatch } from "./servers/assignment-watch.js";
 import { IdentitySigner } from "./servers/identity-signer.js";
 import { loadIdentity, type NodeIdentity } from "./servers/identity.js";
@@ -68,6 +68,8 @@ export interface ClientOptions {
   sockaddr?: (expression: string) => string;
   /** Attributes `NAME.version`, e.g. `{nomad: "1.10.5", steppe: "0.1.0"}`. */
   versions?: Readonly<Record<string, string>>;
+  /** Replaces the built-in hook list. */
+  hooks?: readonly HookFactory[];
 }
 
 export interface ClientStats {
@@ -312,25 +314,27 @@ class NodeAgent implements Client {
     const contact = this.#connect(identity, node, proof);
     const { pool, registration, queue, services } = contact;
     const rotator = new LogRotator({ clock, logger });
-    const context: Omit<RunnerContext, "onChange" | "runnerOf" | "runners"> = {
-      ...machine,
+    const { region, tls, sockaddr, hooks = HOOKS } = this.#options;
+    const common = { node: () => node.row, region, drivers, store, clock, random, logger };
+    const nodeContext: NodeContext = {
+      ...common,
+      config,
       networks: await machine.networks,
-      node: () => node.row,
-      region: this.#options.region,
+      providersDirectory,
+      pool,
+      tls,
+      signer: new IdentitySigner(pool, identity.nodeId, clock),
+      registerServices: (id, rows) => services.set(id, rows),
+      sockaddr,
+    };
+    const context = {
+      ...common,
+      hooks: hooks.map((createProvider) => createProvider(nodeContext)),
+      allocationsDirectory,
       driversDirectory: path.join(clientDirectory, "drivers"),
-      artifacts: artifactSettings(config),
-      templates: templateSettings(config, this.#options.sockaddr),
       maxKillTimeoutMs: settings.max_kill_timeout,
       hostVariables: inheritedVariables(config, process.env),
-      registerServices: (id, rows) => services.set(id, rows),
-      store,
       rotator,
-      pool,
-      tls: this.#options.tls,
-      signer: new IdentitySigner(pool, identity.nodeId, clock),
-      clock,
-      random,
-      logger,
     };
     const onDiskFull = (): void => void guards.disk.look();
     const allocations = new AllocationSet({ context, queue, keepTerminal: settings.gc_max_allocs, onDiskFull });

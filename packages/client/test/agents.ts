@@ -2,6 +2,7 @@ import { seededRandom, systemClock } from "@steppe/shared";
 
 import { type Client, createClient } from "../src/client.js";
 import type { ClientConfig } from "../src/config/config.js";
+import { HOOKS } from "../src/hook-list.js";
 import { FakeServer } from "./fake-server.js";
 import { quietLogger, removeTemporaryDirectories } from "./fixtures.js";
 
@@ -21,6 +22,7 @@ export async function startClient(
   dataDir: string,
   config: ClientConfig = {},
   logger = quietLogger,
+  hooks = HOOKS,
 ): Promise<Client> {
   const client = createClient({
     config: { network_interface: "lo", ...config },
@@ -34,6 +36,7 @@ export async function startClient(
     datacenter: "dc1",
     httpAdvertiseAddress: "127.0.0.1:4646",
     devMode: true,
+    hooks,
   });
   clients.push(client);
   await client.start();

@@ -9,7 +9,7 @@ import { ConfigReader } from "../../drivers/src/config/config-reader.js";
 import { binds } from "../../drivers/src/docker/container-mounts.js";
 import type { DockerRules } from "../../drivers/src/docker/docker-rules.js";
 import type { TaskEnvironment } from "../src/tasks/task-environment.js";
-import { hostMounts } from "../src/tasks/task-resources.js";
+import { hostMounts } from "../src/hooks/volumes/host-mounts.js";
 import { templateSettings, templateWait } from "../src/hooks/templates/template-settings.js";
 import { startClient, startServer, stopAgents } from "./agents.js";
 import { allocation, mockTask, preparedTask, temporaryDirectory } from "./fixtures.js";

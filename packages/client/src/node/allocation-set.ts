@@ -10,7 +10,6 @@ import {
   serverTerminal,
 } from "@steppe/structs";
 
-import { reviewNetworks } from "../hooks/network/allocation-network.js";
 import { AllocationRunner, type RunnerContext } from "../runners/allocation-runner.js";
 import { type Assignment, isFull } from "../servers/gathered-assignments.js";
 import type { UpdateQueue } from "../servers/update-queue.js";
@@ -83,9 +82,13 @@ export class AllocationSet {
       this.#runners.set(runner.id, runner);
     }
     for (const runner of this.#runners.values()) this.#start(runner);
-    reviewNetworks(this.#context, (id) => this.#runners.has(id)).catch((error: unknown) =>
-      this.#context.logger.warn("cannot look through the networks of earlier allocations", { error }),
-    );
+    for (const hook of this.#context.hooks) {
+      hook
+        .sweep?.((id) => this.#runners.has(id))
+        .catch((error: unknown) =>
+          this.#context.logger.warn("cannot remove what was left of earlier allocations", { error }),
+        );
+    }
     for (const driver of this.#context.drivers.values()) {
       driver
         .sweep?.((id) => this.#runners.has(id))

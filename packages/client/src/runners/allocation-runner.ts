@@ -1,13 +1,13 @@
-import { type Clock, errorMessage, must, nowNs, type Random } from "@steppe/shared";
+import type { Driver } from "@steppe/drivers";
+import { type Clock, errorMessage, type Logger, must, nowNs, type Random } from "@steppe/shared";
 import {
   type Allocation,
   AllocClientStatus,
   type AllocClientUpdate,
   type AllocDeploymentStatus,
+  type AllocNetworkStatus,
   clientTerminal,
-  keepsDisk,
   type Node,
-  type ServiceRegistration,
   type Task,
   type TaskGroup,
   type TaskState,
@@ -17,73 +17,61 @@ import {
 import { AllocationDirectory } from "../directory/allocation-directory.js";
 import type { LogRotator } from "../directory/log-files.js";
 import { errors } from "../errors/index.js";
-import type { ArtifactSettings } from "../hooks/artifacts/settings.js";
-import { AllocationNetwork, type NetworkContext, NO_ADDRESS, ownNetwork } from "../hooks/network/allocation-network.js";
-import { migrateDisk } from "../hooks/previous-allocation/disk-migration.js";
-import { AllocationServices } from "../hooks/services/allocation-services.js";
-import type { CheckResult } from "../hooks/services/check-runner.js";
-import type { TaskApiOptions } from "../hooks/task-api/task-api.js";
-import type { TemplateSettings } from "../hooks/templates/template-settings.js";
-import type { IdentitySigner } from "../servers/identity-signer.js";
-import type { ServerPool } from "../servers/server-pool.js";
-import type { StoredAllocation, StoredTask } from "../state/state-store.js";
+import type { AllocationContext, HookProvider } from "../hooks/hook.js";
+import type { StateStore, StoredAllocation, StoredTask } from "../state/state-store.js";
+import type { CheckResult } from "../tasks/check-result.js";
 import * as events from "../tasks/task-events.js";
 import { type EndReason, newGate, type PhaseGate, taskOrder, type TaskPhase, taskPhase } from "../tasks/task-order.js";
-import { earlierWriter } from "../volumes/volume-users.js";
 import { AllocationHealth, healthRules, type HealthVerdict } from "./allocation-health.js";
+import { AllocationHooks } from "./allocation-hooks.js";
 import { type ClientStatus, clientStatus } from "./client-status.js";
 import { RunLimit } from "./run-limit.js";
 import { NEW_TASK_STATE, TaskRunner } from "./task-runner.js";
 
-/** What all allocations of a node share. */
-export interface RunnerContext extends NetworkContext {
+/** What all allocation runners of a node share. */
+export interface RunnerContext {
   /** The node as it was last registered. */
   node: () => Node;
+  region: string;
+  drivers: ReadonlyMap<string, Driver>;
+  hooks: readonly HookProvider[];
   allocationsDirectory: string;
   driversDirectory: string;
-  providersDirectory: string;
   maxKillTimeoutMs: number;
-  artifacts: ArtifactSettings;
-  templates: TemplateSettings;
   hostVariables: Readonly<Record<string, string | undefined>>;
   rotator: LogRotator;
-  pool: ServerPool;
-  tls?: TaskApiOptions["tls"];
-  signer: IdentitySigner;
+  store: StateStore;
   clock: Clock;
   random: Random;
-  /** The allocation's state changed: the servers should hear of it. */
+  logger: Logger;
+  /** Called when the allocation's state has changed and must be reported to the servers. */
   onChange: (runner: AllocationRunner) => void;
-  /** Tells the servers which services an allocation offers. */
-  registerServices: (allocationId: string, rows: readonly ServiceRegistration[]) => void;
   /** The runner of another allocation on this node, if there is one. */
   runnerOf: (id: string) => AllocationRunner | undefined;
   runners: () => Iterable<AllocationRunner>;
 }
 
 /** Runs the tasks of one allocation in their order, derives its status and judges its health. */
-export class AllocationRunner {
+export class AllocationRunner implements AllocationContext {
   readonly id: string;
   readonly directory: AllocationDirectory;
   /** Resolves when all tasks have ended (or the agent let go of them). */
   readonly done: Promise<void>;
   readonly #context: RunnerContext;
   readonly #tasks = new Map<string, TaskRunner>();
-  readonly #turns = new Map<TaskPhase, PhaseGate>();
+  readonly #gates = new Map<TaskPhase, PhaseGate>();
   #allocation: Allocation;
   #group: TaskGroup | undefined;
   #deploymentStatus: AllocDeploymentStatus | null;
   #health: AllocationHealth | undefined;
-  readonly #services: AllocationServices | undefined;
-  readonly #network: AllocationNetwork | undefined;
+  readonly #hooks: AllocationHooks;
   readonly #runLimit: RunLimit;
-  /** Ends what is done before the tasks begin; there only while something is. */
-  #preparing: AbortController | undefined;
+  readonly #abort = new AbortController();
   #ready = false;
   #stopping = false;
   #detached = false;
   /** All tasks are to begin again when all have ended. */
-  #startingOver = false;
+  #restartingAll = false;
   #markDone: () => void = () => undefined;
 
   constructor(context: RunnerContext, allocation: Allocation, stored?: StoredAllocation) {
@@ -95,26 +83,35 @@ export class AllocationRunner {
     this.directory = new AllocationDirectory({ ...context, allocationId: allocation.ID });
     this.done = new Promise((resolve) => (this.#markDone = resolve));
     this.#runLimit = new RunLimit(context.clock, stored?.startedAtMs, (limitNs) => this.#timeOut(limitNs));
-    const network = this.#group && ownNetwork(this.#group);
-    if (this.#group && network)
-      this.#network = new AllocationNetwork({
-        ...context,
-        allocation,
-        group: this.#group,
-        network,
-        resolverFile: this.directory.resolverFile,
-      });
-    for (const phase of ["prestart", "main", "poststart", "poststop"] as const) this.#turns.set(phase, newGate());
+    // An allocation whose job lacks its group fails at once, and needs no hooks.
+    this.#hooks = new AllocationHooks(this.#group ? context.hooks : [], this, context.logger);
+    for (const phase of ["prestart", "main", "poststart", "poststop"] as const) this.#gates.set(phase, newGate());
     for (const task of this.#group?.Tasks ?? []) {
       // A restored allocation may have tasks that the earlier agent started and did not live to record.
       const known = stored && (stored.tasks[task.Name] ?? { state: NEW_TASK_STATE, handle: null, ended: false });
       this.#tasks.set(task.Name, this.#newTask(task, known));
     }
-    this.#services = this.#group && this.#newServices(this.#group);
   }
 
   get allocation(): Allocation {
     return this.#allocation;
+  }
+
+  /** Only for hooks: an allocation that has hooks has a group. */
+  get group(): TaskGroup {
+    return must(this.#group, "the allocation's job has its group");
+  }
+
+  get signal(): AbortSignal {
+    return this.#abort.signal;
+  }
+
+  get networkStatus(): AllocNetworkStatus {
+    return this.#hooks.networkStatus;
+  }
+
+  get started(): boolean {
+    return [...this.#tasks.values()].some((task) => task.state.StartedAt !== null || task.dead);
   }
 
   get tasks(): ReadonlyMap<string, TaskRunner> {
@@ -128,13 +125,13 @@ export class AllocationRunner {
         description: `Task group "${this.#allocation.TaskGroup}" has no tasks`,
       };
     }
-    if (this.#startingOver) return { status: AllocClientStatus.running, description: "Tasks are being restarted" };
+    if (this.#restartingAll) return { status: AllocClientStatus.running, description: "Tasks are being restarted" };
     return clientStatus([...this.#tasks.values()].map((task) => task.state));
   }
 
   /** No task runs and none will: a failed allocation whose other tasks are still ending is not there yet. */
   get terminal(): boolean {
-    return !this.#startingOver && [...this.#tasks.values()].every((task) => task.dead);
+    return !this.#restartingAll && [...this.#tasks.values()].every((task) => task.dead);
   }
 
   /** How long it may run without a word from a server; undefined for ever. */
@@ -163,8 +160,7 @@ export class AllocationRunner {
       for (const task of this.#tasks.values()) task.skipShutdownDelay();
     if (this.#group && allocation.Job !== previous.Job) {
       this.#limitRun();
-      this.#services?.update(this.#group);
-      this.#services?.observe(this.#states());
+      this.#hooks.update({ kind: "job" });
     }
     if ((allocation.DeploymentID ?? "") !== (previous.DeploymentID ?? "")) {
       // A new deployment judges the allocation anew, though its tasks go on.
@@ -179,10 +175,9 @@ export class AllocationRunner {
   async stop(): Promise<void> {
     if (!this.#stopping) {
       this.#stopping = true;
-      this.#preparing?.abort();
+      this.#abort.abort();
       this.#health?.stop();
-      // Before anything is ended, and before shutdown_delay, which gives those who looked the service up time to go elsewhere.
-      this.#services?.withdraw();
+      this.#hooks.update({ kind: "stopping" });
       const leader = [...this.#tasks.values()].find((task) => this.#taskOf(task.name)?.Leader);
       if (leader && !leader.dead) leader.kill();
       else this.#killAll();
@@ -202,9 +197,9 @@ export class AllocationRunner {
   /** Ends all tasks, then begins again with the first, those included that have ended before; throws `taskNotRunning`. */
   restartAll(): void {
     if (this.terminal || this.#stopping) throw errors.taskNotRunning();
-    this.#startingOver = true;
+    this.#restartingAll = true;
     const reason = events.restartSignaled("User requested all tasks to restart");
-    for (const task of this.#tasks.values()) if (!this.#outlastsMains(task)) task.kill(reason);
+    for (const task of this.#tasks.values()) if (!this.#mustOutliveMainTasks(task)) task.kill(reason);
     this.#coordinate();
   }
 
@@ -212,15 +207,15 @@ export class AllocationRunner {
   detach(): void {
     this.#detached = true;
     this.#runLimit.stop();
-    this.#preparing?.abort();
+    this.#abort.abort();
     this.#health?.stop();
-    this.#services?.detach();
+    void this.#hooks.stop("detached");
     for (const task of this.#tasks.values()) task.detach();
   }
 
   /** The latest results of the checks of its services, by the checks' ids; null where there are none. */
   checkResults(): Record<string, CheckResult> | null {
-    return this.#services?.results() ?? null;
+    return this.#hooks.checkResults;
   }
 
   /** What an action of a task runs, in the words of its environment. @throws `unknownAction` */
@@ -229,6 +224,22 @@ export class AllocationRunner {
     if (!found) throw errors.unknownAction({ task: name, action });
     const environment = must(this.#tasks.get(name), "every task has a runner").environment;
     return [found.Command, ...(found.Args ?? [])].map((word) => environment.interpolate(word));
+  }
+
+  emit(draft: events.EventDraft): void {
+    for (const task of this.#tasks.values()) task.emit(draft);
+  }
+
+  onHealthChange(): void {
+    this.#health?.observe(this.#states());
+  }
+
+  localAllocation(id: string): AllocationRunner | undefined {
+    return this.#context.runnerOf(id);
+  }
+
+  localAllocations(): Iterable<AllocationRunner> {
+    return this.#context.runners();
   }
 
   /** What the servers are told. */
@@ -240,7 +251,7 @@ export class AllocationRunner {
       ClientDescription: description,
       TaskStates: Object.fromEntries(this.#states()),
       ...(this.#deploymentStatus && { DeploymentStatus: this.#deploymentStatus }),
-      NetworkStatus: this.#network?.status ?? NO_ADDRESS,
+      NetworkStatus: this.networkStatus,
       ModifyTime: nowNs(this.#context.clock),
     };
   }
@@ -248,24 +259,23 @@ export class AllocationRunner {
   async #runTasks(): Promise<void> {
     for (;;) {
       await Promise.all([...this.#tasks.values()].map((task) => task.run()));
-      if (!this.#startingOver) break;
-      this.#startingOver = false;
+      if (!this.#restartingAll) break;
+      this.#restartingAll = false;
       if (this.#stopping || this.#detached) break;
-      this.#startOver();
+      this.#recreateTasks();
     }
     this.#health?.stop();
     this.#runLimit.stop();
     if (!this.#detached) {
-      this.#services?.withdraw();
       this.#context.onChange(this);
-      await this.#network?.tearDown();
+      await this.#hooks.stop("finished");
     }
     this.#markDone();
   }
 
   /** Fresh runners for all tasks; what they remember are their events and how often they were restarted. */
-  #startOver(): void {
-    for (const phase of this.#turns.keys()) this.#turns.set(phase, newGate());
+  #recreateTasks(): void {
+    for (const phase of this.#gates.keys()) this.#gates.set(phase, newGate());
     for (const { name, stored } of [...this.#tasks.values()]) {
       const task = this.#taskOf(name);
       const { Events, Restarts } = stored.state;
@@ -275,70 +285,16 @@ export class AllocationRunner {
     this.#coordinate();
   }
 
-  /**
-   * Waits for the allocation that this one replaces, whose ports and sticky disk it may need, and for those that had to make room for it; then lets
-   * tasks start.
-   */
+  /** Prepares or restores the allocation's hooks, then lets the tasks start. */
   async #prepare(): Promise<void> {
-    if (!this.#started()) {
-      for (const id of this.#allocation.PreemptedAllocations ?? []) {
-        const other = this.#context.runnerOf(id);
-        await other?.done;
-      }
-    }
-    const previous = this.#allocation.PreviousAllocation ?? "";
-    if (previous !== "" && !this.#started()) await this.#inherit(previous);
-    if (this.#group?.Volumes) await this.#awaitVolumes();
+    if (!this.started) {
+      const failure = await this.#hooks.prepare();
+      if (failure && !this.signal.aborted)
+        for (const task of this.#tasks.values()) task.failSetup(errorMessage(failure.error));
+    } else if (!this.terminal) await this.#hooks.restore();
+    if (this.#detached) return;
     this.#ready = true;
     this.#coordinate();
-  }
-
-  async #awaitVolumes(): Promise<void> {
-    while (!this.#started() && !this.#stopping && !this.#detached) {
-      const writer = earlierWriter(this.#allocation, this.#context.node(), this.#context.runners());
-      if (!writer) return;
-      for (const task of this.#tasks.values())
-        task.emit(events.waitingForVolume(writer.volume, writer.user.allocation.ID));
-      await writer.user.done;
-    }
-  }
-
-  /** Waits for the end of the allocation that this one replaces, and takes over its disk where the group wants that. */
-  async #inherit(id: string): Promise<void> {
-    const previous = this.#context.runnerOf(id);
-    await previous?.done;
-    const group = this.#group;
-    if (!group || !keepsDisk(group)) return;
-    const tasks = [...this.#tasks.keys()];
-    if (previous) {
-      await this.directory
-        .adopt(previous.directory, tasks)
-        .catch((error: unknown) => this.#startsEmpty(id, errorMessage(error)));
-    } else if (group.EphemeralDisk.Migrate) {
-      if (this.#stopping || this.#detached) return;
-      const { signal } = (this.#preparing = new AbortController());
-      for (const task of this.#tasks.values())
-        task.emit(events.diskMigration(`Waiting for the disk of allocation ${id}`));
-      const { failed } = await migrateDisk({
-        ...this.#context,
-        previous: id,
-        nodeId: this.#allocation.NodeID,
-        directory: this.directory,
-        tasks,
-        signal,
-      });
-      if (failed !== undefined && !signal.aborted) this.#startsEmpty(id, failed);
-    }
-  }
-
-  #startsEmpty(previous: string, reason: string): void {
-    this.#context.logger.warn("cannot take over a disk", { allocation: this.id, previous, reason });
-    const text = `Starting with an empty disk: that of allocation ${previous} cannot be had: ${reason}`;
-    for (const task of this.#tasks.values()) task.emit(events.diskMigration(text));
-  }
-
-  #started(): boolean {
-    return [...this.#tasks.values()].some((task) => task.state.StartedAt !== null || task.dead);
   }
 
   #newTask(task: Task, stored: StoredTask | undefined): TaskRunner {
@@ -346,51 +302,24 @@ export class AllocationRunner {
     return new TaskRunner({
       ...this.#context,
       allocation: this.#allocation,
-      group: this.#group as TaskGroup,
+      group: this.group,
       task,
       driver: drivers.get(task.Driver),
       directory: this.directory,
-      network: this.#network,
+      networkStatus: () => this.networkStatus,
+      createHooks: (context) => this.#hooks.forTask(context),
       node: node(),
-      turn: this.#turn(taskPhase(task)).opened,
-      onEnding: (runner) => this.#leave(runner),
+      phaseOpened: this.#gate(taskPhase(task)).opened,
+      onStopping: (runner) => this.#beforeTaskStops(runner),
       onChange: () => this.#taskChanged(),
       stored,
     });
   }
 
-  #newServices(group: TaskGroup): AllocationServices | undefined {
-    const any = (group.Services ?? []).length + group.Tasks.flatMap((task) => task.Services ?? []).length > 0;
-    if (!any) return undefined;
-    const { node, clock, random, registerServices } = this.#context;
-    return new AllocationServices({
-      allocation: this.#allocation,
-      group,
-      node,
-      network: () => this.#network?.status ?? NO_ADDRESS,
-      environment: (task) => must(this.#tasks.get(task.Name), "every task has a runner").environment,
-      handle: (task) => this.#tasks.get(task)?.handle,
-      register: (rows) => registerServices(this.id, rows),
-      onCheckChange: () => this.#health?.observe(this.#states()),
-      onUnhealthy: (task, check) => this.#failUnhealthy(task, check),
-      clock,
-      random,
-    });
-  }
-
-  /** A check that belongs to no task speaks for all that last. */
-  #failUnhealthy(name: string | undefined, check: string): void {
-    for (const task of this.#tasks.values()) {
-      const lifecycle = this.#taskOf(task.name)?.Lifecycle;
-      const lasting = !lifecycle || lifecycle.Sidecar;
-      if (name === undefined ? lasting : task.name === name) task.fail(`healthcheck: check "${check}" unhealthy`);
-    }
-  }
-
   #taskChanged(): void {
     if (this.#detached) return;
     const states = this.#states();
-    this.#services?.observe(states);
+    this.#hooks.update({ kind: "taskState" });
     this.#health?.observe(states);
     if (this.#runLimit.startedAtMs === undefined) this.#limitRun();
     this.#coordinate();
@@ -406,7 +335,7 @@ export class AllocationRunner {
 
   #limitRun(): void {
     if (!this.#group?.MaxRunDuration) return this.#runLimit.stop();
-    if (this.#started() && !this.terminal) this.#runLimit.arm(this.#allocation.Job, this.#group);
+    if (this.started && !this.terminal) this.#runLimit.arm(this.#allocation.Job, this.#group);
   }
 
   /** The limit is for the whole allocation: poststop tasks end too, or do not start. */
@@ -418,7 +347,7 @@ export class AllocationRunner {
   /** Opens the phases whose turn has come, and ends tasks whose siblings' ends demand it. */
   #coordinate(): void {
     const order = taskOrder(this.#group?.Tasks ?? [], this.#states());
-    if (this.#ready || this.#stopping) for (const phase of order.open) this.#turn(phase).open();
+    if (this.#ready || this.#stopping) for (const phase of order.open) this.#gate(phase).open();
     const leaderDead = order.end?.kind === "leaderDead";
     if (this.#stopping && (leaderDead || order.end)) this.#killAll();
     else if (order.end) this.#killAll(order.end);
@@ -432,12 +361,12 @@ export class AllocationRunner {
       // Whatever has no end of its own coming goes; a poststart task may finish after the main tasks.
       if (reason?.kind === "mainDead" && definition?.Lifecycle && !definition.Lifecycle.Sidecar && task.handle)
         continue;
-      if (!this.#outlastsMains(task)) task.kill(reason && events.endOfSibling(reason));
+      if (!this.#mustOutliveMainTasks(task)) task.kill(reason && events.endOfSibling(reason));
     }
   }
 
   /** Main tasks need their proxies and log shippers until they have ended. */
-  #outlastsMains(task: TaskRunner): boolean {
+  #mustOutliveMainTasks(task: TaskRunner): boolean {
     const isMain = ({ name }: TaskRunner): boolean => !this.#taskOf(name)?.Lifecycle;
     return (
       this.#taskOf(task.name)?.Lifecycle?.Sidecar === true &&
@@ -446,8 +375,8 @@ export class AllocationRunner {
   }
 
   /** Nobody is sent to a task that is about to be ended; returns how long those that are on their way have. */
-  #leave(task: TaskRunner): number {
-    this.#services?.leave(task.name, this.#states());
+  #beforeTaskStops(task: TaskRunner): number {
+    this.#hooks.update({ kind: "taskStopping", task: task.name });
     if (this.#allocation.DesiredTransition?.NoShutdownDelay === true) return 0;
     const definition = this.#taskOf(task.name);
     // The group's delay has passed already where a sidecar is ended after the main tasks.
@@ -466,13 +395,13 @@ export class AllocationRunner {
       rules,
       tasks: group.Tasks,
       clock,
-      checksHealthy: () => this.#services?.healthy ?? true,
-      onVerdict: (verdict) => this.#judge(verdict),
+      checksHealthy: () => this.#hooks.healthy,
+      onVerdict: (verdict) => this.#recordHealth(verdict),
     });
     this.#health.observe(this.#states());
   }
 
-  #judge({ healthy, reason }: HealthVerdict): void {
+  #recordHealth({ healthy, reason }: HealthVerdict): void {
     const known = this.#allocation.DeploymentStatus;
     this.#deploymentStatus = {
       Healthy: healthy,
@@ -480,7 +409,7 @@ export class AllocationRunner {
       Canary: known?.Canary ?? false,
       ModifyIndex: known?.ModifyIndex ?? 0,
     };
-    if (!healthy) for (const task of this.#tasks.values()) task.emit(events.unhealthy(reason));
+    if (!healthy) this.emit(events.unhealthy(reason));
     this.#saveProgress();
     this.#context.onChange(this);
   }
@@ -497,7 +426,7 @@ export class AllocationRunner {
     return this.#group?.Tasks.find((task) => task.Name === name);
   }
 
-  #turn(phase: TaskPhase): PhaseGate {
-    return this.#turns.get(phase) as PhaseGate;
+  #gate(phase: TaskPhase): PhaseGate {
+    return this.#gates.get(phase) as PhaseGate;
   }
 }

@@ -1,5 +1,5 @@
 import { type ExitResult, isRecoverable, type TaskHandle } from "@steppe/drivers";
-import { errorMessage } from "@steppe/shared";
+import { type Clock, errorMessage, type Random } from "@steppe/shared";
 import { type Task, type TaskState, TaskStateName } from "@steppe/structs";
 
 import type { LogRotator } from "../directory/log-files.js";
@@ -11,15 +11,17 @@ import type { TaskEnvironment } from "../tasks/task-environment.js";
 import * as events from "../tasks/task-events.js";
 import { type RestartDecision, RestartTracker } from "./restart-tracker.js";
 import { logTaskEvent } from "./task-log.js";
-import { TaskPreparation, type TaskPreparationOptions } from "./task-preparation.js";
+import { TaskSetup, type TaskSetupOptions } from "./task-setup.js";
 
-export interface TaskRunnerOptions extends Omit<TaskPreparationOptions, "emit" | "onChange" | "onFailure"> {
+export interface TaskRunnerOptions extends TaskSetupOptions {
+  clock: Clock;
+  random: Random;
   maxKillTimeoutMs: number;
   rotator: LogRotator;
   /** Resolves when the task's turn has come among its siblings. */
-  turn: Promise<void>;
+  phaseOpened: Promise<void>;
   /** Called when the running task is about to be ended, for good or to begin again; returns its shutdown delay in nanoseconds. */
-  onEnding: (runner: TaskRunner) => number;
+  onStopping: (runner: TaskRunner) => number;
   /** Called after each change of `state` and of what `stored` returns. */
   onChange: () => void;
   /** What an earlier agent knew of this task. */
@@ -62,20 +64,20 @@ export class TaskRunner {
   #interrupt: Interrupt | undefined;
   #wake: (() => void) | undefined;
   #killDraft: events.EventDraft | undefined;
-  #hurried = false;
+  #setupFailed = false;
+  #skipsShutdownDelay = false;
   #endDelay: () => void = () => undefined;
-  readonly #preparation: TaskPreparation;
+  readonly #setup: TaskSetup;
 
   constructor(options: TaskRunnerOptions) {
     this.#options = options;
     this.#task = options.task;
     this.name = options.task.Name;
     this.#state = options.stored?.state ?? NEW_TASK_STATE;
-    this.#preparation = new TaskPreparation({
-      ...options,
+    this.#setup = new TaskSetup(options, {
       emit: (draft) => this.emit(draft),
-      onChange: (change) => void this.#heed(change),
-      onFailure: (reason) => this.fail(reason),
+      applyChangeMode: (change) => void this.#applyChangeMode(change),
+      fail: (reason) => this.fail(reason),
     });
     this.#stored = { handle: options.stored?.handle ?? null, ended: options.stored?.ended ?? false };
     const lifecycle = options.task.Lifecycle;
@@ -100,7 +102,7 @@ export class TaskRunner {
 
   /** What the task sees of its surroundings. */
   get environment(): TaskEnvironment {
-    return this.#preparation.environment;
+    return this.#setup.environment;
   }
 
   get stored(): StoredTask {
@@ -115,7 +117,7 @@ export class TaskRunner {
   /** The job changed without replacing the allocation: what the next start and kill use. */
   update(task: Task): void {
     this.#task = task;
-    this.#preparation.update(task);
+    this.#setup.update(task);
     this.#restarts.setPolicy(task.RestartPolicy);
   }
 
@@ -128,13 +130,19 @@ export class TaskRunner {
   kill(reason?: events.EventDraft): void {
     if (this.dead || this.#interrupt === "kill" || this.#interrupt === "detach") return;
     this.#killDraft = reason;
-    this.#preparation.abort();
+    this.#setup.abort();
     this.#setInterrupt("kill");
+  }
+
+  /** Fails a task that has not started, because a hook of its allocation could not be prepared. */
+  failSetup(message: string): void {
+    if (this.#interrupt === undefined) this.#setupFailed = true;
+    this.kill(events.setupFailure(message));
   }
 
   /** Somebody will not wait for the shutdown delay. */
   skipShutdownDelay(): void {
-    this.#hurried = true;
+    this.#skipsShutdownDelay = true;
     this.#endDelay();
   }
 
@@ -160,7 +168,7 @@ export class TaskRunner {
   }
 
   /** Something that the task was started with has changed: does what the job says about that. */
-  async #heed({ mode, signal, script, reason }: TaskChange): Promise<void> {
+  async #applyChangeMode({ mode, signal, script, reason }: TaskChange): Promise<void> {
     const handle = this.#handle;
     if (!handle || this.#state.State !== TaskStateName.running) return;
     try {
@@ -182,7 +190,7 @@ export class TaskRunner {
 
   /** The agent goes away without the task. */
   detach(): void {
-    this.#preparation.abort();
+    this.#setup.abort();
     this.#setInterrupt("detach");
     this.#endDelay();
   }
@@ -192,15 +200,15 @@ export class TaskRunner {
     if ((this.#state.Events ?? []).length === 0) this.#change({}, events.received());
     try {
       this.#handle = await this.#recover();
-      if (this.#handle) void this.#preparation.resume();
-      else await this.#until(this.#options.turn);
+      if (this.#handle) void this.#setup.restore();
+      else await this.#until(this.#options.phaseOpened);
       while (!(await this.#runOnce()));
     } catch (error) {
       this.#options.logger.error("a task runner failed", this.#fields({ error }));
       this.#die(true, events.setupFailure(errorMessage(error)));
     } finally {
-      this.#preparation.stop();
       this.#options.rotator.remove(this.#key);
+      await this.#setup.stop(this.#state.State === TaskStateName.dead ? "finished" : "detached");
     }
   }
 
@@ -211,7 +219,7 @@ export class TaskRunner {
     let decision: RestartDecision | undefined;
     if (!this.#handle) decision = await this.#start();
     // A start that was broken off is no failure.
-    if (decision && this.#leaving) return this.#interrupt === "kill" ? this.#dieUnstarted() : true;
+    if (decision && this.#isCancelled) return this.#interrupt === "kill" ? this.#dieUnstarted() : true;
     decision ??= await this.#supervise();
     if (decision === undefined) return true;
     switch (decision.kind) {
@@ -233,11 +241,12 @@ export class TaskRunner {
     const { driver } = this.#options;
     try {
       if (!driver) throw errors.unknownDriver({ driver: this.#task.Driver });
-      const task = await this.#preparation.prepare(driver, this.#isFirstStart());
+      if (this.#isFirstStart()) this.emit(events.taskSetup("Building Task Directory"));
+      const task = await this.#setup.prepare();
       if (task.logs) this.#addToRotator();
       this.#handle = await driver.start(task);
     } catch (error) {
-      if (!this.#leaving) this.emit(this.#preparation.failure(errorMessage(error)));
+      if (!this.#isCancelled) this.emit(this.#setup.failureEvent(errorMessage(error)));
       return this.#restarts.next({ startFailed: true, recoverable: isRecoverable(error) });
     }
     this.#stored = { handle: this.#handle.state, ended: false };
@@ -284,8 +293,8 @@ export class TaskRunner {
 
   /** The task goes on while those who were sent to it finish; its own end cuts the delay short. */
   async #awaitShutdownDelay(exited: Promise<unknown>): Promise<void> {
-    const delayNs = this.#options.onEnding(this);
-    if (delayNs <= 0 || this.#hurried) return;
+    const delayNs = this.#options.onStopping(this);
+    if (delayNs <= 0 || this.#skipsShutdownDelay) return;
     this.emit(events.waitingForShutdownDelay(delayNs));
     const ended = new Promise<void>((resolve) => (this.#endDelay = resolve));
     const timer = this.#options.clock.after(delayNs / 1e6, this.#endDelay, true);
@@ -311,9 +320,8 @@ export class TaskRunner {
   async #recover(): Promise<TaskHandle | undefined> {
     const { stored, driver } = this.#options;
     if (!stored || !driver) return undefined;
-    const { environment } = this.#preparation;
-    const logs = this.#task.LogConfig.Disabled ? undefined : await this.#preparation.logFiles(this.name);
-    const handle = await driver.recover(stored.handle ?? undefined, this.#preparation.config(environment, logs));
+    const config = await this.#setup.driverConfig(!this.#task.LogConfig.Disabled);
+    const handle = await driver.recover(stored.handle ?? undefined, config);
     if (!handle) return undefined;
     if (stored.ended && JSON.stringify(handle.state) === JSON.stringify(stored.handle)) {
       await handle.detach();
@@ -337,7 +345,7 @@ export class TaskRunner {
   }
 
   /** Nobody waits for this task's start any more. A getter: it changes while things are awaited. */
-  get #leaving(): boolean {
+  get #isCancelled(): boolean {
     return this.#interrupt === "kill" || this.#interrupt === "detach";
   }
 
@@ -370,7 +378,7 @@ export class TaskRunner {
   }
 
   #dieUnstarted(): true {
-    this.#die(false, ...(this.#killDraft ? [this.#killDraft] : []));
+    this.#die(this.#setupFailed, ...(this.#killDraft ? [this.#killDraft] : []));
     return true;
   }
 

@@ -73,16 +73,16 @@ export interface EnvironmentOptions {
   isolated: boolean;
   /** The agent's own environment, or empty. */
   hostVariables: Readonly<Record<string, string | undefined>>;
-  /** What the task's identities and templates add; it wins. */
+  /** Variables that hooks add. They override all others. */
   added: Readonly<Record<string, string>>;
-  /** What its `secret` blocks give, by `secret.NAME.KEY`. */
-  secrets?: Readonly<Record<string, string>>;
+  /** Further values for `${...}` that hooks provide, such as `secret.NAME.KEY`. */
+  attributes?: Readonly<Record<string, string>> | undefined;
 }
 
 /** Builds a task's environment. */
 export function taskEnvironment(options: EnvironmentOptions): TaskEnvironment {
   const ofNode = nodeAttributes(options.node, options.region);
-  const attributes = options.secrets ? new Map([...ofNode, ...Object.entries(options.secrets)]) : ofNode;
+  const attributes = options.attributes ? new Map([...ofNode, ...Object.entries(options.attributes)]) : ofNode;
   return new TaskEnvironment(() => taskVariables(options, attributes), attributes);
 }
 

@@ -7,7 +7,7 @@ import type { Allocation, Node, TaskGroup } from "@steppe/structs";
 import { until } from "../../../../test/until.js";
 import type { NodeRequest } from "../../src/http/message.js";
 import type { TaskEnvironment } from "../../src/tasks/task-environment.js";
-import { hostMounts } from "../../src/tasks/task-resources.js";
+import { hostMounts } from "../../src/hooks/volumes/host-mounts.js";
 import { volumeOperations } from "../../src/http/volume-operations.js";
 import { HostVolumes } from "../../src/volumes/host-volumes.js";
 import type { VolumeUser } from "../../src/volumes/volume-users.js";

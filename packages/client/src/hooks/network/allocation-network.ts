@@ -5,6 +5,7 @@ import type { Allocation, AllocNetworkStatus, NetworkResource, TaskGroup } from 
 import { errors } from "../../errors/index.js";
 import { addressesOf, type AttachmentResult, type PortMapping } from "../../network/cni.js";
 import { dropNamespace, isNamespace, keepNamespace, makeNamespace, namespaceFile } from "../../network/namespace.js";
+import { NO_ADDRESS } from "../../network/no-address.js";
 import { LOOPBACK, type NamespacePrograms, type NodeNetworks } from "../../network/node-networks.js";
 import type { StateStore, StoredNetwork } from "../../state/state-store.js";
 import type { TaskEnvironment } from "../../tasks/task-environment.js";
@@ -28,7 +29,6 @@ interface AllocationNetworkOptions extends NetworkContext {
 }
 
 const INTERFACE = "eth0";
-export const NO_ADDRESS: AllocNetworkStatus = { InterfaceName: "", Address: "", AddressIPv6: "", DNS: null };
 
 /** The network that a group asks for, where that is not simply the machine's. */
 export function ownNetwork(group: TaskGroup): NetworkResource | undefined {

@@ -16,9 +16,10 @@ import {
   TaskStateName,
 } from "@steppe/structs";
 
+import type { CheckResult } from "../../tasks/check-result.js";
 import type { TaskEnvironment } from "../../tasks/task-environment.js";
 import { type ProbeResult, probeResult, probeScript } from "./check-probes.js";
-import { type CheckResult, CheckRunner } from "./check-runner.js";
+import { CheckRunner } from "./check-runner.js";
 
 export interface AllocationServicesOptions {
   readonly allocation: Allocation;

@@ -1,22 +1,8 @@
 import { type Clock, DELAY_MAX_MS, errorMessage, type Random, type Timer } from "@steppe/shared";
 import type { ServiceCheck } from "@steppe/structs";
 
+import type { CheckResult } from "../../tasks/check-result.js";
 import type { ProbeResult } from "./check-probes.js";
-
-/** A check's latest result, as the API shows it. */
-export interface CheckResult {
-  ID: string;
-  Check: string;
-  Group: string;
-  Mode: "healthiness" | "readiness";
-  Output: string;
-  Service: string;
-  Status: "pending" | "success" | "failure";
-  StatusCode: number;
-  Task: string;
-  /** Seconds. */
-  Timestamp: number;
-}
 
 export type CheckState = ProbeResult["status"] | "pending";
 

@@ -1,0 +1,29 @@
+import { artifactsHook } from "./hooks/artifacts/hook.js";
+import { directoryHook } from "./hooks/directory/hook.js";
+import { identityHook } from "./hooks/identity/hook.js";
+import { networkHook } from "./hooks/network/hook.js";
+import type { HookFactory } from "./hooks/node-context.js";
+import { previousAllocationHook } from "./hooks/previous-allocation/hook.js";
+import { secretsHook } from "./hooks/secrets/hook.js";
+import { servicesHook } from "./hooks/services/hook.js";
+import { taskApiHook } from "./hooks/task-api/hook.js";
+import { templatesHook } from "./hooks/templates/hook.js";
+import { volumesHook } from "./hooks/volumes/hook.js";
+
+/**
+ * The hooks in the order in which they are prepared. They are stopped in reverse. A hook can use what earlier hooks add
+ * to the task: `secrets` needs the identity's token, an artifact's source may contain a secret, and a template's source
+ * may come from an artifact.
+ */
+export const HOOKS: readonly HookFactory[] = [
+  previousAllocationHook,
+  networkHook,
+  volumesHook,
+  directoryHook,
+  taskApiHook,
+  identityHook,
+  secretsHook,
+  artifactsHook,
+  templatesHook,
+  servicesHook,
+];

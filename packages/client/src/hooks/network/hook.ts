@@ -1,0 +1,51 @@
+import * as events from "../../tasks/task-events.js";
+import type { AllocationContext, AllocationHook, HookProvider, TaskContext } from "../hook.js";
+import type { NodeContext } from "../node-context.js";
+import { AllocationNetwork, ownNetwork, reviewNetworks } from "./allocation-network.js";
+
+/**
+ * Gives a group its own network namespace. The first task to start creates it, so that a failure is retried under that
+ * task's restart policy. It is removed when all tasks have exited.
+ */
+export function networkHook(node: NodeContext): HookProvider {
+  return {
+    forAllocation: (context) => allocationHook(node, context),
+    sweep: (isLive) => reviewNetworks(node, isLive),
+  };
+}
+
+function allocationHook(
+  node: NodeContext,
+  { allocation, group, directory }: AllocationContext,
+): AllocationHook | undefined {
+  const resource = ownNetwork(group);
+  if (!resource) return undefined;
+  const { resolverFile } = directory;
+  const network = new AllocationNetwork({ ...node, allocation, group, network: resource, resolverFile });
+  return {
+    name: "network",
+    get networkStatus() {
+      return network.status;
+    },
+    forTask: (context) => ({
+      name: "network",
+      get network() {
+        return network.place;
+      },
+      prepare: () => join(network, context),
+    }),
+    stop: (reason) => (reason === "finished" ? network.tearDown() : undefined),
+  };
+}
+
+/** A task that is killed meanwhile stops waiting. The setup continues, because other tasks may be waiting for it. */
+async function join(network: AllocationNetwork, context: TaskContext): Promise<void> {
+  const { signal } = context;
+  signal.throwIfAborted();
+  let onAbort = (): void => undefined;
+  const aborted = new Promise<void>((resolve) => (onAbort = resolve));
+  signal.addEventListener("abort", onAbort);
+  const ready = network.setUp(context.environment, (message) => context.emit(events.driverMessage(message)));
+  await Promise.race([ready, aborted]).finally(() => signal.removeEventListener("abort", onAbort));
+  signal.throwIfAborted();
+}

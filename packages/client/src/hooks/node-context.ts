@@ -1,0 +1,38 @@
+import type { JsonTransportOptions } from "@steppe/api";
+import type { Driver } from "@steppe/drivers";
+import type { Clock, Logger, Random } from "@steppe/shared";
+import type { Node, ServiceRegistration } from "@steppe/structs";
+
+import type { ClientConfig } from "../config/config.js";
+import type { NodeNetworks } from "../network/node-networks.js";
+import type { IdentitySigner } from "../servers/identity-signer.js";
+import type { ServerPool } from "../servers/server-pool.js";
+import type { StateStore } from "../state/state-store.js";
+import type { HookProvider } from "./hook.js";
+
+/** The node-wide services that hooks are built from. */
+export interface NodeContext {
+  readonly config: ClientConfig;
+  /** The node as it was last registered. */
+  readonly node: () => Node;
+  readonly region: string;
+  readonly drivers: ReadonlyMap<string, Driver>;
+  readonly networks: NodeNetworks;
+  /** The directory of the secret provider plugins. */
+  readonly providersDirectory: string;
+  readonly store: StateStore;
+  readonly pool: ServerPool;
+  /** TLS settings for connections to the servers. */
+  readonly tls: JsonTransportOptions["tls"] | undefined;
+  readonly signer: IdentitySigner;
+  /** Replaces an allocation's service registrations on the servers. */
+  readonly registerServices: (allocationId: string, rows: readonly ServiceRegistration[]) => void;
+  /** Evaluates a go-sockaddr template, such as `GetPrivateIP`, on this machine. */
+  readonly sockaddr: ((expression: string) => string) | undefined;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+}
+
+/** A row of the hook list. Called once, when the agent starts. */
+export type HookFactory = (node: NodeContext) => HookProvider;

@@ -1,0 +1,82 @@
+import { must } from "@steppe/shared";
+import type { TaskState } from "@steppe/structs";
+
+import type { CheckResult } from "../../tasks/check-result.js";
+import type { AllocationContext, AllocationHook, HookChange, HookProvider, StopReason } from "../hook.js";
+import type { NodeContext } from "../node-context.js";
+import { AllocationServices } from "./allocation-services.js";
+
+/** Registers an allocation's services while their tasks run, and runs their health checks. */
+export function servicesHook(node: NodeContext): HookProvider {
+  return {
+    forAllocation(context) {
+      const hasServices = [context.group, ...context.group.Tasks].some(({ Services }) => (Services ?? []).length > 0);
+      return hasServices ? new ServicesHook(node, context) : undefined;
+    },
+  };
+}
+
+class ServicesHook implements AllocationHook {
+  readonly name = "services";
+  readonly #context: AllocationContext;
+  readonly #services: AllocationServices;
+
+  constructor({ node, registerServices, clock, random }: NodeContext, context: AllocationContext) {
+    this.#context = context;
+    const { allocation, group } = context;
+    this.#services = new AllocationServices({
+      allocation,
+      group,
+      node,
+      network: () => context.networkStatus,
+      environment: (task) => must(context.tasks.get(task.Name), "every task has a runner").environment,
+      handle: (task) => context.tasks.get(task)?.handle,
+      register: (rows) => registerServices(allocation.ID, rows),
+      onCheckChange: () => context.onHealthChange(),
+      onUnhealthy: (task, check) => this.#failUnhealthy(task, check),
+      clock,
+      random,
+    });
+  }
+
+  get healthy(): boolean {
+    return this.#services.healthy;
+  }
+
+  get checkResults(): Record<string, CheckResult> | null {
+    return this.#services.results();
+  }
+
+  update(change: HookChange): void {
+    switch (change.kind) {
+      case "job":
+        this.#services.update(this.#context.group);
+        return this.#services.observe(this.#states());
+      case "taskState":
+        return this.#services.observe(this.#states());
+      case "taskStopping":
+        return this.#services.leave(change.task, this.#states());
+      case "stopping":
+        // Deregister before `shutdown_delay` begins: the delay gives clients time to move to other instances.
+        return this.#services.withdraw();
+    }
+  }
+
+  stop(reason: StopReason): void {
+    if (reason === "detached") this.#services.detach();
+    else this.#services.withdraw();
+  }
+
+  /** A check that names no task fails all long-running tasks: the main tasks and the sidecars. */
+  #failUnhealthy(name: string | undefined, check: string): void {
+    const { group, tasks } = this.#context;
+    for (const { Name, Lifecycle } of group.Tasks) {
+      const isAffected = name === undefined ? !Lifecycle || Lifecycle.Sidecar : Name === name;
+      if (isAffected) tasks.get(Name)?.fail(`healthcheck: check "${check}" unhealthy`);
+    }
+  }
+
+  #states(): Map<string, TaskState> {
+    return new Map([...this.#context.tasks].map(([name, task]) => [name, task.state]));
+  }
+}

@@ -1,0 +1,132 @@
+import { readFile, writeFile } from "node:fs/promises";
+import * as path from "node:path";
+
+import { afterEach, expect, test } from "@jest/globals";
+
+import { until } from "../../../test/until.js";
+import { HOOKS } from "../src/hook-list.js";
+import type { Hook } from "../src/hooks/hook.js";
+import type { HookFactory } from "../src/hooks/node-context.js";
+import { startClient, startServer, stopAgents } from "./agents.js";
+import { allocation, mockTask, recordingLogger, shellTask, temporaryDirectory } from "./fixtures.js";
+
+afterEach(stopAgents);
+
+/** Starts a node agent that has the built-in hooks and these. */
+async function startNode(...added: HookFactory[]) {
+  const server = await startServer();
+  const dataDir = await temporaryDirectory();
+  const { logger, lines } = recordingLogger();
+  const startAgent = () => startClient(() => [server.address], dataDir, {}, logger, [...HOOKS, ...added]);
+  const eventsOf = (id: string) => server.updates.get(id)?.TaskStates?.["t"]?.Events?.map((event) => event.Type);
+  return { server, lines, startAgent, eventsOf, client: await startAgent() };
+}
+
+/** Hooks for the allocation and for each task that record their calls. */
+function recorder(calls: string[], label: string): HookFactory {
+  const hook = (name: string): Hook => ({
+    name,
+    prepare: async () => void calls.push(`prepare ${name}`),
+    restore: async () => void calls.push(`restore ${name}`),
+    update: ({ kind }) => void (kind !== "taskState" && calls.push(`${kind} ${name}`)),
+    stop: (reason) => void calls.push(`${reason} ${name}`),
+  });
+  return () => ({ forAllocation: () => hook(label.toUpperCase()), forTask: () => hook(label) });
+}
+
+const failing = (step: keyof Hook, error = new Error("sealed")): Hook => ({
+  name: "failing",
+  [step]: () => Promise.reject(error),
+});
+
+test("a new hook gives a task a file, a variable and a value to interpolate", async () => {
+  const tokenHook: HookFactory = () => ({
+    forTask: (context) => ({
+      name: "token",
+      needsDirectory: true,
+      variables: { TOKEN: "from-variable" },
+      attributes: { "token.role": "from-attribute" },
+      prepare: () => writeFile(path.join(context.directories.secrets, "token"), "from-file"),
+    }),
+  });
+  const { server } = await startNode(tokenHook);
+  const output = path.join(await temporaryDirectory(), "output");
+  const row = allocation([shellTask(`echo $(cat secrets/token) $TOKEN \${token.role} >${output}`)]);
+  server.assign(row);
+  await server.status(row.ID, "complete");
+  expect(await readFile(output, "utf8")).toBe("from-file from-variable from-attribute\n");
+});
+
+test("hooks are prepared and updated in order, and stopped in reverse", async () => {
+  const calls: string[] = [];
+  const { server, client } = await startNode(recorder(calls, "a"), recorder(calls, "b"));
+  const row = allocation([mockTask({ run_for: "1h" })], { type: "service" });
+  server.assign(row);
+  await server.status(row.ID, "running");
+  expect(calls.splice(0)).toEqual(["prepare A", "prepare B", "prepare a", "prepare b"]);
+  server.assign({ ...row, Job: { ...row.Job, Version: 1 } });
+  await until(() => calls.length > 0, "the update");
+  expect(calls.splice(0)).toEqual(["job a", "job b", "job A", "job B"]);
+  await client.allocation(row.ID)!.stop();
+  expect(calls.join(", ")).toBe(
+    "stopping A, stopping B, taskStopping A, taskStopping B, finished b, finished a, finished B, finished A",
+  );
+});
+
+test("an agent that leaves its tasks running detaches the hooks, and the next agent restores them", async () => {
+  const calls: string[] = [];
+  const { server, client, startAgent } = await startNode(recorder(calls, "a"));
+  const row = allocation([shellTask("exec sleep 600")], { type: "service" });
+  server.assign(row);
+  await server.status(row.ID, "running");
+  calls.length = 0;
+  await client.stop({ leaveTasksRunning: true });
+  await startAgent();
+  await until(() => calls.includes("restore a"), "the restored task");
+  expect(calls.filter((call) => !call.startsWith("job"))).toEqual([
+    "detached A",
+    "detached a",
+    "restore A",
+    "restore a",
+  ]);
+});
+
+test("a task hook that fails is retried under the restart policy, and later hooks are stopped but never prepared", async () => {
+  const calls: string[] = [];
+  const error = Object.assign(new Error("sealed"), { recoverable: true });
+  const { server, eventsOf } = await startNode(
+    () => ({ forTask: () => failing("prepare", error) }),
+    recorder(calls, "a"),
+  );
+  const RestartPolicy = { Attempts: 1, Interval: 60e9, Delay: 0, Mode: "fail", RenderTemplates: false };
+  const row = allocation([mockTask({}, { RestartPolicy })]);
+  server.assign(row);
+  await server.status(row.ID, "failed");
+  expect(eventsOf(row.ID)?.join(", ")).toBe(
+    "Received, Task Setup, Setup Failure, Restarting, Setup Failure, Not Restarting",
+  );
+  expect(calls).toEqual(["prepare A", "finished a", "finished A"]);
+});
+
+test("an allocation hook that fails fails the allocation before any task starts", async () => {
+  const { server, eventsOf } = await startNode(() => ({ forAllocation: () => failing("prepare") }));
+  const row = allocation([mockTask({ run_for: "1h" })]);
+  server.assign(row);
+  await server.status(row.ID, "failed");
+  expect(eventsOf(row.ID)).toEqual(["Received", "Setup Failure"]);
+});
+
+test("a hook that cannot be stopped is logged, and the earlier hooks are still stopped", async () => {
+  const calls: string[] = [];
+  const broken = () => failing("stop");
+  const { server, client, lines } = await startNode(recorder(calls, "a"), () => ({
+    forAllocation: broken,
+    forTask: broken,
+  }));
+  const row = allocation([mockTask({ run_for: "1ms" })]);
+  server.assign(row);
+  await server.status(row.ID, "complete");
+  await client.allocation(row.ID)!.done;
+  expect(calls.slice(-2)).toEqual(["finished a", "finished A"]);
+  expect(lines.filter((line) => /cannot stop a hook.*"failing".*sealed/.test(line))).toHaveLength(2);
+});
