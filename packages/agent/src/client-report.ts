@@ -4,8 +4,10 @@ import { formatDuration } from "@steppe/shared";
 
 import type { Settings } from "./configuration/index.js";
 
-/** Whether the client part works: it does once a server has answered it. */
+/** Whether the client part works: it does once a server of its cluster has responded. */
 export function clientHealth(client: Client | undefined): { ok: boolean; message: string } {
+  const conflict = client?.stats().clusterConflict;
+  if (conflict !== undefined) return { ok: false, message: conflict };
   const ok = client?.stats().lastContactMs !== undefined;
   return { ok, message: ok ? "ok" : "no server has answered this client yet" };
 }
@@ -28,9 +30,10 @@ export function showClientGauges(
 /** The section `client` of an agent's statistics: texts, as people and the command line read them. */
 export function clientStatistics(client: Client | undefined): Record<string, string> {
   if (client === undefined) return {};
-  const { nodeId, knownServers, lastContactMs, heartbeatTtlMs, allocations } = client.stats();
+  const { nodeId, clusterId, knownServers, lastContactMs, heartbeatTtlMs, allocations } = client.stats();
   return {
     node_id: nodeId,
+    cluster_id: clusterId,
     known_servers: knownServers.join(","),
     num_allocations: String(allocations),
     last_heartbeat: lastContactMs === undefined ? "never" : formatDuration(Math.round(lastContactMs) * 1e6),

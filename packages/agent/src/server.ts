@@ -1,4 +1,4 @@
-import type { Server as HttpServer } from "node:http";
+import type { IncomingMessage, Server as HttpServer } from "node:http";
 
 import { CONSUL_AGENT_PREFIX, CONSUL_PREFIX } from "@steppe/api";
 import type { Client } from "@steppe/client";
@@ -46,6 +46,7 @@ import { makeControllerApi, startControllerApi } from "./controller.js";
 import type { ServerConfiguration } from "./configuration/index.js";
 import { askClient, handedOver, vouchedFor } from "./client-door.js";
 import { makeOperations, makeReconciler } from "./operations.js";
+import { ForeignNodeGuard } from "./foreign-nodes.js";
 import { RpcPortGuard } from "./rpc-port.js";
 import { showClientGauges } from "./client-report.js";
 
@@ -250,7 +251,8 @@ function makeApis(parts: AgentParts, client: () => Client | undefined, roads: Ro
     pipeline: parts.audit?.wrap(requests, roads.access) ?? requests,
     logger: parts.logger,
   };
-  const { refuse } = new RpcPortGuard(roads.context.state);
+  const [foreignNodes, rpcPort] = [new ForeignNodeGuard(roads.context), new RpcPortGuard(roads.context.state)];
+  const refuse = (message: IncomingMessage) => foreignNodes.refuse(message) ?? rpcPort.refuse(message);
   const http = createHttpServer({ ...api, refuse, mounts: webInterface() });
   return { consul, controller, apis, http, middleware: createGuestMiddleware(api) };
 }

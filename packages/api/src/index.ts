@@ -25,7 +25,7 @@ export {
   withPort,
   type JsonTransportOptions,
 } from "./client/json-transport.js";
-export { NODE_PROOF_ATTRIBUTE, NODE_PROOF_HEADER, nodeProof } from "./client/node-proof.js";
+export { NODE_CLUSTER_HEADER, NODE_PROOF_ATTRIBUTE, NODE_PROOF_HEADER, nodeProof } from "./client/node-proof.js";
 export { NO_RESUMPTION, type OutboundTls, type PeerName, type PeerTls, withoutDelay } from "./client/peer-tls.js";
 export { proxyAgent, proxyOf } from "./client/proxy.js";
 export type { AnswerMeta, QueryValues } from "./client/query.js";

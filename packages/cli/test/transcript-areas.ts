@@ -546,6 +546,8 @@ async function nodeIdentities({ transcript: t, cluster }: Stage, node: string): 
     (await t.quietly(`node identity get ${node}`).catch(() => "")).includes("nomad_node_id"),
   );
   await t.do(`node identity renew ${node}`);
+  await t.do("node adopt 00000000-1111-2222-3333-444444444444");
+  await t.do("node adopt 0000");
   t.called.add("node identity get").add("node intro create");
 }
 

@@ -32,6 +32,7 @@ import type { AllocationRunner } from "./runners/allocation-runner.js";
 import { AssignmentWatch } from "./servers/assignment-watch.js";
 import { IdentitySigner } from "./servers/identity-signer.js";
 import { loadIdentity, type NodeIdentity } from "./servers/identity.js";
+import { ClusterBinding } from "./servers/cluster-binding.js";
 import { NodeProof } from "./servers/node-proof.js";
 import { Registration } from "./servers/registration.js";
 import { ServerPool } from "./servers/server-pool.js";
@@ -74,6 +75,10 @@ export interface ClientOptions {
 
 export interface ClientStats {
   nodeId: string;
+  /** The cluster that the node belongs to; empty until a server has sent it. */
+  clusterId: string;
+  /** Set while the servers belong to another cluster: what the operator can do. */
+  clusterConflict?: string | undefined;
   knownServers: string[];
   /** Since a server last answered; undefined before the first time. */
   lastContactMs: number | undefined;
@@ -88,6 +93,7 @@ export interface ClientStats {
 /** The agent listens, and is asked, before its client has started. */
 const STATS_BEFORE_START: ClientStats = {
   nodeId: "",
+  clusterId: "",
   knownServers: [],
   lastContactMs: undefined,
   heartbeatTtlMs: 0,
@@ -147,6 +153,7 @@ interface Parts {
   transport: JsonTransport;
   queries: JsonTransport;
   pool: ServerPool;
+  cluster: ClusterBinding;
   store: StateStore;
   rotator: LogRotator;
   registration: Registration;
@@ -256,7 +263,7 @@ class NodeAgent implements Client {
 
   stats(): ClientStats {
     if (this.#parts === undefined) return STATS_BEFORE_START;
-    const { identity, pool, registration, allocations, queue } = this.#parts;
+    const { identity, pool, cluster, registration, allocations, queue } = this.#parts;
     const byStatus: Record<string, number> = {};
     for (const runner of allocations.values()) {
       const { status } = runner.status;
@@ -264,6 +271,8 @@ class NodeAgent implements Client {
     }
     return {
       nodeId: identity.nodeId,
+      clusterId: cluster.clusterId,
+      clusterConflict: cluster.conflict,
       knownServers: pool.addresses(),
       lastContactMs: registration.lastContactMs,
       heartbeatTtlMs: registration.heartbeatTtlMs,
@@ -311,7 +320,7 @@ class NodeAgent implements Client {
     };
     const described = { ...config, meta: metadata.meta };
     const node: LiveNode = { row: await this.#describe(described, identity, machine, volumes) };
-    const contact = this.#connect(identity, node, proof);
+    const contact = await this.#connect(identity, node, proof, clientDirectory);
     const { pool, registration, queue, services } = contact;
     const rotator = new LogRotator({ clock, logger });
     const { region, tls, sockaddr, hooks = HOOKS } = this.#options;
@@ -358,22 +367,27 @@ class NodeAgent implements Client {
   }
 
   /** What speaks to the servers. */
-  #connect(
+  async #connect(
     { nodeId, secretId }: NodeIdentity,
     node: LiveNode,
     proof: NodeProof,
-  ): Pick<Parts, "transport" | "queries" | "pool" | "registration" | "queue" | "services"> {
+    directory: string,
+  ): Promise<Pick<Parts, "transport" | "queries" | "pool" | "cluster" | "registration" | "queue" | "services">> {
     const { servers: configured, tls, clock, random, logger } = this.#options;
     const transport = createJsonTransport(tls ? { tls } : {});
     const queries = createJsonTransport({ maxSockets: QUERIES_MAX, ...(tls && { tls }) });
-    const agentHeaders = { [NODE_PROOF_HEADER]: nodeProof(nodeId, secretId) };
+    const hasAllocations = (): boolean => [...this.allocations()].some((runner) => !runner.terminal);
+    const cluster = await ClusterBinding.open({ directory, nodeId, hasAllocations, logger });
+    const agentProof = nodeProof(nodeId, secretId);
+    const agentHeaders = () => ({ [NODE_PROOF_HEADER]: agentProof, ...cluster.headers() });
     const pool = new ServerPool({ transport, queries, configured, secretId, agentHeaders, logger });
     const common = { pool, nodeId, clock, random, logger };
     return {
       transport,
       queries,
       pool,
-      registration: new Registration({ ...common, node: () => node.row, proof }),
+      cluster,
+      registration: new Registration({ ...common, node: () => node.row, proof, cluster }),
       queue: new UpdateQueue(common),
       services: new ServiceRegistrar(common),
     };

@@ -22,7 +22,8 @@ test("what keeps a node from the servers is said once, and so is that it is over
   const proof = { wish: () => ({}), shown: () => ({}) } as unknown as NodeProof;
   const node = (): Node => ({ ID: "n1" }) as Node;
   const clock = { ...systemClock, after: (_: number, fn: () => void) => systemClock.after(1, fn) };
-  const registration = new Registration({ pool, node, proof, clock, random, logger });
+  const cluster = { accepted: () => Promise.resolve() } as never;
+  const registration = new Registration({ pool, node, proof, cluster, clock, random, logger });
   registration.start();
   await registration.ready;
   await registration.stop();

@@ -5,3 +5,4 @@ export { handlers } from "./handlers/index.js";
 export type { NomadContext } from "./handlers/nomad-context.js";
 export { MetricsRegistry } from "./metrics/metrics-registry.js";
 export { showServerGauges } from "./metrics/server-gauges.js";
+export { acceptsNodeFrom } from "./handlers/node-adoption.js";

@@ -5,7 +5,7 @@ export {
   changedAutopilotConfig,
   DEFAULT_AUTOPILOT_CONFIG,
 } from "./membership/autopilot-config.js";
-export { CLUSTER_KEY, clusterOf } from "./membership/cluster-identity.js";
+export { CLUSTER_KEY, clusterOf, ORIGIN_KEY, originOf } from "./membership/cluster-identity.js";
 export { gossipErrors, type GossipKeys, type GossipOperation, openGossipKeys } from "./membership/gossip-keys.js";
 export { type Member, type Members, regionsOf } from "./membership/member.js";
 export { type GossipAnswer, Membership } from "./membership/membership.js";

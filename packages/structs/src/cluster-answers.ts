@@ -16,6 +16,7 @@ import {
   list,
   map,
   omit,
+  ptr,
   str,
   struct,
   time,
@@ -65,6 +66,8 @@ export const NodeContactResponseSchema = struct("NodeContactResponse", {
   SchedulingEligibility: str(),
   /** The node's identity, where it asked for one. */
   SignedIdentity: omit(str()),
+  /** The cluster that the node now belongs to; empty in a new cluster's first moment, absent from older servers. */
+  ClusterID: omit(ptr(str())),
 });
 /** A node agent's registration and heartbeat: when to beat next (ns), and where the servers are (`host:httpport`). */
 export interface NodeContactResponse extends Static<typeof NodeContactResponseSchema> {}

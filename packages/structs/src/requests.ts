@@ -93,6 +93,9 @@ export const NodeHeartbeatRequestSchema = struct("NodeHeartbeatRequest", {
   Drain: ptr(DrainSpecSchema),
 });
 
+/** Body of PUT /v1/nodes/adopt: the cluster that the nodes' allocations came from. */
+export const NodeAdoptionRequestSchema = struct("NodeAdoptionRequest", { ClusterID: str() });
+
 /** Body of PUT /v1/acl/identity/client-introduction-token. `TTL` is a duration as text, or nanoseconds. */
 export const IntroductionTokenRequestSchema = struct("ACLCreateClientIntroductionTokenRequest", {
   NodeName: str(),

@@ -10,3 +10,9 @@ export const NODE_PROOF_ATTRIBUTE = "unique.steppe.node_proof";
 export function nodeProof(nodeID: string, secretID: string): string {
   return `${nodeID} ${createHmac("sha256", secretID).update(NODE_PROOF_HEADER).digest("hex")}`;
 }
+
+/**
+ * The ID of the cluster that a node's allocations came from, or the node's own ID if it has not learned that yet.
+ * Servers of any other cluster respond with 421.
+ */
+export const NODE_CLUSTER_HEADER = "x-steppe-node-cluster";

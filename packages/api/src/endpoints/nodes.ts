@@ -8,6 +8,7 @@ import {
   IndexResponseSchema,
   IntroductionTokenRequestSchema,
   IntroductionTokenSchema,
+  NodeAdoptionRequestSchema,
   NodeContactResponseSchema,
   NodeDrainRequestSchema,
   NodeEligibilityRequestSchema,
@@ -100,6 +101,16 @@ export const nodeEndpoints = defineEndpoints({
     body: "optional",
     responseSchema: NodeUpdateResponseSchema,
     summary: "Deletes a node.",
+  },
+  adoptNodes: {
+    method: "PUT",
+    path: "/v1/nodes/adopt",
+    kind: "write",
+    capability: "management",
+    body: "required",
+    bodySchema: NodeAdoptionRequestSchema,
+    responseSchema: IndexResponseSchema,
+    summary: "Accepts another cluster's nodes for an hour. They stop that cluster's tasks.",
   },
 });
 

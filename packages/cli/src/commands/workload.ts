@@ -116,6 +116,12 @@ export const workloadCommands: readonly Command[] = [
     run: async (invocation) => (await identities()).createIntroduction(invocation),
   },
   {
+    name: "node adopt",
+    arguments: "CLUSTER_ID",
+    summary: "accepts another cluster's nodes, which then stop its tasks and delete their files",
+    run: async (invocation) => (await import("../handlers/node-adoption.js")).adoptNodes(invocation),
+  },
+  {
     name: "node identity get",
     arguments: "NODE",
     summary: "shows the claims of a node's identity",

@@ -3,11 +3,14 @@ import { type Node, type NodeContactResponse, NodeEligibility, NodeStatus } from
 
 import { pause } from "../pause.js";
 import { RetryDelay } from "../retry-delay.js";
+import type { ClusterBinding } from "./cluster-binding.js";
 import type { NodeProof } from "./node-proof.js";
-import { hasStatus, type ServerPool } from "./server-pool.js";
+import { hasStatus, isFromAnotherCluster, type ServerPool } from "./server-pool.js";
 
 const REQUEST_TIMEOUT_MS = 10_000;
 const DEFAULT_TTL_MS = 10_000;
+/** A new cluster gets its ID a moment after its first election. The node sends heartbeats this often until then. */
+const CLUSTER_ID_WAIT_MS = 500;
 
 /** `Deadline` in nanoseconds; below 0 nothing is waited for. */
 export interface DrainSpec {
@@ -25,6 +28,7 @@ export class Registration {
   readonly #pool: ServerPool;
   readonly #node: () => Node;
   readonly #proof: NodeProof;
+  readonly #cluster: ClusterBinding;
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #logger: Logger;
@@ -32,6 +36,7 @@ export class Registration {
   #retry: RetryDelay;
   #wake = new AbortController();
   #registered = false;
+  #awaitsClusterId = false;
   #eligibility: string | undefined;
   #lastContactMs: number | undefined;
   #ttlMs = DEFAULT_TTL_MS;
@@ -43,6 +48,7 @@ export class Registration {
     pool: ServerPool;
     node: () => Node;
     proof: NodeProof;
+    cluster: ClusterBinding;
     clock: Clock;
     random: Random;
     logger: Logger;
@@ -50,6 +56,7 @@ export class Registration {
     this.#pool = options.pool;
     this.#node = options.node;
     this.#proof = options.proof;
+    this.#cluster = options.cluster;
     this.#clock = options.clock;
     this.#random = options.random;
     this.#logger = options.logger;
@@ -130,6 +137,7 @@ export class Registration {
       this.#retry.reset();
       if (!known || silentMs > this.#ttlMs) this.#onReturn();
       this.#markReady();
+      if (this.#awaitsClusterId) return Math.min(CLUSTER_ID_WAIT_MS, this.#ttlMs * 0.4);
       // Two attempts fit into each TTL, and nodes that were started together drift apart.
       const betweenMs = this.#ttlMs * (0.4 + 0.1 * this.#random.next());
       // Counted from the answer: what was stored since may have taken long.
@@ -137,7 +145,10 @@ export class Registration {
     } catch (error) {
       if (this.#stop.signal.aborted) return 0;
       const reason = errorMessage(error);
-      if (hasStatus(error, 404)) this.#registered = false;
+      if (isFromAnotherCluster(error)) {
+        this.#registered = false;
+        this.#cluster.refused();
+      } else if (hasStatus(error, 404)) this.#registered = false;
       else if (this.#retry.isNews(reason)) this.#logger.warn("cannot reach the servers", { error: reason });
       return this.#retry.nextMs();
     }
@@ -155,6 +166,8 @@ export class Registration {
     if (answer.HeartbeatTTL > 0) this.#ttlMs = answer.HeartbeatTTL / 1e6;
     this.#eligibility = answer.SchedulingEligibility;
     this.#pool.announce(answer.Servers);
+    this.#awaitsClusterId = answer.ClusterID === "";
+    await this.#cluster.accepted(answer.ClusterID ?? "");
     if (answer.SignedIdentity !== undefined) await this.#proof.accept(answer.SignedIdentity);
   }
 }

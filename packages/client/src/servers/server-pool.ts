@@ -21,8 +21,7 @@ export interface PoolRequest {
  * a node, so there is one rule: stay with the server that works, and go to the next when it does not.
  */
 export class ServerPool {
-  /** To be sent with every request of this agent, also with those that it makes for tasks and users. */
-  readonly agentHeaders: Readonly<Record<string, string>>;
+  readonly #agentHeaders: () => Readonly<Record<string, string>>;
   readonly #transport: JsonTransport;
   readonly #queries: JsonTransport;
   readonly #configured: () => readonly string[];
@@ -42,15 +41,20 @@ export class ServerPool {
     /** HTTP addresses (`host:port`) from configuration or discovery, first known good first. */
     configured: () => readonly string[];
     secretId: string;
-    agentHeaders?: Readonly<Record<string, string>>;
+    agentHeaders?: () => Readonly<Record<string, string>>;
     logger: Logger;
   }) {
     this.#transport = options.transport;
     this.#queries = options.queries ?? options.transport;
     this.#configured = options.configured;
     this.#secretId = options.secretId;
-    this.agentHeaders = options.agentHeaders ?? {};
+    this.#agentHeaders = options.agentHeaders ?? (() => ({}));
     this.#logger = options.logger;
+  }
+
+  /** The headers of every request of this agent, including those that it makes for tasks. */
+  get agentHeaders(): Readonly<Record<string, string>> {
+    return this.#agentHeaders();
   }
 
   /** All servers in the order in which they are tried. */
@@ -116,8 +120,9 @@ export class ServerPool {
       } catch (error) {
         // What a task asks for may be impossible (a region that does not exist): that says nothing against the server.
         const answered = request.token === undefined ? isRefusal(error) : isAnswer(error);
-        if (request.signal?.aborted || answered) throw error;
-        last = error;
+        // A server of another cluster counts as unreachable, and is the most useful reason to report.
+        if (request.signal?.aborted || (answered && !hasStatus(error, MISDIRECTED))) throw error;
+        if (!hasStatus(last, MISDIRECTED)) last = error;
         this.#fail(address, error);
       }
     }
@@ -132,6 +137,12 @@ export class ServerPool {
     for (const listener of this.#failureListeners) listener();
   }
 }
+
+const MISDIRECTED = 421;
+
+/** Whether a request failed because the servers that responded belong to another cluster than the node's tasks. */
+export const isFromAnotherCluster = (error: unknown): boolean =>
+  error instanceof Error && hasStatus(error.cause, MISDIRECTED);
 
 const isAnswer = (error: unknown): error is SteppeError =>
   error instanceof SteppeError && error.code === "unexpectedResponse";

@@ -40,6 +40,7 @@ import { whyHandlers } from "./why.js";
 import { quotaHandlers } from "./quotas.js";
 import { referenceHandlers } from "./reference.js";
 import { volumeHandlers } from "./volumes.js";
+import { nodeAdoptionHandlers } from "./node-adoption.js";
 import { searchHandlers } from "./search.js";
 import { scalingHandlers } from "./scaling.js";
 
@@ -56,6 +57,7 @@ export const handlers: Handlers = {
   ...jobParseHandlers,
   ...nodeHandlers,
   ...nodeAgentHandlers,
+  ...nodeAdoptionHandlers,
   ...introductionHandlers,
   ...previousDiskHandlers,
   ...allocationHandlers,

@@ -18,6 +18,7 @@ import {
   NodeStatus,
   serverTerminal,
 } from "@steppe/structs";
+import { originOf } from "@steppe/peers";
 import { jobKey } from "@steppe/state";
 
 import type { ServerContext } from "@steppe/access";
@@ -190,6 +191,7 @@ async function contact(
       .map((member) => member.httpAddress),
     Index: index,
     SchedulingEligibility: (state.get("nodes", node.ID) ?? node).SchedulingEligibility,
+    ClusterID: originOf(state),
   };
   const identity = wantsIdentity ? await newIdentity(context, node) : undefined;
   return { data: identity === undefined ? data : { ...data, SignedIdentity: identity }, index };

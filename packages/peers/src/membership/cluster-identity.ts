@@ -11,6 +11,18 @@ export function clusterOf(state: Pick<ReadView, "get">): string {
   return typeof id === "string" ? id : "";
 }
 
+/** The key in table `meta` under which a restore records the origin of the snapshot. */
+export const ORIGIN_KEY = "origin";
+
+/**
+ * The cluster in which this state began; "" until the first leader has named the cluster. Unlike `clusterOf` it moves
+ * with a snapshot, so node agents recognize their own state on new servers.
+ */
+export function originOf(state: Pick<ReadView, "get">): string {
+  const id = state.get("meta", ORIGIN_KEY)?.Value;
+  return typeof id === "string" ? id : clusterOf(state);
+}
+
 /** What is known of the clusters here. */
 export interface KnownClusters {
   readonly self: MemberRecord;
