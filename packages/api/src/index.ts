@@ -11,6 +11,8 @@ export {
   type PathParams,
   type TargetSources,
 } from "./endpoint.js";
+export type { BodyOf, EndpointsWith, ListEndpointName, ParamsOf, ResponseOf, RowOf } from "./endpoint-types.js";
+export type { ListAnswer } from "./client/followed-list.js";
 export { endpointEntries, type EndpointName, endpoints, type Endpoints } from "./endpoints/index.js";
 export { openApiDocument, openApiPath } from "./openapi.js";
 export { filterProblem } from "./filter/errors.js";

@@ -1,9 +1,10 @@
 import { readdirSync } from "node:fs";
-import { type IncomingMessage, request as openHttp, type RequestOptions } from "node:http";
+import { type IncomingMessage, request as openHttp, type RequestOptions as HttpOptions } from "node:http";
 import { join } from "node:path";
 import type { Readable } from "node:stream";
 import type { TLSSocketOptions } from "node:tls";
 
+import type { EndpointName, EndpointsWith, ListAnswer, ListEndpointName, ResponseOf, RowOf } from "@steppe/api";
 import { errorMessage } from "@steppe/shared";
 import { readPem } from "@steppe/shared/pem";
 
@@ -11,27 +12,24 @@ import { setting, switchedOn } from "./environment.js";
 import { errors, fileReason, unreachable } from "./errors.js";
 import { readFile } from "./file.js";
 import type { Flags } from "./flags.js";
+import { type ApiRequest, type Query, type RequestArgument, type RequestOptions, route } from "./request.js";
 
-export type Query = Readonly<Record<string, string | number | boolean | readonly string[] | undefined>>;
-export type Method = "GET" | "PUT" | "POST" | "DELETE";
-
-export interface Answer<T> {
+/** A response body with the headers that commands use. */
+export interface ApiResponse<T> {
   readonly data: T;
   /** `X-Nomad-Index`, for the next blocking query. */
   readonly index: number;
-  readonly headers: IncomingMessage["headers"];
+  /** The token of a list's next page; empty on the last page. */
+  readonly nextToken: string;
 }
 
-export interface CallOptions {
-  readonly query?: Query | undefined;
+interface HttpRequest extends RequestOptions {
   /** Sent as JSON. */
   readonly body?: unknown;
-  /** Sent as it is. */
+  /** A body that is sent unchanged. */
   readonly raw?: Readable;
-  /** By their names in lower case. */
+  /** Names are in lower case. */
   readonly headers?: Readonly<Record<string, string>>;
-  readonly timeoutMs?: number;
-  readonly signal?: AbortSignal;
 }
 
 const DEFAULT_ADDRESS = "http://127.0.0.1:4646";
@@ -40,16 +38,16 @@ const BLOCK_MS = 60_000;
 const TOKEN_MISSING = "set -token or NOMAD_TOKEN to a token's secret ID";
 
 /**
- * The HTTP API as the commands use it, on bare node:http: the larger client library would cost half of the time in which a
- * command starts. Rejects with one line that says what to do.
+ * The commands' HTTP client. It is built on node:http, because loading `@steppe/api/client` would take half of a
+ * command's start time. Errors have a one-line message that says what to do.
  */
 export class Connection {
   readonly address: string;
-  /** Where requests go that name no other; a job that is read brings its own. */
+  /** The defaults for all requests. Reading a job file fills in those that no flag has set. */
   region: string | undefined;
   namespace: string | undefined;
   readonly token: string | undefined;
-  readonly #target: RequestOptions;
+  readonly #target: HttpOptions;
   readonly #tls: TLSSocketOptions | undefined;
 
   constructor(flags: Flags) {
@@ -61,67 +59,86 @@ export class Connection {
     this.#tls = this.address.startsWith("https:") ? tlsOptions(flags) : undefined;
   }
 
-  async request<T>(method: Method, path: string, options: CallOptions = {}): Promise<Answer<T>> {
-    const incoming = await this.open(method, path, options);
-    const chunks: Buffer[] = [];
-    for await (const chunk of incoming as AsyncIterable<Buffer>) chunks.push(chunk);
-    const text = Buffer.concat(chunks).toString();
-    const answer = { index: Number(incoming.headers["x-nomad-index"] ?? 0), headers: incoming.headers };
-    if (!incoming.headers["content-type"]?.includes("json")) return { ...answer, data: text as T };
+  /** Sends a request to an endpoint of the table and returns the response body: `request("getJob", { id })`. */
+  async request<N extends EndpointName>(name: N, ...[request]: RequestArgument<N>): Promise<ResponseOf<N>> {
+    return (await this.#json<ResponseOf<N>>(name, request)).data;
+  }
+
+  /** Like `request`, but returns undefined for status 404. */
+  async find<N extends EndpointName>(name: N, request: ApiRequest<N>): Promise<ResponseOf<N> | undefined> {
     try {
-      return { ...answer, data: JSON.parse(text) as T };
-    } catch (error) {
-      throw errors.badAnswer({ path, reason: errorMessage(error) }, error);
-    }
-  }
-
-  async get<T>(path: string, query?: Query): Promise<T> {
-    return (await this.request<T>("GET", path, { query })).data;
-  }
-
-  async put<T>(path: string, body?: unknown, query?: Query): Promise<T> {
-    return (await this.request<T>("PUT", path, { body, query })).data;
-  }
-
-  async delete<T>(path: string, query?: Query): Promise<T> {
-    return (await this.request<T>("DELETE", path, { query })).data;
-  }
-
-  /** The object at `path`, or undefined where there is none. */
-  async find<T>(path: string, query?: Query): Promise<T | undefined> {
-    try {
-      return await this.get<T>(path, query);
+      return (await this.#json<ResponseOf<N>>(name, request)).data;
     } catch (error) {
       if (error instanceof StatusError && error.statusCode === 404) return undefined;
       throw error;
     }
   }
 
-  /** Waits for the state to pass `index`, as long as the server lets it. */
-  block<T>(path: string, index: number, query: Query = {}, signal?: AbortSignal): Promise<Answer<T>> {
-    const timeoutMs = BLOCK_MS + TIMEOUT_MS;
-    const options = { query: { ...query, index, wait: `${BLOCK_MS}ms` }, timeoutMs };
-    return this.request<T>("GET", path, { ...options, ...(signal && { signal }) });
+  /** Fetches one page of a list. */
+  list<N extends ListEndpointName>(name: N, request: ApiRequest<N>): Promise<ApiResponse<RowOf<N>[]>> {
+    return this.#json(name, request);
   }
 
-  /** The answer's head; its body is a stream. Answers that are not 2xx are thrown, but for reports of bad health. */
-  async open(method: Method, path: string, options: CallOptions = {}): Promise<IncomingMessage> {
+  /** A blocking query: the server responds when its state is newer than `index`, or after a minute. */
+  block<N extends EndpointsWith<{ blocking: true }>>(
+    name: N,
+    request: ApiRequest<N>,
+    index: number,
+  ): Promise<ApiResponse<ResponseOf<N>>> {
+    return this.#json(name, blocking(request, { index }));
+  }
+
+  /** A blocking query that returns only the rows that have changed since `index`, if the server still knows them. */
+  blockForChanges<N extends EndpointsWith<{ rowKey: readonly string[] }>>(
+    name: N,
+    request: ApiRequest<N>,
+    index: number,
+  ): Promise<ApiResponse<ListAnswer<RowOf<N>>>> {
+    return this.#json(name, blocking(request, { changes: true, index }));
+  }
+
+  /** Like `request`, but returns the response body as a stream. */
+  stream<N extends EndpointName>(
+    name: N,
+    ...[request]: RequestArgument<N, Pick<HttpRequest, "raw">>
+  ): Promise<IncomingMessage> {
+    const { method, path } = route(name, request);
+    return this.open(method, path, request);
+  }
+
+  /** The one place where a response body is trusted to match the endpoint's schema. */
+  async #json<T>(name: EndpointName, request: HttpRequest = {}): Promise<ApiResponse<T>> {
+    const { method, path } = route(name, request);
+    const incoming = await this.open(method, path, request);
+    const text = await readBody(incoming);
+    const { "content-type": type, "x-nomad-index": index = 0, "x-nomad-nexttoken": nextToken = "" } = incoming.headers;
+    try {
+      const data = (type?.includes("json") ? JSON.parse(text) : text) as T;
+      return { data, index: Number(index), nextToken: String(nextToken) };
+    } catch (error) {
+      throw errors.badAnswer({ path, reason: errorMessage(error) }, error);
+    }
+  }
+
+  /** Sends a request to any path. Throws `StatusError` unless the status is 2xx or the response is a health report. */
+  async open(method: string, path: string, options: HttpRequest = {}): Promise<IncomingMessage> {
     const incoming = await this.#send(method, path, options);
     const status = incoming.statusCode ?? 0;
     if ((status >= 200 && status < 300) || isHealthReport(path, incoming)) return incoming;
-    const chunks: Buffer[] = [];
-    for await (const chunk of incoming as AsyncIterable<Buffer>) chunks.push(chunk);
-    const text = Buffer.concat(chunks).toString().trim();
+    const text = (await readBody(incoming)).trim();
     throw new StatusError(status, text === "Permission denied" && !this.token ? `${text}: ${TOKEN_MISSING}` : text);
   }
 
-  /** For WebSockets: the same address, query, token and key material. */
-  socket(path: string, query: Query): { url: string; headers: Record<string, string>; tls: TLSSocketOptions } {
-    const url = this.address.replace(/^http/, "ws") + this.#path(path, query);
+  /** The URL, headers and TLS options for opening a WebSocket to an endpoint. */
+  socket<N extends EndpointName>(
+    name: N,
+    request: ApiRequest<N>,
+  ): { url: string; headers: Record<string, string>; tls: TLSSocketOptions } {
+    const url = this.address.replace(/^http/, "ws") + this.#path(route(name, request).path, request.query);
     return { url, headers: this.#headers(), tls: this.#tls ?? {} };
   }
 
-  /** The whole address of a request, as other programs want it. */
+  /** The full URL of a request, for other programs such as curl. */
   url(path: string, query: Query): string {
     return (this.socketPath === undefined ? this.address : "http://localhost") + this.#path(path, query);
   }
@@ -130,7 +147,7 @@ export class Connection {
     return this.#target.socketPath ?? undefined;
   }
 
-  async #send(method: Method, path: string, options: CallOptions): Promise<IncomingMessage> {
+  async #send(method: string, path: string, options: HttpRequest): Promise<IncomingMessage> {
     const body = options.body === undefined ? undefined : Buffer.from(JSON.stringify(options.body));
     const timeoutMs = options.timeoutMs ?? TIMEOUT_MS;
     const open = this.#tls === undefined ? openHttp : (await import("node:https")).request;
@@ -148,7 +165,7 @@ export class Connection {
           },
           timeout: timeoutMs,
           ...(options.signal && { signal: options.signal }),
-        } as RequestOptions,
+        } as HttpOptions,
         resolve,
       );
       outgoing.on("timeout", () =>
@@ -160,7 +177,7 @@ export class Connection {
       if (options.raw === undefined) outgoing.end(body);
       else {
         const { raw } = options;
-        // What cannot be read is no fault of the agent's.
+        // Report a failure to read the body as such, and not as an unreachable agent.
         raw.on("error", (error) => {
           reject(errors.body({ reason: fileReason(error) }, error));
           outgoing.destroy();
@@ -187,11 +204,21 @@ export class Connection {
   }
 }
 
-/** Health is told by the status, too, for load balancers. What is refused comes as text. */
+function blocking(request: RequestOptions, query: Query): RequestOptions {
+  return { ...request, query: { ...request.query, ...query, wait: `${BLOCK_MS}ms` }, timeoutMs: BLOCK_MS + TIMEOUT_MS };
+}
+
+export async function readBody(response: AsyncIterable<Buffer>): Promise<string> {
+  const chunks: Buffer[] = [];
+  for await (const chunk of response) chunks.push(chunk);
+  return Buffer.concat(chunks).toString();
+}
+
+/** Health endpoints send their JSON report with an error status, for load balancers. Real errors are plain text. */
 const isHealthReport = (path: string, { headers }: IncomingMessage): boolean =>
   path.endsWith("/health") && headers["content-type"]?.includes("json") === true;
 
-/** An answer that is not 2xx: the server's text is the message. */
+/** A response with a status other than 2xx. The message is the response body. */
 export class StatusError extends Error {
   constructor(
     readonly statusCode: number,
@@ -201,7 +228,7 @@ export class StatusError extends Error {
   }
 }
 
-function target(address: string): RequestOptions {
+function target(address: string): HttpOptions {
   if (address.startsWith("unix://")) return { socketPath: address.slice("unix://".length) };
   const url = URL.canParse(address) ? new URL(address) : undefined;
   if (url === undefined || !/^https?:$/.test(url.protocol)) throw errors.address({ address });
@@ -209,7 +236,7 @@ function target(address: string): RequestOptions {
   return { hostname, port: url.port || (url.protocol === "https:" ? 443 : 80) };
 }
 
-/** The key material of the general flags, and of their variables. */
+/** Reads certificates and keys from the files named by the general flags or their environment variables. */
 export function tlsOptions(flags: Flags): TLSSocketOptions & { servername?: string } {
   const read = (flag: string, name: string, kind: "certificate" | "key" = "certificate"): string | undefined => {
     const path = flags.text(flag) ?? setting(name);

@@ -1,19 +1,20 @@
-/** How values are shown. */
-
 export const shortId = (id: string | undefined | null): string => (id ?? "").slice(0, 8);
 
-/** All of an ID with -verbose, eight characters without. */
+/** The full ID with -verbose, and otherwise its first eight characters. */
 export const idText = (id: string | undefined | null, verbose: boolean): string => (verbose ? (id ?? "") : shortId(id));
 
-/** RFC 3339 in UTC, without a fraction; "" for no time at all. */
+/** RFC 3339 in UTC, in whole seconds. An unset time becomes "". */
 export function timeText(ns: number | undefined | null): string {
   if (ns === undefined || ns === null || ns <= 0) return "";
   return new Date(ns / 1e6).toISOString().replace(/\.\d+Z$/, "Z");
 }
 
-/** RFC 3339 as clocks show it in a time zone: `2026-07-01T08:00:00+02:00`. */
+/** The current time, for progress lines. */
+export const nowText = (): string => timeText(Date.now() * 1e6);
+
+/** RFC 3339 in the given time zone: `2026-07-01T08:00:00+02:00`. */
 export function zonedTimeText(ms: number, zoneName: string): string {
-  // Go's name for that of the machine.
+  // "Local" is Go's name for the machine's time zone.
   const timeZone = zoneName === "Local" ? undefined : zoneName;
   const [date, time] = [
     { year: "numeric", month: "2-digit", day: "2-digit" } as const,
@@ -31,7 +32,7 @@ const UNITS: readonly (readonly [string, number])[] = [
   ["s", 1],
 ];
 
-/** The two largest units of a length of time: `3h12m`. */
+/** Formats a duration with its two largest units: `3h12m`. */
 export function spanText(ns: number): string {
   let seconds = Math.max(0, Math.round(ns / 1e9));
   const parts: string[] = [];
@@ -45,7 +46,7 @@ export function spanText(ns: number): string {
   return parts.join("");
 }
 
-/** How long ago a time of the API was: `5m3s ago`. */
+/** Formats the age of a timestamp in nanoseconds: `5m3s ago`. */
 export function ageText(ns: number | undefined | null, nowMs = Date.now()): string {
   return ns === undefined || ns === null || ns <= 0 ? "" : `${spanText(nowMs * 1e6 - ns)} ago`;
 }

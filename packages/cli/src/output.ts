@@ -7,24 +7,26 @@ import { tableLines } from "./text-table.js";
 type Colour = "bold" | "red" | "green" | "yellow" | "dim";
 const CODES: Record<Colour, string> = { bold: "1", red: "31", green: "32", yellow: "33", dim: "2" };
 
-/** A cell; objects and the like are shown in short. */
+/** The value of a table cell. Null, undefined and the empty string are printed as `<none>`. */
 export type Cell = string | number | boolean | null | undefined;
 
-/** Where a command writes. Tables fit the terminal; colours only on one, and never where NO_COLOR says so. */
+/**
+ * A command's standard output. Tables fit the terminal's width. Colours need a terminal, and NO_COLOR turns them off.
+ */
 export class Output {
   readonly #colours: boolean;
-  /** Columns that there is room for; unbounded where the output goes to a file. */
+  /** The available width in columns; unlimited for a file or a pipe. */
   readonly width: number;
 
   constructor(
     flags: Flags,
     readonly stream: NodeJS.WriteStream = process.stdout,
   ) {
-    const refused = flags.switch("no-color") || process.env["NO_COLOR"] || switchedOn("CLI_NO_COLOR");
+    const disabled = flags.switch("no-color") || process.env["NO_COLOR"] || switchedOn("CLI_NO_COLOR");
     const forced = flags.switch("force-color") || switchedOn("CLI_FORCE_COLOR");
-    this.#colours = !refused && (forced || stream.isTTY === true);
+    this.#colours = !disabled && (forced || stream.isTTY === true);
     const columns = stream.isTTY ? stream.columns : Number(process.env["COLUMNS"]);
-    // Who asks for everything gets it: whole IDs are there to be copied.
+    // -verbose lifts the limit, so that full IDs stay on one line and can be copied.
     this.width = columns > 20 && !flags.switch("verbose") ? columns : Infinity;
   }
 
@@ -38,6 +40,11 @@ export class Output {
 
   line(text = ""): void {
     this.stream.write(`${text}\n`);
+  }
+
+  /** Writes a response body as it arrives. */
+  async copy(body: AsyncIterable<Buffer>): Promise<void> {
+    for await (const chunk of body) this.stream.write(chunk);
   }
 
   heading(text: string): void {
@@ -54,7 +61,7 @@ export class Output {
     for (const [name, value] of pairs) this.line(`${name.padEnd(longest)} = ${cellText(value)}`);
   }
 
-  /** A table with headings. What does not fit goes on in further lines of its column. */
+  /** Prints a table. A cell that is too wide wraps within its column. */
   table(headings: readonly string[], rows: readonly (readonly Cell[])[]): void {
     const [first = [], ...others] = tableLines([headings, ...rows.map((row) => row.map(cellText))], this.width);
     for (const line of first) this.heading(line);

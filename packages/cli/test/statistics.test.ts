@@ -10,11 +10,11 @@ import { Output } from "../src/output.js";
 async function shown(answer: object, print: (invocation: Invocation) => Promise<void>): Promise<string> {
   let text = "";
   const stream = { write: (chunk: string) => (text += chunk) } as unknown as NodeJS.WriteStream;
-  const get = () => (answer instanceof Error ? Promise.reject(answer) : Promise.resolve(answer));
+  const request = () => (answer instanceof Error ? Promise.reject(answer) : Promise.resolve(answer));
   const invocation = new Invocation({ name: "status" }, [], [], new Flags());
   await print(
     Object.create(invocation, {
-      api: { value: { get } },
+      api: { value: { request } },
       out: { value: new Output(new Flags(), stream) },
     }) as Invocation,
   );

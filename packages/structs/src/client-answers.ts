@@ -11,6 +11,21 @@ export const AllocFileSchema = struct("AllocFileInfo", {
   ContentType: str(),
 });
 
+/** The latest result of a service's health check. */
+export const CheckResultSchema = struct("AllocCheckStatus", {
+  ID: str(),
+  Check: str(),
+  Group: str(),
+  Mode: str(),
+  Output: str(),
+  Service: str(),
+  Status: str(),
+  StatusCode: int(),
+  Task: str(),
+  /** In seconds, unlike the other times here. */
+  Timestamp: int(),
+});
+
 const MemoryStatsSchema = struct("MemoryStats", {
   RSS: uint(),
   Cache: uint(),

@@ -5,7 +5,7 @@ import { AwaitedJobSchema } from "./dependency.js";
 import { EvaluationSchema, PlanAnnotationsSchema } from "./evaluation.js";
 import { JobSchema } from "./job.js";
 import { ScalingEventSchema, ScalingPolicySchema } from "./scaling.js";
-import { always, any, bool, fieldsOf, int, list, map, nanos, omit, ptr, str, struct, uint } from "./schema.js";
+import { always, any, bool, fieldsOf, float, int, list, map, nanos, omit, ptr, str, struct, uint } from "./schema.js";
 
 /** What answers about jobs hold, beside the stored shapes. */
 
@@ -71,11 +71,25 @@ const FieldDiffSchema = struct("FieldDiff", {
   New: str(),
   Annotations: list(str()),
 });
+/** The static type of nested blocks. A schema cannot refer to itself here. */
+export interface NestedDiff {
+  Type: string;
+  Name: string;
+  Fields: Static<typeof FieldDiffSchema>[] | null;
+  Objects: NestedDiff[] | null;
+}
 const difference = {
   Type: str(),
   Fields: list(FieldDiffSchema),
   // Blocks within blocks, to any depth.
-  Objects: list(struct("ObjectDiff", { Type: str(), Name: str(), Fields: list(FieldDiffSchema), Objects: any() })),
+  Objects: list(
+    struct("ObjectDiff", {
+      Type: str(),
+      Name: str(),
+      Fields: list(FieldDiffSchema),
+      Objects: any<NestedDiff[] | null>(),
+    }),
+  ),
 };
 export const JobDiffSchema = struct("JobDiff", {
   ID: str(),
@@ -219,7 +233,62 @@ export const CountResponseSchema = struct("EvalCountResponse", { Count: uint(), 
 
 export const EvalDeleteResponseSchema = struct("EvalDeleteResponse", { Count: uint(), Index: uint() });
 
-/** Why a job is where it is: see the scheduler's explanation. */
+const LackSchema = struct("Lack", {
+  Stage: str(),
+  Reason: str(),
+  Text: str(),
+  Wanted: omit(any<string | number>()),
+  Actual: omit(any<string | number | null>()),
+  Lacking: omit(float()),
+  Unit: omit(str()),
+  Holder: omit(str()),
+  Constraint: omit(any()),
+});
+
+const NearMissSchema = struct("NearMiss", {
+  NodeID: str(),
+  NodeName: str(),
+  NodeClass: str(),
+  Datacenter: str(),
+  NodePool: str(),
+  Distance: float(),
+  Lacks: always(list(LackSchema), []),
+});
+
+const FilterCountSchema = struct("FilterCount", {
+  Stage: str(),
+  Reason: str(),
+  Nodes: int(),
+  Removed: int(),
+  Examples: always(list(str()), []),
+});
+
+const GroupExplanationSchema = struct("GroupExplanation", {
+  Name: str(),
+  Desired: int(),
+  Running: int(),
+  Placeable: int(),
+  Missing: int(),
+  Awaits: list(AwaitedJobSchema),
+  Quota: ptr(struct("ExhaustedQuota", { Name: str(), Exhausted: list(str()) })),
+  Summary: str(),
+  Nodes: int(),
+  Fitting: int(),
+  Filters: always(list(FilterCountSchema), []),
+  NearestMisses: always(list(NearMissSchema), []),
+  SmallestChange: ptr(
+    struct("SmallestChange", {
+      Description: str(),
+      WhatIf: any(),
+      NodeID: omit(str()),
+      Places: int(),
+      OfMissing: int(),
+    }),
+  ),
+  Placed: always(list(any()), []),
+});
+
+/** Why a job's allocations are placed or pending. The scheduler's `Explanation` type documents the fields. */
 export const ExplanationSchema = struct("Explanation", {
   JobID: str(),
   Namespace: str(),
@@ -227,7 +296,7 @@ export const ExplanationSchema = struct("Explanation", {
   SnapshotIndex: uint(),
   WhatIf: any(),
   Notes: always(list(str()), []),
-  Groups: always(list(any()), []),
+  Groups: always(list(GroupExplanationSchema), []),
 });
 
 /** The same of an evaluation, with what it noted itself. */

@@ -1,9 +1,7 @@
-import type { Static, TSchema } from "@sinclair/typebox";
 import { SteppeError } from "@steppe/shared";
-import type { Input } from "@steppe/structs";
 
-import type { Endpoint, PathParams } from "../endpoint.js";
-import type { Endpoints } from "../endpoints/index.js";
+import type { BodyOf, EndpointsWith, ParamsOf, ResponseOf, RowOf } from "../endpoint-types.js";
+import type { Endpoint } from "../endpoint.js";
 import { type Answer, ApiClient, type ApiClientOptions } from "./api-client.js";
 import { FollowedList, type ListAnswer, type ListNews } from "./followed-list.js";
 import type { QueryValues } from "./query.js";
@@ -14,37 +12,26 @@ export interface ClusterClientOptions extends Omit<ApiClientOptions, "address"> 
 }
 
 /** The operations that answer with JSON: those of the table, by their names in `/v1/openapi.json`. */
-export type OperationName = {
-  [N in keyof Endpoints]: Endpoints[N] extends { kind: "read" | "write" | "local" } ? N : never;
-}[keyof Endpoints];
+export type OperationName = EndpointsWith<{ kind: "read" | "write" | "local" }>;
 
 /** The operations that wait for a change. */
-export type WatchedName = {
-  [N in OperationName]: Endpoints[N] extends { blocking: true } ? N : never;
-}[OperationName];
+export type WatchedName = Extract<OperationName, EndpointsWith<{ blocking: true }>>;
 
 /** The lists that tell what is new in them. */
-export type FollowedName = {
-  [N in WatchedName]: Endpoints[N] extends { rowKey: readonly string[] } ? N : never;
-}[WatchedName];
+export type FollowedName = Extract<WatchedName, EndpointsWith<{ rowKey: readonly string[] }>>;
 
-type BodyOf<E> = E extends { bodySchema: infer S extends TSchema } ? Input<Static<S>> : unknown;
-export type AnswerOf<N extends OperationName> = Endpoints[N] extends { responseSchema: infer S extends TSchema }
-  ? Static<S>
-  : unknown;
-
-type RowOf<N extends OperationName> =
-  NonNullable<AnswerOf<N>> extends readonly (infer Row extends object)[] ? Row : never;
+/** The response body of an operation. */
+export type AnswerOf<N extends OperationName> = ResponseOf<N>;
 
 /** What an operation is asked with: the names in its path, its body, and what its query may hold. */
-export type RequestOf<N extends OperationName> = Readonly<Record<PathParams<Endpoints[N]["path"]>, string>> & {
-  readonly body?: BodyOf<Endpoints[N]>;
+export type RequestOf<N extends OperationName> = ParamsOf<N> & {
+  readonly body?: BodyOf<N>;
   readonly query?: QueryValues;
   readonly signal?: AbortSignal;
 };
 
 /** The request may be left out where the path has no names. */
-type Asked<N extends OperationName> = [PathParams<Endpoints[N]["path"]>] extends [never]
+type Asked<N extends OperationName> = [keyof ParamsOf<N>] extends [never]
   ? [request?: RequestOf<N>]
   : [request: RequestOf<N>];
 

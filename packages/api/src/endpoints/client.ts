@@ -5,15 +5,16 @@ import {
   AllocSignalRequestSchema,
   AllocUsageHistorySchema,
   AllocUsageSchema,
+  any,
+  CheckResultSchema,
   HostStatsSchema,
   IndexResponseSchema,
+  map,
   NodeIdentityRenewRequestSchema,
   NodeIdentitySchema,
   NodeMetadataRequestSchema,
   NodeMetadataSchema,
   UsageHistorySchema,
-  any,
-  map,
 } from "@steppe/structs";
 
 import { defineEndpoints } from "../endpoint.js";
@@ -92,7 +93,7 @@ export const clientEndpoints = defineEndpoints({
     path: "/v1/client/allocation/:id/checks",
     kind: "stream",
     capability: "read-job",
-    responseSchema: map(any()),
+    responseSchema: map(CheckResultSchema),
     summary: "The latest results of health checks.",
   },
   showAllocationChecks: {
@@ -100,7 +101,7 @@ export const clientEndpoints = defineEndpoints({
     path: "/v1/allocation/:id/checks",
     kind: "stream",
     capability: "read-job",
-    responseSchema: map(any()),
+    responseSchema: map(CheckResultSchema),
     summary: "The latest results of health checks.",
   },
   restartAllocation: {

@@ -1,4 +1,4 @@
-import { any, JobParseRequestSchema } from "@steppe/structs";
+import { any, type JobInput, JobParseRequestSchema } from "@steppe/structs";
 
 import { defineEndpoints } from "../endpoint.js";
 
@@ -10,7 +10,7 @@ export const jobParseEndpoints = defineEndpoints({
     capability: "parse-job|submit-job",
     body: "required",
     bodySchema: JobParseRequestSchema,
-    responseSchema: any(),
+    responseSchema: any<JobInput>(),
     summary:
       "Parses HCL: `JobHCL`, `Variables` (lines of `name = value`), `VariableFlags` (values by name), `Canonicalize`.",
   },

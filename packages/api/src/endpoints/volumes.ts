@@ -28,7 +28,7 @@ export const volumeEndpoints = defineEndpoints({
     ...read,
     path: "/v1/volume/csi/:id",
     capability: "csi-read-volume",
-    responseSchema: any(),
+    responseSchema: any<Record<string, unknown>>(),
     summary: "Reads a CSI volume.",
   },
   getHostVolume: {
@@ -93,7 +93,7 @@ export const volumeEndpoints = defineEndpoints({
     ...read,
     path: "/v1/plugins",
     capability: "plugin:list",
-    responseSchema: Type.Array(any()),
+    responseSchema: Type.Array(any<Record<string, unknown>>()),
     summary: "Lists CSI plugins.",
   },
   getPlugin: {

@@ -195,7 +195,7 @@ export const clusterCommands: readonly Command[] = [
     name: `operator gossip keyring ${verb}`,
     arguments: "KEY",
     summary,
-    run: async (invocation) => (await gossip()).changeGossipKeys(invocation),
+    run: async (invocation) => (await gossip()).changeGossipKeys(invocation, verb),
   })),
   {
     name: "operator api",
@@ -208,7 +208,7 @@ export const clusterCommands: readonly Command[] = [
       filter: flag.list("only rows that match this expression"),
       dryrun: flag.switch("only print the equivalent curl command"),
     },
-    run: async (invocation) => (await agent()).rawRequest(invocation),
+    run: async (invocation) => (await import("../handlers/raw-request.js")).rawRequest(invocation),
   },
   {
     name: "operator debug",

@@ -254,7 +254,7 @@ export const workloadCommands: readonly Command[] = [
     arguments: "DEPLOYMENT",
     summary: `${verb}s a deployment`,
     flags: { ...DETACH, ...VERBOSE, ...(verb === "promote" && { group: flag.list("only this group") }) },
-    run: async (invocation) => (await deployment()).changeDeployment(invocation),
+    run: async (invocation) => (await deployment()).changeDeployment(invocation, verb),
   })),
   {
     name: "eval list",

@@ -1,9 +1,12 @@
+import type { BodyOf } from "@steppe/api";
 import { nameFields } from "@steppe/structs/fields";
 
 import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
-import { applyResource, pathOfFirst, printObject } from "./resources.js";
-import { apiBody, parseRow, type Row } from "./specification.js";
+import { printObject } from "./object-output.js";
+import { reportApplied, resolveRoleId } from "./resources.js";
+import type { Row } from "./row.js";
+import { apiBody, parseRow } from "./specification.js";
 
 async function show(invocation: Invocation, row: Row): Promise<number> {
   if (!(await invocation.printed(row))) printObject(invocation, row);
@@ -13,7 +16,7 @@ async function show(invocation: Invocation, row: Row): Promise<number> {
 export async function bootstrapAcl(invocation: Invocation): Promise<number> {
   const [file] = invocation.args;
   const body = file === undefined ? undefined : { BootstrapSecret: invocation.readFile(file).trim() };
-  return show(invocation, await invocation.api.put<Row>("/v1/acl/bootstrap", body));
+  return show(invocation, await invocation.api.request("bootstrapAcl", body && { body }));
 }
 
 export async function applyPolicy(invocation: Invocation): Promise<number> {
@@ -27,26 +30,29 @@ export async function applyPolicy(invocation: Invocation): Promise<number> {
     Group: flags.text("group") ?? "",
     Task: flags.text("task") ?? "",
   };
-  const body = { Name, Description: flags.text("description") ?? "", Rules, ...(jobId !== undefined && { JobACL }) };
-  return applyResource(invocation, "policy", body, Name);
+  await invocation.api.request("putAclPolicy", {
+    name: Name,
+    body: { Name, Description: flags.text("description") ?? "", Rules, ...(jobId !== undefined && { JobACL }) },
+  });
+  return reportApplied(invocation, "policy", Name);
 }
 
-function tokenBody({ flags }: Invocation): Row {
-  const links = flags
-    .list("role-id")
-    .map((ID) => ({ ID }))
-    .concat(flags.list("role-name").map((Name) => ({ Name })) as never);
+function tokenBody({ flags }: Invocation): BodyOf<"createAclToken"> {
+  const links = [...flags.list("role-id").map((ID) => ({ ID })), ...flags.list("role-name").map((Name) => ({ Name }))];
   return {
     ...(flags.has("name") && { Name: flags.text("name") }),
     ...(flags.has("type") && { Type: flags.text("type") }),
-    ...(flags.has("policy") && { Policies: flags.list("policy") }),
+    ...(flags.has("policy") && { Policies: [...flags.list("policy")] }),
     ...(links.length > 0 && { Roles: links }),
     ...(flags.has("global") && { Global: flags.switch("global") }),
     ...(flags.has("ttl") && { ExpirationTTL: flags.text("ttl") }),
   };
 }
 
-/** A new token, or with -accessor one that was made elsewhere and keeps its IDs: its secret is in a file, or comes by the standard input. */
+/**
+ * Creates a token. With -accessor it imports an existing one with both IDs, and reads the secret from a file or
+ * standard input.
+ */
 export async function createToken(invocation: Invocation): Promise<number> {
   const { api, flags, args } = invocation;
   const body = { Type: "client", ...tokenBody(invocation) };
@@ -56,26 +62,26 @@ export async function createToken(invocation: Invocation): Promise<number> {
       expected: "-accessor and a file with the secret, or neither",
       command: "steppe acl token create",
     });
-  if (AccessorID === undefined) return show(invocation, await api.put<Row>("/v1/acl/token", body));
+  if (AccessorID === undefined) return show(invocation, await api.request("createAclToken", { body }));
   const SecretID = invocation.readFile(invocation.arg(0)).trim();
-  const path = `/v1/acl/token/${encodeURIComponent(AccessorID)}`;
-  return show(invocation, await api.put<Row>(path, { ...body, AccessorID, SecretID }));
+  const request = { accessor: AccessorID, body: { ...body, AccessorID, SecretID } };
+  return show(invocation, await api.request("updateAclToken", request));
 }
 
 export async function updateToken(invocation: Invocation): Promise<number> {
   const accessor = invocation.arg(0);
-  const before = await invocation.api.get<Row>(`/v1/acl/token/${accessor}`);
+  const before = await invocation.api.request("getAclToken", { accessor });
   const body = { ...before, ...tokenBody(invocation) };
-  return show(invocation, await invocation.api.put<Row>(`/v1/acl/token/${accessor}`, body));
+  return show(invocation, await invocation.api.request("updateAclToken", { accessor, body }));
 }
 
 export async function ownToken(invocation: Invocation): Promise<number> {
-  return show(invocation, await invocation.api.get<Row>("/v1/acl/token/self"));
+  return show(invocation, await invocation.api.request("getOwnAclToken"));
 }
 
 export async function ownPolicies(invocation: Invocation): Promise<number> {
   const { api, out } = invocation;
-  const rows = await api.get<{ Name: string; Description: string }[]>("/v1/acl/policy/self");
+  const rows = await api.request("getOwnAclPolicies");
   if (await invocation.printed(rows)) return 0;
   if (rows.length === 0) out.line("No policies found");
   else
@@ -88,16 +94,16 @@ export async function ownPolicies(invocation: Invocation): Promise<number> {
 
 export async function writeRole(invocation: Invocation): Promise<number> {
   const { api, flags } = invocation;
-  const changes: Row = {
+  const changes: BodyOf<"createAclRole"> = {
     ...(flags.has("name") && { Name: flags.text("name") }),
     ...(flags.has("description") && { Description: flags.text("description") }),
     ...(flags.has("policy") && { Policies: flags.list("policy").map((Name) => ({ Name })) }),
   };
-  if (invocation.args.length === 0) return show(invocation, await api.put<Row>("/v1/acl/role", changes));
-  const path = await pathOfFirst(invocation, "role");
-  const before = await api.get<Row>(path);
-  const kept = flags.switch("no-merge") ? { ID: before["ID"] } : before;
-  return show(invocation, await api.put<Row>(path, { ...kept, ...changes }));
+  if (invocation.args.length === 0) return show(invocation, await api.request("createAclRole", { body: changes }));
+  const id = await resolveRoleId(api, invocation.arg(0));
+  const before = await api.request("getAclRole", { id });
+  const base = flags.switch("no-merge") ? { ID: before.ID } : before;
+  return show(invocation, await api.request("updateAclRole", { id, body: { ...base, ...changes } }));
 }
 
 export async function writeAuthMethod(invocation: Invocation): Promise<number> {
@@ -105,7 +111,7 @@ export async function writeAuthMethod(invocation: Invocation): Promise<number> {
   const Name = flags.text("name") ?? invocation.args[0];
   if (Name === undefined) throw errors.flagMissing({ flag: "name" });
   const config = flags.text("config");
-  const body: Row = {
+  const body: BodyOf<"createAuthMethod"> = {
     Name,
     ...(flags.has("type") && { Type: flags.text("type")?.toUpperCase() }),
     ...(flags.has("token-locality") && { TokenLocality: flags.text("token-locality") }),
@@ -114,13 +120,12 @@ export async function writeAuthMethod(invocation: Invocation): Promise<number> {
     ...(flags.has("default") && { Default: flags.switch("default") }),
     ...(config !== undefined && { Config: await methodConfiguration(invocation, config) }),
   };
-  const create = command.name.endsWith("create");
-  const path = create ? "/v1/acl/auth-method" : `/v1/acl/auth-method/${encodeURIComponent(Name)}`;
-  const before = create ? {} : await api.get<Row>(path);
-  return show(invocation, await api.put<Row>(path, { ...before, ...body }));
+  if (command.name.endsWith("create")) return show(invocation, await api.request("createAuthMethod", { body }));
+  const before = await api.request("getAuthMethod", { name: Name });
+  return show(invocation, await api.request("updateAuthMethod", { name: Name, body: { ...before, ...body } }));
 }
 
-/** JSON, or a file of it with an @ before its name. */
+/** Parses the value of -config: JSON, or `@FILE`. */
 async function methodConfiguration(invocation: Invocation, given: string): Promise<Row> {
   const { AuthMethodConfigSchema } = await import("@steppe/structs");
   const names = Object.keys(AuthMethodConfigSchema.properties);
@@ -131,15 +136,15 @@ async function methodConfiguration(invocation: Invocation, given: string): Promi
 
 export async function writeBindingRule(invocation: Invocation): Promise<number> {
   const { api, flags } = invocation;
-  const [ruleId] = invocation.args;
-  const changes: Row = {
+  const [id] = invocation.args;
+  const changes: BodyOf<"createBindingRule"> = {
     ...(flags.has("auth-method") && { AuthMethod: flags.text("auth-method") }),
     ...(flags.has("description") && { Description: flags.text("description") }),
     ...(flags.has("selector") && { Selector: flags.text("selector") }),
     ...(flags.has("bind-type") && { BindType: flags.text("bind-type") }),
     ...(flags.has("bind-name") && { BindName: flags.text("bind-name") }),
   };
-  if (ruleId === undefined) return show(invocation, await api.put<Row>("/v1/acl/binding-rule", changes));
-  const before = await api.get<Row>(`/v1/acl/binding-rule/${ruleId}`);
-  return show(invocation, await api.put<Row>(`/v1/acl/binding-rule/${ruleId}`, { ...before, ...changes }));
+  if (id === undefined) return show(invocation, await api.request("createBindingRule", { body: changes }));
+  const before = await api.request("getBindingRule", { id });
+  return show(invocation, await api.request("updateBindingRule", { id, body: { ...before, ...changes } }));
 }

@@ -2,12 +2,15 @@ import type { IncomingMessage } from "node:http";
 
 import type { WebSocket as Socket } from "ws";
 
-import { StatusError } from "../connection.js";
+import { readBody, StatusError } from "../connection.js";
 import { errors, unreachable } from "../errors.js";
 import type { Invocation } from "../invocation.js";
+import { type ApiRequest, byId } from "../request.js";
 import { EscapeFilter } from "./escape.js";
-import { load, target, taskOf } from "./allocation.js";
+import { loadAllocation, targetAllocation, taskOf } from "./allocation.js";
+import { resolveJob } from "./resolve.js";
 
+/** A WebSocket message from the node agent. The endpoint table does not describe these. */
 interface Frame {
   stdout?: { data?: string };
   stderr?: { data?: string };
@@ -15,21 +18,18 @@ interface Frame {
   result?: { exit_code?: number };
 }
 
-/** Runs a command in a task; its exit code is ours. */
+/** Runs a command in a task, and returns its exit code. */
 export async function execAllocation(invocation: Invocation): Promise<number> {
   const { flags } = invocation;
-  const alloc = await target(invocation);
+  const alloc = await targetAllocation(invocation);
   const command = invocation.args.slice(1);
   if (command.length === 0)
     throw errors.usage({ expected: "ALLOC COMMAND [ARGUMENT...]", command: "steppe alloc exec" });
-  return connect(invocation, `/v1/client/allocation/${alloc.ID}/exec`, {
-    task: taskOf(alloc, flags.text("task")),
-    command: JSON.stringify(command),
-    namespace: alloc.Namespace,
-  });
+  const query = { task: taskOf(alloc, flags.text("task")), command: JSON.stringify(command) };
+  return connect(invocation, "execAllocation", byId(alloc, query));
 }
 
-/** Runs an action of a job; its exit code is ours. */
+/** Runs one of a job's actions, and returns its exit code. */
 export async function runJobAction(invocation: Invocation): Promise<number> {
   const { api, flags } = invocation;
   const action = invocation.arg(0);
@@ -37,24 +37,19 @@ export async function runJobAction(invocation: Invocation): Promise<number> {
   const given = flags.text("job");
   if (given === undefined && prefix === undefined)
     throw errors.usage({ expected: "-job=JOB or -alloc=ALLOC", command: "steppe job action" });
-  const alloc = prefix === undefined ? undefined : await load(invocation, prefix);
-  const { jobPath, resolveJob } = await import("./resolve.js");
+  const alloc = prefix === undefined ? undefined : await loadAllocation(invocation, prefix);
+
   const job =
     given === undefined && alloc ? { ID: alloc.JobID, Namespace: alloc.Namespace } : await resolveJob(api, given ?? "");
-  return connect(invocation, jobPath(job, "/action"), {
-    action,
-    allocID: alloc?.ID,
-    group: flags.text("group"),
-    task: flags.text("task"),
-    namespace: job.Namespace,
-  });
+  const query = { action, allocID: alloc?.ID, group: flags.text("group"), task: flags.text("task") };
+  return connect(invocation, "runJobAction", byId(job, query));
 }
 
-/** Opens a session with what runs at the other end of the path, until it ends. */
+/** Connects the terminal to a remote command over a WebSocket, until the command exits. */
 async function connect(
   { api, flags }: Invocation,
-  path: string,
-  query: Parameters<Invocation["api"]["socket"]>[1],
+  endpoint: "execAllocation" | "runJobAction",
+  { id, query }: ApiRequest<"execAllocation">,
 ): Promise<number> {
   const tty = flags.optionalSwitch("t") ?? (process.stdin.isTTY === true && process.stdout.isTTY === true);
   const interactive = flags.optionalSwitch("i") ?? true;
@@ -62,13 +57,13 @@ async function connect(
   if (escape !== "none" && !/^[!-~]$/.test(escape))
     throw errors.flagValue({ flag: "e", expected: "one sign, or none", value: escape });
   const filter = tty && escape !== "none" ? new EscapeFilter(escape) : undefined;
-  const { url, headers, tls } = api.socket(path, { ...query, tty });
+  const { url, headers, tls } = api.socket(endpoint, { id, query: { ...query, tty } });
   const { WebSocket } = await import("ws");
   const socket = new WebSocket(url, { headers, ...tls, perMessageDeflate: false });
-  return converse(socket, { tty, interactive, filter, address: api.address });
+  return runSession(socket, { tty, interactive, filter, address: api.address });
 }
 
-/** The exit code of a session that its escape sign has ended: what the command did is not known. */
+/** The exit code after the user has left with the escape sequence. The remote command's own is unknown. */
 const ESCAPED = 1;
 
 interface Terminal {
@@ -78,7 +73,7 @@ interface Terminal {
   readonly address: string;
 }
 
-function converse(socket: Socket, { tty, interactive, filter, address }: Terminal): Promise<number> {
+function runSession(socket: Socket, { tty, interactive, filter, address }: Terminal): Promise<number> {
   const { stdin, stdout } = process;
   const send = (frame: object): void => socket.send(JSON.stringify(frame));
   return new Promise<number>((resolve, reject) => {
@@ -106,7 +101,7 @@ function converse(socket: Socket, { tty, interactive, filter, address }: Termina
       if (frame.stderr?.data) process.stderr.write(Buffer.from(frame.stderr.data, "base64"));
       if (frame.exited) exitCode = frame.result?.exit_code ?? 0;
     });
-    socket.on("unexpected-response", (_request, response) => void refused(response).then(reject));
+    socket.on("unexpected-response", (_request, response) => void upgradeError(response).then(reject));
     socket.on("error", (error) => reject(unreachable(address, error)));
     socket.on("close", (_code, reason) =>
       exitCode === undefined
@@ -116,14 +111,12 @@ function converse(socket: Socket, { tty, interactive, filter, address }: Termina
   }).finally(() => {
     if (tty) stdin.setRawMode?.(false);
     stdin.pause();
-    // Only a terminal or a pipe keeps the process alive, and can be told not to.
+    // A terminal or a pipe on stdin would keep the process alive. A file does not, and has no `unref`.
     (stdin as { unref?: () => void }).unref?.();
   });
 }
 
-/** What the server says instead of opening the connection. */
-async function refused(response: IncomingMessage): Promise<Error> {
-  const chunks: Buffer[] = [];
-  for await (const chunk of response as AsyncIterable<Buffer>) chunks.push(chunk);
-  return new StatusError(response.statusCode ?? 0, Buffer.concat(chunks).toString().trim());
+/** The error for a server that refuses the WebSocket upgrade. */
+async function upgradeError(response: IncomingMessage): Promise<Error> {
+  return new StatusError(response.statusCode ?? 0, (await readBody(response)).trim());
 }

@@ -1,61 +1,31 @@
+import type { ResponseOf } from "@steppe/api";
+
 import { errors } from "../errors.js";
 import { ageText, idText, sizeText, timeText } from "../formatting.js";
 import type { Invocation } from "../invocation.js";
+import { byId } from "../request.js";
 import type { Usage } from "./allocation-statistics.js";
 import { followEvaluation } from "./job-run.js";
-import { resolveId } from "./resolve.js";
+import { resolveId, resolveJob } from "./resolve.js";
 
-interface TaskState {
-  State: string;
-  Failed: boolean;
-  Restarts: number;
-  StartedAt: string | null;
-  FinishedAt: string | null;
-  Events: { Type: string; Time: number; DisplayMessage: string }[] | null;
-}
+type Allocation = ResponseOf<"getAllocation">;
 
-interface Allocation {
-  ID: string;
-  EvalID: string;
-  Name: string;
-  NodeID: string;
-  NodeName: string;
-  JobID: string;
-  Namespace: string;
-  TaskGroup: string;
-  Job: { Version: number; TaskGroups: { Name: string; Tasks: { Name: string }[] }[] };
-  DesiredStatus: string;
-  DesiredDescription: string;
-  ClientStatus: string;
-  ClientDescription: string;
-  CreateTime: number;
-  ModifyTime: number;
-  DeploymentID: string;
-  DeploymentStatus: { Healthy: boolean | null; Canary: boolean } | null;
-  NextAllocation: string;
-  TaskStates: Record<string, TaskState> | null;
-  AllocatedResources: {
-    Tasks: Record<string, { Cpu: { CpuShares: number }; Memory: { MemoryMB: number } }>;
-    Shared: { DiskMB: number; Ports: { Label: string; Value: number; To: number; HostIP: string }[] | null };
-  };
-}
-
-async function load(invocation: Invocation, prefix: string): Promise<Allocation> {
+export async function loadAllocation(invocation: Invocation, prefix: string): Promise<Allocation> {
   const id = await resolveId(invocation.api, "allocation", prefix);
-  return invocation.api.get<Allocation>(`/v1/allocation/${id}`);
+  return invocation.api.request("getAllocation", { id });
 }
 
 export async function showAllocation(invocation: Invocation): Promise<number> {
   const { api, flags, out, verbose } = invocation;
   if (invocation.args.length === 0) {
-    const rows = await api.get<unknown[]>("/v1/allocations");
+    const rows = await api.request("listAllocations");
     if (!(await invocation.printed(rows))) {
       const { printAllocations } = await import("./job-status.js");
-      printAllocations(invocation, rows as never);
+      printAllocations(invocation, rows);
     }
     return 0;
   }
-  const alloc = await load(invocation, invocation.arg(0));
+  const alloc = await loadAllocation(invocation, invocation.arg(0));
   if (await invocation.printed(alloc)) return 0;
   out.pairs([
     ["ID", alloc.ID],
@@ -75,7 +45,7 @@ export async function showAllocation(invocation: Invocation): Promise<number> {
     ...(alloc.DeploymentStatus ? ([["Deployment Health", healthText(alloc.DeploymentStatus.Healthy)]] as const) : []),
     ...(alloc.NextAllocation ? ([["Replacement Alloc ID", idText(alloc.NextAllocation, verbose)]] as const) : []),
   ]);
-  const ports = alloc.AllocatedResources.Shared.Ports ?? [];
+  const ports = alloc.AllocatedResources?.Shared.Ports ?? [];
   if (ports.length > 0) {
     out.line();
     out.heading("Allocation Addresses");
@@ -96,10 +66,12 @@ export async function showAllocation(invocation: Invocation): Promise<number> {
   return 0;
 }
 
-/** What is known of the health of its services. A node that does not answer is no reason to show nothing of the rest. */
-async function printServiceChecks({ api, out }: Invocation, { ID, Namespace }: Allocation): Promise<void> {
-  const path = `/v1/client/allocation/${ID}/checks`;
-  const checks = await api.get<Record<string, Check> | null>(path, { namespace: Namespace }).catch(() => null);
+/**
+ * Prints the results of the services' checks. If the node is unreachable they are omitted, and the rest is still
+ * printed.
+ */
+async function printServiceChecks({ api, out }: Invocation, alloc: Allocation): Promise<void> {
+  const checks = await api.request("listAllocationChecks", byId(alloc)).catch(() => null);
   const rows = Object.values(checks ?? {});
   if (rows.length === 0) return;
   out.line();
@@ -126,14 +98,14 @@ const healthText = (healthy: boolean | null): string =>
 
 function printTasks({ out }: Invocation, alloc: Allocation, usage: ReadonlyMap<string, Usage>): void {
   for (const [name, state] of Object.entries(alloc.TaskStates ?? {})) {
-    const resources = alloc.AllocatedResources.Tasks[name];
+    const resources = alloc.AllocatedResources?.Tasks[name];
     out.line();
     out.heading(`Task "${name}" is "${state.State}"${state.Failed ? " (failed)" : ""}`);
     if (resources) {
       out.line("Task Resources:");
       const used = usage.get(name);
       const [cpu, memory] = used === undefined ? ["", ""] : [`${used.cpuMHz}/`, `${sizeText(used.memoryBytes)}/`];
-      const disk = `${alloc.AllocatedResources.Shared.DiskMB} MiB`;
+      const disk = `${alloc.AllocatedResources?.Shared.DiskMB} MiB`;
       out.table(
         ["CPU", "Memory", "Disk"],
         [[`${cpu}${resources.Cpu.CpuShares} MHz`, `${memory}${resources.Memory.MemoryMB} MiB`, disk]],
@@ -157,9 +129,9 @@ function printTasks({ out }: Invocation, alloc: Allocation, usage: ReadonlyMap<s
   }
 }
 
-/** The task that is meant: the one of the flag or argument, or the only one. */
-function taskOf(alloc: Allocation, given: string | undefined): string {
-  const group = alloc.Job.TaskGroups.find((one) => one.Name === alloc.TaskGroup);
+/** Returns the task that the user named, or the allocation's only task. */
+export function taskOf(alloc: Allocation, given: string | undefined): string {
+  const group = alloc.Job?.TaskGroups.find((one) => one.Name === alloc.TaskGroup);
   const names = (group?.Tasks ?? []).map((task) => task.Name);
   if (given !== undefined && given !== "") {
     if (!names.includes(given))
@@ -171,52 +143,43 @@ function taskOf(alloc: Allocation, given: string | undefined): string {
   return names[0] ?? "";
 }
 
-/** An allocation by its ID, or with -job any that runs of a job. */
-async function target(invocation: Invocation): Promise<Allocation> {
-  if (!invocation.flags.switch("job")) return load(invocation, invocation.arg(0));
-  const { jobPath, resolveJob } = await import("./resolve.js");
+/**
+ * The allocation that the first argument names. With -job the argument names a job, and a running allocation is
+ * preferred.
+ */
+export async function targetAllocation(invocation: Invocation): Promise<Allocation> {
+  if (!invocation.flags.switch("job")) return loadAllocation(invocation, invocation.arg(0));
+
   const name = await resolveJob(invocation.api, invocation.arg(0));
   const group = invocation.flags.text("group");
-  const all = await invocation.api.get<{ ID: string; TaskGroup: string; ClientStatus: string }[]>(
-    jobPath(name, "/allocations"),
-    { namespace: name.Namespace },
-  );
+  const all = await invocation.api.request("listJobAllocations", byId(name));
   const rows = all.filter((row) => group === undefined || row.TaskGroup === group);
   const running = rows.find((row) => row.ClientStatus === "running") ?? rows[0];
   if (running === undefined) throw errors.notFound({ kind: "allocation", id: name.ID });
-  return invocation.api.get<Allocation>(`/v1/allocation/${running.ID}`);
+  return invocation.api.request("getAllocation", { id: running.ID });
 }
 
-/** How long a line is, roughly: so many bytes of the end are asked for. */
+/** The assumed length of a line. The API takes an offset in bytes, and -n counts lines. */
 const LINE_BYTES = 120;
 
 export async function showLogs(invocation: Invocation): Promise<number> {
   const { api, flags } = invocation;
-  const alloc = await target(invocation);
+  const alloc = await targetAllocation(invocation);
   const task = taskOf(alloc, flags.text("task") ?? invocation.args[1]);
   const lines = flags.number("n");
   const tail = flags.switch("tail") || lines !== undefined;
   const bytes = flags.number("c") ?? (lines !== undefined ? lines * LINE_BYTES : 4096);
-  const types = flags.switch("stderr") ? ["stderr"] : ["stdout"];
-  for (const type of types) {
-    const stream = await api.open("GET", `/v1/client/fs/logs/${alloc.ID}`, {
-      query: {
-        task,
-        type,
-        follow: flags.switch("f"),
-        plain: true,
-        origin: tail ? "end" : "start",
-        offset: tail ? bytes : 0,
-        namespace: alloc.Namespace,
-      },
-      timeoutMs: 0,
-    });
-    await copy(stream, lines, flags.switch("f"));
-  }
+  const type = flags.switch("stderr") ? "stderr" : "stdout";
+  const follow = flags.switch("f");
+  const query = { task, type, follow, plain: true, origin: tail ? "end" : "start", offset: tail ? bytes : 0 };
+  await copy(await api.stream("streamAllocationLogs", { ...byId(alloc, query), timeoutMs: 0 }), lines, follow);
   return 0;
 }
 
-/** To the standard output: all of it, or its last lines; where it is followed, the last ones of what is there, and whatever comes. */
+/**
+ * Copies the stream to standard output, or only its last `lines`. With `follow` that limit applies to the first chunk,
+ * and later output is copied whole.
+ */
 async function copy(stream: AsyncIterable<Buffer>, lines: number | undefined, follow: boolean): Promise<void> {
   const chunks: Buffer[] = [];
   let isFirst = true;
@@ -240,21 +203,13 @@ function lastLines(bytes: Buffer, count: number): Buffer {
   return bytes.subarray(at + 1);
 }
 
-interface FileInfo {
-  Name: string;
-  IsDir: boolean;
-  Size: number;
-  FileMode: string;
-  ModTime: string;
-}
-
 export async function showFiles(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
-  const alloc = await target(invocation);
+  const alloc = await targetAllocation(invocation);
   const path = invocation.args[1] ?? "/";
-  const query = { path, namespace: alloc.Namespace };
-  const info = await api.get<FileInfo>(`/v1/client/fs/stat/${alloc.ID}`, query);
-  const describe = (file: FileInfo): (string | number)[] => [
+  const request = byId(alloc, { path });
+  const info = await api.request("statAllocationFile", request);
+  const describe = (file: typeof info): (string | number)[] => [
     file.FileMode,
     flags.switch("H") || !flags.has("bytes") ? sizeText(file.Size) : file.Size,
     file.ModTime.replace(/\.\d+/, ""),
@@ -265,7 +220,7 @@ export async function showFiles(invocation: Invocation): Promise<number> {
     return 0;
   }
   if (info.IsDir) {
-    const files = await api.get<FileInfo[]>(`/v1/client/fs/ls/${alloc.ID}`, query);
+    const files = await api.request("listAllocationFiles", request);
     if (!(await invocation.printed(files))) out.table(["Mode", "Size", "Modified Time", "Name"], files.map(describe));
     return 0;
   }
@@ -273,68 +228,49 @@ export async function showFiles(invocation: Invocation): Promise<number> {
   const fromTheEnd = flags.switch("f") || flags.switch("tail") || lines !== undefined;
   const offset = flags.number("c") ?? (lines === undefined ? 4096 : lines * LINE_BYTES);
   const stream = fromTheEnd
-    ? await api.open("GET", `/v1/client/fs/stream/${alloc.ID}`, {
-        query: { ...query, follow: flags.switch("f"), plain: true, origin: "end", offset },
+    ? await api.stream("streamAllocationFile", {
+        ...byId(alloc, { path, follow: flags.switch("f"), plain: true, origin: "end", offset }),
         timeoutMs: 0,
       })
-    : await api.open("GET", `/v1/client/fs/cat/${alloc.ID}`, { query });
+    : await api.stream("catAllocationFile", request);
   await copy(stream, lines, flags.switch("f"));
   return 0;
 }
 
 export async function restartAllocation(invocation: Invocation): Promise<number> {
   const { api, flags } = invocation;
-  const alloc = await load(invocation, invocation.arg(0));
+  const alloc = await loadAllocation(invocation, invocation.arg(0));
   const given = flags.text("task") ?? invocation.args[1];
   const TaskName = given === undefined ? "" : taskOf(alloc, given);
-  await api.put(
-    `/v1/client/allocation/${alloc.ID}/restart`,
-    { TaskName, AllTasks: flags.switch("all-tasks") },
-    { namespace: alloc.Namespace },
-  );
+  await api.request("restartAllocation", { ...byId(alloc), body: { TaskName, AllTasks: flags.switch("all-tasks") } });
   invocation.out.line(`Allocation "${idText(alloc.ID, invocation.verbose)}" restarted`);
   return 0;
 }
 
 export async function signalAllocation(invocation: Invocation): Promise<number> {
   const { api, flags } = invocation;
-  const alloc = await load(invocation, invocation.arg(0));
+  const alloc = await loadAllocation(invocation, invocation.arg(0));
   const given = flags.text("task") ?? invocation.args[1];
   const Task = given === undefined ? "" : taskOf(alloc, given);
   const Signal = flags.text("s") ?? "SIGKILL";
-  await api.put(`/v1/client/allocation/${alloc.ID}/signal`, { Signal, Task }, { namespace: alloc.Namespace });
+  await api.request("signalAllocation", { ...byId(alloc), body: { Signal, Task } });
   return 0;
 }
 
 export async function stopAllocation(invocation: Invocation): Promise<number> {
   const { api, flags } = invocation;
-  const alloc = await load(invocation, invocation.arg(0));
-  const answer = await api.put<{ EvalID: string }>(`/v1/allocation/${alloc.ID}/stop`, undefined, {
-    namespace: alloc.Namespace,
-    no_shutdown_delay: flags.switch("no-shutdown-delay") || undefined,
-  });
-  if (!flags.switch("detach")) return followEvaluation(invocation, answer);
-  invocation.out.line(answer.EvalID);
+  const alloc = await loadAllocation(invocation, invocation.arg(0));
+  const query = { no_shutdown_delay: flags.switch("no-shutdown-delay") || undefined };
+  const response = await api.request("stopAllocation", byId(alloc, query));
+  if (!flags.switch("detach")) return followEvaluation(invocation, response);
+  invocation.out.line(response.EvalID);
   return 0;
-}
-
-export interface Check {
-  Check: string;
-  Group: string;
-  Task: string;
-  Service: string;
-  Status: string;
-  Mode: string;
-  Output: string;
-  Timestamp: number;
 }
 
 export async function showChecks(invocation: Invocation): Promise<number> {
   const { api, out } = invocation;
-  const alloc = await load(invocation, invocation.arg(0));
-  const checks = await api.get<Record<string, Check> | null>(`/v1/client/allocation/${alloc.ID}/checks`, {
-    namespace: alloc.Namespace,
-  });
+  const alloc = await loadAllocation(invocation, invocation.arg(0));
+  const checks = await api.request("listAllocationChecks", byId(alloc));
   if (await invocation.printed(checks)) return 0;
   const rows = Object.values(checks ?? {});
   if (rows.length === 0) out.line("No checks");
@@ -353,5 +289,3 @@ export async function showChecks(invocation: Invocation): Promise<number> {
     );
   return 0;
 }
-
-export { load, target, taskOf };

@@ -3,36 +3,28 @@ import { open } from "node:fs/promises";
 import { pipeline, type Readable } from "node:stream";
 import { pipeline as finished } from "node:stream/promises";
 
+import type { BodyOf, RowOf } from "@steppe/api";
 import { errorMessage } from "@steppe/shared";
 
 import { errors, fileReason } from "../errors.js";
 import type { Invocation } from "../invocation.js";
 import { idText, timeText } from "../formatting.js";
-import { printRow, simple, wordsOf } from "./resources.js";
-
-type Row = Record<string, unknown>;
+import { printRow, splitCamelCase } from "./object-output.js";
+import type { Row } from "./row.js";
 
 async function showRow(invocation: Invocation, row: Row): Promise<number> {
   if (!(await invocation.printed(row))) printRow(invocation, row);
   return 0;
 }
 
-interface Member {
-  Name: string;
-  Addr: string;
-  Port: number;
-  Status: string;
-  Tags: Record<string, string>;
-}
-
 export async function listMembers(invocation: Invocation): Promise<number> {
   const { api, out } = invocation;
-  const answer = await api.get<{ Members: Member[]; Warning?: string }>("/v1/agent/members");
+  const answer = await api.request("listMembers");
   if (answer.Warning !== undefined) invocation.note(`Warning: ${answer.Warning}\n`);
   if (await invocation.printed(answer.Members)) return 0;
   const leaders = new Map<string, string>();
   for (const region of new Set(answer.Members.map((member) => member.Tags["region"] ?? "")))
-    leaders.set(region, await api.get<string>("/v1/status/leader", { region }).catch(() => ""));
+    leaders.set(region, await api.request("getLeader", { query: { region } }).catch(() => ""));
   out.table(
     ["Name", "Address", "Port", "Status", "Leader", "Raft Version", "Build", "Datacenter", "Region"],
     answer.Members.map(({ Name, Addr, Port, Status, Tags }) => [
@@ -51,29 +43,24 @@ export async function listMembers(invocation: Invocation): Promise<number> {
 }
 
 export async function joinServers(invocation: Invocation): Promise<number> {
-  const answer = await invocation.api.request<{ num_joined: number; error: string }>("PUT", "/v1/agent/join", {
+  const answer = await invocation.api.request("joinServers", {
     query: { address: invocation.args },
   });
-  if (answer.data.error) throw errors.invalid({ reason: answer.data.error });
-  invocation.out.line(`Joined ${answer.data.num_joined} servers successfully`);
+  if (answer.error) throw errors.invalid({ reason: answer.error });
+  invocation.out.line(`Joined ${answer.num_joined} servers successfully`);
   return 0;
 }
 
 export async function forceLeave(invocation: Invocation): Promise<number> {
-  await invocation.api.put("/v1/agent/force-leave", undefined, {
-    node: invocation.arg(0),
-    prune: invocation.flags.switch("prune") || undefined,
+  await invocation.api.request("forceLeave", {
+    query: { node: invocation.arg(0), prune: invocation.flags.switch("prune") || undefined },
   });
   return 0;
 }
 
-interface RaftConfiguration {
-  Servers: { ID: string; Node: string; Address: string; Leader: boolean; Voter: boolean; RaftProtocol: string }[];
-}
-
 export async function listPeers(invocation: Invocation): Promise<number> {
-  const answer = await invocation.api.get<RaftConfiguration>("/v1/operator/raft/configuration", {
-    stale: invocation.flags.switch("stale") || undefined,
+  const answer = await invocation.api.request("getRaftConfiguration", {
+    query: { stale: invocation.flags.switch("stale") || undefined },
   });
   if (await invocation.printed(answer)) return 0;
   invocation.out.table(
@@ -90,11 +77,11 @@ export async function listPeers(invocation: Invocation): Promise<number> {
   return 0;
 }
 
-/** The server whose ID starts so; what is nobody's is left for the servers to refuse. */
+/** Expands the prefix in -peer-id. If no server matches, the prefix is sent unchanged and the leader rejects it. */
 async function peerId({ api, flags }: Invocation): Promise<string | undefined> {
   const prefix = flags.text("peer-id");
   if (prefix === undefined) return undefined;
-  const { Servers } = await api.get<RaftConfiguration>("/v1/operator/raft/configuration");
+  const { Servers } = await api.request("getRaftConfiguration");
   const found = Servers.filter((server) => server.ID.startsWith(prefix));
   if (found.length < 2) return found[0]?.ID ?? prefix;
   throw errors.ambiguous({ kind: "server", id: prefix, list: found.map((one) => `${one.ID}  ${one.Node}`).join("\n") });
@@ -103,9 +90,8 @@ async function peerId({ api, flags }: Invocation): Promise<string | undefined> {
 export async function removePeer(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
   const id = await peerId(invocation);
-  await api.delete("/v1/operator/raft/peer", {
-    id,
-    address: id === undefined ? flags.text("peer-address") : undefined,
+  await api.request("removeRaftPeer", {
+    query: { id, address: id === undefined ? flags.text("peer-address") : undefined },
   });
   out.line("Removed the peer");
   return 0;
@@ -115,14 +101,14 @@ export async function transferLeadership(invocation: Invocation): Promise<number
   const { api, flags, out } = invocation;
   const address = flags.text("peer-address");
   const id = (await peerId(invocation)) ?? (address === undefined ? await successor(invocation) : undefined);
-  await api.put("/v1/operator/raft/transfer-leadership", undefined, { id, address });
+  await api.request("transferLeadership", { query: { id, address } });
   out.line("Transferred the leadership");
   return 0;
 }
 
-/** Who leads next where nobody is named: the healthy server that has most of the log. */
+/** The default target of a leadership transfer: the healthy voter with the longest log. */
 async function successor({ api }: Invocation): Promise<string> {
-  const { Servers } = await api.get<AutopilotHealth>("/v1/operator/autopilot/health");
+  const { Servers } = await api.request("getAutopilotHealth");
   const [best] = Servers.filter((server) => !server.Leader && server.Voter && server.Healthy).sort(
     (a, b) => b.LastIndex - a.LastIndex,
   );
@@ -133,7 +119,7 @@ async function successor({ api }: Invocation): Promise<string> {
 export async function saveSnapshot(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
   const path = invocation.args[0] ?? `nomad-state-${new Date().toISOString().replace(/[-:]|\.\d+/g, "")}.snap`;
-  const answer = await api.open("GET", "/v1/operator/snapshot", {
+  const answer = await api.stream("saveSnapshot", {
     query: { stale: flags.switch("stale") || undefined },
     timeoutMs: 0,
   });
@@ -161,7 +147,7 @@ export async function restoreSnapshot(invocation: Invocation): Promise<number> {
   const file = await open(path).catch((error: unknown) => {
     throw errors.file({ path, reason: fileReason(error) }, error);
   });
-  const answer = await api.open("PUT", "/v1/operator/snapshot", { raw: file.createReadStream(), timeoutMs: 0 });
+  const answer = await api.stream("restoreSnapshot", { raw: file.createReadStream(), timeoutMs: 0 });
   answer.resume();
   out.line("Snapshot Restored");
   return 0;
@@ -203,8 +189,9 @@ export async function inspectSnapshot(invocation: Invocation): Promise<number> {
   return 0;
 }
 
-/** Flags of `set-config` commands and the fields that they stand for. */
-const AUTOPILOT_FIELDS: Readonly<Record<string, string>> = {
+/** Maps the flags of a `set-config` command to the fields of its request. */
+type FlagFields<Body> = Readonly<Record<string, keyof Body>>;
+const AUTOPILOT_FIELDS: FlagFields<BodyOf<"setAutopilotConfiguration">> = {
   "cleanup-dead-servers": "CleanupDeadServers",
   "max-trailing-logs": "MaxTrailingLogs",
   "last-contact-threshold": "LastContactThreshold",
@@ -225,52 +212,60 @@ function typed(text: string): unknown {
 const CHANGED_MEANWHILE = "somebody else has changed the configuration: nothing was written; try again";
 
 export async function getAutopilot(invocation: Invocation): Promise<number> {
-  return showRow(invocation, await invocation.api.get<Row>("/v1/operator/autopilot/configuration"));
+  return showRow(invocation, await invocation.api.request("getAutopilotConfiguration"));
 }
 
 export async function setAutopilot(invocation: Invocation): Promise<number> {
-  const path = "/v1/operator/autopilot/configuration";
-  const before = await invocation.api.get<Row>(path);
+  const before = await invocation.api.request("getAutopilotConfiguration");
   const body = { ...before, ...changed(invocation, AUTOPILOT_FIELDS) };
-  const updated = await invocation.api.put<boolean>(path, body, { cas: before["ModifyIndex"] as number });
+  const updated = await invocation.api.request("setAutopilotConfiguration", {
+    body,
+    query: { cas: before.ModifyIndex },
+  });
   if (!updated) throw errors.invalid({ reason: CHANGED_MEANWHILE });
   invocation.out.line("Configuration updated!");
   return 0;
 }
 
-interface AutopilotHealth extends Row {
-  Healthy: boolean;
-  Warning?: string;
-  Servers: (Row & { ID: string; Leader: boolean; Voter: boolean; Healthy: boolean; LastIndex: number })[];
-}
-
 export async function autopilotHealth(invocation: Invocation): Promise<number> {
   const { out } = invocation;
-  const answer = await invocation.api.get<AutopilotHealth>("/v1/operator/autopilot/health");
+  const answer = await invocation.api.request("getAutopilotHealth");
   if (answer.Warning !== undefined) invocation.note(`Warning: ${answer.Warning}\n`);
   if (await invocation.printed(answer)) return 0;
   out.pairs([
     ["Healthy", answer.Healthy],
-    ["FailureTolerance", answer["FailureTolerance"] as number],
+    ["FailureTolerance", answer.FailureTolerance],
   ]);
   out.line();
-  const columns = ["ID", "Name", "Address", "SerfStatus", "Leader", "Voter", "Healthy", "LastContact", "LastIndex"];
+  const columns = [
+    "ID",
+    "Name",
+    "Address",
+    "SerfStatus",
+    "Leader",
+    "Voter",
+    "Healthy",
+    "LastContact",
+    "LastIndex",
+  ] as const;
   out.table(
-    columns.map(wordsOf),
+    columns.map(splitCamelCase),
     answer.Servers.map((server) =>
-      columns.map((one) => (one === "ID" ? idText(server.ID, invocation.verbose) : simple(server[one]))),
+      columns.map((one) => (one === "ID" ? idText(server.ID, invocation.verbose) : server[one])),
     ),
   );
   return 0;
 }
 
-const SCHEDULER_FIELDS: Readonly<Record<string, string>> = {
+type SchedulerConfig = BodyOf<"setSchedulerConfiguration">;
+
+const SCHEDULER_FIELDS: FlagFields<SchedulerConfig> = {
   "scheduler-algorithm": "SchedulerAlgorithm",
   "memory-oversubscription": "MemoryOversubscriptionEnabled",
   "reject-job-registration": "RejectJobRegistration",
   "pause-eval-broker": "PauseEvalBroker",
 };
-const PREEMPTION_FIELDS: Readonly<Record<string, string>> = {
+const PREEMPTION_FIELDS: FlagFields<NonNullable<SchedulerConfig["PreemptionConfig"]>> = {
   "preempt-batch-scheduler": "BatchSchedulerEnabled",
   "preempt-service-scheduler": "ServiceSchedulerEnabled",
   "preempt-sysbatch-scheduler": "SysBatchSchedulerEnabled",
@@ -285,32 +280,26 @@ const SCHEDULER_TITLES: Readonly<Record<string, string>> = {
   ServiceSchedulerEnabled: "Preemption Service Scheduler",
 };
 
-interface SchedulerAnswer {
-  SchedulerConfig: Row & { PreemptionConfig: Row };
-}
-
 export async function getScheduler(invocation: Invocation): Promise<number> {
-  const answer = await invocation.api.get<SchedulerAnswer>("/v1/operator/scheduler/configuration");
+  const answer = await invocation.api.request("getSchedulerConfiguration");
   if (await invocation.printed(answer)) return 0;
   const { PreemptionConfig, ...rest } = answer.SchedulerConfig;
-  const shown = Object.entries({ ...rest, ...PreemptionConfig }).map(([key, value]) => [
-    SCHEDULER_TITLES[key] ?? wordsOf(key),
-    value,
-  ]);
-  printRow(invocation, Object.fromEntries(shown) as Row);
+  const shown = Object.entries({ ...rest, ...PreemptionConfig }).map(
+    ([key, value]) => [SCHEDULER_TITLES[key] ?? splitCamelCase(key), value] as const,
+  );
+  printRow(invocation, Object.fromEntries(shown));
   return 0;
 }
 
 export async function setScheduler(invocation: Invocation): Promise<number> {
-  const path = "/v1/operator/scheduler/configuration";
-  const { SchedulerConfig } = await invocation.api.get<SchedulerAnswer>(path);
+  const { SchedulerConfig } = await invocation.api.request("getSchedulerConfiguration");
   const body = {
     ...SchedulerConfig,
     ...changed(invocation, SCHEDULER_FIELDS),
     PreemptionConfig: { ...SchedulerConfig.PreemptionConfig, ...changed(invocation, PREEMPTION_FIELDS) },
   };
   const cas = invocation.flags.number("check-index");
-  const answer = await invocation.api.put<{ Updated: boolean }>(path, body, { cas });
+  const answer = await invocation.api.request("setSchedulerConfiguration", { body, query: { cas } });
   if (!answer.Updated) throw errors.invalid({ reason: CHANGED_MEANWHILE });
   invocation.out.line("Scheduler configuration updated!");
   return 0;
@@ -320,34 +309,26 @@ export async function keyring(invocation: Invocation): Promise<number> {
   const { api, out, flags, command } = invocation;
   const verb = command.name.split(" ").at(-1);
   if (verb === "rotate") {
-    const answer = await api.put<{ Key: Key }>("/v1/operator/keyring/rotate", undefined, {
-      full: flags.switch("full") || undefined,
-      prepublish: flags.text("prepublish"),
+    const answer = await api.request("rotateRootKey", {
+      query: { full: flags.switch("full") || undefined, prepublish: flags.text("prepublish") },
     });
     if (!(await invocation.printed(answer.Key))) printKeys(invocation, [answer.Key]);
     return 0;
   }
   if (verb === "remove") {
     const prefix = invocation.arg(0);
-    const keys = (await api.get<Key[]>("/v1/operator/keyring/keys")).filter((key) => key.KeyID.startsWith(prefix));
-    const id = keys.length === 1 ? keys[0]?.KeyID : prefix;
-    await api.delete(`/v1/operator/keyring/key/${id}`, { force: flags.switch("force") || undefined });
+    const keys = (await api.request("listRootKeys")).filter((key) => key.KeyID.startsWith(prefix));
+    const id = (keys.length === 1 ? keys[0]?.KeyID : undefined) ?? prefix;
+    await api.request("deleteRootKey", { id, query: { force: flags.switch("force") || undefined } });
     out.line(`Removed encryption key ${id}`);
     return 0;
   }
-  const rows = await api.get<Key[]>("/v1/operator/keyring/keys");
+  const rows = await api.request("listRootKeys");
   if (!(await invocation.printed(rows))) printKeys(invocation, rows);
   return 0;
 }
 
-interface Key {
-  readonly KeyID: string;
-  readonly State: string;
-  readonly CreateTime: number;
-  readonly PublishTime: number;
-}
-
-function printKeys({ out, verbose }: Invocation, keys: readonly Key[]): void {
+function printKeys({ out, verbose }: Invocation, keys: readonly RowOf<"listRootKeys">[]): void {
   out.table(
     ["Key", "State", "Create Time", "Publish Time"],
     keys.map((key) => [idText(key.KeyID, verbose), key.State, timeText(key.CreateTime), timeText(key.PublishTime)]),

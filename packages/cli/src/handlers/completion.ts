@@ -2,7 +2,10 @@ import { CONNECTION_FLAGS } from "../command.js";
 import { errors } from "../errors.js";
 import type { CommandOutline, Invocation } from "../invocation.js";
 
-/** The scripts hold no words: they ask the command for what may follow, so that they fit every version of it and know what runs. */
+/**
+ * The scripts contain no command names. They call `steppe completion words`, so they work with every version and can
+ * complete IDs.
+ */
 const SHELLS: Readonly<Record<string, string>> = {
   bash: `_steppe() {
   local current="\${COMP_WORDS[COMP_CWORD]}" answer IFS=$'\\n'
@@ -38,7 +41,7 @@ complete -c nomad -f -a '(__steppe_choices)'
 `,
 };
 
-/** Which of the things that /v1/search knows an argument is one of. */
+/** The search context for each kind of argument. */
 const CONTEXTS: Readonly<Record<string, string>> = {
   JOB: "jobs",
   NODE: "nodes",
@@ -48,9 +51,9 @@ const CONTEXTS: Readonly<Record<string, string>> = {
   VOLUME: "volumes",
   PATH: "vars",
 };
-const SEARCH_MS = 2000;
+const SEARCH_TIMEOUT_MS = 2000;
 
-/** `completion SHELL` prints a script; it calls `completion words WORD...`, whose last word is the one that is being typed. */
+/** `completion SHELL` prints a script. The script calls `completion words WORD...`, with the word being typed last. */
 export async function printCompletion(invocation: Invocation): Promise<number> {
   const [shell = "", ...words] = invocation.args;
   if (shell === "words") {
@@ -64,7 +67,7 @@ export async function printCompletion(invocation: Invocation): Promise<number> {
   return 0;
 }
 
-/** What may stand in the place of the last word, and what it means. Nothing where it is a file, or anything. */
+/** The completions of the last word, each with a description. Empty if the word is a file name or free text. */
 async function choices(invocation: Invocation, words: readonly string[]): Promise<[string, string][]> {
   const current = words.at(-1) ?? "";
   const before = words.slice(0, -1);
@@ -94,7 +97,7 @@ function longestName(commands: readonly CommandOutline[], words: readonly string
   return undefined;
 }
 
-/** The words that go on a command's name; a group says what it begins. */
+/** The next words of the command names that start with `prefix`. A group of commands is described as `group ...`. */
 function nextWords(commands: readonly CommandOutline[], prefix: string, current: string): [string, string][] {
   const next = new Map<string, string>(prefix === "" ? [["agent", "runs an agent"]] : []);
   const start = prefix === "" ? "" : `${prefix} `;
@@ -111,7 +114,7 @@ function nextWords(commands: readonly CommandOutline[], prefix: string, current:
 const matching = (all: readonly [string, string][], current: string): [string, string][] =>
   all.filter(([choice]) => choice.startsWith(current)).sort(([a], [b]) => (a < b ? -1 : 1));
 
-/** Of what runs in the cluster; nothing where it cannot be asked: completing never says what is wrong. */
+/** Completes IDs of objects in the cluster. Returns none if the request fails: completion never prints errors. */
 async function identifiers(
   invocation: Invocation,
   command: CommandOutline,
@@ -124,12 +127,12 @@ async function identifiers(
   const Context = CONTEXTS[takesJob && argument === "ALLOC" ? "JOB" : argument];
   if (Context === undefined) return [];
   try {
-    const { data } = await invocation.api.request<{ Matches: Record<string, string[] | null> }>("PUT", "/v1/search", {
+    const { Matches } = await invocation.api.request("search", {
       body: { Prefix: current, Context },
-      timeoutMs: SEARCH_MS,
+      timeoutMs: SEARCH_TIMEOUT_MS,
     });
     return matching(
-      (data.Matches[Context] ?? []).map((id) => [id, Context]),
+      (Matches?.[Context] ?? []).map((id) => [id, Context]),
       current,
     );
   } catch {

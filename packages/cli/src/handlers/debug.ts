@@ -4,51 +4,57 @@ import { basename, join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { setTimeout as delay } from "node:timers/promises";
 
+import type { EndpointsWith } from "@steppe/api";
 import { errorMessage } from "@steppe/shared";
 
-import type { Query } from "../connection.js";
 import { errors } from "../errors.js";
 import { spanText } from "../formatting.js";
 import type { Invocation } from "../invocation.js";
+import { type Query, route } from "../request.js";
 
-/** What does not change from minute to minute. */
-const ONCE = [
-  "/v1/agent/self",
-  "/v1/agent/members",
-  "/v1/regions",
-  "/v1/namespaces",
-  "/v1/node/pools",
-  "/v1/operator/autopilot/configuration",
-  "/v1/operator/scheduler/configuration",
-  "/v1/operator/license",
+/** An endpoint without path parameters, and the query to send to it. */
+type Source = readonly [name: CapturedEndpoint, query?: Query];
+type CapturedEndpoint = Exclude<EndpointsWith<{ method: "GET" }>, EndpointsWith<{ path: `${string}:${string}` }>>;
+
+const ALL_NAMESPACES = { namespace: "*" };
+
+/** Captured once: these rarely change. */
+const ONCE: readonly CapturedEndpoint[] = [
+  "getAgent",
+  "listMembers",
+  "listRegions",
+  "listNamespaces",
+  "listNodePools",
+  "getAutopilotConfiguration",
+  "getSchedulerConfiguration",
+  "getLicense",
 ];
-/** What is looked at again and again. */
-const EACH_TIME = [
-  "/v1/metrics",
-  "/v1/agent/health",
-  "/v1/status/leader",
-  "/v1/status/peers",
-  "/v1/operator/raft/configuration",
-  "/v1/operator/autopilot/health",
-  "/v1/nodes",
-  "/v1/jobs",
-  "/v1/evaluations",
-  "/v1/allocations",
-  "/v1/deployments",
-  "/v1/volumes?type=host",
+/** Captured in every interval. */
+const EACH_INTERVAL: readonly Source[] = [
+  ["getMetrics"],
+  ["getAgentHealth"],
+  ["getLeader"],
+  ["listPeers"],
+  ["getRaftConfiguration"],
+  ["getAutopilotHealth"],
+  ["listNodes"],
+  ["listJobs", ALL_NAMESPACES],
+  ["listEvaluations", ALL_NAMESPACES],
+  ["listAllocations", ALL_NAMESPACES],
+  ["listDeployments", ALL_NAMESPACES],
+  ["listVolumes", { type: "host" }],
 ];
-const LISTS = new Set(["/v1/jobs", "/v1/evaluations", "/v1/allocations", "/v1/deployments"]);
-/** Nodes that are asked where nobody says which: a cluster may have thousands. */
+/** How many nodes are captured without -node-id. A cluster may have thousands. */
 const NODES_MAX = 10;
 const [DURATION_NS, INTERVAL_NS] = [120e9, 30e9];
 
-/** One agent whose log and machine are looked at. */
-interface Subject {
+/** An agent whose log and host data are captured. */
+interface CapturedAgent {
   readonly directory: string;
   readonly query: Query;
 }
 
-/** Files below one directory; what cannot be had is listed in errors.txt rather than ending everything. */
+/** The directory of captured files. A failed request is listed in errors.txt and does not stop the capture. */
 class Bundle {
   readonly #failures: string[] = [];
   files = 0;
@@ -58,11 +64,13 @@ class Bundle {
     readonly invocation: Invocation,
   ) {}
 
-  async save(directory: string, path: string, query: Query = {}): Promise<void> {
-    const [name = ""] = path.slice("/v1/".length).replaceAll("/", "-").split("?");
+  /** Saves a response in a file named after the path, without the API version: `agent-self.json`. */
+  async save(directory: string, endpoint: CapturedEndpoint, query: Query = {}): Promise<void> {
+    const { path } = route(endpoint);
+    const name = path.split("/").slice(2).join("-");
     await this.attempt(`${directory}: ${path}`, async () => {
-      const answer = await this.invocation.api.get(path, query);
-      this.write(`${directory}/${name}.json`, `${JSON.stringify(answer, null, 2)}\n`);
+      const response = await this.invocation.api.request(endpoint, { query });
+      this.write(`${directory}/${name}.json`, `${JSON.stringify(response, null, 2)}\n`);
     });
   }
 
@@ -79,7 +87,7 @@ class Bundle {
     this.files++;
   }
 
-  /** Where a file goes; its directory is made. */
+  /** Returns the full path of a file, and creates its directory. */
   path(name: string): string {
     const path = join(this.root, name);
     mkdirSync(join(path, ".."), { recursive: true, mode: 0o700 });
@@ -91,7 +99,7 @@ class Bundle {
   }
 }
 
-/** `operator debug`: lists, metrics, and the logs and machines of servers and nodes, over some time, in one archive. */
+/** `operator debug`: lists, metrics, and the logs and machines of servers and nodes, for some time, in one archive. */
 export async function collectDebug(invocation: Invocation): Promise<number> {
   const { flags, out } = invocation;
   const name = `nomad-debug-${new Date().toISOString().replace(/[-:]|\.\d+/g, "")}`;
@@ -120,70 +128,69 @@ async function capture(bundle: Bundle): Promise<void> {
   const { invocation } = bundle;
   const durationMs = (invocation.flags.duration("duration") ?? DURATION_NS) / 1e6;
   const intervalMs = Math.max(1000, (invocation.flags.duration("interval") ?? INTERVAL_NS) / 1e6);
-  for (const path of ONCE) await bundle.save("cluster", path);
+  for (const endpoint of ONCE) await bundle.save("cluster", endpoint);
   const all = [...(await servers(bundle)), ...(await nodes(bundle))];
-  for (const { directory, query } of all) await bundle.save(directory, "/v1/agent/host", query);
+  for (const { directory, query } of all) await bundle.save(directory, "getHost", query);
   if (durationMs > 0)
     invocation.note(`Collecting logs and metrics for ${spanText(durationMs * 1e6)}; use -duration to change this`);
-  const over = AbortSignal.timeout(durationMs);
-  const logs = all.map((subject) => follow(bundle, subject, over));
+  const deadline = AbortSignal.timeout(durationMs);
+  const logs = all.map((agent) => follow(bundle, agent, deadline));
   const stale = invocation.flags.switch("stale") ? { stale: true } : {};
-  for (let turn = 0; ; turn++) {
-    const directory = `interval/${String(turn).padStart(4, "0")}`;
-    for (const path of EACH_TIME)
-      await bundle.save(directory, path, { ...stale, ...(LISTS.has(path) && { namespace: "*" }) });
-    if (over.aborted) break;
-    await delay(intervalMs, undefined, { signal: over }).catch(() => undefined);
-    if (over.aborted) break;
+  for (let interval = 0; ; interval++) {
+    const directory = `interval/${String(interval).padStart(4, "0")}`;
+    for (const [endpoint, query] of EACH_INTERVAL) await bundle.save(directory, endpoint, { ...stale, ...query });
+    if (deadline.aborted) break;
+    await delay(intervalMs, undefined, { signal: deadline }).catch(() => undefined);
+    if (deadline.aborted) break;
   }
   await Promise.all(logs);
 }
 
-async function servers(bundle: Bundle): Promise<Subject[]> {
+async function servers(bundle: Bundle): Promise<CapturedAgent[]> {
   const wanted = selection(bundle.invocation.flags.text("server-id"));
-  const all: Subject[] = [];
+  const all: CapturedAgent[] = [];
   await bundle.attempt("the servers", async () => {
-    const { Members } = await bundle.invocation.api.get<{ Members: { Name: string }[] }>("/v1/agent/members");
+    const { Members } = await bundle.invocation.api.request("listMembers");
     for (const { Name } of Members)
       if (wanted?.includes(Name) ?? true) all.push({ directory: `server/${Name}`, query: { server_id: Name } });
   });
   return all;
 }
 
-async function nodes(bundle: Bundle): Promise<Subject[]> {
+async function nodes(bundle: Bundle): Promise<CapturedAgent[]> {
   const { flags } = bundle.invocation;
   const text = flags.text("node-id");
   const ofClass = flags.text("node-class");
   const wanted = selection(text);
-  const all: Subject[] = [];
+  const all: CapturedAgent[] = [];
   await bundle.attempt("the nodes", async () => {
-    const rows = await bundle.invocation.api.get<{ ID: string; Status: string; NodeClass: string }[]>("/v1/nodes");
+    const rows = await bundle.invocation.api.request("listNodes");
     for (const { ID, Status } of rows.filter((node) => (ofClass ?? node.NodeClass) === node.NodeClass))
       if (wanted === undefined ? Status === "ready" : wanted.some((prefix) => ID.startsWith(prefix)))
         all.push({ directory: `client/${ID}`, query: { node_id: ID } });
   });
-  const most = flags.number("max-nodes") ?? (text === undefined ? NODES_MAX : 0);
-  return most > 0 ? all.slice(0, most) : all;
+  const limit = flags.number("max-nodes") ?? (text === undefined ? NODES_MAX : 0);
+  return limit > 0 ? all.slice(0, limit) : all;
 }
 
-/** The names with commas; undefined where all are meant. */
+/** Splits a comma-separated list. Undefined means all. */
 const selection = (text: string | undefined): string[] | undefined =>
   text === undefined || text === "all" ? undefined : text.split(",");
 
-/** The agent's log as it is written, until the time is over. */
-async function follow(bundle: Bundle, { directory, query }: Subject, over: AbortSignal): Promise<void> {
-  if (over.aborted) return;
+/** Saves the agent's live log until the deadline. */
+async function follow(bundle: Bundle, { directory, query }: CapturedAgent, deadline: AbortSignal): Promise<void> {
+  if (deadline.aborted) return;
   const level = bundle.invocation.flags.text("log-level") ?? "debug";
   await bundle.attempt(`${directory}: monitor`, async () => {
     try {
-      const log = await bundle.invocation.api.open("GET", "/v1/agent/monitor", {
+      const log = await bundle.invocation.api.stream("streamLogs", {
         query: { ...query, log_level: level.toLowerCase(), plain: true },
         timeoutMs: 0,
-        signal: over,
+        signal: deadline,
       });
       await pipeline(log, createWriteStream(bundle.path(`${directory}/monitor.log`), { mode: 0o600 }));
     } catch (error) {
-      if (!over.aborted) throw error;
+      if (!deadline.aborted) throw error;
     }
   });
 }

@@ -1,21 +1,15 @@
+import type { BodyOf } from "@steppe/api";
+
 import { idText, timeText } from "../formatting.js";
 import type { Invocation } from "../invocation.js";
 import { confirmed } from "./confirmation.js";
-import {
-  type AllocationStub,
-  type DeploymentRow,
-  printAllocations,
-  printDeployment,
-  printDeployments,
-} from "./job-status.js";
-import { failureLines, type Metric, monitorDeployment } from "./monitor.js";
+import { printAllocations, printDeployment, printDeployments } from "./job-status.js";
+import { failureLines, monitorDeployment } from "./monitor.js";
 import { listPage } from "./paging.js";
 import { resolveId } from "./resolve.js";
 
 export async function listDeployments(invocation: Invocation): Promise<number> {
-  const rows = await listPage<DeploymentRow>(invocation, "/v1/deployments", {
-    filter: invocation.flags.text("filter"),
-  });
+  const rows = await listPage(invocation, "listDeployments", { query: { filter: invocation.flags.text("filter") } });
   if (await invocation.printed(rows)) return 0;
   if (rows.length === 0) invocation.out.line("No deployments found");
   else printDeployments(invocation, rows);
@@ -26,71 +20,51 @@ export async function showDeployment(invocation: Invocation): Promise<number> {
   const { api, flags } = invocation;
   if (invocation.args.length === 0) return listDeployments(invocation);
   const id = await resolveId(api, "deployment", invocation.arg(0));
-  const deployment = await api.get<DeploymentRow>(`/v1/deployment/${id}`);
+  const deployment = await api.request("getDeployment", { id });
   if (await invocation.printed(deployment)) return 0;
   printDeployment(invocation, deployment);
-  // Whoever watches learns of a failure; that of the watching is the exit code.
+  // The exit code reports whether monitoring worked, not whether the deployment succeeded.
   if (flags.switch("monitor")) await monitorDeployment(invocation, id);
   return 0;
 }
 
-const DONE: Readonly<Record<string, string>> = {
-  fail: "failed",
-  pause: "paused",
-  resume: "resumed",
-  unblock: "unblocked",
-  promote: "promoted",
-};
+const ACTIONS = {
+  fail: { endpoint: "failDeployment", done: "failed" },
+  pause: { endpoint: "pauseDeployment", done: "paused" },
+  resume: { endpoint: "pauseDeployment", done: "resumed" },
+  unblock: { endpoint: "unblockDeployment", done: "unblocked" },
+  promote: { endpoint: "promoteDeployment", done: "promoted" },
+} as const;
+type Verb = keyof typeof ACTIONS;
 
-/** fail, pause, resume, unblock and promote: one request each, then the deployment is followed. */
-export async function changeDeployment(invocation: Invocation): Promise<number> {
-  const { api, flags, out, command } = invocation;
-  const verb = command.name.split(" ")[1] ?? "";
+/** Changes a deployment's state, and then monitors it. */
+export async function changeDeployment(invocation: Invocation, verb: Verb): Promise<number> {
+  const { api, flags, out } = invocation;
   const id = await resolveId(api, "deployment", invocation.arg(0));
   const groups = flags.list("group");
-  const bodies: Readonly<Record<string, object>> = {
+  const bodies: Record<Verb, BodyOf<"promoteDeployment">> = {
+    fail: { DeploymentID: id },
     pause: { DeploymentID: id, Pause: true },
     resume: { DeploymentID: id, Pause: false },
-    promote: { DeploymentID: id, ...(groups.length > 0 ? { Groups: groups } : { All: true }) },
+    promote: { DeploymentID: id, ...(groups.length > 0 ? { Groups: [...groups] } : { All: true }) },
     unblock: { DeploymentID: id },
   };
-  const path = verb === "resume" ? "pause" : verb;
-  const answer = await api.put<{ EvalID: string }>(`/v1/deployment/${path}/${id}`, bodies[verb]);
+  const { endpoint, done } = ACTIONS[verb];
+  const response = await api.request(endpoint, { id, body: bodies[verb] });
   if (flags.switch("detach") || verb === "pause") {
-    out.line(`Deployment "${id}" ${DONE[verb] ?? verb}`);
-    if (answer?.EvalID) out.line(`Evaluation ID: ${answer.EvalID}`);
+    out.line(`Deployment "${id}" ${done}`);
+    if (response.EvalID) out.line(`Evaluation ID: ${response.EvalID}`);
     return 0;
   }
   const code = await monitorDeployment(invocation, id);
-  // A deployment that was told to fail has done what was asked.
+  // For `deployment fail`, a failed deployment is the intended outcome.
   return verb === "fail" ? 0 : code;
-}
-
-interface Evaluation {
-  ID: string;
-  Priority: number;
-  TriggeredBy: string;
-  Type: string;
-  JobID: string;
-  Namespace: string;
-  NodeID: string;
-  DeploymentID: string;
-  Status: string;
-  StatusDescription: string;
-  CreateTime: number;
-  ModifyTime: number;
-  BlockedEval: string;
-  PreviousEval: string;
-  NextEval: string;
-  FailedTGAllocs: Record<string, Metric> | null;
 }
 
 export async function listEvaluations(invocation: Invocation): Promise<number> {
   const { flags, out, verbose } = invocation;
-  const rows = await listPage<Evaluation>(invocation, "/v1/evaluations", {
-    filter: flags.text("filter"),
-    job: flags.text("job"),
-    status: flags.text("status"),
+  const rows = await listPage(invocation, "listEvaluations", {
+    query: { filter: flags.text("filter"), job: flags.text("job"), status: flags.text("status") },
   });
   if (await invocation.printed(rows)) return 0;
   if (rows.length === 0) out.line("No evaluations found");
@@ -116,7 +90,7 @@ export async function showEvaluation(invocation: Invocation): Promise<number> {
   if (invocation.args.length === 0) return listEvaluations(invocation);
   const id = await resolveId(api, "evaluation", invocation.arg(0));
   if (flags.switch("monitor")) return (await import("./monitor.js")).monitorEvaluation(invocation, id);
-  const one = await api.get<Evaluation>(`/v1/evaluation/${id}`);
+  const one = await api.request("getEvaluation", { id });
   if (await invocation.printed(one)) return 0;
   const failures = Object.entries(one.FailedTGAllocs ?? {});
   out.pairs([
@@ -140,7 +114,7 @@ export async function showEvaluation(invocation: Invocation): Promise<number> {
     out.line(`\nTask Group "${group}":`);
     for (const line of failureLines(metric)) out.line(`  * ${line}`);
   }
-  const allocations = await api.get<AllocationStub[]>(`/v1/evaluation/${id}/allocations`);
+  const allocations = await api.request("listEvaluationAllocations", { id });
   out.line();
   out.heading("Allocations");
   printAllocations(invocation, allocations);
@@ -154,7 +128,7 @@ export async function deleteEvaluations(invocation: Invocation): Promise<number>
   const what = filter === undefined ? `${EvalIDs.length} evaluation(s)` : "all evaluations that match the filter";
   if (!(await confirmed(invocation, `Delete ${what}?`))) return 1;
   const body = filter === undefined ? { EvalIDs } : { Filter: filter };
-  const answer = await api.request<{ Count?: number }>("DELETE", "/v1/evaluations", { body });
-  out.line(`Successfully deleted ${answer.data?.Count ?? EvalIDs.length} evaluation(s)`);
+  const { Count } = await api.request("deleteEvaluations", { body });
+  out.line(`Successfully deleted ${Count} evaluation(s)`);
   return 0;
 }

@@ -2,27 +2,25 @@ import { randomBytes } from "node:crypto";
 
 import type { Invocation } from "../invocation.js";
 
-interface GossipKeys {
-  readonly Messages: Readonly<Record<string, string>>;
-  readonly Keys: Readonly<Record<string, number>>;
-  readonly NumNodes: number;
-}
+const CHANGES = {
+  install: { endpoint: "installGossipKey", done: "Installed" },
+  use: { endpoint: "useGossipKey", done: "In use" },
+  remove: { endpoint: "removeGossipKey", done: "Removed" },
+} as const;
 
-const DONE = { install: "Installed", use: "In use", remove: "Removed" };
-
-/** Makes a key for `server.encrypt`; asks nobody. */
+/** Generates a key for `server.encrypt` locally. */
 export function generateGossipKey({ out }: Invocation): Promise<number> {
   out.line(randomBytes(32).toString("base64"));
   return Promise.resolve(0);
 }
 
-/** Which keys the servers have, and how many of them have each. Fails where a server could not tell. */
+/** Lists the gossip keys and how many servers have each. The exit code is 1 if any server failed to respond. */
 export async function listGossipKeys(invocation: Invocation): Promise<number> {
   const { api, out } = invocation;
-  const answer = await api.get<GossipKeys>("/v1/agent/keyring/list");
-  const failed = Object.entries(answer.Messages);
-  if (!(await invocation.printed(answer))) {
-    const rows = Object.entries(answer.Keys).map(([key, count]) => [key, `${count}/${answer.NumNodes}`]);
+  const response = await api.request("listGossipKeys");
+  const failed = Object.entries(response.Messages ?? {});
+  if (!(await invocation.printed(response))) {
+    const rows = Object.entries(response.Keys ?? {}).map(([key, count]) => [key, `${count}/${response.NumNodes}`]);
     out.table(["Key", "Servers"], rows);
     for (const [name, reason] of failed) invocation.note(`${name}: ${reason}`);
   }
@@ -30,10 +28,10 @@ export async function listGossipKeys(invocation: Invocation): Promise<number> {
 }
 
 /** Installs, uses or removes a key on all servers. */
-export async function changeGossipKeys(invocation: Invocation): Promise<number> {
-  const { api, out, command } = invocation;
-  const verb = command.name.split(" ").at(-1) ?? "";
-  const { NumNodes } = await api.put<GossipKeys>(`/v1/agent/keyring/${verb}`, { Key: invocation.arg(0) });
-  out.line(`${DONE[verb as keyof typeof DONE]} on ${NumNodes === 1 ? "the server" : `all ${NumNodes} servers`}`);
+export async function changeGossipKeys(invocation: Invocation, verb: keyof typeof CHANGES): Promise<number> {
+  const { api, out } = invocation;
+  const { endpoint, done } = CHANGES[verb];
+  const { NumNodes } = await api.request(endpoint, { body: { Key: invocation.arg(0) } });
+  out.line(`${done} on ${NumNodes === 1 ? "the server" : `all ${NumNodes} servers`}`);
   return 0;
 }

@@ -2,9 +2,8 @@ import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
 import { writeNew } from "./examples.js";
 import type { ExampleDriver } from "./job-example.js";
-import { variablePath } from "./variables.js";
 
-/** Where job files to begin with are kept, for all who may read these variables. */
+/** Job templates are stored as variables under this prefix. */
 const TEMPLATES = "nomad/job-templates/";
 
 export async function initJob(invocation: Invocation): Promise<number> {
@@ -23,17 +22,18 @@ export async function initJob(invocation: Invocation): Promise<number> {
   return 0;
 }
 
-/** One that a node of the cluster has, so that the example runs. Without a cluster, what a node has where nobody has changed anything. */
+/**
+ * Picks a driver that some node has, so that the example runs. Without a cluster it picks `exec`, which is enabled by
+ * default.
+ */
 async function findDriver({ api }: Invocation): Promise<ExampleDriver> {
-  const nodes = await api
-    .get<{ Drivers: Readonly<Record<string, { Healthy: boolean }>> }[]>("/v1/nodes")
-    .catch(() => []);
-  const has = (name: ExampleDriver): boolean => nodes.some(({ Drivers }) => Drivers[name]?.Healthy === true);
+  const nodes = await api.request("listNodes").catch(() => []);
+  const has = (name: ExampleDriver): boolean => nodes.some(({ Drivers }) => Drivers?.[name]?.Healthy === true);
   return !has("exec") && has("raw_exec") ? "raw_exec" : "exec";
 }
 
 async function listTemplates({ api, out }: Invocation): Promise<number> {
-  const rows = await api.get<{ Path: string }[]>("/v1/vars", { prefix: TEMPLATES });
+  const rows = await api.request("listVariables", { query: { prefix: TEMPLATES } });
   if (rows.length === 0) out.line(`No variables found below ${TEMPLATES}`);
   for (const { Path } of rows) out.line(Path.slice(TEMPLATES.length));
   return 0;
@@ -41,8 +41,8 @@ async function listTemplates({ api, out }: Invocation): Promise<number> {
 
 async function readTemplate({ api }: Invocation, name: string): Promise<string> {
   const path = `${TEMPLATES}${name}`;
-  const { Items } = await api.get<{ Items: Record<string, string> }>(variablePath(path));
-  const text = Items["template"];
+  const { Items } = await api.request("getVariable", { path });
+  const text = Items?.["template"];
   if (text === undefined) throw errors.invalid({ reason: `the variable ${path} has no item "template"` });
   return text;
 }

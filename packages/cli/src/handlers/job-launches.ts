@@ -1,26 +1,13 @@
-import type { Job } from "@steppe/structs";
+import type { Job, JobChildrenSummary } from "@steppe/structs";
 
 import { spanText, zonedTimeText } from "../formatting.js";
 import type { Invocation } from "../invocation.js";
 
-/** What periodic and parameterized jobs have in the place of allocations: the jobs that they launch. */
-export interface Children {
-  readonly Pending: number;
-  readonly Running: number;
-  readonly Dead: number;
-}
+/** Whether the job is the parent of dispatches. A dispatched child has the `parameterized` block too. */
+export const isParameterized = ({ ParameterizedJob, Dispatched }: Job): boolean =>
+  ParameterizedJob !== null && !Dispatched;
 
-interface Child {
-  readonly ID: string;
-  readonly ParentID: string;
-  readonly Status: string;
-  readonly SubmitTime: number;
-}
-
-/** It waits to be dispatched; what a dispatch made of it has the same block, and runs. */
-export const isTemplate = ({ ParameterizedJob, Dispatched }: Job): boolean => ParameterizedJob !== null && !Dispatched;
-
-/** When a periodic job is launched next, and how long that is from now; `none` for one that is stopped, or waits for a dispatch. */
+/** The time of a periodic job's next launch; `none` if the job is stopped or waits to be dispatched. */
 export async function nextLaunchText(job: Job): Promise<string> {
   const { nextPeriodicLaunch } = await import("@steppe/structs");
   const nowMs = Date.now();
@@ -29,8 +16,13 @@ export async function nextLaunchText(job: Job): Promise<string> {
   return `${zonedTimeText(nextMs, job.Periodic?.TimeZone || "UTC")} (${spanText((nextMs - nowMs) * 1e6)} from now)`;
 }
 
-export async function printLaunches({ api, out }: Invocation, job: Job, children: Children | null): Promise<void> {
-  const dispatched = isTemplate(job);
+/** Periodic and parameterized jobs have no allocations. This prints the child jobs that they have launched. */
+export async function printLaunches(
+  { api, out }: Invocation,
+  job: Job,
+  children: JobChildrenSummary | null,
+): Promise<void> {
+  const dispatched = isParameterized(job);
   if (dispatched && job.ParameterizedJob) {
     const { Payload, MetaRequired, MetaOptional } = job.ParameterizedJob;
     out.line();
@@ -45,7 +37,7 @@ export async function printLaunches({ api, out }: Invocation, job: Job, children
   out.line();
   out.heading(dispatched ? "Parameterized Job Summary" : "Children Job Summary");
   out.table(["Pending", "Running", "Dead"], [[Pending, Running, Dead]]);
-  const jobs = await api.get<Child[]>("/v1/jobs", { namespace: job.Namespace, prefix: `${job.ID}/` });
+  const jobs = await api.request("listJobs", { query: { namespace: job.Namespace, prefix: `${job.ID}/` } });
   const launched = jobs.filter((one) => one.ParentID === job.ID).sort((a, b) => b.SubmitTime - a.SubmitTime);
   out.line();
   out.heading(dispatched ? "Dispatched Jobs" : "Previously Launched Jobs");

@@ -1,22 +1,18 @@
 import { errorMessage, parseDuration } from "@steppe/shared";
+import type { Allocation } from "@steppe/structs";
 
 import type { Connection } from "../connection.js";
 import { errors } from "../errors.js";
 import { idText } from "../formatting.js";
 import type { Invocation } from "../invocation.js";
-import { asked, confirmed } from "./confirmation.js";
-import { type JobName, jobPath, resolveJob } from "./resolve.js";
+import { byId, type NamespacedId } from "../request.js";
+import { prompt, confirmed } from "./confirmation.js";
+import { resolveJob } from "./resolve.js";
 
-interface Restarted {
-  readonly ID: string;
-  readonly TaskGroup: string;
-  readonly ClientStatus: string;
-  readonly DesiredStatus: string;
-  readonly NextAllocation?: string;
-  readonly TaskStates: Readonly<Record<string, { readonly State: string; readonly StartedAt: string | null }>> | null;
-}
-
-/** Restarts the job's allocations one after the other (or in batches), in place or by replacing them; each batch runs before the next. */
+/**
+ * Restarts the job's allocations in batches, in place or by rescheduling. A batch must be running again before the next
+ * one starts.
+ */
 export async function restartJob(invocation: Invocation): Promise<number> {
   const { api, out, verbose, flags } = invocation;
   const onError = flags.text("on-error") ?? "ask";
@@ -27,7 +23,7 @@ export async function restartJob(invocation: Invocation): Promise<number> {
   const running = await runningAllocations(invocation, name);
   const size = batchSize(flags.text("batch-size") ?? "1", running.length);
   if (!(await confirmed(invocation, `Restart ${running.length} allocation(s) of the job "${name.ID}"?`))) return 1;
-  const mayAsk = onError === "ask" && !flags.switch("yes") && process.stdin.isTTY === true;
+  const canPrompt = onError === "ask" && !flags.switch("yes") && process.stdin.isTTY === true;
   let failures = 0;
   for (let at = 0; at < running.length; at += size) {
     const batch = running.slice(at, at + size);
@@ -37,7 +33,7 @@ export async function restartJob(invocation: Invocation): Promise<number> {
     failures += reasons.length;
     for (const reason of reasons) invocation.note(`Not restarted: ${reason}`);
     const last = at + size >= running.length;
-    if (reasons.length > 0 && !last && !(mayAsk && (await asked("Continue with the others?")))) break;
+    if (reasons.length > 0 && !last && !(canPrompt && (await prompt("Continue with the others?")))) break;
     if (!last && !(await pause())) return 1;
   }
   if (failures > 0) throw errors.invalid({ reason: `${failures} allocation(s) of "${name.ID}" were not restarted` });
@@ -45,9 +41,9 @@ export async function restartJob(invocation: Invocation): Promise<number> {
   return 0;
 }
 
-async function runningAllocations({ api, flags }: Invocation, name: JobName): Promise<Restarted[]> {
+async function runningAllocations({ api, flags }: Invocation, name: NamespacedId): Promise<{ ID: string }[]> {
   const groups = flags.list("group");
-  const all = await api.get<Restarted[]>(jobPath(name, "/allocations"), { namespace: name.Namespace });
+  const all = await api.request("listJobAllocations", byId(name));
   return all.filter(
     (one) =>
       one.ClientStatus === "running" &&
@@ -56,7 +52,7 @@ async function runningAllocations({ api, flags }: Invocation, name: JobName): Pr
   );
 }
 
-/** A number of allocations, or their share: `25%`. */
+/** Parses a count or a percentage such as `25%`. */
 function batchSize(text: string, total: number): number {
   const match = /^(\d+)(%?)$/.exec(text);
   const number = Number(match?.[1]);
@@ -65,9 +61,9 @@ function batchSize(text: string, total: number): number {
   return match[2] === "%" ? Math.max(1, Math.floor((total * number) / 100)) : number;
 }
 
-/** What is between two batches: a time, or a question; false ends it. */
+/** Returns the step between two batches: a wait or a prompt. The step returns false to cancel the restart. */
 function pauseOf({ flags }: Invocation): () => Promise<boolean> {
-  if (flags.text("batch-wait") === "ask") return () => asked("Continue with the next batch?");
+  if (flags.text("batch-wait") === "ask") return () => prompt("Continue with the next batch?");
   const text = flags.text("batch-wait") ?? "0s";
   const waitNs = parseDuration(text);
   if (waitNs === undefined)
@@ -79,20 +75,18 @@ function pauseOf({ flags }: Invocation): () => Promise<boolean> {
   };
 }
 
-/** Resolves when the allocation runs again, or the one that replaces it does. */
-function restartOne(invocation: Invocation, { ID }: Restarted): Promise<void> {
+/** Resolves when the allocation, or its replacement, is running. */
+function restartOne(invocation: Invocation, { ID }: { ID: string }): Promise<void> {
   return invocation.flags.switch("reschedule") ? replace(invocation, ID) : restartInPlace(invocation, ID);
 }
 
 async function restartInPlace({ api, flags }: Invocation, id: string): Promise<void> {
-  const path = `/v1/allocation/${id}`;
   const task = flags.text("task");
-  const before = Object.entries((await api.get<Restarted>(path)).TaskStates ?? {}).filter(
+  const before = Object.entries((await api.request("getAllocation", { id })).TaskStates ?? {}).filter(
     ([name, { State }]) => State === "running" && (task === undefined || task === name),
   );
-  const body = { TaskName: task ?? "", AllTasks: flags.switch("all-tasks") };
-  await api.put(`/v1/client/allocation/${id}/restart`, body);
-  await until(api, path, (one) => {
+  await api.request("restartAllocation", { id, body: { TaskName: task ?? "", AllTasks: flags.switch("all-tasks") } });
+  await until(api, id, (one) => {
     if (one.ClientStatus === "failed") throw errors.invalid({ reason: `allocation ${id} has failed` });
     if (one.DesiredStatus !== "run") return true;
     return before.every(([name, { StartedAt }]) => one.TaskStates?.[name]?.StartedAt !== StartedAt);
@@ -100,20 +94,22 @@ async function restartInPlace({ api, flags }: Invocation, id: string): Promise<v
 }
 
 async function replace({ api, flags }: Invocation, id: string): Promise<void> {
-  const path = `/v1/allocation/${id}`;
-  await api.put(`${path}/stop`, undefined, { no_shutdown_delay: flags.switch("no-shutdown-delay") || undefined });
-  const { NextAllocation: next = "" } = await until(api, path, (one) => !!one.NextAllocation);
-  await until(api, `/v1/allocation/${next}`, (one) => {
+  await api.request("stopAllocation", {
+    id,
+    query: { no_shutdown_delay: flags.switch("no-shutdown-delay") || undefined },
+  });
+  const { NextAllocation: next = "" } = await until(api, id, (one) => !!one.NextAllocation);
+  await until(api, next, (one) => {
     if (one.ClientStatus === "failed" || one.DesiredStatus !== "run")
       throw errors.invalid({ reason: `allocation ${next}, which replaces ${id}, is ${one.ClientStatus}` });
     return one.ClientStatus === "running";
   });
 }
 
-async function until(api: Connection, path: string, holds: (row: Restarted) => boolean): Promise<Restarted> {
+async function until(api: Connection, id: string, condition: (allocation: Allocation) => boolean): Promise<Allocation> {
   for (let index = 0; ;) {
-    const answer = await api.block<Restarted>(path, index);
-    if (holds(answer.data)) return answer.data;
-    index = answer.index;
+    const response = await api.block("getAllocation", { id }, index);
+    if (condition(response.data)) return response.data;
+    index = response.index;
   }
 }

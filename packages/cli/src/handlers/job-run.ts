@@ -1,3 +1,4 @@
+import type { BodyOf, ResponseOf } from "@steppe/api";
 import { SteppeError } from "@steppe/shared";
 import type { Job } from "@steppe/structs";
 
@@ -5,48 +6,43 @@ import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
 import { nextLaunchText } from "./job-launches.js";
 import { type ApiJob, readJob } from "./job-source.js";
-import { type AwaitedJob, describeFailure, monitorEvaluation, waitLines } from "./monitor.js";
-import { jobPath } from "./resolve.js";
-
-interface Registered {
-  EvalID: string;
-  JobModifyIndex: number;
-  Warnings: string;
-}
+import { describeFailure, monitorEvaluation, waitLines } from "./monitor.js";
 
 export async function runJob(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
   const { job, submission } = await readJob(invocation, invocation.arg(0));
   const consul = flags.text("consul-namespace");
   const vault = flags.text("vault-namespace");
-  if (consul !== undefined) job["ConsulNamespace"] = consul;
-  if (vault !== undefined) job["VaultNamespace"] = vault;
+  if (consul !== undefined) job.ConsulNamespace = consul;
+  if (vault !== undefined) job.VaultNamespace = vault;
   if (flags.switch("output")) {
     out.json({ Job: job });
     return 0;
   }
   const checkIndex = flags.number("check-index");
-  const answer = await api.put<Registered>("/v1/jobs", {
-    Job: job,
-    Submission: submission,
-    ...(checkIndex !== undefined && { EnforceIndex: true, JobModifyIndex: checkIndex }),
-    ...preserved(flags),
-    ...(flags.has("eval-priority") && { EvalPriority: flags.number("eval-priority") }),
+  const response = await api.request("registerJob", {
+    body: {
+      Job: job,
+      Submission: submission,
+      ...(checkIndex !== undefined && { EnforceIndex: true, JobModifyIndex: checkIndex }),
+      ...preserved(flags),
+      ...(flags.has("eval-priority") && { EvalPriority: flags.number("eval-priority") }),
+    },
   });
-  if (answer.Warnings !== "") out.line(out.colour("yellow", `Job Warnings:\n${answer.Warnings}\n`));
-  return followEvaluation(invocation, answer, job);
+  if (response.Warnings !== "") out.line(out.colour("yellow", `Job Warnings:\n${response.Warnings}\n`));
+  return followEvaluation(invocation, response, job);
 }
 
-/** What of the job that runs counts more than the file. */
+/** Flags that keep a value of the running job instead of the file's, and their fields in the request. */
 const PRESERVING = [
   ["preserve-counts", "PreserveCounts"],
   ["preserve-resources", "PreserveResources"],
 ] as const;
 
-const preserved = (flags: Invocation["flags"]): object =>
+const preserved = (flags: Invocation["flags"]): BodyOf<"planJob" | "registerJob"> =>
   Object.fromEntries(PRESERVING.filter(([name]) => flags.switch(name)).map(([, field]) => [field, true]));
 
-/** Tells of the evaluation, and follows it unless -detach says not to; periodic and parameterized jobs have none. */
+/** Monitors the evaluation, or with -detach prints its ID. Registering a periodic or parameterized job creates none. */
 export async function followEvaluation(
   invocation: Invocation,
   { EvalID, JobModifyIndex }: { EvalID: string; JobModifyIndex?: number },
@@ -55,67 +51,37 @@ export async function followEvaluation(
   const { api, out, flags } = invocation;
   if (EvalID === "") {
     out.line("Job registration successful");
-    if (!job?.["Periodic"]) return 0;
-    // As the servers have it: in the file most of it may be left out.
-    const registered = await api.get<Job>(jobPath(job));
+    if (!job?.Periodic) return 0;
+    // Read the job back: the server has filled in the defaults that the file omits.
+    const registered = await api.request("getJob", { id: job.ID });
     out.line(`Approximate next launch time: ${await nextLaunchText(registered)}`);
     return 0;
   }
   if (!flags.switch("detach")) return monitorEvaluation(invocation, EvalID);
-  // Others than `job run` have registered nothing.
+  // Only `job run` passes a job. The other commands have registered nothing.
   if (job !== undefined) out.line("Job registration successful");
   out.line(`Evaluation ID: ${EvalID}`);
   if (job !== undefined && JobModifyIndex !== undefined) out.line(`Job Modify Index: ${JobModifyIndex}`);
   return 0;
 }
 
-interface Plan {
-  Annotations: { DesiredTGUpdates: Record<string, Record<string, number>> | null } | null;
-  FailedTGAllocs: Record<string, never> | null;
-  AwaitedJobs?: AwaitedJob[];
-  JobModifyIndex: number;
-  CreatedEvals: unknown[] | null;
-  Diff: JobDiff | null;
-  Warnings: string;
-}
-
-interface FieldDiff {
-  Type: string;
-  Name: string;
-  Old: string;
-  New: string;
-}
-
-interface ObjectDiff {
-  Type: string;
-  Name: string;
-  Fields: FieldDiff[] | null;
-  Objects: ObjectDiff[] | null;
-}
-
-interface TaskDiff extends ObjectDiff {
-  /** What the change makes of the task: `forces create`. */
-  Annotations: string[] | null;
-}
-
-interface JobDiff extends ObjectDiff {
-  ID: string;
-  TaskGroups: (ObjectDiff & { Updates: Record<string, number> | null; Tasks: TaskDiff[] | null })[] | null;
-}
+type Plan = ResponseOf<"planJob">;
+type JobDiff = NonNullable<Plan["Diff"]>;
+/** The part that the diffs of jobs, groups, tasks and blocks have in common. */
+type ObjectDiff = Pick<JobDiff, "Type" | "Fields" | "Objects">;
 
 /** Exit code 0: nothing would change; 1: allocations would be created or stopped; 255: the plan failed. */
 export async function planJob(invocation: Invocation): Promise<number> {
   try {
     const { api, flags, out } = invocation;
     const { job } = await readJob(invocation, invocation.arg(0));
-    const path = `/v1/job/${encodeURIComponent(job.ID)}/plan`;
-    const body = {
+    const body: BodyOf<"planJob"> = {
       Job: job,
       Diff: flags.optionalSwitch("diff") ?? true,
       PolicyOverride: flags.switch("policy-override"),
       ...preserved(flags),
     };
-    const plan = await api.put<Plan>(path, body);
+    const plan = await api.request("planJob", { id: job.ID, body });
     const exitCode = changes(plan) ? 1 : 0;
     if (flags.switch("json-output")) {
       out.json(plan);
@@ -138,8 +104,8 @@ export async function planJob(invocation: Invocation): Promise<number> {
     if (plan.Warnings !== "") out.line(out.colour("yellow", `\nJob Warnings:\n${plan.Warnings}`));
     out.line(`\nJob Modify Index: ${plan.JobModifyIndex}`);
     out.line(`To submit the job with version verification run:\n`);
-    const kept = PRESERVING.filter(([name]) => flags.switch(name)).map(([name]) => `-${name} `);
-    out.line(`steppe job run -check-index ${plan.JobModifyIndex} ${kept.join("")}${invocation.arg(0)}\n`);
+    const preserveFlags = PRESERVING.filter(([name]) => flags.switch(name)).map(([name]) => `-${name} `);
+    out.line(`steppe job run -check-index ${plan.JobModifyIndex} ${preserveFlags.join("")}${invocation.arg(0)}\n`);
     out.line("The job is refused if somebody else changes it after this plan.");
     return exitCode;
   } catch (error) {
@@ -148,7 +114,7 @@ export async function planJob(invocation: Invocation): Promise<number> {
   }
 }
 
-const CHANGES = ["Place", "Stop", "Migrate", "DestructiveUpdate", "Canary", "Preemptions"];
+const CHANGES = ["Place", "Stop", "Migrate", "DestructiveUpdate", "Canary", "Preemptions"] as const;
 
 function changes({ Annotations }: Plan): boolean {
   return Object.values(Annotations?.DesiredTGUpdates ?? {}).some((update) =>
@@ -164,7 +130,7 @@ const MARKS: Readonly<Record<string, { mark: string; colour: "green" | "red" | "
   Edited: { mark: "+/-", colour: "yellow" },
 };
 
-/** What is added or deleted as a whole is told in one line, and with -verbose field by field. */
+/** Prints a job's diff. A group or task that is added or deleted takes one line, unless -verbose is set. */
 export function printDiff({ out, verbose }: Invocation, diff: JobDiff): void {
   const detailed = ({ Type }: ObjectDiff): boolean => verbose || Type === "Edited";
   const mark = (type: string): string => {
@@ -200,18 +166,21 @@ export function printDiff({ out, verbose }: Invocation, diff: JobDiff): void {
 export async function validateJob(invocation: Invocation): Promise<number> {
   const { out } = invocation;
   const { job } = await readJob(invocation, invocation.arg(0));
-  const answer = await verdictOn(invocation, job);
-  if (answer.Warnings) out.line(out.colour("yellow", `Job Warnings:\n${answer.Warnings}\n`));
-  if (answer.Error) throw errors.invalid({ reason: `the job is not valid: ${answer.Error}` });
+  const response = await validate(invocation, job);
+  if (response.Warnings) out.line(out.colour("yellow", `Job Warnings:\n${response.Warnings}\n`));
+  if (response.Error) throw errors.invalid({ reason: `the job is not valid: ${response.Error}` });
   out.line(out.colour("green", "Job validation successful"));
   return 0;
 }
 
-/** A server's verdict; where none answers, as in a CI, the one that the same rules give here. */
-async function verdictOn(invocation: Invocation, job: ApiJob): Promise<{ Error: string; Warnings: string }> {
+/** Validates the job on a server. If none is reachable, as in CI, the same rules are applied locally. */
+async function validate(
+  invocation: Invocation,
+  job: ApiJob,
+): Promise<Pick<ResponseOf<"validateJob">, "Error" | "Warnings">> {
   const { api } = invocation;
   try {
-    return await api.put("/v1/validate/job", { Job: job });
+    return await api.request("validateJob", { body: { Job: job } });
   } catch (error) {
     if (!(error instanceof SteppeError) || error.code !== "unreachable") throw error;
     const structs = await import("@steppe/structs");
@@ -219,7 +188,7 @@ async function verdictOn(invocation: Invocation, job: ApiJob): Promise<{ Error: 
     const canonical = structs.canonicalizeJob(structs.decodeJob(job));
     const verdict = structs.validateJob(canonical);
     invocation.note(`No server answers, so the job is checked here: ${error.message}`);
-    const wrong = [...verdict.errors, ...templateProblems(canonical)];
-    return { Error: structs.formatErrors(wrong), Warnings: structs.formatWarnings(verdict.warnings) };
+    const problems = [...verdict.errors, ...templateProblems(canonical)];
+    return { Error: structs.formatErrors(problems), Warnings: structs.formatWarnings(verdict.warnings) };
   }
 }

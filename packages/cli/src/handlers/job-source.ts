@@ -1,33 +1,32 @@
 import { dirname, resolve } from "node:path";
 
+import type { BodyOf } from "@steppe/api";
+import type { JobInput } from "@steppe/structs";
+
 import { errors } from "../errors.js";
 import { nameOf } from "../file.js";
 import type { Invocation } from "../invocation.js";
 import { download, isUrl } from "./download.js";
 import { warnOfLineEnds } from "./line-ends.js";
 
-export type ApiJob = Record<string, unknown> & { ID: string; Namespace: string | null; Region: string | null };
+/** A job as a file defines it. Only the ID has been checked; the server validates the rest. */
+export type ApiJob = JobInput & { ID: string };
 
-export interface Submission {
-  readonly Source: string;
-  readonly Format: string;
-  readonly VariableFlags: Readonly<Record<string, string>>;
-  readonly Variables: string;
-}
+type Submission = NonNullable<BodyOf<"registerJob">["Submission"]>;
 
 export interface JobSource {
   readonly job: ApiJob;
-  /** The text that is kept beside the job. */
+  /** The job's source text, which the server stores with the job. */
   readonly submission: Submission;
 }
 
 /**
- * Reads a job file: HCL or JSON, which its text tells, or TypeScript; `-` is the standard input, and what begins with http:// or https://
- * is downloaded. JSON is a job of the API, or HCL in its JSON form.
+ * Reads a job file in HCL, JSON or TypeScript. The content decides between HCL and JSON; JSON is either the API's form
+ * of a job or HCL's JSON syntax. The path `-` is standard input, and an http:// or https:// URL is downloaded.
  */
 export async function readJob(invocation: Invocation, path: string): Promise<JobSource> {
   const source = await readSource(invocation, path);
-  turnTo(invocation, source.job);
+  useJobTarget(invocation, source.job);
   return source;
 }
 
@@ -38,15 +37,20 @@ async function readSource(invocation: Invocation, path: string): Promise<JobSour
   const { isJson, parseJson } = await import("@steppe/hcl/json");
   if (isJson(text) || invocation.flags.switch("json")) {
     const job = apiJob(parseJson(text, nameOf(path)));
-    if (job !== undefined) return { job, submission: plain(text, "json") };
+    if (job !== undefined) return { job, submission: submissionOf(text, "json") };
   }
   return readHcl(invocation, path, text);
 }
 
-const plain = (Source: string, Format: string): Submission => ({ Source, Format, VariableFlags: {}, Variables: "" });
+const submissionOf = (Source: string, Format: string): Submission => ({
+  Source,
+  Format,
+  VariableFlags: {},
+  Variables: "",
+});
 
 async function readTypeScript(invocation: Invocation, path: string): Promise<JobSource> {
-  const submission = plain(invocation.readFile(path), "json");
+  const submission = submissionOf(invocation.readFile(path), "json");
   const { loadJobModule } = await import("./job-module.js");
   const variables = Object.fromEntries(invocation.flags.list("var").map(splitVariable));
   const job = apiJob(JSON.parse(JSON.stringify(await loadJobModule(resolve(path), variables))));
@@ -55,7 +59,7 @@ async function readTypeScript(invocation: Invocation, path: string): Promise<Job
   return { job, submission };
 }
 
-/** The API passes over what it does not know: a misspelt `Count` would run one instance. */
+/** The API ignores unknown keys, so a misspelt `Count` would silently run one instance. */
 async function requireKnownKeys(path: string, job: ApiJob): Promise<void> {
   const { JobSchema, unknownKeys } = await import("@steppe/structs");
   const unknown = unknownKeys(JobSchema, job);
@@ -68,7 +72,7 @@ async function requireKnownKeys(path: string, job: ApiJob): Promise<void> {
   throw errors.file({ path, reason: reasons.join("; ") });
 }
 
-/** A job as the API has it, alone or as a request wraps it; undefined where the value is none. */
+/** Extracts a job in the API's form, bare or wrapped as `{ Job }`. Returns undefined for any other value. */
 function apiJob(value: unknown): ApiJob | undefined {
   const outer = value as ({ Job?: ApiJob; job?: ApiJob } & ApiJob) | null;
   const job = outer?.Job ?? outer?.job ?? outer;
@@ -103,9 +107,9 @@ function splitVariable(text: string): [string, string] {
   return [text.slice(0, equals), text.slice(equals + 1)];
 }
 
-/** All that is asked from here on is about the job, in its region and namespace: those of the flags stand above the file's. */
-function turnTo({ api }: Invocation, job: ApiJob): void {
-  // "global" in a file that was canonicalized says nothing: the agent that is asked knows its region.
+/** Directs later requests to the job's region and namespace, unless flags have set them. */
+function useJobTarget({ api }: Invocation, job: ApiJob): void {
+  // Canonicalizing fills in "global" as a default. In that case, let the agent use its own region.
   if (job.Region !== "global") api.region ??= job.Region ?? undefined;
   api.namespace ??= job.Namespace ?? undefined;
 }

@@ -1,80 +1,18 @@
-import type { Job, JobHealth } from "@steppe/structs";
+import type { ResponseOf, RowOf } from "@steppe/api";
+import type { Evaluation, Job } from "@steppe/structs";
 
 import { ageText, idText, timeText } from "../formatting.js";
 import type { Invocation } from "../invocation.js";
-import { type Children, isTemplate, nextLaunchText, printLaunches } from "./job-launches.js";
-import { type AwaitedJob, failureLines, type Metric, waitLines } from "./monitor.js";
-import type { Submission } from "./job-source.js";
-import { type JobName, jobPath, resolveJob } from "./resolve.js";
+import { byId, type NamespacedId } from "../request.js";
+import { isParameterized, nextLaunchText, printLaunches } from "./job-launches.js";
+import { failureLines, waitLines } from "./monitor.js";
 
-export interface JobStub {
-  ID: string;
-  Namespace: string;
-  Type: string;
-  Priority: number;
-  Status: string;
-  SubmitTime: number;
-  Periodic: boolean;
-  ParameterizedJob: boolean;
-  Stop: boolean;
-}
+import { resolveJob } from "./resolve.js";
 
-interface Summary {
-  JobID: string;
-  Summary: Record<string, Record<string, number>>;
-  Children: Children | null;
-}
-
-export interface AllocationStub {
-  ID: string;
-  Name: string;
-  EvalID: string;
-  NodeID: string;
-  NodeName: string;
-  JobID: string;
-  TaskGroup: string;
-  /** Lists of a node hold whole allocations, where it is the job's. */
-  JobVersion?: number;
-  Job?: { Version: number } | null;
-  DesiredStatus: string;
-  ClientStatus: string;
-  CreateTime: number;
-  ModifyTime: number;
-}
-
-interface EvaluationRow {
-  ID: string;
-  Priority: number;
-  TriggeredBy: string;
-  Status: string;
-  CreateTime: number;
-  CreateIndex: number;
-  ModifyIndex: number;
-  FailedTGAllocs: Record<string, Metric> | null;
-  AwaitedJobs?: AwaitedJob[];
-}
-
-export interface DeploymentRow {
-  ID: string;
-  JobID: string;
-  JobVersion: number;
-  Status: string;
-  StatusDescription: string;
-  CreateIndex: number;
-  TaskGroups: Record<
-    string,
-    {
-      DesiredTotal: number;
-      DesiredCanaries: number;
-      PlacedAllocs: number;
-      HealthyAllocs: number;
-      UnhealthyAllocs: number;
-      Promoted: boolean;
-      AutoRevert: boolean;
-      RequireProgressBy: string | null;
-    }
-  >;
-}
+type JobStub = RowOf<"listJobs">;
+type Deployment = ResponseOf<"getDeployment">;
+/** Most lists contain stubs. A node's list contains whole allocations. */
+type ListedAllocation = RowOf<"listAllocations"> | RowOf<"listNodeAllocations">;
 
 export async function showStatus(invocation: Invocation): Promise<number> {
   return invocation.args.length === 0 ? listJobs(invocation) : showJob(invocation);
@@ -82,8 +20,8 @@ export async function showStatus(invocation: Invocation): Promise<number> {
 
 async function listJobs(invocation: Invocation): Promise<number> {
   const { api, out } = invocation;
-  const jobs = await api.get<JobStub[]>("/v1/jobs");
-  if (isForPrograms(invocation)) return printReports(invocation, jobs);
+  const jobs = await api.request("listJobs");
+  if (wantsJson(invocation)) return printReports(invocation, jobs);
   if (jobs.length === 0) out.line("No running jobs");
   else printJobs(invocation, jobs);
   return 0;
@@ -107,21 +45,22 @@ export function printJobs({ api, out }: Invocation, jobs: readonly JobStub[]): v
 const statusText = ({ Status, Stop }: Pick<JobStub, "Status" | "Stop">): string =>
   Stop ? `${Status} (stopped)` : Status;
 
-const isForPrograms = ({ flags }: Invocation): boolean => flags.switch("json") || flags.has("t");
-/** How many jobs are asked about at a time. */
+const wantsJson = ({ flags }: Invocation): boolean => flags.switch("json") || flags.has("t");
+/** How many jobs' reports are fetched concurrently. */
 const REPORTS_AT_ONCE = 8;
 
-/** `-json` and `-t` give a list of what there is about each job, be it one or all, as scripts for Nomad's command line expect it. */
-async function printReports(
-  invocation: Invocation,
-  jobs: readonly Pick<JobStub, "ID" | "Namespace">[],
-): Promise<number> {
+/**
+ * With `-json` or `-t`, prints a list of reports even for one job, as scripts written for Nomad's command line expect.
+ */
+async function printReports(invocation: Invocation, jobs: readonly NamespacedId[]): Promise<number> {
   const { api } = invocation;
-  const report = async (job: Pick<JobStub, "ID" | "Namespace">): Promise<object> => {
-    const ask = (rest: string) => api.get(jobPath(job, rest), { namespace: job.Namespace });
-    const [Summary, Allocations, LatestDeployment, Evaluations] = await Promise.all(
-      ["/summary", "/allocations", "/deployment", "/evaluations"].map(ask),
-    );
+  const report = async (job: NamespacedId): Promise<object> => {
+    const [Summary, Allocations, LatestDeployment, Evaluations] = await Promise.all([
+      api.request("getJobSummary", byId(job)),
+      api.request("listJobAllocations", byId(job)),
+      api.request("getJobDeployment", byId(job)),
+      api.request("listJobEvaluations", byId(job)),
+    ]);
     return { Summary, Allocations, LatestDeployment, Evaluations };
   };
   const reports: object[] = [];
@@ -134,9 +73,9 @@ async function printReports(
 async function showJob(invocation: Invocation): Promise<number> {
   const { api, out, flags } = invocation;
   const name = await resolveJob(api, invocation.arg(0));
-  const query = { namespace: name.Namespace };
-  if (isForPrograms(invocation)) return printReports(invocation, [name]);
-  const job = await api.get<Job>(jobPath(name), query);
+
+  if (wantsJson(invocation)) return printReports(invocation, [name]);
+  const job = await api.request("getJob", byId(name));
   out.pairs([
     ["ID", job.ID],
     ["Name", job.Name],
@@ -149,33 +88,30 @@ async function showJob(invocation: Invocation): Promise<number> {
     ["Status", statusText(job)],
     ...(await healthOf(invocation, name)),
     ["Periodic", job.Periodic !== null],
-    ["Parameterized", isTemplate(job)],
+    ["Parameterized", isParameterized(job)],
     ...(job.Periodic === null ? [] : [["Next Periodic Launch", await nextLaunchText(job)] as const]),
   ]);
   if (flags.switch("short")) return 0;
-  const summary = await api.get<Summary>(jobPath(name, "/summary"), query);
-  if (job.Periodic !== null || isTemplate(job)) {
+  const summary = await api.request("getJobSummary", byId(name));
+  if (job.Periodic !== null || isParameterized(job)) {
     await printLaunches(invocation, job, summary.Children);
     return 0;
   }
   printSummary(invocation, summary);
-  const evaluations = await api.get<EvaluationRow[]>(jobPath(name, "/evaluations"), query);
+  const evaluations = await api.request("listJobEvaluations", byId(name));
   if (flags.switch("evals") || invocation.verbose) printEvaluations(invocation, evaluations);
   printFailures(invocation, evaluations);
-  const deployment = await api.get<DeploymentRow | null>(jobPath(name, "/deployment"), query);
+  const deployment = await api.request("getJobDeployment", byId(name));
   if (deployment !== null) printDeployment(invocation, deployment, "Latest Deployment");
   printActions(invocation, job);
-  const allocations = await api.get<AllocationStub[]>(jobPath(name, "/allocations"), {
-    ...query,
-    all: flags.switch("all-allocs"),
-  });
+  const allocations = await api.request("listJobAllocations", byId(name, { all: flags.switch("all-allocs") }));
   out.line();
   out.heading("Allocations");
   printAllocations(invocation, allocations);
   return 0;
 }
 
-/** Commands that the job has prepared; `job action` runs them. */
+/** Prints the job's actions, which `job action` runs. */
 function printActions({ out }: Invocation, job: Job): void {
   const rows = job.TaskGroups.flatMap((group) =>
     group.Tasks.flatMap((task) => (task.Actions ?? []).map((action) => [action.Name, group.Name, task.Name])),
@@ -186,18 +122,18 @@ function printActions({ out }: Invocation, job: Job): void {
   out.table(["Action Name", "Task Group", "Task"], rows);
 }
 
-/** How the job is, in the servers' own words; older ones have none. */
-async function healthOf({ api }: Invocation, { ID, Namespace }: JobName): Promise<[string, string][]> {
+/** The job's health as the server computes it. Older servers do not report it. */
+async function healthOf({ api }: Invocation, { ID, Namespace }: NamespacedId): Promise<[string, string][]> {
   const query = { namespace: Namespace, filter: `ID == ${JSON.stringify(ID)}`, brief: true, include_children: true };
-  const [status] = await api.get<{ Health?: JobHealth }[]>("/v1/jobs/statuses", query);
+  const [status] = await api.request("listJobStatuses", { query });
   if (!status?.Health) return [];
   const { State, Description } = status.Health;
   return [["Health", Description === "" ? State : `${State} (${Description})`]];
 }
 
-const SUMMARY_COLUMNS = ["Queued", "Starting", "Running", "Failed", "Complete", "Lost", "Unknown"];
+const SUMMARY_COLUMNS = ["Queued", "Starting", "Running", "Failed", "Complete", "Lost", "Unknown"] as const;
 
-function printSummary({ out }: Invocation, { Summary }: Summary): void {
+function printSummary({ out }: Invocation, { Summary }: ResponseOf<"getJobSummary">): void {
   out.line();
   out.heading("Summary");
   out.table(
@@ -208,11 +144,11 @@ function printSummary({ out }: Invocation, { Summary }: Summary): void {
   );
 }
 
-/** IDs are random: their order would tell nothing. */
+/** The API orders by ID, and IDs are random. */
 const newestFirst = <T extends { readonly CreateIndex: number }>(rows: readonly T[]): T[] =>
   [...rows].sort((left, right) => right.CreateIndex - left.CreateIndex);
 
-function printEvaluations({ out, verbose }: Invocation, evaluations: readonly EvaluationRow[]): void {
+function printEvaluations({ out, verbose }: Invocation, evaluations: readonly Evaluation[]): void {
   out.line();
   out.heading("Evaluations");
   out.table(
@@ -228,8 +164,8 @@ function printEvaluations({ out, verbose }: Invocation, evaluations: readonly Ev
   );
 }
 
-/** Why something waits, if the newest evaluation that waits says so. */
-function printFailures({ out }: Invocation, evaluations: readonly EvaluationRow[]): void {
+/** Prints why allocations are pending, if the job has a blocked evaluation. */
+function printFailures({ out }: Invocation, evaluations: readonly Evaluation[]): void {
   const blocked = evaluations.find((evaluation) => evaluation.Status === "blocked");
   const failures = Object.entries(blocked?.FailedTGAllocs ?? {});
   const waits = waitLines(blocked?.AwaitedJobs);
@@ -247,7 +183,7 @@ function printFailures({ out }: Invocation, evaluations: readonly EvaluationRow[
   }
 }
 
-export function printDeployment({ out, verbose }: Invocation, deployment: DeploymentRow, title?: string): void {
+export function printDeployment({ out, verbose }: Invocation, deployment: Deployment, title?: string): void {
   if (title !== undefined) {
     out.line();
     out.heading(title);
@@ -282,13 +218,13 @@ export function printDeployment({ out, verbose }: Invocation, deployment: Deploy
       group.PlacedAllocs,
       group.HealthyAllocs,
       group.UnhealthyAllocs,
-      // Servers of the first version say year 1.
+      // Older servers send Go's zero time instead of null.
       group.RequireProgressBy?.replace(/^0001.*/, "N/A").replace(/\.\d+/, "") ?? "N/A",
     ]),
   );
 }
 
-export function printAllocations({ out, verbose }: Invocation, allocations: readonly AllocationStub[]): void {
+export function printAllocations({ out, verbose }: Invocation, allocations: readonly ListedAllocation[]): void {
   if (allocations.length === 0) {
     out.line("No allocations placed");
     return;
@@ -313,7 +249,7 @@ export function printAllocations({ out, verbose }: Invocation, allocations: read
       idText(allocation.NodeID, verbose),
       ...(verbose ? [allocation.NodeName] : []),
       allocation.TaskGroup,
-      allocation.JobVersion ?? allocation.Job?.Version,
+      "JobVersion" in allocation ? allocation.JobVersion : allocation.Job?.Version,
       allocation.DesiredStatus,
       allocation.ClientStatus,
       ...[allocation.CreateTime, allocation.ModifyTime].map((time) => (verbose ? timeText(time) : ageText(time))),
@@ -323,27 +259,26 @@ export function printAllocations({ out, verbose }: Invocation, allocations: read
 
 export async function listJobAllocations(invocation: Invocation): Promise<number> {
   const name = await resolveJob(invocation.api, invocation.arg(0));
-  const query = { namespace: name.Namespace, all: invocation.flags.switch("all") };
-  const allocations = await invocation.api.get<AllocationStub[]>(jobPath(name, "/allocations"), query);
+  const request = byId(name, { all: invocation.flags.switch("all") });
+  const allocations = await invocation.api.request("listJobAllocations", request);
   if (!(await invocation.printed(allocations))) printAllocations(invocation, allocations);
   return 0;
 }
 
 export async function listJobDeployments(invocation: Invocation): Promise<number> {
   const name = await resolveJob(invocation.api, invocation.arg(0));
-  const query = { namespace: name.Namespace };
+
   const latest = invocation.flags.switch("latest");
-  const path = jobPath(name, latest ? "/deployment" : "/deployments");
-  const answer = await invocation.api.get<DeploymentRow[] | DeploymentRow | null>(path, query);
-  if (await invocation.printed(answer)) return 0;
-  const rows = [answer ?? []].flat();
+  const response = await invocation.api.request(latest ? "getJobDeployment" : "listJobDeployments", byId(name));
+  if (await invocation.printed(response)) return 0;
+  const rows = [response ?? []].flat();
   if (rows.length === 0) invocation.out.line("No deployments found");
   else if (latest && rows[0] !== undefined) printDeployment(invocation, rows[0], "Latest Deployment");
   else printDeployments(invocation, rows);
   return 0;
 }
 
-export function printDeployments({ out, verbose }: Invocation, rows: readonly DeploymentRow[]): void {
+export function printDeployments({ out, verbose }: Invocation, rows: readonly Deployment[]): void {
   out.table(
     ["ID", "Job ID", "Job Version", "Status", "Description"],
     newestFirst(rows).map((row) => [
@@ -356,8 +291,8 @@ export function printDeployments({ out, verbose }: Invocation, rows: readonly De
   );
 }
 
-/** The variables that a job was submitted with, as a file of them: those of flags stand above those of files. */
-function printVariables({ out }: Invocation, { VariableFlags, Variables }: Submission): void {
+/** Prints the variables that a job was submitted with, in the format of a variable file: first flags, then files. */
+function printVariables({ out }: Invocation, { VariableFlags, Variables }: ResponseOf<"getJobSubmission">): void {
   const flags = Object.entries(VariableFlags ?? {}).map(([name, value]) => `${name} = ${JSON.stringify(value)}`);
   if (flags.length === 0 && !Variables) return;
   out.line();
@@ -368,21 +303,18 @@ export async function inspectJob(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
   const name = await resolveJob(api, invocation.arg(0));
   const version = flags.number("version");
-  const query = { namespace: name.Namespace };
+
   if (flags.switch("hcl")) {
-    const job = await api.get<{ Version: number }>(jobPath(name), query);
-    const source = await api.get<Submission>(jobPath(name, "/submission"), {
-      ...query,
-      version: version ?? job.Version,
-    });
+    const job = await api.request("getJob", byId(name));
+    const source = await api.request("getJobSubmission", byId(name, { version: version ?? job.Version }));
     out.line(source.Source.trimEnd());
     if (flags.switch("with-vars")) printVariables(invocation, source);
     return 0;
   }
-  let job: unknown;
-  if (version === undefined) job = await api.get(jobPath(name), query);
+  let job: Job | undefined;
+  if (version === undefined) job = await api.request("getJob", byId(name));
   else {
-    const { Versions } = await api.get<{ Versions: { Version: number }[] }>(jobPath(name, "/versions"), query);
+    const { Versions } = await api.request("listJobVersions", byId(name));
     job = Versions.find((one) => one.Version === version);
     if (job === undefined) throw new Error(`the job "${name.ID}" has no version ${version}`);
   }

@@ -1,57 +1,38 @@
+import type { ResponseOf } from "@steppe/api";
+
 import type { Invocation } from "../invocation.js";
 import type { Cell } from "../output.js";
-import { troublesOf } from "./job-troubles.js";
-import { type AwaitedJob, waitLines } from "./monitor.js";
-import { jobPath, resolveJob } from "./resolve.js";
+import { byId } from "../request.js";
+import { recentFailures } from "./job-failures.js";
+import { waitLines } from "./monitor.js";
+import { resolveJob } from "./resolve.js";
 
-/** What `/v1/job/:id/why` tells of a group; docs/why.md has all of it. */
-interface Group {
-  readonly Name: string;
-  readonly Desired: number;
-  readonly Running: number;
-  readonly Missing: number;
-  readonly Awaits?: readonly AwaitedJob[];
-  readonly Summary: string;
-  readonly Nodes: number;
-  readonly Fitting: number;
-  readonly Filters: readonly { readonly Stage: string; readonly Reason: string; readonly Removed: number }[];
-  readonly NearestMisses: readonly { readonly NodeName: string; readonly Lacks: readonly Lack[] }[];
-  readonly SmallestChange: { readonly Description: string; readonly Places: number; readonly OfMissing: number } | null;
-}
-
-interface Lack {
-  readonly Reason: string;
-  readonly Wanted?: string | number;
-  readonly Actual?: string | number | null;
-  readonly Lacking?: number;
-  readonly Unit?: string;
-}
-
-interface Why {
-  readonly Notes: readonly string[];
-  readonly Groups: readonly Group[];
-}
+type Group = ResponseOf<"explainJob">["Groups"][number];
+type Lack = Group["NearestMisses"][number]["Lacks"][number];
 
 const NODES_SHOWN = 5;
 
-/** What keeps a job's allocations off the nodes, the nearest of them, and the smallest change that would help. */
+/**
+ * Prints why a job's allocations cannot be placed, the nodes that come closest, and the smallest change that would
+ * help.
+ */
 export async function whyJob(invocation: Invocation): Promise<number> {
   const { api, out } = invocation;
   const name = await resolveJob(api, invocation.arg(0));
-  const why = await api.get<Why>(jobPath(name, "/why"), { namespace: name.Namespace });
+  const why = await api.request("explainJob", byId(name));
   if (await invocation.printed(why)) return 0;
   for (const note of why.Notes) out.line(`Note: ${note}`);
-  const troubles = await troublesOf(invocation, name);
-  for (const group of why.Groups) printGroup(invocation, group, troubles.get(group.Name) ?? []);
+  const failures = await recentFailures(invocation, name);
+  for (const group of why.Groups) printGroup(invocation, group, failures.get(group.Name) ?? []);
   return 0;
 }
 
-function printGroup({ out, verbose }: Invocation, group: Group, troubles: readonly string[]): void {
+function printGroup({ out, verbose }: Invocation, group: Group, failures: readonly string[]): void {
   out.line();
   out.heading(
     `Task Group "${group.Name}": ${group.Running} of ${group.Desired} running, ${group.Missing} cannot be placed`,
   );
-  for (const line of troubles) out.line(line);
+  for (const line of failures) out.line(line);
   if (group.Missing === 0) return;
   for (const line of waitLines(group.Awaits)) out.line(line);
   const fitting = group.Fitting === 0 ? "none fits" : group.Fitting === 1 ? "1 fits" : `${group.Fitting} fit`;
@@ -80,7 +61,9 @@ function printGroup({ out, verbose }: Invocation, group: Group, troubles: readon
   out.line(OfMissing === 1 ? "Then the allocation fits." : `Then ${Places} of the ${OfMissing} allocations fit.`);
 }
 
-/** A reason that says everything leaves its cells empty; null is what a node has nothing of. */
+/**
+ * The Wanted and Has cells. They are blank if the reason has no amounts; null means that the node lacks the property.
+ */
 function amounts({ Wanted, Actual, Unit }: Lack): Cell[] {
   const unit = Unit === undefined ? "" : ` ${Unit}`;
   return [Wanted, Actual].map((value) => (value === undefined ? " " : value === null ? null : `${value}${unit}`));

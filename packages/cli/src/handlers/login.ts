@@ -2,24 +2,21 @@ import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { createServer } from "node:http";
 
+import type { ResponseOf, RowOf } from "@steppe/api";
 import { errorMessage } from "@steppe/shared";
 
 import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
-import { printObject } from "./resources.js";
+import { printObject } from "./object-output.js";
 
-type Row = Record<string, unknown>;
-interface Method {
-  readonly Name: string;
-  readonly Type: string;
-  readonly Default: boolean;
-}
+type Method = RowOf<"listAuthMethods">;
+type Token = ResponseOf<"logIn">;
 
 const CALLBACK_PATH = "/oidc/callback";
-/** How long somebody may take to log in at the provider. */
-const PATIENCE_MS = 5 * 60_000;
+/** How long the user has to log in at the provider. */
+const LOGIN_TIMEOUT_MS = 5 * 60_000;
 
-/** `login`: the new token is printed; whoever wants to use it puts its secret into NOMAD_TOKEN. */
+/** `login` prints the new token. To use it, the user puts its secret into NOMAD_TOKEN. */
 export async function logIn(invocation: Invocation): Promise<number> {
   const method = await chosenMethod(invocation);
   const token = method.Type === "JWT" ? await byJwt(invocation, method.Name) : await byBrowser(invocation, method.Name);
@@ -30,7 +27,7 @@ export async function logIn(invocation: Invocation): Promise<number> {
 }
 
 async function chosenMethod({ api, flags }: Invocation): Promise<Method> {
-  const methods = await api.get<Method[]>("/v1/acl/auth-methods");
+  const methods = await api.request("listAuthMethods");
   const [name, type] = [flags.text("method"), flags.text("type")?.toUpperCase()];
   const found = methods.find((method) =>
     name === undefined ? method.Default && (type === undefined || method.Type === type) : method.Name === name,
@@ -44,36 +41,36 @@ async function chosenMethod({ api, flags }: Invocation): Promise<Method> {
   throw errors.invalid({ reason: `there is ${what}; use -method with one of: ${names}` });
 }
 
-async function byJwt(invocation: Invocation, name: string): Promise<Row> {
+async function byJwt(invocation: Invocation, name: string): Promise<Token> {
   const given = invocation.flags.text("login-token");
   if (given === undefined) throw errors.flagMissing({ flag: "login-token" });
   const LoginToken = given === "-" ? invocation.readFile("-").trim() : given;
-  return invocation.api.put<Row>("/v1/acl/login", { AuthMethodName: name, LoginToken });
+  return invocation.api.request("logIn", { body: { AuthMethodName: name, LoginToken } });
 }
 
-async function byBrowser(invocation: Invocation, name: string): Promise<Row> {
+async function byBrowser(invocation: Invocation, name: string): Promise<Token> {
   const { api, flags } = invocation;
   const address = flags.text("oidc-callback-addr") ?? "localhost:4649";
   const RedirectURI = `http://${address}${CALLBACK_PATH}`;
   const login = { AuthMethodName: name, RedirectURI, ClientNonce: randomBytes(20).toString("hex") };
   const callback = await listenForCallback(address);
   try {
-    const { AuthURL: url } = await api.put<{ AuthURL: string }>("/v1/acl/oidc/auth-url", login);
+    const { AuthURL: url } = await api.request("getOidcAuthUrl", { body: login });
     invocation.note(`Complete the login via your OIDC provider. If no browser opens, visit:\n\n  ${url}\n`);
     openBrowser(url);
-    const { code: Code, state: State } = await callback.answer;
-    return await api.put<Row>("/v1/acl/oidc/complete-auth", { ...login, Code, State });
+    const { code: Code, state: State } = await callback.result;
+    return await api.request("completeOidcAuth", { body: { ...login, Code, State } });
   } finally {
     callback.close();
   }
 }
 
 interface Callback {
-  readonly answer: Promise<{ code: string; state: string }>;
+  readonly result: Promise<{ code: string; state: string }>;
   close(): void;
 }
 
-/** Waits for the browser to come back from the provider. */
+/** Listens for the provider's redirect of the browser. */
 async function listenForCallback(address: string): Promise<Callback> {
   const { hostname, port } = new URL(`http://${address}`);
   const server = createServer();
@@ -83,10 +80,10 @@ async function listenForCallback(address: string): Promise<Callback> {
     );
     server.listen(Number(port), hostname, resolve);
   });
-  const answer = new Promise<{ code: string; state: string }>((resolve, reject) => {
+  const result = new Promise<{ code: string; state: string }>((resolve, reject) => {
     const timer = setTimeout(
       () => reject(errors.invalid({ reason: "there was no login within 5 minutes" })),
-      PATIENCE_MS,
+      LOGIN_TIMEOUT_MS,
     );
     timer.unref();
     server.on("request", (request, response) => {
@@ -104,12 +101,12 @@ async function listenForCallback(address: string): Promise<Callback> {
     server.close();
     server.closeAllConnections();
   };
-  // Whoever fails before the browser comes back does not look at the answer any more.
-  answer.catch(() => undefined);
-  return { answer, close };
+  // If the login fails before the redirect, this promise is never awaited. Avoid an unhandled rejection.
+  result.catch(() => undefined);
+  return { result, close };
 }
 
-/** Where there is a browser; the address was printed for everybody else. */
+/** Errors are ignored: the URL has been printed too. */
 function openBrowser(url: string): void {
   const command = { darwin: "open", win32: "explorer" }[process.platform as string] ?? "xdg-open";
   const child = spawn(command, [url], { stdio: "ignore", detached: true });

@@ -1,89 +1,42 @@
-import { idText } from "../formatting.js";
+import type { ResponseOf } from "@steppe/api";
+import type { AllocMetric, AwaitedJob, Evaluation } from "@steppe/structs";
+
+import { idText, nowText } from "../formatting.js";
 import type { Invocation } from "../invocation.js";
 
-interface Placed {
-  readonly ID: string;
-  readonly NodeID: string;
-  readonly TaskGroup: string;
-  readonly CreateIndex: number;
-}
+type Deployment = ResponseOf<"getDeployment">;
 
-interface Evaluation {
-  CreateIndex: number;
-  ID: string;
-  Status: string;
-  StatusDescription: string;
-  JobID: string;
-  Namespace: string;
-  TriggeredBy: string;
-  /** Left out where there is none, as the next one. */
-  DeploymentID?: string;
-  BlockedEval?: string;
-  FailedTGAllocs: Record<string, Metric> | null;
-  AwaitedJobs?: AwaitedJob[] | null;
-}
-
-export interface Metric {
-  NodesEvaluated: number;
-  NodesFiltered: number;
-  NodesExhausted: number;
-  NodesAvailable: Record<string, number> | null;
-  ClassFiltered: Record<string, number> | null;
-  ConstraintFiltered: Record<string, number> | null;
-  ClassExhausted: Record<string, number> | null;
-  DimensionExhausted: Record<string, number> | null;
-  QuotaExhausted: string[] | null;
-  CoalescedFailures: number;
-}
-
-interface Deployment {
-  ID: string;
-  Status: string;
-  StatusDescription: string;
-  TaskGroups: Record<string, GroupState>;
-}
-
-interface GroupState {
-  DesiredTotal: number;
-  PlacedAllocs: number;
-  HealthyAllocs: number;
-  UnhealthyAllocs: number;
-  DesiredCanaries: number;
-  Promoted: boolean;
-  AutoPromote: boolean;
-}
-
-const stamp = (): string => new Date().toISOString().replace(/\.\d+Z$/, "Z");
-
-/** Follows an evaluation to its end, then its deployment. Exit code 2 where something has no place, 1 where something failed. */
+/**
+ * Monitors an evaluation and then its deployment. The exit code is 2 for placement failures and 1 for other failures.
+ */
 export async function monitorEvaluation(invocation: Invocation, id: string): Promise<number> {
   const { api, out, verbose } = invocation;
-  const say = (text: string): void => out.line(`    ${stamp()}: ${text}`);
-  out.line(`==> ${stamp()}: Monitoring evaluation "${idText(id, verbose)}"`);
+  const progress = (text: string): void => out.line(`    ${nowText()}: ${text}`);
+  out.line(`==> ${nowText()}: Monitoring evaluation "${idText(id, verbose)}"`);
   let index = 0;
   let evaluation: Evaluation;
   for (;;) {
-    const answer = await api.block<Evaluation>(`/v1/evaluation/${id}`, index);
-    evaluation = answer.data;
+    const response = await api.block("getEvaluation", { id }, index);
+    evaluation = response.data;
     if (index === 0)
-      say(`Evaluation triggered by ${evaluation.TriggeredBy === "" ? "job" : `job "${evaluation.JobID}"`}`);
-    index = answer.index;
+      progress(`Evaluation triggered by ${evaluation.TriggeredBy === "" ? "job" : `job "${evaluation.JobID}"`}`);
+    index = response.index;
     if (evaluation.Status !== "pending") break;
   }
-  if (evaluation.DeploymentID) say(`Evaluation within deployment: "${idText(evaluation.DeploymentID, verbose)}"`);
-  const placed = await api.get<Placed[]>(`/v1/evaluation/${id}/allocations`);
+  if (evaluation.DeploymentID) progress(`Evaluation within deployment: "${idText(evaluation.DeploymentID, verbose)}"`);
+  const placed = await api.request("listEvaluationAllocations", { id });
   for (const allocation of placed) {
-    // What ran before and goes on with the job's new version was not made by this evaluation.
+    // An allocation that is older than the evaluation was updated in place.
     const what = allocation.CreateIndex < evaluation.CreateIndex ? "modified" : "created";
-    say(
+    progress(
       `Allocation "${idText(allocation.ID, verbose)}" ${what}: node "${idText(allocation.NodeID, verbose)}", group "${allocation.TaskGroup}"`,
     );
   }
-  say(`Evaluation status changed: "pending" -> "${evaluation.Status}"`);
-  out.line(`==> ${stamp()}: Evaluation "${idText(id, verbose)}" finished with status "${evaluation.Status}"`);
+  progress(`Evaluation status changed: "pending" -> "${evaluation.Status}"`);
+  out.line(`==> ${nowText()}: Evaluation "${idText(id, verbose)}" finished with status "${evaluation.Status}"`);
   const failures = Object.entries(evaluation.FailedTGAllocs ?? {});
   if (failures.length > 0) {
-    out.line(`==> ${stamp()}: ${out.colour("yellow", "Placement failures:")}`);
+    out.line(`==> ${nowText()}: ${out.colour("yellow", "Placement failures:")}`);
     for (const [group, metric] of failures) describeFailure(invocation, group, metric);
     if (evaluation.BlockedEval)
       out.line(`    Evaluation "${idText(evaluation.BlockedEval, verbose)}" waits for capacity to place the rest`);
@@ -94,19 +47,10 @@ export async function monitorEvaluation(invocation: Invocation, id: string): Pro
   return failures.length > 0 ? 2 : 0;
 }
 
-/** Why a group could not be placed, in the words of the node filters. */
-export function describeFailure({ out }: Invocation, group: string, metric: Metric): void {
+/** Prints why a task group could not be placed. */
+export function describeFailure({ out }: Invocation, group: string, metric: AllocMetric): void {
   out.line(`    Task Group "${group}" (failed to place ${metric.CoalescedFailures + 1} allocation(s)):`);
   for (const line of failureLines(metric)) out.line(`      * ${line}`);
-}
-
-/** A condition of another job that a group waits for. */
-export interface AwaitedJob {
-  TaskGroup: string;
-  JobID: string;
-  Group: string;
-  Condition: string;
-  Reason: string;
 }
 
 export function waitLines(awaited: readonly AwaitedJob[] | null | undefined): string[] {
@@ -116,7 +60,7 @@ export function waitLines(awaited: readonly AwaitedJob[] | null | undefined): st
   });
 }
 
-export function failureLines(metric: Metric): string[] {
+export function failureLines(metric: AllocMetric): string[] {
   const lines: string[] = [];
   if (metric.NodesEvaluated === 0) lines.push("No nodes were eligible for evaluation");
   for (const [datacenter, count] of Object.entries(metric.NodesAvailable ?? {}))
@@ -134,37 +78,37 @@ export function failureLines(metric: Metric): string[] {
   return lines;
 }
 
-/** Shows how a deployment goes on, live on a terminal, until it has ended. */
+/** Prints a deployment's progress until it finishes or needs a manual promotion. */
 export async function monitorDeployment(invocation: Invocation, id: string): Promise<number> {
   const { api, out, verbose } = invocation;
-  out.line(`==> ${stamp()}: Monitoring deployment "${idText(id, verbose)}"`);
+  out.line(`==> ${nowText()}: Monitoring deployment "${idText(id, verbose)}"`);
   let index = 0;
   let before = "";
   for (;;) {
-    // Never stale: a server that lags knows nothing yet of what this command has just written.
-    const answer = await api.block<Deployment>(`/v1/deployment/${id}`, index);
-    index = answer.index;
-    const { data } = answer;
+    // Not a stale read: a lagging follower may not have the deployment that this command has just created.
+    const response = await api.block("getDeployment", { id }, index);
+    index = response.index;
+    const { data } = response;
     const lines = deploymentLines(data);
-    // A terminal shows one picture that changes; a file keeps each.
+    // On a terminal each update overwrites the previous one. In a file they are appended.
     if (out.live && before !== "") out.stream.write(`\u001B[${before.split("\n").length}A\u001B[J`);
     const text = lines.join("\n");
     if (text !== before) out.line(text);
     before = text;
     if (data.Status === "running" && waitsForPromotion(data)) {
       out.line(
-        `==> ${stamp()}: Canaries are healthy; run \`steppe deployment promote ${idText(id, verbose)}\` to continue`,
+        `==> ${nowText()}: Canaries are healthy; run \`steppe deployment promote ${idText(id, verbose)}\` to continue`,
       );
       return 0;
     }
     if (!["running", "pending", "initializing", "blocked", "unblocking", "paused"].includes(data.Status)) {
-      out.line(`==> ${stamp()}: Deployment "${idText(id, verbose)}" finished with status "${data.Status}"`);
+      out.line(`==> ${nowText()}: Deployment "${idText(id, verbose)}" finished with status "${data.Status}"`);
       return data.Status === "successful" ? 0 : 1;
     }
   }
 }
 
-/** Everything is ready for somebody to promote it; what promotes itself needs nobody. */
+/** Whether the canaries are healthy and wait for an operator. Groups with `auto_promote` do not wait. */
 function waitsForPromotion({ TaskGroups }: Deployment): boolean {
   const groups = Object.values(TaskGroups);
   return (

@@ -1,41 +1,25 @@
+import type { ResponseOf } from "@steppe/api";
 import { errorMessage } from "@steppe/shared";
+import type { Allocation, Node } from "@steppe/structs";
 
 import { sizeText, spanText } from "../formatting.js";
 import type { Invocation } from "../invocation.js";
 
 const MEBIBYTE = 1024 * 1024;
 
-export interface NodeCapacity {
-  NodeResources: { Cpu: { CpuShares: number }; Memory: { MemoryMB: number }; Disk: { DiskMB: number } };
-  ReservedResources?: {
-    Cpu?: { CpuShares: number };
-    Memory?: { MemoryMB: number };
-    Disk?: { DiskMB: number };
-  } | null;
-}
+export const TERMINAL_STATUSES = new Set(["complete", "failed", "lost"]);
 
-export interface Placed {
-  ClientStatus: string;
-  DesiredStatus: string;
-  AllocatedResources?: {
-    Tasks: Record<string, { Cpu: { CpuShares: number }; Memory: { MemoryMB: number } }>;
-    Shared: { DiskMB: number };
-  } | null;
-}
-
-const ENDED = new Set(["complete", "failed", "lost"]);
-
-/** How much of what the node has is given away: what decides about the next placement. */
-export function printAllocated({ out }: Invocation, node: NodeCapacity, allocations: readonly Placed[]): void {
-  const taken = { cpu: 0, memory: 0, disk: 0, count: 0 };
+/** Prints how much of the node's capacity is allocated. This, not actual usage, decides further placements. */
+export function printAllocated({ out }: Invocation, node: Node, allocations: readonly Allocation[]): void {
+  const allocated = { cpu: 0, memory: 0, disk: 0, count: 0 };
   for (const { ClientStatus, AllocatedResources } of allocations) {
-    if (ENDED.has(ClientStatus) || !AllocatedResources) continue;
-    taken.count++;
+    if (TERMINAL_STATUSES.has(ClientStatus) || !AllocatedResources) continue;
+    allocated.count++;
     for (const { Cpu, Memory } of Object.values(AllocatedResources.Tasks)) {
-      taken.cpu += Cpu.CpuShares;
-      taken.memory += Memory.MemoryMB;
+      allocated.cpu += Cpu.CpuShares;
+      allocated.memory += Memory.MemoryMB;
     }
-    taken.disk += AllocatedResources.Shared.DiskMB;
+    allocated.disk += AllocatedResources.Shared.DiskMB;
   }
   const { NodeResources: all, ReservedResources: reserved } = node;
   const size = (mb: number): string => sizeText(mb * MEBIBYTE);
@@ -45,32 +29,23 @@ export function printAllocated({ out }: Invocation, node: NodeCapacity, allocati
     ["CPU", "Memory", "Disk", "Alloc Count"],
     [
       [
-        `${taken.cpu}/${all.Cpu.CpuShares - (reserved?.Cpu?.CpuShares ?? 0)} MHz`,
-        `${size(taken.memory)}/${size(all.Memory.MemoryMB - (reserved?.Memory?.MemoryMB ?? 0))}`,
-        `${size(taken.disk)}/${size(all.Disk.DiskMB - (reserved?.Disk?.DiskMB ?? 0))}`,
-        taken.count,
+        `${allocated.cpu}/${all.Cpu.CpuShares - (reserved?.Cpu?.CpuShares ?? 0)} MHz`,
+        `${size(allocated.memory)}/${size(all.Memory.MemoryMB - (reserved?.Memory?.MemoryMB ?? 0))}`,
+        `${size(allocated.disk)}/${size(all.Disk.DiskMB - (reserved?.Disk?.DiskMB ?? 0))}`,
+        allocated.count,
       ],
     ],
   );
 }
 
-interface HostStatistics {
-  CPU: { CPU: string; Idle: number; System: number; User: number; TotalPercent: number }[];
-  CPUTicksConsumed: number;
-  Memory: { Total: number; Available: number; Used: number; Free: number };
-  DiskStats: { Device: string; Mountpoint: string; Size: number; Used: number; Available: number }[] | null;
-  AllocDirStats: { Size: number; Used: number };
-  Uptime: number;
-}
-
-/** What the machine is really using, as its agent says now. A node that does not answer is no reason to show nothing of it. */
-export async function printHostStatistics(invocation: Invocation, id: string, node: NodeCapacity): Promise<void> {
+/** Prints the host's actual usage. If the node is unreachable it prints the error and does not fail. */
+export async function printHostStatistics(invocation: Invocation, id: string, node: Node): Promise<void> {
   const { api, out } = invocation;
   out.line();
   out.heading("Host Resource Utilization");
-  let host: HostStatistics;
+  let host: ResponseOf<"getNodeStatistics">;
   try {
-    host = await api.get<HostStatistics>("/v1/client/stats", { node_id: id });
+    host = await api.request("getNodeStatistics", { query: { node_id: id } });
   } catch (error) {
     out.line(`Not known: ${errorMessage(error)}`);
     return;
@@ -92,7 +67,7 @@ export async function printHostStatistics(invocation: Invocation, id: string, no
   out.heading("CPU Stats");
   out.table(
     ["CPU", "User", "System", "Idle"],
-    host.CPU.map((one) => [one.CPU, percent(one.User), percent(one.System), percent(one.Idle)]),
+    (host.CPU ?? []).map((one) => [one.CPU, percent(one.User), percent(one.System), percent(one.Idle)]),
   );
   out.line();
   out.heading("Memory Stats");

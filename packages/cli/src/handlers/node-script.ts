@@ -1,5 +1,3 @@
-import type { AgentMember } from "@steppe/structs";
-
 import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
 import { nodeCertificate } from "./tls.js";
@@ -8,20 +6,14 @@ const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$/;
 const PATH = /^\/[A-Za-z0-9._/-]+$/;
 const INTRODUCTION_TTL = "30m";
 
-interface Members {
-  readonly ServerRegion: string;
-  readonly ServerDC: string;
-  readonly Members: readonly AgentMember[];
-}
-
-/** `node add`: a script that makes the machine which runs it a node of this cluster. It holds secrets, and is good for one machine. */
+/** `node add` prints a script that configures one machine as a node of this cluster. The script contains secrets. */
 export async function printNodeScript(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
   const name = invocation.arg(0);
   const pool = flags.text("node-pool") ?? "default";
   const directory = flags.text("config-dir") ?? "/etc/steppe";
   const dataDirectory = flags.text("data-dir") ?? "/var/lib/steppe";
-  // They stand in a script that runs as root elsewhere.
+  // These values go into a shell script that runs as root, so only safe characters are allowed.
   for (const [flag, text, pattern, expected] of [
     ["NAME", name, NAME, "letters, digits, dots, hyphens and underscores"],
     ["node-pool", pool, NAME, "the name of a node pool"],
@@ -29,23 +21,21 @@ export async function printNodeScript(invocation: Invocation): Promise<number> {
     ["data-dir", dataDirectory, PATH, "an absolute path"],
   ] as const)
     if (!pattern.test(text)) throw errors.flagValue({ flag, expected, value: text });
-  const { ServerRegion: region, ServerDC: datacenter, Members: members } = await api.get<Members>("/v1/agent/members");
+  const { ServerRegion: region, ServerDC: datacenter, Members: members } = await api.request("listMembers");
   const servers = members
     .filter(({ Status, Tags }) => Status === "alive" && Tags?.["region"] === region)
     .map(({ Tags }) => Tags?.["http_addr"] ?? "");
   const certificate = api.address.startsWith("https:") ? await nodeCertificate(invocation, region) : undefined;
-  const { JWT: introduction } = await api.put<{ JWT: string }>("/v1/acl/identity/client-introduction-token", {
-    NodeName: name,
-    NodePool: pool,
-    TTL: flags.text("ttl") ?? INTRODUCTION_TTL,
+  const { JWT: introduction } = await api.request("createIntroductionToken", {
+    body: { NodeName: name, NodePool: pool, TTL: flags.text("ttl") ?? INTRODUCTION_TTL },
   });
-  const place = { name, region, datacenter: flags.text("dc") ?? datacenter, pool, directory, dataDirectory };
-  const files = { "agent.hcl": configuration(place, servers, introduction, certificate !== undefined), ...certificate };
-  out.line(script(place, files));
+  const setup = { name, region, datacenter: flags.text("dc") ?? datacenter, pool, directory, dataDirectory };
+  const files = { "agent.hcl": configuration(setup, servers, introduction, certificate !== undefined), ...certificate };
+  out.line(script(setup, files));
   return 0;
 }
 
-interface Place {
+interface NodeSetup {
   readonly name: string;
   readonly region: string;
   readonly datacenter: string;
@@ -54,8 +44,8 @@ interface Place {
   readonly dataDirectory: string;
 }
 
-function configuration(place: Place, servers: readonly string[], introduction: string, secure: boolean): string {
-  const { name, region, datacenter, pool, directory, dataDirectory } = place;
+function configuration(setup: NodeSetup, servers: readonly string[], introduction: string, secure: boolean): string {
+  const { name, region, datacenter, pool, directory, dataDirectory } = setup;
   const text = (value: string): string => JSON.stringify(value);
   const tls = `
 tls {
@@ -79,7 +69,7 @@ client {
 ${secure ? tls : ""}`;
 }
 
-function script({ name, directory }: Place, files: Readonly<Record<string, string>>): string {
+function script({ name, directory }: NodeSetup, files: Readonly<Record<string, string>>): string {
   const written = Object.entries(files).map(
     ([file, text]) => `cat >${directory}/${file} <<'END_OF_FILE'\n${text.trimEnd()}\nEND_OF_FILE`,
   );

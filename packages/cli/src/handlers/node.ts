@@ -1,42 +1,20 @@
+import type { BodyOf, ListAnswer, RowOf } from "@steppe/api";
 import { formatDuration } from "@steppe/shared";
+import type { Allocation, Node } from "@steppe/structs";
 
 import { errors } from "../errors.js";
 import { keyAndValue } from "../flags.js";
-import { ageText, idText } from "../formatting.js";
-import type { Answer, Connection } from "../connection.js";
+import { ageText, idText, nowText } from "../formatting.js";
+import type { ApiResponse, Connection } from "../connection.js";
 import type { Invocation } from "../invocation.js";
 import type { Cell } from "../output.js";
 import { confirmed } from "./confirmation.js";
-import { type AllocationStub, printAllocations } from "./job-status.js";
-import { type NodeCapacity, type Placed, printAllocated, printHostStatistics } from "./node-resources.js";
+import { printAllocations } from "./job-status.js";
+import { printAllocated, printHostStatistics, TERMINAL_STATUSES } from "./node-resources.js";
 import { listPage } from "./paging.js";
 import { resolveId } from "./resolve.js";
 
-interface NodeRow {
-  ID: string;
-  Name: string;
-  NodePool: string;
-  Datacenter: string;
-  NodeClass: string;
-  Drain: boolean;
-  SchedulingEligibility: string;
-  Status: string;
-  Version: string;
-  Address: string;
-  /** With `os`: `os.name`. */
-  Attributes?: Record<string, string>;
-}
-
-interface NodeDetail extends NodeRow, NodeCapacity {
-  StatusUpdatedAt: number;
-  HTTPAddr: string;
-  Attributes: Record<string, string>;
-  Meta: Record<string, string>;
-  Drivers: Record<string, { Detected: boolean; Healthy: boolean }>;
-  DrainStrategy: { Deadline: number; ForceDeadline: string; IgnoreSystemJobs: boolean } | null;
-  HostVolumes: Record<string, { ReadOnly: boolean; Path: string }> | null;
-  Events: { Timestamp: string; Subsystem: string; Message: string }[] | null;
-}
+type NodeRow = RowOf<"listNodes">;
 
 export async function showNodes(invocation: Invocation): Promise<number> {
   const { api, flags } = invocation;
@@ -48,7 +26,7 @@ export async function showNodes(invocation: Invocation): Promise<number> {
 async function listNodes(invocation: Invocation): Promise<number> {
   const { api, flags, out, verbose } = invocation;
   const query = { filter: flags.text("filter"), os: flags.switch("os") || undefined };
-  const nodes = await listPage<NodeRow>(invocation, "/v1/nodes", query);
+  const nodes = await listPage(invocation, "listNodes", { query });
   if (flags.switch("quiet")) {
     for (const { ID } of nodes) out.line(ID);
     return 0;
@@ -83,22 +61,22 @@ async function listNodes(invocation: Invocation): Promise<number> {
 async function runningByNode(api: Connection): Promise<Map<string, number>> {
   const query = { namespace: "*", filter: 'ClientStatus == "running"', task_states: false };
   const counts = new Map<string, number>();
-  for (const { NodeID } of await api.get<AllocationStub[]>("/v1/allocations", query))
+  for (const { NodeID } of await api.request("listAllocations", { query }))
     counts.set(NodeID, (counts.get(NodeID) ?? 0) + 1);
   return counts;
 }
 
-/** The node that the agent is whom we talk to. */
+/** The node ID of the agent that the command is connected to. */
 async function ownNode({ api }: Invocation): Promise<string> {
-  const self = await api.get<{ stats?: { client?: { node_id?: string } } }>("/v1/agent/self");
-  const id = self.stats?.client?.node_id;
+  const self = await api.request("getAgent");
+  const id = self.stats["client"]?.["node_id"];
   if (!id) throw errors.invalid({ reason: "this agent is not a node: give the node's ID" });
   return id;
 }
 
 async function showNode(invocation: Invocation, id: string): Promise<number> {
   const { api, flags, out, verbose } = invocation;
-  const node = await api.get<NodeDetail>(`/v1/node/${id}`);
+  const node = await api.request("getNode", { id });
   if (await invocation.printed(node)) return 0;
   const drivers = Object.entries(node.Drivers ?? {}).filter(([, driver]) => driver.Detected);
   out.pairs([
@@ -118,7 +96,7 @@ async function showNode(invocation: Invocation, id: string): Promise<number> {
     ["Memory", `${node.NodeResources.Memory.MemoryMB} MiB`],
     ["Disk", `${node.NodeResources.Disk.DiskMB} MiB`],
   ]);
-  const allocations = await api.get<(AllocationStub & Placed)[]>(`/v1/node/${id}/allocations`);
+  const allocations = await api.request("listNodeAllocations", { id });
   if (!flags.switch("short")) await printDetails(invocation, node, allocations);
   out.line();
   out.heading("Allocations");
@@ -127,13 +105,13 @@ async function showNode(invocation: Invocation, id: string): Promise<number> {
   return 0;
 }
 
-/** How long the machine has been up, as its agent says; undefined where it does not answer. */
+/** The host's uptime; undefined if the node is unreachable. */
 async function uptimeText(api: Connection, id: string): Promise<string | undefined> {
-  const host = await api.get<{ Uptime: number }>("/v1/client/stats", { node_id: id }).catch(() => undefined);
+  const host = await api.request("getNodeStatistics", { query: { node_id: id } }).catch(() => undefined);
   return host && formatDuration(host.Uptime * 1e9);
 }
 
-async function printDetails(invocation: Invocation, node: NodeDetail, allocations: readonly Placed[]): Promise<void> {
+async function printDetails(invocation: Invocation, node: Node, allocations: readonly Allocation[]): Promise<void> {
   const { flags, out } = invocation;
   const volumes = Object.entries(node.HostVolumes ?? {});
   if (volumes.length > 0) {
@@ -157,7 +135,7 @@ async function printDetails(invocation: Invocation, node: NodeDetail, allocation
   if (flags.switch("stats")) await printHostStatistics(invocation, node.ID, node);
 }
 
-function printMaps({ out }: Invocation, node: NodeDetail): void {
+function printMaps({ out }: Invocation, node: Node): void {
   for (const [title, values] of [["Attributes", node.Attributes] as const, ["Meta", node.Meta] as const]) {
     out.line();
     out.heading(title);
@@ -179,7 +157,7 @@ export async function drainNode(invocation: Invocation): Promise<number> {
       ? 0
       : (flags.duration("deadline") ?? HOUR_NS);
   const keep = flags.optionalSwitch("keep-ineligible") ?? false;
-  const body = enable
+  const body: BodyOf<"drainNode"> = enable
     ? {
         NodeID: id,
         DrainSpec: { Deadline: deadline, IgnoreSystemJobs: flags.switch("ignore-system") },
@@ -192,14 +170,14 @@ export async function drainNode(invocation: Invocation): Promise<number> {
     ...Object.fromEntries(flags.list("meta").map((pair) => keyAndValue("meta", pair))),
     ...(message !== undefined && { message }),
   };
-  await api.put(`/v1/node/${id}/drain`, { ...body, ...(Object.keys(Meta).length > 0 && { Meta }) });
+  await api.request("drainNode", { id, body: { ...body, ...(Object.keys(Meta).length > 0 && { Meta }) } });
   if (!enable) {
     out.line(`Node "${id}" drain strategy unset`);
     return 0;
   }
   out.line(`Node "${id}" drain strategy set`);
   if (flags.switch("detach")) return 0;
-  out.line(`${stamp()}: Ctrl-C to stop monitoring: will not cancel the node drain`);
+  out.line(`${nowText()}: Ctrl-C to stop monitoring: will not cancel the node drain`);
   return monitorDrain(invocation, id);
 }
 
@@ -209,48 +187,49 @@ function nodeArgument(invocation: Invocation): string {
   return invocation.arg(0);
 }
 
-const stamp = (): string => new Date().toISOString().replace(/\.\d+Z$/, "Z");
+/** A response to one of the two blocking queries that monitor a drain. */
+type DrainUpdate =
+  | { readonly of: "allocations"; readonly response: ApiResponse<ListAnswer<Allocation>> }
+  | { readonly of: "node"; readonly response: ApiResponse<Node> };
 
-/** A node's allocations, or those that are new, different or gone. */
-type AllocationNews =
-  AllocationStub[] | { readonly Written: readonly AllocationStub[]; readonly Removed: readonly { ID: string }[] };
-
-/** What has changed on a node that is drained. */
-type Moved =
-  | { readonly of: "allocations"; readonly answer: Answer<AllocationNews> }
-  | { readonly of: "node"; readonly answer: Answer<NodeDetail> };
-
-/** Tells what leaves the node until the drain has ended, and then until what was told to stop has stopped. */
+/** Prints the allocations' status changes until the drain is complete and all drained allocations have stopped. */
 async function monitorDrain(invocation: Invocation, id: string): Promise<number> {
   const { api, out, verbose } = invocation;
-  const say = (text: string): void => out.line(`${stamp()}: ${text}`);
-  const known = new Map<string, AllocationStub>();
+  const progress = (text: string): void => out.line(`${nowText()}: ${text}`);
+  const known = new Map<string, Allocation>();
   const abort = new AbortController();
-  const watch = <T>(path: string, index: number) => api.block<T>(path, index, { changes: true }, abort.signal);
-  let allocations = watch<AllocationNews>(`/v1/node/${id}/allocations`, 0);
-  let node: Promise<Answer<NodeDetail>> | undefined = watch(`/v1/node/${id}`, 0);
+  const request = { id, signal: abort.signal };
+  const watchAllocations = async (index: number): Promise<DrainUpdate> => ({
+    of: "allocations",
+    response: await api.blockForChanges("listNodeAllocations", request, index),
+  });
+  const watchNode = async (index: number): Promise<DrainUpdate> => ({
+    of: "node",
+    response: await api.block("getNode", request, index),
+  });
+  let allocations = watchAllocations(0);
+  let node: Promise<DrainUpdate> | undefined = watchNode(0);
   try {
     for (;;) {
-      // Whatever changes first, the allocations or the node, is told at once.
-      const moved: Promise<Moved> = allocations.then((answer) => ({ of: "allocations", answer }));
-      const turned: Promise<Moved> | undefined = node?.then((answer) => ({ of: "node", answer }));
-      const { of, answer }: Moved = await Promise.race(turned === undefined ? [moved] : [moved, turned]);
+      const { of, response }: DrainUpdate = await Promise.race(
+        node === undefined ? [allocations] : [allocations, node],
+      );
       if (of === "allocations") {
-        tellChanges(answer.data, known, (alloc, text) => say(`Alloc "${idText(alloc, verbose)}" ${text}`));
-        const leaving = [...known.values()].filter(
-          (one) => one.DesiredStatus !== "run" && !ENDED.has(one.ClientStatus),
+        applyChanges(response.data, known, (alloc, text) => progress(`Alloc "${idText(alloc, verbose)}" ${text}`));
+        const stopping = [...known.values()].filter(
+          (one) => one.DesiredStatus !== "run" && !TERMINAL_STATUSES.has(one.ClientStatus),
         );
-        if (node === undefined && leaving.length === 0) {
-          say(`All allocations on node "${id}" have stopped`);
+        if (node === undefined && stopping.length === 0) {
+          progress(`All allocations on node "${id}" have stopped`);
           return 0;
         }
-        allocations = watch(`/v1/node/${id}/allocations`, answer.index);
-      } else if (answer.data.DrainStrategy !== null) node = watch(`/v1/node/${id}`, answer.index);
+        allocations = watchAllocations(response.index);
+      } else if (response.data.DrainStrategy !== null) node = watchNode(response.index);
       else {
-        say(`Drain complete for node ${id}, which is ${answer.data.SchedulingEligibility}`);
+        progress(`Drain complete for node ${id}, which is ${response.data.SchedulingEligibility}`);
         node = undefined;
         allocations.catch(() => undefined);
-        allocations = watch(`/v1/node/${id}/allocations`, 0);
+        allocations = watchAllocations(0);
       }
     }
   } finally {
@@ -259,23 +238,25 @@ async function monitorDrain(invocation: Invocation, id: string): Promise<number>
   }
 }
 
-const ENDED = new Set(["complete", "failed", "lost"]);
-
-function tellChanges(
-  news: AllocationNews,
-  known: Map<string, AllocationStub>,
-  tell: (id: string, text: string) => void,
+/** Updates `known` from a whole list or from its changes, and reports each change of a client status. */
+function applyChanges(
+  changes: ListAnswer<Allocation>,
+  known: Map<string, Allocation>,
+  report: (id: string, text: string) => void,
 ): void {
-  const { Written, Removed } = Array.isArray(news) ? { Written: news, Removed: [] } : news;
-  for (const allocation of Written) {
+  const isWhole = "length" in changes;
+  const written = isWhole ? changes : changes.Written;
+  for (const allocation of written) {
     const { ID, ClientStatus } = allocation;
     const before = known.get(ID)?.ClientStatus;
     known.set(ID, allocation);
-    if (before !== undefined && before !== ClientStatus) tell(ID, `status ${before} -> ${ClientStatus}`);
+    if (before !== undefined && before !== ClientStatus) report(ID, `status ${before} -> ${ClientStatus}`);
   }
-  const listed = new Set(Written.map(({ ID }) => ID));
-  const gone = Array.isArray(news) ? [...known.keys()].filter((id) => !listed.has(id)) : Removed.map(({ ID }) => ID);
-  for (const id of gone) known.delete(id);
+  const listed = new Set(written.map(({ ID }) => ID));
+  const removed = isWhole
+    ? [...known.keys()].filter((id) => !listed.has(id))
+    : changes.Removed.flatMap(({ ID }) => ID ?? []);
+  for (const id of removed) known.delete(id);
 }
 
 export async function nodeEligibility(invocation: Invocation): Promise<number> {
@@ -284,7 +265,7 @@ export async function nodeEligibility(invocation: Invocation): Promise<number> {
   if (flags.switch("enable") === flags.switch("disable"))
     throw errors.invalid({ reason: "give either -enable or -disable" });
   const Eligibility = flags.switch("enable") ? "eligible" : "ineligible";
-  await api.put(`/v1/node/${id}/eligibility`, { NodeID: id, Eligibility });
+  await api.request("setNodeEligibility", { id, body: { NodeID: id, Eligibility } });
   out.line(`Node "${id}" scheduling eligibility set: ${Eligibility} for scheduling`);
   return 0;
 }
@@ -294,34 +275,34 @@ export async function nodeMeta(invocation: Invocation): Promise<number> {
   const nodeId = flags.text("node-id");
   const query = nodeId === undefined ? {} : { node_id: await resolveId(api, "node", nodeId) };
   if (command.name === "node meta read") {
-    const meta = await api.get<{ Meta: Record<string, string> }>("/v1/client/metadata", query);
+    const meta = await api.request("getNodeMetadata", { query });
     if (!(await invocation.printed(meta))) out.pairs(Object.entries(meta.Meta ?? {}).sort());
     return 0;
   }
   const unset = flags.text("unset");
   const pairs: [string, string | null][] = invocation.args.map((pair) => keyAndValue("KEY", pair));
   const removed = unset === undefined ? [] : unset.split(",").map((name): [string, null] => [name, null]);
-  const body = {
+  const body: BodyOf<"setNodeMetadata"> = {
     ...("node_id" in query && { NodeID: query.node_id }),
     Meta: Object.fromEntries([...pairs, ...removed]),
   };
-  await api.request("POST", "/v1/client/metadata", { body, query });
+  await api.request("setNodeMetadata", { body, query });
   out.line("Metadata applied");
   return 0;
 }
 
-/** `node config -servers`, or `node config -update-servers HOST:PORT...`: of the agent that is asked. */
+/** `node config` lists or replaces the server addresses of the agent that the command is connected to. */
 export async function nodeConfiguration(invocation: Invocation): Promise<number> {
   const { api, flags, out, args } = invocation;
-  const path = "/v1/agent/servers";
+
   if (flags.switch("update-servers")) {
     if (args.length === 0)
       throw errors.usage({ expected: "HOST:PORT of each server", command: `steppe ${invocation.command.name}` });
-    await api.put(path, undefined, { address: args });
+    await api.request("setAgentServers", { query: { address: args } });
     out.line("The agent's servers are updated");
     return 0;
   }
   if (!flags.switch("servers")) throw errors.invalid({ reason: "give either -servers or -update-servers" });
-  for (const server of await api.get<string[]>(path)) out.line(server);
+  for (const server of await api.request("listAgentServers")) out.line(server);
   return 0;
 }

@@ -1,14 +1,17 @@
-import type { Query } from "../connection.js";
-import type { Invocation } from "../invocation.js";
+import type { ListEndpointName, RowOf } from "@steppe/api";
 
-/** The rows of a list, or of one page of it where -per-page asks for that; how to get the next one is told beside the output. */
-export async function listPage<T>(invocation: Invocation, path: string, query: Query = {}): Promise<T[]> {
-  const { flags } = invocation;
-  const { data, headers } = await invocation.api.request<T[]>("GET", path, {
-    query: { ...query, per_page: flags.number("per-page"), next_token: flags.text("page-token") },
-  });
-  const next = headers["x-nomad-nexttoken"];
-  if (typeof next === "string" && next !== "")
-    invocation.noteAtEnd(`There are more rows; for the next page use -page-token '${next}'`);
+import type { Invocation } from "../invocation.js";
+import type { ApiRequest } from "../request.js";
+
+/** Fetches a list, or one page of it with -per-page. A note after the output gives the token of the next page. */
+export async function listPage<N extends ListEndpointName>(
+  invocation: Invocation,
+  name: N,
+  request: ApiRequest<N>,
+): Promise<RowOf<N>[]> {
+  const { api, flags } = invocation;
+  const query = { ...request.query, per_page: flags.number("per-page"), next_token: flags.text("page-token") };
+  const { data, nextToken } = await api.list(name, { ...request, query });
+  if (nextToken !== "") invocation.noteAtEnd(`There are more rows; for the next page use -page-token '${nextToken}'`);
   return data;
 }

@@ -3,50 +3,47 @@ import { type Fields, NODE_POOL_FIELDS } from "@steppe/structs/fields";
 import { errors } from "../errors.js";
 import { idText } from "../formatting.js";
 import type { Invocation } from "../invocation.js";
-import { type JobStub, printJobs } from "./job-status.js";
+import { printJobs } from "./job-status.js";
 import { listPage } from "./paging.js";
-import { applyResource, simple } from "./resources.js";
-import { fileFormat, readSpecification, type Row } from "./specification.js";
+import { reportApplied } from "./resources.js";
+import { isRow } from "./row.js";
+import { fileFormat, readSpecification } from "./specification.js";
 
-const HEADINGS: Readonly<Record<string, string>> = {
-  Datacenter: "DC",
-  NodeClass: "Class",
-  SchedulingEligibility: "Eligibility",
-};
-
-/** What is in the pool; undefined where that was printed, or is nothing. */
-async function listOf<T>(invocation: Invocation, rest: string): Promise<T[] | undefined> {
-  const path = `/v1/node/pool/${encodeURIComponent(invocation.arg(0))}/${rest}`;
-  const rows = await listPage<T>(invocation, path, { filter: invocation.flags.text("filter") });
-  if (await invocation.printed(rows)) return undefined;
-  if (rows.length > 0) return rows;
-  invocation.out.line(`No ${rest} in the node pool "${invocation.arg(0)}"`);
-  return undefined;
-}
-
-const NODE_COLUMNS = ["ID", "Datacenter", "Name", "NodeClass", "Drain", "SchedulingEligibility", "Status"];
+const poolRequest = (invocation: Invocation) => ({
+  name: invocation.arg(0),
+  query: { filter: invocation.flags.text("filter") },
+});
 
 export async function listPoolNodes(invocation: Invocation): Promise<number> {
-  const rows = await listOf<Row>(invocation, "nodes");
-  if (rows !== undefined)
-    invocation.out.table(
-      NODE_COLUMNS.map((column) => HEADINGS[column] ?? column),
-      rows.map((row) =>
-        NODE_COLUMNS.map((column) =>
-          column === "ID" ? idText(String(row["ID"]), invocation.verbose) : simple(row[column]),
-        ),
-      ),
+  const { out, verbose } = invocation;
+  const nodes = await listPage(invocation, "listNodePoolNodes", poolRequest(invocation));
+  if (await invocation.printed(nodes)) return 0;
+  if (nodes.length === 0) out.line(`No nodes in the node pool "${invocation.arg(0)}"`);
+  else
+    out.table(
+      ["ID", "DC", "Name", "Class", "Drain", "Eligibility", "Status"],
+      nodes.map((node) => [
+        idText(node.ID, verbose),
+        node.Datacenter,
+        node.Name,
+        node.NodeClass,
+        node.Drain,
+        node.SchedulingEligibility,
+        node.Status,
+      ]),
     );
   return 0;
 }
 
 export async function listPoolJobs(invocation: Invocation): Promise<number> {
-  const rows = await listOf<JobStub>(invocation, "jobs");
-  if (rows !== undefined) printJobs(invocation, rows);
+  const jobs = await listPage(invocation, "listNodePoolJobs", poolRequest(invocation));
+  if (await invocation.printed(jobs)) return 0;
+  if (jobs.length === 0) invocation.out.line(`No jobs in the node pool "${invocation.arg(0)}"`);
+  else printJobs(invocation, jobs);
   return 0;
 }
 
-/** In files a pool is a block with its name, `node_pool "NAME" { ... }`; in the API's own JSON it is the whole. */
+/** In HCL a pool is a labelled block, `node_pool "NAME" { ... }`. In the API's JSON its fields are at the top level. */
 const POOL_FILE: Fields = {
   ...NODE_POOL_FIELDS,
   NodePool: { key: "node_pool", block: NODE_POOL_FIELDS, label: "name" },
@@ -55,8 +52,9 @@ const POOL_FILE: Fields = {
 export async function applyPool(invocation: Invocation): Promise<number> {
   const path = invocation.arg(0);
   const { NodePool, ...whole } = await readSpecification(invocation, path, POOL_FILE, fileFormat(invocation));
-  const body: Row = { ...whole, ...(NodePool as Row | undefined) };
+  const body = isRow(NodePool) ? { ...whole, ...NodePool } : whole;
   const name = body["Name"];
   if (typeof name !== "string") throw errors.file({ path, reason: 'it has no block node_pool "NAME" { ... }' });
-  return applyResource(invocation, "pool", body, name);
+  await invocation.api.request("putNodePool", { name, body });
+  return reportApplied(invocation, "pool", name);
 }

@@ -1,65 +1,44 @@
+import type { BodyOf } from "@steppe/api";
+import type { QuotaLimit, QuotaResources } from "@steppe/structs";
 import { QUOTA_FIELDS } from "@steppe/structs/fields";
 
 import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
-import { applyResource } from "./resources.js";
+import { reportApplied } from "./resources.js";
 import { fileFormat, readSpecification } from "./specification.js";
-
-interface Resources {
-  readonly CPU: number;
-  readonly Cores: number;
-  readonly MemoryMB: number;
-  readonly MemoryMaxMB: number;
-  readonly Devices: readonly { readonly Name: string; readonly Count: number }[] | null;
-  readonly Storage: { readonly VariablesMB: number; readonly HostVolumesMB: number } | null;
-}
-
-interface Limit {
-  readonly Region: string;
-  readonly RegionLimit: Resources | null;
-  readonly VariablesLimit?: number;
-  readonly Hash?: string;
-}
-
-interface Quota {
-  readonly Name: string;
-  readonly Description: string;
-  readonly Limits: readonly Limit[];
-}
-
-interface Usage {
-  readonly Used: Readonly<Record<string, Limit>>;
-}
 
 export async function applyQuota(invocation: Invocation): Promise<number> {
   const path = invocation.arg(0);
-  const body = await readSpecification(invocation, path, QUOTA_FIELDS, fileFormat(invocation));
-  const name = body["Name"];
+  const body: BodyOf<"putQuota"> = await readSpecification(invocation, path, QUOTA_FIELDS, fileFormat(invocation));
+  const name = body.Name;
   if (typeof name !== "string" || name === "") throw errors.file({ path, reason: "it has no name" });
-  const limits = Array.isArray(body["Limits"]) ? (body["Limits"] as Partial<Limit>[]) : [];
-  await warnOfUnknownRegions(invocation, limits);
+  const limits = body.Limits ?? [];
+  await warnOfUnknownRegions(
+    invocation,
+    limits.flatMap(({ Region }) => Region || []),
+  );
   if (limits.some(({ RegionLimit }) => RegionLimit?.Storage?.HostVolumesMB))
     invocation.note("Warning: storage.host_volumes has no effect: the size of host volumes is not limited.");
-  return applyResource(invocation, "quota", body, name);
+  await invocation.api.request("putQuota", { name, body });
+  return reportApplied(invocation, "quota", name);
 }
 
-/** A region may join later; until then a limit of it holds nowhere, which a misspelt name would never tell. */
-async function warnOfUnknownRegions(invocation: Invocation, limits: readonly Partial<Limit>[]): Promise<void> {
-  const named = limits.flatMap(({ Region }) => Region || []);
-  const regions = named.length === 0 ? [] : await invocation.api.get<string[]>("/v1/regions");
+/** Only a warning, because the region may join later. Without it, a misspelt name would silently limit nothing. */
+async function warnOfUnknownRegions(invocation: Invocation, named: readonly string[]): Promise<void> {
+  const regions = named.length === 0 ? [] : await invocation.api.request("listRegions");
   for (const region of named.filter((one) => !regions.includes(one)))
     invocation.note(
       `Warning: no region is called "${region}" (${regions.join(", ")}): this limit has no effect there.`,
     );
 }
 
-/** A quota with what is taken of it in the region that is asked. */
+/** Prints a quota with its usage in the queried region. */
 export async function showQuota(invocation: Invocation): Promise<number> {
   const { api, out } = invocation;
-  const path = encodeURIComponent(invocation.arg(0));
-  const quota = await api.get<Quota>(`/v1/quota/${path}`);
+  const name = invocation.arg(0);
+  const quota = await api.request("getQuota", { name });
   if (await invocation.printed(quota)) return 0;
-  const { Used } = await api.get<Usage>(`/v1/quota/usage/${path}`);
+  const { Used } = await api.request("getQuotaUsage", { name });
   out.pairs([
     ["Name", quota.Name],
     ["Description", quota.Description],
@@ -82,7 +61,7 @@ export async function showQuota(invocation: Invocation): Promise<number> {
 const share = (used: number | undefined, limit: number): string =>
   `${used ?? "-"} / ${limit === 0 ? "inf" : Math.max(limit, 0)}`;
 
-function usageCells({ RegionLimit, VariablesLimit }: Limit, used: Resources | null | undefined): string[] {
+function usageCells({ RegionLimit, VariablesLimit }: QuotaLimit, used: QuotaResources | null | undefined): string[] {
   const { CPU = 0, Cores = 0, MemoryMB = 0, MemoryMaxMB = 0, Storage } = RegionLimit ?? {};
   const variables = Storage?.VariablesMB || (VariablesLimit ?? 0);
   return [
@@ -94,7 +73,7 @@ function usageCells({ RegionLimit, VariablesLimit }: Limit, used: Resources | nu
   ];
 }
 
-function deviceRows({ Region, RegionLimit }: Limit, used: Resources | null | undefined): string[][] {
+function deviceRows({ Region, RegionLimit }: QuotaLimit, used: QuotaResources | null | undefined): string[][] {
   return (RegionLimit?.Devices ?? []).map(({ Name, Count }) => [
     Region,
     Name,
@@ -104,10 +83,10 @@ function deviceRows({ Region, RegionLimit }: Limit, used: Resources | null | und
 
 /** The quota and its usage as JSON. */
 export async function inspectQuota(invocation: Invocation): Promise<number> {
-  const path = encodeURIComponent(invocation.arg(0));
+  const name = invocation.arg(0);
   const [Spec, usage] = [
-    await invocation.api.get<Quota>(`/v1/quota/${path}`),
-    await invocation.api.get<Usage>(`/v1/quota/usage/${path}`),
+    await invocation.api.request("getQuota", { name }),
+    await invocation.api.request("getQuotaUsage", { name }),
   ];
   const both = { Spec, Usage: usage };
   if (!(await invocation.printed(both))) invocation.out.json(both);

@@ -4,7 +4,7 @@ import { entriesOf, type OfflineServer, openOffline, passOver, rowsOf } from "@s
 
 import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
-import { printRow, wordsOf } from "./resources.js";
+import { printRow, splitCamelCase } from "./object-output.js";
 
 async function withServer(invocation: Invocation, look: (server: OfflineServer) => Promise<void>): Promise<number> {
   const server = await openOffline(invocation.arg(0));
@@ -37,7 +37,10 @@ export function showRaftInfo(invocation: Invocation): Promise<number> {
     };
     if (await invocation.printed(info)) return;
     const { Servers, ...numbers } = info;
-    printRow(invocation, Object.fromEntries(Object.entries(numbers).map(([key, value]) => [wordsOf(key), value])));
+    printRow(
+      invocation,
+      Object.fromEntries(Object.entries(numbers).map(([key, value]) => [splitCamelCase(key), value])),
+    );
     invocation.out.line();
     invocation.out.table(
       ["Name", "ID", "Address"],

@@ -1,46 +1,46 @@
 import type { Connection } from "../connection.js";
 import { errors } from "../errors.js";
+import type { NamespacedId, Query } from "../request.js";
 
-/** What has UUIDs that people shorten. */
+/** An object that matches a prefix, with a few words that distinguish it from the others. */
+type Candidate = readonly [id: string, description: string];
+
+/** The kinds of object whose UUID users abbreviate, and how to list the candidates. */
 const KINDS = {
-  allocation: { path: "/v1/allocations", describe: (row: Row) => `${text(row["Name"])} ${text(row["ClientStatus"])}` },
-  node: { path: "/v1/nodes", describe: (row: Row) => `${text(row["Name"])} ${text(row["Status"])}` },
-  evaluation: { path: "/v1/evaluations", describe: (row: Row) => `${text(row["JobID"])} ${text(row["Status"])}` },
-  deployment: { path: "/v1/deployments", describe: (row: Row) => `${text(row["JobID"])} ${text(row["Status"])}` },
-  scalingPolicy: { path: "/v1/scaling/policies", describe: (row: Row) => text(row["Type"]) },
-  volume: { path: "/v1/volumes?type=host", describe: (row: Row) => text(row["Name"]) },
-  claim: { path: "/v1/volumes/claims", describe: (row: Row) => `${text(row["JobID"])} ${text(row["VolumeName"])}` },
-} as const;
+  allocation: async (api, query) =>
+    (await api.request("listAllocations", { query })).map((row) => [row.ID, `${row.Name} ${row.ClientStatus}`]),
+  node: async (api, query) =>
+    (await api.request("listNodes", { query })).map((row) => [row.ID, `${row.Name} ${row.Status}`]),
+  evaluation: async (api, query) =>
+    (await api.request("listEvaluations", { query })).map((row) => [row.ID, `${row.JobID ?? ""} ${row.Status}`]),
+  deployment: async (api, query) =>
+    (await api.request("listDeployments", { query })).map((row) => [row.ID, `${row.JobID} ${row.Status}`]),
+  scalingPolicy: async (api, query) =>
+    (await api.request("listScalingPolicies", { query })).map((row) => [row.ID, row.Type]),
+  volume: async (api, query) =>
+    (await api.request("listVolumes", { query: { type: "host", ...query } })).map((row) => [row.ID, row.Name]),
+  claim: async (api, query) =>
+    (await api.request("listVolumeClaims", { query })).map((row) => [row.ID, `${row.JobID} ${row.VolumeName}`]),
+} satisfies Record<string, (api: Connection, query: Query) => Promise<Candidate[]>>;
 
-type Row = Readonly<Record<string, unknown>> & { readonly ID: string };
-
-const text = (value: unknown): string => (typeof value === "string" ? value : "");
-
-/** The whole ID of what a prefix names. Throws where there is none, or more than one. */
+/** Expands a prefix to the full ID. Throws unless exactly one object matches. */
 export async function resolveId(api: Connection, kind: keyof typeof KINDS, prefix: string): Promise<string> {
   if (/^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i.test(prefix)) return prefix.toLowerCase();
-  const { path, describe } = KINDS[kind];
   const wanted = prefix.toLowerCase();
-  // The server takes prefixes of an even number of digits.
+  // The server accepts only prefixes with an even number of digits.
   const even = wanted.replaceAll("-", "").length % 2 === 0 ? wanted : wanted.slice(0, -1);
   if (!/^[0-9a-f-]+$/.test(wanted)) throw errors.notFound({ kind, id: prefix });
   const query = { prefix: even, ...(kind !== "node" && { namespace: api.namespace ?? "*" }) };
-  const rows = (await api.get<Row[]>(path, query)).filter((row) => row.ID.startsWith(wanted));
-  const [first] = rows;
+  const matches = (await KINDS[kind](api, query)).filter(([id]) => id.startsWith(wanted));
+  const [first] = matches;
   if (first === undefined) throw errors.notFound({ kind, id: prefix });
-  if (rows.length === 1) return first.ID;
-  const list = rows.map((row) => `${row.ID}  ${describe(row)}`).join("\n");
-  throw errors.ambiguous({ kind, id: prefix, list });
+  if (matches.length === 1) return first[0];
+  throw errors.ambiguous({ kind, id: prefix, list: matches.map((match) => match.join("  ")).join("\n") });
 }
 
-export interface JobName {
-  readonly ID: string;
-  readonly Namespace: string;
-}
-
-/** The job whose ID this is, or starts with this; as Nomad's command line has it, in all namespaces with `-namespace='*'`. */
-export async function resolveJob(api: Connection, prefix: string): Promise<JobName> {
-  const rows = await api.get<JobName[]>("/v1/jobs", { prefix });
+/** Finds the job with this ID, or else the only one with this prefix. `-namespace='*'` searches all namespaces. */
+export async function resolveJob(api: Connection, prefix: string): Promise<NamespacedId> {
+  const rows = await api.request("listJobs", { query: { prefix } });
   const exact = rows.filter((row) => row.ID === prefix);
   const found = exact.length > 0 ? exact : rows;
   const [first] = found;
@@ -49,5 +49,3 @@ export async function resolveJob(api: Connection, prefix: string): Promise<JobNa
   const list = found.map((row) => `${row.ID}  ${row.Namespace}`).join("\n");
   throw errors.ambiguous({ kind: "job", id: prefix, list });
 }
-
-export const jobPath = (job: Pick<JobName, "ID">, rest = ""): string => `/v1/job/${encodeURIComponent(job.ID)}${rest}`;

@@ -1,35 +1,16 @@
+import type { RowOf } from "@steppe/api";
+
 import { idText, timeText } from "../formatting.js";
 import type { Invocation } from "../invocation.js";
-import { jobPath, resolveId, resolveJob } from "./resolve.js";
-import { simple } from "./resources.js";
+import { byId } from "../request.js";
+import { resolveId, resolveJob } from "./resolve.js";
+import { toCell } from "./object-output.js";
 
-interface ScalingEvent {
-  readonly Time: number;
-  readonly Count: number | null;
-  readonly PreviousCount: number;
-  readonly Error: boolean;
-  readonly Message: string;
-  readonly EvalID: string | null;
-}
-
-interface ScalingPolicy {
-  readonly ID: string;
-  readonly Enabled: boolean;
-  readonly Type: string;
-  readonly Target: Readonly<Record<string, string>>;
-  readonly Min: number;
-  readonly Max: number;
-  readonly Policy: Readonly<Record<string, unknown>> | null;
-}
-
-/** What has changed the counts of a job's groups, the newest first. */
+/** Prints the scaling events of a job's groups, newest first. */
 export async function listScalingEvents(invocation: Invocation): Promise<number> {
   const { api, out, verbose } = invocation;
   const job = await resolveJob(api, invocation.arg(0));
-  const { TaskGroups } = await api.get<{ TaskGroups: Record<string, { Events: ScalingEvent[] | null }> }>(
-    jobPath(job, "/scale"),
-    { namespace: job.Namespace },
-  );
+  const { TaskGroups } = await api.request("getJobScale", byId(job));
   if (await invocation.printed(TaskGroups)) return 0;
   const events = Object.entries(TaskGroups ?? {}).flatMap(([group, { Events }]) =>
     (Events ?? []).map((event) => ({ group, ...event })),
@@ -55,7 +36,7 @@ export async function listScalingEvents(invocation: Invocation): Promise<number>
 export async function listScalingPolicies(invocation: Invocation): Promise<number> {
   const { api, flags, out, verbose } = invocation;
   const query = { job: flags.text("job"), type: flags.text("type") };
-  const policies = await api.get<ScalingPolicy[]>("/v1/scaling/policies", query);
+  const policies = await api.request("listScalingPolicies", { query });
   if (await invocation.printed(policies)) return 0;
   if (policies.length === 0) out.line("No policies found");
   else
@@ -69,7 +50,7 @@ export async function listScalingPolicies(invocation: Invocation): Promise<numbe
 export async function showScalingPolicy(invocation: Invocation): Promise<number> {
   const { api, out, verbose } = invocation;
   const id = await resolveId(api, "scalingPolicy", invocation.arg(0));
-  const policy = await api.get<ScalingPolicy>(`/v1/scaling/policy/${id}`);
+  const policy = await api.request("getScalingPolicy", { id });
   if (await invocation.printed(policy)) return 0;
   out.pairs([
     ["ID", idText(policy.ID, verbose)],
@@ -78,13 +59,13 @@ export async function showScalingPolicy(invocation: Invocation): Promise<number>
     ["Target", targetText(policy)],
     ["Min", policy.Min],
     ["Max", policy.Max],
-    ["Policy", simple(policy.Policy)],
+    ["Policy", toCell(policy.Policy)],
   ]);
   return 0;
 }
 
-const targetText = ({ Target }: ScalingPolicy): string =>
-  Object.entries(Target)
+const targetText = ({ Target }: RowOf<"listScalingPolicies">): string =>
+  Object.entries(Target ?? {})
     .sort(([left], [right]) => (left < right ? -1 : 1))
     .map(([key, value]) => `${key}:${value}`)
     .join(",");

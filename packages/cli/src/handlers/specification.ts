@@ -4,11 +4,13 @@ import { errors } from "../errors.js";
 import { nameOf } from "../file.js";
 import type { Invocation } from "../invocation.js";
 import { warnOfLineEnds } from "./line-ends.js";
+import { isRow, type Row } from "./row.js";
 import { SIZE_PARSERS } from "./sizes.js";
 
-export type Row = Readonly<Record<string, unknown>>;
-
-/** A specification in HCL or JSON as the API wants it. What is not among the keys is refused: nobody would miss it in time. */
+/**
+ * Reads an HCL or JSON specification file into a request body. Unknown keys are errors, since a misspelt one would go
+ * unnoticed.
+ */
 export async function readSpecification(
   invocation: Invocation,
   path: string,
@@ -22,10 +24,10 @@ export async function readSpecification(
   return apiBody(objectOf(decodeHcl(text, nameOf(path)), path), fields, path);
 }
 
-/** For commands whose `-json` says what the file is. */
+/** For commands whose `-json` flag gives the format of the input file, not of the output. */
 export const fileFormat = ({ flags }: Invocation): "json" | undefined => (flags.switch("json") ? "json" : undefined);
 
-/** An object in JSON. */
+/** Parses a JSON object. */
 export async function parseRow(path: string, text: string): Promise<Row> {
   const { parseJson } = await import("@steppe/hcl/json");
   return objectOf(parseJson(text, nameOf(path)), path);
@@ -36,9 +38,7 @@ function objectOf(value: unknown, path: string): Row {
   return value;
 }
 
-const isRow = (value: unknown): value is Row => typeof value === "object" && value !== null && !Array.isArray(value);
-
-/** @throws `file` for the first key that is not known */
+/** Converts a file's keys and values to those of the API. @throws `file` for the first unknown key */
 export function apiBody(row: Row, fields: Fields, path: string): Row {
   const valid = selectFields(fields, "key");
   return Object.fromEntries(
@@ -66,7 +66,7 @@ function apiValue(value: unknown, { block: fields, many, label, unit }: Field, k
   return bodies[0];
 }
 
-/** `{ LABEL: body }`, or several bodies of one label, as blocks that hold their label. */
+/** Converts `{ LABEL: body }` or `{ LABEL: [body, ...] }` to a list of bodies that have the label as a field. */
 const labelled = (value: Row, label: string): unknown[] =>
   Object.entries(value).flatMap(([name, bodies]) =>
     [bodies].flat().map((body) => (isRow(body) ? { ...body, [label]: name } : body)),

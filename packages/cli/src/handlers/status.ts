@@ -1,7 +1,7 @@
 import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
 
-/** What an ID may be of, as /v1/search has it, and the code that shows one. */
+/** The search contexts that `status` supports, and the handler that prints an object of each. */
 const CONTEXTS: Readonly<Record<string, { noun: string; show: (invocation: Invocation) => Promise<number> }>> = {
   jobs: { noun: "Jobs", show: async (invocation) => (await import("./job-status.js")).showStatus(invocation) },
   nodes: { noun: "Nodes", show: async (invocation) => (await import("./node.js")).showNodes(invocation) },
@@ -23,19 +23,16 @@ const CONTEXTS: Readonly<Record<string, { noun: string; show: (invocation: Invoc
   },
 };
 
-/** `status`: jobs, or whatever the given beginning of an ID is of. */
+/** `status` lists jobs, or shows the object of any kind whose ID has the given prefix. */
 export async function showAnything(invocation: Invocation): Promise<number> {
   if (invocation.args.length === 0) return (await import("./job-status.js")).showStatus(invocation);
   const Prefix = invocation.arg(0);
-  const { Matches } = await invocation.api.put<{ Matches: Record<string, string[] | null> }>("/v1/search", {
-    Prefix,
-    Context: "all",
-  });
+  const { Matches } = await invocation.api.request("search", { body: { Prefix, Context: "all" } });
   const found = Object.entries(CONTEXTS).flatMap(([context, { noun, show }]) => {
-    const ids = Matches[context] ?? [];
+    const ids = Matches?.[context] ?? [];
     return ids.length > 0 ? [{ noun, show, ids }] : [];
   });
-  // A name that somebody gave stands above what begins so by chance.
+  // An exact match wins over prefix matches.
   const [first] = found.filter(({ ids }) => ids.includes(Prefix)).concat(found);
   if (first === undefined) throw errors.notFound({ kind: "object", id: Prefix });
   const exact = first.ids.includes(Prefix);

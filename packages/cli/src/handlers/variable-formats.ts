@@ -1,18 +1,14 @@
+import type { ResponseOf } from "@steppe/api";
+
 import { errors } from "../errors.js";
 import type { Flags } from "../flags.js";
 import type { Invocation } from "../invocation.js";
 
-export interface Variable {
-  Path: string;
-  Namespace: string;
-  Items: Record<string, string>;
-  CreateIndex: number;
-  ModifyIndex: number;
-}
+type Variable = ResponseOf<"getVariable">;
 
 /**
- * How variables are written: -out says it, or -json and -t as everywhere. Without them a terminal gets the first of `formats`, and a
- * pipe or file JSON, which `var put -` reads. @throws where it is none of `formats`
+ * The output format, from -out, -json or -t. The default is the first of `formats` on a terminal, and otherwise JSON,
+ * which `var put -` reads. @throws if the format is not one of `formats`
  */
 export function outputFormat({ flags, out }: Invocation, formats: readonly string[]): string {
   const given = flags.text("out") ?? shorthand(flags) ?? (out.live ? (formats[0] ?? "") : "json");
@@ -29,10 +25,14 @@ function shorthand(flags: Flags): string | undefined {
 
 const templateOf = (flags: Flags): string | undefined => flags.text("template") ?? flags.text("t");
 
-/** Prints it in a format that others read; false where the format is one for people. */
-export async function printedAs({ flags, out }: Invocation, format: string, value: unknown): Promise<boolean> {
+/** Prints the value in a machine-readable format. Returns false for other formats, which the caller prints. */
+export async function printedAs(
+  { flags, out }: Invocation,
+  format: string,
+  value: Variable | Variable[],
+): Promise<boolean> {
   if (format === "json") out.json(value);
-  else if (format === "hcl") out.line(variableHcl(value as Variable));
+  else if (format === "hcl" && !Array.isArray(value)) out.line(variableHcl(value));
   else if (format === "go-template") {
     const { renderGoTemplate } = await import("../go-template.js");
     out.line(renderGoTemplate(templateOf(flags) ?? "", value));
@@ -49,17 +49,19 @@ export function printVariable({ out }: Invocation, variable: Variable): void {
   ]);
   out.line();
   out.heading("Items");
-  out.pairs(Object.entries(variable.Items));
+  out.pairs(Object.entries(variable.Items ?? {}));
 }
 
-/** A specification that `var put` takes again; its index says what it was made of, so that a change meanwhile is not lost. */
+/**
+ * A specification that `var put` accepts. It includes `modify_index`, so that a concurrent change is not overwritten.
+ */
 function variableHcl({ Namespace, Path, ModifyIndex, Items }: Variable): string {
   const head = [
     ["namespace", hclText(Namespace)],
     ["path", hclText(Path)],
     ["modify_index", String(ModifyIndex)],
   ];
-  const items = Object.entries(Items).map(([key, value]) => [itemName(key), hclText(value)]);
+  const items = Object.entries(Items ?? {}).map(([key, value]) => [itemName(key), hclText(value)]);
   return `${aligned(head, "")}\n\nitems {\n${aligned(items, "  ")}\n}`;
 }
 
@@ -70,7 +72,7 @@ function aligned(pairs: readonly (readonly string[])[], indent: string): string 
   return pairs.map(([name = "", value = ""]) => `${indent}${name.padEnd(longest)} = ${value}`).join("\n");
 }
 
-/** In quotes: HCL knows JSON's escapes but for two, and what begins a template is doubled. */
+/** Quotes a string for HCL, which has JSON's escapes except `\b` and `\f`, and needs `${` and `%{` escaped. */
 const hclText = (text: string): string =>
   JSON.stringify(text)
     .replace(/\\(.)/g, (whole, letter) => (letter === "b" ? "\\u0008" : letter === "f" ? "\\u000c" : whole))

@@ -1,3 +1,4 @@
+import type { BodyOf } from "@steppe/api";
 import { nameFields } from "@steppe/structs/fields";
 
 import { StatusError } from "../connection.js";
@@ -6,17 +7,15 @@ import { keyAndValue } from "../flags.js";
 import type { Invocation } from "../invocation.js";
 import { listPage } from "./paging.js";
 import { listResource } from "./resources.js";
-import { readSpecification, type Row } from "./specification.js";
-import { outputFormat, printedAs, printVariable, type Variable } from "./variable-formats.js";
+import { readSpecification } from "./specification.js";
+import { outputFormat, printedAs, printVariable } from "./variable-formats.js";
 
-export const variablePath = (path: string): string => `/v1/var/${path.split("/").map(encodeURIComponent).join("/")}`;
-
-/** What a file of a variable holds. */
-export const VARIABLE = nameFields({
+/** The keys of a variable's specification file. */
+export const VARIABLE_FILE = nameFields({
   namespace: "Namespace",
   path: "Path",
   items: "Items",
-  // What a file that was made of a variable has besides.
+  // A file withoutSecretsInConflict by `var get` also has these.
   modify_index: "ModifyIndex",
   create_index: "CreateIndex",
   create_time: "CreateTime",
@@ -25,57 +24,62 @@ export const VARIABLE = nameFields({
 
 const isSource = (word: string | undefined): boolean => word === "-" || word?.startsWith("@") === true;
 
-/** `var put PATH key=value ...`, `var put [PATH] @file.hcl`, `var put [PATH] -` and values out of files with `key=@file`. */
+/**
+ * `var put PATH key=value ...`, `var put [PATH] @file.hcl` or `var put [PATH] -`. `key=@file` reads a value from a
+ * file.
+ */
 export async function putVariable(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
   const format = outputFormat(invocation, ["none", "hcl", "json", "table", "go-template"]);
   const pairs = [...invocation.args];
   const named = isSource(pairs[0]) ? undefined : pairs.shift();
   const source = isSource(pairs[0]) ? pairs.shift()?.replace(/^@/, "") : undefined;
-  const specification = source === undefined ? {} : await readVariable(invocation, source);
-  const path = named ?? specification["Path"];
+  const specification: BodyOf<"putVariable"> = source === undefined ? {} : await readVariable(invocation, source);
+  const path = named ?? specification.Path;
   if (typeof path !== "string" || path === "") throw errors.file({ path: source ?? "", reason: "it has no path" });
-  const namespace = api.namespace ?? (specification["Namespace"] as string | undefined);
+  const namespace = api.namespace ?? specification.Namespace ?? undefined;
   const force = flags.switch("force");
-  const before = force ? undefined : await api.find<Variable>(variablePath(path), { namespace });
+  const before = force ? undefined : await api.find("getVariable", { path, query: { namespace } });
   const Items = {
-    ...texts(specification["Items"]),
+    ...stringItems(specification.Items),
     ...Object.fromEntries(pairs.map((pair) => readPair(invocation, pair))),
   };
   if (Object.keys(Items).length === 0)
     throw errors.usage({ expected: "PATH KEY=VALUE..., or @FILE", command: `steppe ${invocation.command.name}` });
-  // A file that was made of a variable says of which state of it.
-  const index = flags.number("check-index") ?? (specification["ModifyIndex"] as number | undefined);
+  // A file withoutSecretsInConflict by `var get` carries the index at which it was read.
+  const index = flags.number("check-index") ?? specification.ModifyIndex;
   const cas = force ? undefined : index || before?.ModifyIndex || 0;
-  const body = { Path: path, Items };
-  const answer = await written(() => api.put<Variable>(variablePath(path), body, { namespace, cas }));
-  if (await printedAs(invocation, format, answer)) return 0;
-  if (format === "table") printVariable(invocation, answer);
+
+  const response = await withoutSecretsInConflict(() =>
+    api.request("putVariable", { path, query: { namespace, cas }, body: { Path: path, Items } }),
+  );
+  if (await printedAs(invocation, format, response)) return 0;
+  if (format === "table") printVariable(invocation, response);
   else out.line(`Successfully wrote the variable "${path}"`);
   return 0;
 }
 
-async function readVariable(invocation: Invocation, source: string): Promise<Row> {
+async function readVariable(invocation: Invocation, source: string): Promise<BodyOf<"putVariable">> {
   const format = invocation.flags.text("in");
   if (format !== undefined && format !== "hcl" && format !== "json")
     throw errors.flagValue({ flag: "in", expected: "hcl or json", value: format });
-  return readSpecification(invocation, source, VARIABLE, format);
+  return readSpecification(invocation, source, VARIABLE_FILE, format);
 }
 
-/** Items are texts; numbers and the like may be written without quotes. */
-function texts(items: unknown): Record<string, string> {
-  const entries = Object.entries((items ?? {}) as Record<string, unknown>);
-  return Object.fromEntries(entries.map(([key, value]) => [key, cellValue(key, value)]));
+/** Items are strings. A file may give numbers and booleans without quotes. */
+function stringItems(items: object | null | undefined): Record<string, string> {
+  const entries = Object.entries(items ?? {});
+  return Object.fromEntries(entries.map(([key, value]) => [key, itemText(key, value)]));
 }
 
-function cellValue(key: string, value: unknown): string {
+function itemText(key: string, value: unknown): string {
   if (typeof value === "string") return value;
   if (typeof value === "number" || typeof value === "boolean") return String(value);
   throw errors.invalid({ reason: `the item "${key}" must be text` });
 }
 
-/** The answer to a refused check-and-set holds the variable with its secrets: only its index is told. */
-async function written<T>(write: () => Promise<T>): Promise<T> {
+/** The response to a check-and-set conflict contains the variable's secrets. Report only its index. */
+async function withoutSecretsInConflict<T>(write: () => Promise<T>): Promise<T> {
   try {
     return await write();
   } catch (error) {
@@ -96,12 +100,12 @@ function readPair(invocation: Invocation, pair: string): [string, string] {
 export async function getVariable(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
   const format = outputFormat(invocation, ["table", "hcl", "json", "none", "go-template"]);
-  const variable = await api.get<Variable>(variablePath(invocation.arg(0)));
+  const variable = await api.request("getVariable", { path: invocation.arg(0) });
   const item = flags.text("item");
   if (item !== undefined) {
-    const value = variable.Items[item];
+    const value = variable.Items?.[item];
     if (value === undefined) throw errors.notFound({ kind: "item", id: item });
-    // Programs get the value and nothing else; a prompt begins in a line of its own.
+    // A pipe gets the exact value. A terminal gets a newline too, so that the prompt starts on its own line.
     out.stream.write(out.live ? `${value}\n` : value);
     return 0;
   }
@@ -109,20 +113,22 @@ export async function getVariable(invocation: Invocation): Promise<number> {
   return 0;
 }
 
-/** Lists them as a table, or with -out=terse their paths alone, one a line. */
+/** Lists variables as a table, or with -out=terse one path per line. */
 export async function listVariables(invocation: Invocation): Promise<number> {
   const { flags, out } = invocation;
   const format = outputFormat(invocation, ["table", "terse", "json", "go-template"]);
   if (format === "table") return listResource(invocation, "variable");
   const prefix = flags.text("prefix") ?? invocation.args[0];
-  const rows = await listPage<Variable>(invocation, "/v1/vars", { prefix, filter: flags.text("filter") });
+  const rows = await listPage(invocation, "listVariables", { query: { prefix, filter: flags.text("filter") } });
   if (!(await printedAs(invocation, format, rows))) for (const { Path } of rows) out.line(Path);
   return 0;
 }
 
 export async function purgeVariable(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
-  await written(() => api.delete(variablePath(invocation.arg(0)), { cas: flags.number("check-index") }));
+  await withoutSecretsInConflict(() =>
+    api.request("deleteVariable", { path: invocation.arg(0), query: { cas: flags.number("check-index") } }),
+  );
   out.line(`Successfully purged variable "${invocation.arg(0)}"!`);
   return 0;
 }
