@@ -2,9 +2,9 @@ import { parseArgs } from "node:util";
 
 import type { ConfigurationFile } from "@steppe/agent";
 
-import { errors } from "./errors.js";
+import { keyAndValue } from "./flags.js";
 
-/** One flag of `steppe agent`: what it takes, and where its value goes in the configuration. */
+/** One flag of `steppe agent`: the kind of value it takes, and the configuration that it sets. */
 interface Flag {
   readonly takes: "nothing" | "text" | "number" | "list";
   readonly help: string;
@@ -15,7 +15,7 @@ const FLAGS: Readonly<Record<string, Flag>> = {
   dev: {
     takes: "nothing",
     help: "server and client in one process, with temporary state",
-    // Whatever the files say: they may be those of a server.
+    // Both roles are enabled even if a configuration file, such as a server's, disables one.
     set: () => ({ enable_debug: true, server: { enabled: true }, client: { enabled: true } }),
   },
   config: { takes: "list", help: "a configuration file or directory; may be repeated" },
@@ -77,7 +77,7 @@ const FLAGS: Readonly<Record<string, Flag>> = {
   "retry-max": {
     takes: "number",
     help: "accepted for compatibility: a server tries to join until one answers",
-    set: (most: number) => ({ server: { server_join: { retry_max: most } } }),
+    set: (max: number) => ({ server: { server_join: { retry_max: max } } }),
   },
   "authoritative-region": {
     takes: "text",
@@ -103,7 +103,9 @@ const FLAGS: Readonly<Record<string, Flag>> = {
   meta: {
     takes: "list",
     help: "metadata of the client, KEY=VALUE",
-    set: (pairs: string[]) => ({ client: { meta: Object.fromEntries(pairs.map(keyAndValue)) } }),
+    set: (pairs: string[]) => ({
+      client: { meta: Object.fromEntries(pairs.map((pair) => keyAndValue("meta", pair))) },
+    }),
   },
   "network-interface": {
     takes: "text",
@@ -147,18 +149,18 @@ const FLAGS: Readonly<Record<string, Flag>> = {
     help: "the client's introduction token",
     set: (token: string) => ({ client: { intro_token: token } }),
   },
-  ...elsewhere("consul", {
+  ...compatibilityFlags("consul", {
     text: "address auth ca-file cert-file client-http-check-name client-service-name key-file server-http-check-name server-service-name token",
     nothing: "auto-advertise checks-use-advertise client-auto-join server-auto-join ssl verify-ssl",
   }),
-  ...elsewhere("vault", {
+  ...compatibilityFlags("vault", {
     text: "address ca-file ca-path cert-file create-from-role jwt-auth-backend-path key-file namespace tls-server-name token",
     nothing: "allow-unauthenticated enabled tls-skip-verify",
   }),
 };
 
-/** Nomad's flags for another program's agent: they become settings, of which the log says what there is instead. */
-function elsewhere(program: "consul" | "vault", names: Readonly<Record<"text" | "nothing", string>>) {
+/** Nomad's flags for Consul and Vault. They become settings, and the agent logs a warning with the alternative. */
+function compatibilityFlags(program: "consul" | "vault", names: Readonly<Record<"text" | "nothing", string>>) {
   const flags = (Object.keys(names) as (keyof typeof names)[]).flatMap((takes) =>
     names[takes].split(" ").map((name): [string, Flag] => [
       `${program}-${name}`,
@@ -172,12 +174,6 @@ function elsewhere(program: "consul" | "vault", names: Readonly<Record<"text" | 
   return Object.fromEntries(flags);
 }
 
-function keyAndValue(pair: string): [string, string] {
-  const equals = pair.indexOf("=");
-  if (equals < 1) throw errors.flagValue({ flag: "meta", expected: "KEY=VALUE", value: pair });
-  return [pair.slice(0, equals), pair.slice(equals + 1)];
-}
-
 export function agentHelp(): string {
   const lines = Object.entries(FLAGS).map(
     ([name, flag]) => `  -${(name + (flag.takes === "nothing" ? "" : "=VALUE")).padEnd(24)} ${flag.help}`,
@@ -185,12 +181,12 @@ export function agentHelp(): string {
   return `Usage: steppe agent [-dev] [-config=FILE_OR_DIR ...] [flags]\n\nStarts an agent: a server, a client (node agent), or both.\nFlags take one or two dashes, and override the configuration files.\n\n${lines.join("\n")}\n`;
 }
 
-/** Go's flag style: one dash is as good as two, and `-flag value` as good as `-flag=value`. */
+/** Parses flags as Go does: `-flag` equals `--flag`, and `-flag value` equals `-flag=value`. */
 function parseAgentArguments(args: readonly string[]): {
   dev: boolean;
   paths: string[];
   flags: ConfigurationFile[];
-  asksOnly: boolean;
+  checkOnly: boolean;
 } {
   const doubled = args
     .map((arg) => (/^-[a-z]/.test(arg) ? `-${arg}` : arg))
@@ -217,13 +213,13 @@ function parseAgentArguments(args: readonly string[]): {
     const flag = FLAGS[name];
     return flag?.set === undefined ? [] : [flag.set((flag.takes === "number" ? Number(value) : value) as never)];
   });
-  const [dev, asksOnly] = [values["dev"] === true, values["healthy"] === true];
-  return { dev, asksOnly, paths: (values["config"] ?? []) as string[], flags };
+  const [dev, checkOnly] = [values["dev"] === true, values["healthy"] === true];
+  return { dev, checkOnly, paths: (values["config"] ?? []) as string[], flags };
 }
 
-/** Runs an agent until it is told to stop, or asks one that runs; resolves with the exit code. */
+/** Runs an agent until it is stopped, or with -healthy checks a running one. Resolves with the exit code. */
 export async function runAgent(args: readonly string[]): Promise<number> {
-  const { asksOnly, ...parsed } = parseAgentArguments(args);
+  const { checkOnly, ...parsed } = parseAgentArguments(args);
   const { checkAgentProcess, runAgentProcess } = await import("@steppe/agent");
-  return asksOnly ? checkAgentProcess(parsed) : runAgentProcess(parsed);
+  return checkOnly ? checkAgentProcess(parsed) : runAgentProcess(parsed);
 }

@@ -1,4 +1,4 @@
-// The library finds its parts by types, and needs the polyfill to be there before it is.
+// @peculiar/x509 uses dependency injection, and needs this polyfill to be loaded first.
 import "reflect-metadata";
 
 import { randomBytes, webcrypto } from "node:crypto";
@@ -26,13 +26,13 @@ export interface IssuedCertificate {
   readonly key: string;
 }
 
-/** The names of the subject by their X.500 abbreviations: `CN`, `O`, `C`; empty ones are left out. */
+/** The subject's attributes by their X.500 abbreviations: `CN`, `O`, `C`. Empty ones are omitted. */
 export type Subject = Readonly<Record<string, string>>;
 
 export interface AuthorityRequest {
   readonly subject: Subject;
   readonly days: number;
-  /** The domains that the authority may sign for; any without them. */
+  /** The domains that the authority may sign for. Empty means any. */
   readonly permittedDomains: readonly string[];
 }
 
@@ -41,7 +41,7 @@ export interface CertificateRequest {
   readonly days: number;
   readonly dnsNames: readonly string[];
   readonly ipAddresses: readonly string[];
-  /** It may be shown by who is called, by who calls, or by both. */
+  /** Whether the certificate is valid for TLS servers, TLS clients or both. */
   readonly usages: readonly ("server" | "client")[];
 }
 
@@ -49,12 +49,12 @@ const CURVE = { name: "ECDSA", namedCurve: "P-256" } as const;
 const SIGNATURE = { name: "ECDSA", hash: "SHA-256" } as const;
 const DAY_MS = 86_400_000;
 const NAME_CONSTRAINTS = "2.5.29.30";
-/** Clocks differ: a certificate that begins now would not be valid yet elsewhere. */
+/** Allows for clock skew: on another machine, a certificate that starts now might not be valid yet. */
 const BACKDATED_MS = 60_000;
 
 const USAGES = { server: ExtendedKeyUsage.serverAuth, client: ExtendedKeyUsage.clientAuth } as const;
 
-/** A certificate authority that signs only certificates of agents, no further authorities. */
+/** Creates a certificate authority that can sign leaf certificates, but no intermediate authorities. */
 export async function createAuthority({
   subject,
   days,
@@ -83,8 +83,8 @@ export async function createAuthority({
 }
 
 /**
- * A certificate that the authority has signed.
- * @throws where the authority's certificate or key (ECDSA on P-256) cannot be read
+ * Issues a certificate signed by the authority. @throws if the authority's certificate or key (ECDSA on P-256) cannot
+ * be read
  */
 export async function issueCertificate(
   authority: IssuedCertificate,
@@ -126,7 +126,7 @@ function makeKeys(): Promise<webcrypto.CryptoKeyPair> {
 function validity(days: number) {
   const nowMs = Date.now();
   return {
-    // Positive, as serial numbers have to be.
+    // The leading zero byte keeps the serial number positive, as X.509 requires.
     serialNumber: `00${randomBytes(16).toString("hex")}`,
     notBefore: new Date(nowMs - BACKDATED_MS),
     notAfter: new Date(nowMs + days * DAY_MS),

@@ -1,7 +1,7 @@
 import type { FlagSpec, FlagSpecs } from "./flags.js";
 import type { Invocation } from "./invocation.js";
 
-/** One command: everything about it that is data. */
+/** One row of the command table. */
 export interface Command {
   /** The words of the command: `job run`. */
   readonly name: string;
@@ -11,13 +11,13 @@ export interface Command {
   readonly arguments?: string;
   readonly summary: string;
   readonly flags?: FlagSpecs;
-  /** Everything after the first argument is an argument too, whatever it looks like: `alloc exec ALLOC ls -l`. */
+  /** All words after the first argument are arguments, even if they look like flags: `alloc exec ALLOC ls -l`. */
   readonly rawArguments?: boolean;
-  /** Loaded when the command is called: the others' code costs nothing. The result is the exit code. */
+  /** Imports the handler and runs it, so that other commands' code is never loaded. Resolves with the exit code. */
   readonly run: (invocation: Invocation) => Promise<number>;
 }
 
-/** Flags that every command that talks to a server understands. */
+/** The flags that all commands accept. */
 export const CONNECTION_FLAGS: FlagSpecs = {
   address: { kind: "text", help: "the agent's address (NOMAD_ADDR, STEPPE_ADDR; http://127.0.0.1:4646)" },
   region: { kind: "text", help: "the region (NOMAD_REGION)" },
@@ -49,10 +49,10 @@ export const OUTPUT_FLAGS: FlagSpecs = {
 
 export const VERBOSE: FlagSpecs = { verbose: flag.switch("full IDs and all details") };
 
-/** Of examples that are written into a file. */
+/** The flags of the `init` commands, which write an example file. */
 export const EXAMPLE_FLAGS: FlagSpecs = { json: flag.switch("in JSON"), quiet: flag.switch("print nothing") };
 
-/** Of lists that come in pages. */
+/** The flags of paginated lists. */
 export const PAGE_FLAGS: FlagSpecs = {
   "per-page": flag.number("rows per page"),
   "page-token": flag.text("continue at this token"),

@@ -1,4 +1,4 @@
-/** `STEPPE_X` stands above `NOMAD_X`; an empty one counts as absent, and so does what a file with Windows' line ends adds. */
+/** Reads `STEPPE_X`, or else `NOMAD_X`. Values are trimmed, as env files with CRLF need, and an empty one is unset. */
 export function setting(name: string): string | undefined {
   return process.env[`STEPPE_${name}`]?.trim() || process.env[`NOMAD_${name}`]?.trim() || undefined;
 }

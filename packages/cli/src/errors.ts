@@ -1,6 +1,6 @@
 import { defineErrors, errorMessage } from "@steppe/shared";
 
-/** What the command line refuses, and what it says when a request fails. */
+/** The command line's errors: invalid usage, and failed requests. */
 export const errors = defineErrors({
   unknownFlag: { message: 'unknown flag "{flag}"{hint}; `{command} -help` lists the flags' },
   flagValue: { message: 'the flag -{flag} needs {expected}, not "{value}"' },
@@ -22,22 +22,22 @@ export const errors = defineErrors({
   invalid: { message: "{reason}" },
 });
 
-/** What went wrong, in one line. A file that the system refuses is named before the reason. */
-export function lineOf(error: unknown): string {
+/** Formats an error as one line. A file system error becomes `PATH: reason`. */
+export function errorLine(error: unknown): string {
   const { code, syscall, path, message } = error as Partial<NodeJS.ErrnoException>;
-  // So Node tells that an answer ended in the middle.
+  // This is how Node reports a response that was cut off.
   if (code === "ECONNRESET" && message === "aborted") return errors.cutOff({}).message;
-  const ofAFile = typeof code === "string" && typeof syscall === "string" && typeof path === "string";
-  return ofAFile ? `${path}: ${fileReason(error)}` : errorMessage(error);
+  const isFileError = typeof code === "string" && typeof syscall === "string" && typeof path === "string";
+  return isFileError ? `${path}: ${fileReason(error)}` : errorMessage(error);
 }
 
-/** Why a file could not be read or written, without what is told beside it: the path, the system call, the code. */
+/** The reason in a file system error's message, without the code, the system call and the path. */
 export const fileReason = (error: unknown): string =>
   errorMessage(error)
     .replace(/^(Error: )?E[A-Z]+: /, "")
     .replace(/, [a-z]+( '.*')?$/, "");
 
-/** What to do about a connection that failed, by the code or the text of its error; the first that fits. */
+/** Advice for a failed connection, matched against the error's code and message. The first match is used. */
 const HINTS: readonly (readonly [failure: RegExp, scheme: string, hint: string])[] = [
   [/SELF_SIGNED|UNABLE_TO_(GET|VERIFY)/, "https:", "set -ca-cert or NOMAD_CACERT to the CA certificate"],
   [/ALTNAME_INVALID/, "https:", "set -tls-server-name or NOMAD_TLS_SERVER_NAME to the name in the certificate"],
@@ -47,10 +47,10 @@ const HINTS: readonly (readonly [failure: RegExp, scheme: string, hint: string])
   [/^/, "", "check that an agent runs there, or set -address or NOMAD_ADDR"],
 ];
 
-/** An agent that did not answer, with what to do about it. */
+/** The error for an unreachable agent, with advice. */
 export function unreachable(address: string, error: Error & { code?: unknown; errors?: readonly Error[] }): Error {
   const reason = error.message || error.errors?.[0]?.message || String(error.code);
   const failure = `${String(error.code)} ${reason}`;
-  const [, , hint = ""] = HINTS.find(([fits, scheme]) => fits.test(failure) && address.startsWith(scheme)) ?? [];
+  const [, , hint = ""] = HINTS.find(([pattern, scheme]) => pattern.test(failure) && address.startsWith(scheme)) ?? [];
   return errors.unreachable({ address, reason, hint }, error);
 }

@@ -13,10 +13,10 @@ export function readFile(path: string): Buffer {
   }
 }
 
-/** How errors call a path that is given on the command line. */
+/** The name of a path in error messages. */
 export const nameOf = (path: string): string => (path === "-" ? "<stdin>" : path);
 
-/** A file's text; `-` is the standard input. @throws `file`, and where it is no text */
+/** A file's text; `-` is the standard input. @throws if the file is unreadable or is not text */
 export function readText(path: string): string {
   return decodeText(readFile(path), nameOf(path));
 }

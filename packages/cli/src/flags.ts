@@ -3,7 +3,7 @@ import { parseDuration } from "@steppe/shared";
 
 import { errors } from "./errors.js";
 
-/** What a flag takes: nothing (`-json`), one value, or values that may be given several times. */
+/** The value that a flag takes. A `switch` such as `-json` takes none, and a `list` flag may be repeated. */
 export type FlagKind = "switch" | "text" | "number" | "duration" | "list";
 
 export interface FlagSpec {
@@ -13,8 +13,8 @@ export interface FlagSpec {
 
 export type FlagSpecs = Readonly<Record<string, FlagSpec>>;
 
-/** What of a command decides how its words are read. */
-interface Words {
+/** The part of a command that affects parsing. */
+interface CommandSyntax {
   readonly name: string;
   /** Everything after the first argument is an argument too. */
   readonly rawArguments?: boolean;
@@ -41,7 +41,7 @@ export class Flags {
     return this.#values.get(name) ?? [];
   }
 
-  /** Switches take `-x`, `-x=false`; undefined where it was not given. */
+  /** Accepts `-x` and `-x=false`. Returns undefined if the switch was not given. */
   optionalSwitch(name: string): boolean | undefined {
     const text = this.text(name);
     return text === undefined ? undefined : TRUE.has(text.toLowerCase());
@@ -66,9 +66,9 @@ export class Flags {
 const TRUE = new Set(["", "1", "t", "true"]);
 const FALSE = new Set(["0", "f", "false"]);
 
-/** Go's flags: one dash is as good as two, `-flag value` as good as `-flag=value`; `--` ends them. */
+/** Parses flags as Go does: `-flag` equals `--flag`, and `-flag value` equals `-flag=value`. `--` ends the flags. */
 export function parseFlags(
-  command: Words,
+  command: CommandSyntax,
   specs: FlagSpecs,
   argv: readonly string[],
 ): { flags: Flags; args: string[] } {
@@ -95,22 +95,22 @@ export function parseFlags(
       value = argv[++at];
       if (value === undefined) throw errors.flagMissing({ flag: name });
     }
-    flags.add(name, checked(name, spec, value ?? ""));
+    flags.add(name, validateValue(name, spec, value ?? ""));
   }
   return { flags, args };
 }
 
-/** `-it` is `-i -t`, as people know it from containers. */
+/** Accepts `-it` for `-i -t`, as Docker does. */
 const joinedSwitches = (specs: FlagSpecs, name: string): boolean =>
   [...name].every((letter) => specs[letter]?.kind === "switch");
 
-function unknownFlag(command: Words, specs: FlagSpecs, word: string, name: string): Error {
+function unknownFlag(command: CommandSyntax, specs: FlagSpecs, word: string, name: string): Error {
   const near = closestName(name, Object.keys(specs));
   const hint = near === undefined ? "" : `, did you mean -${near}?`;
   return errors.unknownFlag({ flag: word, hint, command: `steppe ${command.name}` });
 }
 
-function checked(flag: string, { kind }: FlagSpec, value: string): string {
+function validateValue(flag: string, { kind }: FlagSpec, value: string): string {
   if (kind === "number" && !/^-?\d+(\.\d+)?$/.test(value))
     throw errors.flagValue({ flag, expected: "a number", value });
   if (kind === "duration" && parseDuration(value) === undefined)
@@ -120,7 +120,7 @@ function checked(flag: string, { kind }: FlagSpec, value: string): string {
   return value;
 }
 
-/** `KEY=VALUE`, as flags and arguments have it. @throws `flagValue` */
+/** Splits `KEY=VALUE`. @throws `flagValue` */
 export function keyAndValue(flag: string, pair: string): [string, string] {
   const equals = pair.indexOf("=");
   if (equals < 1) throw errors.flagValue({ flag, expected: "KEY=VALUE", value: pair });

@@ -8,7 +8,7 @@ const FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
   json: (value) => JSON.stringify(value),
 };
 
-/** The answer of the API through the template that somebody gave with -t: a field that is not there is an error. */
+/** Renders a response with the Go template of `-t`. A missing field is an error. */
 export function renderGoTemplate(template: string, data: unknown): string {
   try {
     const parsed = parseTemplate(template, { left: "", right: "" });

@@ -2,7 +2,7 @@ import { type Command, CONNECTION_FLAGS } from "./command.js";
 import type { FlagSpecs } from "./flags.js";
 import { commands } from "./table.js";
 
-/** One line for each group of commands, and those that stand alone. */
+/** The top-level help: one entry for each command group and each standalone command. */
 export function overview(): string {
   const groups = new Map<string, Command[]>();
   for (const command of commands) {
@@ -18,7 +18,7 @@ export function overview(): string {
   return `Usage: steppe COMMAND [arguments]\n\n  ${"agent".padEnd(12)} starts an agent: a server, a client (node agent), or both\n${lines.join("\n")}\n\nrun, plan, stop, status, validate, inspect, init, logs, exec and fs work without their first word.\n\`steppe COMMAND -help\` describes a command and its flags.\n`;
 }
 
-/** The verbs of a group; those that share their first words come together: `policy list|info`. */
+/** The subcommands of a group. Those with the same leading words are merged: `policy list|info`. */
 function verbs(group: string, members: readonly Command[]): string[] {
   const byWords = new Map<string, string[]>();
   for (const { name } of members) {
@@ -31,7 +31,7 @@ function verbs(group: string, members: readonly Command[]): string[] {
 
 const TEXT_COLUMNS = 63;
 
-/** A list over as many lines as it needs, each below the first. */
+/** Joins the items with commas, and wraps them into indented lines. */
 function wrapped(items: readonly string[]): string {
   const lines = [""];
   for (const item of items) {

@@ -1,3 +1,3 @@
-// The table of commands, for the reference and others who loop over it.
+// The command table, for the script that generates the reference.
 export { type Command, CONNECTION_FLAGS } from "./command.js";
 export { commands } from "./table.js";

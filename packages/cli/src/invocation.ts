@@ -3,7 +3,7 @@ import { readText } from "./file.js";
 import type { Flags, FlagSpecs } from "./flags.js";
 import { Output } from "./output.js";
 
-/** What completion needs to know of a command. */
+/** The part of a command that shell completion needs. */
 export interface CommandOutline {
   readonly name: string;
   readonly aliases?: readonly string[];
@@ -12,7 +12,7 @@ export interface CommandOutline {
   readonly flags?: FlagSpecs;
 }
 
-/** One call of a command: its arguments and flags, the server, and where it writes. */
+/** One run of a command: its arguments and flags, its connection and its output. */
 export class Invocation {
   readonly out: Output;
   readonly #atEnd: string[] = [];
@@ -20,7 +20,7 @@ export class Invocation {
 
   constructor(
     readonly command: { readonly name: string },
-    /** Every command that there is, for those who tell of them. */
+    /** All commands, for shell completion. */
     readonly commands: readonly CommandOutline[],
     readonly args: readonly string[],
     readonly flags: Flags,
@@ -36,12 +36,12 @@ export class Invocation {
     return this.flags.switch("verbose");
   }
 
-  /** An argument that must be there; dispatch has checked their number. */
+  /** A required argument. Dispatch has already checked the number of arguments. */
   arg(index: number): string {
     return this.args[index] ?? "";
   }
 
-  /** Prints the value as -json or -t say; false where neither was given. */
+  /** Prints the value if -json or -t was given. Otherwise returns false, and the caller prints it as text. */
   async printed(value: unknown): Promise<boolean> {
     const template = this.flags.text("t");
     if (template !== undefined) {
@@ -54,17 +54,17 @@ export class Invocation {
     return true;
   }
 
-  /** A warning or progress: never part of the output that others read. */
+  /** Writes a warning or a progress message to stderr, so that it stays out of output that programs parse. */
   note(text: string): void {
     process.stderr.write(`${text}\n`);
   }
 
-  /** Told below the output, where it is read. */
+  /** Like `note`, but deferred until after the command's output, where the user will see it. */
   noteAtEnd(text: string): void {
     this.#atEnd.push(text);
   }
 
-  /** The command has said everything. */
+  /** Writes the deferred notes. Called when the command has finished. */
   end(): void {
     for (const text of this.#atEnd) this.note(text);
   }

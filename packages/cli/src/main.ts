@@ -1,12 +1,12 @@
 import { NOMAD_VERSION, version } from "@steppe/agent/version";
 
 import { type Command, CONNECTION_FLAGS } from "./command.js";
-import { errors, lineOf } from "./errors.js";
+import { errors, errorLine } from "./errors.js";
 import { parseFlags } from "./flags.js";
 
 /** The longest name of a command has four words: `operator root keyring list`. */
 const WORDS_MAX = 4;
-/** As shells have it, and Nomad: by this scripts find out which commands there are. */
+/** The exit code that shells and Nomad use. Scripts rely on it to detect whether a command exists. */
 const UNKNOWN_COMMAND = 127;
 
 async function main(argv: readonly string[]): Promise<number> {
@@ -16,7 +16,7 @@ async function main(argv: readonly string[]): Promise<number> {
       return agent(rest);
     case "version":
     case "v":
-      // The commonest call of scripts: it needs no table.
+      // Scripts call this most often, so it does not load the command table.
       if (rest.length === 0) return print(versionText());
       break;
     case "help":
@@ -29,7 +29,10 @@ async function main(argv: readonly string[]): Promise<number> {
   return dispatch(argv);
 }
 
-/** Called by a link named `nomad` it says which Nomad it stands for, in the words that other people's test helpers look for. */
+/**
+ * Through a link named `nomad`, this also prints the compatible Nomad version in the form that other projects' test
+ * helpers look for.
+ */
 function versionText(): string {
   const name = process.argv[1]?.split(/[/\\]/).at(-1);
   return name === "nomad" ? `Nomad v${NOMAD_VERSION}\nSteppe v${version()}\n` : `Steppe v${version()}\n`;
@@ -37,12 +40,12 @@ function versionText(): string {
 
 async function agent(args: readonly string[]): Promise<number> {
   const { agentHelp, runAgent } = await import("./agent-command.js");
-  if (args.some(asksForHelp)) return print(agentHelp());
-  // At once: an agent that failed leaves sockets and timers behind, which must not keep a server alive that serves nobody.
+  if (args.some(isHelpFlag)) return print(agentHelp());
+  // Exit at once: a failed agent leaves sockets and timers behind, which would keep the process alive.
   return process.exit(await runAgent(args));
 }
 
-const asksForHelp = (word: string): boolean => /^--?h(elp)?$/.test(word);
+const isHelpFlag = (word: string): boolean => /^--?h(elp)?$/.test(word);
 
 async function dispatch(argv: readonly string[]): Promise<number> {
   const { byName } = await import("./table.js");
@@ -56,10 +59,10 @@ async function dispatch(argv: readonly string[]): Promise<number> {
 }
 
 async function call(command: Command, argv: readonly string[]): Promise<number> {
-  // After the first argument of `alloc exec` everything is the other command's.
+  // After the first argument of `alloc exec`, all words belong to the remote command.
   const first = argv.findIndex((word) => !word.startsWith("-"));
   const own = command.rawArguments === true && first !== -1 ? argv.slice(0, first) : argv;
-  if (own.some(asksForHelp)) return print((await import("./help.js")).commandHelp(command));
+  if (own.some(isHelpFlag)) return print((await import("./help.js")).commandHelp(command));
   const { flags, args } = parseFlags(command, { ...CONNECTION_FLAGS, ...command.flags }, argv);
   checkArguments(command, args.length);
   const [{ Invocation }, { commands }] = await Promise.all([import("./invocation.js"), import("./table.js")]);
@@ -77,19 +80,19 @@ function checkArguments(command: Command, count: number): void {
   throw errors.usage({ expected: command.arguments ?? "no arguments", command: `steppe ${command.name}` });
 }
 
-/** Shows the group that was meant, or the command that comes nearest. */
+/** Handles words that name no command: prints the group's help, or suggests the closest command. */
 async function unknown(argv: readonly string[], words: readonly string[]): Promise<number> {
-  const [{ byName, commands }, { groupHelp }, { closestName }, { refusal }] = await Promise.all([
+  const [{ byName, commands }, { groupHelp }, { closestName }, { unsupportedReason }] = await Promise.all([
     import("./table.js"),
     import("./help.js"),
     import("@steppe/hcl/closest-name"),
-    import("./refusals.js"),
+    import("./unsupported-commands.js"),
   ]);
   const [first = ""] = argv;
   if (first.startsWith("-") && argv.length > 1)
     throw errors.invalid({ reason: `put flags after the command: steppe COMMAND ${first} ...` });
-  const refused = refusal(words);
-  if (refused !== undefined) throw errors.invalid({ reason: refused });
+  const reason = unsupportedReason(words);
+  if (reason !== undefined) throw errors.invalid({ reason });
   const isGroup = (name: string): boolean => commands.some((command) => command.name.startsWith(`${name} `));
   let group = words.length;
   while (group > 0 && !isGroup(words.slice(0, group).join(" "))) group--;
@@ -97,7 +100,7 @@ async function unknown(argv: readonly string[], words: readonly string[]): Promi
   const next = words[group];
   if (next === undefined && group > 0) {
     process.stdout.write(groupHelp(prefix));
-    return argv.some(asksForHelp) ? 0 : 1;
+    return argv.some(isHelpFlag) ? 0 : 1;
   }
   const inGroup = [...byName.keys()].filter((name) => group === 0 || name.startsWith(`${prefix} `));
   const candidates = new Set(
@@ -122,14 +125,14 @@ function print(text: string): number {
   return 0;
 }
 
-/** Runs one command line; resolves with the exit code. What goes wrong is one clear line; the stack of a bug only where somebody asks for it. */
+/** Runs a command line and resolves with the exit code. Errors take one line; STEPPE_DEBUG adds the stack. */
 export async function run(argv: readonly string[]): Promise<number> {
   try {
     return await main(argv);
   } catch (error) {
     const unknownFlag = (error as { code?: unknown }).code === "ERR_PARSE_ARGS_UNKNOWN_OPTION";
     const next = unknownFlag ? "; `steppe agent -help` lists the flags" : "";
-    process.stderr.write(`steppe: ${lineOf(error)}${next}\n`);
+    process.stderr.write(`steppe: ${errorLine(error)}${next}\n`);
     if (process.env["STEPPE_DEBUG"] !== undefined && error instanceof Error)
       process.stderr.write(`${error.stack ?? ""}\n`);
     return 1;

@@ -6,10 +6,10 @@ process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   throw error;
 });
 
-// Without a listener Node opens its debugger for whoever sends this signal: every user of the machine could then run code here.
+// Without a listener, SIGUSR1 makes Node open its debugger port, where any local user could run code in this process.
 process.on("SIGUSR1", () => undefined);
 
-// No `await`: the bundle of this is a script.
+// No top-level `await`: the agent's bundle of this file is a CommonJS script.
 void run(process.argv.slice(2)).then((code) => {
   process.exitCode = code;
 });

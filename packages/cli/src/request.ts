@@ -15,7 +15,8 @@ export interface RequestOptions {
 }
 
 /** A request to an endpoint: its path parameters by name, its JSON body, and options. */
-export type ApiRequest<N extends EndpointName> = ParamsOf<N> & RequestOptions & { readonly body?: BodyOf<N> };
+export type ApiRequest<N extends EndpointName> = ParamsOf<N> &
+  RequestOptions & { readonly body?: BodyOf<N> | undefined };
 
 /** The request is optional for an endpoint without path parameters. */
 export type RequestArgument<N extends EndpointName, Extra = unknown> = [keyof ParamsOf<N>] extends [never]

@@ -7,7 +7,7 @@ import { securityCommands } from "./commands/security.js";
 import { volumeCommands } from "./commands/volumes.js";
 import { workloadCommands } from "./commands/workload.js";
 
-/** Every command. Dispatch, help, suggestions and completion loop over this table; code is loaded when its command is called. */
+/** All commands. Dispatch, help, suggestions and completion loop over this table. */
 export const commands: readonly Command[] = [
   ...jobCommands,
   ...workloadCommands,

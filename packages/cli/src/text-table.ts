@@ -1,6 +1,6 @@
 import { isUUID } from "@steppe/shared";
 
-/** Rows of text as lines of aligned columns that fit the terminal. Nothing is cut: a cell that is too long goes on in the next line. */
+/** Lays out rows in aligned columns within `total` characters. Long cells wrap, and are never truncated. */
 export function tableLines(rows: readonly (readonly string[])[], total: number): string[][] {
   const widths = fittingWidths(rows, total);
   return rows.map((row) => {
@@ -16,12 +16,12 @@ export function tableLines(rows: readonly (readonly string[])[], total: number):
 }
 
 const GAP = "  ";
-/** Narrower than this a column is a column of syllables. */
+/** Narrower columns are unreadable. */
 const COLUMN_MIN = 6;
-/** A time of the API: the day and the hour may stand on two lines. */
+/** An RFC 3339 timestamp. It may wrap between the date and the time. */
 const TIME = /^\d{4}-\d\d-\d\dT[\d:.]+Z$/;
 
-/** Takes from the widest column until everything fits: first where that parts words from each other, then within words. */
+/** Narrows the widest column until the table fits: first down to each column's longest word, then further. */
 function fittingWidths(rows: readonly (readonly string[])[], total: number): number[] {
   const columns = rows[0]?.map((_, column) => rows.map((row) => row[column] ?? "")) ?? [];
   const widths = columns.map((cells) => longest(cells));
@@ -42,13 +42,13 @@ function fittingWidths(rows: readonly (readonly string[])[], total: number): num
 
 const longest = (texts: readonly string[]): number => Math.max(0, ...texts.map((text) => text.length));
 
-/** Half of an ID is of no use to anybody. */
+/** The minimum width of a cell. A UUID never wraps, so that it can be copied. */
 function smallestWidth(cell: string): number {
   if (isUUID(cell)) return cell.length;
   return Math.min(cell.length, TIME.test(cell) ? cell.indexOf("T") + 1 : COLUMN_MIN);
 }
 
-/** The cell in lines of at most so many characters, parted between words where that is possible. */
+/** Wraps a cell to `width`, between words if possible. */
 function wrapped(cell: string, width: number): string[] {
   if (cell.length <= width) return [cell];
   if (TIME.test(cell)) return [cell.slice(0, cell.indexOf("T") + 1), cell.slice(cell.indexOf("T") + 1)];
@@ -62,7 +62,7 @@ function wrapped(cell: string, width: number): string[] {
   return rest === "" ? lines : [...lines, rest];
 }
 
-/** Where a line of at most `width` characters ends: at a space, else after a sign that parts names, else where there is no more room. */
+/** The position of the line break: at a space, or else after punctuation, or else at `width`. */
 function lineEnd(text: string, width: number): number {
   const space = text.lastIndexOf(" ", width);
   if (space > 0) return space;

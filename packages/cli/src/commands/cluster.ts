@@ -11,7 +11,7 @@ const GOSSIP_CHANGES = [
 ] as const;
 const PRETTY = { pretty: flag.switch("indented") };
 const PEER = { "peer-id": flag.text("the server's ID"), "peer-address": flag.text("the server's RPC address") };
-/** What Nomad's archive has besides, of programs that are no part of this one. */
+/** Flags of Nomad's `operator debug` for data that Steppe does not collect. */
 const NOT_COLLECTED = Object.fromEntries(
   [
     "consul-ca-cert consul-ca-path consul-client-cert consul-client-key consul-http-addr consul-token consul-token-file",
@@ -26,7 +26,7 @@ const NOT_COLLECTED = Object.fromEntries(
 );
 const STALE = { stale: flag.switch("works without a leader") };
 
-/** Servers, the operator's tools, the agent itself. */
+/** Commands for servers, operators and the agent. */
 export const clusterCommands: readonly Command[] = [
   {
     name: "server members",

@@ -7,7 +7,7 @@ const FILE_FLAGS = {
   "var-file": flag.list("a file of variables"),
   "hcl2-strict": flag.switch("refuse undeclared variables (default true)"),
 };
-/** Where another program would look for what a job needs of it. */
+/** Flags that name the job's namespaces in Consul and Vault. */
 const FOREIGN_FLAGS = {
   "consul-namespace": flag.text("the job's Consul namespace"),
   "consul-token": flag.text("accepted for compatibility"),

@@ -28,7 +28,7 @@ const VERBS: Record<Verb, { summary: string; argument?: string; flags: FlagSpecs
   delete: { summary: "deletes", argument: "NAME", flags: {} },
 };
 
-/** What is not known by a name. */
+/** The argument's name for kinds that are not addressed by NAME. */
 const KEYS: Partial<Record<ResourceName, string>> = { token: "ACCESSOR", role: "NAME_OR_ID", bindingRule: "ID" };
 
 const withArticle = (noun: string): string => `a${/^[aeiA]/.test(noun) ? "n" : ""} ${noun}`;
@@ -62,7 +62,7 @@ const FILTER = { filter: flag.text("only rows that match this expression") };
 const OUT_FILE = { out: flag.text("hcl or json (hcl)") };
 const FILE_IS_JSON = { json: flag.switch("FILE is JSON") };
 const TEMPLATE = { template: flag.text("the Go template of -out=go-template") };
-/** A token that was made elsewhere keeps both of its IDs, so that those who use it need no other. */
+/** An imported token keeps both of its IDs, so that its users need no new one. */
 const UPLOAD = { accessor: flag.text("keep this accessor ID; SECRET_FILE holds the secret") };
 const ROLE = {
   name: flag.text("name"),
@@ -99,7 +99,7 @@ const BINDING_RULE = {
   "bind-name": flag.text("the role's or policy's name"),
 };
 
-/** A create and an update of the same handler. */
+/** The `create` and `update` commands of one handler. */
 function writes(prefix: string, noun: string, flags: FlagSpecs, argument: string, run: Command["run"]): Command[] {
   return [
     { name: `${prefix} create`, summary: `creates ${withArticle(noun)}`, flags: { ...OUTPUT_FLAGS, ...flags }, run },

@@ -13,7 +13,7 @@ const SUBJECT_OF_AUTHORITY = {
   "organizational-unit": flag.text("a part of the CA's name"),
 };
 
-/** What keeps strangers out and says who did what: certificates, the audit log, logging in. */
+/** Commands for certificates, the audit log and login. */
 export const securityCommands: readonly Command[] = [
   {
     name: "tls ca create",

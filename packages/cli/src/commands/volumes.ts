@@ -7,7 +7,7 @@ const TYPE = { type: flag.text("host or csi (host)") };
 
 const kindOf = ({ flags }: Invocation) => (flags.text("type") === "csi" ? "csiVolume" : "hostVolume");
 
-/** Volumes, and who has claimed them. */
+/** Commands for volumes and their claims. */
 export const volumeCommands: readonly Command[] = [
   {
     name: "volume status",

@@ -16,7 +16,7 @@ async function show(invocation: Invocation, row: Row): Promise<number> {
 export async function bootstrapAcl(invocation: Invocation): Promise<number> {
   const [file] = invocation.args;
   const body = file === undefined ? undefined : { BootstrapSecret: invocation.readFile(file).trim() };
-  return show(invocation, await invocation.api.request("bootstrapAcl", body && { body }));
+  return show(invocation, await invocation.api.request("bootstrapAcl", { body }));
 }
 
 export async function applyPolicy(invocation: Invocation): Promise<number> {

@@ -51,7 +51,11 @@ export async function showAllocation(invocation: Invocation): Promise<number> {
     out.heading("Allocation Addresses");
     out.table(
       ["Label", "Dynamic", "Address"],
-      ports.map((port) => [port.Label, "yes", `${port.HostIP}:${port.Value}${port.To > 0 ? ` -> ${port.To}` : ""}`]),
+      ports.map((port) => [
+        port.Label,
+        "yes",
+        `${port.HostIP}:${port.Value}${(port.To ?? 0) > 0 ? ` -> ${port.To}` : ""}`,
+      ]),
     );
   }
   const { currentUsage, printAllocationStatistics } = await import("./allocation-statistics.js");
@@ -98,7 +102,7 @@ const healthText = (healthy: boolean | null): string =>
 
 function printTasks({ out }: Invocation, alloc: Allocation, usage: ReadonlyMap<string, Usage>): void {
   for (const [name, state] of Object.entries(alloc.TaskStates ?? {})) {
-    const resources = alloc.AllocatedResources?.Tasks[name];
+    const resources = alloc.AllocatedResources?.Tasks?.[name];
     out.line();
     out.heading(`Task "${name}" is "${state.State}"${state.Failed ? " (failed)" : ""}`);
     if (resources) {

@@ -5,7 +5,7 @@ import { createInterface } from "node:readline";
 import { errors, fileReason } from "../errors.js";
 import type { Invocation } from "../invocation.js";
 
-/** A line as it stands in a file, with what the chain says of it. */
+/** A line of an audit log, with its fields of the hash chain. */
 interface Line {
   readonly path: string;
   readonly number: number;
@@ -15,8 +15,9 @@ interface Line {
 }
 
 /**
- * Follows the chain: each line carries the SHA-256 of the line before it, and its number. Exit code 1 with the first line that is not as it was
- * written. That the last line is missing, only somebody can tell who knows its hash: it is printed.
+ * Verifies the hash chain: each line holds its sequence number and the SHA-256 of the previous line. Reports the first
+ * altered line, with exit code 1. Lines removed from the end can be detected only by comparing the last hash with a
+ * known one, so that hash is printed.
  */
 export async function verifyAuditLog({ args, out, note }: Pick<Invocation, "args" | "out" | "note">): Promise<number> {
   let before: Line | undefined;
@@ -25,7 +26,8 @@ export async function verifyAuditLog({ args, out, note }: Pick<Invocation, "args
   for await (const line of lines(args)) {
     first ??= line;
     if (suspect !== undefined) {
-      // Of two lines that do not fit, the one that the next line does not fit either was changed.
+      // A line's `previous_hash` did not match. If the next line matches it, the earlier line was altered; otherwise
+      // that line itself was.
       return broken(note, before?.hash === line.previousHash ? suspect : (before ?? suspect));
     }
     if (line.previousHash === undefined || line.sequence === undefined) return broken(note, line);

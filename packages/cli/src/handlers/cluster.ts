@@ -65,7 +65,7 @@ export async function listPeers(invocation: Invocation): Promise<number> {
   if (await invocation.printed(answer)) return 0;
   invocation.out.table(
     ["Node", "ID", "Address", "State", "Voter", "RaftProtocol"],
-    answer.Servers.map((one) => [
+    (answer.Servers ?? []).map((one) => [
       one.Node,
       idText(one.ID, invocation.verbose),
       one.Address,
@@ -82,7 +82,7 @@ async function peerId({ api, flags }: Invocation): Promise<string | undefined> {
   const prefix = flags.text("peer-id");
   if (prefix === undefined) return undefined;
   const { Servers } = await api.request("getRaftConfiguration");
-  const found = Servers.filter((server) => server.ID.startsWith(prefix));
+  const found = (Servers ?? []).filter((server) => server.ID.startsWith(prefix));
   if (found.length < 2) return found[0]?.ID ?? prefix;
   throw errors.ambiguous({ kind: "server", id: prefix, list: found.map((one) => `${one.ID}  ${one.Node}`).join("\n") });
 }
@@ -109,9 +109,9 @@ export async function transferLeadership(invocation: Invocation): Promise<number
 /** The default target of a leadership transfer: the healthy voter with the longest log. */
 async function successor({ api }: Invocation): Promise<string> {
   const { Servers } = await api.request("getAutopilotHealth");
-  const [best] = Servers.filter((server) => !server.Leader && server.Voter && server.Healthy).sort(
-    (a, b) => b.LastIndex - a.LastIndex,
-  );
+  const [best] = (Servers ?? [])
+    .filter((server) => !server.Leader && server.Voter && server.Healthy)
+    .sort((a, b) => b.LastIndex - a.LastIndex);
   if (best !== undefined) return best.ID;
   throw errors.invalid({ reason: "no other voting server is healthy; see `operator autopilot health`" });
 }
@@ -250,7 +250,7 @@ export async function autopilotHealth(invocation: Invocation): Promise<number> {
   ] as const;
   out.table(
     columns.map(splitCamelCase),
-    answer.Servers.map((server) =>
+    (answer.Servers ?? []).map((server) =>
       columns.map((one) => (one === "ID" ? idText(server.ID, invocation.verbose) : server[one])),
     ),
   );

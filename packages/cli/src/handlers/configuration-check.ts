@@ -2,7 +2,7 @@ import { errorMessage } from "@steppe/shared";
 
 import type { Invocation } from "../invocation.js";
 
-/** `config validate FILE_OR_DIR...`: reads them as the agent would, in this order, without starting one. */
+/** `config validate FILE_OR_DIR...` loads the configuration as the agent would, without starting an agent. */
 export async function validateAgentConfiguration(invocation: Invocation): Promise<number> {
   const { configurationWarnings, loadConfiguration, mergeConfiguration, resolveConfiguration } =
     await import("@steppe/agent");

@@ -1,19 +1,19 @@
 import type { Invocation } from "../invocation.js";
 
-/** Whether somebody at a terminal says yes; -yes, and scripts, which nobody watches, have said it already. */
+/** Prompts for confirmation on a terminal. With -yes or without a terminal it returns true at once. */
 export async function confirmed({ flags, out }: Invocation, question: string): Promise<boolean> {
   if (flags.switch("yes") || !out.live || process.stdin.isTTY !== true) return true;
-  return asked(question);
+  return prompt(question);
 }
 
-/** Asks, however it was called; the end of the input is no. */
-export async function asked(question: string): Promise<boolean> {
+/** Prompts for yes or no, even without a terminal. The end of the input counts as no. */
+export async function prompt(question: string): Promise<boolean> {
   const { createInterface } = await import("node:readline/promises");
-  const dialogue = createInterface({ input: process.stdin, output: process.stderr });
-  const ended = new Promise<string>((resolve) => dialogue.once("close", () => resolve("")));
+  const readline = createInterface({ input: process.stdin, output: process.stderr });
+  const closed = new Promise<string>((resolve) => readline.once("close", () => resolve("")));
   try {
-    return /^y(es)?$/i.test((await Promise.race([dialogue.question(`${question} [y/N] `), ended])).trim());
+    return /^y(es)?$/i.test((await Promise.race([readline.question(`${question} [y/N] `), closed])).trim());
   } finally {
-    dialogue.close();
+    readline.close();
   }
 }

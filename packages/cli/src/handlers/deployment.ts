@@ -42,8 +42,7 @@ export async function changeDeployment(invocation: Invocation, verb: Verb): Prom
   const { api, flags, out } = invocation;
   const id = await resolveId(api, "deployment", invocation.arg(0));
   const groups = flags.list("group");
-  const bodies: Record<Verb, BodyOf<"promoteDeployment">> = {
-    fail: { DeploymentID: id },
+  const bodies: Partial<Record<Verb, BodyOf<"promoteDeployment">>> = {
     pause: { DeploymentID: id, Pause: true },
     resume: { DeploymentID: id, Pause: false },
     promote: { DeploymentID: id, ...(groups.length > 0 ? { Groups: [...groups] } : { All: true }) },

@@ -1,28 +1,28 @@
 /**
- * What is typed into a session on a terminal, as ssh reads it: at the beginning of a line the escape sign and a dot end the session,
- * two escape signs are one, and before anything else the sign is an ordinary one.
+ * Handles the escape character in terminal input as ssh does. At the start of a line, the escape character and a dot
+ * close the session, and two escape characters send one. Anywhere else it is ordinary input.
  */
 export class EscapeFilter {
-  readonly #sign: number;
+  readonly #character: number;
   #lineBegins = true;
   #pending = false;
 
-  /** @param sign one ASCII character */
-  constructor(sign: string) {
-    this.#sign = sign.charCodeAt(0);
+  /** @param character one ASCII character */
+  constructor(character: string) {
+    this.#character = character.charCodeAt(0);
   }
 
-  /** What of the bytes goes on to the other end; `ended` where the session is to end there. */
+  /** Returns the bytes to forward. `ended` is true if the user has closed the session. */
   read(bytes: Uint8Array): { readonly data: Buffer; readonly ended: boolean } {
     const passed: number[] = [];
     for (const byte of bytes) {
       if (this.#pending) {
         this.#pending = false;
         if (byte === DOT) return { data: Buffer.from(passed), ended: true };
-        passed.push(this.#sign);
+        passed.push(this.#character);
         this.#lineBegins = false;
-        if (byte === this.#sign) continue;
-      } else if (this.#lineBegins && byte === this.#sign) {
+        if (byte === this.#character) continue;
+      } else if (this.#lineBegins && byte === this.#character) {
         this.#pending = true;
         continue;
       }

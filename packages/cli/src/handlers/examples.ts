@@ -9,7 +9,7 @@ interface Example {
   readonly text: string;
 }
 
-/** Specifications to start from, by the first words of the command whose `init` writes them. */
+/** The example specifications that the `init` commands write, by command group. */
 export const EXAMPLES = {
   var: {
     title: "Example variable specification",
@@ -97,7 +97,7 @@ async function inJson(text: string, path: string): Promise<string> {
   return `${JSON.stringify(decodeHcl(text, path), null, 2)}\n`;
 }
 
-/** Never over what somebody has written. */
+/** Creates a file, and never overwrites an existing one. */
 export function writeNew({ out, flags }: Invocation, path: string, title: string, text: string): void {
   try {
     writeFileSync(path, text, { flag: "wx" });

@@ -8,7 +8,7 @@ import type { Invocation } from "../invocation.js";
 
 const EXTENSIONS = /\.(nomad|nomad\.hcl|hcl|nv\.hcl)$/;
 
-/** Formats files in place; exit code 1 with -check where one would change. */
+/** Formats files in place. With -check it writes nothing, and the exit code is 1 if a file would change. */
 export function formatFiles(invocation: Invocation): Promise<number> {
   const { flags, args, out } = invocation;
   const check = flags.switch("check");

@@ -12,7 +12,7 @@ import type { Invocation } from "../invocation.js";
 const CONTROLLER = "http://127.0.0.1:9000";
 const DIRECTORY = "/var/lib/steppe-host";
 
-/** Runs until a signal comes (0) or the controller ends the host (also 0); 1 where it cannot start. */
+/** Runs until a signal arrives or the controller terminates the host. Both give exit code 0. */
 export async function runHostAgent(invocation: Invocation): Promise<number> {
   const { flags } = invocation;
   const given = flags.list("controller");
@@ -52,7 +52,7 @@ function makeRunner(runtime: string, socket: string | undefined, directory: stri
   }
 }
 
-/** Podman's socket: the user's own, or the machine's. */
+/** The user's rootless Podman socket if it exists, and otherwise the system's. */
 function podmanSocket(): string {
   const own = join(process.env["XDG_RUNTIME_DIR"] ?? "/run/user/none", "podman/podman.sock");
   return existsSync(own) ? own : "/run/podman/podman.sock";

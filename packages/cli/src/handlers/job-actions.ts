@@ -50,9 +50,10 @@ export async function jobHistory(invocation: Invocation): Promise<number> {
     diff_version: flags.number("diff-version"),
     diff_tag: flags.text("diff-tag"),
   };
-  const { Versions, Diffs } = await api.request("listJobVersions", byId(name, query));
+  const response = await api.request("listJobVersions", byId(name, query));
+  const all = response.Versions ?? [];
   const wanted = flags.number("version");
-  const versions = Versions.filter((one) => wanted === undefined || one.Version === wanted);
+  const versions = all.filter((one) => wanted === undefined || one.Version === wanted);
   if (await invocation.printed(wanted === undefined ? versions : versions[0])) return 0;
   versions.forEach((version, index) => {
     out.pairs([
@@ -66,7 +67,7 @@ export async function jobHistory(invocation: Invocation): Promise<number> {
           ] as const)
         : []),
     ]);
-    const diff = Diffs?.[Versions.indexOf(version)];
+    const diff = response.Diffs?.[all.indexOf(version)];
     if (diff) printDiff(invocation, diff);
     else if (index < versions.length - 1) out.line();
   });
@@ -80,7 +81,7 @@ export async function revertJob(invocation: Invocation): Promise<number> {
   let number = Number(version);
   if (!/^\d+$/.test(version)) {
     const { Versions } = await api.request("listJobVersions", byId(name));
-    const tagged = Versions.find((one) => one.VersionTag?.Name === version);
+    const tagged = Versions?.find((one) => one.VersionTag?.Name === version);
     if (tagged === undefined) throw errors.notFound({ kind: "version", id: version });
     number = tagged.Version;
   }

@@ -1,11 +1,11 @@
-/** What the example runs with, and what it says of that. */
+/** The drivers that the example can use, each with its comment in the job file. */
 export const EXAMPLE_DRIVERS = {
   exec: "exec runs a command of the machine in isolation.",
   raw_exec: "raw_exec runs a command without isolation.",
 } as const;
 export type ExampleDriver = keyof typeof EXAMPLE_DRIVERS;
 
-/** What `job init -short` writes. */
+/** The job file of `job init -short`. */
 export const shortExampleJob = (driver: ExampleDriver): string => `job "example" {
   group "web" {
     network {
@@ -29,7 +29,7 @@ export const shortExampleJob = (driver: ExampleDriver): string => `job "example"
 }
 `;
 
-/** What `job init` writes: a job with a word on each part. */
+/** The job file of `job init`, with comments. */
 export const exampleJob = (
   driver: ExampleDriver,
 ): string => `# A job: what to run, how often, and how it is replaced when it changes.

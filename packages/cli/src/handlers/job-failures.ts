@@ -5,7 +5,6 @@ import { errorMessage } from "@steppe/shared";
 import { ageText, idText } from "../formatting.js";
 import type { Invocation } from "../invocation.js";
 import { byId, type NamespacedId } from "../request.js";
-import type { Check } from "./allocation.js";
 
 /**
  * The most allocations per group whose checks are fetched. Each costs a request to its node, and they mostly fail

@@ -11,29 +11,32 @@ import type { Loader, Plugin } from "esbuild";
 
 import { errors } from "../errors.js";
 
-/** What a module calls its own place: in the bundle it would be the bundle's, and a job's templates lie beside the job. */
-const OWN_PLACE = {
+/**
+ * After bundling, `import.meta` would refer to the temporary bundle. It is replaced with each source file's own
+ * location, so that a job can read files that lie next to it.
+ */
+const IMPORT_META = {
   "import.meta.url": "$moduleUrl",
   "import.meta.filename": "$moduleFile",
   "import.meta.dirname": "$moduleDirectory",
 };
 
-const ownPlaces: Plugin = {
-  name: "own-places",
+const importMetaPlugin: Plugin = {
+  name: "import-meta",
   setup: (build) => {
     build.onLoad({ filter: /\.[cm]?[jt]sx?$/i }, async ({ path }) => {
       const text = decodeText(await readFile(path), path);
-      // Extensions are told apart by their case elsewhere.
+      // The names of esbuild's loaders are in lower case.
       const loader = path.toLowerCase().replace(/^.*\.[cm]?/, "") as Loader;
       if (!text.includes("import.meta")) return { contents: text, loader };
       const [url, file, directory] = [pathToFileURL(path).href, path, dirname(path)].map((one) => JSON.stringify(one));
-      const places = `const $moduleUrl = ${url}, $moduleFile = ${file}, $moduleDirectory = ${directory};`;
-      return { contents: `${places}${text}`, loader };
+      const constants = `const $moduleUrl = ${url}, $moduleFile = ${file}, $moduleDirectory = ${directory};`;
+      return { contents: `${constants}${text}`, loader };
     });
   },
 };
 
-/** The default export of a job file in TypeScript: a job, or a function that makes one of what `-var` gives. */
+/** Loads a TypeScript job file. Its default export is a job, or a function from the `-var` values to a job. */
 export async function loadJobModule(path: string, variables: Readonly<Record<string, string>> = {}): Promise<unknown> {
   const { build } = await import("esbuild");
   const directory = mkdtempSync(join(tmpdir(), "steppe-job-"));
@@ -48,9 +51,9 @@ export async function loadJobModule(path: string, variables: Readonly<Record<str
       target: "node20",
       sourcemap: "inline",
       logLevel: "silent",
-      define: OWN_PLACE,
-      plugins: [ownPlaces],
-      // The library of typed jobs is ours, wherever the file lies.
+      define: IMPORT_META,
+      plugins: [importMetaPlugin],
+      // Use this program's copy of the library, so that the job file needs no node_modules.
       alias: { "@steppe/job": findPackageFile("@steppe/job", import.meta.url) },
     });
     const module = (await import(pathToFileURL(outfile).href)) as { default?: unknown };
@@ -62,8 +65,8 @@ export async function loadJobModule(path: string, variables: Readonly<Record<str
   } catch (error) {
     const first = (error as { errors?: { text: string; location: { line: number; column: number } | null }[] })
       .errors?.[0];
-    const place = first?.location ? ` (line ${first.location.line}, column ${first.location.column + 1})` : "";
-    throw errors.file({ path, reason: first ? `${first.text}${place}` : errorMessage(error) }, error);
+    const position = first?.location ? ` (line ${first.location.line}, column ${first.location.column + 1})` : "";
+    throw errors.file({ path, reason: first ? `${first.text}${position}` : errorMessage(error) }, error);
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }

@@ -1,6 +1,5 @@
 import type { BodyOf, ResponseOf } from "@steppe/api";
 import { SteppeError } from "@steppe/shared";
-import type { Job } from "@steppe/structs";
 
 import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";

@@ -315,7 +315,7 @@ export async function inspectJob(invocation: Invocation): Promise<number> {
   if (version === undefined) job = await api.request("getJob", byId(name));
   else {
     const { Versions } = await api.request("listJobVersions", byId(name));
-    job = Versions.find((one) => one.Version === version);
+    job = Versions?.find((one) => one.Version === version);
     if (job === undefined) throw new Error(`the job "${name.ID}" has no version ${version}`);
   }
   const template = flags.text("t");

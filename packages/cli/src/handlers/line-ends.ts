@@ -1,8 +1,8 @@
 import type { Invocation } from "../invocation.js";
 
 /**
- * Windows' line ends between HCL's lines mean nothing, but a heredoc keeps its own, as HCL says: a script in it begins with `#!/bin/sh\r`,
- * which no system finds. Whoever saved the file so has to be told, for no later error names the cause.
+ * Warns about CRLF inside heredocs. HCL preserves it there, so a script starts with `#!/bin/sh\r` and fails with an
+ * error that does not name the cause. Elsewhere in a file CRLF is harmless.
  */
 export function warnOfLineEnds(invocation: Invocation, name: string, text: string): void {
   const heredocs = text.matchAll(/<<-?([\p{L}_][\p{L}\p{N}_-]*)[ \t]*\r?\n([^]*?)\n[ \t]*\1/gu);

@@ -15,7 +15,7 @@ export function printAllocated({ out }: Invocation, node: Node, allocations: rea
   for (const { ClientStatus, AllocatedResources } of allocations) {
     if (TERMINAL_STATUSES.has(ClientStatus) || !AllocatedResources) continue;
     allocated.count++;
-    for (const { Cpu, Memory } of Object.values(AllocatedResources.Tasks)) {
+    for (const { Cpu, Memory } of Object.values(AllocatedResources.Tasks ?? {})) {
       allocated.cpu += Cpu.CpuShares;
       allocated.memory += Memory.MemoryMB;
     }

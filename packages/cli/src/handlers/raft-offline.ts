@@ -8,7 +8,7 @@ import { printRow, splitCamelCase } from "./object-output.js";
 
 async function withServer(invocation: Invocation, look: (server: OfflineServer) => Promise<void>): Promise<number> {
   const server = await openOffline(invocation.arg(0));
-  // An end in order, which removes the copy that is read.
+  // Exit through `process.exit`, whose exit handlers remove the temporary copy of the data.
   for (const [signal, code] of [["SIGINT", 130] as const, ["SIGTERM", 143] as const])
     process.once(signal, () => process.exit(code));
   try {
@@ -56,7 +56,7 @@ export function printRaftLog(invocation: Invocation): Promise<number> {
   });
 }
 
-/** Shows what was passed over: nobody will see it in the log again. */
+/** Prints the skipped entry, because it is gone from the log afterwards. */
 export async function passOverEntry(invocation: Invocation): Promise<number> {
   const [directory, index] = [invocation.arg(0), Number(invocation.arg(1))];
   if (!Number.isSafeInteger(index) || index < 1) throw errors.invalid({ reason: "the index must be 1 or more" });
@@ -68,7 +68,7 @@ export async function passOverEntry(invocation: Invocation): Promise<number> {
   return 0;
 }
 
-/** One object: the index, and the rows of each table. A state may be larger than memory: it is written as it is read. */
+/** Prints the applied index and all tables as one JSON object. It is streamed: the state may be larger than memory. */
 export function printState(invocation: Invocation): Promise<number> {
   return withServer(invocation, async (server) => {
     const pretty = invocation.flags.switch("pretty");
@@ -90,7 +90,7 @@ export function printState(invocation: Invocation): Promise<number> {
   });
 }
 
-/** Waits for a reader that is slower than the disk. */
+/** Writes with back-pressure. */
 async function write({ out }: Invocation, text: string): Promise<void> {
   if (!out.stream.write(text)) await once(out.stream, "drain");
 }

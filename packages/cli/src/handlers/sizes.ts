@@ -1,6 +1,6 @@
 import { errors } from "../errors.js";
 
-/** Parsers of the sizes in files, by the unit that the API wants. They throw `file`. */
+/** Parsers for sizes in specification files, by the unit that the API expects. They throw `file`. */
 export const SIZE_PARSERS = { bytes: parseBytes, megabytes: parseMegabytes };
 
 const UNITS_MB: Readonly<Record<string, number>> = {
@@ -12,7 +12,7 @@ const UNITS_MB: Readonly<Record<string, number>> = {
   TIB: 1024 ** 2,
 };
 
-/** A number of MB, or a text with a unit. */
+/** Parses a number of megabytes, or a string with a unit. */
 function parseMegabytes(value: unknown, path: string): number {
   if (typeof value === "number") return value;
   const [, amount, unit = "MB"] = /^\s*(-?\d+)\s*([A-Za-z]*)\s*$/.exec(typeof value === "string" ? value : "") ?? [];

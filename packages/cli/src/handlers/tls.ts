@@ -62,7 +62,7 @@ export async function createCertificate(invocation: Invocation): Promise<number>
   return 0;
 }
 
-/** The files of a new node's certificate, by their names on its machine. */
+/** Issues a certificate for a new node. Returns the files to install there, by name. */
 export async function nodeCertificate(
   invocation: Invocation,
   region: string,
@@ -77,7 +77,7 @@ interface Authority extends IssuedCertificate {
   readonly paths: { readonly ca: string; readonly key: string };
 }
 
-/** The authority in the current directory, or in the files that the flags name. */
+/** Reads the certificate authority from the files that the flags name, by default in the current directory. */
 function readAuthority(invocation: Invocation, domain: string): Authority {
   const { flags } = invocation;
   const ca = flags.text("ca") ?? `${domain}-agent-ca.pem`;
@@ -133,7 +133,7 @@ function positiveDays(days: number): number {
   throw errors.flagValue({ flag: "days", expected: "a number above zero", value: days });
 }
 
-/** A key that is written over is lost with everything that it has signed. */
+/** Overwriting a key would lose it, and invalidate everything that it has signed. */
 function refuseToOverwrite(paths: readonly string[]): void {
   const existing = paths.find((path) => existsSync(path));
   if (existing !== undefined) throw errors.invalid({ reason: `${existing} already exists: move it away first` });

@@ -1,5 +1,5 @@
-/** Words of Nomad's that are no commands here, and why: who types them learns what to do instead. */
-const REFUSALS: Readonly<Record<string, string>> = {
+/** Nomad's commands that Steppe does not have, each with the reason or an alternative. */
+const UNSUPPORTED: Readonly<Record<string, string>> = {
   "alloc pause": "tasks have no schedule block to pause",
   license: "there are no licenses: all features are included",
   "operator client-state": "use `steppe operator debug` or /v1/client/allocation/ID/stats",
@@ -16,10 +16,10 @@ const REFUSALS: Readonly<Record<string, string>> = {
   "volume snapshot": "there are no CSI plugins: a host volume is a directory of its node",
 };
 
-/** What is said to somebody who typed these words, if they begin with words that are refused. */
-export function refusal(words: readonly string[]): string | undefined {
+/** The error message if the words start with an unsupported command. */
+export function unsupportedReason(words: readonly string[]): string | undefined {
   for (let count = words.length; count > 0; count--) {
-    const reason = REFUSALS[words.slice(0, count).join(" ")];
+    const reason = UNSUPPORTED[words.slice(0, count).join(" ")];
     if (reason !== undefined) return `there is no \`${words.slice(0, count).join(" ")}\`: ${reason}`;
   }
   return undefined;
