@@ -45,6 +45,7 @@ export const ROUTES: Readonly<Record<string, readonly [method: HttpMethod, path:
   drainNode: ["PUT", "/v1/node/:id/drain"],
   evaluateNode: ["PUT", "/v1/node/:id/evaluate"],
   purgeNode: ["PUT", "/v1/node/:id/purge"],
+  adoptNodes: ["PUT", "/v1/nodes/adopt"],
   createIntroductionToken: ["PUT", "/v1/acl/identity/client-introduction-token"],
   registerNode: ["PUT", "/v1/node/:id/register"],
   heartbeatNode: ["PUT", "/v1/node/:id/heartbeat"],
