@@ -5,7 +5,7 @@ import { beforeAll, expect, test } from "@jest/globals";
 import { DynamicHostVolumeSchema, FIELDS_WITHOUT_EFFECT, JobSchema } from "@steppe/structs";
 import type TypeScript from "typescript";
 
-import { nodeOf, type SchemaNode } from "../../packages/structs/src/schema-node.js";
+import { nodeOf, type SchemaNode } from "../../packages/structs/src/schema/schema-node.js";
 import { loadSources, nodesOf, ts, unreadProperties } from "./property-reads.js";
 
 /** Code that parses, completes, checks, compares or shows a value gives it no effect. */

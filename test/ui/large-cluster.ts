@@ -1,7 +1,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 
-import { webInterface } from "../../packages/agent/src/web-interface.js";
+import { webInterface } from "../../packages/agent/src/apis/web-interface.js";
 
 const JOBS = 5000;
 const ALLOCATIONS = 20_000;

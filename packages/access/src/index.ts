@@ -1,3 +1,4 @@
+export type { AclSettings } from "./acl/acl-settings.js";
 export { AclSystem, type AclSystemOptions, bearerOf, secretOf, withToken } from "./acl/acl-system.js";
 export { admitAuthMethod, admitBindingRule, requireOnlyDefault } from "./acl/auth-method-admission.js";
 export { aclErrors } from "./acl/errors.js";
@@ -18,17 +19,3 @@ export { WorkloadIdentities } from "./keyring/workload-identities.js";
 export { checkSelector } from "./login/claims.js";
 export { beginOidc, type Login, logInByJwt, logInByOidc, regionOfLogins } from "./login/logins.js";
 export { OidcRequests } from "./login/oidc-requests.js";
-export type {
-  AclSettings,
-  AgentOperations,
-  ClusterOperations,
-  IntroductionSettings,
-  LogExport,
-  LogFollowing,
-  NodeAgents,
-  ServerConfig,
-  ServerContext,
-} from "./server-context.js";
-export type { HandlersOf } from "./server-handlers.js";
-export type { SideApiOptions } from "./side-api.js";
-export { SERVER_SETTINGS } from "./server-settings.js";

@@ -5,11 +5,11 @@ import { AuditLog, type Middleware } from "@steppe/pipeline";
 import { openDataDirectory } from "@steppe/storage";
 import type { Logger } from "winston";
 
-import { ClientGateway } from "./client-gateway.js";
+import { ClientGateway } from "./node/client-gateway.js";
 import { awaitingRestart, type Configuration, renderAddressExpression } from "./configuration/index.js";
-import { makeListener, openTls, watchCertificate } from "./listener.js";
+import { makeListener, openTls, watchCertificate } from "./apis/listener.js";
 import type { AgentParts, StopOptions } from "./parts.js";
-import { type RunningServer, startServer } from "./server.js";
+import { type RunningServer, startServer } from "./server/server.js";
 import { NOMAD_VERSION, version } from "./version.js";
 
 /** An agent that has been started. */

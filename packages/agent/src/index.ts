@@ -7,6 +7,6 @@ export {
   mergeConfiguration,
   resolveConfiguration,
 } from "./configuration/index.js";
-export { createLogger } from "./logger.js";
+export { createLogger } from "./logging/logger.js";
 export type { StopOptions } from "./parts.js";
 export { type AgentArguments, checkAgentProcess, runAgentProcess } from "./process.js";

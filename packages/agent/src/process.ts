@@ -15,7 +15,7 @@ import {
   resolveConfiguration,
 } from "./configuration/index.js";
 import { findFault } from "./health-check.js";
-import { createLogger } from "./logger.js";
+import { createLogger } from "./logging/logger.js";
 import { ServiceManager } from "./service-manager.js";
 
 export interface AgentArguments {

@@ -4,7 +4,7 @@ import { join } from "node:path";
 
 import { expect, test } from "@jest/globals";
 
-import { aclSettings } from "../src/access.js";
+import { aclSettings } from "../src/server/access.js";
 import type { AgentParts } from "../src/parts.js";
 
 test.each(["utf8", "utf16le"] as const)("the file that allows another bootstrap is read in %s", async (encoding) => {

@@ -7,7 +7,7 @@ import { AgentTls } from "@steppe/peers";
 import { type Clock, systemClock } from "@steppe/shared";
 
 import { createAuthority, issueCertificate } from "../../cli/src/certificates.js";
-import { watchCertificate } from "../src/listener.js";
+import { watchCertificate } from "../src/apis/listener.js";
 
 const DAY_MS = 86_400_000;
 const directory = mkdtempSync(join(tmpdir(), "steppe-certificate-"));

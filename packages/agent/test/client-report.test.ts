@@ -1,7 +1,7 @@
 import { expect, test } from "@jest/globals";
 import { createClient } from "@steppe/client";
 
-import { clientHealth, clientStatistics } from "../src/client-report.js";
+import { clientHealth, clientStatistics } from "../src/node/client-report.js";
 
 test("an agent whose client has not started yet says so, and goes on", () => {
   const client = createClient({} as never);

@@ -4,7 +4,7 @@ import { join } from "node:path";
 
 import { afterAll, expect, test } from "@jest/globals";
 
-import { exportLog } from "../src/log-export.js";
+import { exportLog } from "../src/logging/log-export.js";
 
 const directory = mkdtempSync(join(tmpdir(), "steppe-log-export-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { afterAll, beforeEach, expect, jest, test } from "@jest/globals";
 
 import { resolveConfiguration } from "../src/configuration/index.js";
-import { createLogger } from "../src/logger.js";
+import { createLogger } from "../src/logging/logger.js";
 
 const directory = mkdtempSync(join(tmpdir(), "steppe-log-file-"));
 const path = join(directory, "agent.log");

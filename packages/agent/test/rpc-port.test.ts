@@ -6,7 +6,7 @@ import { NODE_PROOF_ATTRIBUTE, NODE_PROOF_HEADER, nodeProof } from "@steppe/api"
 
 import { secretOf, TestServer, uuid } from "../../nomad/test/handlers/fixture.js";
 import { serveRpcConnection } from "../../peers/src/rpc/serve-connection.js";
-import { RpcPortGuard } from "../src/rpc-port.js";
+import { RpcPortGuard } from "../src/server/rpc-port.js";
 
 const NODE = uuid("b");
 const UPGRADED = { Attributes: { [NODE_PROOF_ATTRIBUTE]: "true" } };

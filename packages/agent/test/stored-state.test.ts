@@ -6,7 +6,7 @@ import { openRowStore } from "@steppe/storage";
 import { Level } from "level";
 
 import { withDirectory } from "../../storage/test/temporary-directory.js";
-import { loadStoredState } from "../src/stored-state.js";
+import { loadStoredState } from "../src/server/stored-state.js";
 
 const log = (first: number) => ({ firstIndex: () => first, pendingRestore: undefined });
 

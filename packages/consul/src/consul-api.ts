@@ -1,5 +1,5 @@
 import { makeRequest, Pipeline, staleMeta } from "@steppe/pipeline";
-import type { SideApiOptions } from "@steppe/access";
+import type { SideApiOptions } from "@steppe/server-context";
 import type { CatalogNode } from "@steppe/structs";
 
 import { ServerTokens } from "./acl/agent-tokens.js";

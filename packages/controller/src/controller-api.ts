@@ -1,7 +1,7 @@
 import type { Server } from "node:http";
 
 import { type AccessControl, closeServer, createHttpServer, listen, Pipeline } from "@steppe/pipeline";
-import type { SideApiOptions } from "@steppe/access";
+import type { SideApiOptions } from "@steppe/server-context";
 
 import { controllerAccess } from "./access.js";
 import { controllerDialect } from "./dialect.js";

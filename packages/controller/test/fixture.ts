@@ -2,7 +2,8 @@ import { Readable } from "node:stream";
 
 import { type Random, seededRandom } from "@steppe/shared";
 import { makeRequest, openAccess } from "@steppe/pipeline";
-import { AclSystem, type ServerContext } from "@steppe/access";
+import { AclSystem } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 
 import { ControllerApi } from "../src/controller-api.js";
 import { type ControllerSettings, DEFAULT_SETTINGS } from "../src/settings.js";

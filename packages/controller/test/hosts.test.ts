@@ -1,5 +1,5 @@
 import { describe, expect, test } from "@jest/globals";
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 
 import { DEFAULT_SETTINGS } from "../src/settings.js";
 import { countRows, HOST_STATUS, runningEngine, type TestHost, World } from "./fixture.js";

@@ -1,14 +1,9 @@
 import { isDeepStrictEqual } from "node:util";
 
-import { defineErrors, errorMessage, type Timer } from "@steppe/shared";
+import { Backoff, defineErrors, errorMessage, pause } from "@steppe/shared";
 
-import {
-  REPLICATED_TABLES,
-  type ReplicatedTable,
-  type ReplicationAnswer,
-  type Row,
-  type ServerContext,
-} from "@steppe/access";
+import { REPLICATED_TABLES, type ReplicatedTable, type ReplicationAnswer, type Row } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import { type ApiRequest, type ApiResponse, bodyText, indexOf, makeRequest } from "@steppe/pipeline";
 import type { LeaderLoop } from "./leader-context.js";
 
@@ -21,7 +16,7 @@ const errors = defineErrors({
 });
 
 export interface AclReplicationOptions {
-  readonly context: Pick<ServerContext, "state" | "clock" | "logger" | "propose">;
+  readonly context: Pick<ServerContext, "state" | "clock" | "random" | "logger" | "propose">;
   readonly authoritativeRegion: string;
   /** A management token of the authoritative region; "" if ACLs are disabled. */
   readonly token: string;
@@ -68,23 +63,23 @@ export class AclReplication implements LeaderLoop {
   }
 
   async #follow(name: string, replicated: ReplicatedTable, signal: AbortSignal): Promise<void> {
-    const { clock } = this.#options.context;
+    const { clock, random } = this.#options.context;
     let index = 0;
-    let failures = 0;
+    const backoff = new Backoff({ minMs: RETRY_MS_MIN, maxMs: RETRY_MS_MAX, random });
     while (!signal.aborted) {
       try {
         // After a failure, do not block: only a response proves that the copy is up to date again.
-        const response = await this.#fetch(name, index, failures > 0 ? "1ms" : `${WAIT_S}s`, signal);
+        const response = await this.#fetch(name, index, backoff.failures > 0 ? "1ms" : `${WAIT_S}s`, signal);
         if (signal.aborted) return;
         // A lower index means that the region's state was replaced, so replication restarts from index 0.
         if (response.index >= index) await this.#copy(replicated, response.data);
         index = response.index >= index ? response.index : 0;
-        failures = 0;
+        backoff.reset();
         this.#succeeded(name);
       } catch (error) {
         if (signal.aborted) return;
         this.#failed(name, errorMessage(error));
-        await pause(clock, Math.min(RETRY_MS_MIN * 2 ** Math.min(failures++, 10), RETRY_MS_MAX), signal);
+        await pause(clock, backoff.nextMs(), signal);
       }
     }
   }
@@ -178,15 +173,3 @@ function sameContent(local: Row | undefined, remote: Row): boolean {
 }
 
 const asError = (error: unknown): Error => (error instanceof Error ? error : new Error(String(error)));
-
-function pause(clock: ServerContext["clock"], delayMs: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const end = (): void => {
-      timer.clear();
-      signal.removeEventListener("abort", end);
-      resolve();
-    };
-    const timer: Timer = clock.after(delayMs, end, true);
-    signal.addEventListener("abort", end);
-  });
-}

@@ -1,15 +1,8 @@
 import { errorMessage, nowNs, type Timer, yieldToEventLoop } from "@steppe/shared";
 import type { EncryptedVariable, RootKey } from "@steppe/structs";
 
-import {
-  activeFromMs,
-  keyringErrors,
-  KeyState,
-  sealingKeys,
-  type ServerContext,
-  signaturesEndMs,
-  variableContext,
-} from "@steppe/access";
+import { activeFromMs, keyringErrors, KeyState, sealingKeys, signaturesEndMs, variableContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import { fingerprintOf } from "@steppe/peers";
 import type { LeaderLoop } from "./leader-context.js";
 

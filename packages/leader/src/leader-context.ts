@@ -1,4 +1,4 @@
-import type { ServerConfig, ServerContext } from "@steppe/access";
+import type { ServerConfig, ServerContext } from "@steppe/server-context";
 import type { Change } from "@steppe/state";
 
 /** The part of `ServerContext` that the leader loops use, so that tests can supply less. */

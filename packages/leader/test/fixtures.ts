@@ -1,4 +1,4 @@
-import { SERVER_SETTINGS } from "@steppe/access";
+import { SERVER_SETTINGS } from "@steppe/server-context";
 import { type Clock, type Random, seededRandom, systemClock } from "@steppe/shared";
 import { type CommandName, encodeCommand, jobKey, type PayloadOf, StateStore } from "@steppe/state";
 import type { Allocation, Evaluation, Job, Node } from "@steppe/structs";

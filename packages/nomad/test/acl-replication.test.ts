@@ -42,12 +42,12 @@ beforeEach(async () => {
   near = new TestServer(undefined, { acl: true });
   const token = (await far.ask("PUT", "/v1/acl/bootstrap")).json as Token;
   root = { "x-nomad-token": token.SecretID };
-  const { state, propose, clock } = near.context;
+  const { state, propose, clock, random } = near.context;
   const log = (text: string): unknown => logged.push(text);
   const logger = { debug: log, info: log, warn: log, error: log } as typeof near.context.logger;
   // Retries come at once.
   const quick = { ...clock, after: (_: number, fn: () => void) => clock.after(1, fn, true) };
-  const context = { state, logger, propose, clock: quick };
+  const context = { state, logger, propose, random, clock: quick };
   replication = new AclReplication({ context, authoritativeRegion: "far", token: token.SecretID, send: ask });
 });
 

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from "@jest/globals";
-import type { ServerConfig } from "@steppe/access";
+import type { ServerConfig } from "@steppe/server-context";
 import { KeyringKeeper } from "@steppe/leader";
 import { systemClock } from "@steppe/shared";
 

@@ -11,7 +11,7 @@ export {
   standInToken,
   unrestricted,
   type WorkloadClaims,
-} from "./http/access.js";
+} from "./messages/access.js";
 export {
   type ApiRequest,
   type ApiResponse,
@@ -25,12 +25,12 @@ export {
   toWireRequest,
   toWireResponse,
   withChanges,
-} from "./http/api-message.js";
-export { Apis } from "./http/apis.js";
-export type { ChangingList } from "./http/changes.js";
-export { Consistency } from "./http/consistency.js";
-export { type Dialect, nomadDialect } from "./http/dialect.js";
-export { httpErrors } from "./http/errors.js";
+} from "./messages/api-message.js";
+export { Apis } from "./dispatch/apis.js";
+export type { ChangingList } from "./lists/changes.js";
+export { Consistency } from "./dispatch/consistency.js";
+export { type Dialect, nomadDialect } from "./messages/dialect.js";
+export { httpErrors } from "./errors.js";
 export {
   type HandlersWith,
   type LocalResult,
@@ -39,21 +39,21 @@ export {
   type ReadResult,
   type StreamResult,
   type WriteResult,
-} from "./http/handler.js";
-export { createGuestMiddleware, type Middleware } from "./http/api-middleware.js";
-export { closeServer, createHttpServer, type HttpServerOptions, listen } from "./http/http-server.js";
-export { LeaderCalls } from "./http/leader-calls.js";
-export { parseJsonBody, parseJsonText } from "./http/json-body.js";
-export { answerLocally, type LocalRoad, parseRequest } from "./http/local-road.js";
-export { type AnyRow, listSource, type ListSource } from "./http/list-source.js";
-export { Turns } from "./http/turns.js";
-export { type Metrics, ofNoJob, seriesFor, shownMetrics, type ShowsSeries } from "./http/metrics.js";
-export type { ConsistencyMode, ParsedRequest } from "./http/parsed-request.js";
-export { followedRegion, type PipelineContext } from "./http/pipeline-context.js";
-export { Pipeline, type PipelineOptions } from "./http/pipeline.js";
-export { Query, withoutParameters } from "./http/query.js";
-export type { RequestServer, Responder } from "./http/request-server.js";
-export { resolveTarget } from "./http/request-target.js";
+} from "./dispatch/handler.js";
+export { createGuestMiddleware, type Middleware } from "./server/api-middleware.js";
+export { closeServer, createHttpServer, type HttpServerOptions, listen } from "./server/http-server.js";
+export { LeaderCalls } from "./dispatch/leader-calls.js";
+export { parseJsonBody, parseJsonText } from "./messages/json-body.js";
+export { answerLocally, type LocalDispatch, parseRequest } from "./dispatch/local-dispatch.js";
+export { type AnyRow, listSource, type ListSource } from "./lists/list-source.js";
+export { Turns } from "./event-loop-budget.js";
+export { type Metrics, ofNoJob, seriesFor, shownMetrics, type ShowsSeries } from "./dispatch/metrics.js";
+export type { ConsistencyMode, ParsedRequest } from "./messages/parsed-request.js";
+export { followedRegion, type PipelineContext } from "./dispatch/pipeline-context.js";
+export { Pipeline, type PipelineOptions } from "./dispatch/pipeline.js";
+export { Query, withoutParameters } from "./messages/query.js";
+export type { RequestServer, Responder } from "./messages/request-server.js";
+export { resolveTarget } from "./messages/request-target.js";
 export {
   bodyResponse,
   emptyResponse,
@@ -63,10 +63,10 @@ export {
   staleMeta,
   TEXT_TYPE,
   wantsPretty,
-} from "./http/response.js";
-export { type Match, Router } from "./http/router.js";
-export { staticFiles } from "./http/static-files.js";
-export { parseWait, type WaitSpec } from "./http/wait-spec.js";
+} from "./messages/response.js";
+export { type Match, Router } from "./dispatch/router.js";
+export { staticFiles } from "./server/static-files.js";
+export { parseWait, type WaitSpec } from "./blocking/wait-spec.js";
 export { webSocketSecret } from "./limits/shown-secrets.js";
 export { HttpLimiter, type HttpLimits } from "./limits/http-limiter.js";
 export { HttpHop } from "./regions/http-hop.js";

@@ -37,7 +37,8 @@ export const systemClock: Clock = {
       return { clear: () => timer.clear() };
     }
     const handle = setTimeout(fn, delayMs);
-    if (background) handle.unref();
+    // In a browser a timer is a number, without `unref`.
+    if (background) handle.unref?.();
     return { clear: () => clearTimeout(handle) };
   },
   every(intervalMs, fn, background = false) {
@@ -58,6 +59,21 @@ export const systemClock: Clock = {
 /** Resolves after `delayMs` of the clock's time. */
 export function sleep(clock: Clock, delayMs: number): Promise<void> {
   return new Promise((resolve) => clock.after(delayMs, resolve));
+}
+
+/** A `sleep` that ends early when the signal aborts or `sooner` settles. It does not keep the process alive. */
+export function pause(clock: Clock, delayMs: number, signal: AbortSignal, sooner?: Promise<void>): Promise<void> {
+  return new Promise((resolve) => {
+    if (signal.aborted) return resolve();
+    const finish = (): void => {
+      timer.clear();
+      signal.removeEventListener("abort", finish);
+      resolve();
+    };
+    const timer = clock.after(delayMs, finish, true);
+    signal.addEventListener("abort", finish, { once: true });
+    sooner?.then(finish, finish);
+  });
 }
 
 /** Nanoseconds of a time in milliseconds, exact to the microsecond: a JavaScript number prints no more of a time of today. */

@@ -1,6 +1,7 @@
 export { assert, InvariantError, must } from "./assert.js";
+export { Backoff } from "./backoff.js";
 export { parseBool } from "./bool.js";
-export { type Clock, DELAY_MAX_MS, nowNs, sleep, systemClock, type Timer, timestampNs } from "./clock.js";
+export { type Clock, DELAY_MAX_MS, nowNs, pause, sleep, systemClock, type Timer, timestampNs } from "./clock.js";
 export { ClockJumps, WALL_CLOCK_CHECK_MS } from "./clock-jumps.js";
 export { formatDuration, parseDuration } from "./duration.js";
 export { defineErrors, type ErrorKind, errorMessage, SteppeError } from "./errors.js";

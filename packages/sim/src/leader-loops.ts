@@ -1,4 +1,4 @@
-import { SERVER_SETTINGS } from "@steppe/access";
+import { SERVER_SETTINGS } from "@steppe/server-context";
 import { type LeaderContext, LeaderLoops } from "@steppe/leader";
 import { makePropose, type RaftDriver } from "@steppe/peers";
 

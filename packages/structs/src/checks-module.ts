@@ -1,8 +1,8 @@
 import type { TSchema } from "@sinclair/typebox";
 import standalone from "ajv/dist/standalone/index.js";
-import { checkedSchemas } from "./request-checks.js";
-import { nodeOf } from "./schema-node.js";
-import { StructCompiler } from "./struct-compiler.js";
+import { checkedSchemas } from "./decode/request-checks.js";
+import { nodeOf } from "./schema/schema-node.js";
+import { StructCompiler } from "./schema/struct-compiler.js";
 
 /** The source of an ES module that exports `compiledChecks`: what the build puts in the place of the module of that name. */
 export function checksModule(schemas: readonly TSchema[] = checkedSchemas): string {

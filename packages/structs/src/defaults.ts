@@ -1,4 +1,4 @@
-import type { MigrateStrategy, ReschedulePolicy, RestartPolicy, UpdateStrategy } from "./policies.js";
+import type { MigrateStrategy, ReschedulePolicy, RestartPolicy, UpdateStrategy } from "./objects/policies.js";
 
 /** What applies where a job says nothing, by type of job. Durations in nanoseconds. */
 const SECOND = 1e9;

@@ -1,8 +1,8 @@
 // How people write and see the fields of stored objects. Files, flags, lists, forms and limits loop over these tables.
 // The command line and the web interface load this file, so it imports only types.
-import type { DynamicHostVolume } from "./host-volume.js";
-import type { Namespace, NodePool } from "./namespace.js";
-import type { QuotaSpec } from "./quota.js";
+import type { DynamicHostVolume } from "./objects/host-volume.js";
+import type { Namespace, NodePool } from "./objects/namespace.js";
+import type { QuotaSpec } from "./objects/quota.js";
 
 export interface Field {
   /** The key in an HCL file. Files may also use the API's name. */

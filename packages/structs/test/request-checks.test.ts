@@ -7,8 +7,8 @@ import { afterAll, describe, expect, test } from "@jest/globals";
 import type { ValidateFunction } from "ajv";
 
 import { checksModule } from "../src/checks-module.js";
-import { checkedSchemas } from "../src/request-checks.js";
-import { StructCompiler } from "../src/struct-compiler.js";
+import { checkedSchemas } from "../src/decode/request-checks.js";
+import { StructCompiler } from "../src/schema/struct-compiler.js";
 
 const directory = mkdtempSync(join(tmpdir(), "steppe-checks-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));

@@ -11,7 +11,7 @@ import {
   type BindingRuleRequest,
 } from "@steppe/structs";
 
-import type { AclSettings } from "../server-context.js";
+import type { AclSettings } from "./acl-settings.js";
 import { checkSelector } from "../login/claims.js";
 import { REDACTED } from "./redaction.js";
 import { aclErrors } from "./errors.js";

@@ -2,7 +2,7 @@ import { type Clock, formatDuration, parseDuration, type Random } from "@steppe/
 import { formatTimestamp, type ReadView } from "@steppe/state";
 import { type AclToken, type AclTokenRequest, type RoleLink, TokenType } from "@steppe/structs";
 
-import type { AclSettings } from "../server-context.js";
+import type { AclSettings } from "./acl-settings.js";
 import { aclErrors } from "./errors.js";
 import { contentHash } from "./hash.js";
 

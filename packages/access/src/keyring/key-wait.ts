@@ -1,5 +1,8 @@
-import type { ServerContext } from "../server-context.js";
+import type { Clock } from "@steppe/shared";
+import type { StateStore } from "@steppe/state";
+
 import { keyringErrors } from "./errors.js";
+import type { Keyring } from "./keyring.js";
 
 /** The first leader of a cluster makes the first key within seconds; a machine that is starved takes longer. */
 const WAIT_MS = 10_000;
@@ -12,7 +15,11 @@ export async function awaitActiveKey({
   state,
   keyring,
   clock,
-}: Pick<ServerContext, "state" | "keyring" | "clock">): Promise<void> {
+}: {
+  state: StateStore;
+  keyring: Keyring;
+  clock: Clock;
+}): Promise<void> {
   if (keyring.hasActive()) return;
   const found = await new Promise<boolean>((resolve) => {
     const settle = (there: boolean): void => {

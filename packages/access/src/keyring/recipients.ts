@@ -1,7 +1,9 @@
-import type { ServerContext } from "../server-context.js";
+import type { Members, Raft } from "@steppe/peers";
+
+import type { Keyring } from "./keyring.js";
 
 /** The public keys of all servers of the region that are known: whom root keys are sealed for. */
-export function sealingKeys({ members, raft, keyring }: Pick<ServerContext, "members" | "raft" | "keyring">): string[] {
+export function sealingKeys({ members, raft, keyring }: { members: Members; raft: Raft; keyring: Keyring }): string[] {
   const servers = new Set(raft.configuration().map((peer) => peer.id));
   const keys = new Set([keyring.publicKey]);
   for (const member of members.members())

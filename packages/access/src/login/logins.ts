@@ -5,11 +5,11 @@ import { type AclToken, type AuthMethod, TokenType } from "@steppe/structs";
 import { unusableKeys } from "../acl/auth-method-admission.js";
 import { aclErrors } from "../acl/errors.js";
 import { newToken } from "../acl/token-admission.js";
-import { followedRegion } from "@steppe/pipeline";
-import type { ServerContext } from "../server-context.js";
+import { followedRegion, type PipelineContext } from "@steppe/pipeline";
 import { bindingsOf, interpolate, mapClaims } from "./claims.js";
 import { consulBindingsOf } from "./consul-bindings.js";
 import { keysOf, verifyJwt } from "./jwt-verification.js";
+import type { OidcRequests } from "./oidc-requests.js";
 import { OidcProvider } from "./oidc.js";
 
 /**
@@ -19,6 +19,10 @@ import { OidcProvider } from "./oidc.js";
 
 const TEXT_CHARACTERS_MAX = 16 * 1024;
 const NAME_CHARACTERS_MAX = 256;
+
+interface LoginContext extends PipelineContext {
+  readonly oidcRequests: OidcRequests;
+}
 
 export interface Login {
   readonly token: AclToken;
@@ -43,7 +47,7 @@ export interface OidcReturn {
 }
 
 /** Where the browser has to go. @throws 400, 404, 502 */
-export async function beginOidc(context: ServerContext, beginning: OidcBeginning): Promise<string> {
+export async function beginOidc(context: LoginContext, beginning: OidcBeginning): Promise<string> {
   const { methodName, nonce, redirectUri } = beginning;
   const method = methodOf(context, methodName, "OIDC");
   requireText("ClientNonce", nonce);
@@ -56,7 +60,7 @@ export async function beginOidc(context: ServerContext, beginning: OidcBeginning
 }
 
 /** A token for whoever has come back from the provider; `name` in the place of the method's. @throws 400, 403, 404, 502 */
-export async function logInByOidc(context: ServerContext, back: OidcReturn, name?: string): Promise<Login> {
+export async function logInByOidc(context: LoginContext, back: OidcReturn, name?: string): Promise<Login> {
   const { nonce, state, code, redirectUri } = back;
   const method = methodOf(context, back.methodName, "OIDC");
   for (const [field, text] of Object.entries({ ClientNonce: nonce, State: state, Code: code }))
@@ -72,7 +76,7 @@ export async function logInByOidc(context: ServerContext, back: OidcReturn, name
 
 /** A token for whoever shows a JWT that the method trusts; `name` in the place of the method's. @throws 400, 403, 404, 502 */
 export async function logInByJwt(
-  context: ServerContext,
+  context: LoginContext,
   methodName: string,
   jwt: string,
   name?: string,
@@ -87,7 +91,7 @@ export async function logInByJwt(
 }
 
 /** The method of that name, whose tokens are made here. @throws 400, 404 */
-function methodOf(context: ServerContext, name: string, type: LoginType): AuthMethod {
+function methodOf(context: LoginContext, name: string, type: LoginType): AuthMethod {
   const method = methodNamed(context, name, type);
   const region = tokenRegion(context, method);
   if (region !== undefined) throw aclErrors.globalToken({ region });
@@ -95,15 +99,15 @@ function methodOf(context: ServerContext, name: string, type: LoginType): AuthMe
 }
 
 /** Where the tokens of a method are made, if that is another region: global ones are the authoritative region's. @throws 400, 404 */
-export function regionOfLogins(context: ServerContext, name: string, type: LoginType): string | undefined {
+export function regionOfLogins(context: LoginContext, name: string, type: LoginType): string | undefined {
   return tokenRegion(context, methodNamed(context, name, type));
 }
 
-const tokenRegion = (context: ServerContext, { TokenLocality: locality }: AuthMethod): string | undefined =>
+const tokenRegion = (context: LoginContext, { TokenLocality: locality }: AuthMethod): string | undefined =>
   locality === "global" ? followedRegion(context) : undefined;
 
 /** The method of that name, or the default one of its type. @throws 400, 404 */
-function methodNamed(context: ServerContext, name: string, type: LoginType): AuthMethod {
+function methodNamed(context: LoginContext, name: string, type: LoginType): AuthMethod {
   const method =
     name === ""
       ? [...context.state.scan("authMethods")].find((row) => row.Default && row.Type === type)
@@ -138,7 +142,7 @@ async function proven<T>(prove: () => Promise<T>): Promise<T> {
 }
 
 async function makeToken(
-  context: ServerContext,
+  context: LoginContext,
   method: AuthMethod,
   claims: Readonly<Record<string, unknown>>,
   name: string | undefined,

@@ -5,10 +5,9 @@ import { type ControllerSettings, controllerSettings } from "@steppe/controller"
 import { defineErrors } from "@steppe/shared";
 
 import type { AuditSettings } from "@steppe/pipeline";
-import type { IntroductionSettings } from "@steppe/access";
+import type { IntroductionSettings } from "@steppe/server-context";
 import type { CompactionLimits, TlsSettings } from "@steppe/peers";
 
-import type { LogRotation } from "../log-file.js";
 import { renderAddresses } from "./address-templates.js";
 import { type LimitsConfiguration, resolveAudit, resolveLimits, resolveTls } from "./security.js";
 import { type ConfigurationFile, SETTINGS, type Settings } from "./settings.js";
@@ -22,6 +21,15 @@ const errors = defineErrors({
   noServers: { message: 'A client needs servers to talk to: set "client": {"servers": ["HOST:4646"]}' },
   noAddress: { message: 'The address to advertise is unknown: "bind_addr" is {host}, so set "advertise"' },
 });
+
+/** When a log file makes room for the next one, and how many such archives stay. */
+export interface LogRotation {
+  /** Infinity where it may grow for ever. */
+  readonly bytesMax: number;
+  readonly ageMaxMs: number;
+  /** 0 keeps all, a negative number none. */
+  readonly archivesMax: number;
+}
 
 /** What the rest of the agent reads: the settings in force, and what follows from several of them, or from the machine. */
 export interface Configuration {

@@ -1,4 +1,4 @@
-import { SERVER_SETTINGS } from "@steppe/access";
+import { SERVER_SETTINGS } from "@steppe/server-context";
 import { CLIENT } from "@steppe/client";
 import { CONTROLLER_API } from "@steppe/controller";
 import {

@@ -2,7 +2,7 @@ import { expect, test } from "@jest/globals";
 import type { Setting } from "@steppe/structs/setting";
 
 import { configurationWarnings, resolveConfiguration, SETTINGS } from "../../src/configuration/index.js";
-import { describeConfiguration } from "../../src/description.js";
+import { describeConfiguration } from "../../src/apis/description.js";
 import { usePrivateAddress } from "../private-address.js";
 
 usePrivateAddress();

@@ -1,4 +1,4 @@
-import { SteppeError } from "@steppe/shared";
+import { Backoff, sleep, SteppeError, systemClock, systemRandom } from "@steppe/shared";
 
 import type { BodyOf, EndpointsWith, ParamsOf, ResponseOf, RowOf } from "../endpoint-types.js";
 import type { Endpoint } from "../endpoint.js";
@@ -91,12 +91,12 @@ export class ClusterClient {
     const signal = request?.signal;
     const isOver = (): boolean => signal?.aborted === true;
     let index = 0;
-    let pauseMs = PAUSE_MIN_MS;
+    const backoff = new Backoff({ minMs: PAUSE_MIN_MS, maxMs: PAUSE_MAX_MS, random: systemRandom });
     while (!isOver()) {
       try {
         const waiting = index === 0 ? extra : { ...extra, index, wait: `${WAIT_MS}ms` };
         const answer = await this.#send(name, request ?? {}, waiting);
-        pauseMs = PAUSE_MIN_MS;
+        backoff.reset();
         const isNews = answer.index !== index;
         // After a restore the index may go back: everything is read anew.
         index = answer.index < index ? 0 : Math.max(1, answer.index);
@@ -104,8 +104,7 @@ export class ClusterClient {
       } catch (error) {
         if (isOver()) return;
         if (!isPassing(error)) throw error;
-        await new Promise((resolve) => setTimeout(resolve, pauseMs));
-        pauseMs = Math.min(PAUSE_MAX_MS, pauseMs * 2);
+        await sleep(systemClock, backoff.nextMs());
       }
     }
   }

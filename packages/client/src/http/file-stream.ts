@@ -1,8 +1,6 @@
 import type { FileHandle } from "node:fs/promises";
 
-import type { Clock } from "@steppe/shared";
-
-import { pause } from "../pause.js";
+import { type Clock, pause } from "@steppe/shared";
 
 /** The most that one frame carries. */
 const FRAME_BYTES = 64 * 1024;

@@ -1,9 +1,8 @@
 import { type FileHandle, lstat } from "node:fs/promises";
 
-import { type Clock, SteppeError } from "@steppe/shared";
+import { type Clock, pause, SteppeError } from "@steppe/shared";
 
 import { logFile, logFileIndexes, type LogStream } from "../directory/log-files.js";
-import { pause } from "../pause.js";
 import { type Piece, POLL_MS, readToEnd } from "./file-stream.js";
 
 export interface LogStreamOptions {

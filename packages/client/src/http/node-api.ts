@@ -1,13 +1,12 @@
 import * as path from "node:path";
 
-import { type Clock, formatDuration, type Logger, must } from "@steppe/shared";
+import { type Clock, formatDuration, type Logger, must, pause } from "@steppe/shared";
 import type { Node } from "@steppe/structs";
 
 import { packDisk } from "../directory/disk-transfer.js";
 import { errors } from "../errors/index.js";
 import type { AllocationSet } from "../node/allocation-set.js";
 import type { NodeMetadata } from "../node/node-metadata.js";
-import { pause } from "../pause.js";
 import type { AllocationRunner } from "../runners/allocation-runner.js";
 import type { NodeProof } from "../servers/node-proof.js";
 import type { HostStatistics } from "../usage/host-statistics.js";

@@ -1,7 +1,5 @@
-import { type Clock, errorMessage, type Logger, type Random } from "@steppe/shared";
+import { Backoff, type Clock, errorMessage, type Logger, pause, type Random } from "@steppe/shared";
 
-import { pause } from "../pause.js";
-import { RetryDelay } from "../retry-delay.js";
 import { type AnsweredAssignment, type Assignment, GatheredAssignments } from "./gathered-assignments.js";
 import { hasStatus, type ServerPool } from "./server-pool.js";
 
@@ -29,7 +27,7 @@ export interface AssignmentWatchOptions {
 export class AssignmentWatch {
   readonly #options: AssignmentWatchOptions;
   readonly #stop = new AbortController();
-  readonly #retry: RetryDelay;
+  readonly #retry: Backoff;
   #query = new AbortController();
   readonly #gathered: GatheredAssignments;
   #index = 0;
@@ -37,7 +35,7 @@ export class AssignmentWatch {
 
   constructor(options: AssignmentWatchOptions) {
     this.#options = options;
-    this.#retry = new RetryDelay({ firstMs: 50, lastMs: 3_000, random: options.random });
+    this.#retry = new Backoff({ minMs: 50, maxMs: 3_000, random: options.random });
     this.#gathered = new GatheredAssignments(options.clock);
     // The server that this query waits on is gone as far as heartbeats can tell: ask another one now.
     options.pool.onFailure(() => this.#query.abort());
@@ -92,7 +90,7 @@ export class AssignmentWatch {
       this.#gathered.clear();
       const reason = errorMessage(error);
       if (hasStatus(error, 404)) onUnknownNode();
-      else if (this.#retry.isNews(reason)) logger.warn("cannot read this node's assignments", { error: reason });
+      else if (this.#retry.isNewReason(reason)) logger.warn("cannot read this node's assignments", { error: reason });
       return this.#retry.nextMs();
     }
   }

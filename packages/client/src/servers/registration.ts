@@ -1,8 +1,6 @@
-import { type Clock, errorMessage, type Logger, type Random } from "@steppe/shared";
+import { Backoff, type Clock, errorMessage, type Logger, pause, type Random } from "@steppe/shared";
 import { type Node, type NodeContactResponse, NodeEligibility, NodeStatus } from "@steppe/structs";
 
-import { pause } from "../pause.js";
-import { RetryDelay } from "../retry-delay.js";
 import type { ClusterBinding } from "./cluster-binding.js";
 import type { NodeProof } from "./node-proof.js";
 import { hasStatus, isFromAnotherCluster, type ServerPool } from "./server-pool.js";
@@ -33,7 +31,7 @@ export class Registration {
   readonly #random: Random;
   readonly #logger: Logger;
   readonly #stop = new AbortController();
-  #retry: RetryDelay;
+  #retry: Backoff;
   #wake = new AbortController();
   #registered = false;
   #awaitsClusterId = false;
@@ -60,7 +58,7 @@ export class Registration {
     this.#clock = options.clock;
     this.#random = options.random;
     this.#logger = options.logger;
-    this.#retry = new RetryDelay({ firstMs: 100, lastMs: 3_000, random: options.random });
+    this.#retry = new Backoff({ minMs: 100, maxMs: 3_000, random: options.random });
     this.ready = new Promise((resolve) => (this.#markReady = resolve));
   }
 
@@ -149,7 +147,7 @@ export class Registration {
         this.#registered = false;
         this.#cluster.refused();
       } else if (hasStatus(error, 404)) this.#registered = false;
-      else if (this.#retry.isNews(reason)) this.#logger.warn("cannot reach the servers", { error: reason });
+      else if (this.#retry.isNewReason(reason)) this.#logger.warn("cannot reach the servers", { error: reason });
       return this.#retry.nextMs();
     }
   }

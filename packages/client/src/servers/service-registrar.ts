@@ -1,8 +1,6 @@
-import { type Clock, errorMessage, type Logger, type Random } from "@steppe/shared";
+import { Backoff, type Clock, errorMessage, type Logger, pause, type Random } from "@steppe/shared";
 import type { ServiceKey, ServiceRegistration } from "@steppe/structs";
 
-import { pause } from "../pause.js";
-import { RetryDelay } from "../retry-delay.js";
 import { hasStatus, type ServerPool } from "./server-pool.js";
 
 /** What happens in the same breath is told together. */
@@ -27,12 +25,12 @@ export class ServiceRegistrar {
   readonly #accepted = new Map<string, Known>();
   readonly #changed = new Set<string>();
   readonly #stop = new AbortController();
-  readonly #retry: RetryDelay;
+  readonly #retry: Backoff;
   #sending: Promise<void> | undefined;
 
   constructor(options: { pool: ServerPool; nodeId: string; clock: Clock; random: Random; logger: Logger }) {
     this.#options = options;
-    this.#retry = new RetryDelay({ firstMs: 100, lastMs: 3_000, random: options.random });
+    this.#retry = new Backoff({ minMs: 100, maxMs: 3_000, random: options.random });
   }
 
   /** What an allocation offers from now on: all of it. */

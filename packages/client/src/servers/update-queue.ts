@@ -1,8 +1,6 @@
-import { type Clock, errorMessage, type Logger, type Random } from "@steppe/shared";
+import { Backoff, type Clock, errorMessage, type Logger, pause, type Random } from "@steppe/shared";
 import type { AllocClientUpdate } from "@steppe/structs";
 
-import { pause } from "../pause.js";
-import { RetryDelay } from "../retry-delay.js";
 import { hasStatus, type ServerPool } from "./server-pool.js";
 
 /** The first change after a quiet time goes out fast: only what happens in the same breath is collected. */
@@ -23,13 +21,13 @@ export class UpdateQueue {
   readonly #waiting = new Map<string, () => AllocClientUpdate | undefined>();
   readonly #inFlight = new Set<string>();
   readonly #stop = new AbortController();
-  readonly #retry: RetryDelay;
+  readonly #retry: Backoff;
   #sending: Promise<void> | undefined;
   #lastSentMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: { pool: ServerPool; nodeId: string; clock: Clock; random: Random; logger: Logger }) {
     this.#options = options;
-    this.#retry = new RetryDelay({ firstMs: 100, lastMs: 3_000, random: options.random });
+    this.#retry = new Backoff({ minMs: 100, maxMs: 3_000, random: options.random });
   }
 
   get size(): number {
@@ -104,7 +102,7 @@ export class UpdateQueue {
       // What changed meanwhile is in the queue already and newer.
       for (const [id, read] of batch) if (!this.#waiting.has(id)) this.#waiting.set(id, read);
       const reason = errorMessage(error);
-      if (!hasStatus(error, 404) && this.#retry.isNews(reason))
+      if (!hasStatus(error, 404) && this.#retry.isNewReason(reason))
         logger.warn("cannot report allocations", { error: reason });
       return this.#retry.nextMs();
     } finally {

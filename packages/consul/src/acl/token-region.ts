@@ -1,5 +1,5 @@
 import { type ApiRequest, followedRegion, parseJsonBody, withChanges } from "@steppe/pipeline";
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 
 import { Fields } from "../fields.js";
 

@@ -1,4 +1,5 @@
-import { admitAuthMethod, type HandlersOf, type ServerContext } from "@steppe/access";
+import { admitAuthMethod } from "@steppe/access";
+import type { HandlersOf, ServerContext } from "@steppe/server-context";
 import type { WriteResult } from "@steppe/pipeline";
 import type { ReadView } from "@steppe/state";
 import type { AuthMethod, ConsulBindingRule } from "@steppe/structs";

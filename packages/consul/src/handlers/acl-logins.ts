@@ -1,4 +1,5 @@
-import { beginOidc, type HandlersOf, type Login, logInByJwt, logInByOidc, type ServerContext } from "@steppe/access";
+import { beginOidc, type Login, logInByJwt, logInByOidc } from "@steppe/access";
+import type { HandlersOf, ServerContext } from "@steppe/server-context";
 
 import type { aclEndpoints } from "../endpoints/acl.js";
 import { errors } from "../errors.js";

@@ -1,4 +1,4 @@
-import type { HandlersOf } from "@steppe/access";
+import type { HandlersOf } from "@steppe/server-context";
 import type { ReadView } from "@steppe/state";
 import type { ConsulPolicy, ConsulRole } from "@steppe/structs";
 

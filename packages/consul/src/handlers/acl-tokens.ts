@@ -1,4 +1,5 @@
-import { checkedBootstrapSecret, expirationOf, type HandlersOf, newToken, type ServerContext } from "@steppe/access";
+import { checkedBootstrapSecret, expirationOf, newToken } from "@steppe/access";
+import type { HandlersOf, ServerContext } from "@steppe/server-context";
 import { followedRegion, type ParsedRequest, standInToken, type WriteResult } from "@steppe/pipeline";
 import { isUUID, SteppeError } from "@steppe/shared";
 import type { ReadView } from "@steppe/state";

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import os from "node:os";
 
-import type { HandlersOf, ServerContext } from "@steppe/access";
+import type { HandlersOf, ServerContext } from "@steppe/server-context";
 import { type HandlersWith, type LocalResult, type Metrics, type ParsedRequest, shownMetrics } from "@steppe/pipeline";
 import { type Clock, formatDuration, nowNs, parseDuration } from "@steppe/shared";
 import { type CatalogCheck, type CatalogService, CheckStatus } from "@steppe/structs";

@@ -1,4 +1,4 @@
-import type { HandlersOf, ServerContext } from "@steppe/access";
+import type { HandlersOf, ServerContext } from "@steppe/server-context";
 import type { ParsedRequest, ReadResult } from "@steppe/pipeline";
 import { caselessName, type Operation, type ReadView } from "@steppe/state";
 import { type CatalogCheck, type CatalogNode, type CatalogService, CheckStatus, makeRecord } from "@steppe/structs";

@@ -1,4 +1,4 @@
-import type { HandlersOf } from "@steppe/access";
+import type { HandlersOf } from "@steppe/server-context";
 import type { LocalResult } from "@steppe/pipeline";
 
 import type { clusterEndpoints } from "../endpoints/cluster.js";

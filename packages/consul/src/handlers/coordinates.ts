@@ -1,4 +1,4 @@
-import type { HandlersOf } from "@steppe/access";
+import type { HandlersOf } from "@steppe/server-context";
 import type { ParsedRequest } from "@steppe/pipeline";
 import type { ReadView } from "@steppe/state";
 import type { NodeCoordinate } from "@steppe/structs";

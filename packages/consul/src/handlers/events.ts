@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 
-import type { HandlersOf } from "@steppe/access";
+import type { HandlersOf } from "@steppe/server-context";
 import type { UserEvent } from "@steppe/structs";
 
 import { filterByAcl } from "../acl/identity.js";

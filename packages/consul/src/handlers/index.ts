@@ -1,4 +1,4 @@
-import type { HandlersOf } from "@steppe/access";
+import type { HandlersOf } from "@steppe/server-context";
 
 import type { ConsulEndpoints } from "../endpoints/index.js";
 import { unsupportedEndpoints } from "../endpoints/unsupported.js";

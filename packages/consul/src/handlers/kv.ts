@@ -1,4 +1,4 @@
-import type { HandlersOf, ServerContext } from "@steppe/access";
+import type { HandlersOf, ServerContext } from "@steppe/server-context";
 import { type ParsedRequest, parseJsonText, type ReadResult, type WriteResult } from "@steppe/pipeline";
 import { errorMessage, SteppeError } from "@steppe/shared";
 import { decodeText } from "@steppe/shared/text";

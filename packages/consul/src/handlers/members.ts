@@ -1,5 +1,5 @@
 import { type Member, regionsOf } from "@steppe/peers";
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 
 import { CONSUL_API_VERSION } from "../catalog-names.js";
 

@@ -1,6 +1,6 @@
 import { CONSUL_PREFIX, type Endpoint, openApiDocument } from "@steppe/api";
 import { type ApiResponse, type HandlersWith, type StreamResult, withChanges } from "@steppe/pipeline";
-import type { HandlersOf, ServerContext } from "@steppe/access";
+import type { HandlersOf, ServerContext } from "@steppe/server-context";
 import {
   readAutopilotConfiguration,
   readAutopilotHealth,

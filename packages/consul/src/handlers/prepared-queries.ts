@@ -1,5 +1,5 @@
 import type { Identity, ParsedRequest, ReadResult } from "@steppe/pipeline";
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import { caselessName, type ReadView } from "@steppe/state";
 import { CheckStatus, type PreparedQuery } from "@steppe/structs";
 

@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 
-import type { HandlersOf } from "@steppe/access";
+import type { HandlersOf } from "@steppe/server-context";
 import type { ParsedRequest } from "@steppe/pipeline";
 import type { ReadView } from "@steppe/state";
 import type { PreparedQuery } from "@steppe/structs";

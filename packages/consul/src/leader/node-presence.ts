@@ -1,5 +1,5 @@
 import type { Member } from "@steppe/peers";
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import { errorMessage, type Timer } from "@steppe/shared";
 import {
   type CatalogDeregistration,

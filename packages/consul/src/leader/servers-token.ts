@@ -1,4 +1,4 @@
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import { errorMessage, type Timer } from "@steppe/shared";
 
 import { SERVERS_TOKEN_KEY } from "../acl/agent-tokens.js";

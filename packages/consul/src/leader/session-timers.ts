@@ -1,4 +1,4 @@
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import { Deadlines } from "@steppe/leader";
 import { errorMessage, parseDuration, type Timer } from "@steppe/shared";
 import type { Session } from "@steppe/structs";

@@ -3,7 +3,7 @@ import {
   type ApiRequest,
   type ApiResponse,
   type Dialect,
-  type LocalRoad,
+  type LocalDispatch,
   type Match,
   parseRequest,
   Router,
@@ -16,7 +16,7 @@ export interface NodeRoadOptions {
   readonly dialect: Dialect;
   readonly region: string;
   /** What the agent answers by itself. */
-  readonly local: LocalRoad;
+  readonly local: LocalDispatch;
   readonly forward: (request: ApiRequest) => Promise<ApiResponse>;
 }
 

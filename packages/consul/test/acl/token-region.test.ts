@@ -1,5 +1,5 @@
 import { expect, test } from "@jest/globals";
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import { makeRequest } from "@steppe/pipeline";
 
 import { TokenRegion } from "../../src/acl/token-region.js";

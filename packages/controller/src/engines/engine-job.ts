@@ -1,4 +1,4 @@
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import { nowNs } from "@steppe/shared";
 import { jobKey } from "@steppe/state";
 import { canonicalizeJob, type Engine, type EngineBuild, formatErrors, type Job, validateJob } from "@steppe/structs";

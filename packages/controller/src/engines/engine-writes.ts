@@ -1,5 +1,5 @@
 import { jobEvaluation } from "@steppe/leader";
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import { SteppeError } from "@steppe/shared";
 import { jobKey } from "@steppe/state";
 import { type Engine, type EngineBuild, type Evaluation, EvalTrigger, type Job } from "@steppe/structs";

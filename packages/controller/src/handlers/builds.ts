@@ -1,4 +1,4 @@
-import type { HandlersOf, ServerContext } from "@steppe/access";
+import type { HandlersOf, ServerContext } from "@steppe/server-context";
 import type { WriteResult } from "@steppe/pipeline";
 import type { ReadView } from "@steppe/state";
 import { BuildState, decode, decodeInput, type Engine, type EngineBuild } from "@steppe/structs";

@@ -1,4 +1,4 @@
-import type { HandlersOf, ServerContext } from "@steppe/access";
+import type { HandlersOf, ServerContext } from "@steppe/server-context";
 import type { Identity, ParsedRequest, WriteResult } from "@steppe/pipeline";
 import type { ReadView } from "@steppe/state";
 import { decode, decodeInput, type Engine, type EngineInstance, EngineState } from "@steppe/structs";

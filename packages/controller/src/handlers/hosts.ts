@@ -1,4 +1,4 @@
-import type { HandlersOf, ServerContext } from "@steppe/access";
+import type { HandlersOf, ServerContext } from "@steppe/server-context";
 import type { ParsedRequest, ReadResult, WriteResult } from "@steppe/pipeline";
 import { formatTimestamp, type ReadView } from "@steppe/state";
 import { type ControllerHost, decode, type DrainStrategy, HostMode, NodeStatus } from "@steppe/structs";

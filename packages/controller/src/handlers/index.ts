@@ -1,4 +1,4 @@
-import type { HandlersOf } from "@steppe/access";
+import type { HandlersOf } from "@steppe/server-context";
 
 import type { ControllerEndpoints, referenceEndpoints } from "../endpoints/index.js";
 import { controllerOpenApi } from "../openapi.js";

@@ -1,4 +1,4 @@
-import type { HandlersOf, ServerContext } from "@steppe/access";
+import type { HandlersOf, ServerContext } from "@steppe/server-context";
 import type { ReadResult } from "@steppe/pipeline";
 import type { ReadView } from "@steppe/state";
 import { AllocClientStatus, clientTerminal, decode, type EngineInstance } from "@steppe/structs";

@@ -1,4 +1,4 @@
-import type { HandlersOf } from "@steppe/access";
+import type { HandlersOf } from "@steppe/server-context";
 import type { Query, ReadResult } from "@steppe/pipeline";
 import { formatTimestamp, namespaceOfInstance, type ReadView } from "@steppe/state";
 import {

@@ -1,4 +1,4 @@
-import type { HandlersOf, ServerContext } from "@steppe/access";
+import type { HandlersOf, ServerContext } from "@steppe/server-context";
 import type { Query, ReadResult } from "@steppe/pipeline";
 import {
   checkWorkIDs,

@@ -1,5 +1,5 @@
 import { nodeEvaluations } from "@steppe/leader";
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import type { Clock } from "@steppe/shared";
 import { formatTimestamp } from "@steppe/state";
 import {

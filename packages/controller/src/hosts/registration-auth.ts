@@ -1,4 +1,4 @@
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import type { ParsedRequest } from "@steppe/pipeline";
 import type { Allocation, ControllerHost } from "@steppe/structs";
 

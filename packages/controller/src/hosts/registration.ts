@@ -1,6 +1,6 @@
 import { nodeEvaluations } from "@steppe/leader";
 import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import type { ReadView } from "@steppe/state";
 import { type ControllerHost, decode, HostMode, type HostInfo, NodeStatus } from "@steppe/structs";
 

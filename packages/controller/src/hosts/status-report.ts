@@ -1,5 +1,5 @@
 import { jobEvaluation, moveAllocations, nodeEvaluations } from "@steppe/leader";
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import { nowNs } from "@steppe/shared";
 import { jobKey } from "@steppe/state";
 import {

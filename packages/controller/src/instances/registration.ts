@@ -1,5 +1,5 @@
 import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import { isUUID } from "@steppe/shared";
 import type { ReadView } from "@steppe/state";
 import {

@@ -1,4 +1,4 @@
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import {
   namespaceOfInstance,
   queuePrefix,

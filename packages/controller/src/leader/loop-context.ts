@@ -1,5 +1,5 @@
 import type { LeaderLoop } from "@steppe/leader";
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import { errorMessage } from "@steppe/shared";
 
 export type { LeaderLoop };

@@ -13,7 +13,7 @@ import {
   quoted,
   type TaskUser,
 } from "@steppe/linux";
-import { type Clock, errorMessage, sleep } from "@steppe/shared";
+import { Backoff, type Clock, errorMessage, sleep, systemRandom } from "@steppe/shared";
 import { readIfExists } from "@steppe/shared/small-file";
 
 import { errors } from "../contract/errors.js";
@@ -162,13 +162,14 @@ const START_TIMEOUT_MS = 20_000;
 
 async function waitForTask(directory: string, clock: Clock, spawnError: () => unknown): Promise<ProcessIdentity> {
   const deadlineMs = clock.monotonicMs() + START_TIMEOUT_MS;
-  for (let delayMs = 2; ; delayMs = Math.min(delayMs * 2, 50)) {
+  const backoff = new Backoff({ minMs: 2, maxMs: 50, random: systemRandom });
+  for (;;) {
     const failure = spawnError();
     if (failure !== undefined) throw errors.supervisorFailed({ reason: errorMessage(failure) }, failure);
     const task = identity(await readIfExists(path.join(directory, "task")));
     if (task) return task;
     if (clock.monotonicMs() > deadlineMs) throw errors.supervisorFailed({ reason: "the supervisor did not start" });
-    await sleep(clock, delayMs);
+    await sleep(clock, backoff.nextMs());
   }
 }
 

@@ -1,7 +1,7 @@
 import { formatDuration } from "@steppe/shared";
 import { formatTimestamp, type ReadView } from "@steppe/state";
 
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
 import {
   AUTOPILOT_KEY,

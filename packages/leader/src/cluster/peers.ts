@@ -1,4 +1,4 @@
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
 import type { RaftPeer } from "@steppe/peers";
 import { clusterErrors as errors } from "./errors.js";

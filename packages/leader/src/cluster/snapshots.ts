@@ -2,7 +2,7 @@ import { Readable } from "node:stream";
 
 import { sleep } from "@steppe/shared";
 
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import {
   type ApiRequest,
   type ApiResponse,

@@ -4,7 +4,7 @@ import { errorMessage } from "@steppe/shared";
 import { CLUSTER_KEY } from "@steppe/peers";
 import { checkSnapshot } from "@steppe/state";
 
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import { openArchive } from "./archive.js";
 import { archiveErrors } from "./errors.js";
 

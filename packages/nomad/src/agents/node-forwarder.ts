@@ -2,7 +2,7 @@ import { errorMessage, SteppeError } from "@steppe/shared";
 import type { Node } from "@steppe/structs";
 import type { OutboundTls } from "@steppe/api";
 
-import type { NodeAgents } from "@steppe/access";
+import type { NodeAgents } from "@steppe/server-context";
 import { errors } from "../handlers/errors.js";
 import { type ApiRequest, type ApiResponse, HttpHop, NODE_SECRET_HEADER } from "@steppe/pipeline";
 

@@ -7,14 +7,8 @@ import {
   decode,
 } from "@steppe/structs";
 
-import {
-  aclErrors,
-  admitAuthMethod,
-  admitBindingRule,
-  requireOnlyDefault,
-  type ServerContext,
-  withoutSecrets,
-} from "@steppe/access";
+import { aclErrors, admitAuthMethod, admitBindingRule, requireOnlyDefault, withoutSecrets } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import type { WriteResult } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
 import { requireAcl } from "./acl-tokens.js";

@@ -7,7 +7,8 @@ import {
   decode,
 } from "@steppe/structs";
 
-import { aclErrors, contentHash, parsePolicyRules, type ServerContext } from "@steppe/access";
+import { aclErrors, contentHash, parsePolicyRules } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import { errorMessage } from "@steppe/shared";
 import type { ReadView } from "@steppe/state";
 import type { Identity, ParsedRequest, WriteResult } from "@steppe/pipeline";

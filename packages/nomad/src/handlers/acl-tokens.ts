@@ -9,7 +9,8 @@ import {
   TokenType,
 } from "@steppe/structs";
 
-import { aclErrors, admitToken, checkedBootstrapSecret, newToken, type ServerContext } from "@steppe/access";
+import { aclErrors, admitToken, checkedBootstrapSecret, newToken } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import { followedRegion, listSource, type ParsedRequest, type WriteResult } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
 import { written } from "./answers.js";

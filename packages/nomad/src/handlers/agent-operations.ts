@@ -3,7 +3,7 @@ import { Readable } from "node:stream";
 import { withPort } from "@steppe/api";
 import { parseDuration } from "@steppe/shared";
 
-import type { AgentOperations, ServerContext } from "@steppe/access";
+import type { AgentOperations, ServerContext } from "@steppe/server-context";
 import {
   type ApiRequest,
   type ApiResponse,

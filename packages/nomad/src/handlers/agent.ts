@@ -5,7 +5,7 @@ import { formatDuration } from "@steppe/shared";
 import type { AgentMember, AgentSelf, ServerMembers } from "@steppe/structs";
 
 import { seriesFor, shownMetrics } from "@steppe/pipeline";
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import type { Handlers } from "./nomad-context.js";
 import type { Member } from "@steppe/peers";
 

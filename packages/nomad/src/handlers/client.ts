@@ -1,6 +1,6 @@
 import type { Allocation, Node } from "@steppe/structs";
 
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import type { ApiResponse, ParsedRequest } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
 import { requireExec, requireNamespace } from "./access.js";

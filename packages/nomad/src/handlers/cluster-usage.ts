@@ -1,4 +1,4 @@
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import { bodyText, makeRequest } from "@steppe/pipeline";
 import { type ClusterUsageHistory, type Node, NodeStatus, sumUsageHistories, type UsageHistory } from "@steppe/structs";
 

@@ -11,7 +11,7 @@ import {
   runningDescription,
 } from "@steppe/structs";
 
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
 import { awaitsPromotion, deploymentEvaluation, healthyCanaries, rollbackOf } from "@steppe/leader";

@@ -1,6 +1,6 @@
 import { decode, GossipKeyRequestSchema } from "@steppe/structs";
 
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import type { LocalResult } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
 import { type GossipAnswer, gossipErrors, type GossipOperation } from "@steppe/peers";

@@ -15,7 +15,7 @@ import {
   NodeStatus,
 } from "@steppe/structs";
 
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import { bodyText, makeRequest, type ParsedRequest, type WriteResult } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
 import { requireNamespace } from "./access.js";

@@ -1,7 +1,7 @@
 import { jobKey } from "@steppe/state";
 import { AllocClientStatus, type Allocation, type Job, TaskStateName } from "@steppe/structs";
 
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import { type ParsedRequest, readdressed } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
 import { requireExec } from "./access.js";

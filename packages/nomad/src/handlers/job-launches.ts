@@ -12,7 +12,7 @@ import {
   needsEvaluation,
 } from "@steppe/structs";
 
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
 import { jobEvaluation, launchPeriodic } from "@steppe/leader";

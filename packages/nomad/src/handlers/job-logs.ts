@@ -1,6 +1,6 @@
 import { PassThrough } from "node:stream";
 
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import { type ParsedRequest, readdressed } from "@steppe/pipeline";
 import { errorMessage, sleep } from "@steppe/shared";
 import { jobKey } from "@steppe/state";

@@ -22,7 +22,7 @@ import {
 } from "@steppe/structs";
 import { templateProblems } from "@steppe/template";
 
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import type { Handlers } from "./nomad-context.js";
 import { type ListSource, listSource, type ParsedRequest } from "@steppe/pipeline";
 import { writeMeta } from "./answers.js";

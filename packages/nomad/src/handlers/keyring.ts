@@ -2,7 +2,8 @@ import { nowNs, parseDuration } from "@steppe/shared";
 import { clientTerminal, type RootKey } from "@steppe/structs";
 
 import type { Handlers } from "./nomad-context.js";
-import { keyringErrors, KeyState, retiredAtMs, sealingKeys, type ServerContext, signaturesEndMs } from "@steppe/access";
+import { keyringErrors, KeyState, retiredAtMs, sealingKeys, signaturesEndMs } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 
 /** How long verifiers may cache the public keys. `rotate -prepublish` needs at least this much notice. */
 const CACHE_SECONDS_MAX = 300;

@@ -1,4 +1,5 @@
-import { contentHash, secretOf, type ServerContext } from "@steppe/access";
+import { contentHash, secretOf } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import { errorMessage, SteppeError } from "@steppe/shared";
 import { canonicalizeJob, type JobInput, regionCopy } from "@steppe/structs";
 

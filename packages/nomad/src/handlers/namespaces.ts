@@ -13,7 +13,8 @@ import {
   JobStatus,
 } from "@steppe/structs";
 
-import { contentHash, secretOf, type ServerContext } from "@steppe/access";
+import { contentHash, secretOf } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import { listSource, type ParsedRequest, type WriteResult } from "@steppe/pipeline";
 import { checkLengths, NAMESPACE_FIELDS, NODE_POOL_FIELDS } from "@steppe/structs/fields";
 import type { Handlers } from "./nomad-context.js";

@@ -21,7 +21,7 @@ import {
 import { originOf } from "@steppe/peers";
 import { jobKey } from "@steppe/state";
 
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import { NODE_SECRET_HEADER, type ParsedRequest, sameSecret, type WriteResult } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
 import { nodeEvaluations, jobEvaluation } from "@steppe/leader";

@@ -1,7 +1,8 @@
 import { formatDuration, parseDuration } from "@steppe/shared";
 import { decode, IntroductionTokenRequestSchema, type Node, type NodeRegisterRequest } from "@steppe/structs";
 
-import { awaitActiveKey, type ServerContext } from "@steppe/access";
+import { awaitActiveKey } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import type { Handlers } from "./nomad-context.js";
 import { errors } from "./errors.js";
 

@@ -12,7 +12,7 @@ import {
   ZERO_TIME,
 } from "@steppe/structs";
 
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import type { Handlers } from "./nomad-context.js";
 import { httpErrors, listSource, madeList, type Query } from "@steppe/pipeline";
 import { nodeEvaluations } from "@steppe/leader";

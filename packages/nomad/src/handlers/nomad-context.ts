@@ -1,6 +1,6 @@
 import type { Endpoints } from "@steppe/api";
 
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import type { EventBroker } from "../events/event-broker.js";
 import type { HandlersWith } from "@steppe/pipeline";
 

@@ -1,4 +1,5 @@
-import { secretOf, type ServerContext } from "@steppe/access";
+import { secretOf } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
 
 /**

@@ -18,7 +18,7 @@ import {
   type PlanAnnotations,
 } from "@steppe/structs";
 
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import type { Handlers } from "./nomad-context.js";
 import { EventLoopSlices } from "@steppe/shared";
 import { ownCopy } from "./multiregion.js";

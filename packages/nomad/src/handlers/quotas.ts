@@ -1,7 +1,8 @@
 import type { ReadView } from "@steppe/state";
 import { decode, type QuotaLimit, type QuotaSpec, QuotaSpecSchema, type QuotaUsage, devicesOf } from "@steppe/structs";
 
-import { contentHash, type ServerContext } from "@steppe/access";
+import { contentHash } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
 import { checkLengths, QUOTA_FIELDS } from "@steppe/structs/fields";
 import type { Handlers } from "./nomad-context.js";

@@ -18,7 +18,7 @@ import {
 } from "@steppe/structs";
 import { templateProblems } from "@steppe/template";
 
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
 import { requireHostVolumes } from "./access.js";
 import { writeMeta } from "./answers.js";

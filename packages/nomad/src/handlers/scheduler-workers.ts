@@ -1,6 +1,6 @@
 import { decode, SchedulerWorkersRequestSchema } from "@steppe/structs";
 
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import type { Handlers } from "./nomad-context.js";
 import { SCHEDULER_KINDS } from "@steppe/leader";
 import { errors } from "./errors.js";

@@ -8,7 +8,8 @@ import {
   VariableRequestSchema,
 } from "@steppe/structs";
 
-import { awaitActiveKey, decryptItems, encryptItems, type Items, type ServerContext } from "@steppe/access";
+import { awaitActiveKey, decryptItems, encryptItems, type Items } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import { listSource, type ParsedRequest, type WriteResult } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
 import { variableErrors } from "./variable-errors.js";

@@ -16,7 +16,7 @@ import {
   validateJob,
 } from "@steppe/structs";
 
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import type { Handlers } from "./nomad-context.js";
 import type { ParsedRequest } from "@steppe/pipeline";
 import { EventLoopSlices } from "@steppe/shared";

@@ -1,6 +1,6 @@
 import type { MetricName } from "@steppe/structs";
 
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import { jobGauges, type JobSummaryOptions } from "./job-gauges.js";
 import type { LeaderLoops } from "@steppe/leader";
 import { failureTolerance, type RaftDriver } from "@steppe/peers";

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from "@jest/g
 
 import type { AuthMethod } from "@steppe/structs";
 
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import { golden, goldenTest, shapeOf, TestServer } from "./fixture.js";
 import { IdentityProvider } from "./identity-provider.js";
 

@@ -22,20 +22,12 @@ import {
   type RaftPeer,
   type ServerHealth,
 } from "@steppe/peers";
-import {
-  AclSystem,
-  Keyring,
-  NodeIdentities,
-  OidcRequests,
-  type ServerContext,
-  type ServerKeys,
-  WorkloadIdentities,
-  SERVER_SETTINGS,
-} from "@steppe/access";
+import { AclSystem, Keyring, NodeIdentities, OidcRequests, type ServerKeys, WorkloadIdentities } from "@steppe/access";
+import { type ServerContext, SERVER_SETTINGS } from "@steppe/server-context";
 import { handlers } from "../../src/handlers/index.js";
 import type { NomadContext } from "../../src/handlers/nomad-context.js";
 import { makeRequest, openAccess, Pipeline } from "@steppe/pipeline";
-import { Router } from "../../../pipeline/src/http/router.js";
+import { Router } from "../../../pipeline/src/dispatch/router.js";
 import { withShared } from "../../../../test/prerequisite.js";
 
 const SHARED = fileURLToPath(new URL("../../../../../shared/", import.meta.url));

@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, test } from "@jest/globals";
 import type { DynamicHostVolume, Node } from "@steppe/structs";
 
 import type { ApiRequest } from "@steppe/pipeline";
-import { textResponse } from "../../../pipeline/src/http/response.js";
+import { textResponse } from "../../../pipeline/src/messages/response.js";
 import { jobInput, TestServer, uuid } from "./fixture.js";
 
 const [NODE, OTHER, ALLOC] = [uuid("a"), uuid("b"), uuid("c")];

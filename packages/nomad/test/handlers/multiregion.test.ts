@@ -2,7 +2,7 @@ import { describe, expect, test } from "@jest/globals";
 import { systemClock } from "@steppe/shared";
 import type { Deployment, Job } from "@steppe/structs";
 
-import type { ServerContext } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
 import { jobInput, TestServer, uuid } from "./fixture.js";
 import { addWorker, settle } from "./scheduling.js";
 

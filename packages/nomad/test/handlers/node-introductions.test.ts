@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from "@jest/globals";
 import { systemClock } from "@steppe/shared";
 
-import type { IntroductionSettings, ServerConfig } from "@steppe/access";
+import type { IntroductionSettings, ServerConfig } from "@steppe/server-context";
 import { secretOf, TestServer, uuid } from "./fixture.js";
 
 let nowMs = systemClock.nowMs();

@@ -1,5 +1,5 @@
 import { beforeAll, describe, expect, test } from "@jest/globals";
-import type { IntroductionSettings, ServerConfig } from "@steppe/access";
+import type { IntroductionSettings, ServerConfig } from "@steppe/server-context";
 import { makeRequest, Pipeline } from "@steppe/pipeline";
 
 import { handlers } from "../../src/handlers/index.js";

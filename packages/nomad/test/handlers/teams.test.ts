@@ -2,7 +2,7 @@ import { finished } from "node:stream/promises";
 
 import { beforeEach, expect, test } from "@jest/globals";
 import { systemClock } from "@steppe/shared";
-import type { ServerConfig } from "@steppe/access";
+import type { ServerConfig } from "@steppe/server-context";
 import { decode, type JobInput, NodeSchema } from "@steppe/structs";
 
 import { checkIntroduction } from "../../src/handlers/node-introductions.js";

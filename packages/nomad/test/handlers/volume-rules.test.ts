@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, test } from "@jest/globals";
 import type { ApiRequest } from "@steppe/pipeline";
 import type { DynamicHostVolume, Node, VolumeClaim } from "@steppe/structs";
 
-import { textResponse } from "../../../pipeline/src/http/response.js";
+import { textResponse } from "../../../pipeline/src/messages/response.js";
 import { jobInput, TestServer, uuid } from "./fixture.js";
 
 const [NODE, ALLOC] = [uuid("a"), uuid("c")];

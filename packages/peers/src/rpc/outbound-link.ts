@@ -1,6 +1,14 @@
 import type { Socket } from "node:net";
 
-import { type Clock, errorMessage, type Logger, type Random, type SteppeError, type Timer } from "@steppe/shared";
+import {
+  Backoff,
+  type Clock,
+  errorMessage,
+  type Logger,
+  type Random,
+  type SteppeError,
+  type Timer,
+} from "@steppe/shared";
 import { type Message } from "raft-ts";
 
 import type { PeerConnections } from "../tls/agent-tls.js";
@@ -64,7 +72,7 @@ export class OutboundLink {
   #closed = false;
   /** Whether the last connection had been ready, so that a refusal now means that the peer's process ended. */
   #wasReady = false;
-  #failures = 0;
+  readonly #backoff: Backoff;
   #timer: Timer | undefined;
   #pingTimer: Timer | undefined;
   #unansweredPings = 0;
@@ -73,6 +81,7 @@ export class OutboundLink {
 
   constructor(options: LinkOptions) {
     this.#options = options;
+    this.#backoff = new Backoff({ minMs: RECONNECT_MS_MIN, maxMs: RECONNECT_MS_MAX, random: options.random });
     this.#address = options.address;
     this.#dial();
   }
@@ -89,7 +98,7 @@ export class OutboundLink {
   setAddress(address: string): void {
     if (address === this.#address) return;
     this.#address = address;
-    this.#failures = 0;
+    this.#backoff.reset();
     if (this.#socket !== undefined) this.#socket.destroy();
     else if (!this.#closed) this.#dial();
   }
@@ -177,7 +186,7 @@ export class OutboundLink {
     if (target === undefined) return this.#retryLater(`the address ${JSON.stringify(this.#address)} is not host:port`);
     const { peers, identity } = this.#options;
     const onReady = (): void => this.#sayHello(writer);
-    const socket = dial({ ...target, peers, region: identity.region, failures: this.#failures, onReady });
+    const socket = dial({ ...target, peers, region: identity.region, failures: this.#backoff.failures, onReady });
     const writer = new FrameWriter(socket);
     const reader = new FrameReader(FRAME_BYTES_MAX);
     let reason = "the connection was closed";
@@ -222,7 +231,7 @@ export class OutboundLink {
     if (hello?.from !== this.#options.peer) throw new Error("another server lives at this address now");
     this.#ready = true;
     this.#wasReady = true;
-    this.#failures = 0;
+    this.#backoff.reset();
     this.#lastReason = "";
     this.#unansweredPings = 0;
     this.#pingTimer = this.#options.clock.every(PING_MS, () => this.#ping(), true);
@@ -323,7 +332,7 @@ export class OutboundLink {
     this.#report(reason);
     if (hadBeenReady) {
       // At once: whether the port still answers tells a broken connection from a dead process.
-      this.#failures = 0;
+      this.#backoff.reset();
       this.#dial();
       return;
     }
@@ -336,10 +345,7 @@ export class OutboundLink {
 
   #retryLater(reason: string): void {
     this.#report(reason);
-    const { clock, random } = this.#options;
-    const delayMs = Math.min(RECONNECT_MS_MIN * 2 ** Math.min(this.#failures, 10), RECONNECT_MS_MAX);
-    this.#failures++;
-    this.#timer = clock.after(delayMs * (0.5 + random.next() / 2), () => this.#dial());
+    this.#timer = this.#options.clock.after(this.#backoff.nextMs(), () => this.#dial());
   }
 
   /** Logs why there is no connection, once for each reason. */

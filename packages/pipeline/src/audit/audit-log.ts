@@ -2,10 +2,10 @@ import { Readable } from "node:stream";
 
 import { type Clock, defineErrors, errorMessage, Glob, type Logger, type Random } from "@steppe/shared";
 
-import { type AccessControl, type Identity, NODE_SECRET_HEADER } from "../http/access.js";
-import type { ApiRequest, ApiResponse } from "../http/api-message.js";
-import type { RequestServer, Responder } from "../http/request-server.js";
-import { errorResponse } from "../http/response.js";
+import { type AccessControl, type Identity, NODE_SECRET_HEADER } from "../messages/access.js";
+import type { ApiRequest, ApiResponse } from "../messages/api-message.js";
+import type { RequestServer, Responder } from "../messages/request-server.js";
+import { errorResponse } from "../messages/response.js";
 import { AuditFile } from "./audit-file.js";
 import type { AuditFilter, AuditSettings, AuditSink } from "./settings.js";
 

@@ -5,8 +5,8 @@ import type { Socket } from "node:net";
 import { ConnectionLimit } from "@steppe/peers";
 import type { Clock } from "@steppe/shared";
 
-import type { ApiResponse } from "../http/api-message.js";
-import { textResponse } from "../http/response.js";
+import type { ApiResponse } from "../messages/api-message.js";
+import { textResponse } from "../messages/response.js";
 import { RequestRates } from "./request-rates.js";
 import { shownSecrets } from "./shown-secrets.js";
 

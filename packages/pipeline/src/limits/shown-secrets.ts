@@ -1,6 +1,6 @@
 import type { IncomingMessage } from "node:http";
 
-import { Query } from "../http/query.js";
+import { Query } from "../messages/query.js";
 
 /** Headers that an API takes a token from. */
 const TOKEN_HEADERS = ["x-nomad-token", "x-consul-token", "api_key"] as const;

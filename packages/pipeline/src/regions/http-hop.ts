@@ -4,8 +4,8 @@ import { type Duplex, pipeline as pipeStream, type Readable } from "node:stream"
 
 import { NO_RESUMPTION, type OutboundTls, type PeerName, splitAddress, withoutDelay } from "@steppe/api";
 
-import { type ApiRequest, type ApiResponse, TAKEN_OVER, type Upgrade } from "../http/api-message.js";
-import { httpErrors } from "../http/errors.js";
+import { type ApiRequest, type ApiResponse, TAKEN_OVER, type Upgrade } from "../messages/api-message.js";
+import { httpErrors } from "../errors.js";
 
 /** Headers that concern one connection only; whose page it is that asks is looked at where the request comes in. */
 const HOP_HEADERS: ReadonlySet<string> = new Set([

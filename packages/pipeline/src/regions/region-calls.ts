@@ -1,5 +1,5 @@
-import { httpErrors } from "../http/errors.js";
-import { bodyText, indexOf, makeRequest } from "../http/api-message.js";
+import { httpErrors } from "../errors.js";
+import { bodyText, indexOf, makeRequest } from "../messages/api-message.js";
 import type { RegionForwarder } from "./region-forwarder.js";
 
 /** What a server asks of another region in its own name, or in that of who asked it. */

@@ -1,7 +1,7 @@
 import { errorMessage, type Random, shuffle, SteppeError } from "@steppe/shared";
 
-import type { ApiRequest, ApiResponse } from "../http/api-message.js";
-import { httpErrors } from "../http/errors.js";
+import type { ApiRequest, ApiResponse } from "../messages/api-message.js";
+import { httpErrors } from "../errors.js";
 import { type HopOptions, HttpHop } from "./http-hop.js";
 
 /** Names the regions that a request has passed, with commas: none of them passes it on again, but one may well answer it. */

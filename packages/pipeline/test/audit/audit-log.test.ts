@@ -8,10 +8,10 @@ import { afterEach, describe, expect, test } from "@jest/globals";
 
 import { AuditLog } from "../../src/audit/audit-log.js";
 import type { AuditSettings, AuditSink } from "../../src/audit/settings.js";
-import { type AccessControl, unrestricted } from "../../src/http/access.js";
-import { makeRequest } from "../../src/http/api-message.js";
-import type { RequestServer } from "../../src/http/request-server.js";
-import { textResponse } from "../../src/http/response.js";
+import { type AccessControl, unrestricted } from "../../src/messages/access.js";
+import { makeRequest } from "../../src/messages/api-message.js";
+import type { RequestServer } from "../../src/messages/request-server.js";
+import { textResponse } from "../../src/messages/response.js";
 
 const random = seededRandom(106);
 

@@ -1,6 +1,6 @@
 import { expect, test } from "@jest/globals";
 
-import { Admission } from "../../src/http/admission.js";
+import { Admission } from "../../src/server/admission.js";
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 const work = (ms: number): void => {

@@ -3,10 +3,10 @@ import http from "node:http";
 import { SteppeError } from "@steppe/shared";
 import { afterEach, describe, expect, test } from "@jest/globals";
 
-import { type ApiResponse, fromWireRequest, toWireRequest } from "../../src/http/api-message.js";
+import { type ApiResponse, fromWireRequest, toWireRequest } from "../../src/messages/api-message.js";
 import type { RpcCall } from "../../../peers/src/rpc/types.js";
-import { httpErrors } from "../../src/http/errors.js";
-import type { CallLeader } from "../../src/http/leader-calls.js";
+import { httpErrors } from "../../src/errors.js";
+import type { CallLeader } from "../../src/dispatch/leader-calls.js";
 import { Cluster, FakeRaft, idsOf, makePipeline, run, type Running, type RunOptions } from "./fixture.js";
 import { until } from "../../../../test/until.js";
 

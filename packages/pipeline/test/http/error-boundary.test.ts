@@ -3,9 +3,9 @@ import { connect } from "node:net";
 
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
-import type { ApiResponse } from "../../src/http/api-message.js";
-import { closeServer, createHttpServer, listen } from "../../src/http/http-server.js";
-import { emptyResponse } from "../../src/http/response.js";
+import type { ApiResponse } from "../../src/messages/api-message.js";
+import { closeServer, createHttpServer, listen } from "../../src/server/http-server.js";
+import { emptyResponse } from "../../src/messages/response.js";
 
 const RESPONDERS: Record<string, () => ApiResponse | Promise<ApiResponse>> = {
   "/throws": () => {

@@ -7,13 +7,13 @@ import { type CommandName, encodeCommand, jobKey, type PayloadOf, StateStore } f
 import { canonicalizeJob, decodeJob, jobListStub } from "@steppe/structs";
 
 import type { Raft, RaftPeer } from "@steppe/peers";
-import type { AccessControl } from "../../src/http/access.js";
-import type { HandlersWith, ReadResult } from "../../src/http/handler.js";
-import { closeServer, createHttpServer, listen } from "../../src/http/http-server.js";
-import type { CallLeader } from "../../src/http/leader-calls.js";
-import { listSource } from "../../src/http/list-source.js";
-import type { PipelineContext } from "../../src/http/pipeline-context.js";
-import { Pipeline, type PipelineOptions } from "../../src/http/pipeline.js";
+import type { AccessControl } from "../../src/messages/access.js";
+import type { HandlersWith, ReadResult } from "../../src/dispatch/handler.js";
+import { closeServer, createHttpServer, listen } from "../../src/server/http-server.js";
+import type { CallLeader } from "../../src/dispatch/leader-calls.js";
+import { listSource } from "../../src/lists/list-source.js";
+import type { PipelineContext } from "../../src/dispatch/pipeline-context.js";
+import { Pipeline, type PipelineOptions } from "../../src/dispatch/pipeline.js";
 
 type Handlers = HandlersWith<Endpoints, PipelineContext>;
 

@@ -2,7 +2,7 @@ import type { IncomingMessage } from "node:http";
 
 import { expect, test } from "@jest/globals";
 
-import { isForeignChange } from "../../src/http/foreign-pages.js";
+import { isForeignChange } from "../../src/server/cross-origin.js";
 
 const ask = (method: string, headers: Record<string, string>, url = "/v1/jobs", localAddress = "127.0.0.1"): boolean =>
   isForeignChange({ method, url, headers, socket: { localAddress } } as unknown as IncomingMessage);

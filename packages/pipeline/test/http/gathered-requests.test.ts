@@ -5,9 +5,9 @@ import { afterEach, describe, expect, test } from "@jest/globals";
 import { type Logger, systemClock } from "@steppe/shared";
 import fc from "fast-check";
 
-import { closeServer, createHttpServer, listen } from "../../src/http/http-server.js";
-import type { RequestServer, Responder } from "../../src/http/request-server.js";
-import { bodyResponse } from "../../src/http/response.js";
+import { closeServer, createHttpServer, listen } from "../../src/server/http-server.js";
+import type { RequestServer, Responder } from "../../src/messages/request-server.js";
+import { bodyResponse } from "../../src/messages/response.js";
 import { HttpLimiter } from "../../src/limits/http-limiter.js";
 
 /** Says what it has been asked, so that two roads to it can be compared. */

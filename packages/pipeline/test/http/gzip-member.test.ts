@@ -3,7 +3,7 @@ import zlib from "node:zlib";
 import { describe, expect, test } from "@jest/globals";
 import fc from "fast-check";
 
-import { deflatePart, deflatePartAsync, joinParts, storedPart } from "../../src/http/gzip-member.js";
+import { deflatePart, deflatePartAsync, joinParts, storedPart } from "../../src/lists/gzip-member.js";
 
 describe("one gzip member out of parts", () => {
   test("any parts, compressed apart, unpack to their texts in a row", () => {

@@ -4,7 +4,7 @@ import zlib from "node:zlib";
 import { SteppeError } from "@steppe/shared";
 import { afterEach, describe, expect, test } from "@jest/globals";
 
-import { closeServer, createHttpServer, listen } from "../../src/http/http-server.js";
+import { closeServer, createHttpServer, listen } from "../../src/server/http-server.js";
 import { ask, Cluster, FakeRaft, makeContext, makePipeline, run, type Running, type RunOptions } from "./fixture.js";
 
 const running: Running[] = [];

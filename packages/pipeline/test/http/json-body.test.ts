@@ -1,6 +1,6 @@
 import { describe, expect, test } from "@jest/globals";
 
-import { parseJsonBody } from "../../src/http/json-body.js";
+import { parseJsonBody } from "../../src/messages/json-body.js";
 
 const parse = (text: string): unknown => parseJsonBody(Buffer.from(text));
 

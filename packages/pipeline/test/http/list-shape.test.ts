@@ -2,8 +2,8 @@ import { describe, expect, test } from "@jest/globals";
 import { compileFilter } from "@steppe/api";
 import type { ReadView } from "@steppe/state";
 
-import { type ListQuery, ListShape } from "../../src/http/list-shape.js";
-import type { AnyRow, ListSource } from "../../src/http/list-source.js";
+import { type ListQuery, ListShape } from "../../src/lists/list-shape.js";
+import type { AnyRow, ListSource } from "../../src/lists/list-source.js";
 
 const job = (Namespace: string, ID: string, Priority = 50): AnyRow =>
   ({ Namespace, ID, Priority }) as unknown as AnyRow;

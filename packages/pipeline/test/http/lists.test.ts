@@ -5,9 +5,9 @@ import fc from "fast-check";
 import { systemClock } from "@steppe/shared";
 import type { RowOf } from "@steppe/state";
 
-import { openAccess } from "../../src/http/access.js";
-import { makeRequest } from "../../src/http/api-message.js";
-import { listSource } from "../../src/http/list-source.js";
+import { openAccess } from "../../src/messages/access.js";
+import { makeRequest } from "../../src/messages/api-message.js";
+import { listSource } from "../../src/lists/list-source.js";
 import { Cluster, idsOf, jobsSource, run, type Running } from "./fixture.js";
 
 let server: Running;

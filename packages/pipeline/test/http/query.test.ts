@@ -1,6 +1,6 @@
 import { describe, expect, test } from "@jest/globals";
 
-import { Query } from "../../src/http/query.js";
+import { Query } from "../../src/messages/query.js";
 
 describe("query", () => {
   test("values, decoded; the first of several wins, all are there", () => {

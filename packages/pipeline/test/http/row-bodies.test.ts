@@ -1,6 +1,6 @@
 import { describe, expect, test } from "@jest/globals";
 
-import { RowBodies } from "../../src/http/row-bodies.js";
+import { RowBodies } from "../../src/lists/row-bodies.js";
 
 describe("bytes of rows", () => {
   test("made once per row and renderer", () => {

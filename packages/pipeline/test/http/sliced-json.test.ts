@@ -1,6 +1,6 @@
 import { expect, test } from "@jest/globals";
 
-import { slicedJson } from "../../src/http/sliced-json.js";
+import { slicedJson } from "../../src/messages/sliced-json.js";
 
 const value = {
   Many: Array.from({ length: 2500 }, (_, nth) => ({ Name: `n${nth}`, Labels: { 'quoted"': [nth, null] } })),

@@ -6,7 +6,7 @@ import { join } from "node:path";
 
 import { afterEach, beforeEach, describe, expect, test } from "@jest/globals";
 
-import { staticFiles } from "../../src/http/static-files.js";
+import { staticFiles } from "../../src/server/static-files.js";
 
 let directory: string;
 let server: Server;

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "@jest/globals";
 import { systemClock } from "@steppe/shared";
 
-import { Turns } from "../../src/http/turns.js";
+import { Turns } from "../../src/event-loop-budget.js";
 
 describe("turns of the event loop", () => {
   test("all who work in one turn share its end; the next one has its own", async () => {

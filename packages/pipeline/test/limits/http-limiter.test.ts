@@ -5,9 +5,9 @@ import { type AddressInfo, connect, type Socket } from "node:net";
 import { systemClock } from "@steppe/shared";
 import { afterEach, describe, expect, test } from "@jest/globals";
 
-import { closeServer, createHttpServer, listen } from "../../src/http/http-server.js";
-import type { RequestServer } from "../../src/http/request-server.js";
-import { textResponse } from "../../src/http/response.js";
+import { closeServer, createHttpServer, listen } from "../../src/server/http-server.js";
+import type { RequestServer } from "../../src/messages/request-server.js";
+import { textResponse } from "../../src/messages/response.js";
 import { HttpLimiter, type HttpLimits } from "../../src/limits/http-limiter.js";
 
 const ends: (() => Promise<void> | void)[] = [];

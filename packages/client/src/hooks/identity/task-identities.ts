@@ -2,10 +2,9 @@ import * as path from "node:path";
 
 import type { TaskDirectories } from "@steppe/drivers";
 import { findUser, insideOf, writeTaskFile } from "@steppe/linux";
-import { type Clock, errorMessage, type Logger, type Random, type Timer } from "@steppe/shared";
+import { Backoff, type Clock, errorMessage, type Logger, type Random, type Timer } from "@steppe/shared";
 import type { Allocation, Task } from "@steppe/structs";
 
-import { RetryDelay } from "../../retry-delay.js";
 import type { IdentitySigner, SignedIdentity } from "../../servers/identity-signer.js";
 import type { TaskChange } from "../../tasks/task-change.js";
 
@@ -35,13 +34,13 @@ export class TaskIdentities {
   readonly #options: TaskIdentitiesOptions;
   readonly #tokens = new Map<string, SignedIdentity>();
   readonly #timers = new Map<string, Timer>();
-  readonly #retry: RetryDelay;
+  readonly #retry: Backoff;
   #stopped = false;
   #keysCheckedAtMs = -Infinity;
 
   constructor(options: TaskIdentitiesOptions) {
     this.#options = options;
-    this.#retry = new RetryDelay({ firstMs: 500, lastMs: 30_000, random: options.random });
+    this.#retry = new Backoff({ minMs: 500, maxMs: 30_000, random: options.random });
   }
 
   /** Whether the task itself is to get any. */

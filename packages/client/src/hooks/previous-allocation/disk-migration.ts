@@ -1,9 +1,7 @@
-import { type Clock, errorMessage, type Logger, type Random, SteppeError } from "@steppe/shared";
+import { Backoff, type Clock, errorMessage, type Logger, pause, type Random, SteppeError } from "@steppe/shared";
 
 import type { AllocationDirectory } from "../../directory/allocation-directory.js";
 import { unpackDisk } from "../../directory/disk-transfer.js";
-import { pause } from "../../pause.js";
-import { RetryDelay } from "../../retry-delay.js";
 import { hasStatus, type ServerPool } from "../../servers/server-pool.js";
 
 /** Longer than a server lets us wait for the end of the previous allocation. */
@@ -28,7 +26,7 @@ export async function migrateDisk(options: {
   logger: Logger;
 }): Promise<{ failed?: string }> {
   const { previous, nodeId, directory, tasks, pool, signal, clock, random, logger } = options;
-  const retry = new RetryDelay({ firstMs: 250, lastMs: 5_000, random });
+  const retry = new Backoff({ minMs: 250, maxMs: 5_000, random });
   const path = `/v1/node/${nodeId}/previous/${previous}/snapshot`;
   let transfers = 0;
   for (;;) {

@@ -4,7 +4,7 @@ import * as path from "node:path";
 
 import type { TaskDirectories } from "@steppe/drivers";
 import { assertLeadsInside, assertReallyInside, insideOf, readRegularFile, writeTaskFile } from "@steppe/linux";
-import { type Clock, errorMessage, type Logger, type Random, type Timer } from "@steppe/shared";
+import { type Clock, errorMessage, type Logger, pause, type Random, type Timer } from "@steppe/shared";
 import { decodeText } from "@steppe/shared/text";
 import type { Template } from "@steppe/structs";
 import {
@@ -17,7 +17,6 @@ import {
 } from "@steppe/template";
 
 import { errors } from "../../errors/index.js";
-import { pause } from "../../pause.js";
 import type { ServerPool } from "../../servers/server-pool.js";
 import type { TaskChange } from "../../tasks/task-change.js";
 import { parseVariables } from "./env-file.js";

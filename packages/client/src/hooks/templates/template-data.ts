@@ -1,10 +1,8 @@
 import { CONSUL_PREFIX } from "@steppe/api";
-import { type Clock, errorMessage, type Logger, type Random } from "@steppe/shared";
+import { Backoff, type Clock, errorMessage, type Logger, pause, type Random } from "@steppe/shared";
 import type { ServiceRegistration } from "@steppe/structs";
 
 import { errors } from "../../errors/index.js";
-import { pause } from "../../pause.js";
-import { RetryDelay } from "../../retry-delay.js";
 import { hasStatus, type ServerPool } from "../../servers/server-pool.js";
 import type { VariableAnswer } from "../../servers/variables.js";
 
@@ -98,7 +96,7 @@ export class TemplateData {
   async #watch(watched: Watched): Promise<void> {
     const { pool, token, queryWaitMs: waitMs = 60_000, clock, random, logger } = this.#options;
     const { dependency, stop } = watched;
-    const retry = new RetryDelay({ firstMs: 250, lastMs: 10_000, random });
+    const retry = new Backoff({ minMs: 250, maxMs: 10_000, random });
     let index = 0;
     while (!stop.signal.aborted) {
       try {

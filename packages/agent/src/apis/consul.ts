@@ -1,0 +1,74 @@
+import { mkdir } from "node:fs/promises";
+
+import type { Client } from "@steppe/client";
+import { ConsulApi, NodeConsulApi } from "@steppe/consul";
+import type { MetricsRegistry } from "@steppe/nomad";
+import type { ApiRequest, ApiResponse } from "@steppe/pipeline";
+import { CONSUL_AGENT_PREFIX, CONSUL_PREFIX, splitAddress } from "@steppe/api";
+import { withChanges } from "@steppe/pipeline";
+
+import { type Roads, sideApiOptions, startOptional } from "./optional-api.js";
+import type { AgentParts } from "../parts.js";
+import { version } from "../version.js";
+
+/** The Consul-compatible API of this server. Where it has no port, it answers what other servers hand over. */
+export function makeConsulApi(parts: AgentParts, roads: Roads, leaderWaitMs: number): ConsulApi {
+  const { configuration, directory } = parts;
+  const { consulApi } = configuration;
+  return new ConsulApi({
+    ...sideApiOptions(parts, consulApi ?? NO_LISTENER, roads, { prefix: CONSUL_PREFIX, leaderWaitMs }),
+    directory: directory.subdirectory("consul"),
+    nodeName: configuration.name,
+    address: splitAddress(configuration.advertise.http).host,
+    mainPort: configuration.bind.http.port,
+    ...consulApi,
+  });
+}
+
+const NO_LISTENER = { host: "", port: 0, optional: true };
+
+/** Starts it, where it has a port. */
+export async function startConsulApi(api: ConsulApi, parts: AgentParts): Promise<void> {
+  const { configuration, directory } = parts;
+  if (configuration.consulApi === undefined) return;
+  await mkdir(directory.subdirectory("consul"), { recursive: true });
+  await startOptional(parts, api, configuration.consulApi, "Consul", "consul_api");
+}
+
+/** What an agent without a server has for its Consul API. */
+export interface NodeRoads {
+  /** Hands a request to a server. */
+  readonly forward: (request: ApiRequest) => Promise<ApiResponse>;
+  readonly metrics: MetricsRegistry;
+}
+
+/** Starts the Consul-compatible API of an agent that is no server; undefined where it is off. */
+export async function startNodeConsulApi(
+  parts: AgentParts,
+  client: Client,
+  { forward, metrics }: NodeRoads,
+): Promise<NodeConsulApi | undefined> {
+  const { configuration, directory, clock, random, logger, listener, audit, reload, leave } = parts;
+  const { consulApi, region, name, advertise, bind } = configuration;
+  if (consulApi === undefined) return undefined;
+  const registrations = directory.subdirectory("consul");
+  await mkdir(registrations, { recursive: true });
+  const api = new NodeConsulApi({
+    ...consulApi,
+    region,
+    nodeName: name,
+    address: splitAddress(advertise.http).host,
+    mainPort: bind.http.port,
+    directory: registrations,
+    listener,
+    audit,
+    clock,
+    random,
+    logger,
+    node: () => ({ id: client.nodeId, secret: client.secretId }),
+    forward: (request) => forward(withChanges(request, { path: CONSUL_AGENT_PREFIX + request.path })),
+    context: { config: { version: version() }, agent: { reload, leave }, metrics },
+  });
+  await startOptional(parts, api, consulApi, "Consul", "consul_api");
+  return api;
+}

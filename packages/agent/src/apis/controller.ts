@@ -1,0 +1,20 @@
+import { CONTROLLER_PREFIX, ControllerApi } from "@steppe/controller";
+import { must } from "@steppe/shared";
+
+import { type Roads, sideApiOptions, startOptional } from "./optional-api.js";
+import type { AgentParts } from "../parts.js";
+
+/** The Controller API of this server, where it is switched on. */
+export function makeControllerApi(parts: AgentParts, roads: Roads, leaderWaitMs: number): ControllerApi | undefined {
+  const { controllerApi } = parts.configuration;
+  if (controllerApi === undefined) return undefined;
+  return new ControllerApi({
+    ...sideApiOptions(parts, controllerApi, roads, { prefix: CONTROLLER_PREFIX, leaderWaitMs }),
+    settings: controllerApi.settings,
+  });
+}
+
+export function startControllerApi(api: ControllerApi, parts: AgentParts): Promise<boolean> {
+  const address = must(parts.configuration.controllerApi, "it was made");
+  return startOptional(parts, api, address, "Controller", "controller_api");
+}

@@ -1,0 +1,57 @@
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { createReadStream } from "node:fs";
+import { stat } from "node:fs/promises";
+import { type Readable, Transform } from "node:stream";
+
+import type { LogExport } from "@steppe/server-context";
+import { defineErrors, errorMessage } from "@steppe/shared";
+
+const errors = defineErrors({
+  noLogFile: {
+    message: "This agent writes no log_file: name its unit in the journal (service_name), or set log_file",
+    status: 400,
+  },
+  unreadable: { message: "The log_file cannot be read: {reason}", status: 404 },
+  noJournal: { message: "The journal of this machine cannot be read: {reason}", status: 404 },
+});
+
+/** What the agent's log has been: of its `log_file`, or of a unit in systemd's journal. @throws `noLogFile`, `unreadable`, `noJournal` */
+export async function exportLog(logFile: string | undefined, wanted: LogExport): Promise<Readable> {
+  const bytes = wanted.unit === undefined ? await fileOf(logFile) : await journalOf(wanted.unit, wanted);
+  if (wanted.format === "plain") return bytes;
+  const frames = new Transform({
+    writableObjectMode: false,
+    transform: (piece: Buffer, _encoding, done) => done(null, `{"Data":"${piece.toString("base64")}"}\n`),
+  });
+  // Whoever ends first ends the other: a reader that leaves, a file that fails.
+  frames.once("close", () => bytes.destroy());
+  bytes.once("error", (error) => frames.destroy(error));
+  return bytes.pipe(frames);
+}
+
+/** The file as it is now: what is written to it meanwhile is for `/v1/agent/monitor`. */
+async function fileOf(logFile: string | undefined): Promise<Readable> {
+  if (logFile === undefined) throw errors.noLogFile();
+  const { size } = await stat(logFile).catch((error: unknown) => {
+    throw errors.unreadable({ reason: errorMessage(error) }, error);
+  });
+  return createReadStream(logFile, { start: 0, end: Math.max(0, size - 1) });
+}
+
+async function journalOf(unit: string, { sinceSeconds, follow }: LogExport): Promise<Readable> {
+  const words = [
+    "--no-pager",
+    `--unit=${unit}`,
+    `--since=-${Math.ceil(sinceSeconds)}s`,
+    ...(follow ? ["--follow"] : []),
+  ];
+  const journal = spawn("journalctl", words, { stdio: ["ignore", "pipe", "ignore"] });
+  try {
+    await once(journal, "spawn");
+  } catch (error) {
+    throw errors.noJournal({ reason: errorMessage(error) }, error);
+  }
+  journal.stdout.once("close", () => journal.kill());
+  return journal.stdout;
+}

@@ -1,0 +1,77 @@
+import { appendFileSync, lstatSync, mkdirSync, readdirSync, renameSync, rmSync } from "node:fs";
+import { basename, dirname, extname, join } from "node:path";
+import { Writable } from "node:stream";
+
+import { defineErrors, errorMessage } from "@steppe/shared";
+
+import type { LogRotation } from "../configuration/resolve.js";
+
+const errors = defineErrors({
+  unwritable: { message: "The log_file {path} cannot be written: {reason}" },
+});
+
+/**
+ * The agent's log as a file, which becomes `NAME-TIME.EXTENSION` when it is large or old. It is written as standard output is: at once, so that
+ * what an agent says last is there, too. It is opened for each line, so that whoever moves it away (logrotate) needs to tell nobody.
+ */
+export class LogFile extends Writable {
+  #archivedMs = 0;
+  #isFailing = false;
+
+  /** @throws `unwritable` */
+  constructor(
+    readonly path: string,
+    readonly rotation: LogRotation,
+  ) {
+    super();
+    try {
+      mkdirSync(dirname(path), { recursive: true });
+      appendFileSync(path, "");
+    } catch (error) {
+      throw errors.unwritable({ path, reason: errorMessage(error) }, error);
+    }
+  }
+
+  override _write(line: Buffer, _encoding: string, done: () => void): void {
+    try {
+      if (this.#isFull(line.byteLength)) this.#archive();
+      // What came last may have found room for its first half only.
+      appendFileSync(this.path, this.#isFailing ? Buffer.concat([Buffer.from("\n"), line]) : line);
+      this.#isFailing = false;
+    } catch (error) {
+      // A full disk is no reason to end an agent whose state may be on another one. The next line is tried again.
+      if (!this.#isFailing)
+        process.stderr.write(`${errors.unwritable({ path: this.path, reason: errorMessage(error) }).message}\n`);
+      this.#isFailing = true;
+    }
+    done();
+  }
+
+  #isFull(moreBytes: number): boolean {
+    const file = lstatSync(this.path, { throwIfNoEntry: false });
+    // A link, such as /dev/stdout, is not moved.
+    if (file === undefined || !file.isFile() || file.size === 0) return false;
+    // Some file systems do not know when a file was made, and say 0.
+    const isOld = file.birthtimeMs > 0 && Date.now() - file.birthtimeMs > this.rotation.ageMaxMs;
+    return isOld || file.size + moreBytes > this.rotation.bytesMax;
+  }
+
+  #archive(): void {
+    const directory = dirname(this.path);
+    const extension = extname(this.path);
+    const name = basename(this.path, extension);
+    // Nanoseconds, as in Nomad's names; no two archives have the same.
+    this.#archivedMs = Math.max(Date.now(), this.#archivedMs + 1);
+    renameSync(this.path, join(directory, `${name}-${this.#archivedMs}000000${extension}`));
+    const { archivesMax } = this.rotation;
+    if (archivesMax === 0) return;
+    const archives = readdirSync(directory).filter(
+      (file) =>
+        file.startsWith(`${name}-`) &&
+        file.endsWith(extension) &&
+        /^\d{19}$/.test(file.slice(name.length + 1, file.length - extension.length)),
+    );
+    const surplus = archives.length - Math.max(0, archivesMax);
+    for (const file of archives.sort().slice(0, Math.max(0, surplus))) rmSync(join(directory, file), { force: true });
+  }
+}

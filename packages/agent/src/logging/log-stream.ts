@@ -1,0 +1,69 @@
+import { Readable, Writable } from "node:stream";
+
+import type { LogFollowing } from "@steppe/server-context";
+import winston from "winston";
+
+import { lineFormat, LOG_LEVELS } from "./logger.js";
+
+/** Bytes that are kept for somebody who follows the log and does not read; what comes then is dropped, and counted. */
+const BUFFER_BYTES_MAX = 256 * 1024;
+const HEARTBEAT_MS = 10_000;
+
+/** The log from now on, for one who follows it; undefined where there is no such level. */
+export function followLog(logger: winston.Logger, { level, format }: LogFollowing): Readable | undefined {
+  if (!(level in LOG_LEVELS)) return undefined;
+  const stream = new LogStream(format);
+  const transport = new winston.transports.Stream({
+    level,
+    format: format === "json" ? winston.format.json() : lineFormat,
+    stream: new Writable({
+      write: (line: Buffer, _encoding, done) => {
+        stream.offer(line);
+        done();
+      },
+    }),
+  });
+  logger.add(transport);
+  stream.once("close", () => logger.remove(transport));
+  return stream;
+}
+
+/** Log lines as text, or in frames as clients of Nomad read them: `{"Data": BASE64}`, `{}` as a sign of life. */
+class LogStream extends Readable {
+  readonly #frames: boolean;
+  readonly #heartbeat: NodeJS.Timeout | undefined;
+  #dropped = 0;
+
+  constructor(format: LogFollowing["format"]) {
+    super();
+    this.#frames = format === "frames";
+    if (this.#frames) this.#heartbeat = setInterval(() => this.#beat(), HEARTBEAT_MS).unref();
+  }
+
+  offer(line: Buffer): void {
+    if (this.destroyed) return;
+    if (this.readableLength > BUFFER_BYTES_MAX) this.#dropped++;
+    else {
+      if (this.#dropped > 0) this.#write(Buffer.from(`[WARN] ${this.#dropped} lines were dropped: read faster\n`));
+      this.#dropped = 0;
+      this.#write(line);
+    }
+  }
+
+  override _read(): void {
+    // Lines come when they are written.
+  }
+
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    clearInterval(this.#heartbeat);
+    done(error);
+  }
+
+  #write(line: Buffer): void {
+    this.push(this.#frames ? `{"Data":"${line.toString("base64")}"}\n` : line);
+  }
+
+  #beat(): void {
+    if (this.readableLength === 0) this.push("{}\n");
+  }
+}

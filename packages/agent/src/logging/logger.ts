@@ -1,0 +1,35 @@
+import winston from "winston";
+
+import type { Configuration } from "../configuration/index.js";
+import { LogFile } from "./log-file.js";
+
+export const LOG_LEVELS = { error: 0, warn: 1, info: 2, debug: 3, trace: 4 };
+
+/** One line for people: when, how grave, what, and the fields. */
+export const lineFormat = winston.format.printf(({ timestamp: at, level, message, ...fields }) => {
+  const rest = Object.entries(fields).map(
+    ([key, value]) => ` ${key}=${typeof value === "string" ? value : JSON.stringify(value)}`,
+  );
+  return `${String(at)} [${level.toUpperCase()}] ${String(message)}${rest.join("")}`;
+});
+
+/** The agent's log: one line an event on standard output, or JSON lines, or a file. */
+export function createLogger(
+  configuration: Pick<Configuration, "logLevel" | "logJson" | "logFile" | "logRotation">,
+): winston.Logger {
+  const { combine, timestamp, json } = winston.format;
+  const silent = configuration.logLevel === "OFF";
+  return winston.createLogger({
+    levels: LOG_LEVELS,
+    level: silent ? "error" : configuration.logLevel.toLowerCase(),
+    format: combine(timestamp(), configuration.logJson ? json() : lineFormat),
+    transports: [
+      configuration.logFile === undefined
+        ? new winston.transports.Console({ stderrLevels: [], silent })
+        : new winston.transports.Stream({
+            stream: new LogFile(configuration.logFile, configuration.logRotation),
+            silent,
+          }),
+    ],
+  });
+}

@@ -1,0 +1,42 @@
+import type { Client } from "@steppe/client";
+import type { MetricsRegistry } from "@steppe/nomad";
+import { formatDuration } from "@steppe/shared";
+
+import type { Settings } from "../configuration/index.js";
+
+/** Whether the client part works: it does once a server of its cluster has responded. */
+export function clientHealth(client: Client | undefined): { ok: boolean; message: string } {
+  const conflict = client?.stats().clusterConflict;
+  if (conflict !== undefined) return { ok: false, message: conflict };
+  const ok = client?.stats().lastContactMs !== undefined;
+  return { ok, message: ok ? "ok" : "no server has answered this client yet" };
+}
+
+/** Has the gauges of the node measured before each report, those of its tasks and those of the machine where they are wanted. */
+export function showClientGauges(
+  metrics: MetricsRegistry,
+  client: () => Client | undefined,
+  { publish_allocation_metrics: ofTasks, publish_node_metrics: ofNodes }: Settings["telemetry"],
+): void {
+  if (!ofTasks && !ofNodes) return;
+  metrics.onCollect(async () => {
+    const node = client();
+    const gauges = node?.started === true ? await node.gauges() : [];
+    const wanted = gauges.filter(({ name }) => (name.startsWith("nomad.client.allocs.") ? ofTasks : ofNodes));
+    metrics.replaceGauges("client", wanted);
+  });
+}
+
+/** The section `client` of an agent's statistics: texts, as people and the command line read them. */
+export function clientStatistics(client: Client | undefined): Record<string, string> {
+  if (client === undefined) return {};
+  const { nodeId, clusterId, knownServers, lastContactMs, heartbeatTtlMs, allocations } = client.stats();
+  return {
+    node_id: nodeId,
+    cluster_id: clusterId,
+    known_servers: knownServers.join(","),
+    num_allocations: String(allocations),
+    last_heartbeat: lastContactMs === undefined ? "never" : formatDuration(Math.round(lastContactMs) * 1e6),
+    heartbeat_ttl: formatDuration(Math.round(heartbeatTtlMs) * 1e6),
+  };
+}

@@ -1,0 +1,41 @@
+import { readFile, rm } from "node:fs/promises";
+import { join } from "node:path";
+
+import { type AccessControl, openAccess } from "@steppe/pipeline";
+import { decodeText } from "@steppe/shared/text";
+import { type AclSettings, AclSystem, type AclSystemOptions } from "@steppe/access";
+
+import type { AgentParts } from "../parts.js";
+
+/** How the configuration sets the ACL system up. */
+export function aclSettings({ configuration, directory, logger }: AgentParts): AclSettings {
+  const { acl, server } = configuration.settings;
+  const resetFile = join(directory.subdirectory("server"), "acl-bootstrap-reset");
+  return {
+    enabled: acl.enabled,
+    minExpirationMs: acl.token_min_expiration_ttl,
+    maxExpirationMs: acl.token_max_expiration_ttl,
+    authoritativeRegion: server.authoritative_region,
+    takeBootstrapReset: async () => {
+      const text = await readFile(resetFile)
+        .then((bytes) => decodeText(bytes, resetFile))
+        .catch((error: NodeJS.ErrnoException) => {
+          if (error.code !== "ENOENT") logger.warn(`acl: ${resetFile} cannot be read: ${error.message}`);
+          return "";
+        });
+      const index = Number(text.trim());
+      if (text.trim() === "" || !Number.isSafeInteger(index)) return 0;
+      // It is good for one attempt: a file that stays would let anybody make a management token later on.
+      await rm(resetFile, { force: true });
+      return index;
+    },
+  };
+}
+
+/** Who may do what: everybody everything while ACLs are off. */
+export function makeAccess(
+  { configuration, clock }: AgentParts,
+  parts: Omit<AclSystemOptions, "clock">,
+): AccessControl {
+  return configuration.settings.acl.enabled ? new AclSystem({ ...parts, clock }) : openAccess;
+}

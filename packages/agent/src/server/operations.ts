@@ -1,0 +1,148 @@
+import { dirname, join } from "node:path";
+import { Readable } from "node:stream";
+
+import type { AgentOperations, ClusterOperations, ServerContext } from "@steppe/server-context";
+import {
+  AUTOPILOT_KEY,
+  autopilotConfig,
+  changedAutopilotConfig,
+  CLUSTER_KEY,
+  DEFAULT_AUTOPILOT_CONFIG,
+  type Membership,
+  type RaftDriver,
+  raftErrors,
+  ServerReconciler,
+} from "@steppe/peers";
+import { RegionForwarder } from "@steppe/pipeline";
+import { findPackageFile } from "@steppe/shared/package-file";
+import { SEED_INDEX } from "@steppe/state";
+import { DEFAULT_SCHEDULER_CONFIG, type SchedulerConfig } from "@steppe/structs";
+
+import { exportLog } from "../logging/log-export.js";
+import { followLog } from "../logging/log-stream.js";
+import type { Configuration } from "../configuration/index.js";
+import type { AgentParts } from "../parts.js";
+
+interface OperationsOptions {
+  readonly parts: Pick<AgentParts, "configuration" | "clock" | "random" | "logger" | "directory" | "tls">;
+  readonly raft: RaftDriver;
+  readonly membership: Membership;
+  readonly reconciler: ServerReconciler;
+}
+
+/** What operators may do to the cluster: Raft's part, what the reconciler sees, and the way to the leader for long bodies. */
+export function makeOperations(options: OperationsOptions): ClusterOperations & { close(): void } {
+  const { parts, raft, membership, reconciler } = options;
+  const forwarder = new RegionForwarder({
+    region: parts.configuration.region,
+    regionServers: () => {
+      const leader = raft.leader()?.id;
+      return membership
+        .members()
+        .filter((member) => member.id === leader)
+        .map((member) => ({ address: member.httpAddress }));
+    },
+    random: parts.random,
+    tls: parts.tls,
+    marks: false,
+  });
+  return {
+    removePeer: (id) => raft.removePeer(id),
+    transferLeadership: (id) => raft.transferLeadership(id),
+    serverHealth: () => {
+      if (!raft.isLeader()) throw raftErrors.noLeader();
+      return reconciler.servers();
+    },
+    forwardToLeader: (request) => forwarder.forward(request, parts.configuration.region),
+    archiveDirectory: parts.directory.subdirectory("archives"),
+    close: () => forwarder.close(),
+  };
+}
+
+/** What operators may do to this very agent. */
+export function makeAgentOperations(parts: AgentParts, membership: Membership): AgentOperations {
+  const { configuration, logger, random, reload, leave, tls } = parts;
+  return {
+    debug: configuration.enableDebug,
+    referenceDirectory: join(dirname(findPackageFile("@steppe/ui/package.json", import.meta.url)), "dist/reference"),
+    followLogs: (options) => followLog(logger, options),
+    exportLog: (wanted) => exportLog(configuration.logFile, wanted),
+    reload,
+    leave,
+    join: (addresses) => membership.join(addresses),
+    forceLeave: (name, prune) => membership.forceLeave(name, prune),
+    gossipSealed: membership.sealed,
+    gossipKeys: (operation, key) => membership.gossipKeys(operation, key),
+    forwardTo: async (request, address) => {
+      const { region } = configuration;
+      const forwarder = new RegionForwarder({ region, regionServers: () => [{ address }], random, tls, marks: false });
+      const answer = await forwarder.forward(request, region).catch((error: unknown) => {
+        forwarder.close();
+        throw error;
+      });
+      // A streamed answer keeps its connection until it ends.
+      if (answer.body instanceof Readable) answer.body.once("close", () => forwarder.close());
+      else forwarder.close();
+      return answer;
+    },
+  };
+}
+
+/** The reconciler of a server whose context is made later. */
+export function makeReconciler(
+  { configuration, clock, logger, random }: Pick<AgentParts, "configuration" | "clock" | "logger" | "random">,
+  raft: RaftDriver,
+  membership: Membership,
+  context: () => ServerContext,
+): ServerReconciler {
+  const { region } = configuration;
+  return new ServerReconciler({
+    raft,
+    membership,
+    region,
+    clock,
+    logger,
+    state: { get: (table, key) => context().state.get(table, key) },
+    initialize: async () => {
+      const { cluster } = membership.self();
+      const value = cluster ?? random.uuid();
+      await context().propose("metaSet", { key: CLUSTER_KEY, value, onlyIfMissing: cluster === undefined });
+      if (autopilotConfig(context().state).ModifyIndex > 0) return;
+      const scheduler = initialScheduler(configuration);
+      if (scheduler !== undefined)
+        await context().propose("schedulerConfigSet", { config: scheduler, checkIndex: SEED_INDEX });
+      // Last: where this is there, neither is asked for again.
+      const autopilot = initialAutopilot(configuration);
+      await context().propose("metaSet", { key: AUTOPILOT_KEY, value: autopilot, onlyIfMissing: true });
+    },
+  });
+}
+
+/** What the configuration file says of the schedulers, where nobody has set anything yet. */
+function initialScheduler({ file }: Configuration): SchedulerConfig | undefined {
+  const given = file.server?.default_scheduler_config;
+  if (given === undefined) return undefined;
+  const { preemption_config: preemption = {} } = given;
+  const byDefault = DEFAULT_SCHEDULER_CONFIG;
+  const preempts = byDefault.PreemptionConfig;
+  return {
+    ...byDefault,
+    SchedulerAlgorithm: given.scheduler_algorithm ?? byDefault.SchedulerAlgorithm,
+    MemoryOversubscriptionEnabled: given.memory_oversubscription_enabled ?? byDefault.MemoryOversubscriptionEnabled,
+    RejectJobRegistration: given.reject_job_registration ?? byDefault.RejectJobRegistration,
+    PauseEvalBroker: given.pause_eval_broker ?? byDefault.PauseEvalBroker,
+    PreemptionConfig: {
+      SystemSchedulerEnabled: preemption.system_scheduler_enabled ?? preempts.SystemSchedulerEnabled,
+      SysBatchSchedulerEnabled: preemption.sysbatch_scheduler_enabled ?? preempts.SysBatchSchedulerEnabled,
+      BatchSchedulerEnabled: preemption.batch_scheduler_enabled ?? preempts.BatchSchedulerEnabled,
+      ServiceSchedulerEnabled: preemption.service_scheduler_enabled ?? preempts.ServiceSchedulerEnabled,
+    },
+  };
+}
+
+/** What the configuration file says of the autopilot, where the cluster has no configuration yet. */
+function initialAutopilot({ file }: Configuration): unknown {
+  // The file's names are the API's with other spelling: cleanup_dead_servers, CleanupDeadServers.
+  const given = Object.entries(file.autopilot ?? {}).map(([key, value]) => [key.replaceAll("_", ""), value]);
+  return changedAutopilotConfig(DEFAULT_AUTOPILOT_CONFIG, Object.fromEntries(given));
+}

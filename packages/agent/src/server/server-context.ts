@@ -1,0 +1,176 @@
+import type { Client } from "@steppe/client";
+import { type Keyring, NodeIdentities, OidcRequests, WorkloadIdentities } from "@steppe/access";
+import type { ClusterOperations, ServerContext } from "@steppe/server-context";
+import { makePropose, type Membership, type RaftDriver } from "@steppe/peers";
+import { EventBroker, type MetricsRegistry, type NodeForwarder, type NomadContext } from "@steppe/nomad";
+import {
+  AclReplication,
+  KeyringKeeper,
+  LeaderLoops,
+  LogVersions,
+  MultiregionWatcher,
+  rememberedLogVersions,
+} from "@steppe/leader";
+import { type ApiRequest, type ApiResponse, followedRegion, type RegionCalls } from "@steppe/pipeline";
+
+import type { StateStore } from "@steppe/state";
+
+import { aclSettings } from "./access.js";
+import type { AgentParts } from "../parts.js";
+
+import type { ServerConfiguration } from "../configuration/index.js";
+
+import { makeAgentOperations } from "./operations.js";
+import { clientHealth, clientStatistics } from "../node/client-report.js";
+import { describeConfiguration } from "../apis/description.js";
+import { version } from "../version.js";
+
+export interface ContextParts {
+  readonly parts: AgentParts;
+  readonly settings: ServerConfiguration;
+  readonly state: StateStore;
+  readonly raft: RaftDriver;
+  readonly membership: Membership;
+  readonly metrics: MetricsRegistry;
+  readonly operations: ClusterOperations;
+  readonly nodeAgents: NodeForwarder;
+  readonly regions: RegionCalls;
+  readonly client: () => Client | undefined;
+  readonly keyring: Keyring;
+  readonly askRegion: (request: ApiRequest, region: string) => Promise<ApiResponse>;
+}
+
+/** What handlers, loops and Consul's and the Controller's APIs share, and the loops that only the leader runs. */
+export function makeContext(options: ContextParts): { context: NomadContext; loops: LeaderLoops } {
+  const { parts, settings, state, raft, membership, metrics, operations, nodeAgents } = options;
+  const { configuration, logger, clock, random } = parts;
+  const { server } = configuration.settings;
+  const signing = {
+    view: state,
+    keyring: options.keyring,
+    clock,
+    random,
+    region: configuration.region,
+    issuer: server.oidc_issuer,
+    lifetimeMaxMs: server.root_key_rotation_threshold,
+  };
+  const context: NomadContext = {
+    config: serverConfig(parts, settings),
+    state,
+    raft,
+    clock,
+    random,
+    logger,
+    metrics,
+    members: membership,
+    duties: {
+      heartbeat: (nodeID) => loops.heartbeats.beat(nodeID),
+      renewLock: (namespace, path) => loops.variableLocks.renew(namespace, path),
+      collectGarbage: () => loops.garbageCollector.collect(true),
+      schedulerKinds: () => loops.broker.kinds,
+      setSchedulerKinds: (kinds) => loops.broker.setKinds(kinds),
+    },
+    operations,
+    acl: aclSettings(parts),
+    oidcRequests: new OidcRequests(clock),
+    nodeAgents,
+    regions: options.regions,
+    keyring: options.keyring,
+    identities: new WorkloadIdentities(signing),
+    nodeIdentities: new NodeIdentities(signing),
+    events: makeEvents(configuration, state),
+    agent: makeAgentOperations(parts, membership),
+    ...(configuration.client === undefined ? {} : { client: clientPart(options.client, parts.chosenServers) }),
+    propose: makePropose(
+      raft,
+      {
+        olderThan: (version, ids) => membership.olderThan(version, ids, rememberedLogVersions(state)),
+      },
+      state,
+    ),
+  };
+  const loops = makeLoops(options, context);
+  const { num_schedulers: workers, enabled_schedulers: kinds } = server;
+  if (workers === 0 || kinds !== undefined) loops.broker.setKinds(workers === 0 ? [] : (kinds ?? []));
+  return { context, loops };
+}
+
+function serverConfig(
+  { configuration, directory }: AgentParts,
+  { introduction }: ServerConfiguration,
+): ServerContext["config"] {
+  return {
+    name: configuration.name,
+    id: directory.nodeId,
+    region: configuration.region,
+    datacenter: configuration.datacenter,
+    version: version(),
+    httpAddress: configuration.advertise.http,
+    rpcAddress: configuration.advertise.rpc,
+    settings: configuration.settings.server,
+    introduction,
+    agent: describeConfiguration(configuration),
+  };
+}
+
+function makeLoops({ parts, raft, membership, regions, askRegion }: ContextParts, context: ServerContext): LeaderLoops {
+  const { configuration } = parts;
+  const { acl, server } = configuration.settings;
+  return new LeaderLoops(context, {
+    failoverHeartbeatTTLMs: server.failover_heartbeat_ttl,
+    more: [
+      new KeyringKeeper(context),
+      new LogVersions(context, raft, membership),
+      new MultiregionWatcher(context, {
+        regions,
+        region: configuration.region,
+        token: acl.replication_token,
+      }),
+      ...replicationOf(configuration, context, askRegion),
+    ],
+    tokenGarbageMs: server.acl_token_gc_threshold,
+    garbage: {
+      intervalMs: server.job_gc_interval,
+      evaluationMs: server.eval_gc_threshold,
+      batchEvaluationMs: server.batch_eval_gc_threshold,
+      jobMs: server.job_gc_threshold,
+      deploymentMs: server.deployment_gc_threshold,
+      nodeMs: server.node_gc_threshold,
+    },
+  });
+}
+
+/** The authoritative region's word is copied by all others. */
+function replicationOf(
+  { settings }: AgentParts["configuration"],
+  context: ServerContext,
+  ask: ContextParts["askRegion"],
+): AclReplication[] {
+  const authoritativeRegion = followedRegion(context);
+  return authoritativeRegion === undefined
+    ? []
+    : [new AclReplication({ context, authoritativeRegion, token: settings.acl.replication_token, send: ask })];
+}
+
+/** What was written last, unless the configuration switches that off. */
+function makeEvents({ settings }: AgentParts["configuration"], state: StateStore): EventBroker | undefined {
+  const { enable_event_broker: enabled, event_buffer_size: entriesMax } = settings.server;
+  return enabled ? new EventBroker({ state, entriesMax }) : undefined;
+}
+
+/** What the server tells of the client in the same process. */
+function clientPart(
+  client: () => Client | undefined,
+  chosenServers: AgentParts["chosenServers"],
+): NonNullable<ServerContext["client"]> {
+  return {
+    health: () => clientHealth(client()),
+    stats: () => clientStatistics(client()),
+    servers: () => client()?.stats().knownServers ?? [],
+    nodeID: () => nodeOf(client())?.ID,
+    setServers: (addresses) => void (chosenServers.current = addresses),
+  };
+}
+
+/** The node that this very process is; undefined while its client starts, and where it has none. */
+export const nodeOf = (client: Client | undefined) => (client?.started === true ? client.node : undefined);

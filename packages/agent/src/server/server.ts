@@ -1,0 +1,332 @@
+import type { IncomingMessage, Server as HttpServer } from "node:http";
+
+import { CONSUL_AGENT_PREFIX, CONSUL_PREFIX } from "@steppe/api";
+import type { Client } from "@steppe/client";
+import type { LeaderLoops } from "@steppe/leader";
+import {
+  type ApiRequest,
+  Apis,
+  closeServer,
+  createGuestMiddleware,
+  createHttpServer,
+  fromWireRequest,
+  listen,
+  type Middleware,
+  Pipeline,
+  regionCalls,
+  RegionForwarder,
+  type RequestServer,
+  toWireRequest,
+} from "@steppe/pipeline";
+import {
+  clusterOf,
+  DEFAULT_COMPACTION,
+  DEFAULT_TIMING,
+  Membership,
+  RaftDriver,
+  raftIdOf,
+  regionsOf,
+  RpcTransport,
+  snapshotDirectory,
+} from "@steppe/peers";
+import { handlers, MetricsRegistry, NodeForwarder, showServerGauges } from "@steppe/nomad";
+import { Keyring } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
+import { errorMessage, must } from "@steppe/shared";
+import { LOG_VERSION } from "@steppe/state";
+import { warmRequestChecks } from "@steppe/structs";
+import { CONTROLLER_PREFIX } from "@steppe/controller";
+
+import { makeAccess } from "./access.js";
+import type { Roads } from "../apis/optional-api.js";
+import type { AgentParts, StopOptions } from "../parts.js";
+import { Bootstrap } from "./bootstrap.js";
+import { Duties, PauseWatch } from "./pause-watch.js";
+import { makeConsulApi, startConsulApi } from "../apis/consul.js";
+import { makeControllerApi, startControllerApi } from "../apis/controller.js";
+import type { ServerConfiguration } from "../configuration/index.js";
+import { askClient, handedOver, vouchedFor } from "../node/client-door.js";
+import { makeOperations, makeReconciler } from "./operations.js";
+import { ForeignNodeGuard } from "./foreign-nodes.js";
+import { RpcPortGuard } from "./rpc-port.js";
+import { showClientGauges } from "../node/client-report.js";
+
+import { version } from "../version.js";
+import { webInterface } from "../apis/web-interface.js";
+
+import { makeContext, nodeOf } from "./server-context.js";
+import { type Disk, openDisk } from "./server-disk.js";
+/** A server that has been started. */
+export interface RunningServer {
+  readonly context: ServerContext;
+  readonly middleware: Middleware;
+  stop(options: StopOptions): Promise<void>;
+}
+
+/**
+ * Starts a server: what it has on disk first, then the API (which answers `No cluster leader` until there is one), then the
+ * exchange of members, and Raft as soon as it is known whether there is a cluster to join.
+ */
+export async function startServer(given: AgentParts, client: () => Client | undefined): Promise<RunningServer> {
+  const { configuration, logger } = given;
+  const duties = new Duties(logger);
+  const clock = new PauseWatch(given.clock, given.wireClock, (pausedMs) => duties.renew(pausedMs));
+  const parts = { ...given, clock };
+  warmRequestChecks();
+  const disk = await openDisk(parts);
+  const stops: ((options: StopOptions) => Promise<void> | void)[] = [() => disk.close()];
+  const stop = async (options: StopOptions) => {
+    for (const stopPart of stops.splice(0).reverse()) await stopPart(options);
+  };
+  try {
+    const assembled = assemble(parts, disk, client);
+    const { context, raft, membership, metrics, loops, forwarder, nodeAgents, operations, reconciler, http, consul } =
+      assembled;
+    const { controller, middleware } = assembled;
+    stops.push(() => {
+      clock.stop();
+      metrics.stop();
+    });
+    await listen(http, configuration.bind.http.host, configuration.bind.http.port);
+    stops.push(async () => {
+      context.events?.close();
+      forwarder.close();
+      nodeAgents.close();
+      operations.close();
+      await closeServer(http);
+    });
+    raft.onLeadership((leading) => duties.lead(leading));
+    duties.add((leading) => (leading ? loops.start() : loops.stop()));
+    await startConsulApi(consul, parts);
+    duties.add((leading) => consul.lead(leading));
+    stops.push(() => consul.stop());
+    if (controller !== undefined && (await startControllerApi(controller, parts))) {
+      duties.add((leading) => controller.lead(leading));
+      stops.push(() => controller.stop());
+    }
+    stops.push(({ handOver = true }) => stopRaft({ raft, loops, logger, handOver }));
+    await membership.start();
+    stops.push(({ leave }) => membership.stop(leave));
+    const { region } = configuration;
+    const expect = must(configuration.server, "the caller has looked").bootstrapExpect;
+    const bootstrap = new Bootstrap({ raft, membership, region, expect, logger });
+    stops.push(() => {
+      bootstrap.stop();
+      reconciler.stop();
+    });
+    await bootstrap.start();
+    reconciler.start();
+    return { context, middleware, stop };
+  } catch (error) {
+    await stop({ leave: false });
+    throw error;
+  }
+}
+
+interface Stopping {
+  readonly raft: RaftDriver;
+  readonly loops: LeaderLoops;
+  readonly logger: AgentParts["logger"];
+  readonly handOver: boolean;
+}
+
+async function stopRaft({ raft, loops, logger, handOver }: Stopping): Promise<void> {
+  loops.stop();
+  // Another server takes over at once, rather than after it has missed this one. It is no harm if none can.
+  if (handOver && raft.isLeader() && raft.configuration().filter((peer) => peer.voter).length > 1)
+    await raft.transferLeadership().catch((error: unknown) => logger.debug(`raft: ${errorMessage(error)}`));
+  await raft.stop();
+}
+
+/** The HTTP server needs the pipeline, the pipeline Raft, Raft its transport, and that the HTTP server: this is how they find each other. */
+interface Late {
+  http?: HttpServer;
+  apis?: Apis;
+  membership?: Membership;
+}
+
+function makeRaft(parts: AgentParts, disk: Disk, settings: ServerConfiguration, late: Late) {
+  const { configuration, logger, wireClock, lockedAtMs, random, directory, onFatal, tls } = parts;
+  const transport = new RpcTransport({
+    identity: {
+      region: configuration.region,
+      id: raftIdOf(directory.nodeId),
+      cluster: () => late.membership?.self().cluster ?? "",
+    },
+    ...configuration.bind.rpc,
+    clock: wireClock,
+    random,
+    logger,
+    peers: tls?.peerConnections(),
+    connectionsPerClientMax: configuration.limits.rpcConnectionsPerClientMax,
+    get httpServer() {
+      return late.http;
+    },
+  });
+  const raft = new RaftDriver({
+    id: directory.nodeId,
+    log: disk.log,
+    stateMachine: disk.state,
+    syncState: () => disk.rows.sync(),
+    transport,
+    onRequest: (request, call) =>
+      must(late.apis, "requests come after the start").handle(fromWireRequest(request, call)),
+    clock: wireClock,
+    lockedAtMs,
+    random,
+    logger,
+    snapshotFiles: snapshotDirectory(directory.subdirectory("snapshots")),
+    onFatal: (error) => onFatal(error instanceof Error ? error : new Error(String(error))),
+    compaction: { ...DEFAULT_COMPACTION, ...settings.compaction },
+    timing: { ...DEFAULT_TIMING, tickMs: DEFAULT_TIMING.tickMs * configuration.settings.server.raft_multiplier },
+  });
+  return { transport, raft };
+}
+
+/** Makes the parts and connects them; nothing listens or runs yet. */
+function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefined) {
+  const { configuration, clock, random, tls } = parts;
+  const settings = must(configuration.server, "the caller has looked");
+  const metrics = new MetricsRegistry(clock);
+  const late: Late = {};
+  const { transport, raft } = makeRaft(parts, disk, settings, late);
+  const membership = (late.membership = makeMembership(parts, settings, disk, raft));
+  const reconciler = makeReconciler(parts, raft, membership, () => context);
+  const operations = makeOperations({ parts, raft, membership, reconciler });
+  const nodeAgents = makeNodeForwarder(parts, client);
+  const forwarder = new RegionForwarder({
+    region: configuration.region,
+    regionServers: (region) => serversOf(membership, region),
+    random,
+    tls,
+  });
+  const forwardToRegion = (request: ApiRequest, region: string) => forwarder.forward(request, region);
+  const regions = regionCalls(forwarder, () => regionsOf(membership));
+  const { context, loops } = makeContext({
+    parts,
+    settings,
+    state: disk.state,
+    raft,
+    membership,
+    metrics,
+    operations,
+    nodeAgents,
+    regions,
+    client,
+    keyring: new Keyring(disk.state, disk.keys),
+    askRegion: forwardToRegion,
+  });
+  const { consul, controller, apis, http, middleware } = makeApis(parts, client, {
+    context,
+    access: makeAccess(parts, { state: disk.state, raft, verifier: context.identities }),
+    callLeader: (request) => transport.call(raft.leaderId(), toWireRequest(request), request.signal),
+    forwardToRegion,
+  });
+  const { telemetry } = parts.configuration.settings;
+  const jobSummaries = { withoutDispatched: telemetry.disable_dispatched_job_summary_metrics };
+  showServerGauges(metrics, { context, raft, loops, jobSummaries, waitingQueries: () => apis.waiting });
+  showClientGauges(metrics, client, telemetry);
+  late.apis = apis;
+  late.http = http;
+  const own = { context, raft, membership, metrics, loops, operations, reconciler };
+  return { ...own, forwarder, nodeAgents, http, middleware, consul, controller };
+}
+
+/** The three APIs, and the HTTP server before them. */
+function makeApis(parts: AgentParts, client: () => Client | undefined, roads: Roads) {
+  const { leader_wait: leaderWaitMs } = parts.configuration.settings.server;
+  const pipeline = new Pipeline({ handlers, ...roads, leaderWaitMs });
+  const consul = makeConsulApi(parts, roads, leaderWaitMs);
+  const controller = makeControllerApi(parts, roads, leaderWaitMs);
+  const apis = new Apis(
+    pipeline,
+    {
+      [CONSUL_PREFIX]: consul.pipeline,
+      ...(controller === undefined ? {} : { [CONTROLLER_PREFIX]: controller.pipeline }),
+    },
+    { [CONSUL_AGENT_PREFIX]: consul.middleware },
+  );
+  const requests = withDoor(apis, client, parts.configuration.region);
+  const api = {
+    ...parts.listener,
+    pipeline: parts.audit?.wrap(requests, roads.access) ?? requests,
+    logger: parts.logger,
+  };
+  const [foreignNodes, rpcPort] = [new ForeignNodeGuard(roads.context), new RpcPortGuard(roads.context.state)];
+  const refuse = (message: IncomingMessage) => foreignNodes.refuse(message) ?? rpcPort.refuse(message);
+  const http = createHttpServer({ ...api, refuse, mounts: webInterface() });
+  return { consul, controller, apis, http, middleware: createGuestMiddleware(api) };
+}
+
+/** Requests for this process' own node stay in it. Whatever another server hands over with the node's secret goes there, too. */
+function makeNodeForwarder({ configuration, tls }: AgentParts, client: () => Client | undefined): NodeForwarder {
+  return new NodeForwarder({
+    region: configuration.region,
+    tls,
+    own: (node) => {
+      const own = client();
+      return own !== undefined && nodeOf(own)?.ID === node.ID ? (request) => askClient(own, request) : undefined;
+    },
+  });
+}
+
+/** The APIs, behind a door that lets through what other servers have authorized already. */
+function withDoor(apis: Apis, client: () => Client | undefined, region: string): RequestServer {
+  return {
+    notFound: (path) => apis.notFound(path),
+    find: (path) => {
+      const respond = apis.find(path);
+      if (respond === undefined) return undefined;
+      return (request) => {
+        const own = client();
+        if (own === undefined) return respond(request);
+        return handedOver(own, request) ? askClient(own, request) : respond(vouchedFor(own, request, region));
+      };
+    },
+  };
+}
+
+function makeMembership(
+  { configuration, logger, wireClock, random, directory, tls }: AgentParts,
+  settings: ServerConfiguration,
+  { log, state, keys, gossipKeys, peers }: Disk,
+  raft: RaftDriver,
+): Membership {
+  const cluster = clusterOf(state);
+  return new Membership({
+    self: {
+      name: `${configuration.name}.${configuration.region}`,
+      id: directory.nodeId,
+      region: configuration.region,
+      datacenter: configuration.datacenter,
+      serfAddress: configuration.advertise.serf,
+      rpcAddress: configuration.advertise.rpc,
+      httpAddress: configuration.advertise.http,
+      build: version(),
+      expect: settings.bootstrapExpect,
+      bootstrapped: log.lastIndex() > 0,
+      sealingKey: keys.publicKey,
+      ...(cluster && { cluster }),
+    },
+    cluster: () => clusterOf(state),
+    isPeer: (id) => raft.configuration().some((peer) => peer.id === id),
+    logVersion: LOG_VERSION,
+    bindHost: configuration.bind.serf.host,
+    bindPort: configuration.bind.serf.port,
+    clock: wireClock,
+    random,
+    logger,
+    retryJoin: settings.retryJoin,
+    retryIntervalMs: settings.retryIntervalMs,
+    remembered: peers,
+    peers: tls?.peerConnections(),
+    keys: gossipKeys,
+  });
+}
+
+/** A region all of whose servers have failed is known, and answers nobody. */
+const serversOf = (membership: Membership, region: string) =>
+  membership
+    .members()
+    .filter((member) => member.region === region && member.status !== "left")
+    .map(({ httpAddress: address, status }) => ({ address, failed: status === "failed" }));

@@ -1,0 +1,59 @@
+import { type Endpoint, endpointEntries } from "@steppe/api";
+
+import type { ApiRequest, ApiResponse } from "./api-message.js";
+import { httpErrors } from "../errors.js";
+import { emptyResponse, errorResponse, type ReadMeta, textResponse } from "./response.js";
+
+/** What differs between the APIs that share the pipeline: their tables, and how they spell indexes, errors and regions in HTTP. */
+export interface Dialect {
+  readonly endpoints: readonly (readonly [string, Endpoint])[];
+  /** The query parameter that names the region which is to answer. */
+  readonly regionParameter: string;
+  /** The namespace of a request whose body names none. @throws 400 */
+  namespaceOf(request: ApiRequest): string;
+  /** The headers of a read's answer, in the order and spelling of Go's. */
+  readHeaders(
+    index: number,
+    meta: ReadMeta,
+    contentType: string,
+    lengthBytes: number,
+    gzipped: boolean,
+    nextToken: string,
+  ): Record<string, string>;
+  /** The header that carries the index of a write; undefined where the API has none. */
+  readonly writeIndexHeader: string | undefined;
+  /** `path` is the request's. */
+  error(error: unknown, path: string): ApiResponse;
+  wrongMethod(status: number, allow: string, method: string, path: string): ApiResponse;
+  notFound(path: string): ApiResponse;
+}
+
+export const nomadDialect: Dialect = {
+  endpoints: endpointEntries,
+  regionParameter: "region",
+  namespaceOf: ({ query }) => query.get("namespace") || "default",
+  writeIndexHeader: "X-Nomad-Index",
+  error: errorResponse,
+  wrongMethod: (status, allow) => textResponse(status, httpErrors.invalidMethod().message, { Allow: allow }),
+
+  readHeaders(index, meta, contentType, lengthBytes, gzipped, nextToken) {
+    const headers: Record<string, string> = {
+      "Content-Type": contentType,
+      Vary: "Accept-Encoding",
+      "X-Nomad-Index": String(index),
+      "X-Nomad-Knownleader": meta.knownLeader ? "true" : "false",
+      "X-Nomad-Lastcontact": String(meta.lastContactMs),
+      "Content-Length": String(lengthBytes),
+    };
+    if (nextToken !== "") headers["X-Nomad-Nexttoken"] = nextToken;
+    if (gzipped) headers["Content-Encoding"] = "gzip";
+    return headers;
+  },
+
+  /** Nothing is there. Below an allocation, its files and Raft's operations the API says so, elsewhere the body is empty. */
+  notFound(path) {
+    if (path.startsWith("/v1/operator/raft/") || path.startsWith("/v1/client/fs/"))
+      return textResponse(404, httpErrors.invalidMethod().message);
+    return path.startsWith("/v1/allocation/") ? textResponse(404, "resource not found") : emptyResponse(404);
+  },
+};

@@ -1,0 +1,167 @@
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { pipeline as pipeStream, Readable } from "node:stream";
+
+import { errorMessage, type Logger } from "@steppe/shared";
+
+import type { HttpLimiter } from "../limits/http-limiter.js";
+import { Admission } from "./admission.js";
+import type { ApiResponse } from "../messages/api-message.js";
+import { httpErrors } from "../errors.js";
+import { isForeignChange } from "./cross-origin.js";
+import { HttpRequest } from "./http-request.js";
+import { EMPTY_QUERY, Query } from "../messages/query.js";
+import type { RequestServer } from "../messages/request-server.js";
+import { errorResponse } from "../messages/response.js";
+
+/** A function for Express' `app.use`. It calls `next` for requests that it does not answer. */
+export type Middleware = (request: IncomingMessage, response: ServerResponse, next: () => void) => void;
+
+export interface ApiOptions {
+  readonly pipeline: RequestServer;
+  readonly logger: Logger;
+  /** Largest body of a request; default 16 MiB. */
+  readonly bodyBytesMax?: number;
+  /** No bounds on connections and rates without it. */
+  readonly limiter?: HttpLimiter | undefined;
+  /** Can refuse a request before it is routed, also one for a page or a WebSocket. */
+  readonly refuse?: (message: IncomingMessage) => ApiResponse | undefined;
+  /** Sent with every answer, unless it has a header of that name itself. */
+  readonly headers?: Readonly<Record<string, string>>;
+}
+
+const BODY_BYTES_MAX = 16 * 1024 * 1024;
+
+/**
+ * The whole API as one middleware, with a router of its own. Express would try hundreds of routes one by one, and it
+ * knows neither 405 nor `Allow`. Limits and headers also apply to the requests that are passed on.
+ */
+export function createApiMiddleware(options: ApiOptions): Middleware {
+  const serve = routeRequests(options);
+  const always = Object.entries(options.headers ?? {});
+  const admission = new Admission();
+  return (message, response, next) =>
+    admission.enter(message.socket, () => {
+      try {
+        for (const [name, value] of always) response.setHeader(name, value);
+        serve(message, response, next);
+      } catch (error) {
+        fail(message, response, error, options.logger);
+      }
+    });
+}
+
+/** The API for somebody else's app. That app's own routes get none of our limits, headers or redirects. */
+export function createGuestMiddleware(options: ApiOptions): Middleware {
+  const api = createApiMiddleware(options);
+  return (message, response, next) => {
+    const [path = ""] = (message.url ?? "").split("?", 1);
+    if (!path.startsWith("/v1/") || options.pipeline.find(path) === undefined) next();
+    // A body can be read only once: the request would wait for it for ever.
+    else if (message.readableEnded) send(response, errorResponse(httpErrors.bodyConsumed()), options.logger);
+    else api(message, response, next);
+  };
+}
+
+export function fail(
+  { method, url = "" }: IncomingMessage,
+  response: ServerResponse,
+  error: unknown,
+  logger: Logger,
+): void {
+  logger.error(`${method} ${hideSecrets(url)}: ${errorMessage(error)}`);
+  if (response.headersSent) response.destroy();
+  else send(response, errorResponse(error), logger);
+}
+
+const hideSecrets = (url: string): string => url.replace(/([?&](?:token|secret)=)[^&]*/gi, "$1<hidden>");
+
+function routeRequests(options: ApiOptions): Middleware {
+  const { pipeline, logger, limiter, refuse, bodyBytesMax = BODY_BYTES_MAX } = options;
+  return (message, response, next) => {
+    const refusal = limiter?.refuse(message) ?? refuse?.(message);
+    if (refusal !== undefined) return send(response, refusal, logger);
+    if (isForeignChange(message)) return send(response, errorResponse(httpErrors.foreignOrigin()), logger);
+    const url = message.url ?? "/";
+    const mark = url.indexOf("?");
+    const path = mark < 0 ? url : url.slice(0, mark);
+    const respond = pipeline.find(path);
+    if (respond === undefined) {
+      const target = redirectTarget(path);
+      if (target === undefined) next();
+      else redirect(response, mark < 0 ? target : target + url.slice(mark));
+      return;
+    }
+    const query = mark < 0 ? EMPTY_QUERY : new Query(url.slice(mark + 1));
+    if (logger.isLevelEnabled?.("debug") === true) logRequest(message, response, logger);
+    const request = new HttpRequest(message, response, path, query, bodyBytesMax);
+    const answer = respond(request);
+    if (!(answer instanceof Promise)) return send(response, answer, logger);
+    answer
+      .then((ready) => send(response, ready, logger))
+      .catch((error: unknown) => fail(message, response, error, logger));
+  };
+}
+
+/** One line for each request once it is answered: so people find out what a client really sends. Secrets in the query stay out. */
+function logRequest({ method, url = "" }: IncomingMessage, response: ServerResponse, logger: Logger): void {
+  const startedMs = performance.now();
+  const path = hideSecrets(url);
+  response.once("close", () => {
+    const duration = `${(performance.now() - startedMs).toFixed(3)}ms`;
+    logger.debug("http: request complete", { method, path, status: response.statusCode, duration });
+  });
+}
+
+/** Writes an answer; a client that has gone gets none. */
+export function send(response: ServerResponse, answer: ApiResponse, logger: Logger): void {
+  const { status, headers, body } = answer;
+  if (response.destroyed) {
+    if (body instanceof Readable) body.destroy();
+    return;
+  }
+  response.writeHead(status, headers as Record<string, string>);
+  if (typeof body === "string" || body instanceof Uint8Array) response.end(body);
+  else if (body instanceof Readable) sendStream(response, body, logger);
+  else sendPieces(response, body);
+}
+
+/** All pieces in one call to the system, as far as its buffer takes them. */
+function sendPieces(response: ServerResponse, pieces: readonly Buffer[]): void {
+  response.cork();
+  for (const piece of pieces) response.write(piece);
+  response.end();
+}
+
+function sendStream(response: ServerResponse, body: Readable, logger: Logger): void {
+  response.flushHeaders();
+  pipeStream(body, response, (error) => {
+    if (error?.code !== undefined && error.code !== "ERR_STREAM_PREMATURE_CLOSE")
+      logger.debug(`a streamed answer ended early: ${error.message}`);
+  });
+}
+
+/** Where a path leads that is not written as it should be: double slashes, dots, or nothing at all. */
+function redirectTarget(path: string): string | undefined {
+  if (path === "/") return "/ui/";
+  if (!path.includes("//") && !path.includes("/.")) return undefined;
+  const clean: string[] = [];
+  for (const segment of path.split("/")) {
+    if (segment === "..") clean.pop();
+    else if (segment !== "" && segment !== ".") clean.push(segment);
+  }
+  const target = `/${clean.join("/")}${path.endsWith("/") && clean.length > 0 ? "/" : ""}`;
+  return target === path ? undefined : target;
+}
+
+function redirect(response: ServerResponse, target: string): void {
+  const body = Buffer.from(
+    `<a href="${target.replaceAll("&", "&amp;").replaceAll('"', "&#34;")}">Temporary Redirect</a>.\n\n`,
+  );
+  const headers = {
+    "Content-Type": "text/html; charset=utf-8",
+    Location: target,
+    Vary: "Accept-Encoding",
+    "Content-Length": String(body.length),
+  };
+  response.writeHead(307, headers).end(body);
+}

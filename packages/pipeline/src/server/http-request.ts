@@ -1,0 +1,128 @@
+import type { IncomingMessage } from "node:http";
+import type { Readable, Writable } from "node:stream";
+
+import { certifiedNames } from "@steppe/peers";
+
+import type { ApiRequest, Upgrade } from "../messages/api-message.js";
+import { httpErrors } from "../errors.js";
+import type { Query } from "../messages/query.js";
+
+/** How long a client may go on sending a body that has been refused. */
+const DISCARD_MS = 5000;
+
+/** A request that came over HTTP. What few requests need is made when it is asked for. */
+export class HttpRequest implements ApiRequest {
+  readonly method: string;
+  readonly path: string;
+  readonly query: Query;
+  readonly forwarded = false;
+  #body: Buffer | undefined;
+  #controller: AbortController | undefined;
+  readonly #message: IncomingMessage;
+  /** What closes when the client goes away. */
+  readonly #response: Writable;
+  readonly #bodyBytesMax: number;
+  readonly upgrade: Upgrade | undefined;
+
+  constructor(
+    message: IncomingMessage,
+    response: Writable,
+    path: string,
+    query: Query,
+    bodyBytesMax: number,
+    upgrade?: Upgrade,
+  ) {
+    this.method = message.method ?? "";
+    this.path = path;
+    this.query = query;
+    this.#message = message;
+    this.#response = response;
+    this.#bodyBytesMax = bodyBytesMax;
+    this.upgrade = upgrade;
+  }
+
+  header(name: string): string | undefined {
+    const value = this.#message.headers[name];
+    return typeof value === "object" ? value[0] : value;
+  }
+
+  headers(): Readonly<Record<string, string | string[] | undefined>> {
+    return this.#message.headers;
+  }
+
+  get body(): Buffer | undefined {
+    return this.#body;
+  }
+
+  get bodyStream(): Readable {
+    return this.#message;
+  }
+
+  get remoteAddress(): string {
+    return this.#message.socket.remoteAddress ?? "";
+  }
+
+  get certifiedNames(): readonly string[] {
+    return certifiedNames(this.#message.socket);
+  }
+
+  get signal(): AbortSignal {
+    if (this.#controller === undefined) {
+      const controller = (this.#controller = new AbortController());
+      const response = this.#response;
+      if (response.destroyed) controller.abort();
+      // "close" comes after a finished answer, too.
+      else
+        response.once("close", () => {
+          if (!response.writableFinished) controller.abort();
+        });
+    }
+    return this.#controller.signal;
+  }
+
+  readBody(): Promise<Buffer | undefined> {
+    const message = this.#message;
+    const limitBytes = this.#bodyBytesMax;
+    const tooLarge = (): Error => httpErrors.bodyTooLarge({ limitBytes });
+    if (Number(message.headers["content-length"] ?? 0) > limitBytes)
+      return this.#discardBody().then(() => Promise.reject(tooLarge()));
+    return new Promise((resolve, reject) => {
+      const chunks: Buffer[] = [];
+      let length = 0;
+      const readEnd = (): void => resolve((this.#body = chunks.length === 1 ? chunks[0] : Buffer.concat(chunks)));
+      message.on("data", (chunk: Buffer) => {
+        length += chunk.length;
+        if (length > limitBytes) {
+          message.removeAllListeners("data");
+          // The end of a refused body must not pass for the end of an empty one.
+          message.removeListener("end", readEnd);
+          chunks.length = 0;
+          void this.#discardBody().then(() => reject(tooLarge()));
+        } else chunks.push(chunk);
+      });
+      message.on("end", readEnd);
+      message.on("error", reject);
+      message.on("close", () => {
+        if (!message.complete) reject(httpErrors.canceled());
+      });
+    });
+  }
+
+  /**
+   * Reads what is left of a body and forgets it, for a bounded time. A connection that is closed while the client still writes is reset,
+   * and the client never sees why.
+   */
+  #discardBody(): Promise<void> {
+    const message = this.#message;
+    return new Promise((resolve) => {
+      const end = (): void => {
+        clearTimeout(timer);
+        resolve();
+      };
+      const timer = setTimeout(end, DISCARD_MS);
+      message.once("end", end);
+      message.once("close", end);
+      message.resume();
+    });
+  }
+}

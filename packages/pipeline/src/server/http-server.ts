@@ -1,0 +1,156 @@
+import http, { type IncomingMessage, type Server, type ServerOptions, type ServerResponse } from "node:http";
+import https from "node:https";
+import type { AddressInfo, Socket } from "node:net";
+import type { TLSSocket } from "node:tls";
+
+import compression from "compression";
+import { assert, errorMessage } from "@steppe/shared";
+import express, { type Express, type NextFunction } from "express";
+
+import type { ServerTls } from "@steppe/peers";
+import { type ApiOptions, createApiMiddleware, fail, type Middleware, send } from "./api-middleware.js";
+import { httpErrors } from "../errors.js";
+import { closeGathered, gatherRequests } from "./gathered-requests.js";
+import { acceptUpgrades, closeUpgraded, UPGRADE_OPTIONS } from "./upgrades.js";
+
+export interface HttpServerOptions extends ApiOptions {
+  /** Served below these paths, compressed as they come: static files, other pages. Tried after the API. */
+  readonly mounts?: Readonly<Record<string, Middleware>>;
+  /** HTTPS with these certificates; plain HTTP without. */
+  readonly tls?: ServerTls | undefined;
+  /** Connections that begin like this send small requests so often that they are served together. */
+  readonly gathers?: (start: string) => boolean;
+}
+
+/** Longer than the idle time of common clients and load balancers, so that it is not the server who closes first. */
+const KEEP_ALIVE_MS = 75_000;
+const HEADERS_TIMEOUT_MS = 30_000;
+
+/** The HTTP server of the API. `listen` starts it. */
+export function createHttpServer(options: HttpServerOptions): Server {
+  const server = createServer(createApp(options), options.tls);
+  const { gathers } = options;
+  if (gathers !== undefined) gatherRequests(server, { ...options, gathers, keepAliveMs: KEEP_ALIVE_MS });
+  // After that, so that it counts every connection first, and once.
+  options.limiter?.watch(server);
+  acceptUpgrades(server, options);
+  server.maxRequestsPerSocket = 0;
+  server.timeout = 0;
+  return server;
+}
+
+function createServer(app: Express, tls: ServerTls | undefined): Server {
+  const options: ServerOptions = {
+    ...presetPrototypes(app),
+    ...UPGRADE_OPTIONS,
+    keepAliveTimeout: KEEP_ALIVE_MS,
+    headersTimeout: HEADERS_TIMEOUT_MS,
+    // Bodies may take long (snapshots); blocking queries and streams have no end that could be known here.
+    requestTimeout: 0,
+    noDelay: true,
+    insecureHTTPParser: false,
+  };
+  if (tls === undefined) return http.createServer(options, app);
+  const server = https.createServer({ ...options, ...tls.options }, app);
+  tls.attach(server);
+  server.on("tlsClientError", answerPlainHttp);
+  return server;
+}
+
+const WRONG_SCHEME = "Client sent an HTTP request to an HTTPS server.\n";
+
+/** Who forgets the "s" is told; Node would end the connection without a word. */
+function answerPlainHttp(error: NodeJS.ErrnoException, encrypted: TLSSocket): void {
+  if (error.code !== "ERR_SSL_HTTP_REQUEST") return;
+  // The connection beneath has no public name.
+  const { _parent: connection } = encrypted as { _parent?: Socket };
+  const headers = `Connection: close\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: ${WRONG_SCHEME.length}`;
+  connection?.end(`HTTP/1.1 400 Bad Request\r\n${headers}\r\n\r\n${WRONG_SCHEME}`);
+}
+
+/**
+ * Starts to listen; port 0 takes a free one.
+ * @throws `portInUse`, `listenFailed`
+ */
+export function listen(server: Server, host: string, port: number): Promise<AddressInfo> {
+  return new Promise((resolve, reject) => {
+    const fail = (error: NodeJS.ErrnoException): void => {
+      const reason = errorMessage(error);
+      reject(
+        error.code === "EADDRINUSE"
+          ? httpErrors.portInUse({ host, port }, error)
+          : httpErrors.listenFailed({ host, port, reason }, error),
+      );
+    };
+    server.once("error", fail);
+    server.listen({ host, port, backlog: 1024 }, () => {
+      server.off("error", fail);
+      const address = server.address();
+      assert(typeof address === "object" && address !== null, "a server that listens on a port has an address");
+      resolve(address);
+    });
+  });
+}
+
+/** Stops to listen, lets running requests end for a moment, then cuts what is left (blocking queries, streams). */
+export function closeServer(server: Server, graceMs = 500): Promise<void> {
+  return new Promise((resolve) => {
+    const timer = setTimeout(() => {
+      server.closeAllConnections();
+      closeUpgraded(server);
+      closeGathered(server, true);
+    }, graceMs);
+    server.close(() => {
+      clearTimeout(timer);
+      resolve();
+    });
+    server.closeIdleConnections();
+    closeGathered(server, false);
+  });
+}
+
+/** The Express app: first the API, then pages and their files, then 404. */
+function createApp(options: HttpServerOptions): Express {
+  const { pipeline, logger, mounts = {} } = options;
+  const app = express();
+  app.disable("x-powered-by");
+  app.disable("etag");
+  app.set("query parser", "simple");
+  app.use(createApiMiddleware(options));
+  for (const [path, handler] of Object.entries(mounts)) app.use(path, compression(), handler);
+  app.use((request: IncomingMessage, response: ServerResponse) => {
+    send(response, pipeline.notFound(request.url ?? ""), logger);
+  });
+  // Express tells error handlers by their four parameters.
+  app.use((error: unknown, request: IncomingMessage, response: ServerResponse, _next: NextFunction) => {
+    fail(request, response, error, logger);
+  });
+  return app;
+}
+
+type Constructor<T> = new (...parameters: never[]) => T;
+
+/**
+ * Express gives every request and response its own prototype as they pass, and an object whose prototype is changed loses the shape that
+ * V8 has optimised for: three quarters of the speed. Objects that are made with that prototype are left as they are.
+ */
+function presetPrototypes(app: Express): {
+  IncomingMessage: typeof IncomingMessage;
+  ServerResponse: typeof ServerResponse;
+} {
+  return {
+    IncomingMessage: withPrototype(http.IncomingMessage, app.request),
+    ServerResponse: withPrototype(http.ServerResponse, app.response),
+  };
+}
+
+/** A class like `base` whose instances have this prototype; Node's own are plain functions, which a class cannot inherit so. */
+function withPrototype<C extends Constructor<object>>(base: C, prototype: object): C {
+  const parent = base as unknown as { call(self: object, ...parameters: unknown[]): void };
+  function Preset(this: object, first: unknown, second: unknown): void {
+    parent.call(this, first, second);
+  }
+  Object.setPrototypeOf(Preset, base);
+  Preset.prototype = prototype;
+  return Preset as unknown as C;
+}

@@ -1,8 +1,0 @@
-import type { AgentMember } from "./cluster-answers.js";
-
-/** The answer of GET /v1/agent/self. */
-export interface AgentSelf {
-  config: Record<string, unknown>;
-  member: AgentMember | Record<string, unknown>;
-  stats: Record<string, Record<string, string>>;
-}

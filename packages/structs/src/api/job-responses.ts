@@ -1,0 +1,327 @@
+import type { Static, TObject } from "@sinclair/typebox";
+
+import { AllocMetricSchema } from "../objects/alloc-metric.js";
+import { AwaitedJobSchema } from "../objects/dependency.js";
+import { EvaluationSchema, PlanAnnotationsSchema } from "../objects/evaluation.js";
+import { JobSchema } from "../objects/job.js";
+import { ScalingEventSchema, ScalingPolicySchema } from "../objects/scaling.js";
+import {
+  always,
+  any,
+  bool,
+  fieldsOf,
+  float,
+  int,
+  list,
+  map,
+  nanos,
+  omit,
+  ptr,
+  str,
+  struct,
+  uint,
+} from "../schema/builders.js";
+
+/** What answers about jobs hold, beside the stored shapes. */
+
+/** What a body repeats of the answer's headers. `LastContact` in nanoseconds. */
+export const queryMeta = { Index: uint(), LastContact: int(), KnownLeader: bool(), NextToken: str() };
+export interface QueryMeta extends Static<TObject<typeof queryMeta>> {}
+
+const evaluated = { EvalID: str(), EvalCreateIndex: uint() };
+
+export const JobRegisterResponseSchema = struct("JobRegisterResponse", {
+  ...evaluated,
+  JobModifyIndex: uint(),
+  Warnings: str(),
+  ...queryMeta,
+});
+export interface JobRegisterResponse extends Static<typeof JobRegisterResponseSchema> {}
+
+export const JobDeregisterResponseSchema = struct("JobDeregisterResponse", {
+  ...evaluated,
+  JobModifyIndex: uint(),
+  VolumeEvalID: str(),
+  VolumeEvalIndex: uint(),
+  ...queryMeta,
+});
+export interface JobDeregisterResponse extends Static<typeof JobDeregisterResponseSchema> {}
+
+export const JobValidateResponseSchema = struct("JobValidateResponse", {
+  DriverConfigValidated: bool(),
+  ValidationErrors: list(str()),
+  Error: str(),
+  Warnings: str(),
+});
+export interface JobValidateResponse extends Static<typeof JobValidateResponseSchema> {}
+
+export const PeriodicForceResponseSchema = struct("PeriodicForceResponse", { ...evaluated, Index: uint() });
+
+export const JobDispatchResponseSchema = struct("JobDispatchResponse", {
+  DispatchedJobID: str(),
+  ...evaluated,
+  JobCreateIndex: uint(),
+  Index: uint(),
+});
+
+export const JobTagResponseSchema = struct("JobTagResponse", {
+  Name: str(),
+  Description: str(),
+  TaggedTime: nanos(),
+  ...queryMeta,
+});
+
+export const JobActionSchema = struct("JobAction", {
+  Name: str(),
+  Command: str(),
+  Args: list(str()),
+  TaskName: str(),
+  TaskGroupName: str(),
+});
+
+const FieldDiffSchema = struct("FieldDiff", {
+  Type: str(),
+  Name: str(),
+  Old: str(),
+  New: str(),
+  Annotations: list(str()),
+});
+/** The static type of nested blocks. A schema cannot refer to itself here. */
+export interface NestedDiff {
+  Type: string;
+  Name: string;
+  Fields: Static<typeof FieldDiffSchema>[] | null;
+  Objects: NestedDiff[] | null;
+}
+const difference = {
+  Type: str(),
+  Fields: list(FieldDiffSchema),
+  // Blocks within blocks, to any depth.
+  Objects: list(
+    struct("ObjectDiff", {
+      Type: str(),
+      Name: str(),
+      Fields: list(FieldDiffSchema),
+      Objects: any<NestedDiff[] | null>(),
+    }),
+  ),
+};
+export const JobDiffSchema = struct("JobDiff", {
+  ID: str(),
+  ...difference,
+  TaskGroups: list(
+    struct("TaskGroupDiff", {
+      Name: str(),
+      ...difference,
+      Tasks: list(struct("TaskDiff", { Name: str(), ...difference, Annotations: list(str()) })),
+      Updates: map(uint()),
+    }),
+  ),
+});
+
+export const JobVersionsResponseSchema = struct("JobVersionsResponse", {
+  Versions: list(JobSchema),
+  Diffs: list(JobDiffSchema),
+  ...queryMeta,
+});
+
+export const JobPlanResponseSchema = struct("JobPlanResponse", {
+  Annotations: ptr(PlanAnnotationsSchema),
+  FailedTGAllocs: map(AllocMetricSchema),
+  AwaitedJobs: omit(list(AwaitedJobSchema)),
+  JobModifyIndex: uint(),
+  CreatedEvals: list(EvaluationSchema),
+  Diff: ptr(JobDiffSchema),
+  NextPeriodicLaunch: ptr(str()),
+  Warnings: str(),
+  Index: uint(),
+});
+
+/** How a job is, the worst first: lists are sorted by it. */
+export const JobHealthState = {
+  failed: "failed",
+  crashing: "crashing",
+  degraded: "degraded",
+  pending: "pending",
+  waitsForPromotion: "waits for promotion",
+  deploying: "deploying",
+  healthy: "healthy",
+  complete: "complete",
+  stopped: "stopped",
+} as const;
+export type JobHealthState = (typeof JobHealthState)[keyof typeof JobHealthState];
+
+/** How a task failed last. */
+const JobTaskFailureSchema = struct("JobTaskFailure", {
+  AllocID: str(),
+  AllocName: str(),
+  Task: str(),
+  Time: nanos(),
+  ExitCode: int(),
+  Signal: int(),
+  OOMKilled: bool(),
+  Message: str(),
+  Restarts: uint(),
+});
+export interface JobTaskFailure extends Static<typeof JobTaskFailureSchema> {}
+
+/** One of `JobHealthState` with its reason. Steppe's own. */
+export const JobHealthSchema = struct("JobHealth", {
+  State: str(),
+  Description: str(),
+  Restarts: uint(),
+  /** By group: allocations that are there, but crash or fail their checks. Only groups that have some. */
+  Unhealthy: map(uint()),
+  LastFailure: ptr(JobTaskFailureSchema),
+  /** When it may be another one without anything happening; left out where it cannot. */
+  ValidUntil: omit(nanos()),
+});
+export interface JobHealth extends Omit<Static<typeof JobHealthSchema>, "State"> {
+  State: JobHealthState;
+}
+
+/** A job with its allocations and newest deployment. */
+export const JobStatusSchema = struct("JobStatusesJob", {
+  ...fieldsOf(JobSchema, "ID", "Namespace", "Name", "Type", "NodePool", "Datacenters", "Priority", "Version"),
+  ...fieldsOf(JobSchema, "SubmitTime", "ModifyIndex", "ParentID", "Stop", "Status"),
+  Allocs: list(
+    struct("JobStatusesAlloc", {
+      ID: str(),
+      Group: str(),
+      ClientStatus: str(),
+      NodeID: str(),
+      DeploymentStatus: struct("JobStatusesDeployment", { Canary: bool(), Healthy: ptr(bool()) }),
+      JobVersion: uint(),
+      FollowupEvalID: str(),
+      HasPausedTask: bool(),
+    }),
+  ),
+  GroupCountSum: int(),
+  ChildStatuses: list(str()),
+  LatestDeployment: ptr(
+    struct("JobStatusesLatestDeployment", {
+      ID: str(),
+      IsActive: bool(),
+      JobVersion: uint(),
+      Status: str(),
+      StatusDescription: str(),
+      AllAutoPromote: bool(),
+      RequiresPromotion: bool(),
+    }),
+  ),
+  IsPack: bool(),
+  Health: omit(ptr(JobHealthSchema)),
+});
+
+export const JobScaleStatusSchema = struct("JobScaleStatusResponse", {
+  JobID: str(),
+  Namespace: str(),
+  JobCreateIndex: uint(),
+  JobModifyIndex: uint(),
+  JobStopped: bool(),
+  TaskGroups: map(
+    struct("TaskGroupScaleStatus", {
+      Desired: int(),
+      Placed: int(),
+      Running: int(),
+      Healthy: int(),
+      Unhealthy: int(),
+      Events: list(ScalingEventSchema),
+    }),
+  ),
+});
+
+export const ScalingPolicyStubSchema = struct("ScalingPolicyListStub", {
+  ...fieldsOf(ScalingPolicySchema, "ID", "Enabled", "Type", "Target", "CreateIndex", "ModifyIndex"),
+});
+
+export const DeploymentUpdateResponseSchema = struct("DeploymentUpdateResponse", {
+  ...evaluated,
+  DeploymentModifyIndex: uint(),
+  RevertedJobVersion: ptr(uint()),
+  Index: uint(),
+});
+
+export const AllocStopResponseSchema = struct("AllocStopResponse", { EvalID: str(), Index: uint() });
+
+export const CountResponseSchema = struct("EvalCountResponse", { Count: uint(), ...queryMeta });
+
+export const EvalDeleteResponseSchema = struct("EvalDeleteResponse", { Count: uint(), Index: uint() });
+
+const LackSchema = struct("Lack", {
+  Stage: str(),
+  Reason: str(),
+  Text: str(),
+  Wanted: omit(any<string | number>()),
+  Actual: omit(any<string | number | null>()),
+  Lacking: omit(float()),
+  Unit: omit(str()),
+  Holder: omit(str()),
+  Constraint: omit(any()),
+});
+
+const NearMissSchema = struct("NearMiss", {
+  NodeID: str(),
+  NodeName: str(),
+  NodeClass: str(),
+  Datacenter: str(),
+  NodePool: str(),
+  Distance: float(),
+  Lacks: always(list(LackSchema), []),
+});
+
+const FilterCountSchema = struct("FilterCount", {
+  Stage: str(),
+  Reason: str(),
+  Nodes: int(),
+  Removed: int(),
+  Examples: always(list(str()), []),
+});
+
+const GroupExplanationSchema = struct("GroupExplanation", {
+  Name: str(),
+  Desired: int(),
+  Running: int(),
+  Placeable: int(),
+  Missing: int(),
+  Awaits: list(AwaitedJobSchema),
+  Quota: ptr(struct("ExhaustedQuota", { Name: str(), Exhausted: list(str()) })),
+  Summary: str(),
+  Nodes: int(),
+  Fitting: int(),
+  Filters: always(list(FilterCountSchema), []),
+  NearestMisses: always(list(NearMissSchema), []),
+  SmallestChange: ptr(
+    struct("SmallestChange", {
+      Description: str(),
+      WhatIf: any(),
+      NodeID: omit(str()),
+      Places: int(),
+      OfMissing: int(),
+    }),
+  ),
+  Placed: always(list(any()), []),
+});
+
+/** Why a job's allocations are placed or pending. The scheduler's `Explanation` type documents the fields. */
+export const ExplanationSchema = struct("Explanation", {
+  JobID: str(),
+  Namespace: str(),
+  JobVersion: uint(),
+  SnapshotIndex: uint(),
+  WhatIf: any(),
+  Notes: always(list(str()), []),
+  Groups: always(list(GroupExplanationSchema), []),
+});
+
+/** The same of an evaluation, with what it noted itself. */
+export const EvaluationExplanationSchema = struct("EvaluationExplanation", {
+  ...ExplanationSchema.properties,
+  EvalID: str(),
+  Status: str(),
+  TriggeredBy: str(),
+  BlockedEval: str(),
+  FailedTGAllocs: map(AllocMetricSchema),
+  AwaitedJobs: list(AwaitedJobSchema),
+  QueuedAllocations: map(int()),
+});

@@ -1,0 +1,57 @@
+import {
+  AllocDeploymentStatusSchema,
+  AllocationSchema,
+  DesiredTransitionSchema,
+  RescheduleTrackerSchema,
+} from "../objects/allocation.js";
+import { JobSchema } from "../objects/job.js";
+import { JobSummarySchema } from "../objects/job-summary.js";
+import { NodeReservedResourcesSchema, NodeResourcesSchema, NodeSchema } from "../objects/node.js";
+import { AllocatedResourcesSchema } from "../objects/resources.js";
+import { bool, fieldsOf, int, list, map, nanos, omit, ptr, str, struct, uint } from "../schema/builders.js";
+import { TaskStateSchema } from "../objects/task-state.js";
+
+/** The shapes of what lists show, beside the functions of stubs.ts which make them. */
+
+export const JobListStubSchema = struct("JobListStub", {
+  ...fieldsOf(JobSchema, "ID", "ParentID", "Name", "Namespace", "Datacenters", "NodePool", "Multiregion", "Type"),
+  ...fieldsOf(JobSchema, "Priority", "Stop", "Status", "StatusDescription", "CreateIndex", "ModifyIndex"),
+  ...fieldsOf(JobSchema, "JobModifyIndex", "SubmitTime", "Meta"),
+  Periodic: bool(),
+  ParameterizedJob: bool(),
+  JobSummary: ptr(JobSummarySchema),
+  GroupCountSum: omit(int()),
+});
+
+export const NodeListStubSchema = struct("NodeListStub", {
+  ...fieldsOf(NodeSchema, "ID", "Datacenter", "Name", "NodePool", "NodeClass", "Drain", "SchedulingEligibility"),
+  ...fieldsOf(NodeSchema, "Status", "StatusDescription", "Drivers", "HostVolumes", "LastDrain"),
+  ...fieldsOf(NodeSchema, "CreateIndex", "ModifyIndex"),
+  Address: str(),
+  Attributes: map(str()),
+  Version: str(),
+  NodeResources: ptr(NodeResourcesSchema),
+  ReservedResources: ptr(NodeReservedResourcesSchema),
+  Meta: omit(map(str())),
+});
+
+export const AllocListStubSchema = struct("AllocListStub", {
+  ...fieldsOf(AllocationSchema, "ID", "EvalID", "Name", "Namespace", "NodeID", "NodeName", "JobID", "TaskGroup"),
+  ...fieldsOf(AllocationSchema, "DesiredStatus", "ClientStatus", "CreateIndex", "ModifyIndex", "CreateTime"),
+  ...fieldsOf(AllocationSchema, "ModifyTime"),
+  JobType: str(),
+  JobVersion: uint(),
+  AllocatedResources: ptr(AllocatedResourcesSchema),
+  DesiredDescription: str(),
+  ClientDescription: str(),
+  DesiredTransition: DesiredTransitionSchema,
+  TaskStates: map(TaskStateSchema),
+  DeploymentStatus: ptr(AllocDeploymentStatusSchema),
+  FollowupEvalID: str(),
+  NextAllocation: str(),
+  RescheduleTracker: ptr(RescheduleTrackerSchema),
+  PreemptedAllocations: list(str()),
+  PreemptedByAllocation: str(),
+  /** Until when it counts as crashing; only where it has crashed. Steppe's own. */
+  CrashingUntil: omit(nanos()),
+});

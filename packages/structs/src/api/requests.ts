@@ -1,0 +1,129 @@
+import type { Static } from "@sinclair/typebox";
+import { AllocClientUpdateSchema } from "../objects/allocation.js";
+import { type Job, JobSchema, JobSubmissionSchema } from "../objects/job.js";
+import { NodeSchema } from "../objects/node.js";
+import { any, bool, duration, int, list, map, ptr, str, struct, uint } from "../schema/builders.js";
+
+/** Body of PUT /v1/jobs and PUT /v1/job/:id. The query's region and namespace beat the body's. */
+export const JobRegisterRequestSchema = struct("JobRegisterRequest", {
+  Job: ptr(JobSchema),
+  Submission: ptr(JobSubmissionSchema),
+  EnforceIndex: bool(),
+  JobModifyIndex: uint(),
+  PolicyOverride: bool(),
+  PreserveCounts: bool(),
+  PreserveResources: bool(),
+  EvalPriority: uint(),
+  Region: str(),
+  Namespace: str(),
+  SecretID: str(),
+});
+export interface JobRegisterRequest extends Omit<Static<typeof JobRegisterRequestSchema>, "Job"> {
+  Job: Job | null;
+}
+
+/** Body of PUT /v1/validate/job. */
+export const JobValidateRequestSchema = struct("JobValidateRequest", {
+  Job: ptr(JobSchema),
+  Region: str(),
+  Namespace: str(),
+  SecretID: str(),
+});
+
+/** Body of PUT /v1/jobs/parse. */
+export const JobParseRequestSchema = struct("JobsParseRequest", {
+  JobHCL: str(),
+  Variables: str(),
+  VariableFlags: map(str()),
+  Canonicalize: bool(),
+  Namespace: str(),
+});
+
+/** Body of PUT /v1/job/:id/plan. */
+export const JobPlanRequestSchema = struct("JobPlanRequest", {
+  Job: ptr(JobSchema),
+  Diff: bool(),
+  PolicyOverride: bool(),
+  PreserveCounts: bool(),
+  PreserveResources: bool(),
+  Region: str(),
+  Namespace: str(),
+  SecretID: str(),
+});
+
+/** Body of PUT /v1/job/:id/evaluate. */
+export const JobEvaluateRequestSchema = struct("JobEvaluateRequest", {
+  JobID: str(),
+  EvalOptions: struct("EvalOptions", { ForceReschedule: bool() }),
+  Namespace: str(),
+});
+
+/** Body of PUT /v1/node/:id/eligibility. */
+export const NodeEligibilityRequestSchema = struct("NodeUpdateEligibilityRequest", {
+  NodeID: str(),
+  Eligibility: str(),
+});
+
+/** How long a node's allocations have to move; in nanoseconds, and below 0 no time at all. */
+const DrainSpecSchema = struct("DrainSpec", { Deadline: duration(), IgnoreSystemJobs: bool() });
+
+/** Body of PUT /v1/node/:id/drain. `Deadline` in nanoseconds. */
+export const NodeDrainRequestSchema = struct("NodeUpdateDrainRequest", {
+  NodeID: str(),
+  DrainSpec: ptr(DrainSpecSchema),
+  MarkEligible: bool(),
+  Meta: map(str()),
+});
+
+/** Body of PUT /v1/node/:id/register, from a node agent. */
+export const NodeRegisterRequestSchema = struct("NodeRegisterRequest", {
+  Node: ptr(NodeSchema),
+  /** By which a new node is let in: an introduction, or the identity that it has had. */
+  IntroductionToken: str(),
+  Identity: str(),
+  /** Asks for a node identity. */
+  WantsIdentity: bool(),
+});
+
+/** Body of PUT /v1/node/:id/heartbeat, from a node agent. */
+export const NodeHeartbeatRequestSchema = struct("NodeHeartbeatRequest", {
+  Status: str(),
+  WantsIdentity: bool(),
+  /** The agent goes away: its allocations are to move first. */
+  Drain: ptr(DrainSpecSchema),
+});
+
+/** Body of PUT /v1/nodes/adopt: the cluster that the nodes' allocations came from. */
+export const NodeAdoptionRequestSchema = struct("NodeAdoptionRequest", { ClusterID: str() });
+
+/** Body of PUT /v1/acl/identity/client-introduction-token. `TTL` is a duration as text, or nanoseconds. */
+export const IntroductionTokenRequestSchema = struct("ACLCreateClientIntroductionTokenRequest", {
+  NodeName: str(),
+  NodePool: str(),
+  TTL: any<string | number | null>(),
+});
+
+/** Body of PUT /v1/client/identity/renew: which node, where it is not the one of the agent that is asked. */
+export const NodeIdentityRenewRequestSchema = struct("NodeIdentityRenewRequest", { NodeID: str() });
+
+/** Body of PUT /v1/agent/keyring/install, use and remove: the key in base64. */
+export const GossipKeyRequestSchema = struct("KeyringRequest", { Key: str() });
+
+/** Body of PUT /v1/agent/schedulers/config. */
+export const SchedulerWorkersRequestSchema = struct("AgentUpdateSchedulerWorkerConfigRequest", {
+  num_schedulers: int(),
+  enabled_schedulers: list(str()),
+});
+
+/** Body of PUT /v1/node/:id/allocations, from a node agent. */
+export const AllocUpdateRequestSchema = struct("AllocUpdateRequest", { Allocs: list(AllocClientUpdateSchema) });
+
+/** Body of PUT /v1/node/:id/identities, from a node agent. */
+export const IdentitiesRequestSchema = struct("IdentitiesRequest", {
+  Requests: list(struct("IdentityRequest", { AllocID: str(), TaskName: str(), IdentityName: str() })),
+});
+
+export type NodeHeartbeatRequest = Static<typeof NodeHeartbeatRequestSchema>;
+export type NodeRegisterRequest = Static<typeof NodeRegisterRequestSchema>;
+export type AllocUpdateRequest = Static<typeof AllocUpdateRequestSchema>;
+export type JobEvaluateRequest = Static<typeof JobEvaluateRequestSchema>;

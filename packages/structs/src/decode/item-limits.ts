@@ -1,0 +1,63 @@
+import type { TSchema } from "@sinclair/typebox";
+import { defineErrors } from "@steppe/shared";
+
+import { limitJobCheckCopies } from "./check-copies.js";
+import { formatPlace } from "./json-limits.js";
+import { type Shape, shapeOf } from "../schema/shape.js";
+
+// A body's size does not bound the work that it causes: two bytes, `{}`, become a task with a hundred fields, which is
+// validated, compared and applied in one turn of the event loop. So the items are counted before they are filled in.
+
+/** The items of one list or map of a request. Free-form values are only stored, and may have more. */
+export const ITEMS_MAX = 10_000;
+/** The totals of a job. */
+const JOB_MAX = { groups: 2500, tasks: 2500, "items in lists and maps": 50_000 };
+
+type Totals = Record<keyof typeof JOB_MAX, number>;
+type Place = (string | number)[];
+
+const errors = defineErrors({
+  tooManyItems: { message: "{place} has {count} items: the limit is {max}", status: 400 },
+  jobTooLarge: {
+    message: "The job has more than {max} {what}, counted up to {place}. Split it into several jobs",
+    status: 400,
+  },
+});
+
+/** Checks a value whose keys and types fit the schema. @throws 400 that names the place */
+export function checkItems(schema: TSchema, value: unknown): void {
+  walk(shapeOf(schema), value, [], undefined);
+}
+
+/** Recurses as deeply as the schema is nested, whatever the value. `job` has the totals of the job that it is in. */
+function walk(shape: Shape, value: unknown, place: Place, job: Totals | undefined): void {
+  if (shape.kind === "scalar" || typeof value !== "object" || value === null) return;
+  const keys = Array.isArray(value) ? [...value.keys()] : Object.keys(value);
+  const isJob = shape.kind === "struct" && shape.byName.get("TaskGroups")?.shape.kind === "list";
+  if (shape.kind !== "struct") countItems(keys.length, place, job);
+  else if (isJob) job = { groups: 0, tasks: 0, "items in lists and maps": 0 };
+  for (const key of keys) {
+    const inner = findInner(shape, key);
+    if (inner === undefined || inner.kind === "scalar") continue;
+    place.push(key);
+    walk(inner, (value as Record<string, unknown>)[key], place, job);
+    place.pop();
+  }
+  if (isJob) limitJobCheckCopies(value);
+}
+
+function findInner(shape: Exclude<Shape, { kind: "scalar" }>, key: string | number): Shape | undefined {
+  if (shape.kind === "struct") return shape.byName.get(String(key))?.shape;
+  return shape.kind === "list" ? shape.items : shape.values;
+}
+
+function countItems(count: number, place: Place, job: Totals | undefined): void {
+  const add = (what: keyof Totals): void => {
+    if (job !== undefined && (job[what] += count) > JOB_MAX[what])
+      throw errors.jobTooLarge({ max: JOB_MAX[what], what, place: formatPlace(place) });
+  };
+  if (place.at(-1) === "TaskGroups") add("groups");
+  if (place.at(-1) === "Tasks") add("tasks");
+  if (count > ITEMS_MAX) throw errors.tooManyItems({ place: formatPlace(place), count, max: ITEMS_MAX });
+  add("items in lists and maps");
+}

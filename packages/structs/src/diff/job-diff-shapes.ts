@@ -1,0 +1,177 @@
+import { JobSchema } from "../objects/job.js";
+import { nodeOf, type SchemaNode } from "../schema/schema-node.js";
+import { TaskGroupSchema } from "../objects/task-group.js";
+import { TaskSchema } from "../objects/task.js";
+
+/** How a block within a job is compared. */
+export interface ObjectRule {
+  readonly key: string;
+  /** What the difference is called. */
+  readonly name: string;
+  /** One block, a list or map of blocks, a list of texts, or whatever is there. */
+  readonly kind: "struct" | "list" | "map" | "texts" | "free";
+  readonly shape?: DiffShape;
+  /** The field that says which blocks of two lists are the same one. */
+  readonly identity?: string;
+  /** Of something that is new or gone as a whole it would only repeat what is said elsewhere. */
+  readonly onlyEdited?: boolean;
+  /** Fields that stayed are left out. */
+  readonly withoutContext?: boolean;
+}
+
+/** What of a block is compared: its plain fields, the maps that are listed among them, the blocks within it. */
+export interface DiffShape {
+  readonly fields: readonly (readonly [string, SchemaNode])[];
+  readonly maps: readonly string[];
+  readonly objects: readonly ObjectRule[];
+}
+
+/** What is no part of a job's specification, or says nothing to people; by the name of the type. */
+const HIDDEN: Readonly<Record<string, readonly string[]>> = {
+  Job: [
+    "ID",
+    "Status",
+    "StatusDescription",
+    "Stable",
+    "Version",
+    "SubmitTime",
+    "VersionTag",
+    "NomadTokenID",
+    "Payload",
+    "CreateIndex",
+    "ModifyIndex",
+    "JobModifyIndex",
+    "DispatchIdempotencyToken",
+    "TaskGroups",
+    "Update",
+    "Reschedule",
+    "Migrate",
+  ],
+  TaskGroup: ["Name", "Tasks"],
+  Task: ["Name", "ScalingPolicies"],
+  UpdateStrategy: ["Stagger"],
+  NetworkResource: ["Device", "CIDR", "IP", "MBits"],
+  ScalingPolicy: ["ID", "Type", "Target", "CreateIndex", "ModifyIndex"],
+  Service: ["CheckRestart"],
+  LogConfig: ["Enabled"],
+  Multiregion: ["Hash"],
+};
+
+/** The order in which people know the blocks; what is not here comes after, in the order of its declaration. */
+const ORDER: Readonly<Record<string, readonly string[]>> = {
+  TaskGroup: [
+    "Constraints",
+    "Affinities",
+    "Spreads",
+    "RestartPolicy",
+    "Disconnect",
+    "Migrate",
+    "ReschedulePolicy",
+    "EphemeralDisk",
+    "Update",
+    "Networks",
+    "Scaling",
+    "Services",
+    "Volumes",
+  ],
+  Task: [
+    "Constraints",
+    "Affinities",
+    "Config",
+    "Resources",
+    "LogConfig",
+    "Artifacts",
+    "Services",
+    "Vault",
+    "Templates",
+  ],
+};
+
+/** What one of a list is called, by the list's key. */
+const SINGULAR: Readonly<Record<string, string>> = {
+  Constraints: "Constraint",
+  Affinities: "Affinity",
+  Spreads: "Spread",
+  Networks: "Network",
+  ReservedPorts: "Static Port",
+  DynamicPorts: "Dynamic Port",
+  Services: "Service",
+  Volumes: "Volume",
+  VolumeMounts: "VolumeMount",
+  Artifacts: "Artifact",
+  Templates: "Template",
+  Secrets: "Secret",
+  Identities: "Identity",
+  Actions: "Action",
+  Checks: "Check",
+  Devices: "Device",
+  Regions: "Region",
+  Upstreams: "Upstream",
+  Paths: "Path",
+  Links: "Link",
+  DependsOn: "Dependency",
+  Listeners: "Listener",
+};
+const IDENTITY: Readonly<Record<string, string>> = {
+  Services: "Name",
+  Checks: "Name",
+  Identities: "Name",
+  Actions: "Name",
+  Regions: "Name",
+  Templates: "DestPath",
+};
+const RENAMED: Readonly<Record<string, string>> = { Connect: "ConsulConnect" };
+
+/** Of a port that is yet to be chosen the number says nothing. */
+const HIDDEN_BY_KEY: Readonly<Record<string, readonly string[]>> = {
+  DynamicPorts: ["Value", "IgnoreCollision"],
+  ReservedPorts: ["IgnoreCollision"],
+};
+
+/** Jobs, groups and tasks list their maps among their fields. */
+const LEVELS: ReadonlySet<string> = new Set(["Job", "TaskGroup", "Task"]);
+
+function shapeOf(node: SchemaNode, hiddenHere: readonly string[] = []): DiffShape {
+  const type = node.goType ?? "";
+  const hidden = new Set([...(HIDDEN[type] ?? []), ...hiddenHere]);
+  const fields: [string, SchemaNode][] = [];
+  const maps: string[] = [];
+  const objects: ObjectRule[] = [];
+  for (const [key, inner] of Object.entries(node.properties ?? {})) {
+    if (hidden.has(key)) continue;
+    if (isPlain(inner)) fields.push([key, inner]);
+    else if (LEVELS.has(type) && inner.additionalProperties?.type === "string") maps.push(key);
+    else objects.push(ruleOf(key, inner));
+  }
+  const order = ORDER[type] ?? [];
+  const rank = ({ key }: ObjectRule): number => (order.includes(key) ? order.indexOf(key) : order.length);
+  if (type === "Task") markInherited(objects);
+  return { fields, maps, objects: objects.sort((a, b) => rank(a) - rank(b)) };
+}
+
+/** A task's restart policy is its group's unless told: it is shown where it changes. */
+function markInherited(rules: ObjectRule[]): void {
+  for (const [i, rule] of rules.entries()) if (rule.key === "RestartPolicy") rules[i] = { ...rule, onlyEdited: true };
+}
+
+function ruleOf(key: string, node: SchemaNode): ObjectRule {
+  const name = SINGULAR[key] ?? RENAMED[key] ?? key;
+  const items = node.items;
+  if (items?.properties) {
+    const identity = IDENTITY[key];
+    const shape = shapeOf(items, HIDDEN_BY_KEY[key]);
+    return { key, name, kind: "list", shape, ...(identity ? { identity } : {}) };
+  }
+  if (items?.type === "string") return { key, name, kind: "texts" };
+  if (node.additionalProperties?.properties)
+    return { key, name, kind: "map", shape: shapeOf(node.additionalProperties) };
+  if (!node.properties) return { key, name, kind: "free" };
+  return { key, name, kind: "struct", shape: shapeOf(node), ...(key === "Scaling" ? { withoutContext: true } : {}) };
+}
+
+const isPlain = (node: SchemaNode): boolean =>
+  node.type === "string" || node.type === "boolean" || node.type === "integer" || node.type === "number";
+
+export const jobShape = shapeOf(nodeOf(JobSchema));
+export const groupShape = shapeOf(nodeOf(TaskGroupSchema));
+export const taskShape = shapeOf(nodeOf(TaskSchema));

@@ -1,0 +1,243 @@
+import { deepEqual } from "./equal.js";
+import { groupShape, jobShape, type DiffShape, type ObjectRule, taskShape } from "./job-diff-shapes.js";
+import type { Job } from "../objects/job.js";
+import type { SchemaNode } from "../schema/schema-node.js";
+import type { TaskGroup } from "../objects/task-group.js";
+import type { Task } from "../objects/task.js";
+
+export type DiffType = "None" | "Added" | "Deleted" | "Edited";
+
+/** One value that differs, as texts; `""` is no value. */
+export interface FieldDiff {
+  Type: DiffType;
+  Name: string;
+  Old: string;
+  New: string;
+  Annotations: string[] | null;
+}
+
+/** A block of a job that differs. Of an edited one the fields that stayed are there too, as `None`, for context. */
+export interface ObjectDiff {
+  Type: DiffType;
+  Name: string;
+  Fields: FieldDiff[] | null;
+  Objects: ObjectDiff[] | null;
+}
+
+export interface TaskDiff extends ObjectDiff {
+  Annotations: string[] | null;
+}
+
+export interface TaskGroupDiff extends ObjectDiff {
+  /** Every task, also those that stayed as they were. */
+  Tasks: TaskDiff[] | null;
+  /** What a plan will do with the group's allocations, by kind; set by who plans. */
+  Updates: Record<string, number> | null;
+}
+
+export interface JobDiff {
+  Type: DiffType;
+  ID: string;
+  Fields: FieldDiff[] | null;
+  Objects: ObjectDiff[] | null;
+  /** Every group, also those that stayed as they were. */
+  TaskGroups: TaskGroupDiff[] | null;
+}
+
+type Values = Readonly<Record<string, unknown>>;
+
+/**
+ * What differs between two canonical jobs (undefined: the job does not exist), in the shape of Nomad's plan and versions. Annotations and
+ * `Updates` are null: they belong to who plans.
+ */
+export function diffJobs(before: Job | undefined, after: Job | undefined): JobDiff {
+  const { Fields, Objects } = levelDiff(jobShape, before, after);
+  const TaskGroups = byName(before?.TaskGroups, after?.TaskGroups).map(([old, now]) => diffGroups(old, now));
+  return {
+    Type: typeOf(before, after, Fields, Objects, TaskGroups),
+    ID: (after ?? before)?.ID ?? "",
+    Fields,
+    Objects,
+    TaskGroups: orNull(TaskGroups),
+  };
+}
+
+function diffGroups(before: TaskGroup | undefined, after: TaskGroup | undefined): TaskGroupDiff {
+  const { Fields, Objects } = levelDiff(groupShape, before, after);
+  const Tasks = byName(before?.Tasks, after?.Tasks).map(([old, now]) => diffTasks(old, now));
+  const Type = typeOf(before, after, Fields, Objects, Tasks);
+  return { Type, Name: (after ?? before)?.Name ?? "", Fields, Objects, Tasks: orNull(Tasks), Updates: null };
+}
+
+function diffTasks(before: Task | undefined, after: Task | undefined): TaskDiff {
+  const { Fields, Objects } = levelDiff(taskShape, before, after);
+  const Type = typeOf(before, after, Fields, Objects, []);
+  return { Type, Name: (after ?? before)?.Name ?? "", Fields, Objects, Annotations: null };
+}
+
+/** A job, group or task itself: without the fields that stayed, or a plan's answer would be as long as the job. */
+function levelDiff(
+  shape: DiffShape,
+  before: object | undefined,
+  after: object | undefined,
+): Pick<ObjectDiff, "Fields" | "Objects"> {
+  const [old, now] = [before as Values | undefined, after as Values | undefined];
+  const fields = changedFields(plainFields(shape, old, now));
+  const rules = old && now ? shape.objects : shape.objects.filter((rule) => !rule.onlyEdited);
+  const objects = rules.flatMap((rule) => diffRule(rule, old?.[rule.key], now?.[rule.key]));
+  return { Fields: orNull(fields), Objects: orNull(objects) };
+}
+
+function diffRule(rule: ObjectRule, before: unknown, after: unknown): ObjectDiff[] {
+  if (deepEqual(before ?? null, after ?? null)) return [];
+  const kind = rule.kind;
+  if (kind === "texts") return kept(textsDiff(rule.name, texts(before), texts(after)));
+  if (kind === "free") return kept(freeDiff(rule.name, before, after));
+  if (kind === "struct") return kept(structDiff(rule, before as Values | null, after as Values | null));
+  const pairs =
+    kind === "map" ? mapPairs(before, after) : listPairs(rule.identity, valuesList(before), valuesList(after));
+  return pairs.flatMap(([old, now]) => kept(structDiff(rule, old, now)));
+}
+
+function structDiff(
+  rule: ObjectRule,
+  before: Values | null | undefined,
+  after: Values | null | undefined,
+): ObjectDiff | undefined {
+  const { shape } = rule;
+  if (!shape || (!before && !after) || deepEqual(before, after)) return undefined;
+  const all = plainFields(shape, before, after);
+  const fields = rule.withoutContext ? changedFields(all) : all;
+  const objects = shape.objects.flatMap((inner) => diffRule(inner, before?.[inner.key], after?.[inner.key]));
+  const visible = objects.length > 0 || fields.some((field) => field.Type !== "None");
+  if (!visible && !rule.withoutContext) return undefined;
+  return { Type: sideType(before, after), Name: rule.name, Fields: orNull(fields), Objects: orNull(objects) };
+}
+
+/** Whatever is below: `args[0]`, `port_map[0][db]`. */
+function freeDiff(name: string, before: unknown, after: unknown): ObjectDiff {
+  const [old, now] = [new Map<string, string>(), new Map<string, string>()];
+  flatten(before, old);
+  flatten(after, now);
+  return { Type: sideType(before, after), Name: name, Fields: orNull(mapFields(old, now)), Objects: null };
+}
+
+function flatten(value: unknown, into: Map<string, string>): void {
+  const waiting = [{ path: "", value }];
+  for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
+    const { path, value } = next;
+    if (value === null || value === undefined) continue;
+    if (typeof value !== "object") {
+      into.set(path, plainText(value as Plain));
+      continue;
+    }
+    for (const [key, inner] of Object.entries(value))
+      waiting.push({ path: path === "" && !Array.isArray(value) ? key : `${path}[${key}]`, value: inner });
+  }
+}
+
+/** A list of texts whose order says nothing. */
+function textsDiff(name: string, before: readonly string[], after: readonly string[]): ObjectDiff | undefined {
+  const [old, now] = [new Set(before), new Set(after)];
+  const fields = [...new Set([...before, ...after])].sort().map((value) => {
+    return fieldDiff(name, old.has(value) ? value : "", now.has(value) ? value : "");
+  });
+  if (!fields.some((field) => field.Type !== "None")) return undefined;
+  const Type = before.length === 0 ? "Added" : after.length === 0 ? "Deleted" : "Edited";
+  return { Type, Name: name, Fields: fields, Objects: null };
+}
+
+/** All plain fields, and the maps that count as such (`Meta[owner]`), in the order of their names. */
+function plainFields(
+  shape: DiffShape,
+  before: Values | null | undefined,
+  after: Values | null | undefined,
+): FieldDiff[] {
+  const fields = shape.fields.map(([name, node]) =>
+    fieldDiff(name, fieldText(node, before, name), fieldText(node, after, name)),
+  );
+  for (const name of shape.maps) {
+    const [old, now] = [new Map<string, string>(), new Map<string, string>()];
+    for (const [side, into] of [
+      [before, old],
+      [after, now],
+    ] as const)
+      for (const [key, value] of Object.entries(side?.[name] ?? {})) into.set(`${name}[${key}]`, String(value));
+    for (const each of mapFields(old, now)) fields.push(each);
+  }
+  return fields.sort((a, b) => compareTexts(a.Name, b.Name));
+}
+
+function mapFields(before: ReadonlyMap<string, string>, after: ReadonlyMap<string, string>): FieldDiff[] {
+  const names = [...new Set([...before.keys(), ...after.keys()])].sort(compareTexts);
+  return names.map((name) => fieldDiff(name, before.get(name) ?? "", after.get(name) ?? ""));
+}
+
+function fieldDiff(Name: string, Old: string, New: string): FieldDiff {
+  const Type = Old === New ? "None" : Old === "" ? "Added" : New === "" ? "Deleted" : "Edited";
+  return { Type, Name, Old, New, Annotations: null };
+}
+
+/** A field that JSON leaves out while it is empty still has its zero value where its block exists. */
+function fieldText(node: SchemaNode, values: Values | null | undefined, name: string): string {
+  if (!values) return "";
+  const value = values[name];
+  if (value !== null && value !== undefined) return plainText(value as Plain);
+  if (node.nullable || node.type === "string") return "";
+  return node.type === "boolean" ? "false" : "0";
+}
+
+/** Partners in lists: by identity where the block has one, else only equals are partners, which do not differ. */
+function listPairs(
+  identity: string | undefined,
+  before: readonly Values[],
+  after: readonly Values[],
+): [Values | undefined, Values | undefined][] {
+  const left = [...before];
+  const pairs: [Values | undefined, Values | undefined][] = [];
+  for (const now of after) {
+    const at = left.findIndex((old) => (identity ? old[identity] === now[identity] : deepEqual(old, now)));
+    pairs.push([at < 0 ? undefined : left.splice(at, 1)[0], now]);
+  }
+  return [...left.map((old): [Values, undefined] => [old, undefined]), ...pairs];
+}
+
+function mapPairs(before: unknown, after: unknown): [Values | undefined, Values | undefined][] {
+  const [old, now] = [(before ?? {}) as Record<string, Values>, (after ?? {}) as Record<string, Values>];
+  return [...new Set([...Object.keys(old), ...Object.keys(now)])].sort(compareTexts).map((key) => [old[key], now[key]]);
+}
+
+function byName<T extends { Name: string }>(
+  before: readonly T[] | undefined,
+  after: readonly T[] | undefined,
+): [T | undefined, T | undefined][] {
+  const old = new Map((before ?? []).map((row) => [row.Name, row]));
+  const now = new Map((after ?? []).map((row) => [row.Name, row]));
+  return [...new Set([...old.keys(), ...now.keys()])].sort(compareTexts).map((name) => [old.get(name), now.get(name)]);
+}
+
+function typeOf(
+  before: unknown,
+  after: unknown,
+  fields: unknown,
+  objects: unknown,
+  parts: readonly { Type: DiffType }[],
+): DiffType {
+  const side = sideType(before, after);
+  if (side !== "Edited") return side;
+  return fields || objects || parts.some((part) => part.Type !== "None") ? "Edited" : "None";
+}
+
+function sideType(before: unknown, after: unknown): DiffType {
+  if (before === null || before === undefined) return "Added";
+  return after === null || after === undefined ? "Deleted" : "Edited";
+}
+
+const changedFields = (fields: readonly FieldDiff[]): FieldDiff[] => fields.filter(({ Type }) => Type !== "None");
+const orNull = <T>(rows: T[]): T[] | null => (rows.length > 0 ? rows : null);
+const kept = (diff: ObjectDiff | undefined): ObjectDiff[] => (diff ? [diff] : []);
+const texts = (value: unknown): readonly string[] => (value ?? []) as readonly string[];
+const valuesList = (value: unknown): readonly Values[] => (value ?? []) as readonly Values[];
+type Plain = string | number | boolean;
+const plainText = (value: Plain): string => String(value);
+const compareTexts = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);

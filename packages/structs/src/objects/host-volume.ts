@@ -1,0 +1,68 @@
+import type { Static } from "@sinclair/typebox";
+
+import { ConstraintSchema } from "./constraint.js";
+import { bool, int, list, map, nanos, omit, str, struct, uint } from "../schema/builders.js";
+
+/** A volume on one node that was made (or made known) while the cluster runs; tasks mount it by its name. Times in nanoseconds. */
+export const DynamicHostVolumeSchema = struct("HostVolume", {
+  Namespace: str(),
+  ID: str(),
+  Name: str(),
+  PluginID: str(),
+  NodePool: str(),
+  NodeID: str(),
+  Constraints: list(ConstraintSchema),
+  RequestedCapacityMinBytes: int(),
+  RequestedCapacityMaxBytes: int(),
+  RequestedCapabilities: list(struct("HostVolumeCapability", { AttachmentMode: str(), AccessMode: str() })),
+  CapacityBytes: int(),
+  Parameters: map(str()),
+  HostPath: str(),
+  State: str(),
+  CreateIndex: uint(),
+  CreateTime: nanos(),
+  ModifyIndex: uint(),
+  ModifyTime: nanos(),
+});
+export interface DynamicHostVolume extends Static<typeof DynamicHostVolumeSchema> {}
+
+/** `deleting` keeps new allocations off a volume while its node removes it. */
+export const HostVolumeState = { pending: "pending", ready: "ready", deleting: "deleting" } as const;
+
+/** Binds one allocation index of a group to the node that has its sticky volume. It outlives the allocation. */
+export const VolumeClaimSchema = struct("TaskGroupHostVolumeClaim", {
+  ID: str(),
+  Namespace: str(),
+  JobID: str(),
+  TaskGroupName: str(),
+  /** The number in the allocation's name. */
+  AllocIndex: int(),
+  /** The newest allocation that was placed on the volume. */
+  AllocID: str(),
+  NodeID: str(),
+  /** Empty for a volume from the node's configuration. */
+  VolumeID: str(),
+  VolumeName: str(),
+  /** An operator deleted the claim. The row remains so that the allocation `AllocID` does not claim the volume again. */
+  Released: omit(bool()),
+  CreateIndex: uint(),
+  ModifyIndex: uint(),
+});
+export interface VolumeClaim extends Static<typeof VolumeClaimSchema> {}
+
+/** Body of PUT /v1/volume/host/create and /v1/volume/host/register. */
+export const HostVolumeRequestSchema = struct("HostVolumeRequest", { Volume: DynamicHostVolumeSchema });
+
+/** What a node agent is told to do, and what it answers. */
+export interface HostVolumeOrder {
+  readonly ID: string;
+  readonly Name: string;
+  readonly PluginID: string;
+  readonly Parameters: Readonly<Record<string, string>> | null;
+  /** Of a volume that is there already. */
+  readonly HostPath: string;
+}
+export interface HostVolumeReport {
+  readonly HostPath: string;
+  readonly CapacityBytes: number;
+}

@@ -1,0 +1,64 @@
+import type { Static } from "@sinclair/typebox";
+import { AffinitySchema, ConstraintSchema, SpreadSchema } from "./constraint.js";
+import { DependencySchema } from "./dependency.js";
+import { NetworkResourceSchema } from "./network.js";
+import {
+  DisconnectStrategySchema,
+  type EphemeralDisk,
+  EphemeralDiskSchema,
+  MigrateStrategySchema,
+  ReschedulePolicySchema,
+  RestartPolicySchema,
+  UpdateStrategySchema,
+} from "./policies.js";
+import { ScalingPolicySchema } from "./scaling.js";
+import { always, bool, duration, int, list, map, omit, ptr, str, struct } from "../schema/builders.js";
+import { ServiceSchema } from "./service.js";
+import { ConsulSchema } from "./task-parts.js";
+import { TaskSchema } from "./task.js";
+
+export const VolumeRequestSchema = struct("VolumeRequest", {
+  Name: str(),
+  Type: str(),
+  Source: str(),
+  ReadOnly: bool(),
+  Sticky: bool(),
+  AccessMode: str(),
+  AttachmentMode: str(),
+  MountOptions: ptr(struct("CSIMountOptions", { FSType: str(), MountFlags: list(str()) })),
+  PerAlloc: bool(),
+});
+export interface VolumeRequest extends Static<typeof VolumeRequestSchema> {}
+
+/** Whether a group's data goes from an allocation to the one that replaces it: who wants it from other nodes wants it on its own. */
+export const keepsDisk = ({ EphemeralDisk }: { readonly EphemeralDisk: EphemeralDisk }): boolean =>
+  EphemeralDisk.Sticky || EphemeralDisk.Migrate;
+
+/** Tasks that are placed together on one node, `Count` times. */
+export const TaskGroupSchema = struct("TaskGroup", {
+  Name: str(),
+  Count: int(1),
+  Update: ptr(UpdateStrategySchema),
+  Migrate: ptr(MigrateStrategySchema),
+  Constraints: list(ConstraintSchema),
+  Scaling: ptr(ScalingPolicySchema),
+  RestartPolicy: RestartPolicySchema,
+  Disconnect: ptr(DisconnectStrategySchema),
+  Tasks: always(list(TaskSchema), []),
+  EphemeralDisk: EphemeralDiskSchema,
+  Meta: map(str()),
+  ReschedulePolicy: ptr(ReschedulePolicySchema),
+  Affinities: list(AffinitySchema),
+  Spreads: list(SpreadSchema),
+  Networks: list(NetworkResourceSchema),
+  Consul: ptr(ConsulSchema),
+  Services: list(ServiceSchema),
+  Volumes: map(VolumeRequestSchema),
+  ShutdownDelay: ptr(duration()),
+  MaxRunDuration: ptr(duration()),
+  StopAfterClientDisconnect: ptr(duration()),
+  MaxClientDisconnect: ptr(duration()),
+  PreventRescheduleOnLost: bool(),
+  DependsOn: omit(list(DependencySchema)),
+});
+export interface TaskGroup extends Static<typeof TaskGroupSchema> {}

@@ -1,0 +1,54 @@
+import type { Job } from "../objects/job.js";
+import { DISPATCH_LAUNCH_SUFFIX, PERIODIC_LAUNCH_SUFFIX } from "../objects/status.js";
+
+/** What a child does not take from its parent: its life is its own. */
+const OWN_LIFE = {
+  Status: "",
+  StatusDescription: "",
+  Stable: false,
+  Stop: false,
+  Version: 0,
+  VersionTag: null,
+  CreateIndex: 0,
+  ModifyIndex: 0,
+  JobModifyIndex: 0,
+} as const;
+
+/** The job that a periodic one launches at a time: `cron/periodic-1700000000`. */
+export function periodicChild(parent: Job, launchMs: number, nowNs: number): Job {
+  const ID = `${parent.ID}${PERIODIC_LAUNCH_SUFFIX}${Math.floor(launchMs / 1000)}`;
+  return { ...parent, ...OWN_LIFE, ID, Name: ID, ParentID: parent.ID, Periodic: null, SubmitTime: nowNs };
+}
+
+export interface DispatchOptions {
+  readonly payload: string | null;
+  readonly meta: Readonly<Record<string, string>>;
+  readonly idempotencyToken: string;
+  /** Comes before the time in the ID; empty for none. */
+  readonly idPrefix: string;
+  readonly priority: number;
+  /** 8 hexadecimal digits. */
+  readonly suffix: string;
+  readonly nowNs: number;
+}
+
+/** The job that a dispatch of a parameterized one makes: `param/dispatch-1700000000-1a2b3c4d`. */
+export function dispatchedChild(parent: Job, options: DispatchOptions): Job {
+  const { payload, meta, idempotencyToken, idPrefix, priority, suffix, nowNs } = options;
+  const launch = `${idPrefix === "" ? "" : `${idPrefix}-`}${Math.floor(nowNs / 1e9)}-${suffix}`;
+  const ID = `${parent.ID}${DISPATCH_LAUNCH_SUFFIX}${launch}`;
+  const Meta = { ...parent.Meta, ...meta };
+  return {
+    ...parent,
+    ...OWN_LIFE,
+    ID,
+    Name: ID,
+    ParentID: parent.ID,
+    Dispatched: true,
+    DispatchIdempotencyToken: idempotencyToken,
+    Payload: payload,
+    Meta: Object.keys(Meta).length > 0 ? Meta : null,
+    Priority: priority || parent.Priority,
+    SubmitTime: nowNs,
+  };
+}

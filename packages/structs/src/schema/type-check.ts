@@ -1,0 +1,77 @@
+import type { TSchema } from "@sinclair/typebox";
+import type { ErrorObject, ValidateFunction } from "ajv";
+import { errors } from "../errors.js";
+import { nodeOf, type SchemaNode } from "./schema-node.js";
+import { StructCompiler } from "./struct-compiler.js";
+
+/**
+ * Checks normalized input against its schema with ajv, compiled at the first use (tens of milliseconds for a job: agents call
+ * `warmRequestChecks` at start). Keys may be missing, which `fill` mends; types must be right.
+ */
+export function checkTypes(schema: TSchema, value: unknown): void {
+  const validate = validatorOf(schema);
+  if (validate(value)) return;
+  throw typeError(schema, (validate.errors ?? [])[0] as ErrorObject, value);
+}
+
+/** How much of a wrong word is said again. */
+const WORD_MAX_CHARS = 60;
+
+const validators = new WeakMap<object, ValidateFunction>();
+
+let compiler: StructCompiler | undefined;
+
+function validatorOf(schema: TSchema): ValidateFunction {
+  let validate = validators.get(schema);
+  if (!validate) {
+    compiler ??= new StructCompiler();
+    validate = compiler.compile(schema);
+    validators.set(schema, validate);
+  }
+  return validate;
+}
+
+/** Has `schema` checked by what was compiled of it before; compiles it now where there is no such thing. */
+export function useCheck(schema: TSchema, compiled: ValidateFunction | undefined): void {
+  if (compiled === undefined) validatorOf(schema);
+  else validators.set(schema, compiled);
+}
+
+/** Go's text for a value of the wrong type: the struct, the path of fields from the root, and the field's type. */
+function typeError(root: TSchema, failure: ErrorObject, value: unknown): Error {
+  let node: SchemaNode | undefined = nodeOf(root);
+  let at = value;
+  let structName = "";
+  const path: string[] = [];
+  for (const part of failure.instancePath.split("/").slice(1)) {
+    const key = part.replaceAll("~1", "/").replaceAll("~0", "~");
+    at = (at as Record<string, unknown>)[key];
+    if (node?.properties) {
+      structName = node.goType ?? "";
+      path.push(key);
+      node = node.properties[key];
+    } else node = node?.items ?? node?.additionalProperties;
+  }
+  if (failure.keyword === "enum") {
+    const words = (node?.enum ?? []).filter((word) => word !== "").join(", ");
+    return errors.invalid({ field: path.join("."), words, value: String(at).slice(0, WORD_MAX_CHARS) });
+  }
+  const place = structName === "" ? "value" : `struct field ${structName}.${path.join(".")}`;
+  return errors.wrongType({ value: kindOf(at), place, type: goTypeOf(node) });
+}
+
+function kindOf(value: unknown): string {
+  if (Array.isArray(value)) return "array";
+  if (typeof value === "boolean") return "bool";
+  if (typeof value !== "number") return typeof value;
+  return Number.isInteger(value) && value >= 0 ? "number" : `number ${value}`;
+}
+
+function goTypeOf(node: SchemaNode | undefined): string {
+  if (node?.items) return `[]${elementType(node.items)}`;
+  if (node?.properties) return `api.${node.goType}`;
+  if (node?.additionalProperties) return `map[string]${elementType(node.additionalProperties)}`;
+  return node?.goType ?? "interface {}";
+}
+
+const elementType = (node: SchemaNode): string => (node.properties ? `*${goTypeOf(node)}` : goTypeOf(node));

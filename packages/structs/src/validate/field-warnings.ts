@@ -1,0 +1,171 @@
+// Fields that a job may have because Nomad has them, and that do nothing here, always or in some places.
+// test/specification/fields-are-read.test.ts fails for a field that no code reads and that has no row here.
+import { DEFAULT_UPDATE } from "../defaults.js";
+import type { WorkloadIdentity } from "../objects/identity.js";
+import type { Job, JobInput } from "../objects/job.js";
+import type { NetworkResource } from "../objects/network.js";
+import type { UpdateStrategy } from "../objects/policies.js";
+import type { Resources } from "../objects/resources.js";
+import type { Service, ServiceCheck } from "../objects/service.js";
+import { JobType } from "../objects/status.js";
+import type { TaskGroup, VolumeRequest } from "../objects/task-group.js";
+import type { Consul, Template, VolumeMount } from "../objects/task-parts.js";
+import type { Task } from "../objects/task.js";
+
+/** Where an object stands in its job. */
+interface Place {
+  readonly job: Job;
+  readonly group?: TaskGroup;
+  readonly task?: Task;
+}
+
+/** By field: its key in a job file, why it has no effect, and when. Without a condition, whenever it is set. */
+type Rows<T> = {
+  readonly [Field in keyof T]?: readonly [key: string, reason: string, when?: (owner: T, place: Place) => boolean];
+};
+
+const rows = <T>(table: Rows<T>): Rows<T> => table;
+
+const ONE_CATALOG = "there is one catalog, this cluster's own";
+const NO_MESH = "there is no service mesh";
+const EVERY_NODE = "a system job runs once on every node";
+const NODE_CHOOSES = "select an address with host_network in a port block";
+const REPLACED = "the disconnect block takes its place";
+
+const onEveryNode = (_: unknown, { job }: Place): boolean =>
+  job.Type === JobType.system || job.Type === JobType.sysbatch;
+const usesHostNetwork = ({ Mode = "" }: NetworkResource): boolean => Mode === "" || Mode === "host";
+const hasDisconnect = ({ Disconnect }: TaskGroup): boolean => Disconnect !== null;
+const isOtherThanDefault = (name: string): boolean => name !== "" && name !== "default";
+const namesOtherCatalog = ({ Consul: consul }: { Consul: Consul | null }): boolean =>
+  consul !== null && [consul.Namespace, consul.Cluster, consul.Partition].some(isOtherThanDefault);
+
+/** By the name of the field's struct. */
+export const FIELDS_WITHOUT_EFFECT = {
+  Job: rows<Job>({
+    ConsulNamespace: ["ConsulNamespace", ONE_CATALOG, (job) => isOtherThanDefault(job.ConsulNamespace)],
+    VaultNamespace: ["VaultNamespace", "keep secrets in variables"],
+  }),
+  TaskGroup: rows<TaskGroup>({
+    Consul: ["consul", ONE_CATALOG, namesOtherCatalog],
+    MaxRunDuration: [
+      "max_run_duration",
+      "only batch and sysbatch jobs have a time limit",
+      (_, { job }) => job.Type === JobType.service || job.Type === JobType.system,
+    ],
+    Count: ["count", EVERY_NODE, (group, place) => group.Count > 1 && onEveryNode(group, place)],
+    Affinities: ["affinity", EVERY_NODE, onEveryNode],
+    Spreads: ["spread", EVERY_NODE, onEveryNode],
+    MaxClientDisconnect: ["max_client_disconnect", REPLACED, hasDisconnect],
+    PreventRescheduleOnLost: ["prevent_reschedule_on_lost", REPLACED, hasDisconnect],
+  }),
+  UpdateStrategy: rows<UpdateStrategy>({
+    Stagger: [
+      "stagger",
+      "max_parallel and min_healthy_time set the pace of an update",
+      ({ Stagger }) => Stagger !== DEFAULT_UPDATE.Stagger,
+    ],
+  }),
+  NetworkResource: rows<NetworkResource>({
+    Device: ["network.device", NODE_CHOOSES],
+    CIDR: ["network.cidr", NODE_CHOOSES],
+    IP: ["network.ip", NODE_CHOOSES],
+    Hostname: ["network.hostname", 'it needs mode = "bridge"', usesHostNetwork],
+    DNS: ["network.dns", 'it needs mode = "bridge", or dns_servers of the docker driver', usesHostNetwork],
+    CNI: ["network.cni", 'it needs mode = "bridge" or "cni/NAME"', usesHostNetwork],
+  }),
+  VolumeRequest: rows<VolumeRequest>({
+    MountOptions: ["mount_options", "they are for CSI volumes", ({ Type }) => Type === "host"],
+    Sticky: ["sticky", EVERY_NODE, onEveryNode],
+    AttachmentMode: [
+      "attachment_mode",
+      "a host volume is mounted as a directory",
+      ({ Type, AttachmentMode }) => Type === "host" && AttachmentMode !== "file-system",
+    ],
+  }),
+  Service: rows<Service>({
+    Cluster: ["service.cluster", ONE_CATALOG, ({ Cluster }) => isOtherThanDefault(Cluster)],
+    Identity: ["service.identity", "the node registers services in its own name"],
+    Kind: ["service.kind", NO_MESH],
+    Connect: ["connect", NO_MESH],
+  }),
+  ServiceCheck: rows<ServiceCheck>({ Expose: ["check.expose", NO_MESH] }),
+  Task: rows<Task>({
+    Consul: ["consul", ONE_CATALOG, namesOtherCatalog],
+    Kind: ["kind", NO_MESH],
+    CSIPluginConfig: ["csi_plugin", "there are no CSI volumes"],
+    Schedule: ["schedule", "the task runs at all times; use a periodic job"],
+    ScalingPolicies: ["scaling", "only the count of a group is scaled"],
+    Affinities: ["affinity", EVERY_NODE, onEveryNode],
+    VolumeMounts: ["volume_mount", "raw_exec tasks see the node's own files", ({ Driver }) => Driver === "raw_exec"],
+  }),
+  Resources: rows<Resources>({
+    DiskMB: ["resources.disk", "use ephemeral_disk in the group"],
+    IOPS: ["resources.iops", "disk operations are not limited"],
+    SecretsMB: ["resources.secrets", "the secrets directory is on the node's disk, and has no limit of its own"],
+    NUMA: ["numa", "cores are not chosen by their memory", ({ NUMA }) => !["", "none"].includes(NUMA?.Affinity ?? "")],
+  }),
+  Template: rows<Template>({ VaultGrace: ["template.vault_grace", "templates do not read from Vault"] }),
+  VolumeMount: rows<VolumeMount>({
+    SELinuxLabel: ["selinux_label", "only docker relabels volumes", (_, { task }) => task?.Driver !== "docker"],
+  }),
+  WorkloadIdentity: rows<WorkloadIdentity>({
+    ExtraClaims: ["identity.extra_claims", "tokens have the standard claims only"],
+    ServiceName: ["identity.service_name", "a token names its task"],
+    Filepath: ["identity.filepath", "it needs file = true", ({ File }) => !File],
+  }),
+};
+
+function isSet(value: unknown): boolean {
+  return Array.isArray(value) ? value.length > 0 : Boolean(value);
+}
+
+/** A warning for each field of a canonical job that is set and has no effect. */
+export function fieldWarnings(job: Job): string[] {
+  const warnings = new Set<string>();
+  const check = <T>(table: Rows<T>, owners: readonly (T | null)[] | null, place: Place): void => {
+    for (const owner of owners ?? []) {
+      if (!owner) continue;
+      for (const field in table) {
+        const row = isSet(owner[field]) ? table[field] : undefined;
+        if (row && (row[2]?.(owner, place) ?? true))
+          warnings.add(`${row[0]} of ${nameOf(place)} has no effect: ${row[1]}`);
+      }
+    }
+  };
+  const checkServices = (services: readonly Service[] | null, place: Place): void => {
+    check(FIELDS_WITHOUT_EFFECT.Service, services, place);
+    for (const { Checks } of services ?? []) check(FIELDS_WITHOUT_EFFECT.ServiceCheck, Checks, place);
+  };
+  check(FIELDS_WITHOUT_EFFECT.Job, [job], { job });
+  for (const group of job.TaskGroups) {
+    const inGroup = { job, group };
+    check(FIELDS_WITHOUT_EFFECT.TaskGroup, [group], inGroup);
+    check(FIELDS_WITHOUT_EFFECT.UpdateStrategy, [group.Update], inGroup);
+    check(FIELDS_WITHOUT_EFFECT.NetworkResource, group.Networks, inGroup);
+    check(FIELDS_WITHOUT_EFFECT.VolumeRequest, group.Volumes && Object.values(group.Volumes), inGroup);
+    checkServices(group.Services, inGroup);
+    for (const task of group.Tasks) {
+      const inTask = { job, group, task };
+      check(FIELDS_WITHOUT_EFFECT.Task, [task], inTask);
+      check(FIELDS_WITHOUT_EFFECT.Resources, [task.Resources], inTask);
+      check(FIELDS_WITHOUT_EFFECT.NetworkResource, task.Resources.Networks, inTask);
+      check(FIELDS_WITHOUT_EFFECT.Template, task.Templates, inTask);
+      check(FIELDS_WITHOUT_EFFECT.VolumeMount, task.VolumeMounts, inTask);
+      check(FIELDS_WITHOUT_EFFECT.WorkloadIdentity, [task.Identity, ...(task.Identities ?? [])], inTask);
+      checkServices(task.Services, inTask);
+    }
+  }
+  return [...warnings];
+}
+
+/** The same for the job's own `reschedule` block, which is only a default for the groups and not in the canonical job. */
+export function inputWarnings({ Type, Reschedule }: Pick<JobInput, "Type" | "Reschedule">): string[] {
+  const isIgnored = Reschedule && (Type === JobType.system || Type === JobType.sysbatch);
+  return isIgnored ? [`reschedule of the job has no effect: ${EVERY_NODE}`] : [];
+}
+
+function nameOf({ group, task }: Place): string {
+  if (task) return `task "${task.Name}"`;
+  return group ? `group "${group.Name}"` : "the job";
+}
