@@ -42,6 +42,17 @@ test.each(Object.entries(DAMAGES))("a state that %s is moved aside if the log ha
   }),
 );
 
+test("a damaged state is moved aside if another server can send a new one", () =>
+  withDirectory(async (directory) => {
+    const path = await store(directory);
+    rmSync(join(path, "CURRENT"));
+    const warnings: string[] = [];
+    const { rows } = await loadStoredState(path, log(5), (text) => warnings.push(text), { hasOtherServers: true });
+    await rows.close();
+    expect([rows.appliedIndex, existsSync(`${path}.damaged`)]).toEqual([0, true]);
+    expect(warnings).toEqual([expect.stringContaining("rebuilding the state from the leader")]);
+  }));
+
 test("an undamaged state that this version cannot load stays where it is", () =>
   withDirectory(async (directory) => {
     const path = await store(directory, "not JSON");

@@ -5,7 +5,7 @@ import type { Node } from "@steppe/structs";
 
 import type { ApiRequest, ApiResponse, Metrics, PipelineContext, RegionCalls } from "@steppe/pipeline";
 import type { SERVER_SETTINGS } from "./server-settings.js";
-import type { GossipAnswer, GossipOperation, Members, ServerHealth } from "@steppe/peers";
+import type { GossipAnswer, GossipOperation, Members, ServerHealth, StateComparison } from "@steppe/peers";
 
 /** Whether a new node needs an introduction token, and how long such tokens are good for. */
 export interface IntroductionSettings {
@@ -116,6 +116,8 @@ export interface ServerContext extends PipelineContext {
   readonly config: ServerConfig;
   readonly metrics: Metrics;
   readonly members: Members;
+  /** Absent in a context that runs without Raft. */
+  readonly stateComparison?: Pick<StateComparison, "result">;
   readonly duties: LeaderDuties;
   readonly operations: ClusterOperations;
   readonly acl: AclSettings;

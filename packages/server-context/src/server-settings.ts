@@ -57,6 +57,10 @@ export const SERVER_SETTINGS = block({
     otherwise: "after every write of the state",
   }),
   raft_trailing_logs: integer(8192, "Entries to keep after compaction, for servers that lag", { minimum: 1 }),
+  state_comparison_interval: duration(
+    "1m",
+    "The shortest time between two comparisons of the servers' states. 0 turns them off",
+  ),
   raft_boltdb: unused("anything", "the log is kept in LevelDB"),
   redundancy_zone: unused("text", ALL_VOTE),
   non_voting_server: unused("toggle", ALL_VOTE),

@@ -97,3 +97,28 @@ export function* hashState(tables: TableSet): Generator<void, string> {
   const { low, high } = whole.lanes();
   return high.toString(16).padStart(8, "0") + low.toString(16).padStart(8, "0");
 }
+
+/** By table name, for the tables that have rows. */
+export type TableChecksums = Readonly<Record<string, string>>;
+
+/**
+ * A checksum of each table's rows, for servers that compare their states while they run. It yields after each row.
+ *
+ * It leaves out empty tables and the tables' indexes, because both depend on which tables a version knows. It does not
+ * use the cache of row hashes, which would cost memory for every row and hide a row that has changed in memory.
+ */
+export function* tableChecksums(tables: TableSet): Generator<void, TableChecksums> {
+  const checksums: Record<string, string> = {};
+  for (const name of tableNames) {
+    if (tables.count(name) === 0) continue;
+    let [lowSum, highSum] = [0, 0];
+    for (const row of tables.tables[name].rows.values()) {
+      const { low, high } = freshRowHash(tables, name, row);
+      lowSum = (lowSum + low) >>> 0;
+      highSum = (highSum + high) >>> 0;
+      yield;
+    }
+    checksums[name] = `${tables.count(name)}:${highSum.toString(16)}:${lowSum.toString(16)}`;
+  }
+  return checksums;
+}

@@ -101,3 +101,4 @@ export type { Change } from "./transaction.js";
 export { indexWatch, rowWatch, tableWatch } from "./watchers.js";
 export { claimSlot, volumeClaimsOf } from "./volume-claims.js";
 export { SEED_INDEX } from "./seed.js";
+export type { TableChecksums } from "./content-hash.js";

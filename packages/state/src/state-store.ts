@@ -1,7 +1,7 @@
 import { assert, InvariantError, must, SteppeError } from "@steppe/shared";
 import { commandIdOf, decodeCommand } from "./command-codec.js";
 import { commandById, type CommandName } from "./commands/index.js";
-import { hashState } from "./content-hash.js";
+import { hashState, type TableChecksums, tableChecksums } from "./content-hash.js";
 import { JobTally } from "./job-tally.js";
 import { Persistence } from "./persistence.js";
 import type { RangeOptions, ReadView } from "./read-view.js";
@@ -266,6 +266,11 @@ export class StateStore implements ReadView {
   /** The same in steps, between which entries may be applied: it is the hash of the state at the time of this call. */
   hashInSteps(): Generator<void, string> {
     return hashState(this.freezePicture());
+  }
+
+  /** The tables' checksums as of this call. Entries may be applied between the steps. */
+  checksumsInSteps(): Generator<void, TableChecksums> {
+    return tableChecksums(this.freezePicture());
   }
 
   get index(): number {

@@ -1,4 +1,4 @@
-/** Reads LevelDB's variable-length numbers and texts. Throws RangeError where there is nothing more to read. */
+/** Reads LevelDB's varints and length-prefixed strings. Throws RangeError at the end of the input. */
 export class ByteReader {
   readonly #bytes: Buffer;
   at = 0;
@@ -11,7 +11,7 @@ export class ByteReader {
     return this.at >= this.#bytes.byteLength;
   }
 
-  /** Seven bits in a byte, the lowest first. Exact up to 2^53. */
+  /** A varint: seven bits per byte, the lowest first. Exact up to 2^53. */
   number(): number {
     let value = 0;
     for (let factor = 1; factor < 2 ** 53; factor *= 128) {
@@ -22,7 +22,7 @@ export class ByteReader {
     throw new RangeError("a number is too long");
   }
 
-  /** So many bytes, as a view. */
+  /** The next bytes, as a view. */
   take(count: number): Buffer {
     const end = this.at + count;
     if (end > this.#bytes.byteLength) throw new RangeError("the bytes end early");
@@ -31,7 +31,7 @@ export class ByteReader {
     return found;
   }
 
-  /** Bytes behind their count. */
+  /** A length-prefixed byte string. */
   text(): Buffer {
     return this.take(this.number());
   }

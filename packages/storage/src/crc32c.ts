@@ -1,4 +1,4 @@
-/** Four tables, so that four bytes are taken in one step: a gigabyte of tables is looked through at every start. */
+/** Slicing-by-4 handles four bytes per step. Speed matters: every start checks all tables, up to gigabytes. */
 const TABLES = makeTables();
 
 function makeTables(): readonly [Int32Array, Int32Array, Int32Array, Int32Array] {

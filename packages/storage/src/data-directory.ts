@@ -1,4 +1,5 @@
-import { mkdir, stat } from "node:fs/promises";
+import { existsSync } from "node:fs";
+import { mkdir, readdir, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 
 import { errorMessage, isUUID, type Random, SteppeError, systemRandom } from "@steppe/shared";
@@ -9,8 +10,8 @@ import { storageErrors } from "./errors.js";
 import { openDatabase } from "./level-database.js";
 
 /**
- * The layout of a data directory that this version writes. Raise it when an older version could not read the result; an older directory is
- * taken over as it is.
+ * The layout of a data directory that this version writes. Raise it when an older version could not read the result. An
+ * older directory is used as it is.
  */
 const DATA_FORMAT = 2;
 
@@ -25,16 +26,17 @@ export interface DataDirectory {
   readonly nodeId: string;
   /** The path of a part of the directory, such as `raft` or `state`. */
   subdirectory(name: string): string;
-  /** Gives the lock back. Databases inside must be closed before. */
+  /** Releases the lock. Close the databases inside first. */
   close(): Promise<void>;
 }
 
 /**
- * Opens (or creates) the data directory at `path` for this process alone.
+ * Opens or creates the data directory at `path`, and locks it. The lock is that of an empty LevelDB database: the
+ * kernel releases it when the process exits, so nothing is left to clean up after `kill -9`.
  *
- * Throws `formatNewer` when a newer Steppe wrote it, `directoryInUse` when another process holds it, `formatUnreadable`
- * when one of its small files is damaged, and `directoryUnusable` when the file system refuses. The lock is LevelDB's on an
- * empty database: the kernel drops it when its holder dies, so nothing is left to clean up after `kill -9`.
+ * Throws `formatNewer` if a newer Steppe wrote the directory, `directoryInUse` if another process holds it,
+ * `formatUnreadable` or `nodeIdMissing` if one of its small files is damaged, and `directoryUnusable` for an error of
+ * the file system.
  */
 export async function openDataDirectory(path: string, random: Random = systemRandom): Promise<DataDirectory> {
   try {
@@ -59,13 +61,14 @@ export async function openDataDirectory(path: string, random: Random = systemRan
 }
 
 /**
- * Opens a data directory to look at it, for this process alone: while it is open no agent can start on it. Nothing in it is changed but the lock.
+ * Locks a data directory for reading, so that no agent can start on it. Only the lock's files are changed.
  *
- * Throws `directoryInUse` while an agent runs on it, `directoryMissing` if there is none, and what `openDataDirectory` throws.
+ * Throws `directoryInUse` while an agent runs on it, `directoryMissing` if there is none, and the errors of
+ * `openDataDirectory`.
  */
 export async function openDataDirectoryToRead(path: string): Promise<Omit<DataDirectory, "nodeId">> {
   if ((await readFormat(path)) === undefined) throw storageErrors.directoryMissing({ path });
-  // The lock's files would be another user's from now on, and the agent could not take it.
+  // The lock's files would belong to another user afterwards, and the agent could not open them.
   const { uid: owner } = await stat(path);
   if (process.getuid !== undefined && owner !== process.getuid()) throw storageErrors.directoryForeign({ path, owner });
   const lock = await acquireLock(path);
@@ -94,7 +97,7 @@ function parseFormat(text: string): number | undefined {
 
 async function acquireLock(path: string): Promise<Database> {
   try {
-    return await openDatabase(join(path, "lock"), { writeBufferBytes: 64 * 1024 });
+    return await openLockDatabase(join(path, "lock"));
   } catch (error) {
     if (!(error instanceof SteppeError) || error.code !== "databaseInUse") throw error;
     const pid = (await readIfExists(join(path, OWNER_FILE)))?.trim();
@@ -102,14 +105,28 @@ async function acquireLock(path: string): Promise<Database> {
   }
 }
 
+/** The lock's database holds no data, so a damaged one is recreated. Its file LOCK stays: that is the lock. */
+async function openLockDatabase(path: string): Promise<Database> {
+  const tuning = { writeBufferBytes: 64 * 1024 };
+  try {
+    return await openDatabase(path, tuning);
+  } catch (error) {
+    if (error instanceof SteppeError && error.code === "databaseInUse") throw error;
+    const names = await readdir(path).catch(() => Promise.reject(error as Error));
+    for (const name of names) if (/^(CURRENT|MANIFEST-\d+|\d+\.log)$/.test(name)) await rm(join(path, name));
+    return await openDatabase(path, tuning);
+  }
+}
+
 async function loadNodeId(path: string, random: Random): Promise<string> {
   const text = await readIfExists(join(path, NODE_ID_FILE));
   if (text !== undefined) {
     const nodeId = text.trim();
-    // A new id in place of a damaged one would make this server a stranger that still holds the old one's log.
+    // With a new ID this would be a different server that holds the old one's log.
     if (!isUUID(nodeId)) throw storageErrors.formatUnreadable({ path, file: NODE_ID_FILE });
     return nodeId;
   }
+  if (existsSync(join(path, "raft", "CURRENT"))) throw storageErrors.nodeIdMissing({ path });
   const nodeId = random.uuid();
   await writeDurably(join(path, NODE_ID_FILE), `${nodeId}\n`);
   return nodeId;

@@ -5,8 +5,8 @@ import { join } from "node:path";
 import { storageErrors } from "./errors.js";
 
 /**
- * A second copy of a database that nobody has open, to be read and thrown away: opening one writes in its directory. Tables, which LevelDB
- * never changes, are the same files where the file system allows that; the rest is copied. Throws `databaseMissing`.
+ * Makes a temporary copy of a closed database, because even opening one for reading writes to its directory. Tables
+ * never change, so they are hard-linked where the file system allows it. Throws `databaseMissing`.
  */
 export async function copyDatabase(from: string, to: string): Promise<void> {
   const names = await readdir(from).catch((error: unknown) => {

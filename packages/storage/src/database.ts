@@ -20,12 +20,12 @@ export interface DatabaseBatch {
   put(key: string, value: string, options: TextRecord): unknown;
   del(key: Uint8Array): unknown;
   del(key: string, options: TextKey): unknown;
-  /** With `sync` it resolves when the batch, and every write before it, would survive a loss of power. */
+  /** With `sync` it resolves when this batch and all earlier writes would survive a power failure. */
   write(options?: { readonly sync: boolean }): Promise<void>;
 }
 
 export interface ScanOptions extends KeyRange {
-  /** How much is read ahead. */
+  /** How many bytes are read ahead. */
   readonly highWaterMarkBytes: number;
 }
 
@@ -36,14 +36,15 @@ export interface DatabaseIterator<Item> {
 }
 
 /**
- * A sorted map of bytes on a disk. LevelDB is one, see `openDatabase`; the simulator has one whose disk fails on demand.
+ * A sorted map of byte strings on disk. `openDatabase` returns LevelDB, and the simulator has an implementation whose
+ * disk fails on demand.
  *
- * Writes happen in the order of the calls. What was not synced may be gone after a loss of power, but never an earlier write without
- * the later ones.
+ * Writes take effect in the order of the calls. A power failure may lose writes that were not synced, but if it loses
+ * one, it loses all later ones too.
  */
 export interface Database {
   get(key: Uint8Array): Promise<Uint8Array | undefined>;
-  /** The same, without leaving the event loop's turn. */
+  /** Like `get`, but blocks the event loop. */
   getSync(key: Uint8Array): Uint8Array | undefined;
   put(key: Uint8Array, value: Uint8Array, options?: { readonly sync: boolean }): Promise<void>;
   batch(): DatabaseBatch;
@@ -52,13 +53,13 @@ export interface Database {
   iterator(options: ScanOptions): DatabaseIterator<[Uint8Array, Uint8Array]>;
   iterator(options: ScanOptions & { readonly valueEncoding: "utf8" }): DatabaseIterator<[Uint8Array, string]>;
   keys(options: KeyRange & { readonly reverse: boolean; readonly limit: number }): DatabaseIterator<Uint8Array>;
-  /** Resolves when all of memory is in synced tables, in which the range's keys are compacted. Rejects if the disk failed. */
+  /** Writes the memtable to a synced table, and compacts the keys of the range. Rejects if the disk failed. */
   compactRange(from: Uint8Array, to: Uint8Array): Promise<void>;
   close(): Promise<void>;
 }
 
 export interface DatabaseTuning {
-  /** How much is gathered in memory before it is written to a sorted table. */
+  /** The size of the memtable: how many bytes are buffered before they are written to a table. */
   readonly writeBufferBytes: number;
 }
 

@@ -7,8 +7,8 @@ const ENTRY_OVERHEAD_BYTES = 128;
 /**
  * The newest entries of the log, in memory, bounded by bytes.
  *
- * Invariant: `#entries[#head + i]` has index `#firstIndex + i`. Slots before `#head` are dead; they are cut off once they
- * outnumber the living, so that dropping entries from the front costs O(1) on average.
+ * Invariant: `#entries[#head + i]` has index `#firstIndex + i`. Slots before `#head` are unused. They are removed once
+ * they outnumber the others, so that dropping entries from the front costs O(1) on average.
  */
 export class EntryTail {
   readonly #maxBytes: number;
@@ -27,7 +27,7 @@ export class EntryTail {
     return this.#firstIndex;
   }
 
-  /** The index behind the newest entry held. */
+  /** The index after the newest entry held. */
   get nextIndex(): number {
     return this.#firstIndex + this.#entries.length - this.#head;
   }
@@ -36,7 +36,7 @@ export class EntryTail {
     return index < this.#firstIndex ? undefined : this.#entries[this.#head + index - this.#firstIndex];
   }
 
-  /** Appends the entry at `nextIndex`, and drops the oldest while there is too much; the newest entry always stays. */
+  /** Appends the entry, and drops the oldest ones above the limit. The newest entry always stays. */
   push(entry: Entry): void {
     assert(entry.index === this.nextIndex, `entry ${entry.index} does not follow ${this.nextIndex - 1}`);
     this.#entries.push(entry);

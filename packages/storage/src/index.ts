@@ -9,7 +9,7 @@ export type {
   OpenDatabase,
   ScanOptions,
 } from "./database.js";
-export { isDamage } from "./errors.js";
+export { isDamage, REFUSAL_ADVICE } from "./errors.js";
 export { encodedEntriesBytes, readEntries, writeEntries } from "./log-codec.js";
 export type { LogConfiguration, PendingRestore } from "./log-recovery.js";
 export { type LogAppend, LogStore, type LogStoreOptions, openLogStore } from "./log-store.js";

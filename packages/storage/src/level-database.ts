@@ -8,15 +8,16 @@ import { makePrivateDirectory } from "./private-directory.js";
 const UNUSED_KEY = Buffer.from([0xff, 0xff, 0xff]);
 
 /**
- * Opens the LevelDB database in the directory `path`, creating it if need be; others than its owner may not enter it. LevelDB holds a lock on it that the kernel
- * releases when the process ends, however it ends. Throws `databaseInUse`, `databaseDamaged` or `databaseUnusable`.
+ * Opens or creates the LevelDB database in the directory `path`, which only its owner can access. LevelDB holds a lock
+ * on it, which the kernel releases when the process exits.
+ * @throws `databaseInUse`, `databaseDamaged` or `databaseUnusable`
  */
 export async function openDatabase(path: string, tuning: DatabaseTuning): Promise<Database> {
   const database = new Level<Uint8Array, Uint8Array>(path, {
     keyEncoding: "buffer",
     valueEncoding: "buffer",
     writeBufferSize: tuning.writeBufferBytes,
-    // Larger tables than LevelDB's 2 MiB: what we write is large and short-lived, and each file costs an fsync.
+    // Larger than LevelDB's default of 2 MiB: our values are large and short-lived, and each file costs an fsync.
     maxFileSize: 8 * 1024 * 1024,
   });
   try {
@@ -29,7 +30,7 @@ export async function openDatabase(path: string, tuning: DatabaseTuning): Promis
     if (damaged) throw storageErrors.databaseDamaged({ path, reason: errorMessage(cause) }, error);
     throw storageErrors.databaseUnusable({ path, reason: errorMessage(cause) }, error);
   }
-  // The types of `level` name only what browsers have too. In Node it is LevelDB, which can also compact.
+  // The types of `level` cover only what browsers have too. In Node it is LevelDB, which can also compact.
   const opened = database as typeof database & Pick<Database, "compactRange">;
   const compactRange = opened.compactRange.bind(opened);
   opened.compactRange = async (from, to) => {

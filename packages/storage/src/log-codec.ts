@@ -2,7 +2,7 @@ import { crc32 } from "node:zlib";
 
 import type { Entry } from "raft-ts";
 
-// The encoding of a run of consecutive entries, on disk and (by the server's transport) on the wire. Numbers are big-endian.
+// The encoding of a run of consecutive entries, on disk and on the wire. Numbers are big-endian.
 //
 // run:   entry*                                       indexes are implied: the first is known, the rest follow
 // entry: type u8, term u48, length u32, data
@@ -19,7 +19,7 @@ export function encodedEntriesBytes(entries: readonly Entry[], from = 0, to = en
   return bytes;
 }
 
-/** Writes `entries[from..to)` at `offset` of the target and returns the offset behind them. */
+/** Writes `entries[from..to)` at `offset` of the target, and returns the offset after them. */
 export function writeEntries(
   target: Buffer,
   offset: number,
@@ -41,8 +41,8 @@ export function writeEntries(
 }
 
 /**
- * Reads `count` entries that begin at `offset`; the first has index `firstIndex`. Their data are views into `source`, not
- * copies. Throws RangeError if the bytes do not hold that many.
+ * Reads `count` entries from `offset` on. The first has index `firstIndex`. Their data are views into `source`, not
+ * copies. Throws RangeError unless the bytes hold exactly that many.
  */
 export function readEntries(source: Buffer, offset: number, firstIndex: number, count: number): Entry[] {
   const entries: Entry[] = [];
@@ -60,9 +60,9 @@ export function readEntries(source: Buffer, offset: number, firstIndex: number, 
   return entries;
 }
 
-/** A stored run of entries together with what it takes to trust it. */
+/** A stored run of consecutive entries. */
 export interface Chunk {
-  /** The term of the entry before the first: by Log Matching, equality proves that the chunk continues its predecessor. */
+  /** The term of the preceding entry. By Log Matching, it proves that this chunk continues the previous one. */
   readonly previousTerm: number;
   readonly entries: Entry[];
 }
@@ -73,12 +73,12 @@ export function encodeChunk(entries: readonly Entry[], from: number, to: number,
   value.writeUIntBE(previousTerm, 4, 6);
   value.writeUInt32BE(to - from, 10);
   writeEntries(value, CHUNK_HEADER_BYTES, entries, from, to);
-  // LevelDB checks sums when it replays its log, but not when it reads its tables: hence one of our own.
+  // LevelDB verifies checksums when it replays its write-ahead log, but not when it reads its tables.
   value.writeUInt32BE(crc32(value.subarray(4)), 0);
   return value;
 }
 
-/** Decodes a stored value whose first entry has index `firstIndex`. Throws RangeError if it is not what was written. */
+/** Decodes a stored value whose first entry has index `firstIndex`. Throws RangeError if it is corrupt. */
 export function decodeChunk(value: Uint8Array, firstIndex: number): Chunk {
   const bytes = Buffer.from(value.buffer, value.byteOffset, value.byteLength);
   if (bytes.byteLength < CHUNK_HEADER_BYTES) throw new RangeError("the value is too short");

@@ -6,20 +6,20 @@ import { storageErrors } from "./errors.js";
 import type { Database } from "./database.js";
 import { type Chunk, decodeChunk, entryKey, keyIndex } from "./log-codec.js";
 
-/** The last entry that was cut off: its term is still needed to compare logs. */
+/** The last entry that was compacted away. Its term is still needed to compare logs. */
 export interface CompactionPoint {
   readonly index: number;
   readonly term: number;
 }
 
-/** A membership, the entry that made it, and what the server wants to remember with it (JSON): the members' addresses. */
+/** A membership and the index of the entry that made it. `context` is JSON with the servers' addresses. */
 export interface LogConfiguration {
   readonly index: number;
   readonly confState: ConfState;
   readonly context: unknown;
 }
 
-/** Stored before the state machine is replaced by a snapshot, so that a crash in between can be told from a damage. */
+/** Stored before a snapshot replaces the state machine, so that a crash in between is not mistaken for damage. */
 export interface PendingRestore {
   readonly metadata: SnapshotMetadata;
   readonly configuration: LogConfiguration;
@@ -31,12 +31,12 @@ export interface StoredLog {
   readonly configuration: LogConfiguration | undefined;
   readonly pendingRestore: PendingRestore | undefined;
   readonly point: CompactionPoint;
-  /** The first indexes of the chunks that hold the entries behind `point`. */
+  /** The first indexes of the chunks that hold the entries after `point`. */
   readonly chunks: number[];
   readonly bytes: number;
 }
 
-/** Behind all entries: their keys begin with a zero byte, as indexes are below 2^53. */
+/** These sort after all entries, whose keys begin with a zero byte because indexes are below 2^53. */
 export const metaKeys = {
   hardState: Buffer.from("m:hardState"),
   configuration: Buffer.from("m:configuration"),
@@ -47,9 +47,9 @@ export const metaKeys = {
 const FIRST_META_KEY = Buffer.from("m:");
 
 /**
- * Reads a whole log and fills `tail` with its end. Throws `logHole` and `logCorrupt` if an entry is missing or damaged, and
- * `logTruncated` if entries are missing that were committed. A torn end (of a batch that was never acknowledged) is not seen
- * here: LevelDB has cut it off; that it was torn, and not damaged, `checkWriteAheadFiles` has made sure of.
+ * Reads the whole log, and fills `tail` with its newest entries. Throws `logHole` or `logCorrupt` if an entry is
+ * missing or damaged, and `logTruncated` if committed entries are missing at the end. LevelDB has already dropped a
+ * torn last batch, and `checkWriteAheadFiles` has made sure that it was torn and not damaged.
  */
 export async function loadLog(path: string, database: Database, tail: EntryTail): Promise<StoredLog> {
   const [hardState, configuration, pendingRestore, storedPoint] = await Promise.all([
@@ -88,7 +88,7 @@ async function loadChunks(
   point: CompactionPoint,
 ): Promise<{ chunks: number[]; bytes: number }> {
   const start = await firstChunk(database, point.index + 1);
-  // A compaction that was cut short leaves chunks which nobody needs, possibly with holes.
+  // An interrupted compaction leaves obsolete chunks, possibly with holes.
   if (start > 0) await database.clear({ lt: entryKey(start) });
   const chunks: number[] = [];
   let bytes = 0;
@@ -128,7 +128,7 @@ function decodeStored(path: string, value: Uint8Array, first: number): Chunk {
   }
 }
 
-/** Adds a chunk's entries to the tail, from where they replace what is there. False if the snapshot covers all of them. */
+/** Adds a chunk's entries to the tail, replacing those that they overlap. False if all of them are compacted. */
 function admitChunk(path: string, tail: EntryTail, point: CompactionPoint, first: number, chunk: Chunk): boolean {
   const last = first + chunk.entries.length - 1;
   if (last <= point.index) return false;

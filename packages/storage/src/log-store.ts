@@ -28,27 +28,29 @@ import {
 import { checkTableFiles } from "./table-files.js";
 import { checkWriteAheadFiles } from "./write-ahead-log.js";
 
-/** What one call of `append` makes durable, all of it or nothing. */
+/** The changes that one call of `append` makes durable, atomically. */
 export interface LogAppend {
   readonly hardState?: HardState | undefined;
   /** Consecutive. They replace everything that is stored from the first one's index on. */
   readonly entries?: readonly Entry[];
-  /** A snapshot that replaces the log: everything up to its index is covered by it, and everything behind it is dropped. */
+  /** A snapshot that replaces the log: it covers the entries up to its index, and later entries are dropped. */
   readonly snapshot?: SnapshotMetadata | undefined;
-  /** The membership, and what the server wants to remember with it. */
+  /** The membership, with the addresses of the servers. */
   readonly configuration?: LogConfiguration | undefined;
-  /** A restore of the state machine that is about to begin (or, with null, that ended otherwise). */
+  /** A restore of the state machine that is about to begin. Null removes the record. */
   readonly pendingRestore?: PendingRestore | null | undefined;
 }
 
 export interface LogStoreOptions {
-  /** How much of the log's end is kept in memory. Default 8 MiB. */
+  /** How many bytes of the newest entries are cached in memory. Default: 8 MiB. */
   memoryBytes?: number;
-  /** What it is kept in. Default: LevelDB. */
+  /** Opens the database. Default: LevelDB. */
   open?: OpenDatabase;
 }
 
-/** Entries of one append are stored together, in values of about this size: one LevelDB record costs as much as 4 KB of data. */
+/**
+ * The entries of one append are stored in chunks of about this size: a LevelDB record costs as much as 4 KB of data.
+ */
 const CHUNK_BYTES = 256 * 1024;
 const DEFAULT_MEMORY_BYTES = 8 * 1024 * 1024;
 const EMPTY = new Uint8Array(0);
@@ -60,8 +62,8 @@ async function openLevelDatabase(path: string, tuning: DatabaseTuning): Promise<
 }
 
 /**
- * Opens the Raft log in the directory `path`. Throws `logDamaged`, `tableDamaged`, `logHole`, `logCorrupt`, `logTruncated`,
- * `databaseInUse`, `databaseDamaged`, `databaseUnusable`.
+ * Opens the Raft log in the directory `path`. Throws `logDamaged`, `tableDamaged`, `logHole`, `logCorrupt`,
+ * `logTruncated`, `databaseInUse`, `databaseDamaged` or `databaseUnusable`.
  */
 export async function openLogStore(path: string, options: LogStoreOptions = {}): Promise<LogStore> {
   const open = options.open ?? openLevelDatabase;
@@ -77,15 +79,15 @@ export async function openLogStore(path: string, options: LogStoreOptions = {}):
 }
 
 /**
- * The Raft log, hard state and membership of one server, on LevelDB; what raft-ts reads is answered from memory, or with
+ * The Raft log, hard state and membership of one server, in LevelDB. Reads of raft-ts are served from memory, or with
  * one synchronous read for an old entry.
  *
  * Invariants:
- * - What the readers see is on disk: memory changes only after the synced batch is written.
+ * - Readers see only what is on disk: memory changes after the synced batch is written.
  * - `#chunks` are the first indexes of the stored chunks, ascending. A chunk reaches up to its own end or to the next
  *   chunk, whichever comes first: an overwritten suffix is hidden, not rewritten.
  * - The chunks cover all of (`#point.index`, `lastIndex()`].
- * - Writes run one after another; after a failed one nothing more is written.
+ * - Writes run one after another. After a failed one nothing more is written.
  */
 export class LogStore implements Storage {
   readonly path: string;
@@ -97,10 +99,11 @@ export class LogStore implements Storage {
   #point: CompactionPoint;
   #pendingRestore: PendingRestore | undefined;
   #writes: Promise<void> = Promise.resolve();
+  #reclaiming: Promise<void> = Promise.resolve();
   #failure: SteppeError | undefined;
   #appendedBytes = 0;
   #compactedBytes = 0;
-  // The chunk that was read last: a follower that lags asks for the entries of one chunk in turn.
+  // The chunk that was read last. A lagging follower needs its entries one after another.
   #readChunk: { first: number; chunk: Chunk } | undefined;
 
   constructor(path: string, database: Database, tail: EntryTail, stored: StoredLog) {
@@ -158,35 +161,56 @@ export class LogStore implements Storage {
     return this.#configuration;
   }
 
-  /** Set if the process ended while the state machine was being replaced by a snapshot. */
+  /** Set while a snapshot replaces the state machine, and after a crash during that time. */
   get pendingRestore(): PendingRestore | undefined {
     return this.#pendingRestore;
   }
 
-  /** About how many bytes of entries are stored since the last compaction. */
+  /** The approximate size of the entries that the log holds. */
   get bytesSinceCompaction(): number {
     return this.#appendedBytes - this.#compactedBytes;
   }
 
   /**
-   * Makes all of it durable in one synced LevelDB batch, and resolves when it is. Rejects with `logWriteFailed`, after which
-   * nothing can be written any more: what is on disk is unknown until the log is opened again.
+   * Writes the changes in one synced LevelDB batch. Rejects with `logWriteFailed`, after which all writes fail: the
+   * contents of the disk are unknown until the log is opened again.
    */
   append(write: LogAppend): Promise<void> {
-    return this.#enqueue(() => this.#append(write));
+    const written = this.#enqueue(() => this.#append(write));
+    return write.snapshot === undefined ? written : this.#thenReclaim(written);
   }
 
   /**
-   * Drops the entries up to and including `index`, which the state machine must have on disk. Resolves when they are gone.
+   * Drops the entries up to and including `index`, which the state machine must have on disk. Resolves when their disk
+   * space is free.
    */
   compact(index: number): Promise<void> {
-    return this.#enqueue(() => this.#compact(index));
+    return this.#thenReclaim(this.#enqueue(() => this.#compact(index)));
   }
 
   async close(): Promise<void> {
-    // A failed write was reported to its caller; here only its end matters.
+    // A failed write has already been reported to its caller.
     await this.#writes;
+    await this.#reclaiming;
     await this.#database.close();
+  }
+
+  /**
+   * Frees the disk space of the entries that `dropped` deletes. LevelDB would keep it until the deletions happen to
+   * reach the level of the data, which for ascending keys takes gigabytes. Appends continue meanwhile.
+   */
+  #thenReclaim(dropped: Promise<void>): Promise<void> {
+    const reclaimed = dropped.then(() =>
+      this.#database.compactRange(entryKey(0), entryKey(this.#point.index)).catch((error: unknown) => {
+        throw this.#recordFailure(error);
+      }),
+    );
+    this.#reclaiming = Promise.allSettled([this.#reclaiming, reclaimed]).then(() => undefined);
+    return reclaimed;
+  }
+
+  #recordFailure(error: unknown): SteppeError {
+    return (this.#failure ??= storageErrors.logWriteFailed({ path: this.path, reason: errorMessage(error) }, error));
   }
 
   #enqueue(write: () => Promise<void>): Promise<void> {
@@ -195,8 +219,7 @@ export class LogStore implements Storage {
       try {
         await write();
       } catch (error) {
-        this.#failure = storageErrors.logWriteFailed({ path: this.path, reason: errorMessage(error) }, error);
-        throw this.#failure;
+        throw this.#recordFailure(error);
       }
     });
     this.#writes = result.catch(() => {
@@ -207,7 +230,7 @@ export class LogStore implements Storage {
 
   async #append({ hardState, entries = [], snapshot, configuration, pendingRestore }: LogAppend): Promise<void> {
     const first = entries[0]?.index;
-    const dropped = snapshot === undefined ? this.#chunksBehind(first ?? Infinity) : this.#chunks.slice();
+    const dropped = snapshot === undefined ? this.#chunksAfter(first ?? Infinity) : this.#chunks.slice();
     const pieces = splitIntoChunks(entries);
     const batch = this.#database.batch();
     if (hardState !== undefined) batch.put(metaKeys.hardState, encodeJSON(hardState));
@@ -250,8 +273,8 @@ export class LogStore implements Storage {
     this.#appendedBytes += encodedEntriesBytes(entries);
   }
 
-  /** The stored chunks that begin behind `index`; one that begins at it is overwritten anyway. */
-  #chunksBehind(index: number): number[] {
+  /** The stored chunks that begin after `index`. One that begins at `index` is overwritten anyway. */
+  #chunksAfter(index: number): number[] {
     let from = this.#chunks.length;
     while (from > 0 && this.#chunks[from - 1]! > index) from--;
     return this.#chunks.slice(from);
@@ -273,7 +296,7 @@ export class LogStore implements Storage {
     const batch = this.#database.batch();
     batch.put(metaKeys.point, encodeJSON(point));
     for (const chunk of this.#chunks.slice(0, kept)) batch.del(entryKey(chunk));
-    // Synced like every write of the log: only the last batch may be torn, or a torn one could not be told from a damaged one.
+    // Synced like every write of the log: recovery can tell a torn batch from damage only if it is the last one.
     await batch.write({ sync: true });
     this.#chunks.splice(0, kept);
     // An estimate: every entry counts as the average one.
@@ -295,7 +318,7 @@ export class LogStore implements Storage {
     return low;
   }
 
-  /** An entry that is no longer in memory. A failed read breaks the log's promise, and stops the server. */
+  /** Reads an entry that is no longer in memory. A failed read stops the server. */
   #storedEntry(index: number): Entry {
     const first = must(this.#chunks[this.#lastChunkAtOrBefore(index)], "the log is empty");
     if (this.#readChunk?.first !== first) {

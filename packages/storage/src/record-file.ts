@@ -1,10 +1,11 @@
 import { maskedChecksum } from "./crc32c.js";
 
-// LevelDB's files of records: write-ahead files and manifests (doc/log_format.md of LevelDB). Blocks of 32 KB, in each
+// LevelDB's write-ahead files and manifests (doc/log_format.md of LevelDB) are blocks of 32 KB, filled with records:
 //
 // record: checksum u32 (CRC-32C of type and data, masked), length u16, type u8, data; little-endian
 //
-// A batch is one FULL record, or FIRST, MIDDLE..., LAST where it crosses blocks; fewer than 7 bytes at the end of a block are zero.
+// A batch is one FULL record, or FIRST, MIDDLE..., LAST if it crosses blocks. If fewer than 7 bytes are left in a
+// block, they are zero.
 
 const BLOCK_BYTES = 32 * 1024;
 const HEADER_BYTES = 7;
@@ -12,7 +13,7 @@ const FULL = 1;
 const FIRST = 2;
 const LAST = 4;
 
-/** A record that is not what was written. `end` is where it ends if its length is right: behind the file if it was cut short. */
+/** A corrupt record. `end` follows from its length field, and is past the end of a truncated file. */
 export interface BrokenRecord {
   readonly at: number;
   readonly end: number;
@@ -35,7 +36,7 @@ export function readBatches(bytes: Buffer): Buffer[] {
   return batches;
 }
 
-/** Where the batch begins that the record at `at` belongs to. */
+/** The offset of the batch that the record at `at` belongs to. */
 export function batchStart(bytes: Buffer, at: number): number {
   let start = 0;
   walk(bytes.subarray(0, at), (type, _data, from) => {
@@ -45,7 +46,7 @@ export function batchStart(bytes: Buffer, at: number): number {
   return start < 0 ? at : start;
 }
 
-/** Where a batch begins at or behind `from`. The length of what is broken cannot be trusted, so every byte is tried. */
+/** The offset of the first batch at or after `from`. A broken record has no reliable length, so every byte is tried. */
 export function nextBatch(bytes: Buffer, from: number): number | undefined {
   for (let at = from; at + HEADER_BYTES <= bytes.byteLength; at++) {
     const type = bytes[at + 6];
@@ -78,7 +79,7 @@ function recordEnd(bytes: Buffer, at: number): number | undefined {
   return maskedChecksum(bytes, at + 6, end) === bytes.readUInt32LE(at) ? end : undefined;
 }
 
-/** Where a broken record says that it ends. At most at the end of its block. */
+/** The end of a broken record according to its length field, at most the end of its block. */
 function claimedEnd(bytes: Buffer, at: number): number {
   if (at + HEADER_BYTES > bytes.byteLength) return bytes.byteLength + 1;
   const blockEnd = at - (at % BLOCK_BYTES) + BLOCK_BYTES;

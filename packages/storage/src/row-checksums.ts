@@ -1,6 +1,6 @@
 import { crc32 } from "node:zlib";
 
-/** What a set of rows adds up to. It does not depend on their order. */
+/** The count and the checksum of a set of rows. Neither depends on their order. */
 export interface RowTotals {
   readonly count: number;
   /** The sum of the rows' CRC-32s, as a signed 32-bit number. */
@@ -10,8 +10,8 @@ export interface RowTotals {
 const LONE_SURROGATES = /\p{Surrogate}/gu;
 
 /**
- * The totals of the stored rows, kept up to date write by write. It remembers each row's checksum. Reading the old row back
- * instead would cost a disk access for every write.
+ * The totals of the stored rows, updated with every write. It caches each row's checksum, because reading the old row
+ * back would cost a disk access for every write.
  */
 export class RowChecksums {
   readonly #tables = new Map<string, Map<string, number>>();

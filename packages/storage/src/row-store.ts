@@ -9,14 +9,14 @@ import { RowChecksums, type RowTotals } from "./row-checksums.js";
 import { checkTableFiles } from "./table-files.js";
 import { cutWriteAheadFiles } from "./write-ahead-log.js";
 
-/** A row as text; `value` null deletes it. Neither `table` nor the start of `key` may hold "\0"; `key` may hold it inside. */
+/** A row as text. A null `value` deletes it. `table` must not contain "\0", and `key` must not begin with it. */
 export interface RowWrite {
   readonly table: string;
   readonly key: string;
   readonly value: string | null;
 }
 
-/** What the rows stand for. */
+/** The position in the log that the rows correspond to. */
 export interface RowStoreMeta {
   /** The last entry of the Raft log whose effect the rows hold. */
   readonly appliedIndex: number;
@@ -25,7 +25,10 @@ export interface RowStoreMeta {
 }
 
 export interface LoadedRows extends RowStoreMeta {
-  /** All rows in batches, tables and keys ascending. To be read once, and before the next write. After the last batch it throws `rowsCorrupt` unless they are the rows that were written. */
+  /**
+   * All rows in batches, ordered by table and key. Read them once, before the next write. After the last batch the
+   * iterator throws `rowsCorrupt` unless they are the rows that were written.
+   */
   readonly rows: AsyncIterable<RowWrite[]>;
 }
 
@@ -42,24 +45,27 @@ const TEXTS = { keyEncoding: "utf8", valueEncoding: "utf8" } as const;
 const META_KEY = Buffer.from("!meta");
 /** How many rows go into one LevelDB batch of a restore. */
 const RESTORE_BATCH_ROWS = 500;
-/** How many rows are handed to LevelDB before the event loop gets its turn. */
+/** How many rows are added to a batch between two yields to the event loop. */
 const SLICE_ROWS = 500;
 
-/** For whoever holds the data directory's lock. The Raft log has what is cut off here, or the server refuses to start: the state would be behind the log's beginning. */
+/** The caller must hold the data directory's lock. Writes that are dropped here are replayed from the Raft log. */
 async function openLevelDatabase(path: string, tuning: DatabaseTuning): Promise<Database> {
-  await checkTableFiles(path, { writesAreSynced: false });
-  await cutWriteAheadFiles(path);
+  const oldestLive = await checkTableFiles(path, { writesAreSynced: false });
+  await cutWriteAheadFiles(path, oldestLive);
   return openDatabase(path, tuning);
 }
 
-/** Opens the row store in the directory `path`. Throws `tableDamaged`, `databaseInUse`, `databaseUnusable` or `rowsCorrupt`. */
+/**
+ * Opens the row store in the directory `path`.
+ * @throws `tableDamaged`, `databaseDamaged`, `databaseInUse`, `databaseUnusable` or `rowsCorrupt`
+ */
 export async function openRowStore(path: string, open: OpenDatabase = openLevelDatabase): Promise<RowStore> {
   const database = await open(path, { writeBufferBytes: 8 * 1024 * 1024 });
   try {
     const stored = await database.get(META_KEY);
     const meta = stored === undefined ? EMPTY_META : parseMeta(path, stored);
     const store = new RowStore(path, database, meta);
-    // Nobody loads a store that claims to be empty.
+    // The caller does not load a store that appears empty, so rows without a meta record would go unnoticed.
     if (stored === undefined) await store.verify();
     await store.dropOtherGenerations();
     return store;
@@ -81,14 +87,14 @@ function parseMeta(path: string, stored: Uint8Array): StoredMeta {
 }
 
 /**
- * The rows of the replicated state on LevelDB. The Raft log makes writes durable, so these batches are not synced: after a
- * crash the rows stand at some earlier applied index, all of one batch or nothing, and the log is applied from there.
+ * The rows of the replicated state, in LevelDB. The Raft log makes writes durable, so these batches are not synced.
+ * After a crash the rows are at some earlier applied index, and the log is replayed from there.
  *
- * Keys are `generation/table\0key`. A restore writes a new generation beside the current one and makes it current in one
- * synced batch, so that a crash leaves either the old rows or the new.
+ * Keys are `generation/table\0key`. A restore writes a new generation beside the current one and switches to it in one
+ * synced write, so a crash leaves either the old rows or the new ones.
  *
- * Every batch also writes the count and the checksum of all rows. LevelDB's own checksums do not notice a table that it has
- * forgotten, or a wrong byte that a compaction has copied.
+ * Every batch also writes the count and the checksum of all rows. LevelDB's own checksums do not notice a table that it
+ * has forgotten, or a wrong byte that a compaction has copied.
  */
 export class RowStore {
   readonly path: string;
@@ -123,21 +129,18 @@ export class RowStore {
     });
   }
 
-  /** What the store holds. */
   load(): LoadedRows {
     const { appliedIndex, tableIndexes } = this.#meta;
     return { appliedIndex, tableIndexes, rows: this.#rows() };
   }
 
-  /** Reads all rows. Rejects with `rowsCorrupt` unless they are the rows that were written. No write may run meanwhile. */
+  /** Reads all rows, and rejects with `rowsCorrupt` unless they are intact. No write may run meanwhile. */
   async verify(): Promise<void> {
     const batches = this.#rows();
     while (!(await batches.next()).done);
   }
 
-  /**
-   * Replaces all rows by those of a snapshot, crash-safe, and resolves when they are on disk. No write may run meanwhile.
-   */
+  /** Atomically replaces all rows, and resolves when they are on disk. No write may run meanwhile. */
   async replaceAll(
     rows: Iterable<RowWrite> | AsyncIterable<RowWrite>,
     appliedIndex: number,
@@ -161,7 +164,7 @@ export class RowStore {
     });
   }
 
-  /** Resolves when everything written so far would survive a loss of power. Needed before the Raft log is compacted. */
+  /** Resolves when all earlier writes would survive a power failure. Call it before compacting the Raft log. */
   async sync(): Promise<void> {
     await this.#attempt(() => this.#flushToTables());
   }
@@ -178,14 +181,14 @@ export class RowStore {
   }
 
   /**
-   * A synced write is not enough: it syncs LevelDB's current log file, but not one that was rotated out and is still being
-   * written to a table. A manual compaction of an empty range waits for all of memory to be in (synced) tables.
+   * A synced write is not enough: it syncs LevelDB's current write-ahead file, but not the previous one, whose memtable
+   * may still be on its way to a table. Compacting an empty range waits until both are in synced tables.
    */
   #flushToTables(): Promise<void> {
     return this.#database.compactRange(Buffer.from([0xff]), Buffer.from([0xff, 0xff]));
   }
 
-  /** Writes rows in one batch. Handing a row to LevelDB costs about 10 us, so many of them are handed over in slices. */
+  /** Writes rows in one batch. Adding a row costs about 10 µs, so they are added in time slices. */
   async #writeRows(
     generation: number,
     rows: Iterable<RowWrite>,
@@ -196,7 +199,7 @@ export class RowStore {
     const prefix = generationPrefix(generation).toString();
     let count = 0;
     for (const { table, key, value } of rows) {
-      // Texts go to LevelDB as they are: bytes of our own for each would cost more than all the rest.
+      // Strings go to LevelDB directly: allocating a buffer for each would cost more than the rest of the write.
       const stored = `${prefix}${table}\0${key}`;
       if (value === null) batch.del(stored, TEXT_KEY);
       else batch.put(stored, value, TEXTS);
@@ -221,7 +224,7 @@ export class RowStore {
       for (let batch = await next; batch.length > 0; batch = await next) {
         // LevelDB reads the next rows in its own thread while the caller decodes these.
         next = iterator.nextv(1000);
-        // Whoever stops early does not ask how it went.
+        // A caller that stops early never awaits this read. Otherwise the loop sees its error.
         next.catch(() => undefined);
         const rows = batch.map(([stored, value]) => this.#decodeRow(stored, prefix.byteLength, value));
         for (const { table, key, value } of rows) checksums.set(table, key, value);

@@ -2,7 +2,7 @@ import { ByteReader } from "./byte-reader.js";
 
 const MAX_BYTES = 64 * 1024 * 1024;
 
-/** Undoes Snappy's compression (format_description.txt of Snappy). Throws RangeError for what it could not have written. */
+/** Decompresses a Snappy block (format_description.txt of Snappy). Throws RangeError for invalid input. */
 export function decompressSnappy(source: Buffer): Buffer {
   const reader = new ByteReader(source);
   const size = reader.number();

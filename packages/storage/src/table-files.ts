@@ -9,14 +9,15 @@ import { storageErrors } from "./errors.js";
 import { readBatches } from "./record-file.js";
 import { decompressSnappy } from "./snappy.js";
 
-// LevelDB's sorted tables (doc/table_format.md of LevelDB): data blocks, a filter, an index of the filters, an index of the data
-// blocks, and a footer that says where the two indexes are. Behind each block: type u8, checksum u32 (CRC-32C of block and type, masked).
-// LevelDB does not compare the checksums when it reads and compacts unless it is asked to, which classic-level cannot.
+// A LevelDB table (doc/table_format.md of LevelDB) consists of data blocks, a filter, an index of the filters, an index
+// of the data blocks, and a footer with the positions of the two indexes. Each block is followed by its type (u8) and
+// its checksum (u32: CRC-32C of block and type, masked). LevelDB verifies these checksums on reads and compactions only
+// with an option that classic-level does not offer.
 
 const FOOTER_BYTES = 48;
 const TRAILER_BYTES = 5;
 const MAGIC = Buffer.from([0x57, 0xfb, 0x80, 0x8b, 0x24, 0x75, 0x47, 0xdb]);
-/** How much is looked through before the event loop gets its turn. */
+/** How many bytes are checked between two yields to the event loop. */
 const SLICE_BYTES = 1024 * 1024;
 
 interface Handle {
@@ -25,12 +26,13 @@ interface Handle {
 }
 
 /**
- * Compares the checksum of every byte of the tables that the database in this directory consists of. Throws `tableDamaged`, or `databaseDamaged` if
- * files are missing. What else lies
- * there (a table that a crash cut short) LevelDB removes. To be called before the database is opened: opening compacts, and a compaction
- * would copy what is wrong and give it a checksum that is right.
+ * Verifies the checksums of all tables that the manifest lists. LevelDB itself deletes other tables, such as one that a
+ * crash cut short. Call this before opening the database: opening compacts, and a compaction would copy a wrong byte
+ * and give it a valid checksum.
+ * @returns the number of the oldest write-ahead file that LevelDB will replay
+ * @throws `tableDamaged`, or `databaseDamaged` if files are missing
  */
-export async function checkTableFiles(path: string, { writesAreSynced = true } = {}): Promise<void> {
+export async function checkTableFiles(path: string, { writesAreSynced = true } = {}): Promise<number> {
   const manifest = await readManifest(path);
   const reason = missingFile(await fileNames(path), manifest, writesAreSynced);
   if (reason !== undefined) throw storageErrors.databaseDamaged({ path, reason });
@@ -42,6 +44,7 @@ export async function checkTableFiles(path: string, { writesAreSynced = true } =
       throw storageErrors.tableDamaged({ path, file, reason: errorMessage(error) }, error);
     }
   }
+  return manifest.logNumber ?? 0;
 }
 
 interface Manifest {
@@ -51,12 +54,12 @@ interface Manifest {
   logNumber?: number;
 }
 
-/** As far as it can be read. */
+/** Reads the manifest up to its first broken record. */
 async function readManifest(path: string): Promise<Manifest> {
   const manifest: Manifest = { live: new Set() };
   try {
     const current = await readFile(join(path, "CURRENT"), "utf8");
-    // Another program's file, which is not ours to move aside. LevelDB refuses it.
+    // This file belongs to another program, so it is no damage, and must not be moved aside. LevelDB refuses it.
     if (/^\D+\n$/.test(current)) return { ...manifest, logNumber: 0 };
     const name = /^MANIFEST-\d+(?=\n$)/.exec(current)?.[0];
     const bytes = name === undefined ? Buffer.alloc(0) : await readFile(join(path, name));
@@ -74,21 +77,21 @@ const fileNames = (path: string): Promise<string[]> =>
   readdir(path).catch((error: unknown) => (isMissing(error) ? [] : Promise.reject(error as Error)));
 
 /**
- * Finds the losses that LevelDB would pass over, deleting the tables that it no longer knows. Without CURRENT it makes a new
- * database. A manifest that was cut short it takes for an unfinished write. A crash cannot cause either: LevelDB removes a
- * write-ahead file only after the manifest that replaces it is synced.
+ * Finds the losses that LevelDB would ignore, deleting the tables that it no longer knows. Without CURRENT it creates a
+ * new database, and it takes a truncated manifest for an unfinished write. A crash cannot cause either: LevelDB deletes
+ * a write-ahead file only after the manifest that replaces it is synced.
  */
 function missingFile(names: readonly string[], { logNumber }: Manifest, writesAreSynced: boolean): string | undefined {
   const logs = names.filter((name) => /^\d+\.log$/.test(name)).map((name) => parseInt(name, 10));
   const hasData = logs.length > 0 || names.some((name) => name.endsWith(".ldb"));
   if (logNumber === undefined) return hasData ? "the file CURRENT or the manifest is missing or unreadable" : undefined;
   if (logNumber === 0 || logs.includes(logNumber)) return undefined;
-  // A store that never promised its newest writes may lose them, but not the ones before.
+  // A store without synced writes may lose its newest writes, but no earlier ones.
   if (!writesAreSynced && !logs.some((number) => number > logNumber)) return undefined;
   return `${String(logNumber).padStart(6, "0")}.log is missing, or the manifest was cut short`;
 }
 
-/** A record of the manifest (VersionEdit): fields behind their tags. */
+/** Applies one record of the manifest (a VersionEdit), in which each field follows its tag. */
 function applyEdit(manifest: Manifest, reader: ByteReader): void {
   const { live } = manifest;
   while (!reader.done) {
@@ -112,7 +115,7 @@ function applyEdit(manifest: Manifest, reader: ByteReader): void {
   }
 }
 
-/** Every byte of a table is in one of its blocks, one behind the other, or in the footer. Throws RangeError. */
+/** Checks that valid blocks and the footer cover every byte of the table. Throws RangeError. */
 async function checkTable(bytes: Buffer): Promise<void> {
   const footerAt = bytes.byteLength - FOOTER_BYTES;
   if (footerAt < 0 || !bytes.subarray(-MAGIC.byteLength).equals(MAGIC)) throw new RangeError("it is cut short");
@@ -139,7 +142,10 @@ function checkBlock(bytes: Buffer, { at, size }: Handle): void {
     throw new RangeError(`the checksum of the block at byte ${at} does not match`);
 }
 
-/** What the entries of an index block point to. Each is: shared, unshared and value's lengths, the unshared part of the key, the value. */
+/**
+ * Returns the blocks that an index block points to. Each of its entries has three lengths (shared part of the key,
+ * unshared part, value), then the unshared part, then the value.
+ */
 function readIndex(bytes: Buffer, handle: Handle): Handle[] {
   checkBlock(bytes, handle);
   const stored = bytes.subarray(handle.at, handle.at + handle.size);

@@ -135,6 +135,30 @@ describe("RowStore", () => {
       }
     }));
 
+  test.each([
+    ["ends between two batches", 2, 2],
+    ["is empty", 0, 0],
+    ["is complete", 3, 5],
+  ])("if the older of two write-ahead files %s, the rows stand at the last batch without a gap", (_, kept, expected) =>
+    withDirectory(async (path) => {
+      const store = await openRowStore(path);
+      const log = (await readdir(path)).find((name) => name.endsWith(".log"))!;
+      const sizes = [0];
+      for (let i = 1; i <= 5; i++) {
+        await store.write([row("nodes", `n${i}`, "x")], i, {});
+        sizes.push((await stat(join(path, log))).size);
+      }
+      await store.close();
+      // As if LevelDB had begun a new file after the third batch.
+      const whole = await readFile(join(path, log));
+      await writeFile(join(path, log), whole.subarray(0, sizes[kept]));
+      await writeFile(join(path, "000099.log"), whole.subarray(sizes[3]));
+      const opened = await openRowStore(path);
+      expect([opened.appliedIndex, (await contents(opened)).length]).toEqual([expected, expected]);
+      await opened.close();
+    }),
+  );
+
   test("a damaged meta record is refused", () =>
     withDirectory(async (path) => {
       const store = await openRowStore(path);

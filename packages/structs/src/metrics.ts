@@ -42,6 +42,11 @@ export const METRICS = {
   "nomad.raft.lastContact": server("ms", "time since the last contact with the leader"),
   "nomad.state.latestIndex": server("index", "state in memory"),
   "nomad.state.snapshotIndex": server("index", "state on disk"),
+  "steppe.state.compared_index": server(
+    "index",
+    "log entry at which the state was last compared with another server's",
+  ),
+  "steppe.state.differing_servers": server("servers", "servers whose state differs from this server's"),
   "steppe.http.blocking_queries": server("queries", "blocking queries waiting on this server"),
 
   "nomad.nomad.broker.total_ready": leader("evaluations", "evaluations waiting for the scheduler"),

@@ -1,7 +1,7 @@
 import type { Client } from "@steppe/client";
 import { type Keyring, NodeIdentities, OidcRequests, WorkloadIdentities } from "@steppe/access";
 import type { ClusterOperations, ServerContext } from "@steppe/server-context";
-import { makePropose, type Membership, type RaftDriver } from "@steppe/peers";
+import { makePropose, type Membership, type RaftDriver, type StateComparison } from "@steppe/peers";
 import { EventBroker, type MetricsRegistry, type NodeForwarder, type NomadContext } from "@steppe/nomad";
 import {
   AclReplication,
@@ -29,6 +29,7 @@ export interface ContextParts {
   readonly parts: AgentParts;
   readonly settings: ServerConfiguration;
   readonly state: StateStore;
+  readonly stateComparison: StateComparison;
   readonly raft: RaftDriver;
   readonly membership: Membership;
   readonly metrics: MetricsRegistry;
@@ -57,6 +58,7 @@ export function makeContext(options: ContextParts): { context: NomadContext; loo
   const context: NomadContext = {
     config: serverConfig(parts, settings),
     state,
+    stateComparison: options.stateComparison,
     raft,
     clock,
     random,

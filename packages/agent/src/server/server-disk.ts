@@ -1,35 +1,48 @@
 import { join } from "node:path";
 
-import { type GossipKeys, openGossipKeys, recoverFromPeersFile, RememberedPeers } from "@steppe/peers";
+import {
+  fetchState,
+  type GossipKeys,
+  openGossipKeys,
+  otherServers,
+  raftIdOf,
+  recoverFromPeersFile,
+  recoverRestore,
+  RememberedPeers,
+  replayCommitted,
+  RpcTransport,
+} from "@steppe/peers";
 import { openServerKeys, type ServerKeys } from "@steppe/access";
 
 import type { StateStore } from "@steppe/state";
-import { openLogStore, type RowStore } from "@steppe/storage";
+import { type LogStore, openLogStore, type RowStore } from "@steppe/storage";
 
 import type { AgentParts } from "../parts.js";
 import { loadStoredState } from "./stored-state.js";
 
 /** What a server has on disk. */
 export interface Disk {
-  readonly log: Awaited<ReturnType<typeof openLogStore>>;
+  readonly log: LogStore;
   readonly rows: RowStore;
   readonly state: StateStore;
   readonly keys: ServerKeys;
-  /** Undefined where members are exchanged in plain. */
+  /** Undefined if gossip is not encrypted. */
   readonly gossipKeys: GossipKeys | undefined;
   readonly peers: RememberedPeers;
   close(): Promise<void>;
 }
 
-/** The log and the rows, with the state that was stored; after a recovery if there is a peers file. */
-export async function openDisk({ directory, logger, configuration }: AgentParts): Promise<Disk> {
+/** Opens the server's files, and brings the state up to the committed entries of its log, repairing it if necessary. */
+export async function openDisk(parts: AgentParts): Promise<Disk> {
+  const { directory, logger, configuration } = parts;
   const keystore = directory.subdirectory("keystore");
   const keys = await openServerKeys(keystore);
   const warn = (text: string): void => void logger.warn(text);
   const gossipKeys = await openGossipKeys(join(keystore, "serf.keyring"), configuration.settings.server.encrypt, warn);
   const peers = await RememberedPeers.open(join(directory.path, "servers.json"), warn);
   const log = await openLogStore(directory.subdirectory("raft"));
-  const { rows, state } = await loadStoredState(directory.subdirectory("state"), log, warn).catch(
+  const hasOtherServers = otherServers(log, raftIdOf(directory.nodeId)).size > 0;
+  const { rows, state } = await loadStoredState(directory.subdirectory("state"), log, warn, { hasOtherServers }).catch(
     async (error: unknown) => {
       await log.close();
       throw error;
@@ -40,6 +53,8 @@ export async function openDisk({ directory, logger, configuration }: AgentParts)
     await rows.close();
   };
   try {
+    await recoverRestore(log, state.appliedIndex);
+    if (state.appliedIndex < log.firstIndex() - 1 && hasOtherServers) await rebuildFromLeader(parts, log, state);
     await recoverFromPeersFile({
       directory: directory.subdirectory("raft"),
       id: directory.nodeId,
@@ -48,9 +63,36 @@ export async function openDisk({ directory, logger, configuration }: AgentParts)
       logger,
       syncState: () => rows.sync(),
     });
+    await replayCommitted(log, state);
   } catch (error) {
     await close();
     throw error;
   }
   return { log, rows, state, keys, gossipKeys, peers, close };
+}
+
+/** No port of this agent is open yet, so clients and node agents use the other servers meanwhile. */
+async function rebuildFromLeader(parts: AgentParts, log: LogStore, state: StateStore): Promise<void> {
+  const { configuration, directory, wireClock: clock, random, logger, tls } = parts;
+  logger.warn(
+    `raft: the state ends at entry ${state.appliedIndex}, but the log begins at entry ${log.firstIndex()}: ` +
+      "this server serves nothing until it has copied the state from the leader",
+  );
+  const self = raftIdOf(directory.nodeId);
+  const transport = new RpcTransport({
+    identity: { region: configuration.region, id: self },
+    ...configuration.bind.rpc,
+    clock,
+    random,
+    logger,
+    peers: tls?.peerConnections(),
+  });
+  transport.startWithoutListener();
+  try {
+    transport.setPeers(otherServers(log, self));
+    const call = transport.call.bind(transport);
+    await fetchState({ self, log, stateMachine: state, call, clock, logger });
+  } finally {
+    await transport.close();
+  }
 }

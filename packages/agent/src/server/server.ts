@@ -23,11 +23,17 @@ import {
   DEFAULT_COMPACTION,
   DEFAULT_TIMING,
   Membership,
+  type PeerRequestHandler,
   RaftDriver,
   raftIdOf,
   regionsOf,
+  routePeerRequests,
   RpcTransport,
+  serveState,
   snapshotDirectory,
+  STATE_COMPARISON_PATH,
+  STATE_TRANSFER_PATH,
+  StateComparison,
 } from "@steppe/peers";
 import { handlers, MetricsRegistry, NodeForwarder, showServerGauges } from "@steppe/nomad";
 import { Keyring } from "@steppe/access";
@@ -82,7 +88,7 @@ export async function startServer(given: AgentParts, client: () => Client | unde
     const assembled = assemble(parts, disk, client);
     const { context, raft, membership, metrics, loops, forwarder, nodeAgents, operations, reconciler, http, consul } =
       assembled;
-    const { controller, middleware } = assembled;
+    const { controller, middleware, stateComparison } = assembled;
     stops.push(() => {
       clock.stop();
       metrics.stop();
@@ -105,6 +111,8 @@ export async function startServer(given: AgentParts, client: () => Client | unde
       stops.push(() => controller.stop());
     }
     stops.push(({ handOver = true }) => stopRaft({ raft, loops, logger, handOver }));
+    stateComparison.start();
+    stops.push(() => stateComparison.stop());
     await membership.start();
     stops.push(({ leave }) => membership.stop(leave));
     const { region } = configuration;
@@ -163,14 +171,16 @@ function makeRaft(parts: AgentParts, disk: Disk, settings: ServerConfiguration, 
       return late.http;
     },
   });
+  const peerRoutes = new Map<string, PeerRequestHandler>();
   const raft = new RaftDriver({
     id: directory.nodeId,
     log: disk.log,
     stateMachine: disk.state,
     syncState: () => disk.rows.sync(),
     transport,
-    onRequest: (request, call) =>
+    onRequest: routePeerRequests(peerRoutes, (request, call) =>
       must(late.apis, "requests come after the start").handle(fromWireRequest(request, call)),
+    ),
     clock: wireClock,
     lockedAtMs,
     random,
@@ -180,7 +190,19 @@ function makeRaft(parts: AgentParts, disk: Disk, settings: ServerConfiguration, 
     compaction: { ...DEFAULT_COMPACTION, ...settings.compaction },
     timing: { ...DEFAULT_TIMING, tickMs: DEFAULT_TIMING.tickMs * configuration.settings.server.raft_multiplier },
   });
-  return { transport, raft };
+  const stateComparison = new StateComparison({
+    id: directory.nodeId,
+    state: disk.state,
+    raft,
+    call: transport.call.bind(transport),
+    clock: wireClock,
+    logger,
+    intervalMs: configuration.settings.server.state_comparison_interval,
+  });
+  const source = { isLeader: () => raft.isLeader(), hasDiverged: () => stateComparison.result().diverged };
+  peerRoutes.set(STATE_TRANSFER_PATH, serveState({ log: disk.log, stateMachine: disk.state, ...source }));
+  peerRoutes.set(STATE_COMPARISON_PATH, (body) => stateComparison.respond(body));
+  return { transport, raft, stateComparison };
 }
 
 /** Makes the parts and connects them; nothing listens or runs yet. */
@@ -189,7 +211,7 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
   const settings = must(configuration.server, "the caller has looked");
   const metrics = new MetricsRegistry(clock);
   const late: Late = {};
-  const { transport, raft } = makeRaft(parts, disk, settings, late);
+  const { transport, raft, stateComparison } = makeRaft(parts, disk, settings, late);
   const membership = (late.membership = makeMembership(parts, settings, disk, raft));
   const reconciler = makeReconciler(parts, raft, membership, () => context);
   const operations = makeOperations({ parts, raft, membership, reconciler });
@@ -206,6 +228,7 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
     parts,
     settings,
     state: disk.state,
+    stateComparison,
     raft,
     membership,
     metrics,
@@ -228,7 +251,7 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
   showClientGauges(metrics, client, telemetry);
   late.apis = apis;
   late.http = http;
-  const own = { context, raft, membership, metrics, loops, operations, reconciler };
+  const own = { context, raft, stateComparison, membership, metrics, loops, operations, reconciler };
   return { ...own, forwarder, nodeAgents, http, middleware, consul, controller };
 }
 

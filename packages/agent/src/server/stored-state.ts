@@ -10,23 +10,27 @@ export interface StoredState {
 }
 
 /**
- * Loads a server's state from the directory `path`. A damaged one is moved aside if the log still has every entry: the server
- * then starts empty and applies the log again. Otherwise the error says how to get the state from the other servers.
+ * Loads a server's state from the directory `path`. A damaged state is moved aside, and an empty one returned, if the
+ * caller can rebuild it: from a log that still begins at entry 1, or from another server. Otherwise the files stay
+ * where they are, and the error tells the operator what to do.
  */
 export async function loadStoredState(
   path: string,
-  log: Pick<LogStore, "firstIndex" | "pendingRestore">,
+  log: Pick<LogStore, "firstIndex">,
   warn: (text: string) => void,
+  { hasOtherServers = false } = {},
 ): Promise<StoredState> {
   try {
     return await load(path);
   } catch (error) {
-    if (!isDamage(error) || log.firstIndex() > 1 || log.pendingRestore !== undefined) throw error;
+    const logIsComplete = log.firstIndex() === 1;
+    if (!isDamage(error) || !(logIsComplete || hasOtherServers)) throw error;
     const aside = `${path}.damaged`;
     await rm(aside, { recursive: true, force: true });
     await rename(path, aside);
     const [finding] = error.message.split("; refusing");
-    warn(`${finding}; rebuilding the state from the Raft log. The damaged files are in ${aside}: check this disk`);
+    const source = logIsComplete ? "the Raft log" : "the leader";
+    warn(`${finding}; rebuilding the state from ${source}. The damaged files are in ${aside}: check this disk`);
     return await load(path);
   }
 }

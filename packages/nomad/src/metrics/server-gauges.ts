@@ -22,6 +22,7 @@ type Readings = Readonly<Partial<Record<MetricName, number>>>;
 function ownReadings({ context, raft, waitingQueries }: GaugeSources): Readings {
   const { state } = context;
   const status = raft.status();
+  const comparison = context.stateComparison?.result();
   return {
     "nomad.raft.peers": raft.configuration().length,
     "nomad.raft.term": raft.term(),
@@ -32,6 +33,8 @@ function ownReadings({ context, raft, waitingQueries }: GaugeSources): Readings 
     "nomad.raft.lastContact": raft.lastContactMs() ?? 0,
     "nomad.state.latestIndex": state.appliedIndex,
     "nomad.state.snapshotIndex": state.durableIndex,
+    "steppe.state.compared_index": comparison?.index ?? 0,
+    "steppe.state.differing_servers": comparison?.differingServers.length ?? 0,
     "steppe.http.blocking_queries": waitingQueries(),
   };
 }

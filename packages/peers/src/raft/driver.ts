@@ -5,7 +5,7 @@ import {
   LOCAL_APPEND_THREAD,
   LOCAL_APPLY_THREAD,
   type Message,
-  RaftError,
+  MessageType,
   RaftState,
   type RawNode,
   type Ready,
@@ -27,6 +27,7 @@ import { Outbox } from "./outbox.js";
 import { type ProposalResult, Proposals } from "./proposals.js";
 import { raftIdOf } from "./raft-id.js";
 import { ReadRequests } from "./read-requests.js";
+import { ReadyLoop } from "./ready-loop.js";
 import { recoverRestore, Snapshots } from "./snapshots.js";
 import { makeFlusher, makeNode, reconcile, restedTicks } from "./startup.js";
 import type { StateFlusher } from "./state-flusher.js";
@@ -34,14 +35,15 @@ import { Succession } from "./succession.js";
 import { Ticker } from "./ticker.js";
 
 /**
- * Drives one Raft node: what raft-ts decides becomes writes, messages and applied entries, in the order that its Ready
- * demands (asyncStorageWrites). Everything runs on the event loop's one thread; `#process` is where it comes together.
+ * Drives one Raft node: turns the output of raft-ts into writes, messages and applied entries, in the order that
+ * `asyncStorageWrites` requires. Everything runs on the event loop's thread.
  *
- * - Proposals of one turn of the event loop go to Raft together, and to each follower in one message. While a write runs,
- *   the next ones gather: one synced batch for all of them.
- * - The leader sends entries while it writes them itself (Raft thesis §10.2.1); a follower answers when they are on its disk.
- * - A proposal is matched by index and term. When leadership is lost the outcome of those in the log is unknown, and is
- *   said to be; nothing is ever proposed twice.
+ * - Proposals of one event-loop iteration go to Raft together, and to each follower in one message. Proposals that
+ *   arrive during a write share the next synced batch.
+ * - The leader sends entries while it writes them itself (Raft thesis §10.2.1). A follower responds once they are on
+ *   its disk.
+ * - A proposal is matched by index and term. When leadership is lost, the outcome of those in the log is reported as
+ *   unknown. Nothing is ever proposed twice.
  */
 export class RaftDriver implements Raft {
   readonly #options: RaftDriverOptions;
@@ -60,10 +62,7 @@ export class RaftDriver implements Raft {
   readonly #succession: Succession;
   readonly #leadership: Leadership;
   readonly #changes: MembershipChanges;
-  #node: RawNode | undefined;
-  #scheduled = false;
-  #processing = false;
-  #stopped = false;
+  readonly #loop: ReadyLoop;
   #failed = false;
 
   constructor(options: RaftDriverOptions) {
@@ -71,12 +70,20 @@ export class RaftDriver implements Raft {
     this.#options = options;
     this.#timing = options.timing ?? DEFAULT_TIMING;
     this.#self = raftIdOf(options.id);
+    this.#loop = new ReadyLoop({
+      clock,
+      logger: options.logger,
+      submit: (node) => this.#submit(node),
+      handle: (ready) => this.#handle(ready),
+      finish: () => options.transport.flush(),
+      fail: (error) => this.#fail(error),
+    });
     this.#leadership = new Leadership({
       clock,
       appliedIndex: () => options.stateMachine.appliedIndex,
       readIndex: () => this.readIndex(),
     });
-    this.#proposals = new Proposals(clock, () => this.#process());
+    this.#proposals = new Proposals(clock, () => this.#loop.run());
     this.#members = new Members(log.configuration);
     this.#reads = new ReadRequests(`${this.#self}.${options.random.uuid().slice(0, 8)}`);
     this.#snapshots = this.#makeSnapshots();
@@ -88,27 +95,28 @@ export class RaftDriver implements Raft {
     this.#ticker = new Ticker({
       clock,
       tickMs: this.#timing.tickMs,
-      // A leader must count time, or it would trust its lease for too long; an election timeout ends any lease.
+      // A leader must make up for missed ticks, or its lease would last too long. An election timeout ends any lease.
       limit: () => (this.isLeader() ? this.#timing.electionTicks : 2),
       onTick: () => this.#tick(),
     });
     this.#changes = new MembershipChanges({
       members: this.#members,
       proposals: this.#proposals,
-      leader: () => (this.#stopped || !this.isLeader() ? undefined : this.#node),
-      wake: () => this.#schedule(),
+      leader: () => (this.#loop.stopped || !this.isLeader() ? undefined : this.#loop.node),
+      wake: () => this.#loop.schedule(),
     });
     this.#succession = new Succession({
       self: this.#self,
       promiseTicks: this.#timing.leaseTicks,
-      forgetLeader: () => this.#withNode((node) => node.forgetLeader()),
-      campaign: () => this.#withNode((node) => node.campaign()),
+      forgetLeader: () => this.#loop.withNode((node) => node.forgetLeader()),
+      campaign: () => this.#loop.withNode((node) => node.campaign()),
     });
   }
 
   /**
-   * Listens and takes part in the cluster. With `bootstrap` a server without a past starts a new cluster of these servers, which must be
-   * given the same list; without it waits to be added. Throws if the disk's log and state do not fit together.
+   * Starts to listen and to take part in the cluster. With `bootstrap`, a server without Raft state starts a new
+   * cluster of these servers, which must all get the same list. Without it, the server waits to be added. Throws if the
+   * log and the state on disk do not fit together.
    */
   async start(bootstrap?: readonly ServerAddress[]): Promise<void> {
     const { log, stateMachine, transport } = this.#options;
@@ -122,75 +130,75 @@ export class RaftDriver implements Raft {
       onMessage: (message) => this.#onMessage(message),
       onSnapshot: (from, header, chunks) => this.#snapshots.receive(this.#self, from, header, chunks),
       onRequest: this.#outbox.beforeAnswers(this.#options.onRequest),
-      onUnreachable: (peer) => this.#withNode((raft) => raft.reportUnreachable(peer)),
+      onUnreachable: (peer) => this.#loop.withNode((raft) => raft.reportUnreachable(peer)),
       onRefused: (peer) => this.#onRefused(peer),
     });
-    this.#node = node;
+    this.#loop.node = node;
     this.#leadership.term = log.initialState().hardState.term;
-    const hasPast = this.hasState();
-    if (bootstrap !== undefined && !hasPast) {
+    const hasState = this.hasState();
+    if (bootstrap !== undefined && !hasState) {
       const peers = bootstrap.map((server) => ({ id: raftIdOf(server.id), context: encodeServer(server) }));
       this.#members.seed(bootstrap);
       node.bootstrap(peers.sort((a, b) => a.id - b.id));
     }
     this.#connectPeers();
-    const voters = hasPast
+    const voters = hasState
       ? log.configuration.confState.voters
       : (bootstrap ?? []).map((server) => raftIdOf(server.id));
-    this.#succession.atStart(voters, hasPast, rested);
+    this.#succession.atStart(voters, hasState, rested);
     this.#ticker.start();
     this.#flusher.start();
-    this.#schedule();
+    this.#loop.schedule();
   }
 
   /**
-   * Leaves the network, finishes writing, and flushes the state. Waiting proposals are rejected with `unknownOutcome`. With `abrupt` nothing is
-   * finished, as in a crash.
+   * Closes the transport, finishes pending writes and flushes the state. Pending proposals are rejected with
+   * `unknownOutcome`. With `abrupt` the state is not flushed, as in a crash.
    */
   async stop(options: { abrupt?: boolean } = {}): Promise<void> {
-    if (this.#stopped && this.#node === undefined) return;
+    if (this.#loop.stopped && this.#loop.node === undefined) return;
     this.#halt();
     await this.#options.transport.close();
     await this.#appendWorker.idle();
     await this.#applyWorker.idle();
     await this.#flusher.idle();
-    this.#node = undefined;
+    this.#loop.node = undefined;
     if (options.abrupt === true || this.#failed) return;
     await this.#options.stateMachine.flush();
     await this.#options.log.append({ hardState: this.#appendWorker.hardState });
   }
 
-  /** Whether this server has a past: it was bootstrapped, or has heard from a leader. */
+  /** Whether this server was bootstrapped, or has received a message from a leader. */
   hasState(): boolean {
     const { log } = this.#options;
     return log.lastIndex() > 0 || log.initialState().hardState.term > 0;
   }
 
   propose(data: Uint8Array, options?: ProposeOptions): Promise<ProposalResult> {
-    if (this.#stopped) return Promise.reject(raftErrors.stopped());
+    if (this.#loop.stopped) return Promise.reject(raftErrors.stopped());
     if (!this.isLeader()) return Promise.reject(raftErrors.noLeader());
     const result = this.#proposals.enqueue(data, options?.patient);
-    if (options?.patient !== true) this.#schedule();
+    if (options?.patient !== true) this.#loop.schedule();
     return result;
   }
 
   readIndex(): Promise<void> {
-    if (this.#stopped) return Promise.reject(raftErrors.stopped());
+    if (this.#loop.stopped) return Promise.reject(raftErrors.stopped());
     const result = this.#reads.wait(this.#options.clock.monotonicMs());
-    this.#schedule();
+    this.#loop.schedule();
     return result;
   }
 
   waitApplied(index: number): Promise<void> {
-    if (this.#stopped) return Promise.reject(raftErrors.stopped());
+    if (this.#loop.stopped) return Promise.reject(raftErrors.stopped());
     if (index <= this.#options.stateMachine.appliedIndex) return Promise.resolve();
     return this.#reads.waitApplied(index, this.#options.clock.monotonicMs());
   }
 
   hasLease(): boolean {
     const index =
-      this.isLeader() && this.#machine.trustsLease() ? this.#node?.leaseReadIndex(this.#ticker.missed) : undefined;
-    // Followers may have applied, and shown, what a quorum without this server has stored and its own disk has not.
+      this.isLeader() && this.#machine.trustsLease() ? this.#loop.node?.leaseReadIndex(this.#ticker.missed) : undefined;
+    // Followers may already serve entries that a quorum has stored and that this server has not yet applied.
     return index !== undefined && index <= this.#options.stateMachine.appliedIndex;
   }
 
@@ -218,14 +226,14 @@ export class RaftDriver implements Raft {
     return this.#leadership.behindMs;
   }
 
-  /** Milliseconds since anything came from that server; undefined where nothing ever did. */
+  /** Milliseconds since the last message from that server; undefined if there was none. */
   silenceOf(id: string): number | undefined {
     return this.#leadership.silenceOf(raftIdOf(id));
   }
 
   /**
-   * Calls the listener with true once this server leads and has applied everything that earlier leaders committed, and with false
-   * when it no longer leads. Returns a function that ends that.
+   * Calls the listener with true once this server leads and has applied everything that earlier leaders committed, and
+   * with false when it no longer leads. Returns a function that unsubscribes.
    */
   onLeadership(listener: LeadershipListener): () => void {
     return this.#leadership.onChange(listener);
@@ -235,9 +243,8 @@ export class RaftDriver implements Raft {
     return this.#members.raftIds().map((id) => must(this.#members.get(id), `member ${id} is gone`));
   }
 
-  /** Raft's own view, for people and metrics. */
   committedIndex(): number {
-    return this.#node?.status().commit ?? 0;
+    return this.#loop.node?.status().commit ?? 0;
   }
 
   keptEntries(): { first: number; last: number } {
@@ -245,22 +252,22 @@ export class RaftDriver implements Raft {
   }
 
   status(): Status | undefined {
-    return this.#node?.status();
+    return this.#loop.node?.status();
   }
 
-  /** Where a server of this region is now, as the members' exchange has it. It need not be in the configuration yet. */
+  /** Sets a server's current address, as gossip reports it. The server need not be in the configuration yet. */
   updatePeerAddress(id: string, name: string, address: string): void {
     if (!this.#members.move(id, name, address)) return;
-    if (this.#node !== undefined) this.#connectPeers();
+    if (this.#loop.node !== undefined) this.#connectPeers();
   }
 
-  /** That server is gone for good: no connection to it is tried any more, unless it is in the configuration. */
+  /** Stops connecting to a server that has left, unless it is still in the configuration. */
   forgetPeerAddress(id: string): void {
     this.#members.forget(id);
-    if (this.#node !== undefined) this.#connectPeers();
+    if (this.#loop.node !== undefined) this.#connectPeers();
   }
 
-  /** Adds a voter, or makes a learner one. Resolves when the change is applied here. For the leader. */
+  /** Adds a voter, or promotes a learner. Only the leader can. Resolves when the change is applied here. */
   addVoter(server: ServerAddress): Promise<void> {
     return this.#changes.add(server, true);
   }
@@ -275,16 +282,16 @@ export class RaftDriver implements Raft {
     return this.#changes.remove(id);
   }
 
-  /** Hands leadership to a voter, by default the one whose log is longest; resolves when this server leads no more. */
+  /** Transfers leadership to a voter, by default the one with the longest log. Resolves when that is done. */
   async transferLeadership(id?: string): Promise<void> {
-    const node = this.#node;
+    const node = this.#loop.node;
     if (node === undefined || !this.isLeader()) throw raftErrors.noLeader();
     await transferLeadership({
       node,
       target: id === undefined ? undefined : raftIdOf(id),
       isLeader: () => this.isLeader(),
       isVoter: (peer) => this.#members.get(peer)?.voter === true,
-      wake: () => this.#schedule(),
+      wake: () => this.#loop.schedule(),
       clock: this.#options.clock,
       timeoutMs: this.#timing.tickMs * this.#timing.electionTicks * 2,
     });
@@ -299,11 +306,11 @@ export class RaftDriver implements Raft {
       transport,
       logger,
       files: snapshotFiles,
-      report: (peer, ok) => this.#withNode((node) => node.reportSnapshot(peer, ok)),
+      report: (peer, ok) => this.#loop.withNode((node) => node.reportSnapshot(peer, ok)),
       step: (message) => {
         this.#onMessage(message);
-        // Now, so that it is known whether Raft takes the snapshot.
-        this.#process();
+        // Run immediately: the caller needs to know whether Raft has accepted the snapshot.
+        this.#loop.run();
       },
     });
   }
@@ -314,11 +321,11 @@ export class RaftDriver implements Raft {
       log,
       deliver: (responses) => this.#deliver(responses),
       fail: (error) => this.#fail(error),
-      settled: () => this.#process(),
+      settled: () => this.#loop.run(),
       install: async (message, hardState) => {
         await this.#applyWorker.idle();
         await this.#snapshots.install(message, hardState);
-        if (!this.#stopped) this.#connectPeers();
+        if (!this.#loop.stopped) this.#connectPeers();
         this.#reads.advance(stateMachine.appliedIndex);
       },
     });
@@ -339,7 +346,7 @@ export class RaftDriver implements Raft {
 
   /** The first entry that a follower still needs from this server's log. */
   #neededFrom(): number {
-    const status = this.#node?.status();
+    const status = this.#loop.node?.status();
     return status === undefined ? 0 : firstNeeded(status, this.#snapshots.oldestSending);
   }
 
@@ -347,44 +354,11 @@ export class RaftDriver implements Raft {
     this.#options.transport.setPeers(this.#members.addresses());
   }
 
-  #schedule(): void {
-    if (this.#scheduled || this.#stopped) return;
-    this.#scheduled = true;
-    this.#options.clock.immediate(() => {
-      this.#scheduled = false;
-      this.#process();
-    });
-  }
-
-  /** Calls the node from outside of the loop. What it refuses is no error: messages get lost, too. */
-  #withNode(fn: (node: RawNode) => void): void {
-    if (this.#node === undefined || this.#stopped) return;
-    try {
-      fn(this.#node);
-    } catch (error) {
-      if (!(error instanceof RaftError)) return this.#fail(error);
-      this.#options.logger.debug(`raft: ${error.message}`);
-    }
-    this.#schedule();
-  }
-
-  /** Gives the node what waits, and does what it says, until there is nothing left. */
-  #process(): void {
-    const node = this.#node;
-    if (node === undefined || this.#processing || this.#stopped) return;
-    this.#processing = true;
-    try {
-      // What comes while a write runs goes together into the next one, and into one message to each follower.
-      if (!this.#appendWorker.busy) this.#proposals.submit(node, this.isLeader());
-      const read = this.#reads.next(this.#options.clock.monotonicMs());
-      if (read !== undefined) node.readIndex(read);
-      while (!this.#stopped && node.hasReady()) this.#handle(node.ready());
-    } catch (error) {
-      this.#fail(error);
-    } finally {
-      this.#processing = false;
-    }
-    this.#options.transport.flush();
+  #submit(node: RawNode): void {
+    // Proposals that arrive during a write wait, and share the next write and one message to each follower.
+    if (!this.#appendWorker.busy) this.#proposals.submit(node, this.isLeader());
+    const read = this.#reads.next(this.#options.clock.monotonicMs());
+    if (read !== undefined) node.readIndex(read);
   }
 
   #handle(ready: Ready): void {
@@ -402,26 +376,20 @@ export class RaftDriver implements Raft {
     }
   }
 
-  /** The answers to a write or to applied entries: Raft's own go back to it. */
+  /** Delivers the responses that had to wait for a write, or for entries to be applied. */
   #deliver(responses: readonly Message[]): void {
-    if (this.#stopped) return;
-    const node = must(this.#node, "the driver has not been started");
+    if (this.#loop.stopped) return;
     for (const message of responses) {
-      if (message.to === this.#self) {
-        try {
-          node.step(message);
-        } catch (error) {
-          if (!(error instanceof RaftError)) throw error;
-        }
-      } else this.#outbox.send(message);
+      if (message.to === this.#self) this.#loop.stepLocal(message);
+      else this.#outbox.send(message);
     }
-    // At once: a write has just ended, and whoever waits for it waits for this.
-    this.#process();
+    // Run immediately: the proposals that waited for this write are on the critical path.
+    this.#loop.run();
   }
 
   #tick(): void {
-    const node = this.#node;
-    if (node === undefined || this.#stopped) return;
+    const node = this.#loop.node;
+    if (node === undefined || this.#loop.stopped) return;
     try {
       node.tick();
       this.#machine.tick(this.#appendWorker.writing, this.isLeader() ? node : undefined);
@@ -430,12 +398,20 @@ export class RaftDriver implements Raft {
     }
     this.#succession.tick(this.leaderId());
     this.#reads.expire(this.#options.clock.monotonicMs());
-    this.#schedule();
+    this.#loop.schedule();
   }
 
   #onMessage(message: Message): void {
+    if (this.#provesLostEntries(message))
+      return this.#fail(raftErrors.logLost({ last: this.#options.log.lastIndex(), acknowledged: message.commit }));
     this.#leadership.heard(message);
-    if (message.from !== this.#self) this.#withNode((node) => node.step(message));
+    if (message.from !== this.#self) this.#loop.withNode((node) => node.step(message));
+  }
+
+  /** A heartbeat's commit index never exceeds what this server has acknowledged, and so must have on its disk. */
+  #provesLostEntries({ type, term, commit }: Message): boolean {
+    if (type !== MessageType.msgHeartbeat || commit <= this.#options.log.lastIndex()) return false;
+    return term >= this.term() && commit > (this.status()?.lastIndex ?? Infinity);
   }
 
   #onRefused(peer: number): void {
@@ -455,7 +431,7 @@ export class RaftDriver implements Raft {
     if (lost) this.#loseLeadership(raftErrors.noLeader());
   }
 
-  /** What is in the log may still be committed by another leader; what waits in the queue was never appended. */
+  /** Proposals in the log may still be committed by another leader. Queued ones were never appended. */
   #loseLeadership(reason: SteppeError): void {
     this.#proposals.abandon();
     this.#proposals.rejectQueue(reason);
@@ -468,22 +444,22 @@ export class RaftDriver implements Raft {
   }
 
   async #changeConfiguration(entry: Entry): Promise<unknown> {
-    // Stored already, before a crash took back the state machine.
+    // This change is already stored: the state machine is replaying the log after a restart.
     if (entry.index <= this.#members.configuration.index) return undefined;
     const change = decodeConfChange(entry.type, entry.data);
     assert(change.version === 1, `entry ${entry.index} is a kind of configuration change that is never proposed`);
-    const confState = must(this.#node, "the driver has not been started").applyConfChange(change);
+    const confState = must(this.#loop.node, "the driver has not been started").applyConfChange(change);
     const configuration = this.#members.change(entry.index, confState, change.nodeId, change.context);
-    // Before the state machine counts the entry: it would not be handed out again.
+    // Store the change before the state machine counts the entry as applied, because Raft will not deliver it again.
     await this.#options.log.append({ configuration });
-    if (!this.#stopped) this.#connectPeers();
+    if (!this.#loop.stopped) this.#connectPeers();
     this.#options.logger.info(`raft: the servers are now ${this.#members.names().join(", ")}`);
     return true;
   }
 
-  /** Stops acting as a Raft node, and rejects everything that waits. */
+  /** Stops acting as a Raft node, and rejects all pending proposals and reads. */
   #halt(): void {
-    this.#stopped = true;
+    this.#loop.stopped = true;
     this.#ticker.stop();
     this.#flusher.stop();
     this.#outbox.stop();
@@ -494,7 +470,7 @@ export class RaftDriver implements Raft {
   }
 
   #fail(error: unknown): void {
-    if (this.#stopped) return;
+    if (this.#loop.stopped) return;
     const { logger, transport, onFatal } = this.#options;
     logger.error(`raft: this server stops: ${explain(error)}`);
     this.#failed = true;

@@ -1,4 +1,5 @@
 import { defineErrors, errorMessage, SteppeError } from "@steppe/shared";
+import { REFUSAL_ADVICE } from "@steppe/storage";
 
 /** What a proposal or a read can end in. The codes `noLeader` and `unknownOutcome` are the pipeline's. */
 export const raftErrors = defineErrors({
@@ -17,12 +18,17 @@ export const raftErrors = defineErrors({
   transferFailed: { message: "Leadership was not handed over within {timeoutMs} ms" },
   stopped: { message: "This server is shutting down" },
   stateAhead: {
+    message: `The state on disk stands at entry {durable}, but the Raft log ends at {last}: the log lost entries; ${REFUSAL_ADVICE}`,
+  },
+  logLost: {
+    message: `The Raft log ends at entry {last}, but this server has acknowledged entry {acknowledged}: the log lost entries; ${REFUSAL_ADVICE}`,
+  },
+  stateUnavailable: {
     message:
-      "The state on disk stands at entry {durable}, but the Raft log ends at {last}: the log lost entries; refusing to start on it (remove this server's data directory to let it catch up from the others)",
+      "This server has lost its state, and no other server sent one ({reasons}); refusing to start (start the other servers, then this one again; if they are lost too, restore a snapshot into a new cluster: docs/on-call.md)",
   },
   stateBehind: {
-    message:
-      "The state on disk stands at entry {durable}, but the Raft log begins behind {first}: the state lost entries; refusing to start on it (remove this server's data directory to let it catch up from the others)",
+    message: `The state on disk stands at entry {durable}, but the Raft log begins behind {first}: the state lost entries; ${REFUSAL_ADVICE}`,
   },
 });
 

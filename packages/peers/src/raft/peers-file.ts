@@ -9,8 +9,7 @@ import { emptyConfState, type Entry, EntryType } from "raft-ts";
 import { raftErrors } from "./errors.js";
 import type { ServerAddress } from "./members.js";
 import { raftIdOf } from "./raft-id.js";
-import { recoverRestore } from "./snapshots.js";
-import { reconcile } from "./startup.js";
+import { replayCommitted } from "./startup.js";
 import type { RaftStateMachine } from "./state-machine.js";
 
 const PEERS_FILE = "peers.json";
@@ -97,20 +96,10 @@ function parsePeers(file: string, bytes: Uint8Array): Peer[] {
 
 /** Brings the state to the last entry that is known to be committed, on disk; returns that entry's index. */
 async function applyCommitted({ log, stateMachine, syncState }: PeersRecovery): Promise<number> {
-  await recoverRestore(log, stateMachine.appliedIndex);
-  await reconcile(log, stateMachine);
-  const committed = log.initialState().hardState.commit;
-  while (stateMachine.appliedIndex < committed) {
-    for (const entry of log.entries(stateMachine.appliedIndex + 1, committed + 1, READ_BYTES)) {
-      const { index, term, type } = entry;
-      const applied = { index, term, data: type === EntryType.normal ? entry.data : NO_BYTES };
-      if (stateMachine.isLong?.(applied) === true) await stateMachine.prepare?.(applied);
-      stateMachine.apply([applied]);
-    }
-  }
+  await replayCommitted(log, stateMachine, { skipMembershipChanges: true });
   await stateMachine.flush();
   await syncState();
-  return committed;
+  return stateMachine.appliedIndex;
 }
 
 function tailBehind(log: LogStore, index: number): Entry[] {

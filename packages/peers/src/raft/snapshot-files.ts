@@ -25,7 +25,7 @@ export function snapshotDirectory(path: string): SnapshotFiles {
     async write(name, chunks) {
       const handle = await open(join(path, name), "wx", 0o600);
       try {
-        for await (const chunk of chunks) await handle.write(chunk);
+        for await (const chunk of chunks) await handle.writeFile(chunk);
       } finally {
         await handle.close();
       }

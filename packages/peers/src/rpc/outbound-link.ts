@@ -38,7 +38,7 @@ export interface LinkOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  readonly handlers: RpcHandlers;
+  readonly handlers: Pick<RpcHandlers, "onUnreachable" | "onRefused">;
   readonly peers?: PeerConnections | undefined;
 }
 

@@ -8,7 +8,7 @@ import { ConnectionLimit } from "./connection-limit.js";
 import type { PeerConnections } from "../tls/agent-tls.js";
 import { rpcErrors } from "./errors.js";
 import { InboundConnection } from "./inbound-connection.js";
-import { OutboundLink } from "./outbound-link.js";
+import { type LinkOptions, OutboundLink } from "./outbound-link.js";
 import { listen, type PeerListener } from "./sockets.js";
 import type { RpcHandlers, RpcIdentity, RpcRequest, RpcResponse } from "./types.js";
 
@@ -33,7 +33,7 @@ export class RpcTransport {
   readonly #options: RpcTransportOptions;
   readonly #links = new Map<number, OutboundLink>();
   #listener: PeerListener | undefined;
-  #handlers: RpcHandlers | undefined;
+  #handlers: LinkOptions["handlers"] | undefined;
 
   constructor(options: RpcTransportOptions) {
     this.#options = options;
@@ -50,6 +50,11 @@ export class RpcTransport {
     });
     this.#listener.server.on("error", (error) => logger.error(`rpc: accepting connections: ${errorMessage(error)}`));
     this.#listener.server.on("tlsClientError", (error) => logger.debug(`rpc: ${errorMessage(error)}`));
+  }
+
+  /** For a server that only sends requests. To the other servers it appears to be down. */
+  startWithoutListener(): void {
+    this.#handlers = { onUnreachable: () => undefined, onRefused: () => undefined };
   }
 
   /** The port that it listens on. */

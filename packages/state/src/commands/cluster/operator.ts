@@ -49,7 +49,7 @@ function reconcileSummary(txn: Txn, job: Job): void {
   });
 }
 
-/** Does nothing, at an index: a barrier that everything before it is applied. */
+/** Changes nothing. Its entry marks the index at which the servers compare their states. */
 export const noop = command<Record<string, never>, { index: number }>({
   apply: (txn) => ({ index: txn.index }),
 });
