@@ -8,7 +8,7 @@ import {
   NODE_PROOF_HEADER,
   nodeProof,
 } from "@steppe/api";
-import { createDrivers, driversText } from "@steppe/drivers";
+import { createDrivers, describeDrivers } from "@steppe/drivers";
 import { type Clock, errorMessage, type Logger, must, type Random, sleep } from "@steppe/shared";
 import { type Node, USAGE_SLOT_MS } from "@steppe/structs";
 
@@ -17,7 +17,7 @@ import { CLIENT } from "./config/settings.js";
 import { LogRotator } from "./directory/log-files.js";
 import { computedClass } from "./fingerprint/computed-class.js";
 import { fingerprintNode, hostVolumes, type NodeDescription } from "./fingerprint/node.js";
-import { makeGuards } from "./guards.js";
+import { createGuards } from "./guards.js";
 import { HOOKS } from "./hook-list.js";
 import type { HookFactory, NodeContext } from "./hooks/node-context.js";
 import type { NodeRequest, NodeResponse, UPGRADED } from "./http/message.js";
@@ -31,7 +31,7 @@ import { NodeMetadata } from "./node/node-metadata.js";
 import type { AllocationRunner } from "./runners/allocation-runner.js";
 import { AssignmentWatch } from "./servers/assignment-watch.js";
 import { IdentitySigner } from "./servers/identity-signer.js";
-import { loadIdentity, type NodeIdentity } from "./servers/identity.js";
+import { loadIdentity, type NodeIdentity } from "./servers/node-identity.js";
 import { ClusterBinding } from "./servers/cluster-binding.js";
 import { NodeProof } from "./servers/node-proof.js";
 import { Registration } from "./servers/registration.js";
@@ -47,7 +47,7 @@ import { HostVolumes } from "./volumes/host-volumes.js";
 
 export interface ClientOptions {
   config: ClientConfig;
-  /** HTTP addresses (`host:port`) of servers, first known good first; asked anew for every request. */
+  /** The servers' HTTP addresses (`host:port`) in order of preference. Called for every request. */
   servers: () => string[];
   /** The agent's data directory: the client uses `client/` and `alloc/` in it. */
   dataDir: string;
@@ -57,15 +57,15 @@ export interface ClientOptions {
   nodeName: string;
   region: string;
   datacenter: string;
-  /** `host:port` under which servers and people reach this agent. */
+  /** The `host:port` at which servers and users reach this agent. */
   httpAdvertiseAddress: string;
-  /** How the servers are reached by HTTPS. */
+  /** TLS settings for connections to the servers. */
   tls?: JsonTransportOptions["tls"];
-  /** Whether this agent itself is reached by HTTPS. */
+  /** Whether this agent itself serves HTTPS. */
   tlsEnabled?: boolean;
-  /** Where the configuration does not say: raw_exec is on, and tasks get loopback addresses. */
+  /** Changes two defaults: raw_exec is enabled, and tasks get loopback addresses. */
   devMode?: boolean;
-  /** What a template of go-sockaddr's makes of this machine's addresses: `GetPrivateIP`, for example. */
+  /** Evaluates a go-sockaddr template, such as `GetPrivateIP`, on this machine. */
   sockaddr?: (expression: string) => string;
   /** Attributes `NAME.version`, e.g. `{nomad: "1.10.5", steppe: "0.1.0"}`. */
   versions?: Readonly<Record<string, string>>;
@@ -80,7 +80,7 @@ export interface ClientStats {
   /** Set while the servers belong to another cluster: what the operator can do. */
   clusterConflict?: string | undefined;
   knownServers: string[];
-  /** Since a server last answered; undefined before the first time. */
+  /** The time since a server last responded. Undefined before the first response. */
   lastContactMs: number | undefined;
   heartbeatTtlMs: number;
   /** Allocations with a runner, terminal ones included. */
@@ -90,7 +90,7 @@ export interface ClientStats {
   queuedUpdates: number;
 }
 
-/** The agent listens, and is asked, before its client has started. */
+/** The agent serves HTTP requests before its client has started. */
 const STATS_BEFORE_START: ClientStats = {
   nodeId: "",
   clusterId: "",
@@ -103,13 +103,19 @@ const STATS_BEFORE_START: ClientStats = {
 };
 
 export interface Client {
-  /** Finds running tasks again and begins to talk to the servers; does not wait for them. Throws when the data directory is unusable. */
+  /**
+   * Recovers running tasks and begins to contact the servers, without waiting for them. Throws if the data directory is
+   * unusable.
+   */
   start(): Promise<void>;
-  /** Has the servers move this node's allocations, where `drain_on_shutdown` says so, and waits until they are gone or the deadline has come. */
+  /**
+   * If `drain_on_shutdown` is set, drains the node and waits until its allocations have stopped or the deadline has
+   * passed.
+   */
   drain(): Promise<void>;
-  /** Lets go of the tasks, or kills them and waits for their end. */
+  /** Either leaves the tasks running, or kills them and waits until they have exited. */
   stop(options: { leaveTasksRunning: boolean }): Promise<void>;
-  /** Everything below is there once this is true. */
+  /** The members below can be used once this is true. */
   readonly started: boolean;
   readonly nodeId: string;
   /** The node's row as it was last registered. */
@@ -120,33 +126,36 @@ export interface Client {
   allocation(id: string): AllocationRunner | undefined;
   allocations(): Iterable<AllocationRunner>;
   stats(): ClientStats;
-  /** What the node measures of itself and its tasks, with Nomad's names; may take a fifth of a second. */
+  /** The gauges of the node and its tasks, under Nomad's names. Sampling can take 200 ms. */
   gauges(): Promise<Gauge[]>;
-  /** Answers `/v1/client/*` for this node and its allocations; never rejects. The caller has checked access. */
+  /**
+   * Handles `/v1/client/*` for this node and its allocations. Never rejects. The caller must have authorized the
+   * request.
+   */
   serve(request: NodeRequest): Promise<NodeResponse | typeof UPGRADED>;
-  /** What this node proves itself with to the servers, and they to it. */
+  /** The shared secret with which the node and the servers authenticate each other. */
   readonly secretId: string;
 }
 
-/** What all templates of a node may wait for at the same time. */
+/** The maximum number of concurrent blocking queries for all templates of a node. */
 const QUERIES_MAX = 4_096;
 const DEFAULT_VERSIONS = { nomad: "1.10.5", steppe: "0.1.0" };
-const DRAIN_LOOK_MS = 200;
+const DRAIN_POLL_MS = 200;
 const DRAIN_GRACE_MS = 60_000;
-/** How long a stopping agent tries to tell the servers how its tasks ended. */
-const FAREWELL_MS = 3_000;
+/** How long a stopping agent tries to send its last updates to the servers. */
+const FINAL_FLUSH_MS = 3_000;
 
 /** The node agent. */
 export function createClient(options: ClientOptions): Client {
   return new NodeAgent(options);
 }
 
-/** The node's row: replaced when something about the node changes. */
+/** Holds the node's row, which is replaced on every change. */
 interface LiveNode {
   row: Node;
 }
 
-/** What exists from `start` on. */
+/** The components that `start` creates. */
 interface Parts {
   identity: NodeIdentity;
   node: LiveNode;
@@ -216,15 +225,15 @@ class NodeAgent implements Client {
     const parts = await this.#assemble();
     this.#parts = parts;
     parts.rotator.start();
-    // Before the first word to a server: what it would assign may be running already.
+    // Restore before contacting a server, because the allocations that it assigns may be running already.
     parts.allocations.restore(parts.store.entries());
-    await parts.allocations.endOrphans();
+    await parts.allocations.killOrphans();
     parts.registration.start();
     parts.drivers.start();
     parts.disk.start();
     parts.contact.start();
     parts.history.start();
-    // Before that the servers would not know whose assignments are meant.
+    // The servers return assignments only for a registered node.
     void parts.registration.ready.then(() => {
       this.#markReady();
       parts.watch.start();
@@ -233,14 +242,14 @@ class NodeAgent implements Client {
 
   async drain(): Promise<void> {
     const { config, clock, logger } = this.#options;
-    const { drain_on_shutdown: wish } = config;
-    if (!wish || !this.#parts) return;
+    const { drain_on_shutdown: drainConfig } = config;
+    if (!drainConfig || !this.#parts) return;
     const { registration, allocations } = this.#parts;
     const {
       deadline: deadlineMs,
       force,
       ignore_system_jobs: IgnoreSystemJobs,
-    } = CLIENT.properties.drain_on_shutdown.settle(wish);
+    } = CLIENT.properties.drain_on_shutdown.settle(drainConfig);
     const spec = { Deadline: force ? -1 : deadlineMs * 1e6, IgnoreSystemJobs };
     try {
       if (!(await registration.drain(spec))) throw new Error("the servers do not drain nodes that ask for it");
@@ -250,11 +259,11 @@ class NodeAgent implements Client {
     }
     logger.info("the node is drained before the agent stops");
     const startedMs = clock.monotonicMs();
-    const isWaited = ({ terminal, allocation }: AllocationRunner): boolean =>
+    const isPending = ({ terminal, allocation }: AllocationRunner): boolean =>
       !terminal && !(spec.IgnoreSystemJobs && /^sys/.test(allocation.Job.Type));
-    // Beyond the deadline the servers end what is left.
-    while ([...allocations.values()].some(isWaited) && clock.monotonicMs() - startedMs < deadlineMs + DRAIN_GRACE_MS)
-      await sleep(clock, DRAIN_LOOK_MS);
+    // After the deadline the servers stop the remaining allocations.
+    while ([...allocations.values()].some(isPending) && clock.monotonicMs() - startedMs < deadlineMs + DRAIN_GRACE_MS)
+      await sleep(clock, DRAIN_POLL_MS);
   }
 
   async stop(options: { leaveTasksRunning: boolean }): Promise<void> {
@@ -293,12 +302,13 @@ class NodeAgent implements Client {
     const settings = CLIENT.settle(config);
     const clientDirectory = settings.state_dir || path.join(dataDir, "client");
     const allocationsDirectory = settings.alloc_dir || path.join(dataDir, "alloc");
-    // Tasks may run as any user and have to get through to their directories, but need not list others'.
+    // Tasks can run as any user, and must be able to traverse this directory but not to list it.
     await mkdir(allocationsDirectory, { recursive: true, mode: 0o711 });
     const identity = await loadIdentity(clientDirectory, random);
     const proof = await openProof(config, path.join(clientDirectory, "state"), clock);
     const store = await StateStore.open(path.join(clientDirectory, "state"), logger);
-    // The name and the directory outlive the node's identity: containers are found again when the data directory was lost.
+    // Unlike the node's ID, its name and directory survive the loss of the data directory, so containers are still
+    // found.
     const owner = `${this.#options.nodeName}:${allocationsDirectory}`;
     const drivers = createDrivers({ config, devMode, owner, clock, logger });
     const providersDirectory = path.join(settings.common_plugin_dir || path.join(dataDir, "common_plugins"), "secrets");
@@ -345,11 +355,11 @@ class NodeAgent implements Client {
       hostVariables: inheritedVariables(config, process.env),
       rotator,
     };
-    const onDiskFull = (): void => void guards.disk.look();
+    const onDiskFull = (): void => void guards.disk.check();
     const allocations = new AllocationSet({ context, queue, keepTerminal: settings.gc_max_allocs, onDiskFull });
-    registration.onReturn(() => {
-      services.repeat();
-      allocations.repeat();
+    registration.onReconnect(() => {
+      services.resendAll();
+      allocations.reportAll();
     });
     const watch = new AssignmentWatch({
       pool,
@@ -361,12 +371,12 @@ class NodeAgent implements Client {
       onUnknownNode: () => registration.renew(),
     });
     const shared = { config, allocations, allocationsDirectory, clock, logger };
-    const answers = makeNodeApi({ ...shared, node, metadata, proof, volumes });
-    const guards = makeGuards({ ...shared, registration, drivers, node, changeNode });
-    return { ...contact, identity, node, store, rotator, watch, allocations, ...answers, ...guards };
+    const http = makeNodeApi({ ...shared, node, metadata, proof, volumes });
+    const guards = createGuards({ ...shared, registration, drivers, node, changeNode });
+    return { ...contact, identity, node, store, rotator, watch, allocations, ...http, ...guards };
   }
 
-  /** What speaks to the servers. */
+  /** Creates the components that send requests to the servers. */
   async #connect(
     { nodeId, secretId }: NodeIdentity,
     node: LiveNode,
@@ -414,7 +424,7 @@ class NodeAgent implements Client {
       versions: versions ?? DEFAULT_VERSIONS,
       nowMs: clock.nowMs(),
     });
-    this.#options.logger.info(driversText(found.Drivers ?? {}));
+    this.#options.logger.info(describeDrivers(found.Drivers ?? {}));
     const row = volumes.fingerprint(found, hostVolumes(config));
     return { ...row, ComputedClass: computedClass(row) };
   }
@@ -428,11 +438,11 @@ class NodeAgent implements Client {
     await watch.stop();
     if (leaveTasksRunning) allocations.detachAll();
     else await allocations.stopAll();
-    await Promise.all([queue.drain(FAREWELL_MS), services.drain(FAREWELL_MS)]);
+    await Promise.all([queue.drain(FINAL_FLUSH_MS), services.drain(FINAL_FLUSH_MS)]);
     await Promise.all([registration.stop(), queue.stop(), services.stop()]);
     rotator.stop();
     await allocations.close();
-    // A full disk must not keep the agent from stopping. The next one finds the tasks by their supervisors.
+    // A full disk must not keep the agent from stopping. The next agent finds the tasks through their supervisors.
     await store
       .close()
       .catch((error: unknown) =>
@@ -443,7 +453,7 @@ class NodeAgent implements Client {
   }
 }
 
-/** The token that introduces the node: the configuration's, the environment's, or that of a file in `directory`. */
+/** The introduction token comes from the configuration, the environment, or a file in `directory`, in this order. */
 function openProof(config: ClientConfig, directory: string, clock: Clock): Promise<NodeProof> {
   const introduction = config.intro_token || process.env["NOMAD_CLIENT_INTRO_TOKEN"] || "";
   return NodeProof.open({ directory, introduction, clock });

@@ -5,14 +5,14 @@ import type { ClientConfig } from "./config/config.js";
 import { CLIENT } from "./config/settings.js";
 import type { AllocationSet } from "./node/allocation-set.js";
 import { DisconnectGuard } from "./node/disconnect-guard.js";
-import { DiskGuard, withDisk } from "./node/disk-guard.js";
+import { DiskGuard, withDiskState } from "./node/disk-guard.js";
 import { DriverWatch } from "./node/driver-watch.js";
 import type { RunnerContext } from "./runners/allocation-runner.js";
 import type { Registration } from "./servers/registration.js";
 import { diskStatistics } from "./usage/host-statistics.js";
 
-/** Makes what a node agent monitors by itself: its disk, its contact with the servers, and its drivers. */
-export function makeGuards(options: {
+/** Creates the node agent's monitors for its disk, its connection to the servers, and its drivers. */
+export function createGuards(options: {
   config: ClientConfig;
   allocations: AllocationSet;
   registration: Registration;
@@ -32,7 +32,7 @@ export function makeGuards(options: {
     inodeThreshold: settings.gc_inode_usage_threshold,
     measure: () => diskStatistics(allocationsDirectory, "", ""),
     collectOldest: () => allocations.collectOldest(),
-    onFull: (full) => changeNode(withDisk(node.row, DiskMB, full)),
+    onFull: (full) => changeNode(withDiskState(node.row, DiskMB, full)),
     clock,
     logger,
   });

@@ -21,7 +21,7 @@ import type { Artifact } from "@steppe/structs";
 import { readXz } from "../src/hooks/artifacts/archives.js";
 import { fetchFromGcs } from "../src/hooks/artifacts/buckets.js";
 import { fetchArtifact } from "../src/hooks/artifacts/fetch-artifact.js";
-import { sumIn } from "../src/hooks/artifacts/checksum.js";
+import { findChecksum } from "../src/hooks/artifacts/checksum.js";
 import { type Download, downloadText } from "../src/hooks/artifacts/download.js";
 import { artifactSettings } from "../src/hooks/artifacts/settings.js";
 import { readSource, type Source } from "../src/hooks/artifacts/source.js";
@@ -189,10 +189,10 @@ describe("an artifact", () => {
       ...[`${arm}  win-arm64/node.exe`, `${intel}  win-x64/node.exe`, `${own} ?./node.pkg`],
       ...["-----BEGIN PGP SIGNATURE-----", "iQIzBAEBCAAdFiEE", "=abcd", "-----END PGP SIGNATURE-----"],
     ].join("\n");
-    expect(sumIn(sums, "/dist/v24/win-x64/node.exe")).toBe(intel);
-    expect(sumIn(sums, "/dist/v24/node.pkg")).toBe(own);
-    expect(() => sumIn(sums, "/dist/v24/node.tar.gz")).toThrow("has none for node.tar.gz");
-    expect(sumIn(`SHA256 (node.pkg) = ${own}\n`, "/node.pkg")).toBe(`SHA256:${own}`);
+    expect(findChecksum(sums, "/dist/v24/win-x64/node.exe")).toBe(intel);
+    expect(findChecksum(sums, "/dist/v24/node.pkg")).toBe(own);
+    expect(() => findChecksum(sums, "/dist/v24/node.tar.gz")).toThrow("has none for node.tar.gz");
+    expect(findChecksum(`SHA256 (node.pkg) = ${own}\n`, "/node.pkg")).toBe(`SHA256:${own}`);
   });
 
   test("of S3 is asked for by a signed request", async () => {

@@ -34,7 +34,7 @@ describe("the disk of the allocations", () => {
     [{ disk: 100, inodes: 100 }, ["a", "b", "c"]],
   ])("at %j collects %j, the oldest first", async (use, expected) => {
     const { made, collected } = guard(use, ["a", "b", "c"]);
-    await made.look();
+    await made.check();
     expect(collected).toEqual(expected);
   });
 
@@ -42,7 +42,7 @@ describe("the disk of the allocations", () => {
     const { made, collected, clock } = guard({ disk: 85, inodes: 0 }, ["a", "b"]);
     made.start();
     clock.advance(60_000);
-    await made.look();
+    await made.check();
     expect(collected).toEqual(["a"]);
     await made.stop();
   });

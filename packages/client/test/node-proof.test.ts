@@ -18,21 +18,25 @@ const signed = (claims: object): string => `h.${Buffer.from(JSON.stringify(claim
 test("an identity is kept, and the next one asked for when two thirds of its time are over or somebody wants it", async () => {
   const directory = await temporaryDirectory();
   const first = await open(directory);
-  expect([first.claims, first.shown(), first.wish()]).toEqual([null, {}, { WantsIdentity: true }]);
+  expect([first.claims, first.credentials(), first.renewalRequest()]).toEqual([null, {}, { WantsIdentity: true }]);
   const jwt = signed({ iat: nowMs / 1000, exp: nowMs / 1000 + 100, nomad_node_id: "x" });
   await first.accept(jwt);
-  expect(first.wish()).toEqual({});
+  expect(first.renewalRequest()).toEqual({});
 
   const next = await open(directory);
-  expect([next.claims?.["nomad_node_id"], next.shown(), next.wish()]).toEqual(["x", { Identity: jwt }, {}]);
+  expect([next.claims?.["nomad_node_id"], next.credentials(), next.renewalRequest()]).toEqual([
+    "x",
+    { Identity: jwt },
+    {},
+  ]);
   nowMs += 66_000;
-  expect(next.wish()).toEqual({});
+  expect(next.renewalRequest()).toEqual({});
   next.renew();
-  expect(next.wish()).toEqual({ WantsIdentity: true });
+  expect(next.renewalRequest()).toEqual({ WantsIdentity: true });
   await next.accept(jwt);
-  expect(next.wish()).toEqual({});
+  expect(next.renewalRequest()).toEqual({});
   nowMs += 2_000;
-  expect(next.wish()).toEqual({ WantsIdentity: true });
+  expect(next.renewalRequest()).toEqual({ WantsIdentity: true });
 });
 
 test("the introduction is the configuration's, or in a file; a damaged identity is none", async () => {
@@ -40,6 +44,6 @@ test("the introduction is the configuration's, or in a file; a damaged identity 
   await writeFile(path.join(directory, "intro_token.jwt"), "from.the.file\n");
   await writeFile(path.join(directory, "node-identity.jwt"), "broken");
   const proof = await open(directory);
-  expect([proof.shown(), proof.claims]).toEqual([{ IntroductionToken: "from.the.file" }, null]);
-  expect((await open(directory, "configured")).shown()).toEqual({ IntroductionToken: "configured" });
+  expect([proof.credentials(), proof.claims]).toEqual([{ IntroductionToken: "from.the.file" }, null]);
+  expect((await open(directory, "configured")).credentials()).toEqual({ IntroductionToken: "configured" });
 });

@@ -19,7 +19,7 @@ test("what keeps a node from the servers is said once, and so is that it is over
     },
     announce: () => undefined,
   } as unknown as ServerPool;
-  const proof = { wish: () => ({}), shown: () => ({}) } as unknown as NodeProof;
+  const proof = { renewalRequest: () => ({}), credentials: () => ({}) } as unknown as NodeProof;
   const node = (): Node => ({ ID: "n1" }) as Node;
   const clock = { ...systemClock, after: (_: number, fn: () => void) => systemClock.after(1, fn) };
   const cluster = { accepted: () => Promise.resolve() } as never;

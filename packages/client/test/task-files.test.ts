@@ -7,7 +7,7 @@ import { systemClock } from "@steppe/shared";
 
 import { AllocationDirectory } from "../src/directory/allocation-directory.js";
 import { LogRotator } from "../src/directory/log-files.js";
-import { leadingInside, openLog, writeTaskFile } from "../../linux/src/untrusted-files.js";
+import { resolveInside, openLog, writeTaskFile } from "../../linux/src/untrusted-files.js";
 import { quietLogger, removeTemporaryDirectories, shellTask, temporaryDirectory } from "./fixtures.js";
 
 /** Files of the machine beside what belongs to an allocation, whose tasks put links to them wherever they may write. */
@@ -109,7 +109,7 @@ test("files for a task are written where links lead inside of its allocation, an
   await write("file");
   expect(await readFile(path.join(root, "alloc/file"), "utf8")).toBe("for the task");
   await expectUntouched();
-  expect(() => leadingInside(root, "alloc/outside/file")).toThrow("escapes");
-  expect(() => leadingInside(root, "alloc/nowhere")).toThrow("escapes");
-  expect(leadingInside(root, "alloc/inside/none")).toBe(path.join(root, "alloc/inside/none"));
+  expect(() => resolveInside(root, "alloc/outside/file")).toThrow("escapes");
+  expect(() => resolveInside(root, "alloc/nowhere")).toThrow("escapes");
+  expect(resolveInside(root, "alloc/inside/none")).toBe(path.join(root, "alloc/inside/none"));
 });

@@ -53,7 +53,7 @@ describe("a task's identities", () => {
       { Name: "aws", File: true, Filepath: "local/aws/token" },
     ];
     const { identities, directories, read } = await prepare({ Env: true, File: true }, others);
-    expect(identities.wanted).toBe(true);
+    expect(identities.exposed).toBe(true);
     await identities.acquire();
     const { NOMAD_TOKEN: own = "", NOMAD_TOKEN_vault: vault = "", ...rest } = identities.variables;
     expect(rest).toEqual({});
@@ -66,7 +66,7 @@ describe("a task's identities", () => {
 
   test("a task that asks for none has one for its templates only", async () => {
     const { identities, read } = await prepare({});
-    expect(identities.wanted).toBe(false);
+    expect(identities.exposed).toBe(false);
     await identities.acquire();
     expect(identities.token).toBe("default-1");
     expect(identities.variables).toEqual({});

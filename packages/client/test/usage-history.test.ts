@@ -56,7 +56,7 @@ test("a node measures itself and its tasks, and forgets those of allocations tha
     clock,
     logger: quietLogger,
   });
-  for (; nowMs < 8 * 60_000; nowMs += 60_000) await history.look();
+  for (; nowMs < 8 * 60_000; nowMs += 60_000) await history.sample();
   nowMs -= 60_000;
   expect(history.ofNode()).toMatchObject({ Start: 5 * MINUTE_NS, CPU: [10, 10, 10], Memory: [20, 20, 20] });
   const { Tasks, CPU } = history.ofAllocation("one");
@@ -64,6 +64,6 @@ test("a node measures itself and its tasks, and forgets those of allocations tha
   expect(Tasks?.["web"]?.CPU?.slice(1)).toEqual([500, 500]);
   expect(CPU?.at(-1)).toBe(500);
   runners = [];
-  await history.look();
+  await history.sample();
   expect(history.ofAllocation("one").Tasks).toEqual({});
 });

@@ -12,11 +12,11 @@ import { JavaDriver } from "./process/java-driver.js";
 import { RawExecDriver } from "./process/raw-exec.js";
 import type { UserRules } from "./process/user-rules.js";
 
-/** The drivers that this node has, by name. raw_exec gives tasks the agent's rights, so it has to be switched on. */
+/** Creates this node's drivers, by name. raw_exec is off by default, because its tasks get the agent's privileges. */
 export function createDrivers(options: {
   config: DriverSettings;
   devMode: boolean;
-  /** Names this agent to those whom it asks to run tasks. */
+  /** Identifies this agent in the labels of its containers. */
   owner: string;
   clock: Clock;
   logger: Logger;
@@ -39,7 +39,7 @@ export function createDrivers(options: {
 }
 
 const DENIED_USERS = "root,Administrator";
-/** Drivers whose users are looked at; raw_exec is for those whom the operator trusts. */
+/** The drivers to which `user.denylist` applies by default. raw_exec is exempt: it is for trusted jobs only. */
 const CHECKED_DRIVERS = "exec,qemu,java";
 
 function userRules(config: DriverSettings, driver: string): UserRules {

@@ -3,7 +3,7 @@ import { DOCKER_PLUGIN_FIELDS } from "./docker/plugin-fields.js";
 import { DOCKER_TASK_FIELDS } from "./docker/task-fields.js";
 import * as processes from "./process/process-fields.js";
 
-/** Everything that drivers are configured with: `config` of tasks, and `config` of the agent's `plugin` blocks. */
+/** All fields of each driver: those of a task's `config` block, and those of the agent's `plugin` block. */
 export const DRIVER_FIELDS = {
   docker: { task: DOCKER_TASK_FIELDS, plugin: DOCKER_PLUGIN_FIELDS },
   exec: { task: processes.EXEC_TASK_FIELDS, plugin: processes.ISOLATED_PLUGIN_FIELDS },

@@ -13,6 +13,6 @@ export {
 } from "./contract/driver.js";
 export { createDrivers } from "./create-drivers.js";
 export { DRIVER_FIELDS } from "./driver-fields.js";
-export { driversText } from "./offer.js";
-export { endOrphans } from "./process/orphans.js";
+export { describeDrivers } from "./offer.js";
+export { killOrphans } from "./process/orphans.js";
 export { unreadDriverSettings } from "./unread-settings.js";

@@ -6,8 +6,8 @@ import { assertFields } from "./config/fields.js";
 import { DRIVER_FIELDS, type DriverName } from "./driver-fields.js";
 
 /**
- * Why this node's configuration keeps a driver from being offered; undefined where it does not. A `plugin` block that asks for what the driver
- * cannot do counts: it may be a guard that somebody relies upon.
+ * Why the node's configuration disables a driver, or undefined. A `plugin` block with an unsupported field disables it,
+ * because that field may be a restriction that the operator relies on.
  */
 export function whyNotOffered({ options = {}, plugin }: DriverSettings, driver: DriverName): string | undefined {
   const listed = (key: string): boolean | undefined => options[key]?.split(",").some((name) => name.trim() === driver);
@@ -21,8 +21,8 @@ export function whyNotOffered({ options = {}, plugin }: DriverSettings, driver: 
   }
 }
 
-/** What the agent says of them at its start: whoever wonders why a job has no place here looks there. */
-export function driversText(drivers: Readonly<Record<string, DriverInfo>>): string {
+/** The startup log line about the drivers. Operators read it to learn why a job is not placed on this node. */
+export function describeDrivers(drivers: Readonly<Record<string, DriverInfo>>): string {
   const all = Object.entries(drivers);
   const offered = all.filter(([, { Detected }]) => Detected).map(([name]) => name);
   const missing = all.filter(([, { Detected }]) => !Detected);

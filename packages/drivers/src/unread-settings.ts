@@ -38,7 +38,7 @@ function knownOptions(): string[] {
   return [...GENERAL_OPTIONS, ...DOCKER_OPTIONS.map((key) => `docker.${key}`), ...ofDrivers];
 }
 
-/** The keys of `client.options` and the `plugin` blocks that nothing reads, each with the reason. */
+/** Lists the keys of `client.options` and the `plugin` blocks that have no effect, each with the reason. */
 export function unreadDriverSettings(
   config: Pick<DriverSettings, "options" | "plugin">,
 ): [name: string, reason: string][] {

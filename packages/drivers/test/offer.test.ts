@@ -4,7 +4,7 @@ import type { DriverInfo } from "@steppe/structs";
 
 import type { DriverSettings } from "../src/config/driver-settings.js";
 import { createDrivers } from "../src/create-drivers.js";
-import { driversText } from "../src/offer.js";
+import { describeDrivers } from "../src/offer.js";
 import { quietLogger } from "./fixtures.js";
 
 async function descriptions(config: DriverSettings, names: readonly string[]): Promise<string[]> {
@@ -35,8 +35,8 @@ test("a node does not offer a driver whose configuration asks for what it cannot
 
 test("what a node offers is one line, with the reasons for what it does not", () => {
   const info = (Detected: boolean, HealthDescription: string) => ({ Detected, HealthDescription }) as DriverInfo;
-  expect(driversText({ exec: info(true, "Healthy"), java: info(false, "java is not installed") })).toBe(
+  expect(describeDrivers({ exec: info(true, "Healthy"), java: info(false, "java is not installed") })).toBe(
     "this node offers the drivers exec; not java (java is not installed)",
   );
-  expect(driversText({})).toBe("this node offers no driver");
+  expect(describeDrivers({})).toBe("this node offers no driver");
 });

@@ -3,7 +3,7 @@ import * as path from "node:path";
 
 import { afterEach, expect, test } from "@jest/globals";
 
-import { findReduced } from "../../linux/src/programs.js";
+import { findLimitedProgram } from "../../linux/src/programs.js";
 import { findUser } from "../../linux/src/users.js";
 import { assertAllowed } from "../src/process/user-rules.js";
 import { type UserRules } from "../src/process/user-rules.js";
@@ -50,6 +50,6 @@ test("a program that lacks the options of the field's own is told from it", asyn
     "reduced",
     "echo \"unshare: unrecognized option '--version'\" >&2; exit 1",
   );
-  expect(await findReduced([whole])).toBeUndefined();
-  expect(await findReduced([whole, reduced])).toBe(reduced);
+  expect(await findLimitedProgram([whole])).toBeUndefined();
+  expect(await findLimitedProgram([whole, reduced])).toBe(reduced);
 });

@@ -7,52 +7,52 @@ import { errors } from "./errors.js";
 
 const ROOT = "/sys/fs/cgroup";
 const PARENT = "steppe";
-const REMOVAL_STEPS = 50;
+const REMOVAL_RETRIES = 50;
 
-/** What the scheduler has given to a task. */
+/** The resources that the scheduler has assigned to a task. */
 export interface TaskLimits {
   /** In MHz. */
   cpuShares: number;
-  /** The same as a number of cores. */
+  /** `cpuShares` as a number of cores. */
   cpuFraction: number;
-  /** Cores of its own; empty for a share of all. */
+  /** Reserved cores. Empty if the task shares all cores. */
   cores: readonly number[];
   memoryMB: number;
-  /** What it may have for a while; 0 for no more than `memoryMB`. */
+  /** The hard limit with memory oversubscription. 0 means `memoryMB`. */
   memoryMaxMB: number;
 }
 
-/** One task's control group. */
-export interface TaskGroup {
-  /** Its directories, by where a task with a file system of its own looks for them. */
-  readonly places: Readonly<Record<string, string>>;
+/** The cgroup of one task. */
+export interface Cgroup {
+  /** Its directories on the host, keyed by their path below /sys/fs/cgroup inside an isolated task. */
+  readonly directories: Readonly<Record<string, string>>;
   /** A process joins by writing "0" to each of these. */
   readonly joinFiles: readonly string[];
-  /** Whether the kernel has ended a process of it for its use of memory. */
+  /** Whether the OOM killer has killed one of its processes. */
   oomKilled(): Promise<boolean>;
-  /** Only when its processes have ended. */
+  /** Call this only after its processes have exited. */
   remove(): Promise<void>;
 }
 
-/** Where this machine's kernel bounds what groups of processes use (kernel.org, "Control Group v2", and its predecessor). */
-export interface GroupTree {
-  /** Makes the group, with its limits. @throws `cgroupFailed` */
-  create(name: string, limits: TaskLimits): Promise<TaskGroup>;
-  /** The group that an earlier agent has made. */
-  open(name: string): TaskGroup;
+/** The machine's cgroup hierarchy, version 1 or 2 (kernel.org, "Control Group v2"). */
+export interface CgroupTree {
+  /** Creates a cgroup with these limits. @throws `cgroupFailed` */
+  create(name: string, limits: TaskLimits): Promise<Cgroup>;
+  /** Opens a cgroup that an earlier agent created. */
+  open(name: string): Cgroup;
 }
 
-/** The hierarchy that has processors and memory under control; a text says why there is none. */
-export async function findGroupTree(clock: Clock, root = ROOT): Promise<GroupTree | string> {
+/** Finds a writable hierarchy with the cpu and memory controllers. Returns the reason as a string if there is none. */
+export async function findCgroupTree(clock: Clock, root = ROOT): Promise<CgroupTree | string> {
   const unified = (await readFile(path.join(root, "cgroup.controllers"), "utf8").catch(() => undefined))?.split(/\s+/);
   if (unified !== undefined) {
     const missing = ["cpu", "memory"].filter((controller) => !unified.includes(controller));
     if (missing.length > 0) return `the kernel has no cgroup controllers ${missing.join(", ")}`;
-    return (await isWritable(root)) ? new UnifiedTree(root, clock) : `${root} cannot be written`;
+    return (await isWritable(root)) ? new CgroupV2Tree(root, clock) : `${root} cannot be written`;
   }
   for (const controller of ["memory", "cpu"])
     if (!(await isWritable(path.join(root, controller)))) return `no cgroup hierarchy for ${controller} can be written`;
-  return new SplitTree(root, clock);
+  return new CgroupV1Tree(root, clock);
 }
 
 const isWritable = (directory: string): Promise<boolean> =>
@@ -65,7 +65,7 @@ const megabytes = (count: number): string => String(count * 1024 * 1024);
 const hardMB = ({ memoryMB, memoryMaxMB }: TaskLimits): number => Math.max(memoryMB, memoryMaxMB);
 
 /** Version 2: one hierarchy for all controllers. */
-class UnifiedTree implements GroupTree {
+class CgroupV2Tree implements CgroupTree {
   readonly #root: string;
   readonly #clock: Clock;
 
@@ -74,22 +74,22 @@ class UnifiedTree implements GroupTree {
     this.#clock = clock;
   }
 
-  async create(name: string, limits: TaskLimits): Promise<TaskGroup> {
+  async create(name: string, limits: TaskLimits): Promise<Cgroup> {
     const parent = path.join(this.#root, PARENT);
     const group = path.join(parent, name);
     const controllers = limits.cores.length > 0 ? "+cpu +memory +cpuset" : "+cpu +memory";
-    return await guarded(async () => {
-      // Groups have a controller only where those above hand it down.
+    return await wrapErrors(async () => {
+      // A cgroup has a controller only if all its ancestors enable it for their children.
       await writeFile(path.join(this.#root, "cgroup.subtree_control"), controllers);
       await mkdir(parent, { recursive: true });
       await writeFile(path.join(parent, "cgroup.subtree_control"), controllers);
       await mkdir(group, { recursive: true });
       if (limits.cores.length > 0) await writeFile(path.join(group, "cpuset.cpus"), limits.cores.join(","));
       await writeFile(path.join(group, "cpu.weight"), String(weightOf(limits.cpuShares)));
-      const most = hardMB(limits);
-      if (most > 0) {
-        await writeFile(path.join(group, "memory.max"), megabytes(most));
-        if (most > limits.memoryMB) await writeFile(path.join(group, "memory.low"), megabytes(limits.memoryMB));
+      const limitMB = hardMB(limits);
+      if (limitMB > 0) {
+        await writeFile(path.join(group, "memory.max"), megabytes(limitMB));
+        if (limitMB > limits.memoryMB) await writeFile(path.join(group, "memory.low"), megabytes(limits.memoryMB));
         // Not every kernel accounts for swap.
         await writeFile(path.join(group, "memory.swap.max"), "0").catch(() => undefined);
       }
@@ -97,19 +97,19 @@ class UnifiedTree implements GroupTree {
     });
   }
 
-  open(name: string): TaskGroup {
+  open(name: string): Cgroup {
     const group = path.join(this.#root, PARENT, name);
     return {
-      places: { "": group },
+      directories: { "": group },
       joinFiles: [path.join(group, "cgroup.procs")],
-      oomKilled: () => countsKills(path.join(group, "memory.events")),
+      oomKilled: () => hasOomKills(path.join(group, "memory.events")),
       remove: () => removeGroups([group], this.#clock),
     };
   }
 }
 
 /** Version 1: a hierarchy for each controller. */
-class SplitTree implements GroupTree {
+class CgroupV1Tree implements CgroupTree {
   readonly #root: string;
   readonly #clock: Clock;
 
@@ -118,35 +118,35 @@ class SplitTree implements GroupTree {
     this.#clock = clock;
   }
 
-  async create(name: string, limits: TaskLimits): Promise<TaskGroup> {
+  async create(name: string, limits: TaskLimits): Promise<Cgroup> {
     const { memory, cpu, cpuset } = this.#groups(name);
-    return await guarded(async () => {
+    return await wrapErrors(async () => {
       await mkdir(memory, { recursive: true });
       await mkdir(cpu, { recursive: true });
       await writeFile(path.join(cpu, "cpu.shares"), String(Math.max(2, limits.cpuShares)));
-      const most = hardMB(limits);
-      if (most > 0) {
-        await writeFile(path.join(memory, "memory.limit_in_bytes"), megabytes(most));
-        if (most > limits.memoryMB)
+      const limitMB = hardMB(limits);
+      if (limitMB > 0) {
+        await writeFile(path.join(memory, "memory.limit_in_bytes"), megabytes(limitMB));
+        if (limitMB > limits.memoryMB)
           await writeFile(path.join(memory, "memory.soft_limit_in_bytes"), megabytes(limits.memoryMB));
         // Not every kernel accounts for swap.
-        await writeFile(path.join(memory, "memory.memsw.limit_in_bytes"), megabytes(most)).catch(() => undefined);
+        await writeFile(path.join(memory, "memory.memsw.limit_in_bytes"), megabytes(limitMB)).catch(() => undefined);
       }
       if (limits.cores.length > 0) await this.#pin(cpuset, limits.cores);
       return this.#group(name, limits.cores.length > 0 ? ["memory", "cpu", "cpuset"] : ["memory", "cpu"]);
     });
   }
 
-  open(name: string): TaskGroup {
+  open(name: string): Cgroup {
     return this.#group(name, ["memory", "cpu"]);
   }
 
-  #group(name: string, controllers: readonly Controller[]): TaskGroup {
+  #group(name: string, controllers: readonly Controller[]): Cgroup {
     const groups = this.#groups(name);
     return {
-      places: Object.fromEntries(controllers.map((controller) => [controller, groups[controller]])),
+      directories: Object.fromEntries(controllers.map((controller) => [controller, groups[controller]])),
       joinFiles: controllers.map((controller) => path.join(groups[controller], "cgroup.procs")),
-      oomKilled: () => countsKills(path.join(groups.memory, "memory.oom_control")),
+      oomKilled: () => hasOomKills(path.join(groups.memory, "memory.oom_control")),
       remove: () => removeGroups(Object.values(groups), this.#clock),
     };
   }
@@ -156,7 +156,9 @@ class SplitTree implements GroupTree {
     return { memory: at("memory"), cpu: at("cpu"), cpuset: at("cpuset") };
   }
 
-  /** A group of this kind begins without any processor or memory: those above have to have theirs first. */
+  /**
+   * A v1 cpuset starts with no CPUs or memory nodes, and can only get those of its parent, so fill the parent first.
+   */
   async #pin(group: string, cores: readonly number[]): Promise<void> {
     const parent = path.dirname(group);
     await mkdir(group, { recursive: true });
@@ -169,13 +171,13 @@ class SplitTree implements GroupTree {
 
 type Controller = "memory" | "cpu" | "cpuset";
 
-/** Docker's and Kubernetes' way from shares (2 to 262,144) to weights (1 to 10,000). */
+/** Converts CPU shares (2 to 262,144) to a weight (1 to 10,000), as Docker and Kubernetes do. */
 function weightOf(shares: number): number {
   const bounded = Math.min(262_144, Math.max(2, shares));
   return 1 + Math.floor(((bounded - 2) * 9_999) / 262_142);
 }
 
-async function countsKills(file: string): Promise<boolean> {
+async function hasOomKills(file: string): Promise<boolean> {
   const text = await readFile(file, "utf8").catch(() => "");
   return Number(/^oom_kill (\d+)$/m.exec(text)?.[1] ?? 0) > 0;
 }
@@ -189,15 +191,15 @@ async function removeGroups(groups: readonly string[], clock: Clock): Promise<vo
       } catch (error) {
         const { code } = error as NodeJS.ErrnoException;
         if (code === "ENOENT") break;
-        // The kernel is still taking the last process apart.
-        if (code !== "EBUSY" || step === REMOVAL_STEPS) throw error;
+        // EBUSY: the kernel is still cleaning up the last process.
+        if (code !== "EBUSY" || step === REMOVAL_RETRIES) throw error;
         await sleep(clock, 20);
       }
     }
   }
 }
 
-async function guarded(make: () => Promise<TaskGroup>): Promise<TaskGroup> {
+async function wrapErrors(make: () => Promise<Cgroup>): Promise<Cgroup> {
   try {
     return await make();
   } catch (error) {

@@ -1,22 +1,22 @@
 export { GO_ARCHITECTURE } from "./architecture.js";
-export { findGroupTree, type GroupTree, type TaskGroup, type TaskLimits } from "./cgroups.js";
+export { findCgroupTree, type CgroupTree, type Cgroup, type TaskLimits } from "./cgroups.js";
 export { errors as linuxErrors } from "./errors.js";
-export { giveTo, type TaskOwner } from "./ownership.js";
+export { chownTree, type TaskOwner } from "./ownership.js";
 export { bootId, isAlive, parseProcessStat, type ProcessIdentity, readProcessStat } from "./process-stat.js";
-export { processNumbers, ProcessTable, type ProcessUsage } from "./process-table.js";
-export { findPrograms, findReduced, findSetsid, isExecutable } from "./programs.js";
+export { listPids, ProcessTable, type ProcessUsage } from "./process-table.js";
+export { findPrograms, findLimitedProgram, findSetsid, isExecutable } from "./programs.js";
 export { quoted } from "./shell-words.js";
 export {
-  assertLeadsInside,
-  assertReallyInside,
-  insideOf,
+  assertResolvesInside,
+  assertRealPathInside,
+  joinInside,
   isWithin,
-  leadingInside,
+  resolveInside,
   openDirectory,
   openLog,
-  openPlainFile,
+  openFileNoFollow,
   openRegularFile,
-  pathOf,
+  descriptorPath,
   readRegularFile,
   readRegularFileSync,
   writeTaskFile,

@@ -1,13 +1,15 @@
 import { readFile } from "node:fs/promises";
 
-/** One process, told apart from a later one with the same number by its start time. */
+/** Identifies a process. The start time distinguishes it from a later process with the same PID. */
 export interface ProcessIdentity {
   pid: number;
   /** Clock ticks from boot to the process's start: field 22 of /proc/PID/stat. */
   startTicks: number;
 }
 
-/** Parses a /proc/PID/stat line. The second field may hold spaces and parentheses, so fields count from the last one. */
+/**
+ * Parses /proc/PID/stat. The second field may contain spaces and parentheses, so fields are counted from the last ")".
+ */
 export function parseProcessStat(line: string):
   | (ProcessIdentity & {
       state: string;
@@ -36,7 +38,7 @@ export function parseProcessStat(line: string):
   };
 }
 
-/** Whether that very process still runs; a zombie does not count. */
+/** Whether this very process is still running. A zombie does not count. */
 export async function isAlive(identity: ProcessIdentity): Promise<boolean> {
   const stat = await readProcessStat(identity.pid);
   return stat !== undefined && stat.startTicks === identity.startTicks && stat.state !== "Z";
@@ -55,7 +57,7 @@ export async function readProcessStat(pid: number): Promise<ProcessStat | undefi
 
 let currentBoot: Promise<string> | undefined;
 
-/** A value that changes with every boot, or "" where the kernel has none: process numbers of another boot mean nothing. */
+/** The kernel's boot ID, or "" if it has none. A PID that was recorded under another boot ID is meaningless. */
 export function bootId(): Promise<string> {
   currentBoot ??= readFile("/proc/sys/kernel/random/boot_id", "utf8").then(
     (text) => text.trim(),

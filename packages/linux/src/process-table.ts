@@ -2,7 +2,7 @@ import { readdir, readFile } from "node:fs/promises";
 
 import { type ProcessStat, readProcessStat } from "./process-stat.js";
 
-/** What one process has used so far. */
+/** The resource usage of one process. */
 export interface ProcessUsage {
   readonly userSeconds: number;
   readonly systemSeconds: number;
@@ -14,31 +14,31 @@ export interface ProcessUsage {
 const TICKS_PER_SECOND = 100;
 const READS_AT_ONCE = 64;
 
-/** All processes by their parents, for those who want to know what belongs to a task. */
+/** A snapshot of all processes, indexed by parent and session, for finding those that belong to a task. */
 export class ProcessTable {
   readonly #children = new Map<number, number[]>();
   readonly #sessions = new Map<number, number[]>();
   readonly #stats = new Map<number, ProcessStat>();
 
   private constructor() {
-    // Made by `read`.
+    // Use `read`.
   }
 
-  /** Looks at every process of the machine once. */
+  /** Reads every process in /proc. */
   static async read(): Promise<ProcessTable> {
     const table = new ProcessTable();
-    const pids = await processNumbers();
+    const pids = await listPids();
     for (let from = 0; from < pids.length; from += READS_AT_ONCE)
       await Promise.all(pids.slice(from, from + READS_AT_ONCE).map((pid) => table.#add(pid)));
     return table;
   }
 
-  /** All that descend from a process, without itself. */
+  /** All descendants of a process, excluding the process itself. */
   descendantsOf(root: number): ProcessStat[] {
     return this.#tree([...(this.#children.get(root) ?? [])]);
   }
 
-  /** The process, its descendants, and the members of the session that it leads: children may outlive their parent in it. */
+  /** Usage by PID of a process, its descendants, and the members of its session, which include orphaned children. */
   async usageOf(root: number): Promise<Record<string, ProcessUsage>> {
     const usages: Record<string, ProcessUsage> = {};
     for (const { pid, userTicks, systemTicks } of this.#tree([root, ...(this.#sessions.get(root) ?? [])])) {
@@ -48,20 +48,20 @@ export class ProcessTable {
     return usages;
   }
 
-  /** These and all below them, each once, by their numbers. */
-  #tree(waiting: number[]): ProcessStat[] {
+  /** These processes and their descendants, without duplicates, sorted by PID. */
+  #tree(stack: number[]): ProcessStat[] {
     const found = new Map<number, ProcessStat>();
-    for (let pid = waiting.pop(); pid !== undefined; pid = waiting.pop()) {
+    for (let pid = stack.pop(); pid !== undefined; pid = stack.pop()) {
       const stat = this.#stats.get(pid);
       if (found.has(pid) || !stat) continue;
       found.set(pid, stat);
-      waiting.push(...(this.#children.get(pid) ?? []));
+      stack.push(...(this.#children.get(pid) ?? []));
     }
     return [...found.values()].sort((a, b) => a.pid - b.pid);
   }
 
   async #add(pid: number): Promise<void> {
-    // A process may end at any moment: it is left out then.
+    // A process that has exited meanwhile is skipped.
     const stat = await readProcessStat(pid).catch(() => undefined);
     if (!stat || stat.state === "Z") return;
     push(this.#children, stat.parent, pid);
@@ -70,13 +70,13 @@ export class ProcessTable {
   }
 }
 
-/** Of all processes that run now. */
-export async function processNumbers(): Promise<number[]> {
+/** The PIDs of all running processes. */
+export async function listPids(): Promise<number[]> {
   const names = await readdir("/proc").catch(() => []);
   return names.filter((name) => /^\d+$/.test(name)).map(Number);
 }
 
-/** The kernel says it in kilobytes here, and elsewhere in pages, whose size differs between machines. */
+/** Reads `status`, which is in kilobytes. `stat` and `statm` count pages, whose size differs between machines. */
 async function memoryOf(pid: number): Promise<Pick<ProcessUsage, "residentBytes" | "swapBytes">> {
   const text = await readFile(`/proc/${pid}/status`, "utf8").catch(() => "");
   const bytes = (field: string): number =>

@@ -3,10 +3,10 @@ import { constants } from "node:fs";
 import { access, stat } from "node:fs/promises";
 import * as path from "node:path";
 
-const LOOK_MS = 10_000;
+const TIMEOUT_MS = 10_000;
 const SYSTEM_DIRECTORIES = ["/usr/bin", "/bin", "/usr/sbin", "/sbin"];
 
-/** Programs of the system itself, whatever PATH says; a text says which one is not installed. */
+/** Finds programs in the system's directories, ignoring PATH. Returns a message if one is not installed. */
 export async function findPrograms<Name extends string>(
   names: readonly Name[],
 ): Promise<Readonly<Record<Name, string>> | string> {
@@ -22,19 +22,19 @@ export async function findPrograms<Name extends string>(
 }
 
 /**
- * Which of these programs is one that lacks what the field's own have, as BusyBox's do: those of util-linux and coreutils say which version they
- * are. Undefined where none is.
+ * Returns the first program that is a stripped-down variant, such as BusyBox's, or undefined. Those of util-linux and
+ * coreutils are recognized by their support for `--version`.
  */
-export function findReduced(programs: readonly string[]): Promise<string | undefined> {
+export function findLimitedProgram(programs: readonly string[]): Promise<string | undefined> {
   const script = 'for program; do "$program" --version >/dev/null 2>&1 || { echo "$program"; break; }; done';
   return new Promise((resolve) => {
-    execFile("/bin/sh", ["-c", script, "sh", ...programs], { timeout: LOOK_MS }, (_error, stdout) =>
+    execFile("/bin/sh", ["-c", script, "sh", ...programs], { timeout: TIMEOUT_MS }, (_error, stdout) =>
       resolve(stdout.trim() || undefined),
     );
   });
 }
 
-/** The program that gives a task its own session; undefined where it is not installed. */
+/** The path of `setsid`, or undefined if it is not installed. */
 export async function findSetsid(): Promise<string | undefined> {
   const found = await findPrograms(["setsid"]);
   return typeof found === "string" ? undefined : found.setsid;

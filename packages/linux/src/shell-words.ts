@@ -1,2 +1,2 @@
-/** One word of a shell's line, whatever is in it. */
+/** Quotes any text as a single word for a POSIX shell. */
 export const quoted = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`;

@@ -5,48 +5,48 @@ import * as path from "node:path";
 import { errors } from "./errors.js";
 import type { TaskOwner } from "./ownership.js";
 
-/** Whether a whole path is that of a directory or leads below it. It looks at no links. */
+/** Whether an absolute path is the directory or lies below it. Compares text only, and ignores symlinks. */
 export const isWithin = (directory: string, file: string): boolean =>
   file === directory || file.startsWith(directory + path.sep);
 
-/** The path below `directory`; throws `escapesDirectory` for one that leads out of it. */
-export function insideOf(directory: string, relative: string): string {
+/** Resolves a path below `directory`, ignoring symlinks. @throws `escapesDirectory` */
+export function joinInside(directory: string, relative: string): string {
   const target = path.resolve(directory, `./${relative}`);
   if (!isWithin(directory, target)) throw errors.escapesDirectory({ path: relative });
   return target;
 }
 
 /**
- * A task may put links into its directories at any time: what the agent reads and writes for it stays inside of the allocation's.
- * @throws `escapesDirectory`
+ * Checks that an existing file is below `root` after resolving symlinks, which a task can create at any time. @throws
+ * `escapesDirectory`
  */
-export async function assertReallyInside(root: string, file: string): Promise<void> {
+export async function assertRealPathInside(root: string, file: string): Promise<void> {
   const [realRoot, real] = await Promise.all([realpath(root), realpath(file)]);
   if (!real.startsWith(realRoot + path.sep)) throw errors.escapesDirectory({ path: file });
 }
 
-/** The same for a path that need not be there yet: what is there of it counts. A link to what is not there leads out. */
-export function assertLeadsInside(root: string, file: string): void {
+/** Like `assertRealPathInside`, but checks the longest part of the path that exists. A dangling symlink is rejected. */
+export function assertResolvesInside(root: string, file: string): void {
   let existing = file;
-  while (!isThere(existing) && path.dirname(existing) !== existing) existing = path.dirname(existing);
+  while (!exists(existing) && path.dirname(existing) !== existing) existing = path.dirname(existing);
   const realRoot = realpathSync(root);
   let real: string | undefined;
   try {
     real = realpathSync(existing);
   } catch {
-    // It leads nowhere, or in a circle.
+    // The symlink is dangling or forms a loop.
   }
   if (real === undefined || !isWithin(realRoot, real)) throw errors.escapesDirectory({ path: file });
 }
 
-/** A path of the job, below one of its directories, that no link leads out of. @throws `escapesDirectory` */
-export function leadingInside(directory: string, relative: string): string {
-  const file = insideOf(directory, relative);
-  assertLeadsInside(directory, file);
+/** Resolves a path from a job below `directory`, and checks that no symlink leads out. @throws `escapesDirectory` */
+export function resolveInside(directory: string, relative: string): string {
+  const file = joinInside(directory, relative);
+  assertResolvesInside(directory, file);
   return file;
 }
 
-function isThere(file: string): boolean {
+function exists(file: string): boolean {
   try {
     return lstatSync(file, { throwIfNoEntry: false }) !== undefined;
   } catch {
@@ -54,10 +54,10 @@ function isThere(file: string): boolean {
   }
 }
 
-/** The path of what is open: it stays that file or directory, whatever a task puts in its place. */
-export const pathOf = ({ fd }: { readonly fd: number }): string => `/proc/self/fd/${fd}`;
+/** A path that keeps referring to an open file or directory, even if a task replaces the original path. */
+export const descriptorPath = ({ fd }: { readonly fd: number }): string => `/proc/self/fd/${fd}`;
 
-/** Opens a directory itself, and not where a link in its place leads. @throws `replacedByTask` */
+/** Opens a directory without following a symlink in its place. @throws `replacedByTask` */
 export async function openDirectory(directory: string): Promise<FileHandle> {
   try {
     return await open(directory, constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
@@ -66,8 +66,8 @@ export async function openDirectory(directory: string): Promise<FileHandle> {
   }
 }
 
-/** Opens a plain file itself, and neither what a link leads to nor a pipe, which would hold a thread. @throws `replacedByTask` */
-export async function openPlainFile(file: string, flags: number): Promise<FileHandle> {
+/** Opens a regular file. Rejects a symlink, and a named pipe, which would block a thread. @throws `replacedByTask` */
+export async function openFileNoFollow(file: string, flags: number): Promise<FileHandle> {
   let handle: FileHandle;
   try {
     handle = await open(file, flags | constants.O_NOFOLLOW | constants.O_NONBLOCK, 0o644);
@@ -80,14 +80,11 @@ export async function openPlainFile(file: string, flags: number): Promise<FileHa
 }
 
 /** Opening a named pipe without `O_NONBLOCK` waits for a writer, and holds the thread until then. */
-const READ_WITHOUT_WAITING = constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOCTTY;
+const READ_NONBLOCKING = constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOCTTY;
 
-/**
- * Opens a file that a job names and a task can replace. Unlike `openPlainFile` it follows links.
- * @throws `notRegularFile`, `fileTooLarge`
- */
+/** Opens a file that a job names and a task can replace. Follows symlinks. @throws `notRegularFile`, `fileTooLarge` */
 export async function openRegularFile(file: string, bytesMax = Infinity): Promise<FileHandle> {
-  const handle = await open(file, READ_WITHOUT_WAITING);
+  const handle = await open(file, READ_NONBLOCKING);
   try {
     checkRegular(file, await handle.stat(), bytesMax);
     return handle;
@@ -97,15 +94,15 @@ export async function openRegularFile(file: string, bytesMax = Infinity): Promis
   }
 }
 
-/** @throws what `openRegularFile` does */
+/** @throws the same as `openRegularFile` */
 export async function readRegularFile(file: string, bytesMax: number): Promise<Buffer> {
   const handle = await openRegularFile(file, bytesMax);
   return await handle.readFile().finally(() => handle.close());
 }
 
-/** For template functions, which cannot wait. @throws what `openRegularFile` does */
+/** For template functions, which are synchronous. @throws the same as `openRegularFile` */
 export function readRegularFileSync(file: string, bytesMax: number): Buffer {
-  const descriptor = openSync(file, READ_WITHOUT_WAITING);
+  const descriptor = openSync(file, READ_NONBLOCKING);
   try {
     checkRegular(file, fstatSync(descriptor), bytesMax);
     return readFileSync(descriptor);
@@ -119,7 +116,7 @@ function checkRegular(file: string, stats: Stats, bytesMax: number): void {
   if (stats.size > bytesMax) throw errors.fileTooLarge({ path: path.basename(file), bytesMax });
 }
 
-/** What the kernel says of links, pipes without a reader, and files or directories where the other is wanted. */
+/** The error codes for a symlink, a pipe without a reader, a file instead of a directory, and the reverse. */
 const REPLACED = ["ELOOP", "ENXIO", "ENOTDIR", "EISDIR"];
 
 const replaced = (error: unknown, file: string): unknown =>
@@ -127,19 +124,19 @@ const replaced = (error: unknown, file: string): unknown =>
     ? errors.replacedByTask({ path: path.basename(file) }, error)
     : error;
 
-/** Opens a task's log for what is added to it, and makes it where it is missing. @throws `replacedByTask` */
+/** Opens a task's log file for appending, and creates it if it is missing. @throws `replacedByTask` */
 export async function openLog(file: string): Promise<FileHandle> {
   const directory = await openDirectory(path.dirname(file));
   try {
     const flags = constants.O_WRONLY | constants.O_APPEND | constants.O_CREAT;
-    return await openPlainFile(path.join(pathOf(directory), path.basename(file)), flags);
+    return await openFileNoFollow(path.join(descriptorPath(directory), path.basename(file)), flags);
   } finally {
     await directory.close();
   }
 }
 
 export interface TaskFile {
-  /** The allocation's directory: links may lead to all of it, and no further. */
+  /** The allocation's directory. Symlinks may point anywhere inside it, but not outside. */
   readonly root: string;
   readonly path: string;
   readonly content: string | Uint8Array;
@@ -147,16 +144,16 @@ export interface TaskFile {
   readonly owner?: TaskOwner | undefined;
 }
 
-/** Writes a file for a task, whole or not at all: it may read at any moment. @throws `escapesDirectory` */
+/** Writes a file for a task atomically, because the task may read it at any moment. @throws `escapesDirectory` */
 export async function writeTaskFile({ root, path: file, content, mode, owner }: TaskFile): Promise<void> {
-  assertLeadsInside(root, path.dirname(file));
+  assertResolvesInside(root, path.dirname(file));
   await mkdir(path.dirname(file), { recursive: true });
   const directory = await open(path.dirname(file), constants.O_RDONLY | constants.O_DIRECTORY);
   try {
-    const [realRoot, real] = await Promise.all([realpath(root), readlink(pathOf(directory))]);
+    const [realRoot, real] = await Promise.all([realpath(root), readlink(descriptorPath(directory))]);
     if (!real.startsWith(realRoot + path.sep)) throw errors.escapesDirectory({ path: file });
-    const target = path.join(pathOf(directory), path.basename(file));
-    const temporary = path.join(pathOf(directory), `.${path.basename(file)}.unfinished`);
+    const target = path.join(descriptorPath(directory), path.basename(file));
+    const temporary = path.join(descriptorPath(directory), `.${path.basename(file)}.unfinished`);
     await rm(temporary, { force: true });
     const handle = await open(temporary, "wx", 0o600);
     try {

@@ -3,57 +3,57 @@ import { readFile } from "node:fs/promises";
 
 import { errors } from "./errors.js";
 
-/** Whom a task runs as. */
+/** The user that a task runs as. */
 export interface TaskUser {
   readonly name: string;
   readonly uid: number;
   readonly gid: number;
-  /** All that he is in, the first one included. */
+  /** All of the user's groups, including the primary one. */
   readonly groups: readonly number[];
 }
 
-const LOOK_MS = 10_000;
-/** Tasks that start together run as the same few users, and to ask for one takes a process. */
-const MEMORY_MS = 5_000;
-const remembered = new Map<string, Promise<TaskUser>>();
+const LOOKUP_TIMEOUT_MS = 10_000;
+/** Lookups are cached briefly: each spawns a process, and tasks that start together share a few users. */
+const CACHE_MS = 5_000;
+const cache = new Map<string, Promise<TaskUser>>();
 
 /**
- * A user by name or number, with his groups, from wherever this machine has them: its own files, LDAP, SSSD (nsswitch.conf(5)).
- * @throws `unknownUser`
+ * Looks up a user and their groups by name or UID, in any source of nsswitch.conf(5): files, LDAP, SSSD. @throws
+ * `unknownUser`
  */
 export async function findUser(user: string): Promise<TaskUser> {
-  const known = remembered.get(user);
+  const known = cache.get(user);
   if (known) return await known;
   const found = lookUp(user);
-  remembered.set(user, found);
-  const forget = (): boolean => remembered.delete(user);
-  // Who is not there may be made at any moment.
-  found.then(() => setTimeout(forget, MEMORY_MS).unref(), forget);
+  cache.set(user, found);
+  const evict = (): boolean => cache.delete(user);
+  // A failure is not cached, because the user may be created at any moment.
+  found.then(() => setTimeout(evict, CACHE_MS).unref(), evict);
   return await found;
 }
 
 async function lookUp(user: string): Promise<TaskUser> {
-  // Names do not begin so, but options of programs do.
+  // No user name starts with "-", and `getent` would take it for an option.
   if (user.startsWith("-")) throw errors.unknownUser({ user });
   const known = findLine(await readFile("/etc/passwd", "utf8").catch(() => ""), user);
-  // What is not in the file itself may be in a directory.
-  const line = known ?? findLine(await ask("getent", ["passwd", user]), user);
+  // A user that is not in /etc/passwd may be in a directory service.
+  const line = known ?? findLine(await outputOf("getent", ["passwd", user]), user);
   if (line === undefined) throw errors.unknownUser({ user });
   const [name = "", , uid, gid] = line;
-  const groups = (await ask("id", ["-G", name])).split(/\s+/).filter(Boolean).map(Number);
+  const groups = (await outputOf("id", ["-G", name])).split(/\s+/).filter(Boolean).map(Number);
   return { name, uid: Number(uid), gid: Number(gid), groups: groups.length > 0 ? groups : [Number(gid)] };
 }
 
-/** Exactly that name or number: `getent` takes other spellings of a number too. */
+/** Requires an exact match of name or UID, because `getent` also accepts other spellings of a number. */
 function findLine(passwd: string, user: string): string[] | undefined {
   const lines = passwd.split("\n").map((line) => line.split(":"));
   return lines.find(([name]) => name === user) ?? lines.find(([, , uid]) => uid === user);
 }
 
-/** Nothing where the program is not there, or does not know. */
-function ask(program: string, args: readonly string[]): Promise<string> {
+/** Returns the program's output, or "" if it is missing or fails. */
+function outputOf(program: string, args: readonly string[]): Promise<string> {
   return new Promise((resolve) => {
-    execFile(program, [...args], { timeout: LOOK_MS, env: process.env }, (error, stdout) =>
+    execFile(program, [...args], { timeout: LOOKUP_TIMEOUT_MS, env: process.env }, (error, stdout) =>
       resolve(error ? "" : stdout),
     );
   });

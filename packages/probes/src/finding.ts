@@ -1,20 +1,20 @@
-/** What one look at a service has found. */
+/** The result of one probe. */
 export interface ProbeFinding {
   readonly status: "passing" | "warning" | "critical";
-  /** The service has answered, whatever it said. */
+  /** The service responded, whether or not it is healthy. */
   readonly reached: boolean;
-  /** The status of an HTTP answer; 0 for others. */
+  /** The HTTP status code. 0 for other probes. */
   readonly code: number;
-  /** The status' words of an HTTP answer; empty for others. */
+  /** The HTTP reason phrase. Empty for other probes. */
   readonly message: string;
-  /** The beginning of the answer, or why there is none. */
+  /** The start of the response body, or the reason why there was no response. */
   readonly detail: string;
 }
 
-export function unreached(detail: string): ProbeFinding {
+export function unreachable(detail: string): ProbeFinding {
   return { status: "critical", reached: false, code: 0, message: "", detail };
 }
 
-export function answered(status: ProbeFinding["status"], detail = ""): ProbeFinding {
+export function responded(status: ProbeFinding["status"], detail = ""): ProbeFinding {
   return { status, reached: true, code: 0, message: "", detail };
 }

@@ -1,4 +1,4 @@
-import { answered, type ProbeFinding, unreached } from "./finding.js";
+import { responded, type ProbeFinding, unreachable } from "./finding.js";
 import type { TlsProbe } from "./tls.js";
 
 export interface GrpcProbe extends TlsProbe {
@@ -9,9 +9,9 @@ export interface GrpcProbe extends TlsProbe {
   readonly tls: boolean;
 }
 
-/** The protocol of gRPC's own health service (grpc/doc/health-checking.md): `Check({service}) -> {status}`, where 1 is SERVING. */
+/** Calls gRPC's standard health service (grpc/doc/health-checking.md): `Check({service}) -> {status}`. */
 export async function probeGrpc(probe: GrpcProbe, timeoutMs: number): Promise<ProbeFinding> {
-  // Loaded with the first check of this kind: few nodes have one.
+  // Loaded on first use, because few nodes have a gRPC check.
   const grpc = await import("@grpc/grpc-js");
   const { tlsServerName = "" } = probe;
   const credentials = probe.tls
@@ -28,9 +28,9 @@ export async function probeGrpc(probe: GrpcProbe, timeoutMs: number): Promise<Pr
         probe.service,
         { deadline: Date.now() + timeoutMs },
         (error, status) => {
-          if (error) resolve(unreached(error.message));
-          else if (status === SERVING) resolve(answered("passing"));
-          else resolve(answered("critical", `the service answers status ${status}`));
+          if (error) resolve(unreachable(error.message));
+          else if (status === SERVING) resolve(responded("passing"));
+          else resolve(responded("critical", `the service answers status ${status}`));
         },
       );
     });
@@ -41,7 +41,7 @@ export async function probeGrpc(probe: GrpcProbe, timeoutMs: number): Promise<Pr
 
 const SERVING = 1;
 
-/** Field 1, a text: its tag, its length as a varint, its bytes. */
+/** Encodes the request as protobuf. Field 1 is a string: tag, length as a varint, bytes. */
 function encodeService(service: string): Buffer {
   const bytes = Buffer.from(service);
   if (bytes.length === 0) return Buffer.alloc(0);
@@ -53,7 +53,7 @@ function encodeService(service: string): Buffer {
   return Buffer.concat([Buffer.from([0x0a, ...length]), bytes]);
 }
 
-/** Field 1, a small number; a message without it means 0. */
+/** Decodes the protobuf response. Field 1 is a small enum, and is omitted if it is 0. */
 function decodeStatus(bytes: Buffer): number {
   return bytes[0] === 0x08 ? (bytes[1] ?? 0) : 0;
 }

@@ -1,7 +1,7 @@
 import * as http from "node:http";
 import * as https from "node:https";
 
-import { type ProbeFinding, unreached } from "./finding.js";
+import { type ProbeFinding, unreachable } from "./finding.js";
 import { tlsOptions, type TlsProbe } from "./tls.js";
 
 export interface HttpProbe extends TlsProbe {
@@ -9,15 +9,15 @@ export interface HttpProbe extends TlsProbe {
   readonly method: string;
   readonly headers: Readonly<Record<string, readonly string[] | null>>;
   readonly body: string;
-  /** How much of the answer is kept; 3 KB by default. */
+  /** How much of the response body is returned. 3 KB by default. */
   readonly outputBytesMax?: number;
-  /** How many redirects in a row are followed; none unless told: the check names the page that it means. */
+  /** How many consecutive redirects are followed. None by default, because a check names the page that it tests. */
   readonly redirectsMax?: number;
 }
 
 const OUTPUT_BYTES = 3072;
 
-/** 2xx is healthy, 429 a warning. The time is for all redirects together. */
+/** Status 2xx is passing and 429 a warning. The timeout covers all redirects together. */
 export function probeHttp(probe: HttpProbe, timeoutMs: number, signal: AbortSignal): Promise<ProbeFinding> {
   const { url, method, body } = probe;
   const startMs = performance.now();
@@ -35,22 +35,22 @@ export function probeHttp(probe: HttpProbe, timeoutMs: number, signal: AbortSign
         },
         agent: false,
         signal,
-        // Said in any case: Node.js would take the name from the header Host.
+        // Always set the server name, because Node.js would otherwise take it from the Host header.
         ...(secure && tlsOptions(probe, new URL(url).hostname.replace(/^\[|\]$/g, ""))),
       });
     } catch (error) {
-      // An address or a header that cannot be sent.
-      return resolve(unreached((error as Error).message));
+      // The URL or a header is invalid.
+      return resolve(unreachable((error as Error).message));
     }
     const timer = setTimeout(() => request.destroy(new Error(`no answer within ${timeoutMs} ms`)), timeoutMs);
     const finish = (result: ProbeFinding | Promise<ProbeFinding>): void => {
       clearTimeout(timer);
       resolve(result);
     };
-    request.on("error", (error) => finish(unreached(error.message)));
+    request.on("error", (error) => finish(unreachable(error.message)));
     request.on("response", (response) => {
       const next = redirected(probe, response);
-      if (next === undefined) return readAnswer(response, probe.outputBytesMax ?? OUTPUT_BYTES, finish);
+      if (next === undefined) return readResponse(response, probe.outputBytesMax ?? OUTPUT_BYTES, finish);
       const remainingMs = Math.max(1, Math.round(timeoutMs - (performance.now() - startMs)));
       finish(probeHttp(next, remainingMs, signal));
       request.destroy();
@@ -59,7 +59,9 @@ export function probeHttp(probe: HttpProbe, timeoutMs: number, signal: AbortSign
   });
 }
 
-/** A request has one host (RFC 9112 3.2), which Node.js takes as a text only: the first that is given. */
+/**
+ * A request has one Host header (RFC 9112 3.2), and Node.js accepts only a string for it, so the first value is used.
+ */
 function sentHeaders(headers: HttpProbe["headers"]): http.OutgoingHttpHeaders {
   return Object.fromEntries(
     Object.entries(headers)
@@ -68,37 +70,37 @@ function sentHeaders(headers: HttpProbe["headers"]): http.OutgoingHttpHeaders {
   );
 }
 
-/** They are meant for one host only. */
+/** Headers that are dropped when a redirect leads to another host. */
 const HOST_HEADERS: ReadonlySet<string> = new Set(["authorization", "cookie", "host"]);
 
-/** What is asked next where the answer is a redirect that may be followed. Source: RFC 9110 15.4. */
+/** The next request, if the response is a redirect that may be followed (RFC 9110 15.4). */
 function redirected(probe: HttpProbe, { statusCode = 0, headers }: http.IncomingMessage): HttpProbe | undefined {
   const { url, redirectsMax = 0, method } = probe;
   const { location } = headers;
   if (redirectsMax === 0 || ![301, 302, 303, 307, 308].includes(statusCode)) return undefined;
   if (location === undefined || !URL.canParse(location, url)) return undefined;
   const next = new URL(location, url);
-  const kept = Object.entries(probe.headers).filter(
+  const headerEntries = Object.entries(probe.headers).filter(
     ([name]) => next.host === new URL(url).host || !HOST_HEADERS.has(name.toLowerCase()),
   );
-  const again = statusCode >= 307 || method === "HEAD";
+  const keepsMethod = statusCode >= 307 || method === "HEAD";
   return {
     ...probe,
     url: next.href,
-    headers: Object.fromEntries(kept),
+    headers: Object.fromEntries(headerEntries),
     redirectsMax: redirectsMax - 1,
-    ...(again ? {} : { method: "GET", body: "" }),
+    ...(keepsMethod ? {} : { method: "GET", body: "" }),
   };
 }
 
-function readAnswer(response: http.IncomingMessage, bytesMax: number, finish: (found: ProbeFinding) => void): void {
+function readResponse(response: http.IncomingMessage, bytesMax: number, finish: (found: ProbeFinding) => void): void {
   const { statusCode: code = 0, statusMessage: message = "" } = response;
   let text = "";
   response.setEncoding("utf8");
   response.on("data", (chunk: string) => {
     if (text.length < bytesMax) text += chunk;
   });
-  // The request's own "error" tells of a connection that breaks within the answer.
+  // A connection that breaks during the response is reported by the request's "error" event.
   response.on("error", () => undefined);
   response.on("close", () => {
     const status = code >= 200 && code < 300 ? "passing" : code === 429 ? "warning" : "critical";

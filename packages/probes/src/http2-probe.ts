@@ -1,6 +1,6 @@
 import { connect } from "node:http2";
 
-import { answered, type ProbeFinding, unreached } from "./finding.js";
+import { responded, type ProbeFinding, unreachable } from "./finding.js";
 import { tlsOptions, type TlsProbe } from "./tls.js";
 
 export interface Http2Probe extends TlsProbe {
@@ -9,7 +9,7 @@ export interface Http2Probe extends TlsProbe {
   readonly tls: boolean;
 }
 
-/** A connection whose PING is answered is healthy. Source: RFC 9113 6.7. */
+/** Passes if the server acknowledges a PING (RFC 9113 6.7). */
 export function probeHttp2(probe: Http2Probe, timeoutMs: number, signal: AbortSignal): Promise<ProbeFinding> {
   const { address, tls } = probe;
   return new Promise((resolve) => {
@@ -21,13 +21,13 @@ export function probeHttp2(probe: Http2Probe, timeoutMs: number, signal: AbortSi
       session.destroy();
       resolve(result);
     };
-    const stop = (): void => finish(unreached("the check was stopped"));
-    const timer = setTimeout(() => finish(unreached(`no answer within ${timeoutMs} ms`)), timeoutMs);
+    const stop = (): void => finish(unreachable("the check was stopped"));
+    const timer = setTimeout(() => finish(unreachable(`no answer within ${timeoutMs} ms`)), timeoutMs);
     signal.addEventListener("abort", stop, { once: true });
-    session.on("error", (error: Error) => finish(unreached(error.message)));
-    session.once("close", () => finish(unreached("the connection was closed")));
+    session.on("error", (error: Error) => finish(unreachable(error.message)));
+    session.once("close", () => finish(unreachable("the connection was closed")));
     session.once("connect", () => {
-      session.ping((error) => finish(error === null ? answered("passing") : unreached(error.message)));
+      session.ping((error) => finish(error === null ? responded("passing") : unreachable(error.message)));
     });
   });
 }

@@ -1,10 +1,10 @@
 import * as net from "node:net";
 import * as tls from "node:tls";
 
-import { answered, type ProbeFinding, unreached } from "./finding.js";
+import { responded, type ProbeFinding, unreachable } from "./finding.js";
 import { tlsOptions, type TlsProbe } from "./tls.js";
 
-/** A connection that is accepted is healthy; with `secure`, one whose certificate is good. */
+/** Passes if the connection is accepted and, with `secure`, the certificate is valid. */
 export function probeTcp(
   host: string,
   port: number,
@@ -20,8 +20,8 @@ export function probeTcp(
       socket.destroy();
       resolve(result);
     };
-    const timer = setTimeout(() => finish(unreached(`no connection within ${timeoutMs} ms`)), timeoutMs);
-    socket.once(secure === undefined ? "connect" : "secureConnect", () => finish(answered("passing")));
-    socket.on("error", (error: Error) => finish(unreached(error.message)));
+    const timer = setTimeout(() => finish(unreachable(`no connection within ${timeoutMs} ms`)), timeoutMs);
+    socket.once(secure === undefined ? "connect" : "secureConnect", () => finish(responded("passing")));
+    socket.on("error", (error: Error) => finish(unreachable(error.message)));
   });
 }

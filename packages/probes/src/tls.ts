@@ -1,13 +1,13 @@
 import { isIP } from "node:net";
 
-/** How the certificate of a service is looked at. */
+/** How a probe verifies a service's certificate. */
 export interface TlsProbe {
-  /** The name that it must be for; that of the address unless told. */
+  /** The name that the certificate must have. By default the host of the address. */
   readonly tlsServerName?: string | undefined;
   readonly tlsSkipVerify?: boolean | undefined;
 }
 
-/** The same in the words of `node:tls`. An address is no name that a client may ask for (RFC 6066 3). */
+/** Converts to options of `node:tls`. An IP address is not allowed as an SNI name (RFC 6066 3). */
 export function tlsOptions({ tlsServerName = "", tlsSkipVerify = false }: TlsProbe, host: string) {
   return { servername: tlsServerName || (isIP(host) === 0 ? host : ""), rejectUnauthorized: !tlsSkipVerify };
 }

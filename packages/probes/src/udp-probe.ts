@@ -1,9 +1,12 @@
 import { createSocket } from "node:dgram";
 import { isIPv6 } from "node:net";
 
-import { answered, type ProbeFinding, unreached } from "./finding.js";
+import { responded, type ProbeFinding, unreachable } from "./finding.js";
 
-/** Who answers is healthy, and so is who keeps silent: few services answer an empty datagram. Who is not there is told of by its host. */
+/**
+ * Sends an empty datagram. A reply passes, and so does silence, because few services reply to one. The probe fails if
+ * the host reports that the port is unreachable.
+ */
 export function probeUdp(host: string, port: number, timeoutMs: number, signal: AbortSignal): Promise<ProbeFinding> {
   return new Promise((resolve) => {
     const socket = createSocket({ type: isIPv6(host) ? "udp6" : "udp4", signal });
@@ -13,14 +16,14 @@ export function probeUdp(host: string, port: number, timeoutMs: number, signal: 
       found = result;
       socket.close();
     };
-    const timer = setTimeout(() => end(answered("passing")), timeoutMs);
+    const timer = setTimeout(() => end(responded("passing")), timeoutMs);
     // The signal closes the socket too.
     socket.once("close", () => {
       clearTimeout(timer);
-      resolve(found ?? unreached("the check was stopped"));
+      resolve(found ?? unreachable("the check was stopped"));
     });
-    socket.once("message", () => end(answered("passing")));
-    socket.on("error", (error) => end(unreached(error.message)));
+    socket.once("message", () => end(responded("passing")));
+    socket.on("error", (error) => end(unreachable(error.message)));
     socket.once("connect", () => socket.send(""));
     socket.connect(port, host);
   });

@@ -1,6 +1,8 @@
 import type { CLIENT } from "./settings.js";
 
-/** The `client` block of the agent's configuration as it is written, with what the agent has made of `plugin`, `meta` and `options`. */
+/**
+ * The `client` block as the operator wrote it, with `plugin`, `meta` and `options` as the agent has normalized them.
+ */
 export type ClientConfig = Omit<(typeof CLIENT)["static"], "meta" | "options"> & {
   readonly meta?: Readonly<Record<string, string>> | undefined;
   /** Free-form switches, e.g. `{"driver.raw_exec.enable": "true"}`. */

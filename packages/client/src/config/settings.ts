@@ -27,13 +27,13 @@ const wait = (about: string, longest: string) =>
     about,
   );
 
-/** 0 is as good as nothing. */
+/** A port setting in which 0 means the default. */
 function dynamicPort(byDefault: number, about: string): Setting<number, number> {
   const row = port(byDefault, about);
   return { ...row, settle: (written) => row.settle(written || undefined) };
 }
 
-/** A text that may be empty: nothing is then what is wanted. */
+/** A string setting in which an empty string is a valid value and does not mean the default. */
 function optionalText(byDefault: string, about: string): Setting<string, string> {
   return { ...text(byDefault, about), settle: (written) => written ?? byDefault };
 }
@@ -66,7 +66,9 @@ const TEMPLATE = block({
   nomad_retry: unused("anything", ONE_FORMAT),
 });
 
-/** The block `client` of the agent's configuration, a row a setting: schema, values in force and reference page follow from it. */
+/**
+ * The `client` block, with one row for each setting. The schema, the defaults and the reference page derive from it.
+ */
 export const CLIENT = block({
   enabled: toggle(undefined, "Run a node, which runs jobs", { otherwise: "`true` with `-dev`" }),
   servers: texts([], "The servers' HTTP addresses, `HOST:PORT`", { addresses: true }),
@@ -162,5 +164,5 @@ export const CLIENT = block({
   drivers: unused("anything", WITHOUT_SUCH),
 });
 
-/** The values in force, under the names that operators write; durations in milliseconds. */
+/** The effective settings, under their configuration names. Durations are in milliseconds. */
 export type ClientSettings = ReturnType<typeof CLIENT.settle>;

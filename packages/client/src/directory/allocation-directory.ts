@@ -2,7 +2,7 @@ import { chmod, lchown, mkdir, rename, rm, stat } from "node:fs/promises";
 import * as path from "node:path";
 
 import type { TaskDirectories } from "@steppe/drivers";
-import { giveTo, insideOf, linuxErrors, openDirectory, type TaskOwner, writeTaskFile } from "@steppe/linux";
+import { chownTree, joinInside, linuxErrors, openDirectory, type TaskOwner, writeTaskFile } from "@steppe/linux";
 import type { Task } from "@steppe/structs";
 
 /**
@@ -11,7 +11,7 @@ import type { Task } from "@steppe/structs";
  *     ALLOC/alloc/{data,logs,tmp}         shared by its tasks (NOMAD_ALLOC_DIR)
  *     ALLOC/TASK/{local,secrets,tmp}      NOMAD_TASK_DIR is TASK/local
  *
- * What a driver keeps about a task is not in here, out of the task's reach: see `stateDirectory`.
+ * A driver's state is stored elsewhere, out of the task's reach: see `stateDirectory`.
  */
 export class AllocationDirectory {
   readonly root: string;
@@ -20,8 +20,8 @@ export class AllocationDirectory {
   readonly #stateRoot: string;
   #built: Promise<void> | undefined;
   readonly #builtTasks = new Map<string, Promise<void>>();
-  /** Tasks that need a way through the root open it one after the other. */
-  #entry: Promise<void> = Promise.resolve();
+  /** Serializes the changes to the root directory's owner and mode. */
+  #rootUpdate: Promise<void> = Promise.resolve();
 
   constructor(options: { allocationsDirectory: string; driversDirectory: string; allocationId: string }) {
     this.root = path.join(options.allocationsDirectory, options.allocationId);
@@ -41,19 +41,19 @@ export class AllocationDirectory {
     };
   }
 
-  /** Where a driver keeps what it needs to find a task again. */
+  /** The directory in which a driver stores what it needs to recover a task. */
   stateDirectory(task: string): string {
     return path.join(this.#stateRoot, task);
   }
 
-  /** The resolv.conf of the group's own network, where it has one. */
+  /** The path of the resolv.conf for the group's network namespace, if it has one. */
   get resolverFile(): string {
     return path.join(this.#stateRoot, "resolv.conf");
   }
 
   /**
-   * Makes the shared directories and those of one task; `payload` is what the job was dispatched with, in base64. A task with a file system of
-   * its own reaches its directories through mounts: nobody else needs to come by this way.
+   * Creates the shared directories and those of one task. `payload` is the dispatch payload in base64. An isolated task
+   * reaches its directories through mounts, so the root directory stays closed to its user.
    */
   async build(task: Task, payload: string | null, isolated: boolean, owner?: TaskOwner): Promise<void> {
     assertPlainName(task.Name);
@@ -66,32 +66,32 @@ export class AllocationDirectory {
 
   async #buildShared(): Promise<void> {
     await this.#makeRoot();
-    await makeOpen(this.shared);
-    for (const name of ["data", "logs", "tmp"]) await makeOpen(path.join(this.shared, name));
+    await makeWorldWritable(this.shared);
+    for (const name of ["data", "logs", "tmp"]) await makeWorldWritable(path.join(this.shared, name));
   }
 
-  /** Everything below may be open, since others on this machine do not get through here. */
+  /** The root directory keeps other users of the machine out, so the directories below it can be world-writable. */
   async #makeRoot(): Promise<void> {
     await mkdir(this.root, { recursive: true, mode: 0o700 });
   }
 
   async #buildTask(task: Task, payload: string | null, isolated: boolean, owner: TaskOwner | undefined): Promise<void> {
     const directories = this.task(task.Name);
-    if (owner && !isolated) await (this.#entry = this.#entry.then(() => this.#letIn(owner)));
-    for (const directory of [directories.task, directories.local, directories.tmp]) await makeOpen(directory);
+    if (owner && !isolated) await (this.#rootUpdate = this.#rootUpdate.then(() => this.#allowTraversal(owner)));
+    for (const directory of [directories.task, directories.local, directories.tmp]) await makeWorldWritable(directory);
     await mkdir(directories.secrets, { recursive: true });
-    // Who a container runs as only its image may know.
-    const isOpen = owner === undefined && (isolated || task.User !== "");
-    await chmod(directories.secrets, isOpen ? 0o777 : 0o700);
+    // A container's user may be known only to its image, so its secrets directory cannot be restricted to an owner.
+    const isWorldWritable = owner === undefined && (isolated || task.User !== "");
+    await chmod(directories.secrets, isWorldWritable ? 0o777 : 0o700);
     if (isolated) await chmod(directories.task, 0o700);
     const file = task.DispatchPayload?.File ?? "";
     if (file !== "" && payload !== null && payload !== "") {
       const content = Buffer.from(payload, "base64");
-      await writeTaskFile({ root: this.root, path: insideOf(directories.local, file), content, mode: 0o644 });
+      await writeTaskFile({ root: this.root, path: joinInside(directories.local, file), content, mode: 0o644 });
     }
     if (!owner) return;
     for (const directory of [directories.local, directories.tmp, directories.secrets]) {
-      await giveTo(owner, directory);
+      await chownTree(owner, directory);
       if (directory !== directories.secrets) await chmod(directory, 0o755);
     }
     if (!isolated) {
@@ -100,15 +100,18 @@ export class AllocationDirectory {
     }
   }
 
-  /** A task that sees the machine's own files has to come by here. Where tasks of several users have to, the way is open, but not the list. */
-  async #letIn({ uid, gid }: TaskOwner): Promise<void> {
+  /**
+   * Lets a task without isolation traverse the root directory. The first such user becomes its owner. If tasks run as
+   * several users, it becomes traversable, but not listable, for all.
+   */
+  async #allowTraversal({ uid, gid }: TaskOwner): Promise<void> {
     const { uid: known, mode } = await stat(this.root);
     if (known === uid || (mode & 0o077) !== 0) return;
     if (known === process.getuid?.()) await lchown(this.root, uid, gid);
     else await chmod(this.root, 0o711);
   }
 
-  /** Takes over `alloc/data` and every task's `local` of another allocation's directories on the same disk. */
+  /** Moves `alloc/data` and every task's `local` here from another allocation's directory on the same disk. */
   async adopt(previous: AllocationDirectory, tasks: readonly string[]): Promise<void> {
     await this.#makeRoot();
     await this.#move(path.join(previous.shared, "data"), path.join(this.shared, "data"));
@@ -122,21 +125,24 @@ export class AllocationDirectory {
     await rename(from, to);
   }
 
-  /** Removes everything. Only for an allocation none of whose tasks runs. */
+  /** Removes the directory and the drivers' state. Call this only when no task of the allocation is running. */
   async destroy(): Promise<void> {
     await rm(this.root, { recursive: true, force: true });
     await rm(this.#stateRoot, { recursive: true, force: true });
   }
 }
 
-/** A task's name becomes a directory's: servers refuse slashes, and a client does not rely on that. */
+/** A task's name becomes a directory name. Servers reject slashes in it, but the node agent does not rely on that. */
 function assertPlainName(name: string): void {
   if (name === "" || name === "." || name === ".." || /[/\0]/.test(name))
     throw linuxErrors.escapesDirectory({ path: name });
 }
 
-/** A directory that everybody may write to; chmod because mkdir's mode is subject to the umask. An earlier run may have left a link there. */
-async function makeOpen(directory: string): Promise<void> {
+/**
+ * Creates a world-writable directory. The mode is set separately because of the umask, and through a descriptor because
+ * an earlier run of the task may have left a symlink there.
+ */
+async function makeWorldWritable(directory: string): Promise<void> {
   await mkdir(directory, { recursive: true });
   const handle = await openDirectory(directory);
   try {

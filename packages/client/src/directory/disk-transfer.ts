@@ -2,13 +2,13 @@ import { lchown, mkdir, rm, symlink } from "node:fs/promises";
 import * as path from "node:path";
 import { finished, type Readable } from "node:stream";
 
-import { insideOf, isWithin } from "@steppe/linux";
+import { joinInside, isWithin } from "@steppe/linux";
 import type { Unpack } from "tar";
 
 import { errors } from "../errors/index.js";
 import { AllocationDirectory, exists } from "./allocation-directory.js";
 
-/** Beside the allocation's directories until all of it has come: a disk is taken over whole, or not at all. */
+/** The staging directory for a migrated disk, so that the disk is adopted either completely or not at all. */
 const INCOMING = ".incoming";
 
 interface Link {
@@ -18,8 +18,8 @@ interface Link {
 }
 
 /**
- * What outlives an allocation (`alloc/data` and every task's `local`) as a tar stream. `changing` is for an allocation that runs: a
- * file that is cut short meanwhile is left out; otherwise it ends the stream with an error, and the reader has nothing.
+ * Streams the ephemeral disk (`alloc/data` and every task's `local`) as a tar archive. Set `changing` for a running
+ * allocation: a file that shrinks while it is read is then skipped. Otherwise such a file fails the whole stream.
  */
 export async function* packDisk(
   directory: AllocationDirectory,
@@ -27,16 +27,17 @@ export async function* packDisk(
   options: { changing: boolean },
 ): AsyncGenerator<Buffer> {
   const tar = await import("tar");
-  const kept: string[] = [];
-  for (const part of partsOf(directory, tasks)) if (await exists(part)) kept.push(path.relative(directory.root, part));
-  if (kept.length === 0) return;
-  const archive = tar.create({ cwd: directory.root, strict: !options.changing }, kept);
+  const existing: string[] = [];
+  for (const part of partsOf(directory, tasks))
+    if (await exists(part)) existing.push(path.relative(directory.root, part));
+  if (existing.length === 0) return;
+  const archive = tar.create({ cwd: directory.root, strict: !options.changing }, existing);
   for await (const chunk of archive) yield chunk;
 }
 
 /**
- * Takes over what `packDisk` of another node sends. Nothing of it is seen before all of it is there, and a failure leaves nothing.
- * @throws what the stream fails with
+ * Unpacks what `packDisk` sends from another node. The files appear only when the transfer is complete, and a failure
+ * leaves none. @throws the stream's error
  */
 export async function unpackDisk(
   source: Readable,
@@ -58,10 +59,10 @@ export async function unpackDisk(
     const unpacking = tar.extract({
       cwd: incoming.root,
       strict: true,
-      // Whose files they were, they stay, where this agent may say so.
+      // Only root can preserve the files' owners.
       preserveOwner: process.getuid?.() === 0,
       filter: (name, entry) => {
-        const target = insideOf(incoming.root, name);
+        const target = joinInside(incoming.root, name);
         if (!wanted.some((part) => isWithin(part, target))) return false;
         if (!("linkpath" in entry) || entry.type !== "SymbolicLink") return true;
         const { uid, gid, linkpath = "" } = entry;
@@ -73,17 +74,17 @@ export async function unpackDisk(
         return false;
       },
     });
-    await pour(source, unpacking, signal);
+    await extract(source, unpacking, signal);
     await makeLinks(links);
     await directory.adopt(incoming, tasks);
   } finally {
-    // What was being written when the stream failed may still come up in between.
+    // Retry, because writes that were in flight when the stream failed can still create files.
     await rm(incoming.root, { recursive: true, force: true, maxRetries: 5 });
   }
 }
 
-/** Resolves when every file has been written: only the library knows when that is. */
-function pour(source: Readable, unpacking: Unpack, signal: AbortSignal): Promise<void> {
+/** Pipes the archive into the extractor. Its "close" event is the only sign that every file has been written. */
+function extract(source: Readable, unpacking: Unpack, signal: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     const fail = (error: Error): void => {
       source.destroy();
@@ -91,7 +92,7 @@ function pour(source: Readable, unpacking: Unpack, signal: AbortSignal): Promise
     };
     unpacking.on("close", resolve);
     unpacking.on("error", fail);
-    // Also of a stream that broke before anybody listened.
+    // `finished` also reports a stream that failed before this listener was added.
     finished(source, { writable: false }, (error) => error && fail(error));
     const onAbort = (): void => fail(errors.migrationAborted());
     if (signal.aborted) return onAbort();
@@ -100,7 +101,9 @@ function pour(source: Readable, unpacking: Unpack, signal: AbortSignal): Promise
   });
 }
 
-/** A task may have linked to wherever it likes. Links come last and as they were: nothing is written through one. */
+/**
+ * A task's symlinks can point anywhere. They are created last and unchanged, so that no file is written through one.
+ */
 async function makeLinks(links: readonly Link[]): Promise<void> {
   for (const { path: file, target, owner } of links) {
     await mkdir(path.dirname(file), { recursive: true });

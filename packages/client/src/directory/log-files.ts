@@ -2,12 +2,14 @@ import { constants, fstatSync, ftruncateSync, linkSync, readSync, renameSync, wr
 import { copyFile, type FileHandle, lstat, readdir, rm } from "node:fs/promises";
 import * as path from "node:path";
 
-import { openDirectory, openPlainFile, pathOf } from "@steppe/linux";
+import { openDirectory, openFileNoFollow, descriptorPath } from "@steppe/linux";
 import { type Clock, errorMessage, type Logger, type Timer } from "@steppe/shared";
 
 export type LogStream = "stdout" | "stderr";
 
-/** The log files of a task in ascending order: `TASK.stdout.0`, `.1` ...; the last is being written. */
+/**
+ * The indexes of a task's log files (`TASK.stdout.0`, `.1` ...) in ascending order. The task writes to the last one.
+ */
 export async function logFileIndexes(directory: string, task: string, stream: LogStream): Promise<number[]> {
   const prefix = `${task}.${stream}.`;
   const names = await readdir(directory).catch((error: NodeJS.ErrnoException) => {
@@ -26,7 +28,7 @@ export function logFile(directory: string, task: string, stream: LogStream, inde
   return path.join(directory, `${task}.${stream}.${index}`);
 }
 
-/** The file that a starting task appends to: the last one there is. */
+/** The file that a starting task appends to, which is the one with the highest index. */
 export async function currentLogFile(directory: string, task: string, stream: LogStream): Promise<string> {
   const indexes = await logFileIndexes(directory, task, stream);
   return logFile(directory, task, stream, indexes.at(-1) ?? 0);
@@ -40,35 +42,35 @@ interface RotatedTask {
 }
 
 interface WatchedTask extends RotatedTask {
-  /** The names of the files that were written last and had room. */
+  /** The name of each stream's current file, if it was below the size limit at the last check. */
   readonly newest: Map<LogStream, string>;
 }
 
 const ROTATION_INTERVAL_MS = 1_000;
-/** How soon the files of a task that fills them fast are looked at again. */
+/** The check interval for a task that has recently filled a file. */
 const FAST_INTERVAL_MS = 20;
 
 /**
- * Keeps tasks' logs within their LogConfig. Tasks write straight into files, so that they need no agent to write; the price
- * is that the agent cannot switch files under them. It copies what was written to a file of its own and truncates the task's
- * (which is opened for appending). The task's file always carries the highest number, and what was between the copy's last read
- * and the truncation (microseconds, without leaving the process) is lost. While no agent runs, nothing is rotated.
+ * Rotates task logs according to their `LogConfig`. Tasks write directly to files, so that logging works without an
+ * agent, but then the agent cannot switch a task to a new file. Instead it copies the content to another file and
+ * truncates the task's, which is open for appending and always has the highest index. Output written in the
+ * microseconds between the last read and the truncation is lost. Nothing is rotated while no agent runs.
  *
- * A file may grow beyond its limit until it is looked at: after a second, and after 20 ms where the task has just filled another.
+ * A file can exceed its limit until the next check: after one second, or 20 ms if the task has just filled a file.
  */
 export class LogRotator {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #tasks = new Map<string, WatchedTask>();
   #timer: Timer | undefined;
-  /** Keys of the tasks that have filled a file since the last round over all, and of those looked at more often for that. */
+  /** The tasks that have filled a file since the last full round. The next full round moves them to `#fast`. */
   readonly #filled = new Set<string>();
   #fast: readonly string[] = [];
   #fastTimer: Timer | undefined;
-  /** Keys of the tasks whose logs cannot be rotated: the agent's log names each once. */
+  /** The tasks whose rotation has failed, so that each is logged only once. */
   readonly #failing = new Set<string>();
   #busy = false;
-  /** A round over all tasks was due while another was going on. */
+  /** A full round became due while another round was in progress. */
   #overdue = false;
 
   constructor(options: { clock: Clock; logger: Logger }) {
@@ -76,7 +78,7 @@ export class LogRotator {
     this.#logger = options.logger;
   }
 
-  /** Keeps the process alive until `stop`, as a running agent should: its other timers do not. */
+  /** This timer keeps the process alive until `stop`. The node agent's other timers do not. */
   start(): void {
     this.#timer = this.#clock.every(ROTATION_INTERVAL_MS, () => this.#tick(true));
   }
@@ -96,7 +98,7 @@ export class LogRotator {
     this.#failing.delete(key);
   }
 
-  /** Looks at all tasks, or at the fast ones; one round at a time, since two would rotate the same file twice. */
+  /** Checks all tasks, or only the fast ones. Rounds never overlap, because two would rotate the same file twice. */
   #tick(all: boolean): void {
     this.#overdue ||= all;
     if (this.#busy) return;
@@ -113,7 +115,7 @@ export class LogRotator {
       });
   }
 
-  /** One round over all tasks. */
+  /** Runs one full round. */
   async rotateAll(): Promise<void> {
     await this.#rotate([...this.#tasks.keys()]);
     this.#fast = [...this.#filled];
@@ -129,7 +131,7 @@ export class LogRotator {
     }
   }
 
-  /** What one task has made of its directory keeps nobody else's logs from being rotated. */
+  /** Catches errors, so that a task that has damaged its log directory does not block the rotation of others. */
   async #rotateOne(key: string, task: WatchedTask, stream: LogStream): Promise<boolean> {
     try {
       return await rotate(task, stream);
@@ -141,19 +143,19 @@ export class LogRotator {
   }
 }
 
-/** True when the file was full. */
+/** Returns true if the file was full. */
 async function rotate(task: WatchedTask, stream: LogStream): Promise<boolean> {
-  // As long as that one has room there is nothing to do: most looks at most tasks cost no more.
+  // Fast path: one `lstat` is enough while the current file is below the limit.
   const known = task.newest.get(stream);
   if (known !== undefined && (await sizeOf(path.join(task.directory, known))) < task.maxBytes) return false;
   task.newest.delete(stream);
   const directory = await openDirectory(task.directory).catch((error: NodeJS.ErrnoException) => {
-    // A task that has written nothing yet may have none.
+    // A task that has written nothing yet may have no log directory.
     if (error.code !== "ENOENT") throw error;
   });
   if (directory === undefined) return false;
   try {
-    return await rotateIn({ ...task, directory: pathOf(directory) }, stream);
+    return await rotateIn({ ...task, directory: descriptorPath(directory) }, stream);
   } finally {
     await directory.close();
   }
@@ -175,9 +177,9 @@ async function rotateIn(watched: WatchedTask, stream: LogStream): Promise<boolea
     newest.set(stream, path.basename(current));
     return false;
   }
-  const source = await openPlainFile(current, constants.O_RDWR);
+  const source = await openFileNoFollow(current, constants.O_RDWR);
   try {
-    if (maxFiles > 1) await moveOn(source, current, logFile(directory, task, stream, index + 1));
+    if (maxFiles > 1) await copyAndTruncate(source, current, logFile(directory, task, stream, index + 1));
     else await source.truncate();
   } finally {
     await source.close();
@@ -188,13 +190,13 @@ async function rotateIn(watched: WatchedTask, stream: LogStream): Promise<boolea
   return true;
 }
 
-/** Most of the content is copied without haste, the rest while nothing else happens. */
-async function moveOn(source: FileHandle, current: string, next: string): Promise<void> {
+/** Copies most of the content asynchronously, and the rest synchronously in `switchFiles`. */
+async function copyAndTruncate(source: FileHandle, current: string, next: string): Promise<void> {
   const copy = path.join(path.dirname(current), `.${path.basename(current)}.copy`);
   await rm(copy, { force: true });
-  const target = await openPlainFile(copy, constants.O_RDWR | constants.O_CREAT | constants.O_EXCL);
+  const target = await openFileNoFollow(copy, constants.O_RDWR | constants.O_CREAT | constants.O_EXCL);
   try {
-    await copyFile(pathOf(source), pathOf(target));
+    await copyFile(descriptorPath(source), descriptorPath(target));
     switchFiles(source.fd, target.fd, () => {
       linkSync(current, next);
       renameSync(copy, current);
@@ -205,9 +207,9 @@ async function moveOn(source: FileHandle, current: string, next: string): Promis
 }
 
 /**
- * Completes the copy, gives it the current file's name, and the truncated current file the next one. Synchronous on purpose: the
- * shorter this takes, the less of the output is lost. Were the agent killed in between, both names would show the same file:
- * the higher one is still the task's.
+ * Completes the copy, truncates the task's file, and renames both: the copy gets the current index, and the task's file
+ * the next. This is synchronous to minimize lost output. If the agent is killed between the two renames, both names
+ * refer to the task's file, so the highest index is still the one that it writes to.
  */
 function switchFiles(source: number, target: number, rename: () => void): void {
   const chunk = Buffer.alloc(64 * 1024);

@@ -5,8 +5,8 @@ import type { Node } from "@steppe/structs";
 type ClassInput = Pick<Node, "Datacenter" | "NodeClass" | "NodePool" | "Attributes" | "Meta" | "HostVolumes">;
 
 /**
- * Names what nodes have in common for scheduling: equal classes are equally feasible. Attributes and meta data that are unique to
- * a node (`unique.` prefix) are left out, or every node would be a class of its own.
+ * Hashes the node's properties that matter for scheduling, so that nodes of one class are feasible for the same jobs.
+ * Attributes and metadata with the prefix `unique.` are left out, or every node would have its own class.
  */
 export function computedClass(node: ClassInput): string {
   const shared = (values: Readonly<Record<string, string>>): [string, string][] =>

@@ -17,12 +17,14 @@ export interface HostFingerprint {
   diskMB: number;
 }
 
-/** Signals that tasks can be sent on every Linux; constraints of jobs with a kill_signal name them. */
+/** The signals that every Linux supports. A job with a `kill_signal` has an implicit constraint on this attribute. */
 const SIGNALS =
   "SIGABRT,SIGALRM,SIGBUS,SIGCHLD,SIGCONT,SIGFPE,SIGHUP,SIGILL,SIGINT,SIGIO,SIGIOT,SIGKILL,SIGPIPE,SIGPROF,SIGQUIT,SIGSEGV,SIGSTOP," +
   "SIGSYS,SIGTERM,SIGTRAP,SIGTSTP,SIGTTIN,SIGTTOU,SIGUSR1,SIGUSR2,SIGWINCH,SIGXCPU,SIGXFSZ";
 
-/** Finds out about the machine. `directory` must exist: its file system is the one that allocations fill. */
+/**
+ * Fingerprints the machine. `directory` is the allocations' directory, whose file system is measured. It must exist.
+ */
 export async function fingerprintHost(directory: string): Promise<HostFingerprint> {
   const processors = await readProcessors();
   const cores = String(processors.length);
@@ -67,7 +69,7 @@ function memoryNodes(processors: readonly Processor[]): Record<string, string> {
   };
 }
 
-/** Versions of Landlock by the kernel that has them first (docs.kernel.org, userspace-api/landlock, "Previous limitations"). */
+/** The first kernel of each Landlock version (docs.kernel.org, userspace-api/landlock, "Previous limitations"). */
 const LANDLOCK_VERSIONS = ["5.13", "5.19", "6.2", "6.7", "6.10", "6.12", "6.15"];
 
 const read = (file: string): Promise<string | undefined> =>
@@ -77,8 +79,8 @@ const read = (file: string): Promise<string | undefined> =>
   );
 
 /**
- * The security modules that the kernel runs. Many machines and most containers have no list of them mounted: there, what the kernel was started
- * with tells, or what it was built with. `root` is the directory that the kernel's files lie in.
+ * The kernel's active security modules. Many machines and most containers do not mount securityfs, so this falls back
+ * to the kernel's command line and then to its build configuration. `root` is the parent of /sys, /proc and /boot.
  */
 export async function securityModules(root = "/"): Promise<string[]> {
   const listed = await read(path.join(root, "sys/kernel/security/lsm"));
@@ -94,7 +96,7 @@ async function builtInModules(root: string): Promise<string> {
   return /^CONFIG_LSM="(.*)"$/m.exec(configuration ?? "")?.[1] ?? "";
 }
 
-/** What can be known without asking the kernel by a call of its own. */
+/** Derives kernel attributes from files alone, because Node cannot make the system calls that would report them. */
 async function kernelAttributes(): Promise<Record<string, string>> {
   const unified = (await read("/sys/fs/cgroup/cgroup.controllers")) !== undefined;
   const split = (await read("/sys/fs/cgroup/memory/cgroup.procs")) !== undefined;
@@ -121,12 +123,12 @@ async function osRelease(): Promise<{ name: string; version: string }> {
     if (match?.[1]) values.set(match[1], match[2] ?? "");
   }
   const name = values.get("ID") ?? os.platform();
-  // Debian's point release is only in a file of its own.
+  // Debian's point release is only in /etc/debian_version.
   const debian = name === "debian" ? (await readFile("/etc/debian_version", "utf8").catch(() => "")).trim() : "";
   return { name, version: debian || (values.get("VERSION_ID") ?? "") };
 }
 
-/** The device that the directory's file system is on: the longest mount point that leads to it. */
+/** The device of the directory's file system, found by the longest matching mount point. */
 async function volumeOf(directory: string): Promise<string> {
   const mounts = await readFile("/proc/self/mounts", "utf8").catch(() => "");
   let best = { point: "", device: "" };

@@ -16,24 +16,24 @@ export interface NetworkFingerprint {
 
 const DEFAULT_MBITS = 1_000;
 
-export interface NetworkQuestions {
+export interface NetworkOptions {
   interfaceName: string | undefined;
   speedMBits: number | undefined;
-  /** Those that groups may ask for besides `host`. */
+  /** The network modes that groups can use besides `host`. */
   modes: readonly string[];
-  /** Addresses that ports may ask for by name. */
+  /** The `host_network` blocks, which ports select by name. */
   hostNetworks: Readonly<Record<string, HostNetwork>>;
 }
 
 /**
- * Addresses of one interface, in host mode: the one that is configured, else the one of the default route, else any that leads
- * out of the machine, else loopback.
+ * Fingerprints the addresses of one interface for host mode. It is the configured interface, or else that of the
+ * default route, any external one, or loopback, in this order.
  */
-export async function fingerprintNetwork(options: NetworkQuestions): Promise<NetworkFingerprint> {
+export async function fingerprintNetwork(options: NetworkOptions): Promise<NetworkFingerprint> {
   const interfaces = os.networkInterfaces();
   const device = options.interfaceName || (await defaultInterface(interfaces));
   const mbits = options.speedMBits || (await linkSpeed(device)) || DEFAULT_MBITS;
-  // Link-local addresses need a zone to be reached: they are of no use in a service's address.
+  // Link-local addresses are skipped: they need a zone ID, so a service cannot advertise them.
   const found = (interfaces[device] ?? []).filter((address) => !/^fe80:/i.test(address.address));
   const addresses = found.sort((a, b) => Number(a.family === "IPv6") - Number(b.family === "IPv6"));
   return {
@@ -68,7 +68,7 @@ export async function fingerprintNetwork(options: NetworkQuestions): Promise<Net
   };
 }
 
-/** The addresses that a `host_network` block means: of one interface, within one range, or both. */
+/** The addresses that a `host_network` block selects by interface, by CIDR range, or by both. */
 export function namedNetworks(
   name: string,
   { cidr = "", interface: device = "", reserved_ports: reserved = "" }: HostNetwork,
@@ -108,7 +108,7 @@ async function defaultInterface(interfaces: NodeJS.Dict<os.NetworkInterfaceInfo[
   return names.find((name) => interfaces[name]?.some((address) => !address.internal)) ?? names[0] ?? "lo";
 }
 
-/** In MBit/s; undefined for loopback and virtual devices, which do not tell. */
+/** In MBit/s. Undefined for loopback and virtual devices, which report no speed. */
 async function linkSpeed(device: string): Promise<number | undefined> {
   const text = await readFile(`/sys/class/net/${device}/speed`, "utf8").catch(() => "");
   const speed = Number(text.trim());

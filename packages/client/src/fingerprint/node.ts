@@ -4,7 +4,7 @@ import { type Node, NodeEligibility, NodeStatus } from "@steppe/structs";
 import type { ClientConfig } from "../config/config.js";
 import { CLIENT, type ClientSettings } from "../config/settings.js";
 import type { NodeNetworks } from "../network/node-networks.js";
-import type { NodeIdentity } from "../servers/identity.js";
+import type { NodeIdentity } from "../servers/node-identity.js";
 import { computedClass } from "./computed-class.js";
 import { fingerprintHost, type HostFingerprint } from "./host.js";
 import { fingerprintNetwork } from "./network.js";
@@ -23,15 +23,15 @@ export interface NodeDescription {
   /** Versions by product, e.g. `{nomad: "1.10.5", steppe: "0.1.0"}`. */
   versions: Readonly<Record<string, string>>;
   allocationsDirectory: string;
-  /** Where the operator has put programs that `secret` blocks can name. */
+  /** The directory of the secret provider plugins. */
   providersDirectory: string;
   drivers: ReadonlyMap<string, Driver>;
-  /** What groups with a network of their own can be connected to; looked for while the drivers are. */
+  /** The available CNI networks. A promise, so that they are detected concurrently with the drivers. */
   networks: Promise<Pick<NodeNetworks, "lists" | "attributes">>;
   nowMs: number;
 }
 
-/** Finds out about the machine and assembles the node's row. Its indexes are the servers' business. */
+/** Fingerprints the machine and builds the node's row. The servers fill in its indexes. */
 export async function fingerprintNode(description: NodeDescription): Promise<Node> {
   const { identity } = description;
   const settings = CLIENT.settle(description.config);
@@ -55,7 +55,7 @@ export async function fingerprintNode(description: NodeDescription): Promise<Nod
     "cpu.totalcompute": String(totalMHz),
     "cpu.usablecompute": String(Math.max(0, totalMHz - reservedMHz)),
     "nomad.service_discovery": "true",
-    // What the catalog of the servers calls them.
+    // The datacenter and node name in the built-in Consul catalog.
     "consul.datacenter": description.region,
     "unique.consul.name": description.name,
     "unique.advertise.address": description.httpAddress,
@@ -103,19 +103,19 @@ export async function fingerprintNode(description: NodeDescription): Promise<Nod
   };
 }
 
-/** What the node's drivers say of themselves now. */
+/** Fingerprints the drivers. */
 export async function fingerprintDrivers(description: Pick<NodeDescription, "drivers" | "nowMs">): Promise<{
   attributes: Record<string, string>;
   infos: Node["Drivers"];
 }> {
   const attributes: Record<string, string> = {};
   const infos: Node["Drivers"] = {};
-  // Some of them ask other programs: together they take as long as the slowest.
-  const looked = [...description.drivers.values()].map(async (driver) => ({
+  // Run concurrently, because some drivers spawn programs or contact an engine.
+  const pending = [...description.drivers.values()].map(async (driver) => ({
     driver,
     found: await driver.fingerprint(),
   }));
-  for (const { driver, found } of await Promise.all(looked)) {
+  for (const { driver, found } of await Promise.all(pending)) {
     infos[driver.name] = {
       Attributes: found.attributes,
       Detected: found.detected,
@@ -190,7 +190,7 @@ function hostNetworks(settings: ClientSettings): Node["HostNetworks"] {
   );
 }
 
-/** The volumes that the configuration names. */
+/** The static host volumes of the configuration. */
 export function hostVolumes(config: ClientConfig): Node["HostVolumes"] {
   const entries = Object.entries(CLIENT.settle(config).host_volume);
   if (entries.length === 0) return null;

@@ -4,19 +4,19 @@ import * as path from "node:path";
 
 export interface Processor {
   readonly id: number;
-  /** What it does all the time, whatever its clock is at this moment. */
+  /** The base frequency, which does not vary with load. */
   readonly baseMHz: number;
-  /** 0 where that is not known. */
+  /** 0 if unknown. */
   readonly maxMHz: number;
-  /** The node of memory that it is next to. */
+  /** Its NUMA node. */
   readonly node: number;
   readonly socket: number;
 }
 
-/** Where a machine does not tell its speed at all. */
+/** Used if the machine does not report its frequency at all. */
 const FALLBACK_MHZ = 1_000;
 
-/** The processors that are switched on. `system` is the kernel's /sys/devices/system, `cpuInfo` its /proc/cpuinfo. */
+/** Lists the online processors. The parameters are the paths of the kernel's files. */
 export async function readProcessors(
   system = "/sys/devices/system",
   cpuInfo = "/proc/cpuinfo",
@@ -57,8 +57,8 @@ async function readNodes(system: string, read: (...parts: string[]) => Promise<s
 }
 
 /**
- * Virtual machines have no frequencies in /sys. In the kernel's list "cpu MHz" may be the clock of the moment there, too; half of the "bogomips" of
- * x86 is the rate of the time stamp counter, which does not change.
+ * Virtual machines have no frequencies in /sys, and "cpu MHz" in /proc/cpuinfo can vary with load. On x86, half of
+ * "bogomips" is the rate of the time stamp counter, which is constant, so it is preferred.
  */
 function listedMHz(cpuInfo: string): number {
   const highest = (field: string): number =>

@@ -4,12 +4,12 @@ import * as path from "node:path";
 
 const TIMEOUT_MS = 5_000;
 
-/** What a provider may be called: the name of a program in one directory. */
+/** A provider's name is a plain file name in the plugin directory. */
 export const PROVIDER_NAME = /^[\w-][\w.-]*$/;
 
 /**
- * `plugins.secrets.NAME.version` of each provider that `secret` blocks can name on this node, for constraints of jobs: variables, and the programs
- * that the operator has put into the directory. `PROGRAM fingerprint` writes `{"type": "secrets", "version": VERSION}`.
+ * The attributes `plugins.secrets.NAME.version` of this node's secret providers, for job constraints: the built-in
+ * `nomad`, and the plugins in the directory. `PROGRAM fingerprint` prints `{"type": "secrets", "version": VERSION}`.
  */
 export async function secretProviders(directory: string): Promise<Record<string, string>> {
   const names = (await readdir(directory).catch(() => [])).filter((name) => PROVIDER_NAME.test(name)).sort();
@@ -20,7 +20,7 @@ export async function secretProviders(directory: string): Promise<Record<string,
   );
 }
 
-/** Undefined where the program does not say it: it can be asked for secrets nonetheless. */
+/** Undefined if the plugin reports no version. Jobs can still use it. */
 function versionOf(program: string): Promise<string | undefined> {
   return new Promise((resolve) => {
     const options = { env: { PATH: process.env["PATH"] }, timeout: TIMEOUT_MS };

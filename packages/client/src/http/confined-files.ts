@@ -6,7 +6,7 @@ import { isWithin } from "@steppe/linux";
 
 import { errors } from "../errors/index.js";
 
-/** What `ls` and `stat` tell of a file. */
+/** A file in the responses of `ls` and `stat`. */
 export interface FileInfo {
   Name: string;
   IsDir: boolean;
@@ -15,16 +15,16 @@ export interface FileInfo {
   FileMode: string;
   /** RFC 3339, to the nanosecond. */
   ModTime: string;
-  /** Empty in lists. */
+  /** Empty in the response of `ls`. */
   ContentType: string;
 }
 
-/** How much of a file tells what it holds. */
+/** How many bytes are read to detect a file's content type. */
 const SNIFF_BYTES = 512;
 
 /**
- * The files of one allocation, for people. A task may put symbolic links into its directories, and swap them at any moment: what counts is
- * the file that was opened, and the kernel says where that one is.
+ * Gives API clients access to the files of one allocation. A task can create and swap symlinks at any moment, so a file
+ * is opened first, and then its real path is read from the kernel and checked.
  */
 export class ConfinedFiles {
   readonly #root: string;
@@ -45,7 +45,7 @@ export class ConfinedFiles {
           return stats && fileInfo(name, stats, "");
         }),
       );
-      // What vanished in between is no longer there to be listed.
+      // Skip entries that were deleted meanwhile.
       return infos.filter((info) => info !== undefined);
     } finally {
       await handle.close();
@@ -81,7 +81,7 @@ export class ConfinedFiles {
     if (!isWithin(this.#root, target)) throw errors.pathEscapes();
     let handle: FileHandle;
     try {
-      // A pipe without a writer must not hold a thread.
+      // O_NONBLOCK, so that a named pipe without a writer does not block a thread.
       handle = await open(target, constants.O_RDONLY | constants.O_NONBLOCK);
     } catch (error) {
       throw openError(error, relative);
@@ -120,7 +120,9 @@ function fileInfo(name: string, stats: BigIntStats, type: string): FileInfo {
   };
 }
 
-/** The letters of Go's `fs.FileMode`: the kind, set-id and sticky bits, then the permissions; a plain file has a dash. */
+/**
+ * Formats a mode like Go's `fs.FileMode`: type, set-id and sticky letters (a dash if there are none), then permissions.
+ */
 function goFileMode(mode: number): string {
   const kinds: Record<number, string> = {
     [constants.S_IFDIR]: "d",
@@ -161,7 +163,7 @@ const TYPES: Readonly<Record<string, string>> = {
   ".xml": "text/xml; charset=utf-8",
 };
 
-/** By the name where that says it, else by whether the start is text. */
+/** Detects the content type from the extension, or else from whether the first bytes are text. */
 async function contentType(handle: FileHandle, stats: BigIntStats, name: string): Promise<string> {
   const known = TYPES[path.extname(name).toLowerCase()];
   if (!stats.isFile()) return "application/octet-stream";

@@ -6,23 +6,23 @@ import type { WebSocket } from "ws";
 
 import type { NodeRequest } from "./message.js";
 
-/** What a client sends: input in base64, its end, the size of its terminal. */
+/** A message from the client: input in base64, the end of input, or its terminal's size. */
 interface InputFrame {
   stdin?: { data?: string; close?: boolean } | null;
   tty_size?: { height?: number; width?: number } | null;
 }
 
 const MESSAGE_BYTES_MAX = 4 * 1024 * 1024;
-/** A client that has vanished without a word is noticed after two of these. */
+/** A client that has disappeared without closing the connection is detected after two intervals. */
 const PING_INTERVAL_MS = 15_000;
 const NORMAL_CLOSURE = 1000;
 const INTERNAL_ERROR = 1011;
 
 /**
- * A command's input and output as JSON messages of a WebSocket:
- * `{"stdin": {"data": base64}}`, `{"stdin": {"close": true}}`, `{"tty_size": {"height", "width"}}` from the client;
- * `{"stdout": {"data"}}`, `{"stderr": {"data"}}`, their `{"close": true}`, and last
- * `{"exited": true, "result": {"exit_code": N}}` to it. The command ends with the connection.
+ * Connects a command's input and output to a WebSocket, as JSON messages. The client sends `{"stdin": {"data":
+ * base64}}`, `{"stdin": {"close": true}}` and `{"tty_size": {"height", "width"}}`. It receives `{"stdout": {"data"}}`,
+ * `{"stderr": {"data"}}`, a `{"close": true}` for each, and finally `{"exited": true, "result": {"exit_code": N}}`. The
+ * command is killed when the connection closes.
  */
 export async function serveExec(
   upgrade: NonNullable<NodeRequest["upgrade"]>,
@@ -41,7 +41,7 @@ export async function serveExec(
 class ExecSession {
   readonly #socket: WebSocket;
   readonly #options: { start: () => Promise<ExecProcess>; handshake: boolean; logger: Logger };
-  /** Messages that came before the command had been started. */
+  /** Messages that arrived before the command had started. */
   readonly #early: InputFrame[] = [];
   #process: ExecProcess | undefined;
   #handshake: boolean;
@@ -80,7 +80,7 @@ class ExecSession {
   }
 
   #receive(data: Buffer): void {
-    // Clients that cannot set headers send their token first; whoever handed the request over has looked at it.
+    // Clients that cannot set headers send their token as the first message. The caller of `serveExec` has checked it.
     if (this.#handshake) {
       this.#handshake = false;
       return;
@@ -103,7 +103,7 @@ class ExecSession {
     if (typeof stdin?.data === "string" && stdin.data !== "") process.stdin.write(Buffer.from(stdin.data, "base64"));
     if (stdin?.close === true) process.stdin.end();
     const { height = 0, width = 0 } = size ?? {};
-    if (isSide(height) && isSide(width)) {
+    if (isDimension(height) && isDimension(width)) {
       process
         .resize({ height, width })
         .catch((error: unknown) => this.#options.logger.debug("cannot resize a terminal", { error }));
@@ -111,18 +111,18 @@ class ExecSession {
   }
 
   async #pump(name: "stdout" | "stderr", stream: Readable): Promise<void> {
-    // One chunk is under way at a time: a slow client slows the command down rather than filling this agent's memory.
+    // Back-pressure: one chunk is in flight at a time, so a slow client slows the command instead of filling memory.
     for await (const chunk of stream) await this.#send({ [name]: { data: (chunk as Buffer).toString("base64") } });
     await this.#send({ [name]: { close: true } });
   }
 
   #send(message: object): Promise<void> {
     return new Promise((resolve) => {
-      // A connection that has gone ends the session by its "close".
+      // Errors are ignored, because a broken connection stops the session through its "close" event.
       this.#socket.send(JSON.stringify(message), () => resolve());
     });
   }
 }
 
-const isSide = (value: unknown): value is number =>
+const isDimension = (value: unknown): value is number =>
   Number.isInteger(value) && Number(value) > 0 && Number(value) < 10_000;

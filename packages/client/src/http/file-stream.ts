@@ -2,25 +2,25 @@ import type { FileHandle } from "node:fs/promises";
 
 import { type Clock, pause } from "@steppe/shared";
 
-/** The most that one frame carries. */
+/** The maximum payload of one frame. */
 const FRAME_BYTES = 64 * 1024;
-/** How often a followed file is looked at. */
+/** How often a followed file is polled. */
 export const POLL_MS = 200;
-/** A silent stream says that it lives. */
+/** An idle stream sends a heartbeat at this interval. */
 const HEARTBEAT_MS = 1_000;
 
-/** What a stream of a file or of logs is made of; neither data nor event is a sign of life. */
+/** One item of a file or log stream. An item with neither data nor event is a heartbeat. */
 export interface Piece {
   readonly data?: Buffer;
   /** The file, relative to the allocation's directory. */
   readonly file?: string;
-  /** The place in the file after this piece. */
+  /** The offset in the file after this item's data. */
   readonly offset?: number;
   /** `file truncated` or `file deleted`. */
   readonly event?: string;
 }
 
-/** Bytes of one open file from a position to its end at that moment. */
+/** Reads an open file from a position to its current end. */
 export async function* readToEnd(handle: FileHandle, from: number): AsyncGenerator<Buffer> {
   for (let position = from; ;) {
     const { bytesRead, buffer } = await handle.read(Buffer.allocUnsafe(FRAME_BYTES), 0, FRAME_BYTES, position);
@@ -30,7 +30,10 @@ export async function* readToEnd(handle: FileHandle, from: number): AsyncGenerat
   }
 }
 
-/** Reads one file, and goes on with what is written to it if `follow` is set. Every look opens the file anew: it may have been replaced. */
+/**
+ * Reads a file and, with `follow`, whatever is appended to it. Every poll reopens it, because it may have been
+ * replaced.
+ */
 export async function* followFile(options: {
   open: () => Promise<FileHandle>;
   file: string;
@@ -71,7 +74,7 @@ export async function* followFile(options: {
   }
 }
 
-/** Pieces as JSON frames (`Data` in base64), one after the other without anything between them; `{}` is a sign of life. */
+/** Encodes the items as JSON frames with `Data` in base64 and no separators. `{}` is a heartbeat. */
 export async function* jsonFrames(pieces: AsyncIterable<Piece>, clock: Clock): AsyncGenerator<Buffer> {
   let lastMs = clock.monotonicMs();
   for await (const { data, file, offset, event } of pieces) {
@@ -91,7 +94,7 @@ export async function* jsonFrames(pieces: AsyncIterable<Piece>, clock: Clock): A
   }
 }
 
-/** The bytes alone. */
+/** Yields only the items' data. */
 export async function* plainBytes(pieces: AsyncIterable<Piece>): AsyncGenerator<Buffer> {
   for await (const { data } of pieces) if (data !== undefined) yield data;
 }

@@ -8,81 +8,81 @@ import { type Piece, POLL_MS, readToEnd } from "./file-stream.js";
 export interface LogStreamOptions {
   /** The allocation's log directory. */
   readonly directory: string;
-  /** Opens a file by its path in the allocation: a task might have put a link in a log's place. */
+  /** Opens a path in the allocation's directory safely: a task may have replaced a log file with a symlink. */
   readonly open: (relative: string) => Promise<FileHandle>;
   readonly task: string;
   readonly type: LogStream;
-  /** Bytes to pass over from the start, or to begin before the end. */
+  /** The number of bytes after the start, or before the end, at which to begin. */
   readonly offset: number;
   readonly origin: "start" | "end";
   readonly follow: boolean;
-  /** The task will write no more: a stream that follows ends once it has sent everything. */
+  /** Whether the task is dead. A following stream then closes once it has sent everything. */
   readonly ended: () => boolean;
   readonly clock: Clock;
   readonly signal: AbortSignal;
 }
 
-interface Place {
+interface Cursor {
   index: number;
   position: number;
 }
 
 /**
- * A task's output across its rotated files. Files are opened by name at every look: rotation gives what has been written to a file of that
- * name, and the task goes on in the one with the next number.
+ * Streams a task's output across its rotated files. Every poll opens the files by name, because rotation moves the
+ * content to a new file under the old name, and the task's open file to the next index.
  */
 export async function* followLogs(options: LogStreamOptions): AsyncGenerator<Piece> {
   const { directory, task, type, follow, ended, clock, signal } = options;
-  let place: Place | undefined;
+  let cursor: Cursor | undefined;
   while (!signal.aborted) {
-    // Asked before the files are looked at: what was written until the end is in them then.
-    const over = ended();
+    // Check this before reading, so that the read includes everything that the task wrote before it exited.
+    const hasExited = ended();
     const indexes = await logFileIndexes(directory, task, type);
-    place = indexes.length === 0 ? place : (place ?? (await startingPlace(options, indexes)));
-    if (place !== undefined) yield* readFrom(options, place);
-    if (!follow || over) return;
+    cursor = indexes.length === 0 ? cursor : (cursor ?? (await startingCursor(options, indexes)));
+    if (cursor !== undefined) yield* readFrom(options, cursor);
+    if (!follow || hasExited) return;
     yield {};
     await pause(clock, POLL_MS, signal);
   }
 }
 
-/** Sends what there is from the place on, and moves the place. */
-async function* readFrom(options: LogStreamOptions, place: Place): AsyncGenerator<Piece> {
+/** Yields everything from the cursor on, and advances the cursor. */
+async function* readFrom(options: LogStreamOptions, cursor: Cursor): AsyncGenerator<Piece> {
   const { directory, task, type, signal } = options;
   for (;;) {
     const indexes = await logFileIndexes(directory, task, type);
-    const next = indexes.find((index) => index > place.index);
-    // The oldest files may have been deleted under a slow reader.
-    if (!indexes.includes(place.index)) {
+    const next = indexes.find((index) => index > cursor.index);
+    // Rotation may have deleted the oldest files before a slow client has read them.
+    if (!indexes.includes(cursor.index)) {
       if (next === undefined) return;
-      Object.assign(place, { index: next, position: 0 });
+      Object.assign(cursor, { index: next, position: 0 });
       continue;
     }
-    const name = logFile(directory, task, type, place.index);
-    const file = `alloc/logs/${task}.${type}.${place.index}`;
-    const handle = await openIfThere(options, file);
+    const name = logFile(directory, task, type, cursor.index);
+    const file = `alloc/logs/${task}.${type}.${cursor.index}`;
+    const handle = await openIfExists(options, file);
     if (handle !== undefined) {
       try {
-        // The only file of a task is truncated where others are rotated.
-        if ((await handle.stat()).size < place.position) place.position = 0;
-        for await (const data of readToEnd(handle, place.position)) {
-          // A file that was rotated between its opening and this reading is another one by now: what was read may be the next one's.
-          if (signal.aborted || !(await isStill(handle, name))) break;
-          place.position += data.length;
-          yield { data, file, offset: place.position };
+        // With `max_files = 1` the file is truncated instead of rotated.
+        if ((await handle.stat()).size < cursor.position) cursor.position = 0;
+        for await (const data of readToEnd(handle, cursor.position)) {
+          // If the file was rotated after it was opened, this data may already belong to the next index.
+          if (signal.aborted || !(await isSameFile(handle, name))) break;
+          cursor.position += data.length;
+          yield { data, file, offset: cursor.position };
         }
-        if (!(await isStill(handle, name))) continue;
+        if (!(await isSameFile(handle, name))) continue;
       } finally {
         await handle.close();
       }
     }
     if (next === undefined || signal.aborted) return;
-    Object.assign(place, { index: next, position: 0 });
+    Object.assign(cursor, { index: next, position: 0 });
   }
 }
 
-/** Where the offset leads, over all files. */
-async function startingPlace(options: LogStreamOptions, indexes: readonly number[]): Promise<Place> {
+/** Converts the offset to a cursor across all files. */
+async function startingCursor(options: LogStreamOptions, indexes: readonly number[]): Promise<Cursor> {
   const { directory, task, type, offset, origin } = options;
   const sizes = await Promise.all(
     indexes.map(async (index) => {
@@ -91,7 +91,7 @@ async function startingPlace(options: LogStreamOptions, indexes: readonly number
     }),
   );
   const last = sizes[sizes.length - 1];
-  // From the end without an offset: the newest file, whole. So Nomad has it, and its command line follows logs with it.
+  // Offset 0 from the end means the whole newest file, as in Nomad, whose CLI follows logs that way.
   if (origin === "end" && offset === 0) return { index: last?.index ?? 0, position: 0 };
   const total = sizes.reduce((sum, { size }) => sum + size, 0);
   let remaining = origin === "start" ? offset : Math.max(0, total - offset);
@@ -102,7 +102,7 @@ async function startingPlace(options: LogStreamOptions, indexes: readonly number
   return { index: last?.index ?? 0, position: last?.size ?? 0 };
 }
 
-async function openIfThere(options: LogStreamOptions, file: string): Promise<FileHandle | undefined> {
+async function openIfExists(options: LogStreamOptions, file: string): Promise<FileHandle | undefined> {
   try {
     return await options.open(file);
   } catch (error) {
@@ -111,7 +111,7 @@ async function openIfThere(options: LogStreamOptions, file: string): Promise<Fil
   }
 }
 
-async function isStill(handle: FileHandle, name: string): Promise<boolean> {
+async function isSameFile(handle: FileHandle, name: string): Promise<boolean> {
   const [opened, named] = await Promise.all([handle.stat(), lstat(name).catch(() => undefined)]);
   return named !== undefined && opened.ino === named.ino;
 }

@@ -6,14 +6,14 @@ import { readJson } from "@steppe/shared/json";
 
 import { errors } from "../errors/index.js";
 
-/** A request to a node agent, whatever it came over. */
+/** A request to the node agent, independent of the transport that delivered it. */
 export interface NodeRequest {
   readonly method: string;
   /** Percent-encoded, without the query. */
   readonly path: string;
   readonly query: { get(name: string): string | undefined };
   readBody(): Promise<Buffer | undefined>;
-  /** Aborted when the client goes away. */
+  /** Aborted when the client disconnects. */
   readonly signal: AbortSignal | undefined;
   readonly upgrade?: { readonly message: IncomingMessage; readonly socket: Duplex; readonly head: Buffer } | undefined;
 }
@@ -24,23 +24,23 @@ export interface NodeResponse {
   readonly body: Buffer | Readable;
 }
 
-/** The connection belongs to a WebSocket now: there is no answer. */
+/** Returned instead of a response when a WebSocket has taken over the connection. */
 export const UPGRADED = Symbol("upgraded");
 
-export function jsonAnswer(data: unknown): NodeResponse {
-  return ready(200, "application/json", Buffer.from(JSON.stringify(data)));
+export function jsonResponse(data: unknown): NodeResponse {
+  return bufferedResponse(200, "application/json", Buffer.from(JSON.stringify(data)));
 }
 
-function textAnswer(status: number, text: string): NodeResponse {
-  return ready(status, "text/plain; charset=utf-8", Buffer.from(text));
+function textResponse(status: number, text: string): NodeResponse {
+  return bufferedResponse(status, "text/plain; charset=utf-8", Buffer.from(text));
 }
 
-export function errorAnswer(error: unknown): NodeResponse {
-  return textAnswer(error instanceof SteppeError ? error.status : 500, errorMessage(error));
+export function errorResponse(error: unknown): NodeResponse {
+  return textResponse(error instanceof SteppeError ? error.status : 500, errorMessage(error));
 }
 
-/** Pieces as they come. The generator ends when the client goes away, since its stream is destroyed. */
-export function streamAnswer(
+/** A streamed response. When the client disconnects, the stream is destroyed, which stops the generator. */
+export function streamResponse(
   contentType: string,
   pieces: AsyncIterable<Buffer>,
   more: Readonly<Record<string, string>> = {},
@@ -51,12 +51,12 @@ export function streamAnswer(
   return { status: 200, headers, body };
 }
 
-function ready(status: number, contentType: string, body: Buffer): NodeResponse {
+function bufferedResponse(status: number, contentType: string, body: Buffer): NodeResponse {
   const headers = { Vary: "Accept-Encoding", "Content-Type": contentType, "Content-Length": String(body.length) };
   return { status, headers, body };
 }
 
-/** Go's spellings of a bool; false where it is absent. @throws `badQuery` */
+/** Reads a boolean query parameter in any of Go's spellings. @throws `badQuery` */
 export function boolOf(request: NodeRequest, name: string, byDefault = false): boolean {
   const value = request.query.get(name);
   if (value === undefined || value === "") return byDefault;
@@ -65,7 +65,7 @@ export function boolOf(request: NodeRequest, name: string, byDefault = false): b
   return parsed;
 }
 
-/** A whole number of at least 0. @throws `badQuery` */
+/** Reads a non-negative integer query parameter. @throws `badQuery` */
 export function countOf(request: NodeRequest, name: string, byDefault: number): number {
   const value = request.query.get(name);
   if (value === undefined || value === "") return byDefault;
@@ -73,7 +73,7 @@ export function countOf(request: NodeRequest, name: string, byDefault: number): 
   return Number(value);
 }
 
-/** Reads a JSON object; keys in lower case, as those of Go's decoder match any case. @throws `badBody` */
+/** Reads a JSON object with its keys in lower case, because Go's decoder ignores their case. @throws `badBody` */
 export async function objectBody(request: NodeRequest): Promise<ReadonlyMap<string, unknown>> {
   const bytes = await request.readBody();
   if (bytes === undefined || bytes.length === 0) return new Map();

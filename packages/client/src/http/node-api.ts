@@ -21,12 +21,12 @@ import { followLogs } from "./log-stream.js";
 import {
   boolOf,
   countOf,
-  errorAnswer,
-  jsonAnswer,
+  errorResponse,
+  jsonResponse,
   type NodeRequest,
   type NodeResponse,
   objectBody,
-  streamAnswer,
+  streamResponse,
   UPGRADED,
 } from "./message.js";
 import { volumeOperations } from "./volume-operations.js";
@@ -44,31 +44,31 @@ export interface NodeApiOptions {
   readonly logger: Logger;
 }
 
-type Answer = NodeResponse | typeof UPGRADED;
-type AllocationRoute = (runner: AllocationRunner, request: NodeRequest) => Promise<Answer> | Answer;
+type Result = NodeResponse | typeof UPGRADED;
+type AllocationRoute = (runner: AllocationRunner, request: NodeRequest) => Promise<Result> | Result;
 
-/** Shorter than what those in between wait for an answer. */
+/** Shorter than the timeouts of the servers that forward the request. */
 const END_WAIT_MS = 20_000;
 const TEXT = "text/plain; charset=utf-8";
-/** A task's file is a stranger's: a browser that shows it runs nothing of it, and takes it for nothing else. */
+/** A task's files are untrusted. These headers keep a browser from running their scripts or guessing their type. */
 const SANDBOX = {
   "Content-Security-Policy": "default-src 'none'; style-src 'unsafe-inline'; sandbox",
   "X-Content-Type-Options": "nosniff",
   "X-XSS-Protection": "1; mode=block",
 };
 
-/** What a node agent answers about its own node and allocations. Whoever calls has checked access. */
+/** The node agent's HTTP handlers for its own node and allocations. The caller must have authorized the request. */
 export class NodeApi {
   readonly #options: NodeApiOptions;
   readonly #files: Readonly<Record<string, AllocationRoute>>;
   readonly #allocation: Readonly<Record<string, AllocationRoute>>;
-  readonly #node: Readonly<Record<string, (request: NodeRequest) => Promise<Answer>>>;
+  readonly #node: Readonly<Record<string, (request: NodeRequest) => Promise<Result>>>;
 
   constructor(options: NodeApiOptions) {
     this.#options = options;
     this.#files = {
-      ls: async (runner, request) => jsonAnswer(await filesOf(runner).list(request.query.get("path") || "/")),
-      stat: async (runner, request) => jsonAnswer(await filesOf(runner).stat(pathOf(request))),
+      ls: async (runner, request) => jsonResponse(await filesOf(runner).list(request.query.get("path") || "/")),
+      stat: async (runner, request) => jsonResponse(await filesOf(runner).stat(pathOf(request))),
       cat: (runner, request) => this.#read(runner, request, 0, Infinity),
       readat: (runner, request) =>
         this.#read(runner, request, countOf(request, "offset", 0), countOf(request, "limit", 0) || Infinity),
@@ -77,52 +77,52 @@ export class NodeApi {
     };
     this.#allocation = {
       "GET stats": (runner, request) => this.#statistics(runner, request),
-      "GET usage": (runner) => jsonAnswer(options.history.ofAllocation(runner.id)),
+      "GET usage": (runner) => jsonResponse(options.history.ofAllocation(runner.id)),
       "GET snapshot": (runner, request) => this.#snapshot(runner, request),
-      "GET checks": (runner) => jsonAnswer(runner.checkResults()),
+      "GET checks": (runner) => jsonResponse(runner.checkResults()),
       "PUT restart": restart,
       "PUT signal": signal,
       "GET exec": (runner, request) => this.#exec(runner, request),
       "GET gc": async (runner) => {
         if (!(await options.allocations.collect(runner.id))) throw errors.stillRunning();
-        return jsonAnswer({ Index: 0 });
+        return jsonResponse({ Index: 0 });
       },
     };
     this.#node = {
-      "GET stats": async () => jsonAnswer(await options.host.read()),
-      "GET usage": () => Promise.resolve(jsonAnswer(options.history.ofNode())),
+      "GET stats": async () => jsonResponse(await options.host.read()),
+      "GET usage": () => Promise.resolve(jsonResponse(options.history.ofNode())),
       "GET gc": () => this.#collect(),
       "PUT gc": () => this.#collect(),
-      "GET identity": () => Promise.resolve(jsonAnswer({ Claims: options.proof.claims })),
+      "GET identity": () => Promise.resolve(jsonResponse({ Claims: options.proof.claims })),
       "PUT identity/renew": () => {
         options.proof.renew();
-        return Promise.resolve(jsonAnswer({}));
+        return Promise.resolve(jsonResponse({}));
       },
-      "GET metadata": () => Promise.resolve(jsonAnswer(options.metadata.show())),
+      "GET metadata": () => Promise.resolve(jsonResponse(options.metadata.show())),
       ...volumeOperations(options.volumes),
       "POST metadata": async (request) => {
         const { metadata } = options;
         await metadata.change((await objectBody(request)).get("meta"));
-        return jsonAnswer(metadata.show());
+        return jsonResponse(metadata.show());
       },
     };
   }
 
-  /** The allocation that a path is about; undefined for what is about the node itself. */
+  /** The ID of the allocation that a path refers to. Undefined for a path of the node itself. */
   static allocationOf(requestPath: string): string | undefined {
     return parse(requestPath)?.id;
   }
 
   /** Never rejects. */
-  async serve(request: NodeRequest): Promise<Answer> {
+  async serve(request: NodeRequest): Promise<Result> {
     try {
       return await this.#route(request);
     } catch (error) {
-      return errorAnswer(error);
+      return errorResponse(error);
     }
   }
 
-  async #route(request: NodeRequest): Promise<Answer> {
+  async #route(request: NodeRequest): Promise<Result> {
     const found = parse(request.path);
     if (found === undefined) throw errors.unknownPath();
     const method = request.method === "POST" && found.operation !== "metadata" ? "PUT" : request.method;
@@ -139,16 +139,16 @@ export class NodeApi {
     return await route(runner, request);
   }
 
-  async #read(runner: AllocationRunner, request: NodeRequest, from: number, limit: number): Promise<Answer> {
+  async #read(runner: AllocationRunner, request: NodeRequest, from: number, limit: number): Promise<Result> {
     const handle = await filesOf(runner).file(pathOf(request));
-    // The stream's end closes the file, also where the client went away before the first piece was read.
-    return streamAnswer(TEXT, handle.createReadStream({ start: from, end: from + limit - 1 }), SANDBOX);
+    // The stream closes the file when it is destroyed, even if the client disconnects before the first read.
+    return streamResponse(TEXT, handle.createReadStream({ start: from, end: from + limit - 1 }), SANDBOX);
   }
 
-  async #stream(runner: AllocationRunner, request: NodeRequest): Promise<Answer> {
+  async #stream(runner: AllocationRunner, request: NodeRequest): Promise<Result> {
     const file = pathOf(request);
     const files = filesOf(runner);
-    // What is wrong with the path is said before the stream begins.
+    // Open the file once first, so that a bad path gets an error status before the stream begins.
     await (await files.file(file)).close();
     const { clock } = this.#options;
     return this.#pieces(request, (signal) =>
@@ -164,7 +164,7 @@ export class NodeApi {
     );
   }
 
-  #logs(runner: AllocationRunner, request: NodeRequest): Answer {
+  #logs(runner: AllocationRunner, request: NodeRequest): Result {
     const name = request.query.get("task") ?? "";
     if (name === "") throw errors.taskNameMissing();
     const type = request.query.get("type");
@@ -186,27 +186,27 @@ export class NodeApi {
   }
 
   /**
-   * The allocation's disk as a tar stream. With `ended` it waits for the end of the tasks, for as long as a request may last; who wants the disk for
-   * another allocation asks again after a 409.
+   * Streams the allocation's ephemeral disk as a tar archive. With `ended`, it first waits up to `END_WAIT_MS` for the
+   * tasks to exit. If they have not, it responds with 409, and the node that migrates the disk retries.
    */
-  async #snapshot(runner: AllocationRunner, request: NodeRequest): Promise<Answer> {
+  async #snapshot(runner: AllocationRunner, request: NodeRequest): Promise<Result> {
     if (boolOf(request, "ended") && !runner.terminal) {
       const signal = request.signal ?? new AbortController().signal;
       await Promise.race([runner.done, pause(this.#options.clock, END_WAIT_MS, signal)]);
       if (!runner.terminal) throw errors.notEnded();
     }
     const tasks = [...runner.tasks.keys()];
-    return streamAnswer("application/x-tar", packDisk(runner.directory, tasks, { changing: !runner.terminal }));
+    return streamResponse("application/x-tar", packDisk(runner.directory, tasks, { changing: !runner.terminal }));
   }
 
-  /** Pieces of a file or of logs, as the query wants them. */
-  #pieces(request: NodeRequest, make: (signal: AbortSignal) => AsyncIterable<Piece>): Answer {
+  /** Streams a file or logs as JSON frames or, with `plain`, as raw bytes. */
+  #pieces(request: NodeRequest, make: (signal: AbortSignal) => AsyncIterable<Piece>): Result {
     const signal = request.signal ?? new AbortController().signal;
-    if (boolOf(request, "plain")) return streamAnswer("text/plain", plainBytes(make(signal)), SANDBOX);
-    return streamAnswer("application/json", jsonFrames(make(signal), this.#options.clock));
+    if (boolOf(request, "plain")) return streamResponse("text/plain", plainBytes(make(signal)), SANDBOX);
+    return streamResponse("application/json", jsonFrames(make(signal), this.#options.clock));
   }
 
-  /** What the node measures of itself and of its tasks, for `/v1/metrics`. */
+  /** The gauges of the node and its tasks, for `/v1/metrics`. */
   gauges(node: Node): Promise<Gauge[]> {
     const { host, allocations } = this.#options;
     return nodeGauges({
@@ -217,18 +217,18 @@ export class NodeApi {
     });
   }
 
-  async #statistics(runner: AllocationRunner, request: NodeRequest): Promise<Answer> {
+  async #statistics(runner: AllocationRunner, request: NodeRequest): Promise<Result> {
     const only = request.query.get("task") || undefined;
     if (only !== undefined && !runner.tasks.has(only)) throw errors.unknownTaskFiltered({ task: only });
     const running = await this.#running(runner, only);
-    return jsonAnswer({
+    return jsonResponse({
       ResourceUsage: sumUsage(running.map(([, { ResourceUsage: usage }]) => usage)),
       Tasks: Object.fromEntries(running),
       Timestamp: running.reduce((latest, [, { Timestamp: at }]) => Math.max(latest, at), 0),
     });
   }
 
-  /** What the running tasks of an allocation use, or what one of them does. */
+  /** The resource usage of an allocation's running tasks, or of only one. */
   async #running(runner: AllocationRunner, only?: string): Promise<[string, TaskStatistics][]> {
     const tasks = [...runner.tasks.values()].filter((task) => only === undefined || task.name === only);
     const found = await Promise.all(
@@ -237,7 +237,7 @@ export class NodeApi {
     return found.filter((pair): pair is [string, TaskStatistics] => pair[1] !== undefined);
   }
 
-  async #exec(runner: AllocationRunner, request: NodeRequest): Promise<Answer> {
+  async #exec(runner: AllocationRunner, request: NodeRequest): Promise<Result> {
     const { execDisabled, logger, clock } = this.#options;
     if (request.upgrade === undefined) throw errors.noWebSocket();
     if (execDisabled) throw errors.execDisabled();
@@ -265,9 +265,9 @@ export class NodeApi {
     return UPGRADED;
   }
 
-  async #collect(): Promise<Answer> {
+  async #collect(): Promise<Result> {
     await this.#options.allocations.collectAll();
-    return jsonAnswer({ Index: 0 });
+    return jsonResponse({ Index: 0 });
   }
 }
 
@@ -318,20 +318,20 @@ function commandOf(request: NodeRequest): string[] {
   return texts;
 }
 
-async function restart(runner: AllocationRunner, request: NodeRequest): Promise<Answer> {
+async function restart(runner: AllocationRunner, request: NodeRequest): Promise<Result> {
   const body = await objectBody(request);
   const name = textOf(body, "taskname");
   if (body.get("alltasks") === true) {
     if (name !== "") throw errors.badBody({ reason: "AllTasks and TaskName exclude each other" });
     runner.restartAll();
-    return jsonAnswer({ Index: 0 });
+    return jsonResponse({ Index: 0 });
   }
   if (name !== "" && !runner.tasks.has(name)) throw errors.restartTaskMissing({ task: name });
   runner.restart(name === "" ? undefined : name);
-  return jsonAnswer({ Index: 0 });
+  return jsonResponse({ Index: 0 });
 }
 
-async function signal(runner: AllocationRunner, request: NodeRequest): Promise<Answer> {
+async function signal(runner: AllocationRunner, request: NodeRequest): Promise<Result> {
   const body = await objectBody(request);
   const name = textOf(body, "task") || textOf(body, "taskname");
   const text = textOf(body, "signal") || "SIGINT";
@@ -341,7 +341,7 @@ async function signal(runner: AllocationRunner, request: NodeRequest): Promise<A
   );
   if (tasks.length === 0) throw errors.taskNotRunning();
   await Promise.all(tasks.map((task) => task.signal(text)));
-  return jsonAnswer({ Index: 0 });
+  return jsonResponse({ Index: 0 });
 }
 
 function textOf(body: ReadonlyMap<string, unknown>, key: string): string {

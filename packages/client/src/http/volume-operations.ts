@@ -2,7 +2,7 @@ import type { HostVolumeOrder } from "@steppe/structs";
 
 import { errors } from "../errors/index.js";
 import type { HostVolumes } from "../volumes/host-volumes.js";
-import { jsonAnswer, type NodeRequest, type NodeResponse, objectBody } from "./message.js";
+import { jsonResponse, type NodeRequest, type NodeResponse, objectBody } from "./message.js";
 
 type Operation = (request: NodeRequest) => Promise<NodeResponse>;
 
@@ -11,7 +11,7 @@ export function volumeOperations(volumes: HostVolumes): Readonly<Record<string, 
   const handler =
     (run: (order: HostVolumeOrder) => Promise<unknown>): Operation =>
     async (request) =>
-      jsonAnswer(await run(orderOf(await objectBody(request))));
+      jsonResponse(await run(orderOf(await objectBody(request))));
   return {
     "PUT host-volume-create": handler((order) => volumes.create(order)),
     "PUT host-volume-register": handler((order) => volumes.register(order)),

@@ -4,11 +4,14 @@ import * as os from "node:os";
 
 import { findPrograms } from "@steppe/linux";
 
-/** Of /proc/net/ipv6_route: a default route that the kernel has from a router's advertisement (linux/ipv6_route.h, RTF_DEFAULT and RTF_ADDRCONF). */
+/**
+ * The flags in /proc/net/ipv6_route of a default route from a router advertisement (linux/ipv6_route.h, RTF_DEFAULT and
+ * RTF_ADDRCONF).
+ */
 const ADVERTISED = 0x0005_0000;
 const DEFAULT_DESTINATION = `${"0".repeat(32)} 00 `;
 
-/** Why allocations on the bridge have no IPv6 addresses; empty where they can have them. */
+/** The reason why allocations on the bridge cannot have IPv6 addresses, or "" if they can. */
 export async function missingForIPv6(subnet: string, interfaces = os.networkInterfaces()): Promise<string> {
   if (subnet === "") return "client.bridge_network_subnet_ipv6 is empty";
   const [address = "", bits = ""] = subnet.split("/");
@@ -23,8 +26,8 @@ export async function missingForIPv6(subnet: string, interfaces = os.networkInte
 }
 
 /**
- * A bridge needs a kernel that forwards, and one that does forgets the routes that routers advertise, unless it is told otherwise (Linux,
- * ip-sysctl, accept_ra): the node itself would be cut off.
+ * A bridge enables forwarding, and a forwarding kernel drops routes from router advertisements unless `accept_ra` is 2
+ * (Linux, ip-sysctl). That would disconnect the node itself. Returns a message if so, or "".
  */
 async function wouldLoseRoute(): Promise<string> {
   const setting = async (name: string): Promise<string> =>
@@ -36,7 +39,7 @@ async function wouldLoseRoute(): Promise<string> {
   return "";
 }
 
-/** The interfaces of default routes that the kernel looks after itself. */
+/** The interfaces whose default route comes from a router advertisement. */
 export function advertisedRoutes(table: string): string[] {
   const routes = table.split("\n").filter((line) => line.startsWith(DEFAULT_DESTINATION));
   return routes.flatMap((line) => {

@@ -5,15 +5,15 @@ import { isExecutable } from "@steppe/linux";
 
 import { errors } from "../errors/index.js";
 
-/** A plugin's part of a network's configuration; what it means beyond these fields is the plugin's business. */
+/** One plugin's part of a network configuration. Other fields are passed to the plugin unchanged. */
 export interface PluginConfig {
   readonly type: string;
-  /** What of the attachment the plugin wants to be told, such as `portMappings`. */
+  /** The runtime values that the plugin wants to receive, such as `portMappings`. */
   readonly capabilities?: Readonly<Record<string, boolean>>;
   readonly [field: string]: unknown;
 }
 
-/** A network: plugins that do its work one after the other (cni.dev/docs/spec, section 1). */
+/** A network configuration: a chain of plugins that run in order (cni.dev/docs/spec, section 1). */
 export interface NetworkList {
   readonly cniVersion: string;
   readonly name: string;
@@ -25,11 +25,11 @@ export interface PortMapping {
   readonly hostPort: number;
   readonly containerPort: number;
   readonly protocol: "tcp" | "udp";
-  /** Only what is sent to this address of the machine is mapped; any address without it. */
+  /** Maps the port only on this address of the host. By default it is mapped on all. */
   readonly hostIP?: string;
 }
 
-/** One interface of one namespace. Plain data: whoever takes it down says exactly what was said when it was made. */
+/** One interface in one namespace. It is plain data, because DEL must get exactly the same parameters as ADD. */
 export interface Attachment {
   readonly list: NetworkList;
   readonly containerId: string;
@@ -41,12 +41,12 @@ export interface Attachment {
   readonly portMappings: readonly PortMapping[];
 }
 
-/** What the plugins have made; handed back to them as it came. */
+/** The result of ADD. It is passed back to the plugins unchanged. */
 export interface AttachmentResult {
   readonly interfaces?: readonly { readonly name: string; readonly sandbox?: string }[];
   /** `address` is in CIDR notation. */
   readonly ips?: readonly { readonly address: string; readonly interface?: number }[];
-  /** The same in versions before 0.3.0. */
+  /** Replaces `ips` in CNI versions before 0.3.0. */
   readonly ip4?: { readonly ip?: string };
   readonly ip6?: { readonly ip?: string };
   readonly dns?: {
@@ -56,95 +56,99 @@ export interface AttachmentResult {
   };
 }
 
-/** The addresses inside, without their masks. */
+/** The addresses inside the namespace, without prefix lengths. */
 export function addressesOf({ ips = [], ip4, ip6 }: AttachmentResult): string[] {
   const networks = [...ips.map(({ address }) => address), ip4?.ip, ip6?.ip];
   return networks.flatMap((network) => network?.split("/")[0] || []);
 }
 
-/** Versions of the specification that exist, in their order. */
+/** The versions of the CNI specification, oldest first. */
 export const VERSIONS = ["0.1.0", "0.2.0", "0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0"];
 
-/** From 0.4.0 on plugins can be asked to CHECK, and are shown at the end what they have made. */
-const isChecked = ({ cniVersion }: NetworkList): boolean =>
+/** Since CNI 0.4.0, plugins support CHECK, and DEL receives the result of ADD. */
+const supportsCheck = ({ cniVersion }: NetworkList): boolean =>
   !VERSIONS.slice(0, VERSIONS.indexOf("0.4.0")).includes(cniVersion);
 
-type Made = (result: AttachmentResult) => Promise<void>;
+type ResultListener = (result: AttachmentResult) => Promise<void>;
 type Operation = "ADD" | "CHECK" | "DEL";
 
-/** Plugins wait for each other's locks, and for iptables'. */
-const PLUGIN_MS = 60_000;
+/** Generous, because plugins wait for each other's locks and for that of iptables. */
+const PLUGIN_TIMEOUT_MS = 60_000;
 const ADD_ATTEMPTS = 3;
 const OUTPUT_BYTES_MAX = 1024 * 1024;
-/** They run iptables, which a service's own PATH may not lead to. */
+/** The PATH for plugins. They run iptables, which may not be in the PATH of a system service. */
 export const PROGRAM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/** Runs network plugins by the Container Network Interface: the operation is in their environment, the configuration on their input. */
+/** Runs CNI plugins. The operation is passed in their environment, and the configuration on stdin. */
 export class NetworkPlugins {
   readonly #directories: readonly string[];
   #last: Promise<unknown> = Promise.resolve();
 
-  /** Where the plugins are looked for, in turn. */
+  /** `directories` are searched for plugins in this order. */
   constructor(directories: readonly string[]) {
     this.#directories = directories;
   }
 
-  /** @throws `networkPluginMissing`: better before anything is made than amidst it */
-  async assertThere(list: NetworkList): Promise<void> {
+  /** Checks that all plugins exist, so that a setup does not fail halfway. @throws `networkPluginMissing` */
+  async assertInstalled(list: NetworkList): Promise<void> {
     for (const { type } of list.plugins) await this.#find(type);
   }
 
   /**
-   * Makes the interface. `made` is told what there is after each plugin: without it `remove` does not find everything, should this be broken off.
-   * @throws `networkPlugin`, `networkPluginMissing`
+   * Creates the interface. `onResult` receives the result after each plugin, which `remove` needs in order to clean up
+   * after an interrupted setup. @throws `networkPlugin`, `networkPluginMissing`
    */
-  async add(attachment: Attachment, made: Made = () => Promise.resolve()): Promise<AttachmentResult> {
+  async add(attachment: Attachment, onResult: ResultListener = () => Promise.resolve()): Promise<AttachmentResult> {
     for (let attempt = 1; ; attempt++) {
       const results: AttachmentResult[] = [];
       try {
-        return await this.#inTurn(() => this.#addOnce(attachment, results, made));
+        return await this.#serialized(() => this.#addOnce(attachment, results, onResult));
       } catch (error) {
-        // Others on this machine use the same plugins, and may have been making the same chain at that moment.
+        // Retry, because another process on this machine may have been creating the same iptables chain.
         if (attempt === ADD_ATTEMPTS) throw error;
         await this.remove(attachment, results.at(-1)).catch(() => undefined);
       }
     }
   }
 
-  async #addOnce(attachment: Attachment, results: AttachmentResult[], made: Made): Promise<AttachmentResult> {
+  async #addOnce(
+    attachment: Attachment,
+    results: AttachmentResult[],
+    onResult: ResultListener,
+  ): Promise<AttachmentResult> {
     for (const plugin of attachment.list.plugins) {
       const output = await this.#run("ADD", attachment, plugin, results.at(-1));
       const result = parseResult(output, plugin.type);
       results.push(result);
-      await made(result);
+      await onResult(result);
     }
     return results.at(-1) ?? {};
   }
 
-  /** Whether it still is as it was made. @throws as `add` */
+  /** Checks that the interface is still as it was created. @throws the same as `add` */
   async check(attachment: Attachment, result: AttachmentResult): Promise<void> {
-    if (attachment.list.disableCheck || !isChecked(attachment.list)) return;
-    // Up to its version 1.2 portmap looks for IPv6 rules that it never made (containernetworking/plugins, issue 819).
-    const able = attachment.list.plugins.filter(({ type }) => type !== "portmap");
-    for (const plugin of able) await this.#run("CHECK", attachment, plugin, result);
+    if (attachment.list.disableCheck || !supportsCheck(attachment.list)) return;
+    // Up to version 1.2, portmap checks for IPv6 rules that it never created (containernetworking/plugins, issue 819).
+    const checkable = attachment.list.plugins.filter(({ type }) => type !== "portmap");
+    for (const plugin of checkable) await this.#run("CHECK", attachment, plugin, result);
   }
 
-  /** Takes down what is there of it, in any state: all plugins are asked, whatever one of them says. @throws as `add`, for the first failure */
+  /** Removes the interface, in whatever state it is. Runs all plugins even if one fails. @throws the first failure */
   remove(attachment: Attachment, result: AttachmentResult | undefined): Promise<void> {
-    const shown = isChecked(attachment.list) ? result : undefined;
-    return this.#inTurn(async () => {
+    const previous = supportsCheck(attachment.list) ? result : undefined;
+    return this.#serialized(async () => {
       const failures: unknown[] = [];
       for (const plugin of [...attachment.list.plugins].reverse())
-        await this.#run("DEL", attachment, plugin, shown).catch((error: unknown) => failures.push(error));
+        await this.#run("DEL", attachment, plugin, previous).catch((error: unknown) => failures.push(error));
       if (failures.length > 0) throw failures[0] as Error;
     });
   }
 
-  /** Plugins share chains of rules and look before they write: those of one agent never run at the same time. */
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const turn = this.#last.then(work);
-    this.#last = turn.catch(() => undefined);
-    return turn;
+  /** Runs one operation at a time, because plugins share iptables chains and do not update them atomically. */
+  #serialized<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.#last.then(work);
+    this.#last = result.catch(() => undefined);
+    return result;
   }
 
   async #run(
@@ -167,7 +171,7 @@ export class NetworkPlugins {
     return await new Promise((resolve, reject) => {
       const options = {
         env: environment,
-        timeout: PLUGIN_MS,
+        timeout: PLUGIN_TIMEOUT_MS,
         killSignal: "SIGKILL",
         maxBuffer: OUTPUT_BYTES_MAX,
       } as const;
@@ -176,7 +180,7 @@ export class NetworkPlugins {
         const reason = reasonOf(stdout) ?? (stderr.trim() || error.message);
         reject(errors.networkPlugin({ plugin: plugin.type, operation, reason }, error));
       });
-      // A plugin that ends without reading its input says why by its exit.
+      // Ignore EPIPE: a plugin that exits without reading its input reports the reason itself.
       child.stdin?.on("error", () => undefined);
       child.stdin?.end(input);
     });
@@ -191,7 +195,9 @@ export class NetworkPlugins {
   }
 }
 
-/** A plugin's own configuration, with what it wants to know of the attachment and what its predecessors have made. */
+/**
+ * Builds a plugin's stdin: its configuration, the runtime values that it asks for, and the previous plugin's result.
+ */
 export function pluginInput(
   { list, portMappings }: Attachment,
   { capabilities, ...plugin }: PluginConfig,
@@ -214,7 +220,7 @@ function parseResult(output: string, plugin: string): AttachmentResult {
   }
 }
 
-/** A failing plugin says `{code, msg, details}` on its output. */
+/** A failing plugin prints `{code, msg, details}` to stdout. */
 function reasonOf(output: string): string | undefined {
   try {
     const { msg, details } = JSON.parse(output) as { msg?: string; details?: string };

@@ -12,37 +12,37 @@ import { CLIENT } from "../config/settings.js";
 import { missingForIPv6 } from "./bridge-ipv6.js";
 import { type NetworkList, NetworkPlugins, type PluginConfig, PROGRAM_PATH, VERSIONS } from "./cni.js";
 
-/** Versions of the specification differ in what results look like; this one every plugin in use still speaks. */
+/** CNI versions differ in their result format. Every plugin in use still supports this one. */
 const VERSION = "0.4.0";
 const BRIDGE_PLUGINS = ["loopback", "bridge", "host-local", "firewall", "portmap"];
 const PROGRAMS = ["unshare", "nsenter", "mount", "umount"] as const;
-const ABOUT_MS = 10_000;
-/** The kernel's limit for names of interfaces. */
+const VERSION_TIMEOUT_MS = 10_000;
+/** The kernel's limit for the length of an interface name. */
 const INTERFACE_NAME_MAX = 15;
 
 export type NamespacePrograms = Readonly<Record<(typeof PROGRAMS)[number], string>>;
 
-/** What this node can connect the namespaces of allocations to. */
+/** The networks to which this node can connect allocations. */
 export interface NodeNetworks {
   readonly plugins: NetworkPlugins;
-  /** What it takes to make namespaces; a text says what is lacking. */
+  /** The programs that create namespaces, or the reason why they are unavailable. */
   readonly programs: NamespacePrograms | string;
-  /** By the mode that jobs ask for: `bridge`, `cni/NAME`. */
+  /** Network configurations by mode: `bridge`, `cni/NAME`. */
   readonly lists: ReadonlyMap<string, NetworkList>;
   readonly attributes: Readonly<Record<string, string>>;
-  /** Ports are mapped for one address of the machine each, not for all: see `client.bind_wildcard_default_host_network`. */
+  /** Each port is mapped on one host address instead of all: see `client.bind_wildcard_default_host_network`. */
   readonly bindsAddresses: boolean;
 }
 
-/** Every namespace has it, whatever else it is connected to. */
+/** Every namespace gets a loopback interface, whatever its mode. */
 export const LOOPBACK: NetworkList = { cniVersion: VERSION, name: "steppe-loopback", plugins: [{ type: "loopback" }] };
 
-/** Finds out which networks there can be; the log says why there is no bridge. */
+/** Detects the available networks, and logs the reason if bridge mode is unavailable. */
 export async function findNodeNetworks(config: ClientConfig, logger: Logger): Promise<NodeNetworks> {
   const settings = CLIENT.settle(config);
   const directories = settings.cni_path.split(":").filter(Boolean);
   const files = await findPlugins(directories);
-  const programs = await findGround();
+  const programs = await findNamespacePrograms();
   const missing = typeof programs === "string" ? programs : await missingForBridge(config, directories, files);
   const lists = new Map<string, NetworkList>();
   const missingIPv6 = missing || (await missingForIPv6(settings.bridge_network_subnet_ipv6));
@@ -65,7 +65,7 @@ export async function findNodeNetworks(config: ClientConfig, logger: Logger): Pr
   };
 }
 
-/** The network of mode `bridge`, as Nomad's documentation describes it (networking, "CNI plugins and bridge networking"). */
+/** The CNI configuration of mode `bridge`, as Nomad documents it (networking, "CNI plugins and bridge networking"). */
 export function bridgeList(config: ClientConfig, hasIPv6 = false): NetworkList {
   const settings = CLIENT.settle(config);
   const name = settings.bridge_network_name;
@@ -88,7 +88,7 @@ export function bridgeList(config: ClientConfig, hasIPv6 = false): NetworkList {
           type: "host-local",
           ranges: families.map(({ subnet }) => [{ subnet }]),
           routes: families.map(({ dst }) => ({ dst })),
-          // Forgotten at a reboot, as the namespaces are.
+          // Address leases are lost on a reboot, as the namespaces are.
           dataDir: "/var/run/cni",
         },
       },
@@ -98,7 +98,7 @@ export function bridgeList(config: ClientConfig, hasIPv6 = false): NetworkList {
   };
 }
 
-async function findGround(): Promise<NamespacePrograms | string> {
+async function findNamespacePrograms(): Promise<NamespacePrograms | string> {
   if (process.platform !== "linux") return "it needs Linux";
   if (process.getuid?.() !== 0) return "it needs an agent that runs as root";
   return await findPrograms(PROGRAMS);
@@ -123,7 +123,7 @@ async function missingForBridge(
   return "";
 }
 
-/** The programs in the plugins' directories by their names; of several the first counts. */
+/** The paths of the plugins by name. The first directory that has a name wins. */
 async function findPlugins(directories: readonly string[]): Promise<ReadonlyMap<string, string>> {
   const files = new Map<string, string>();
   for (const directory of directories) {
@@ -136,13 +136,13 @@ async function findPlugins(directories: readonly string[]): Promise<ReadonlyMap<
 }
 
 /**
- * A plugin that is run without an operation says what it is: "CNI bridge plugin v1.5.0". One shell asks them all at once, since each process
- * that the agent starts itself holds it up.
+ * A plugin that is run without an operation prints its version: "CNI bridge plugin v1.5.0". One shell runs them all,
+ * because each spawn blocks the agent's event loop briefly.
  */
 async function pluginVersions(files: Iterable<string>): Promise<Record<string, string>> {
   const script = 'for file; do "$file" </dev/null 2>&1 & done; wait';
   const output = await new Promise<string>((resolve) => {
-    const options = { env: { PATH: PROGRAM_PATH }, timeout: ABOUT_MS };
+    const options = { env: { PATH: PROGRAM_PATH }, timeout: VERSION_TIMEOUT_MS };
     execFile("/bin/sh", ["-c", script, "sh", ...files], options, (_error, stdout) => resolve(stdout));
   });
   const about = output.matchAll(/^CNI (\S+) plugin (?:version )?(\S+)$/gm);
@@ -154,13 +154,18 @@ interface WrittenVersions {
   readonly cniVersions?: readonly string[];
 }
 
-/** The newest that the configuration is for; the first one of all where it says nothing (cni.dev/docs/spec, "Version considerations"). */
+/**
+ * The newest version that the configuration supports, or 0.1.0 if it names none (cni.dev/docs/spec, "Version
+ * considerations").
+ */
 function versionOf({ cniVersion, cniVersions = [] }: WrittenVersions): string {
   const newest = VERSIONS.findLast((version) => version === cniVersion || cniVersions.includes(version));
   return newest ?? cniVersion ?? "0.1.0";
 }
 
-/** The networks that the operator describes: `.conflist` files hold lists, `.conf` and `.json` files one plugin each. */
+/**
+ * Reads the operator's network configurations: a chain from each `.conflist`, one plugin from each `.conf` or `.json`.
+ */
 export async function readLists(directory: string, logger: Logger): Promise<NetworkList[]> {
   const lists: NetworkList[] = [];
   for (const name of (await readdir(directory).catch(() => [])).sort()) {

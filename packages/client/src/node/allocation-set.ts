@@ -1,4 +1,4 @@
-import { endOrphans } from "@steppe/drivers";
+import { killOrphans } from "@steppe/drivers";
 import { type Clock, errorMessage, type Timer } from "@steppe/shared";
 import {
   type Allocation,
@@ -11,19 +11,19 @@ import {
 } from "@steppe/structs";
 
 import { AllocationRunner, type RunnerContext } from "../runners/allocation-runner.js";
-import { type Assignment, isFull } from "../servers/gathered-assignments.js";
+import { type Assignment, isFull } from "../servers/assignment-batcher.js";
 import type { UpdateQueue } from "../servers/update-queue.js";
 import type { StoredAllocation } from "../state/state-store.js";
 
-/** Progress is written in batches: a death in between costs nothing that the drivers do not know better. */
+/** Progress is saved in batches. A crash in between loses nothing that the drivers cannot recover. */
 const SAVE_DELAY_MS = 20;
-/** After a failure, which a full disk is: room is not made in an instant. */
+/** The delay after a failed save. The usual cause is a full disk, which takes time to clear. */
 const SAVE_RETRY_MS = 5_000;
 const COLLECT_RETRY_MS = 2_000;
-/** How many allocations start before the event loop gets its turn. */
+/** How many allocations are started before yielding to the event loop. */
 const STARTS_PER_SLICE = 25;
 
-/** All allocations of this node: brings what runs in line with what the servers assign, and forgets what is over. */
+/** All allocations of this node. Reconciles them with the servers' assignments, and garbage-collects terminal ones. */
 export class AllocationSet {
   readonly #context: RunnerContext;
   readonly #queue: UpdateQueue;
@@ -31,9 +31,9 @@ export class AllocationSet {
   readonly #onDiskFull: () => void;
   readonly #clock: Clock;
   readonly #runners = new Map<string, AllocationRunner>();
-  /** Terminal allocations in the order of their ends; their directories are kept for people to look at. */
+  /** Terminal allocations, oldest first. Their directories are kept so that users can read their logs and files. */
   readonly #terminal = new Set<string>();
-  /** Assigned, but nothing to run any more: with the version that was looked at. */
+  /** Assigned allocations with nothing left to run, each with the `AllocModifyIndex` that was last seen. */
   readonly #ignored = new Map<string, number>();
   #saveTimer: Timer | undefined;
   #collecting: Promise<void> | undefined;
@@ -48,7 +48,7 @@ export class AllocationSet {
     queue: UpdateQueue;
     /** How many terminal allocations keep their directories. */
     keepTerminal: number;
-    /** A write has failed for lack of space. */
+    /** Called when a write has failed for lack of space. */
     onDiskFull: () => void;
   }) {
     this.#queue = options.queue;
@@ -75,7 +75,7 @@ export class AllocationSet {
     return this.#runners.values();
   }
 
-  /** Takes up the allocations of an earlier agent. */
+  /** Restores the allocations of an earlier agent. */
   restore(entries: readonly StoredAllocation[]): void {
     for (const entry of entries) {
       const runner = new AllocationRunner(this.#context, entry.allocation, entry);
@@ -98,17 +98,17 @@ export class AllocationSet {
     }
   }
 
-  /** Ends tasks that an earlier agent started and that nothing here speaks of any more. */
-  async endOrphans(): Promise<void> {
+  /** Kills tasks that an earlier agent started and that belong to no known allocation. */
+  async killOrphans(): Promise<void> {
     const isKnown = (id: string): boolean => this.#runners.has(id);
-    await endOrphans({ ...this.#context, isKnown }).catch((error: unknown) =>
+    await killOrphans({ ...this.#context, isKnown }).catch((error: unknown) =>
       this.#context.logger.warn("cannot look for tasks without an allocation", { error: errorMessage(error) }),
     );
   }
 
-  /** Brings the node in line with the complete list of its assignments. */
-  async reconcile(assignments: readonly Assignment[]): Promise<"news" | "nothing" | "incomplete"> {
-    let news = false;
+  /** Reconciles the node with the complete list of its assignments. */
+  async reconcile(assignments: readonly Assignment[]): Promise<"changed" | "unchanged" | "incomplete"> {
+    let anyChanged = false;
     let incomplete = false;
     const created: Allocation[] = [];
     for (const assignment of assignments) {
@@ -117,39 +117,41 @@ export class AllocationSet {
       const changed = known !== assignment.AllocModifyIndex;
       if (changed && !isFull(assignment)) incomplete = true;
       if (changed && isFull(assignment)) {
-        news = true;
+        anyChanged = true;
         if (runner) runner.update(assignment);
-        else if (isOver(assignment)) this.#ignored.set(assignment.ID, assignment.AllocModifyIndex);
+        else if (isTerminal(assignment)) this.#ignored.set(assignment.ID, assignment.AllocModifyIndex);
         else created.push(assignment);
       }
-      if (runner) this.#align(runner, assignment);
+      if (runner) this.#syncStatus(runner, assignment);
     }
     const assigned = new Set(assignments.map((assignment) => assignment.ID));
     this.#assigned = assigned;
     for (const id of this.#ignored.keys()) if (!assigned.has(id)) this.#ignored.delete(id);
     for (const runner of this.#runners.values()) if (!assigned.has(runner.id)) this.#withdraw(runner);
-    if (news) this.#saveSoon();
+    if (anyChanged) this.#saveSoon();
     await this.#startAll(created);
     if (incomplete) return "incomplete";
-    return news ? "news" : "nothing";
+    return anyChanged ? "changed" : "unchanged";
   }
 
-  /** The servers may have taken this node for lost, and its allocations with it: they hear again what runs. */
-  repeat(): void {
+  /**
+   * Reports all running allocations again, because the servers may have marked the node and its allocations as lost.
+   */
+  reportAll(): void {
     for (const runner of this.#runners.values()) if (!runner.terminal) this.#report(runner);
   }
 
-  /** Lets go of all tasks, which run on. */
+  /** Stops supervising all tasks, and leaves them running. */
   detachAll(): void {
     for (const runner of this.#runners.values()) runner.detach();
   }
 
-  /** Kills all tasks and waits for their ends. */
+  /** Kills all tasks and waits until they have exited. */
   async stopAll(): Promise<void> {
     await Promise.all([...this.#runners.values()].map((runner) => runner.stop()));
   }
 
-  /** Forgets an allocation that has ended, and removes its directory; false when it has not ended, or the servers do not know. */
+  /** Garbage-collects an allocation and its directory. Returns false if it is not terminal or has an unsent update. */
   async collect(id: string): Promise<boolean> {
     const runner = this.#runners.get(id);
     if (!runner?.terminal || this.#queue.has(id)) return false;
@@ -157,15 +159,15 @@ export class AllocationSet {
     return true;
   }
 
-  /** The same for the one that ended first, of those that may go; false when there is none. */
+  /** Collects the oldest eligible allocation. Returns false if there is none. */
   async collectOldest(): Promise<boolean> {
-    for (const id of this.#expendable()) if (await this.collect(id)) return true;
+    for (const id of this.#collectable()) if (await this.collect(id)) return true;
     return false;
   }
 
-  /** The same for all that may go. */
+  /** Collects all eligible allocations. */
   async collectAll(): Promise<void> {
-    for (const id of this.#expendable()) await this.collect(id);
+    for (const id of this.#collectable()) await this.collect(id);
   }
 
   async close(): Promise<void> {
@@ -175,7 +177,7 @@ export class AllocationSet {
     await this.#collecting;
   }
 
-  /** On disk first: a task that nobody remembers would never be stopped. */
+  /** Saves the allocations before starting them: after a crash, a task without a record would never be stopped. */
   async #startAll(allocations: readonly Allocation[]): Promise<void> {
     if (allocations.length === 0) return;
     for (const allocation of allocations) this.#context.store.putAllocation(allocation);
@@ -207,20 +209,20 @@ export class AllocationSet {
 
   #start(runner: AllocationRunner): void {
     runner.start();
-    void runner.done.then(() => this.#ended(runner));
+    void runner.done.then(() => this.#onDone(runner));
   }
 
-  #align(runner: AllocationRunner, assignment: Assignment): void {
+  #syncStatus(runner: AllocationRunner, assignment: Assignment): void {
     if (serverTerminal(assignment) && !runner.terminal) void runner.stop();
-    // The servers missed the end: an earlier agent died before it could tell, or they were restored. Or they gave the
-    // allocation up just when the node was heard again.
+    // The servers' status is out of date if an earlier agent died before reporting the exit, if they were restored from
+    // a snapshot, or if they marked the allocation unknown just as the node reconnected.
     const lagging =
       isFull(assignment) &&
       (runner.terminal ? !clientTerminal(assignment) : assignment.ClientStatus === AllocClientStatus.unknown);
     if (lagging && !this.#queue.has(runner.id)) this.#report(runner);
   }
 
-  /** The servers do not list the allocation: it is over for both sides, or it was removed while it ran. */
+  /** Handles an allocation that the servers no longer list. If it is still running, it is stopped and removed. */
   #withdraw(runner: AllocationRunner): void {
     if (runner.terminal || this.#withdrawn.has(runner.id)) return;
     this.#withdrawn.add(runner.id);
@@ -237,7 +239,7 @@ export class AllocationSet {
     this.#queue.add(runner.id, () => runner.clientUpdate());
   }
 
-  #ended(runner: AllocationRunner): void {
+  #onDone(runner: AllocationRunner): void {
     if (!runner.terminal || !this.#runners.has(runner.id)) return;
     this.#terminal.add(runner.id);
     this.#collectSoon();
@@ -262,21 +264,21 @@ export class AllocationSet {
     this.#collecting ??= this.#collect().finally(() => (this.#collecting = undefined));
   }
 
-  /** Removes the directories of the allocations that ended first, once the servers know how they ended. */
+  /** Collects the oldest terminal allocations beyond the limit, once the servers have their final status. */
   async #collect(): Promise<void> {
-    const expendable = this.#expendable();
-    let excess = expendable.length - this.#keepTerminal;
-    for (const id of expendable) {
+    const collectable = this.#collectable();
+    let excess = collectable.length - this.#keepTerminal;
+    for (const id of collectable) {
       if (this.#closed || excess <= 0) break;
       if (await this.collect(id)) excess--;
     }
-    // The servers have not heard of some of them yet, or their disks are still wanted.
+    // Retry later if some still have unsent updates, or disks that a replacement needs.
     if (!this.#closed && this.#terminal.size > this.#keepTerminal)
       this.#collectTimer ??= this.#clock.after(COLLECT_RETRY_MS, () => this.#collectAgain(), true);
   }
 
   /** The terminal allocations, oldest first, without those whose sticky disk a replacement may still take over. */
-  #expendable(): string[] {
+  #collectable(): string[] {
     const takenOver = new Set<string | undefined>();
     for (const runner of this.#runners.values())
       if ([...runner.tasks.values()].some((task) => task.state.StartedAt !== null))
@@ -308,7 +310,7 @@ export class AllocationSet {
   }
 }
 
-/** Whether a replacement would take over the ephemeral disk. Batch work that completed by itself gets no replacement. */
+/** Whether a replacement would take over the ephemeral disk. A batch allocation that completed is not replaced. */
 function leavesDisk(runner: AllocationRunner | undefined): boolean {
   if (!runner) return false;
   const { allocation } = runner;
@@ -321,7 +323,7 @@ function leavesDisk(runner: AllocationRunner | undefined): boolean {
 const isDiskFull = (error: unknown): boolean =>
   ["ENOSPC", "EDQUOT"].includes((error as NodeJS.ErrnoException).code ?? "");
 
-/** There is nothing to run: the servers want it stopped, or an earlier agent saw its end. */
-function isOver(allocation: Allocation): boolean {
+/** There is nothing to run: the servers want the allocation stopped, or an earlier agent reported it terminal. */
+function isTerminal(allocation: Allocation): boolean {
   return serverTerminal(allocation) || clientTerminal(allocation);
 }

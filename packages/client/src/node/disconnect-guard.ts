@@ -6,15 +6,16 @@ const INTERVAL_MS = 1_000;
 
 export interface DisconnectGuardOptions {
   readonly allocations: () => Iterable<AllocationRunner>;
-  /** Since a server last answered; undefined before the first answer. */
+  /** The time since a server last responded. Undefined before the first response. */
   readonly silentMs: () => number | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 /**
- * Stops what must not run where no server can see it (`disconnect.stop_on_client_after`): the servers place it elsewhere, and two of it would
- * do harm. The time counts from the last answer of a server, for an agent that never had one from its start.
+ * Enforces `disconnect.stop_on_client_after`: stops such an allocation when no server has responded for that long,
+ * because the servers replace it and two copies would do harm. If no server has responded yet, the time counts from the
+ * agent's start.
  */
 export class DisconnectGuard {
   readonly #options: DisconnectGuardOptions;
@@ -28,14 +29,14 @@ export class DisconnectGuard {
   }
 
   start(): void {
-    this.#timer = this.#options.clock.every(INTERVAL_MS, () => this.look(), true);
+    this.#timer = this.#options.clock.every(INTERVAL_MS, () => this.check(), true);
   }
 
   stop(): void {
     this.#timer?.clear();
   }
 
-  look(): void {
+  check(): void {
     const { allocations, silentMs, clock, logger } = this.#options;
     const silence = silentMs() ?? clock.monotonicMs() - this.#startedMs;
     if (silence < INTERVAL_MS) return this.#stopped.clear();

@@ -9,24 +9,24 @@ export interface DiskUse {
   readonly Available: number;
 }
 
-/** With less room than this the disk is full. It counts as full until it has twice as much, so that it does not flap. */
+/** The disk counts as full below this much free space. It needs twice as much to recover, so that it does not flap. */
 const FULL_BYTES = 1024 * 1024;
 
 export interface DiskGuardOptions {
   readonly intervalMs: number;
   readonly diskThreshold: number;
   readonly inodeThreshold: number;
-  /** The file system that allocations are on. */
+  /** Measures the file system of the allocations' directory. */
   readonly measure: () => Promise<DiskUse>;
-  /** Removes the allocation that ended first; false when there is none left that may go. */
+  /** Garbage-collects the oldest terminal allocation. Returns false if none is eligible. */
   readonly collectOldest: () => Promise<boolean>;
-  /** The disk has become full although all that may go was removed, or has room again. */
+  /** Called when the disk is full even after garbage collection, and when it has recovered. */
   readonly onFull?: (full: boolean) => void;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** Makes room when the disk of the allocations fills: those that have ended go, the oldest first, until there is enough. */
+/** Frees space when the allocations' disk fills up, by garbage-collecting terminal allocations, oldest first. */
 export class DiskGuard {
   readonly #options: DiskGuardOptions;
   #timer: Timer | undefined;
@@ -39,7 +39,7 @@ export class DiskGuard {
   }
 
   start(): void {
-    this.#timer = this.#options.clock.every(this.#options.intervalMs, () => void this.look(), true);
+    this.#timer = this.#options.clock.every(this.#options.intervalMs, () => void this.check(), true);
   }
 
   async stop(): Promise<void> {
@@ -48,8 +48,8 @@ export class DiskGuard {
     await this.#round;
   }
 
-  /** One round; rounds do not overlap. */
-  look(): Promise<void> {
+  /** Checks the disk once. Concurrent calls share one check. */
+  check(): Promise<void> {
     return (this.#round ??= this.#makeRoom().finally(() => (this.#round = undefined)));
   }
 
@@ -82,10 +82,10 @@ export class DiskGuard {
 const FULL_ATTRIBUTE = "unique.storage.full";
 
 /**
- * The node as it registers while its disk is full, or afterwards. Offering no disk keeps new allocations away, and
- * unlike an unhealthy driver it stops none that runs.
+ * The node's row for a full or a recovered disk. Advertising no disk space keeps new allocations away and, unlike an
+ * unhealthy driver, stops none that is running.
  */
-export function withDisk(node: Node, diskMB: number, full: boolean): Node {
+export function withDiskState(node: Node, diskMB: number, full: boolean): Node {
   const { [FULL_ATTRIBUTE]: _, ...attributes } = node.Attributes;
   return {
     ...node,

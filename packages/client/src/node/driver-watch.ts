@@ -9,13 +9,13 @@ const INTERVAL_MS = 30_000;
 interface DriverWatchOptions {
   readonly drivers: ReadonlyMap<string, Driver>;
   readonly node: () => Node;
-  /** The node is not what it was. */
+  /** Called with the new row when a driver's fingerprint has changed. */
   readonly onChange: (node: Node) => void;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** Looks again from time to time at the drivers whose ground may come and go, such as a container engine that is restarted. */
+/** Periodically fingerprints the drivers that depend on an external service, such as a container engine. */
 export class DriverWatch {
   readonly #options: DriverWatchOptions;
   readonly #watched: ReadonlyMap<string, Driver>;
@@ -27,14 +27,14 @@ export class DriverWatch {
   }
 
   start(): void {
-    this.#timer = this.#options.clock.every(INTERVAL_MS, () => void this.look(), true);
+    this.#timer = this.#options.clock.every(INTERVAL_MS, () => void this.refresh(), true);
   }
 
   stop(): void {
     this.#timer?.clear();
   }
 
-  async look(): Promise<void> {
+  async refresh(): Promise<void> {
     const { node, clock, logger, onChange } = this.#options;
     try {
       const found = await fingerprintDrivers({ drivers: this.#watched, nowMs: clock.nowMs() });

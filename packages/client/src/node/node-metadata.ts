@@ -6,7 +6,7 @@ import { writeDurably } from "@steppe/shared/small-file";
 import { errors } from "../errors/index.js";
 import { readState } from "../state/state-file.js";
 
-/** `Static` is what the configuration says, `Dynamic` what was set since, `Meta` what counts. */
+/** `Static` comes from the configuration, `Dynamic` was set through the API, and `Meta` is the effective result. */
 export interface MetadataView {
   Meta: Record<string, string>;
   Dynamic: Record<string, string | null>;
@@ -17,7 +17,7 @@ const KEY = /^[A-Za-z_][A-Za-z0-9_.-]{0,127}$/;
 const VALUE_MAX = 4096;
 const KEYS_MAX = 256;
 
-/** A node's metadata. What is set while the agent runs survives its restart; a null hides what is configured. */
+/** A node's metadata. Dynamic values survive a restart of the agent, and a null hides a configured value. */
 export class NodeMetadata {
   readonly #file: string;
   readonly #static: Readonly<Record<string, string>>;
@@ -36,7 +36,7 @@ export class NodeMetadata {
     this.#onChange = onChange;
   }
 
-  /** Reads what was set before. `onChange` is called after each change that is on disk. @throws `stateUnreadable` */
+  /** Reads the stored values. `onChange` is called after each change has been saved. @throws `stateUnreadable` */
   static async open(options: {
     directory: string;
     configured: Readonly<Record<string, string>>;
@@ -57,14 +57,14 @@ export class NodeMetadata {
     return { Meta: this.meta, Dynamic: { ...this.#dynamic }, Static: { ...this.#static } };
   }
 
-  /** Takes keys with texts, and nulls for those to take away. @throws `badMeta` */
+  /** Sets keys to strings, or removes them with null. @throws `badMeta` */
   async change(input: unknown): Promise<void> {
     if (typeof input !== "object" || input === null || Array.isArray(input)) throw errors.badMeta();
     const changed = { ...this.#dynamic };
     for (const [key, value] of Object.entries(input as Record<string, string | null>)) {
       const fits = KEY.test(key) && (value === null || (typeof value === "string" && value.length <= VALUE_MAX));
       if (!fits) throw errors.badMeta();
-      // Nothing is left to hide where nothing is configured.
+      // A null is stored only if there is a configured value to hide.
       if (value === null && !(key in this.#static)) delete changed[key];
       else changed[key] = value;
     }

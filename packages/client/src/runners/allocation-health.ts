@@ -1,23 +1,23 @@
 import { type Clock, formatDuration, type Timer } from "@steppe/shared";
 import { type Allocation, JobType, type Task, type TaskGroup, type TaskState, TaskStateName } from "@steppe/structs";
 
-/** By which rules an allocation's health is judged. Milliseconds. */
+/** The rules for an allocation's deployment health. Times are in milliseconds. */
 export interface HealthRules {
   minHealthyMs: number;
   deadlineMs: number;
-  /** The checks of services count, too. */
+  /** Whether service checks must pass too. */
   checks: boolean;
 }
 
 export interface HealthVerdict {
   healthy: boolean;
-  /** Why not; shown as an event of the tasks. */
+  /** Why it is unhealthy, shown as a task event. */
   reason: string;
 }
 
 /**
- * The rules for an allocation, or undefined when its health is nobody's question: only services are rolled out and migrated,
- * and a manual deployment is judged by people.
+ * The health rules of an allocation, or undefined if its health is not tracked: only service jobs are deployed and
+ * migrated, and with `health_check = "manual"` the operator decides.
  */
 export function healthRules(allocation: Allocation, group: TaskGroup): HealthRules | undefined {
   const deploying = (allocation.DeploymentID ?? "") !== "";
@@ -32,8 +32,9 @@ export function healthRules(allocation: Allocation, group: TaskGroup): HealthRul
 }
 
 /**
- * Watches an allocation until it has been healthy for long enough, or has failed to be. Healthy means: all its lasting tasks run
- * without a restart, those that come before have succeeded, and the checks of its services pass. The verdict is given once.
+ * Watches an allocation until it has been healthy for `min_healthy_time`, or has failed. Healthy means that all
+ * long-running tasks run without a restart, the prestart tasks have succeeded, and the service checks pass. The verdict
+ * is given once.
  */
 export class AllocationHealth {
   readonly #rules: HealthRules;
@@ -41,11 +42,11 @@ export class AllocationHealth {
   readonly #clock: Clock;
   readonly #onVerdict: (verdict: HealthVerdict) => void;
   readonly #checksHealthy: () => boolean;
-  /** What is missing at the moment: the reason where it is still missing in the end. */
+  /** What is unhealthy at the moment. It becomes the reason if the deadline passes. */
   #missing = "tasks";
   #deadline: Timer;
   #healthy: Timer | undefined;
-  /** Start times of the tasks that the running timer counts for: a restart begins it anew. */
+  /** The task start times for which the `#healthy` timer is running. A restart resets the timer. */
   #countedStarts = "";
   #done = false;
 
@@ -53,7 +54,7 @@ export class AllocationHealth {
     rules: HealthRules;
     tasks: readonly Task[];
     clock: Clock;
-    /** Whether all checks pass that count. */
+    /** Whether all relevant service checks pass. */
     checksHealthy: () => boolean;
     onVerdict: (verdict: HealthVerdict) => void;
   }) {
@@ -75,7 +76,7 @@ export class AllocationHealth {
     );
   }
 
-  /** To be called after every change of a task's state, and of a check. */
+  /** Call this after every change of a task's state or of a check. */
   observe(states: ReadonlyMap<string, TaskState>): void {
     if (this.#done) return;
     let settled = true;
@@ -85,13 +86,13 @@ export class AllocationHealth {
       const hook = task.Lifecycle?.Hook ?? "";
       if (!state || hook === "poststop") continue;
       if (state.Failed) return this.#finish({ healthy: false, reason: "Unhealthy because of failed task" });
-      const lasting = hook === "" || task.Lifecycle?.Sidecar === true;
-      if (lasting && state.State === TaskStateName.dead) {
+      const longRunning = hook === "" || task.Lifecycle?.Sidecar === true;
+      if (longRunning && state.State === TaskStateName.dead) {
         return this.#finish({ healthy: false, reason: "Unhealthy because of dead task" });
       }
-      if (lasting) starts.push(state.StartedAt ?? "");
-      if (lasting && state.State !== TaskStateName.running) settled = false;
-      if (!lasting && hook === "prestart" && state.State !== TaskStateName.dead) settled = false;
+      if (longRunning) starts.push(state.StartedAt ?? "");
+      if (longRunning && state.State !== TaskStateName.running) settled = false;
+      if (!longRunning && hook === "prestart" && state.State !== TaskStateName.dead) settled = false;
     }
     const checked = settled && this.#checksHealthy();
     this.#missing = settled && !checked ? "checks" : "tasks";

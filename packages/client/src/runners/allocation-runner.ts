@@ -21,7 +21,7 @@ import type { AllocationContext, HookProvider } from "../hooks/hook.js";
 import type { StateStore, StoredAllocation, StoredTask } from "../state/state-store.js";
 import type { CheckResult } from "../tasks/check-result.js";
 import * as events from "../tasks/task-events.js";
-import { type EndReason, newGate, type PhaseGate, taskOrder, type TaskPhase, taskPhase } from "../tasks/task-order.js";
+import { type StopCause, newGate, type PhaseGate, taskOrder, type TaskPhase, taskPhase } from "../tasks/task-order.js";
 import { AllocationHealth, healthRules, type HealthVerdict } from "./allocation-health.js";
 import { AllocationHooks } from "./allocation-hooks.js";
 import { type ClientStatus, clientStatus } from "./client-status.js";
@@ -51,11 +51,11 @@ export interface RunnerContext {
   runners: () => Iterable<AllocationRunner>;
 }
 
-/** Runs the tasks of one allocation in their order, derives its status and judges its health. */
+/** Runs the hooks and tasks of one allocation in their order, derives its status and tracks its deployment health. */
 export class AllocationRunner implements AllocationContext {
   readonly id: string;
   readonly directory: AllocationDirectory;
-  /** Resolves when all tasks have ended (or the agent let go of them). */
+  /** Resolves when all tasks have exited and the hooks have stopped, or when the agent has detached from the tasks. */
   readonly done: Promise<void>;
   readonly #context: RunnerContext;
   readonly #tasks = new Map<string, TaskRunner>();
@@ -70,7 +70,7 @@ export class AllocationRunner implements AllocationContext {
   #ready = false;
   #stopping = false;
   #detached = false;
-  /** All tasks are to begin again when all have ended. */
+  /** All tasks are to be started again once all have exited. */
   #restartingAll = false;
   #markDone: () => void = () => undefined;
 
@@ -87,7 +87,7 @@ export class AllocationRunner implements AllocationContext {
     this.#hooks = new AllocationHooks(this.#group ? context.hooks : [], this, context.logger);
     for (const phase of ["prestart", "main", "poststart", "poststop"] as const) this.#gates.set(phase, newGate());
     for (const task of this.#group?.Tasks ?? []) {
-      // A restored allocation may have tasks that the earlier agent started and did not live to record.
+      // The earlier agent may have started a task and died before recording it, so every task gets a stored entry.
       const known = stored && (stored.tasks[task.Name] ?? { state: NEW_TASK_STATE, handle: null, ended: false });
       this.#tasks.set(task.Name, this.#newTask(task, known));
     }
@@ -129,18 +129,20 @@ export class AllocationRunner implements AllocationContext {
     return clientStatus([...this.#tasks.values()].map((task) => task.state));
   }
 
-  /** No task runs and none will: a failed allocation whose other tasks are still ending is not there yet. */
+  /**
+   * No task is running, and none will start. A failed allocation is not terminal while its other tasks are stopping.
+   */
   get terminal(): boolean {
     return !this.#restartingAll && [...this.#tasks.values()].every((task) => task.dead);
   }
 
-  /** How long it may run without a word from a server; undefined for ever. */
+  /** How long the allocation may run without contact to a server. Undefined means forever. */
   get stopAfterDisconnectMs(): number | undefined {
     const ns = this.#group?.Disconnect?.StopOnClientAfter ?? this.#group?.StopAfterClientDisconnect;
     return ns === undefined || ns === null || ns <= 0 ? undefined : ns / 1e6;
   }
 
-  /** Begins to run. Call once; a restored allocation looks for the tasks of the earlier agent first. */
+  /** Starts the allocation. Call once. A restored allocation first recovers the tasks of the earlier agent. */
   start(): void {
     this.#watchHealth();
     this.#limitRun();
@@ -149,7 +151,7 @@ export class AllocationRunner implements AllocationContext {
     if (this.#tasks.size === 0) this.#context.onChange(this);
   }
 
-  /** Takes over a new version of the allocation: an in-place update, or a wish to stop. */
+  /** Applies a new version of the allocation, such as an in-place update or a new desired status. */
   update(allocation: Allocation): void {
     const previous = this.#allocation;
     this.#allocation = allocation;
@@ -163,7 +165,7 @@ export class AllocationRunner implements AllocationContext {
       this.#hooks.update({ kind: "job" });
     }
     if ((allocation.DeploymentID ?? "") !== (previous.DeploymentID ?? "")) {
-      // A new deployment judges the allocation anew, though its tasks go on.
+      // A new deployment tracks the health again, although the tasks keep running.
       this.#deploymentStatus = allocation.DeploymentStatus ?? null;
       this.#health?.stop();
       this.#health = undefined;
@@ -171,7 +173,10 @@ export class AllocationRunner implements AllocationContext {
     }
   }
 
-  /** Ends all tasks: the leader, other main tasks, sidecars; then poststop tasks run. Resolves when all have ended. */
+  /**
+   * Stops the leader task, the other main tasks, and the sidecars, then runs the poststop tasks. Resolves when all have
+   * exited.
+   */
   async stop(): Promise<void> {
     if (!this.#stopping) {
       this.#stopping = true;
@@ -186,7 +191,7 @@ export class AllocationRunner implements AllocationContext {
     await this.done;
   }
 
-  /** Restarts one running task, or all that run; throws `taskNotRunning`. */
+  /** Restarts one running task, or all running tasks. @throws `taskNotRunning` */
   restart(name: string | undefined): void {
     const running = [...this.#tasks.values()].filter((task) => task.state.State === TaskStateName.running);
     const chosen = running.filter((task) => name === undefined || task.name === name);
@@ -194,7 +199,10 @@ export class AllocationRunner implements AllocationContext {
     for (const task of chosen) task.restart();
   }
 
-  /** Ends all tasks, then begins again with the first, those included that have ended before; throws `taskNotRunning`. */
+  /**
+   * Stops all tasks and runs the whole lifecycle again, including tasks that had already exited. @throws
+   * `taskNotRunning`
+   */
   restartAll(): void {
     if (this.terminal || this.#stopping) throw errors.taskNotRunning();
     this.#restartingAll = true;
@@ -203,7 +211,7 @@ export class AllocationRunner implements AllocationContext {
     this.#coordinate();
   }
 
-  /** Lets go of the tasks, which run on without the agent. */
+  /** Stops supervising the tasks and leaves them running. Called when the agent exits. */
   detach(): void {
     this.#detached = true;
     this.#runLimit.stop();
@@ -213,12 +221,12 @@ export class AllocationRunner implements AllocationContext {
     for (const task of this.#tasks.values()) task.detach();
   }
 
-  /** The latest results of the checks of its services, by the checks' ids; null where there are none. */
+  /** The latest results of the service checks, by check ID. Null if no check is running. */
   checkResults(): Record<string, CheckResult> | null {
     return this.#hooks.checkResults;
   }
 
-  /** What an action of a task runs, in the words of its environment. @throws `unknownAction` */
+  /** The command of a task's action, interpolated with its environment. @throws `unknownAction` */
   actionCommand(name: string, action: string): string[] {
     const found = this.#taskOf(name)?.Actions?.find((other) => other.Name === action);
     if (!found) throw errors.unknownAction({ task: name, action });
@@ -242,7 +250,7 @@ export class AllocationRunner implements AllocationContext {
     return this.#context.runners();
   }
 
-  /** What the servers are told. */
+  /** The update that reports the allocation's state to the servers. */
   clientUpdate(): AllocClientUpdate {
     const { status, description } = this.status;
     return {
@@ -273,7 +281,7 @@ export class AllocationRunner implements AllocationContext {
     this.#markDone();
   }
 
-  /** Fresh runners for all tasks; what they remember are their events and how often they were restarted. */
+  /** Replaces all task runners. The new ones keep only the events and the restart count. */
   #recreateTasks(): void {
     for (const phase of this.#gates.keys()) this.#gates.set(phase, newGate());
     for (const { name, stored } of [...this.#tasks.values()]) {
@@ -338,13 +346,13 @@ export class AllocationRunner implements AllocationContext {
     if (this.started && !this.terminal) this.#runLimit.arm(this.#allocation.Job, this.#group);
   }
 
-  /** The limit is for the whole allocation: poststop tasks end too, or do not start. */
+  /** The limit applies to the whole allocation, so poststop tasks are killed too, or never start. */
   #timeOut(limitNs: number): void {
     for (const task of this.#tasks.values()) task.kill(events.runLimitExceeded(limitNs));
     void this.stop();
   }
 
-  /** Opens the phases whose turn has come, and ends tasks whose siblings' ends demand it. */
+  /** Opens the gates of the phases that may start, and kills tasks if the exit of a sibling requires it. */
   #coordinate(): void {
     const order = taskOrder(this.#group?.Tasks ?? [], this.#states());
     if (this.#ready || this.#stopping) for (const phase of order.open) this.#gate(phase).open();
@@ -353,19 +361,19 @@ export class AllocationRunner implements AllocationContext {
     else if (order.end) this.#killAll(order.end);
   }
 
-  /** Called again at each end of a task: those that have to wait for others go then. */
-  #killAll(reason?: EndReason): void {
+  /** Kills all tasks except poststop ones. Called again after each exit, because sidecars wait for the main tasks. */
+  #killAll(reason?: StopCause): void {
     for (const task of this.#tasks.values()) {
       const definition = this.#taskOf(task.name);
       if (definition && taskPhase(definition) === "poststop") continue;
-      // Whatever has no end of its own coming goes; a poststart task may finish after the main tasks.
+      // A running poststart task that is not a sidecar may finish after the main tasks.
       if (reason?.kind === "mainDead" && definition?.Lifecycle && !definition.Lifecycle.Sidecar && task.handle)
         continue;
-      if (!this.#mustOutliveMainTasks(task)) task.kill(reason && events.endOfSibling(reason));
+      if (!this.#mustOutliveMainTasks(task)) task.kill(reason && events.siblingExited(reason));
     }
   }
 
-  /** Main tasks need their proxies and log shippers until they have ended. */
+  /** Main tasks need their sidecars, such as proxies and log shippers, until they have exited. */
   #mustOutliveMainTasks(task: TaskRunner): boolean {
     const isMain = ({ name }: TaskRunner): boolean => !this.#taskOf(name)?.Lifecycle;
     return (
@@ -374,12 +382,12 @@ export class AllocationRunner implements AllocationContext {
     );
   }
 
-  /** Nobody is sent to a task that is about to be ended; returns how long those that are on their way have. */
+  /** Notifies the hooks that a task is about to be killed, and returns its shutdown delay in nanoseconds. */
   #beforeTaskStops(task: TaskRunner): number {
     this.#hooks.update({ kind: "taskStopping", task: task.name });
     if (this.#allocation.DesiredTransition?.NoShutdownDelay === true) return 0;
     const definition = this.#taskOf(task.name);
-    // The group's delay has passed already where a sidecar is ended after the main tasks.
+    // The group's delay has already passed if a sidecar is stopped after the main tasks.
     const ofGroup = definition?.Lifecycle && this.#stopping ? 0 : (this.#group?.ShutdownDelay ?? 0);
     return (definition?.ShutdownDelay ?? 0) || ofGroup;
   }

@@ -2,13 +2,13 @@ import { AllocClientStatus, type TaskState, TaskStateName } from "@steppe/struct
 
 import { RUN_LIMIT_EXCEEDED } from "../tasks/task-events.js";
 
-/** An allocation's status as its client sees it. */
+/** An allocation's `ClientStatus` and `ClientDescription`. */
 export interface ClientStatus {
   status: string;
   description: string;
 }
 
-/** Derives an allocation's status from its tasks' states. One failed task fails the allocation, whatever else still runs. */
+/** Derives an allocation's status from its tasks' states. One failed task fails it, even while others are running. */
 export function clientStatus(states: readonly TaskState[]): ClientStatus {
   let failed = false;
   let running = false;

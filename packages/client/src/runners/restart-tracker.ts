@@ -3,17 +3,17 @@ import { JobType, type RestartPolicy } from "@steppe/structs";
 
 import { REASON_WITHIN_POLICY } from "../tasks/task-events.js";
 
-/** What follows a task's end: `done` is a success without a restart. Delays in milliseconds. */
+/** What to do after a task has exited. `done` is a success without a restart. */
 export type RestartDecision =
   { kind: "done" } | { kind: "restart"; delayMs: number; reason: string } | { kind: "fail"; reason: string };
 
-/** What happened: the task ended, or could not be started at all. */
+/** The task has either exited or failed to start. */
 export type TaskOutcome = { success: boolean } | { startFailed: true; recoverable: boolean };
 
-/** Delays get up to this share on top, so that tasks that failed together do not restart together. */
+/** The maximum jitter as a fraction of the delay, so that tasks that failed together do not restart together. */
 const JITTER = 0.25;
 
-/** Counts a task's restarts against its restart policy. Restarts that people ask for do not count. */
+/** Counts a task's restarts against its restart policy. Restarts that users request do not count. */
 export class RestartTracker {
   #policy: RestartPolicy;
   readonly #restartsOnSuccess: boolean;

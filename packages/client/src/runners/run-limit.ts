@@ -1,9 +1,9 @@
 import type { Clock, Timer } from "@steppe/shared";
 import { type Job, JobType, type TaskGroup } from "@steppe/structs";
 
-/** Enforces `max_run_duration` of a batch allocation. The time counts from the start of its first task, through restarts. */
+/** Enforces `max_run_duration` of a batch allocation. The time counts from its first task's start, across restarts. */
 export class RunLimit {
-  /** Stored with the allocation, so that a restart of the agent does not begin the time again. */
+  /** Stored with the allocation, so that a restart of the agent does not reset the time. */
   startedAtMs: number | undefined;
   readonly #clock: Clock;
   readonly #onExceeded: (limitNs: number) => void;

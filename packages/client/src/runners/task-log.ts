@@ -4,10 +4,10 @@ import type { Allocation } from "@steppe/structs";
 import type { EventDraft } from "../tasks/task-events.js";
 
 /**
- * Events that an operator looks for, with their texts. All others are for who debugs, and without texts: those can quote what a template
- * read or a script wrote, which may be secret.
+ * The events that are logged with their messages, and their levels. All others are logged at debug level without a
+ * message, because it can quote a template's data or a script's output, which may be secret.
  */
-const TOLD: Readonly<Record<string, "info" | "warn">> = {
+const LOG_LEVELS: Readonly<Record<string, "info" | "warn">> = {
   Started: "info",
   Terminated: "info",
   Restarting: "info",
@@ -16,11 +16,11 @@ const TOLD: Readonly<Record<string, "info" | "warn">> = {
   "Failed Artifact Download": "warn",
   "Not Restarting": "warn",
 };
-/** Failures whose texts can quote secrets: a template that could not be rendered is one. */
-const UNTOLD_FAILURES = new Set(["Setup Failure", "Alloc Unhealthy"]);
+/** Failures that are logged as warnings but without a message, which could quote a secret from a template. */
+const SENSITIVE_FAILURES = new Set(["Setup Failure", "Alloc Unhealthy"]);
 const TEXT_LENGTH_MAX = 300;
 
-/** Writes an event of a task into the agent's log, on one line. How a task ends that was `killed` on purpose is no failure. */
+/** Writes a task event to the agent's log, on one line. The exit code of a task that was `killed` is not a failure. */
 export function logTaskEvent(
   logger: Logger,
   allocation: Allocation,
@@ -29,14 +29,14 @@ export function logTaskEvent(
   killed: boolean,
 ): void {
   const { Type: type, DisplayMessage: text, ExitCode: exitCode = 0, Signal: signal = 0 } = event;
-  const told = TOLD[type];
-  const failed = UNTOLD_FAILURES.has(type) || (!killed && (exitCode !== 0 || signal !== 0));
-  const level = failed ? "warn" : (told ?? "debug");
+  const knownLevel = LOG_LEVELS[type];
+  const failed = SENSITIVE_FAILURES.has(type) || (!killed && (exitCode !== 0 || signal !== 0));
+  const level = failed ? "warn" : (knownLevel ?? "debug");
   if (!logger.isLevelEnabled?.(level)) return;
   logger[level](`task ${type.toLowerCase()}`, {
     job: allocation.JobID,
     task,
     allocation: allocation.ID,
-    ...(told !== undefined && { text: text.replace(/\s+/g, " ").slice(0, TEXT_LENGTH_MAX) }),
+    ...(knownLevel !== undefined && { text: text.replace(/\s+/g, " ").slice(0, TEXT_LENGTH_MAX) }),
   });
 }

@@ -5,7 +5,7 @@ import { type Task, type TaskState, TaskStateName } from "@steppe/structs";
 import type { LogRotator } from "../directory/log-files.js";
 import { errors } from "../errors/index.js";
 import type { StoredTask } from "../state/state-store.js";
-import { runBeside } from "../tasks/exec-in-task.js";
+import { execInTask } from "../tasks/exec-in-task.js";
 import type { TaskChange } from "../tasks/task-change.js";
 import type { TaskEnvironment } from "../tasks/task-environment.js";
 import * as events from "../tasks/task-events.js";
@@ -18,20 +18,20 @@ export interface TaskRunnerOptions extends TaskSetupOptions {
   random: Random;
   maxKillTimeoutMs: number;
   rotator: LogRotator;
-  /** Resolves when the task's turn has come among its siblings. */
+  /** Resolves when the task's lifecycle phase may start. */
   phaseOpened: Promise<void>;
-  /** Called when the running task is about to be ended, for good or to begin again; returns its shutdown delay in nanoseconds. */
+  /** Called before the running task is killed or restarted. Returns its shutdown delay in nanoseconds. */
   onStopping: (runner: TaskRunner) => number;
   /** Called after each change of `state` and of what `stored` returns. */
   onChange: () => void;
-  /** What an earlier agent knew of this task. */
+  /** What an earlier agent stored about this task. */
   stored: StoredTask | undefined;
 }
 
-/** What makes a waiting runner act; `kill` and `detach` last, `restart` and `fail` are consumed. */
+/** A request that wakes the runner. `kill` and `detach` are permanent, while `restart` and `fail` are consumed. */
 type Interrupt = "kill" | "restart" | "fail" | "detach";
 
-/** A task that nothing has happened to yet. */
+/** The state of a task that has no events yet. */
 export const NEW_TASK_STATE: TaskState = {
   State: TaskStateName.pending,
   Failed: false,
@@ -44,14 +44,14 @@ export const NEW_TASK_STATE: TaskState = {
 };
 
 /**
- * Runs one task from its first start to its last end. `run` is its only thread: kills and restarts are handed to it.
+ * Runs one task from its first start to its last exit. Only `run` drives it: `kill` and `restart` set an interrupt.
  *
  *     pending ──start──▶ running ──exit, kill──▶ dead
  *        │  ▲               │                     ▲
  *        │  └─── delay ◀────┤ exit, fail, restart │
  *        └──────────────────┴─ no restart is left ┘
  *
- * `detach` leaves a running task as it is: the next agent recovers it, and goes on from `running`.
+ * `detach` leaves a running task alone. The next agent recovers it and continues from `running`.
  */
 export class TaskRunner {
   readonly name: string;
@@ -84,14 +84,14 @@ export class TaskRunner {
     this.#restarts = new RestartTracker({
       policy: options.task.RestartPolicy,
       jobType: options.allocation.Job.Type,
-      // What runs after the others has nobody to stand beside: a sidecar there would be started again for ever.
+      // A poststop task always runs once, even as a sidecar, which would otherwise be restarted forever.
       ephemeral: lifecycle !== null && (!lifecycle.Sidecar || lifecycle.Hook === "poststop"),
       clock: options.clock,
       random: options.random,
     });
   }
 
-  /** A frozen picture: changes replace it. */
+  /** An immutable snapshot, which every change replaces. */
   get state(): TaskState {
     return this.#state;
   }
@@ -100,7 +100,6 @@ export class TaskRunner {
     return this.#state.State === TaskStateName.dead;
   }
 
-  /** What the task sees of its surroundings. */
   get environment(): TaskEnvironment {
     return this.#setup.environment;
   }
@@ -114,19 +113,19 @@ export class TaskRunner {
     return this.#handle;
   }
 
-  /** The job changed without replacing the allocation: what the next start and kill use. */
+  /** Applies an in-place update, which takes effect with the next start or kill. */
   update(task: Task): void {
     this.#task = task;
     this.#setup.update(task);
     this.#restarts.setPolicy(task.RestartPolicy);
   }
 
-  /** Records something that happened to the whole allocation. */
+  /** Records a task event. */
   emit(draft: events.EventDraft): void {
     this.#change({}, draft);
   }
 
-  /** Ends the task for good; the first call's reason counts. `run` resolves when it has ended. */
+  /** Kills the task without a restart. Only the first call's reason is recorded. `run` resolves when it has exited. */
   kill(reason?: events.EventDraft): void {
     if (this.dead || this.#interrupt === "kill" || this.#interrupt === "detach") return;
     this.#killDraft = reason;
@@ -140,20 +139,20 @@ export class TaskRunner {
     this.kill(events.setupFailure(message));
   }
 
-  /** Somebody will not wait for the shutdown delay. */
+  /** Skips the shutdown delay, as `-no-shutdown-delay` requests. */
   skipShutdownDelay(): void {
     this.#skipsShutdownDelay = true;
     this.#endDelay();
   }
 
-  /** Restarts a running task now, outside of its restart policy; throws `taskNotRunning`. */
+  /** Restarts a running task now, regardless of its restart policy. @throws `taskNotRunning` */
   restart(reason = "User requested task to restart"): void {
     if (this.#state.State !== TaskStateName.running) throw errors.taskNotRunning();
     this.emit(events.restartSignaled(reason));
     if (this.#interrupt === undefined) this.#setInterrupt("restart");
   }
 
-  /** Ends a running task that is not as it should be: what follows is what its restart policy says of a failure. */
+  /** Kills a running task and applies its restart policy, as if it had failed. */
   fail(reason: string): void {
     if (this.#state.State !== TaskStateName.running || this.#interrupt !== undefined) return;
     this.emit(events.restartSignaled(reason));
@@ -167,7 +166,7 @@ export class TaskRunner {
     await this.#handle.signal(signal);
   }
 
-  /** Something that the task was started with has changed: does what the job says about that. */
+  /** Applies the `change_mode` of a template or identity that has changed. */
   async #applyChangeMode({ mode, signal, script, reason }: TaskChange): Promise<void> {
     const handle = this.#handle;
     if (!handle || this.#state.State !== TaskStateName.running) return;
@@ -179,7 +178,7 @@ export class TaskRunner {
       }
       if (mode !== "script" || !script) return;
       const { Command: command, Args: args, Timeout: timeoutNs, FailOnError: failing } = script;
-      const { output, code } = await runBeside(handle, [command, ...(args ?? [])], timeoutNs / 1e6);
+      const { output, code } = await execInTask(handle, [command, ...(args ?? [])], timeoutNs / 1e6);
       const text = code === 0 ? `Script ${command} ran: ${reason}` : `Script ${command} failed: ${output}`;
       this.emit(events.templateMessage(text));
       if (code !== 0 && failing) this.fail(text);
@@ -188,7 +187,7 @@ export class TaskRunner {
     }
   }
 
-  /** The agent goes away without the task. */
+  /** Stops supervising the task and leaves it running. Called when the agent exits. */
   detach(): void {
     this.#setup.abort();
     this.#setInterrupt("detach");
@@ -212,13 +211,13 @@ export class TaskRunner {
     }
   }
 
-  /** One start and what comes of it; true when the task will not be started again (by this agent). */
+  /** Starts and supervises the task once. Returns true if this agent will not start it again. */
   async #runOnce(): Promise<boolean> {
     if (this.#interrupt === "detach") return true;
     if (this.#interrupt === "kill" && !this.#handle) return this.#dieUnstarted();
     let decision: RestartDecision | undefined;
     if (!this.#handle) decision = await this.#start();
-    // A start that was broken off is no failure.
+    // A cancelled start is not a failure.
     if (decision && this.#isCancelled) return this.#interrupt === "kill" ? this.#dieUnstarted() : true;
     decision ??= await this.#supervise();
     if (decision === undefined) return true;
@@ -236,7 +235,7 @@ export class TaskRunner {
     }
   }
 
-  /** Starts the task; undefined when it runs, else what the restart policy says about the failure. */
+  /** Starts the task. Returns undefined on success, and otherwise the restart policy's decision. */
   async #start(): Promise<RestartDecision | undefined> {
     const { driver } = this.#options;
     try {
@@ -254,7 +253,7 @@ export class TaskRunner {
     return undefined;
   }
 
-  /** Waits for the running task's end; undefined when that settles it (killed, or left alone). */
+  /** Waits for the task's exit and returns the restart decision. Returns undefined if it was killed or detached. */
   async #supervise(): Promise<RestartDecision | undefined> {
     const handle = this.#handle;
     if (!handle) return undefined;
@@ -270,7 +269,7 @@ export class TaskRunner {
     if (interrupt) {
       if (interrupt === "kill" && this.#killDraft) this.emit(this.#killDraft);
       await this.#awaitShutdownDelay(exited);
-      // The agent goes away meanwhile: the next one ends the task, if the servers still want that.
+      // The agent is exiting. The next agent kills the task if the servers still want it stopped.
       if (this.#isDetached) {
         await handle.detach();
         return undefined;
@@ -291,7 +290,7 @@ export class TaskRunner {
     return this.#restarts.next({ success: interrupt !== "fail" && exitCode === 0 && signal === 0 && !message });
   }
 
-  /** The task goes on while those who were sent to it finish; its own end cuts the delay short. */
+  /** Keeps the task running so that in-flight requests can finish. Returns early if the task exits. */
   async #awaitShutdownDelay(exited: Promise<unknown>): Promise<void> {
     const delayNs = this.#options.onStopping(this);
     if (delayNs <= 0 || this.#skipsShutdownDelay) return;
@@ -316,7 +315,7 @@ export class TaskRunner {
     }
   }
 
-  /** Finds the task of an earlier agent again. An end that agent dealt with is no news. */
+  /** Recovers the task of an earlier agent. An exit that this earlier agent already recorded is not reported again. */
   async #recover(): Promise<TaskHandle | undefined> {
     const { stored, driver } = this.#options;
     if (!stored || !driver) return undefined;
@@ -330,21 +329,21 @@ export class TaskRunner {
     }
     this.#addToRotator();
     this.#stored = { handle: handle.state, ended: false };
-    // The earlier agent may have died between the start and its record.
+    // The earlier agent may have died between starting the task and recording that.
     const startedAt = this.#state.StartedAt ?? this.#now();
     if (this.#state.State === TaskStateName.running) this.#options.onChange();
     else this.#change({ State: TaskStateName.running, StartedAt: startedAt }, events.started());
     return handle;
   }
 
-  /** What is left of a task that has ended goes; failing that, the driver's next sweep takes it. */
+  /** Removes what remains of an exited task. If that fails, the driver's next sweep removes it. */
   async #dispose(handle: TaskHandle): Promise<void> {
     await handle.dispose?.().catch((error: unknown) => {
       this.#options.logger.warn("cannot remove what is left of a task", this.#fields({ error: errorMessage(error) }));
     });
   }
 
-  /** Nobody waits for this task's start any more. A getter: it changes while things are awaited. */
+  /** The task was killed or detached. This is a getter so that TypeScript does not narrow it across an await. */
   get #isCancelled(): boolean {
     return this.#interrupt === "kill" || this.#interrupt === "detach";
   }

@@ -4,7 +4,7 @@ import { NODE_CLUSTER_HEADER } from "@steppe/api";
 import { errorMessage, isUUID, type Logger } from "@steppe/shared";
 import { writeDurably } from "@steppe/shared/small-file";
 
-import { readIdentityFile } from "./identity.js";
+import { readIdentityFile } from "./node-identity.js";
 
 export interface ClusterBindingOptions {
   /** The client's state directory. */

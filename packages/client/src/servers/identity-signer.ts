@@ -17,22 +17,22 @@ export interface SignedIdentity extends IdentityRequest {
 }
 
 const TIMEOUT_MS = 20_000;
-/** Requests of tasks that start at the same time share one question. */
-const GATHER_MS = 5;
+/** Requests within this time are sent as one batch. */
+const BATCH_DELAY_MS = 5;
 const BATCH_MAX = 1_000;
 
-interface Waiting {
+interface PendingRequest {
   readonly request: IdentityRequest;
   readonly resolve: (identity: SignedIdentity) => void;
   readonly reject: (error: unknown) => void;
 }
 
-/** Asks the servers to sign what tasks prove themselves with. */
+/** Requests signed workload identities from the servers, in batches. */
 export class IdentitySigner {
   readonly #pool: ServerPool;
   readonly #nodeId: string;
   readonly #clock: Clock;
-  #waiting: Waiting[] = [];
+  #waiting: PendingRequest[] = [];
 
   constructor(pool: ServerPool, nodeId: string, clock: Clock) {
     this.#pool = pool;
@@ -40,11 +40,11 @@ export class IdentitySigner {
     this.#clock = clock;
   }
 
-  /** @throws `identityRefused`, or what the servers say; both may be tried again */
+  /** @throws `identityRefused`, or the request's error. Both can be retried. */
   sign(request: IdentityRequest): Promise<SignedIdentity> {
     return new Promise((resolve, reject) => {
       this.#waiting.push({ request, resolve, reject });
-      if (this.#waiting.length === 1) this.#clock.after(GATHER_MS, () => void this.#askAll(), true);
+      if (this.#waiting.length === 1) this.#clock.after(BATCH_DELAY_MS, () => void this.#flush(), true);
     });
   }
 
@@ -55,13 +55,13 @@ export class IdentitySigner {
     return new Set(data.keys.map(({ kid }) => kid));
   }
 
-  async #askAll(): Promise<void> {
+  async #flush(): Promise<void> {
     const all = this.#waiting;
     this.#waiting = [];
-    for (let from = 0; from < all.length; from += BATCH_MAX) await this.#ask(all.slice(from, from + BATCH_MAX));
+    for (let from = 0; from < all.length; from += BATCH_MAX) await this.#send(all.slice(from, from + BATCH_MAX));
   }
 
-  async #ask(batch: readonly Waiting[]): Promise<void> {
+  async #send(batch: readonly PendingRequest[]): Promise<void> {
     try {
       const { data } = await this.#pool.request<{ Identities: SignedIdentity[] | null }>({
         method: "PUT",

@@ -4,92 +4,93 @@ import * as path from "node:path";
 import type { Clock } from "@steppe/shared";
 import { writeDurably } from "@steppe/shared/small-file";
 
-import { readIdentityFile } from "./identity.js";
+import { readIdentityFile } from "./node-identity.js";
 
-/** Of an identity's life, as Nomad's: from then on the node asks for the next one. */
+/** The fraction of an identity's lifetime after which the node requests a new one, as in Nomad. */
 const RENEW_AFTER = 0.67;
-/** Room for the claims of any identity. */
+/** The maximum length of an identity. Large enough for any claims. */
 const IDENTITY_MAX = 16 * 1024;
 
-interface Held {
+interface SignedIdentity {
   readonly jwt: string;
   readonly claims: Readonly<Record<string, unknown>>;
 }
 
 /**
- * What a node shows servers that do not know it: the token that introduces it, and the identity that they signed when it was let in, which
- * survives restarts. It is renewed in time, or when an operator asks for it.
+ * The credentials with which a node registers at servers that do not know it: its introduction token, and the identity
+ * that they signed when it first joined. The identity survives restarts, and is renewed before it expires or on an
+ * operator's request.
  */
 export class NodeProof {
   readonly #file: string;
   readonly #clock: Clock;
   readonly #introduction: string;
-  #held: Held | undefined;
+  #identity: SignedIdentity | undefined;
   #renewing = false;
 
-  private constructor(file: string, clock: Clock, introduction: string, held: Held | undefined) {
+  private constructor(file: string, clock: Clock, introduction: string, identity: SignedIdentity | undefined) {
     this.#file = file;
     this.#clock = clock;
     this.#introduction = introduction;
-    this.#held = held;
+    this.#identity = identity;
   }
 
   /**
-   * Reads the identity that was kept in `directory`, and, unless the configuration has one, the token in `intro_token.jwt` beside it.
+   * Reads the identity from `directory`, and the introduction token from `intro_token.jwt` unless one is configured.
    * @throws `identityUnreadable`
    */
   static async open(options: { directory: string; introduction: string; clock: Clock }): Promise<NodeProof> {
     const { directory, clock } = options;
     await mkdir(directory, { recursive: true, mode: 0o700 });
     const file = path.join(directory, "node-identity.jwt");
-    const kept = ((await readIdentityFile(file)) ?? "").trim();
+    const stored = ((await readIdentityFile(file)) ?? "").trim();
     const introduction =
       options.introduction || ((await readIdentityFile(path.join(directory, "intro_token.jwt"))) ?? "").trim();
-    // One that is damaged is worth nothing, and a new one is to be had.
-    return new NodeProof(file, clock, introduction, held(kept));
+    // A damaged identity is ignored, because the servers can sign a new one.
+    return new NodeProof(file, clock, introduction, decodeIdentity(stored));
   }
 
-  /** What the identity says; null before there is one. */
+  /** The identity's claims. Null until the node has an identity. */
   get claims(): Readonly<Record<string, unknown>> | null {
-    return this.#held?.claims ?? null;
+    return this.#identity?.claims ?? null;
   }
 
-  /** What proves to servers that do not know the node that it may come in. */
-  shown(): { IntroductionToken?: string; Identity?: string } {
+  /** The fields of a registration that authorize an unknown node to join. */
+  credentials(): { IntroductionToken?: string; Identity?: string } {
     return {
       ...(this.#introduction === "" ? {} : { IntroductionToken: this.#introduction }),
-      ...(this.#held === undefined ? {} : { Identity: this.#held.jwt }),
+      ...(this.#identity === undefined ? {} : { Identity: this.#identity.jwt }),
     };
   }
 
-  /** Says that a new identity is wanted, when one is. */
-  wish(): { WantsIdentity?: true } {
-    return this.#renewing || this.#isOld() ? { WantsIdentity: true } : {};
+  /** The field that requests a new identity, if one is due. */
+  renewalRequest(): { WantsIdentity?: true } {
+    return this.#renewing || this.#isDue() ? { WantsIdentity: true } : {};
   }
 
-  /** A new identity is asked for with the next heartbeat. */
+  /** Requests a new identity with the next heartbeat. */
   renew(): void {
     this.#renewing = true;
   }
 
-  /** Keeps a new identity, on disk first. */
+  /** Saves a new identity, and then starts using it. */
   async accept(jwt: string): Promise<void> {
-    const next = held(jwt);
+    const next = decodeIdentity(jwt);
     if (next === undefined) return;
     await writeDurably(this.#file, jwt);
-    this.#held = next;
+    this.#identity = next;
     this.#renewing = false;
   }
 
-  #isOld(): boolean {
-    const { iat, exp } = this.#held?.claims ?? {};
+  #isDue(): boolean {
+    const { iat, exp } = this.#identity?.claims ?? {};
     if (typeof iat !== "number" || typeof exp !== "number") return true;
     return this.#clock.nowMs() / 1000 >= iat + (exp - iat) * RENEW_AFTER;
   }
 }
 
-/** A token with what it says; whether it is genuine, those know who signed it. */
-function held(jwt: string): Held | undefined {
+/** Decodes a token's claims without verifying its signature, which is the servers' job. */
+function decodeIdentity(jwt: string): SignedIdentity | undefined {
   const payload = jwt.length <= IDENTITY_MAX ? jwt.split(".")[1] : undefined;
   if (payload === undefined) return undefined;
   try {

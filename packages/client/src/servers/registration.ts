@@ -10,15 +10,15 @@ const DEFAULT_TTL_MS = 10_000;
 /** A new cluster gets its ID a moment after its first election. The node sends heartbeats this often until then. */
 const CLUSTER_ID_WAIT_MS = 500;
 
-/** `Deadline` in nanoseconds; below 0 nothing is waited for. */
+/** `Deadline` is in nanoseconds. A negative one forces the drain at once. */
 export interface DrainSpec {
   readonly Deadline: number;
   readonly IgnoreSystemJobs: boolean;
 }
 
 /**
- * Keeps the node known to the servers: registers it, then sends a heartbeat well before each TTL ends, and registers again when a server
- * does not know the node. A node that is not heard of within its TTL is down and loses its allocations.
+ * Registers the node, sends a heartbeat well before each TTL expires, and registers again if a server does not know the
+ * node. A node that misses its TTL is marked down and loses its allocations.
  */
 export class Registration {
   /** Resolves when the node has been registered and is ready. */
@@ -39,7 +39,7 @@ export class Registration {
   #lastContactMs: number | undefined;
   #ttlMs = DEFAULT_TTL_MS;
   #markReady: () => void = () => undefined;
-  #onReturn: () => void = () => undefined;
+  #onReconnect: () => void = () => undefined;
   #loop: Promise<void> | undefined;
 
   constructor(options: {
@@ -62,19 +62,19 @@ export class Registration {
     this.ready = new Promise((resolve) => (this.#markReady = resolve));
   }
 
-  /** Called when the node is known again after the servers may have taken it for lost, with all that it had told them. */
-  onReturn(listener: () => void): void {
-    this.#onReturn = listener;
+  /** Sets the listener for a reconnect after the servers may have marked the node as lost and dropped its data. */
+  onReconnect(listener: () => void): void {
+    this.#onReconnect = listener;
   }
 
-  /** The node as the servers had it when they last answered. */
+  /** The node with its status and eligibility from the servers' last response. */
   get row(): Node {
     const node = this.#node();
     if (this.#eligibility === undefined) return node;
     return { ...node, Status: NodeStatus.ready, SchedulingEligibility: this.#eligibility };
   }
 
-  /** Milliseconds since a server last answered; undefined before the first answer. */
+  /** Milliseconds since a server last responded. Undefined before the first response. */
   get lastContactMs(): number | undefined {
     return this.#lastContactMs === undefined ? undefined : this.#clock.monotonicMs() - this.#lastContactMs;
   }
@@ -93,13 +93,13 @@ export class Registration {
     await this.#loop;
   }
 
-  /** Asks the servers to move the node's allocations elsewhere; false where they do not know how to be asked. */
+  /** Asks the servers to drain the node. Returns false if they are too old to support that. */
   async drain(spec: DrainSpec): Promise<boolean> {
-    const answer = await this.#put("heartbeat", { Status: NodeStatus.ready, Drain: spec });
-    return answer.SchedulingEligibility === NodeEligibility.ineligible;
+    const response = await this.#put("heartbeat", { Status: NodeStatus.ready, Drain: spec });
+    return response.SchedulingEligibility === NodeEligibility.ineligible;
   }
 
-  /** The servers have forgotten the node, or its attributes have changed: register at once. */
+  /** Registers again at once. Call this if the servers do not know the node, or if its attributes have changed. */
   renew(): void {
     this.#registered = false;
     this.#wake.abort();
@@ -121,24 +121,24 @@ export class Registration {
     const known = this.#registered;
     try {
       if (this.#registered) {
-        await this.#accept(await this.#put("heartbeat", { Status: NodeStatus.ready, ...this.#proof.wish() }));
+        await this.#accept(await this.#put("heartbeat", { Status: NodeStatus.ready, ...this.#proof.renewalRequest() }));
       } else {
-        // Ready at once: what a node has is known, and earlier tasks are in hand, before it speaks to a server.
-        // A node that came back as `initializing` would be unfit for placements until its first heartbeat.
+        // Register as ready: fingerprinting and task recovery are complete before the first request. A node that
+        // registered as `initializing` would get no placements until its first heartbeat.
         const node = { ...this.#node(), Status: NodeStatus.ready };
-        const proof = { ...this.#proof.shown(), ...this.#proof.wish() };
+        const proof = { ...this.#proof.credentials(), ...this.#proof.renewalRequest() };
         await this.#accept(await this.#put("register", { Node: node, ...proof }));
         this.#registered = true;
         this.#logger.info("node registered", { node: node.ID });
       }
       if (this.#retry.hasFailed) this.#logger.info("the servers answer again");
       this.#retry.reset();
-      if (!known || silentMs > this.#ttlMs) this.#onReturn();
+      if (!known || silentMs > this.#ttlMs) this.#onReconnect();
       this.#markReady();
       if (this.#awaitsClusterId) return Math.min(CLUSTER_ID_WAIT_MS, this.#ttlMs * 0.4);
-      // Two attempts fit into each TTL, and nodes that were started together drift apart.
+      // Two attempts fit into each TTL, and the jitter spreads out nodes that started together.
       const betweenMs = this.#ttlMs * (0.4 + 0.1 * this.#random.next());
-      // Counted from the answer: what was stored since may have taken long.
+      // Count from the response, because saving the identity since then may have taken long.
       return Math.max(0, betweenMs - (this.lastContactMs ?? 0));
     } catch (error) {
       if (this.#stop.signal.aborted) return 0;
@@ -159,13 +159,13 @@ export class Registration {
     return (await this.#pool.request<NodeContactResponse>({ method: "PUT", path, body, timeoutMs, signal })).data;
   }
 
-  async #accept(answer: NodeContactResponse): Promise<void> {
+  async #accept(response: NodeContactResponse): Promise<void> {
     this.#lastContactMs = this.#clock.monotonicMs();
-    if (answer.HeartbeatTTL > 0) this.#ttlMs = answer.HeartbeatTTL / 1e6;
-    this.#eligibility = answer.SchedulingEligibility;
-    this.#pool.announce(answer.Servers);
-    this.#awaitsClusterId = answer.ClusterID === "";
-    await this.#cluster.accepted(answer.ClusterID ?? "");
-    if (answer.SignedIdentity !== undefined) await this.#proof.accept(answer.SignedIdentity);
+    if (response.HeartbeatTTL > 0) this.#ttlMs = response.HeartbeatTTL / 1e6;
+    this.#eligibility = response.SchedulingEligibility;
+    this.#pool.announce(response.Servers);
+    this.#awaitsClusterId = response.ClusterID === "";
+    await this.#cluster.accepted(response.ClusterID ?? "");
+    if (response.SignedIdentity !== undefined) await this.#proof.accept(response.SignedIdentity);
   }
 }

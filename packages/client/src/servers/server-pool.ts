@@ -12,13 +12,13 @@ export interface PoolRequest {
   timeoutMs: number;
   signal?: AbortSignal;
   nullIfMissing?: boolean;
-  /** Asks in a task's name, not in the node's: its token, or empty for none. */
+  /** Sends the request on behalf of a task instead of the node: the task's token, or "" for an anonymous request. */
   token?: string;
 }
 
 /**
- * The servers as a node sees them: which ones there are, and which one to ask. Every server can answer every request of
- * a node, so there is one rule: stay with the server that works, and go to the next when it does not.
+ * The servers that a node knows, with failover. Any server can handle any request of a node, so the pool stays with the
+ * server that works and moves to the next one when it fails.
  */
 export class ServerPool {
   readonly #agentHeaders: () => Readonly<Record<string, string>>;
@@ -27,18 +27,18 @@ export class ServerPool {
   readonly #configured: () => readonly string[];
   readonly #secretId: string;
   readonly #logger: Logger;
-  /** From the servers' answers; beats the configuration, which is kept as a fallback. */
+  /** The addresses from the servers' responses. They take precedence over the configured ones, which are a fallback. */
   #announced: readonly string[] = [];
   #preferred: string | undefined;
-  /** Those whose last request failed: asked last, or each request would wait for a dead one first. */
+  /** Servers whose last request failed. They are tried last, or every request would first wait for a dead server. */
   readonly #failed = new Set<string>();
   #failureListeners: (() => void)[] = [];
 
   constructor(options: {
     transport: JsonTransport;
-    /** For what tasks ask: their waits must not take the connections that the node's heartbeats need. */
+    /** A separate transport for the requests of tasks, whose blocking queries must not starve the node's heartbeats. */
     queries?: JsonTransport;
-    /** HTTP addresses (`host:port`) from configuration or discovery, first known good first. */
+    /** HTTP addresses (`host:port`) from configuration or discovery, in order of preference. */
     configured: () => readonly string[];
     secretId: string;
     agentHeaders?: () => Readonly<Record<string, string>>;
@@ -67,61 +67,65 @@ export class ServerPool {
     ];
   }
 
-  /** Takes the servers' own list. An empty one says nothing. */
+  /** Records the servers' own list of addresses. An empty list is ignored. */
   announce(addresses: readonly string[] | null | undefined): void {
     if (addresses && addresses.length > 0) this.#announced = [...addresses];
     if (this.#preferred !== undefined && this.#announced.length > 0 && !this.#announced.includes(this.#preferred)) {
-      // A server that left, or the configuration's other name for one of them: the latter works and stays.
+      // Drop a preferred server that has left. Keep a configured address, which may be another name for a listed
+      // server.
       if (!this.#configured().includes(this.#preferred)) this.#preferred = undefined;
     }
   }
 
-  /** Called when the preferred server has failed: long waits on it should be tried elsewhere. */
+  /** Adds a listener for the failure of the preferred server, so that blocking queries can move to another one. */
   onFailure(listener: () => void): void {
     this.#failureListeners.push(listener);
   }
 
   /**
-   * Asks one server after the other until one answers. An answer that says no (4xx) is an answer and is thrown;
-   * rejects with `noServers` or `noServerAnswers` otherwise. Requests must be repeatable: a lost answer means asking again.
+   * Tries one server after the other until one responds. A 4xx response is thrown without trying others. Requests must
+   * be idempotent, because a lost response leads to a retry. @throws `noServers`, `noServerAnswers`
    */
   async request<T>(request: PoolRequest): Promise<JsonAnswer<T>> {
-    const { token, ...line } = request;
-    return await this.#ask(request, (address) =>
+    const { token, ...rest } = request;
+    return await this.#withFailover(request, (address) =>
       token === undefined
-        ? this.#transport.request<T>({ ...line, address, headers: this.#proof() })
+        ? this.#transport.request<T>({ ...rest, address, headers: this.#proof() })
         : this.#queries.request<T>({
-            ...line,
+            ...rest,
             address,
             headers: token === "" ? this.agentHeaders : { ...this.agentHeaders, Authorization: `Bearer ${token}` },
           }),
     );
   }
 
-  /** The same for an answer that is long: its body as it comes. `timeoutMs` bounds the silences, not the whole. */
+  /** Like `request`, but returns the body as a stream. `timeoutMs` is an idle timeout. */
   async stream(request: Omit<PoolRequest, "body" | "token">): Promise<Readable> {
-    return await this.#ask(request, (address) => this.#queries.stream({ ...request, address, headers: this.#proof() }));
+    return await this.#withFailover(request, (address) =>
+      this.#queries.stream({ ...request, address, headers: this.#proof() }),
+    );
   }
 
   #proof(): Record<string, string> {
     return { ...this.agentHeaders, "X-Steppe-Node-Secret": this.#secretId };
   }
 
-  async #ask<T>(request: PoolRequest, askOne: (address: string) => Promise<T>): Promise<T> {
+  async #withFailover<T>(request: PoolRequest, send: (address: string) => Promise<T>): Promise<T> {
     const addresses = this.addresses();
     if (addresses.length === 0) throw errors.noServers();
     let last: unknown;
     for (const address of addresses) {
       try {
-        const answer = await askOne(address);
+        const response = await send(address);
         this.#preferred = address;
         this.#failed.delete(address);
-        return answer;
+        return response;
       } catch (error) {
-        // What a task asks for may be impossible (a region that does not exist): that says nothing against the server.
-        const answered = request.token === undefined ? isRefusal(error) : isAnswer(error);
+        // A task's request can fail for its own reasons, such as an unknown region, so no error status counts against
+        // the server.
+        const isFinal = request.token === undefined ? isRefusal(error) : isErrorResponse(error);
         // A server of another cluster counts as unreachable, and is the most useful reason to report.
-        if (request.signal?.aborted || (answered && !hasStatus(error, MISDIRECTED))) throw error;
+        if (request.signal?.aborted || (isFinal && !hasStatus(error, MISDIRECTED))) throw error;
         if (!hasStatus(last, MISDIRECTED)) last = error;
         this.#fail(address, error);
       }
@@ -144,15 +148,15 @@ const MISDIRECTED = 421;
 export const isFromAnotherCluster = (error: unknown): boolean =>
   error instanceof Error && hasStatus(error.cause, MISDIRECTED);
 
-const isAnswer = (error: unknown): error is SteppeError =>
+const isErrorResponse = (error: unknown): error is SteppeError =>
   error instanceof SteppeError && error.code === "unexpectedResponse";
 
-/** The cluster understood the request and refuses it: another server would say the same. 429 and 499 are about this moment. */
+/** Whether any other server would reject the request too. 408 and 429 are transient. */
 function isRefusal(error: unknown): boolean {
-  if (!isAnswer(error)) return false;
+  if (!isErrorResponse(error)) return false;
   return error.status >= 400 && error.status < 500 && error.status !== 429 && error.status !== 408;
 }
 
 export function hasStatus(error: unknown, status: number): boolean {
-  return isAnswer(error) && error.status === status;
+  return isErrorResponse(error) && error.status === status;
 }

@@ -3,7 +3,7 @@ import type { ServiceKey, ServiceRegistration } from "@steppe/structs";
 
 import { hasStatus, type ServerPool } from "./server-pool.js";
 
-/** What happens in the same breath is told together. */
+/** Changes within this time are sent as one batch. */
 const BATCH_DELAY_MS = 10;
 const MAX_BATCH = 500;
 const REQUEST_TIMEOUT_MS = 30_000;
@@ -14,14 +14,14 @@ interface Known {
 }
 
 /**
- * Keeps the servers' list of this node's service instances in line with what the allocations offer. Only differences are sent, and each
- * until a server has accepted it.
+ * Synchronizes this node's service registrations to the servers. Only differences are sent, and each is retried until a
+ * server has accepted it.
  */
 export class ServiceRegistrar {
   readonly #options: { pool: ServerPool; nodeId: string; clock: Clock; random: Random; logger: Logger };
-  /** What the allocations offer, by allocation and key. */
+  /** The desired registrations, by allocation ID and key. */
   readonly #wanted = new Map<string, ReadonlyMap<string, ServiceRegistration>>();
-  /** What servers have accepted. */
+  /** The registrations that the servers have accepted. */
   readonly #accepted = new Map<string, Known>();
   readonly #changed = new Set<string>();
   readonly #stop = new AbortController();
@@ -33,7 +33,7 @@ export class ServiceRegistrar {
     this.#retry = new Backoff({ minMs: 100, maxMs: 3_000, random: options.random });
   }
 
-  /** What an allocation offers from now on: all of it. */
+  /** Replaces all registrations of an allocation. */
   set(allocationId: string, rows: readonly ServiceRegistration[]): void {
     const before = this.#wanted.get(allocationId);
     const after = new Map(rows.map((row) => [keyOf(row), row]));
@@ -43,8 +43,8 @@ export class ServiceRegistrar {
     if (this.#changed.size > 0) this.#sending ??= this.#send();
   }
 
-  /** The servers may have forgotten what they accepted: they took this node for lost. Everything is told again. */
-  repeat(): void {
+  /** Sends all registrations again, because the servers drop them when they mark the node as lost. */
+  resendAll(): void {
     this.#accepted.clear();
     for (const [id, rows] of this.#wanted) for (const key of rows.keys()) this.#changed.add(`${id}/${key}`);
     if (this.#changed.size > 0) this.#sending ??= this.#send();
@@ -75,7 +75,7 @@ export class ServiceRegistrar {
       } catch (error) {
         for (const entry of batch) this.#changed.add(entry);
         if (signal.aborted) break;
-        // A node that is unknown registers again, and tells everything then.
+        // After a 404 the node registers again, and then resends everything.
         if (!hasStatus(error, 404)) logger.warn("cannot register services", { error: errorMessage(error) });
         await pause(clock, this.#retry.nextMs(), signal);
       }

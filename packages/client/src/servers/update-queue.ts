@@ -3,21 +3,21 @@ import type { AllocClientUpdate } from "@steppe/structs";
 
 import { hasStatus, type ServerPool } from "./server-pool.js";
 
-/** The first change after a quiet time goes out fast: only what happens in the same breath is collected. */
+/** The first change after an idle period is sent after only this short delay. */
 const FIRST_DELAY_MS = 5;
-/** In busy times a batch is collected for this long. */
+/** The minimum time between two batches. */
 const BATCH_INTERVAL_MS = 60;
-/** Bounds one request, and one entry of the servers' log. */
+/** Limits the size of one request, and so of one Raft log entry. */
 const MAX_BATCH = 256;
 const REQUEST_TIMEOUT_MS = 30_000;
 
 /**
- * Tells the servers what became of allocations. Of each allocation only the latest state is sent; nothing is given up until a server
- * has accepted it.
+ * Reports allocation states to the servers in batches. Only the latest state of each allocation is sent, and it is
+ * retried until a server has accepted it.
  */
 export class UpdateQueue {
   readonly #options: { pool: ServerPool; nodeId: string; clock: Clock; random: Random; logger: Logger };
-  /** Reads the state when the request is made: states that were passed through meanwhile are not news. */
+  /** Functions that read the state when the request is sent, so that intermediate states are skipped. */
   readonly #waiting = new Map<string, () => AllocClientUpdate | undefined>();
   readonly #inFlight = new Set<string>();
   readonly #stop = new AbortController();
@@ -34,12 +34,12 @@ export class UpdateQueue {
     return this.#waiting.size + this.#inFlight.size;
   }
 
-  /** Whether the servers have yet to hear of the allocation's last change. */
+  /** Whether the allocation's last change has not been accepted by the servers yet. */
   has(id: string): boolean {
     return this.#waiting.has(id) || this.#inFlight.has(id);
   }
 
-  /** `read` gives the state to send when its time comes; undefined when there is nothing to say any more. */
+  /** Queues an update. `read` is called when it is sent, and returns undefined if it is no longer needed. */
   add(id: string, read: () => AllocClientUpdate | undefined): void {
     this.#waiting.set(id, read);
     this.#sending ??= this.#send();
@@ -73,11 +73,11 @@ export class UpdateQueue {
       const retryMs = await this.#sendBatch();
       if (retryMs > 0) await pause(clock, retryMs, signal);
     }
-    // In the same turn as the last look at `#waiting`: an `add` after it starts anew.
+    // No await since the last check of `#waiting`, so a later `add` starts a new loop.
     this.#sending = undefined;
   }
 
-  /** Sends one batch; returns the pause before the next attempt, 0 when it was accepted. */
+  /** Sends one batch. Returns the back-off before the next attempt, or 0 if the batch was accepted. */
   async #sendBatch(): Promise<number> {
     const { pool, nodeId, logger } = this.#options;
     const batch = [...this.#waiting].slice(0, MAX_BATCH);
@@ -99,7 +99,7 @@ export class UpdateQueue {
       return 0;
     } catch (error) {
       if (this.#stop.signal.aborted) return 0;
-      // What changed meanwhile is in the queue already and newer.
+      // Requeue the batch, except for allocations that already have a newer entry.
       for (const [id, read] of batch) if (!this.#waiting.has(id)) this.#waiting.set(id, read);
       const reason = errorMessage(error);
       if (!hasStatus(error, 404) && this.#retry.isNewReason(reason))

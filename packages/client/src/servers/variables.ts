@@ -1,5 +1,5 @@
 /** A variable as `GET /v1/var/PATH` returns it. */
-export interface VariableAnswer {
+export interface VariableResponse {
   readonly Namespace: string;
   readonly Path: string;
   readonly CreateIndex: number;
@@ -9,5 +9,5 @@ export interface VariableAnswer {
   readonly Items: Readonly<Record<string, string>>;
 }
 
-/** A name with slashes, as a part of a path. */
-export const encoded = (name: string): string => name.split("/").map(encodeURIComponent).join("/");
+/** Percent-encodes a name for a URL path, and keeps its slashes. */
+export const encodePath = (name: string): string => name.split("/").map(encodeURIComponent).join("/");

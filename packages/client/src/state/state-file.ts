@@ -3,7 +3,7 @@ import { readIfExists } from "@steppe/shared/small-file";
 
 import { errors } from "../errors/index.js";
 
-/** What a small file of the agent's own holds as JSON, or `none` where there is none yet. @throws `stateUnreadable` */
+/** Reads one of the agent's small JSON files. Returns `none` if it does not exist yet. @throws `stateUnreadable` */
 export async function readState<T>(file: string, none: T): Promise<T> {
   try {
     const text = await readIfExists(file);

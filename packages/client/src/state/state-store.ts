@@ -8,12 +8,12 @@ import type { Allocation, AllocDeploymentStatus, AllocNetworkStatus, Job, TaskSt
 import { errors } from "../errors/index.js";
 import type { Attachment, AttachmentResult } from "../network/cni.js";
 
-/** What the client must know about a task after it was killed and started again. */
+/** What the node agent needs to know about a task after its own restart. */
 export interface StoredTask {
   state: TaskState;
-  /** The driver's handle of the last start. */
+  /** The driver's handle for the task's latest start. */
   handle: HandleState | null;
-  /** The end of that start has been dealt with: finding it again is no news. */
+  /** The exit of that start has been recorded, so it is not reported again if the driver recovers it. */
   ended: boolean;
 }
 
@@ -25,23 +25,27 @@ export interface StoredAllocation {
   startedAtMs?: number | undefined;
 }
 
-/** What has been made of a group's network, or is about to be: in the agent's journal from before the first step until all is taken down. */
+/**
+ * The progress of a group's network setup. It is in the journal from before the first step until teardown is complete.
+ */
 export interface StoredNetwork {
   readonly namespace: string;
-  /** The container that owns the namespace, where tasks join it by a container, and the driver that knows it. */
+  /** The pause container that owns the namespace, and its driver. Null if the group has no container tasks. */
   readonly sandbox: { readonly driver: string; readonly id: string } | null;
-  /** Null for a namespace that is connected to nothing. */
+  /** Null if the namespace is not connected to a network. */
   readonly attachment: Attachment | null;
-  /** Of the last plugin that is done. */
+  /** The result of the last CNI plugin that has finished. */
   readonly result: AttachmentResult | null;
-  /** Null until all of it was made. */
+  /** Null until the setup is complete. */
   readonly status: AllocNetworkStatus | null;
 }
 
-/** Small and often written, apart from the allocation, which is big and seldom changes. */
+/**
+ * The small part that changes often. It is written separately from the allocation, which is large and rarely changes.
+ */
 export type StoredProgress = Omit<StoredAllocation, "allocation">;
 
-/** Allocations refer to their jobs: thousands of them may share one, which is the biggest part of each. */
+/** A job is stored once and referenced, because it is the largest part of an allocation and thousands can share it. */
 type JournalRecord =
   | { kind: "job"; id: string; job: Job }
   | { kind: "allocation"; id: string; job: string; allocation: Omit<Allocation, "Job"> }
@@ -49,22 +53,25 @@ type JournalRecord =
   | { kind: "remove"; id: string }
   | { kind: "network"; id: string; network: StoredNetwork | null };
 
-/** The journal is written anew when it is larger than this and than twice what it has to hold. */
+/** The journal is compacted when it exceeds both this size and twice its size after the last compaction. */
 const COMPACTION_MIN_BYTES = 4 * 1024 * 1024;
 const RECORDS_PER_SLICE = 100;
 
 /**
- * The client's memory across restarts: one journal of JSON lines, appended to in batches. Thousands of allocations cost one write per
- * batch instead of a file each. Writes are not synced: they survive the death of the agent, which is what matters, while a crash of the
- * machine ends the tasks too. A last line without a newline was cut off by such a death and is dropped.
+ * The node agent's persistent state: one journal of JSON lines, appended to in batches, so that thousands of
+ * allocations cost one write per batch instead of a file each. Writes are not synced. They only have to survive a crash
+ * of the agent, because a crash of the machine stops the tasks too. A last line without a newline is a torn write and
+ * is dropped.
  */
 export class StateStore {
   readonly #file: string;
   readonly #logger: Logger;
   readonly #live = new Map<string, { allocation: Allocation; progress: StoredProgress }>();
-  /** By allocation, and apart from them: what is left of a network is taken down even where its allocation was forgotten. */
+  /**
+   * By allocation ID, but separate from `#live`, so that a network is torn down even after its allocation is removed.
+   */
   readonly #networks = new Map<string, StoredNetwork>();
-  /** Jobs that this journal holds. */
+  /** The jobs that have been written to the current journal file. */
   readonly #jobs = new Map<string, Job>();
   readonly #dirtyAllocations = new Set<string>();
   readonly #dirtyProgress = new Set<string>();
@@ -73,7 +80,7 @@ export class StateStore {
   #handle: FileHandle | undefined;
   #bytes = 0;
   #liveBytes = 0;
-  /** A write failed, perhaps within a line: only a new journal may follow. */
+  /** A write failed, possibly in the middle of a line, so the next write must be a compaction. */
   #damaged = false;
   #writing: Promise<void> | undefined;
   #closed = false;
@@ -83,7 +90,7 @@ export class StateStore {
     this.#logger = logger;
   }
 
-  /** Opens the store in `directory` and reads what an earlier client left; throws `stateUnreadable`. */
+  /** Opens the store in `directory` and reads what an earlier agent wrote. @throws `stateUnreadable` */
   static async open(directory: string, logger: Logger): Promise<StateStore> {
     await mkdir(directory, { recursive: true, mode: 0o700 });
     const store = new StateStore(path.join(directory, "allocations.jsonl"), logger);
@@ -96,7 +103,7 @@ export class StateStore {
     return [...this.#live.values()].map(({ allocation, progress }) => ({ allocation, ...progress }));
   }
 
-  /** Records an allocation's new version; `flush` says when it is on disk. */
+  /** Records a new version of an allocation. It is on disk once `flush` resolves. */
   putAllocation(allocation: Allocation): void {
     const progress = this.#live.get(allocation.ID)?.progress ?? { tasks: {}, deploymentStatus: null };
     this.#live.set(allocation.ID, { allocation, progress });
@@ -159,7 +166,7 @@ export class StateStore {
   }
 
   async #write(): Promise<void> {
-    // Callers of one turn of the event loop share a write.
+    // Callers in the same event-loop iteration share one write.
     await new Promise((resolve) => setImmediate(resolve));
     const wasteful = this.#bytes > COMPACTION_MIN_BYTES && this.#bytes > 2 * this.#liveBytes;
     if (this.#damaged || wasteful) return await this.#compact();
@@ -167,7 +174,7 @@ export class StateStore {
     const allocations = [...this.#dirtyAllocations];
     const progress = [...this.#dirtyProgress];
     const networks = [...this.#dirtyNetworks];
-    this.#forgetDirt();
+    this.#clearDirty();
     const lines = function* (this: StateStore): Generator<JournalRecord> {
       for (const id of removed) yield { kind: "remove", id };
       for (const id of allocations) {
@@ -188,7 +195,7 @@ export class StateStore {
     }
   }
 
-  #forgetDirt(): void {
+  #clearDirty(): void {
     for (const dirty of [this.#removed, this.#dirtyAllocations, this.#dirtyProgress, this.#dirtyNetworks])
       dirty.clear();
   }
@@ -203,7 +210,7 @@ export class StateStore {
     yield { kind: "allocation", id: rest.ID, job: key, allocation: rest };
   }
 
-  /** Serializes in slices: a node's thousands of allocations must not hold the event loop. */
+  /** Serializes in slices, so that thousands of allocations do not block the event loop. */
   async #append(handle: FileHandle | undefined, records: Iterable<JournalRecord>): Promise<void> {
     if (!handle) return;
     let lines: string[] = [];
@@ -220,11 +227,12 @@ export class StateStore {
     if (lines.length > 0) await write();
   }
 
-  /** Writes a new journal of what is live and puts it in the old one's place. */
+  /** Writes the live records to a new journal and replaces the old one with it. */
   async #compact(): Promise<void> {
-    // Until that is done: what is forgotten here is in neither journal if it fails.
+    // Set until the compaction succeeds: if it fails, the changes whose dirty marks are cleared here are in neither
+    // file.
     this.#damaged = true;
-    this.#forgetDirt();
+    this.#clearDirty();
     const temporary = `${this.#file}.tmp`;
     const handle = await open(temporary, "w", 0o600);
     try {
@@ -232,7 +240,7 @@ export class StateStore {
       await rename(temporary, this.#file);
     } catch (error) {
       await handle.close();
-      // Half a journal is of no use, and a full disk is the likeliest reason.
+      // Remove the partial file: it is useless, and the likeliest cause is a full disk.
       await rm(temporary, { force: true });
       throw error;
     }

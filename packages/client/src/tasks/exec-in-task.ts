@@ -1,11 +1,11 @@
 import type { TaskHandle } from "@steppe/drivers";
 import { errorMessage, systemClock } from "@steppe/shared";
 
-/** How much of an answer is kept. */
+/** How much of the command's output is kept. */
 const OUTPUT_BYTES = 3072;
 
-/** Runs a command beside a task to its end or to the time-out; `code` is undefined where it had to be ended, or did not start. */
-export async function runBeside(
+/** Runs a command in a task and collects its output. `code` is undefined if it timed out or could not be started. */
+export async function execInTask(
   handle: TaskHandle,
   command: readonly string[],
   timeoutMs: number,

@@ -1,11 +1,11 @@
 import type { Template } from "@steppe/structs";
 
-/** What a running task is to learn of: something that it was started with is not the same any more. */
+/** A change of a template or identity that a running task has to be notified of. */
 export interface TaskChange {
-  /** Nomad's modes: `restart`, `signal`, `script`; `noop` is never told. */
+  /** The `change_mode`: `restart`, `signal` or `script`. A change with `noop` is never reported. */
   readonly mode: string;
   readonly signal: string;
   readonly script: Template["ChangeScript"];
-  /** For the task's event. */
+  /** The message of the task event. */
   readonly reason: string;
 }

@@ -16,24 +16,24 @@ const DENIED_HOST_VARIABLES = new Set([
   "GITHUB_TOKEN",
 ]);
 
-/** What a task sees of its surroundings, and what `${...}` in its job stands for. */
+/** A task's environment variables, and the values for `${...}` in its job. */
 export class TaskEnvironment {
   readonly #build: () => Readonly<Record<string, string>>;
   readonly #attributes: ReadonlyMap<string, string>;
   #variables: Readonly<Record<string, string>> | undefined;
 
-  /** `build` makes the variables when they are first asked for: drivers without processes never do. */
+  /** `build` creates the variables on first use, which never happens with drivers that start no process. */
   constructor(build: () => Readonly<Record<string, string>>, attributes: ReadonlyMap<string, string>) {
     this.#build = build;
     this.#attributes = attributes;
   }
 
-  /** The task's environment variables, the host's included where the driver passes them on. */
+  /** The task's environment variables, including the host's if the driver passes them on. */
   get variables(): Readonly<Record<string, string>> {
     return (this.#variables ??= this.#build());
   }
 
-  /** The same with what `${...}` has besides: `node.unique.name`, `attr.kernel.name`, `meta.rack`. */
+  /** The variables together with the other values for `${...}`: `node.unique.name`, `attr.kernel.name`, `meta.rack`. */
   get known(): Readonly<Record<string, string>> {
     return { ...Object.fromEntries(this.#attributes), ...this.variables };
   }
@@ -44,7 +44,7 @@ export class TaskEnvironment {
     return text.replace(/\$\{\s*([^{}]+?)\s*\}/g, (whole, name: string) => this.#lookUp(name) ?? whole);
   }
 
-  /** Interpolates every text inside of a JSON value; keys too, as Nomad's drivers do. */
+  /** Interpolates every string in a JSON value, including object keys, as Nomad's drivers do. */
   interpolateValue(value: unknown): unknown {
     if (typeof value === "string") return this.interpolate(value);
     if (Array.isArray(value)) return value.map((item) => this.interpolateValue(item));
@@ -66,10 +66,10 @@ export interface EnvironmentOptions {
   task: Task;
   node: Node;
   region: string;
-  /** Of the group's own network; undefined where tasks use the machine's. */
+  /** The allocation's address in its group's network namespace. Undefined or empty if it uses the host's network. */
   network: AllocNetworkStatus | undefined;
   directories: TaskDirectories;
-  /** The task has a file system of its own, where its directories have fixed places. */
+  /** The task has its own file system, in which its directories have fixed paths. */
   isolated: boolean;
   /** The agent's own environment, or empty. */
   hostVariables: Readonly<Record<string, string | undefined>>;
@@ -107,7 +107,7 @@ function taskVariables(options: EnvironmentOptions, attributes: ReadonlyMap<stri
     if (value !== undefined && !DENIED_HOST_VARIABLES.has(key)) variables[key] = value;
   }
   Object.assign(variables, own);
-  // What a task's own variables refer to is what it would see without them.
+  // References in the `env` block are resolved against the environment without that block.
   const inherited = { ...variables };
   const resolver = new TaskEnvironment(() => inherited, attributes);
   for (const [key, value] of Object.entries(task.Env ?? {})) {
@@ -116,7 +116,10 @@ function taskVariables(options: EnvironmentOptions, attributes: ReadonlyMap<stri
   return cleanNames({ ...variables, ...options.added });
 }
 
-/** Letters, digits, underscores and dots stay: programs are configured by names such as `discovery.type`. Others become underscores. */
+/**
+ * Replaces characters other than letters, digits, underscores and dots with underscores. Dots are kept because some
+ * programs read variables such as `discovery.type`.
+ */
 function cleanNames(variables: Record<string, string>): Record<string, string> {
   const clean: Record<string, string> = {};
   for (const [name, value] of Object.entries(variables)) {
@@ -125,7 +128,7 @@ function cleanNames(variables: Record<string, string>): Record<string, string> {
   return clean;
 }
 
-/** Rows are immutable and an agent has one region: the same node always means the same. */
+/** A cache by row. Rows are immutable and an agent has one region, so an entry never becomes stale. */
 const attributesOfNodes = new WeakMap<Node, ReadonlyMap<string, string>>();
 
 /** `${node.*}`, `${attr.*}` and `${meta.*}`. */
@@ -164,7 +167,7 @@ function identityVariables(allocation: Allocation, task: Task, node: Node, regio
   };
 }
 
-/** Where a task with a file system of its own finds its directories. */
+/** The paths of the directories inside an isolated task. */
 const ISOLATED_DIRECTORIES = { shared: "/alloc", local: "/local", secrets: "/secrets" };
 
 function directoryVariables(directories: Omit<TaskDirectories, "task" | "tmp">): Record<string, string> {
@@ -188,7 +191,7 @@ function resourceVariables(allocation: Allocation, task: Task): Record<string, s
   };
 }
 
-/** NOMAD_ALLOC_{INTERFACE,IP,PORT,ADDR}_label: where the group's ports are inside of its own network. */
+/** NOMAD_ALLOC_{INTERFACE,IP,PORT,ADDR}_label: the group's ports inside its network namespace. */
 function innerPortVariables(
   allocation: Allocation,
   { InterfaceName: name, Address: ip }: AllocNetworkStatus,
@@ -210,7 +213,7 @@ function portVariables(allocation: Allocation, task: Task): Record<string, strin
   const variables: Record<string, string> = {};
   const add = (label: string, ip: string, hostPort: number, to: number | undefined): void => {
     variables[`NOMAD_IP_${label}`] = ip;
-    // What to listen on; whoever connects from outside uses the others, which speak of the machine.
+    // NOMAD_PORT is the port to listen on. The other variables give the host's address, for clients outside.
     variables[`NOMAD_PORT_${label}`] = String(to !== undefined && to > 0 ? to : hostPort);
     variables[`NOMAD_ADDR_${label}`] = joinHostPort(ip, hostPort);
     variables[`NOMAD_HOST_IP_${label}`] = ip;

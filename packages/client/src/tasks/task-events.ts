@@ -2,7 +2,7 @@ import type { ExitResult } from "@steppe/drivers";
 import { type Clock, formatDuration, nowNs } from "@steppe/shared";
 import type { TaskEvent } from "@steppe/structs";
 
-import type { EndReason } from "./task-order.js";
+import type { StopCause } from "./task-order.js";
 
 /** How many events a task keeps; older ones are dropped first. */
 export const MAX_TASK_EVENTS = 10;
@@ -34,7 +34,7 @@ const EMPTY_EVENT: TaskEvent = {
   GenericSource: "",
 };
 
-/** What distinguishes an event; its time and the remaining fields are filled in when it is recorded. */
+/** The fields that are specific to an event. The time and the remaining fields are filled in when it is recorded. */
 export type EventDraft = Partial<Omit<TaskEvent, "Time">> & { Type: string; DisplayMessage: string };
 
 export function taskEvent(draft: EventDraft, clock: Clock): TaskEvent {
@@ -50,7 +50,7 @@ export const taskSetup = (message: string): EventDraft => ({
   Details: { message },
 });
 
-/** Of its own type: a task that has not begun its setup has to do all of it. */
+/** This has its own type, because a "Task Setup" event would make the runner think that setup has already begun. */
 export const diskMigration = (message: string): EventDraft => ({
   Type: "Disk Migration",
   Message: message,
@@ -210,7 +210,7 @@ export const unhealthy = (message: string): EventDraft => ({
   Details: { message },
 });
 
-export function endOfSibling(reason: EndReason): EventDraft {
+export function siblingExited(reason: StopCause): EventDraft {
   switch (reason.kind) {
     case "siblingFailed":
       return siblingFailed(reason.task);

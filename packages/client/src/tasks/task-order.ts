@@ -8,15 +8,15 @@ export function taskPhase(task: Task): TaskPhase {
   return hook === "prestart" || hook === "poststart" || hook === "poststop" ? hook : "main";
 }
 
-/** Why tasks have to end because of one of their siblings. */
-export type EndReason = { kind: "siblingFailed"; task: string } | { kind: "leaderDead" } | { kind: "mainDead" };
+/** Why tasks must be stopped because of a sibling. */
+export type StopCause = { kind: "siblingFailed"; task: string } | { kind: "leaderDead" } | { kind: "mainDead" };
 
 /** What has to happen next among an allocation's tasks. */
 export interface TaskOrder {
   /** Phases whose tasks may start now (or have done so). */
   open: ReadonlySet<TaskPhase>;
-  /** Set when all tasks but the poststop ones have to end. */
-  end: EndReason | undefined;
+  /** Set when all tasks except the poststop ones must be stopped. */
+  end: StopCause | undefined;
 }
 
 /** Derives the order from the tasks' states alone, so that it is the same after a restart of the agent. */
@@ -32,7 +32,7 @@ export function taskOrder(tasks: readonly Task[], states: ReadonlyMap<string, Ta
   if (prestartDone) open.add("main");
   if (prestartDone && mains.every(started)) open.add("poststart");
   const mainsDead = mains.length > 0 && mains.every(dead);
-  // They clean up behind all others, sidecars included, which end after the main tasks.
+  // Poststop tasks start after all other tasks have exited, including the sidecars.
   if (tasks.filter((task) => taskPhase(task) !== "poststop").every(dead)) open.add("poststop");
   return { open, end: endReason(tasks, stateOf, dead, mainsDead) };
 }
@@ -42,7 +42,7 @@ function endReason(
   stateOf: (task: Task) => TaskState | undefined,
   dead: (task: Task) => boolean,
   mainsDead: boolean,
-): EndReason | undefined {
+): StopCause | undefined {
   const failed = tasks.find((task) => taskPhase(task) !== "poststop" && dead(task) && stateOf(task)?.Failed);
   if (failed) return { kind: "siblingFailed", task: failed.Name };
   if (tasks.some((task) => task.Leader && dead(task))) return { kind: "leaderDead" };

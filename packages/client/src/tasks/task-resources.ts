@@ -4,7 +4,7 @@ import type { Allocation, Node, Task } from "@steppe/structs";
 
 import { networkPorts } from "./task-environment.js";
 
-/** What the scheduler has given to the task on this node. */
+/** The resources that the scheduler has assigned to the task. */
 export function taskLimits(allocation: Allocation, task: Task, node: Node): TaskLimits {
   const given = allocation.AllocatedResources.Tasks?.[task.Name];
   const { CpuShares: totalMHz, TotalCpuCores: cores } = node.NodeResources.Cpu;
@@ -18,7 +18,7 @@ export function taskLimits(allocation: Allocation, task: Task, node: Node): Task
   };
 }
 
-/** The ports of the group, and those of the task itself, which older jobs have. */
+/** The group's ports, and the task's own ports of older jobs. */
 export function taskPorts(allocation: Allocation, task: Task): TaskConfig["ports"] {
   const { Tasks: tasks, Shared: shared } = allocation.AllocatedResources;
   const own = (tasks?.[task.Name]?.Networks ?? []).flatMap((network) =>

@@ -2,11 +2,11 @@ import { readFile, statfs } from "node:fs/promises";
 
 import { type Clock, nowNs, sleep } from "@steppe/shared";
 
-/** Two looks at the processors must be this far apart. */
+/** The minimum time between two CPU samples. */
 const MIN_INTERVAL_MS = 200;
 const MAX_AGE_MS = 60_000;
 
-/** Ticks that one processor has spent, by purpose. */
+/** The ticks that one processor has spent in each mode. */
 interface CoreTicks {
   readonly name: string;
   readonly user: number;
@@ -25,10 +25,10 @@ interface DiskStatistics {
   UsedPercent: number;
 }
 
-/** File systems that hold no data of their own. */
+/** Matches block devices, to skip virtual file systems. */
 const REAL_DEVICE = /^\/dev\//;
 
-/** What the machine uses, in the shape of `/v1/client/stats`. Sizes in bytes, ticks in MHz. */
+/** Measures the machine's resource usage in the format of `/v1/client/stats`. Sizes are in bytes, ticks in MHz. */
 export class HostStatistics {
   readonly #clock: Clock;
   readonly #coreMHz: () => number;
@@ -43,7 +43,7 @@ export class HostStatistics {
     this.#maxAgeMs = options.maxAgeMs ?? MAX_AGE_MS;
   }
 
-  /** What is used of processors and memory: of the processors on average since the last look. */
+  /** The current memory use, and the mean CPU use since the last sample. */
   async load(): Promise<{ cpuMHz: number; memoryBytes: number }> {
     const [cores, { Used }] = await Promise.all([this.#cores(), memory()]);
     return { cpuMHz: cores.reduce((sum, core) => sum + core.TotalTicks, 0), memoryBytes: Used };
@@ -119,7 +119,7 @@ async function mountedDisks(): Promise<DiskStatistics[]> {
   return disks;
 }
 
-/** How full a file system is. */
+/** Measures the usage of a file system. */
 export async function diskStatistics(path: string, device: string, mountpoint: string): Promise<DiskStatistics> {
   const found = await statfs(path);
   const [size, available] = [found.blocks * found.bsize, found.bavail * found.bsize];

@@ -4,7 +4,7 @@ import type { AllocationRunner } from "../runners/allocation-runner.js";
 import type { HostStatistics } from "./host-statistics.js";
 import type { TaskStatistics } from "./usage-sampler.js";
 
-/** One measured value with what it is of; names as Nomad's node agents publish them. */
+/** One metric value with its labels. The names are those of Nomad's client metrics. */
 export interface Gauge {
   readonly name: MetricName;
   readonly value: number;
@@ -15,7 +15,7 @@ export interface GaugeSources {
   readonly node: Node;
   readonly host: HostStatistics;
   readonly allocations: Iterable<AllocationRunner>;
-  /** What an allocation's running tasks use, by name. */
+  /** The resource usage of an allocation's running tasks, by task name. */
   taskStatistics(runner: AllocationRunner): Promise<[string, TaskStatistics][]>;
 }
 
@@ -23,13 +23,13 @@ const MIB = 1024 * 1024;
 const STATUSES = ["pending", "running", "complete", "failed", "lost"] as const;
 const TASK_STATES = ["pending", "running", "dead"] as const;
 
-/** The gauges of a node: its machine, what is promised to allocations and what is left, allocations by status, and what tasks use. */
+/** A node's gauges: host usage, allocated and unallocated resources, allocations by status, and task usage. */
 export async function nodeGauges(sources: GaugeSources): Promise<Gauge[]> {
   const runners = [...sources.allocations];
   const labels = nodeLabels(sources.node);
   const [host, usage] = await Promise.all([sources.host.read(), Promise.all(runners.map(usageOf(sources)))]);
   return [
-    ...gaugesOf({ ...hostValues(host), ...promisedValues(sources.node, runners), ...countValues(runners) }, labels),
+    ...gaugesOf({ ...hostValues(host), ...allocatedValues(sources.node, runners), ...countValues(runners) }, labels),
     ...partGauges(host, labels),
     ...usage.flat(),
   ];
@@ -37,7 +37,7 @@ export async function nodeGauges(sources: GaugeSources): Promise<Gauge[]> {
 
 type Values = Partial<Record<MetricSuffix<"nomad.client.">, number | undefined>>;
 
-/** A gauge for each value that there is. */
+/** Creates a gauge for each defined value. */
 const gaugesOf = (values: Values, labels: Readonly<Record<string, string>>): Gauge[] =>
   (Object.entries(values) as [MetricSuffix<"nomad.client.">, number | undefined][]).flatMap(([name, value]) =>
     value === undefined ? [] : [{ name: `nomad.client.${name}`, value, labels }],
@@ -66,9 +66,9 @@ function hostValues({ Memory, Uptime }: HostReading): Values {
   };
 }
 
-/** One gauge for each processor and each disk. */
+/** The gauges for each processor and each disk. */
 function partGauges({ CPU, DiskStats }: HostReading, labels: Record<string, string>): Gauge[] {
-  // A device that is mounted several times is one disk, and Prometheus refuses a series that comes twice.
+  // A device that is mounted several times is listed once, because Prometheus rejects duplicate series.
   const devices = DiskStats.map(({ Device }) => Device);
   const disks = DiskStats.filter(({ Device }, i) => devices.indexOf(Device) === i);
   return [
@@ -99,8 +99,8 @@ function partGauges({ CPU, DiskStats }: HostReading, labels: Record<string, stri
   ];
 }
 
-/** What running allocations were promised, and what of the node is left: shares, MiB. */
-function promisedValues({ NodeResources, ReservedResources }: Node, runners: AllocationRunner[]): Values {
+/** The resources of non-terminal allocations, and what remains of the node, in MHz and MiB. */
+function allocatedValues({ NodeResources, ReservedResources }: Node, runners: AllocationRunner[]): Values {
   const sum = { cpu: 0, memory: 0, max_memory: 0, disk: 0 };
   for (const runner of runners) {
     if (runner.terminal) continue;
@@ -153,5 +153,5 @@ const usageOf =
     );
   };
 
-/** Drivers measure different things: what is no number was not measured. */
+/** Drivers measure different fields. One that is not a number was not measured. */
 const measured = (value: unknown): number | undefined => (typeof value === "number" ? value : undefined);

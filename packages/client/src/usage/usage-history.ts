@@ -4,7 +4,7 @@ import {
   sumUsageHistories,
   USAGE_SLOT_MS,
   USAGE_SLOTS,
-  type UsageHistory as Answer,
+  type UsageHistory as History,
 } from "@steppe/structs";
 
 import type { AllocationRunner } from "../runners/allocation-runner.js";
@@ -12,22 +12,22 @@ import type { TaskRunner } from "../runners/task-runner.js";
 import type { HostStatistics } from "./host-statistics.js";
 import { usageOfTask, type UsageSampler } from "./usage-sampler.js";
 
-/** 6 KB each. */
+/** The maximum number of tasks with a history. Each takes 6 KB. */
 const TASKS_MAX = 1000;
-/** Engines are asked for each container by itself. */
-const LOOKS_AT_ONCE = 50;
+/** Limits concurrency, because each container needs its own request to the engine. */
+const SAMPLES_AT_ONCE = 50;
 
-/** The last values of one thing that is measured: a later one takes the place of the oldest. */
+/** A ring buffer of the latest CPU and memory samples of the node or of one task. */
 export class UsageRing {
   readonly #cpu = new Float32Array(USAGE_SLOTS);
   readonly #memory = new Float32Array(USAGE_SLOTS);
-  /** Slots are numbered from 1970 on, so that those of all nodes are the same. */
+  /** Slots are numbered from the Unix epoch, so that they line up across nodes. */
   #first = 0;
   #last = -1;
 
   record(slot: number, cpuMHz: number, memoryBytes: number): void {
     const isEmpty = this.#last < this.#first;
-    // A clock that was set back begins anew.
+    // Start over if the clock was set back.
     if (isEmpty || slot < this.#last) [this.#first, this.#last] = [slot, slot - 1];
     for (let missed = Math.max(this.#last + 1, slot - USAGE_SLOTS + 1); missed < slot; missed++)
       this.#cpu[missed % USAGE_SLOTS] = this.#memory[missed % USAGE_SLOTS] = NaN;
@@ -37,7 +37,7 @@ export class UsageRing {
     this.#first = Math.max(this.#first, slot - USAGE_SLOTS + 1);
   }
 
-  read(): Answer {
+  read(): History {
     const valuesOf = (ring: Float32Array): (number | null)[] =>
       Array.from({ length: this.#last - this.#first + 1 }, (_, at) => {
         const value = ring[(this.#first + at) % USAGE_SLOTS] ?? NaN;
@@ -55,18 +55,18 @@ export class UsageRing {
 
 export interface UsageHistoryOptions {
   readonly allocations: () => Iterable<AllocationRunner>;
-  /** Both look for the history alone: each value is the mean since the one before. */
+  /** `host` and `sampler` are not shared with the API, so that each value is the mean since the previous slot. */
   readonly host: Pick<HostStatistics, "load">;
   readonly sampler: UsageSampler;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** What the node and its tasks have used in the last hours, in memory that does not grow with time. */
+/** The resource usage of the node and its tasks over the last hours, in constant memory. */
 export class UsageHistory {
   readonly #options: UsageHistoryOptions;
   readonly #node = new UsageRing();
-  /** By allocation and task: they go when the node forgets the allocation. */
+  /** By allocation ID and task name. An entry is dropped when its allocation is garbage-collected. */
   #tasks = new Map<string, Map<string, UsageRing>>();
   #timer: Timer | undefined;
   #stopped = false;
@@ -84,7 +84,7 @@ export class UsageHistory {
     this.#timer?.clear();
   }
 
-  ofNode(): Answer {
+  ofNode(): History {
     return this.#node.read();
   }
 
@@ -97,8 +97,8 @@ export class UsageHistory {
     return { ...sum, Tasks: Object.fromEntries(tasks) };
   }
 
-  /** Takes one value of everything. */
-  async look(): Promise<void> {
+  /** Takes one sample of the node and of every running task. */
+  async sample(): Promise<void> {
     const { host, clock, allocations, logger } = this.#options;
     const slot = Math.floor(clock.nowMs() / USAGE_SLOT_MS);
     try {
@@ -113,20 +113,20 @@ export class UsageHistory {
       .filter((runner) => !runner.terminal)
       .flatMap((runner) => [...runner.tasks.values()].map((task) => [runner, task] as const));
     while (tasks.length > 0 && !this.#stopped)
-      await Promise.all(tasks.splice(0, LOOKS_AT_ONCE).map(([runner, task]) => this.#lookAt(runner, task, slot)));
+      await Promise.all(tasks.splice(0, SAMPLES_AT_ONCE).map(([runner, task]) => this.#sampleTask(runner, task, slot)));
   }
 
   async #run(): Promise<void> {
-    await this.look();
+    await this.sample();
     if (this.#stopped) return;
     const { clock } = this.#options;
-    // In the middle of the next slot: a timer that is a little early or late meets it all the same.
+    // Aim for the middle of the next slot, so that a timer that is slightly early or late still hits it.
     const delayMs = 1.5 * USAGE_SLOT_MS - (clock.nowMs() % USAGE_SLOT_MS);
     this.#timer = clock.after(delayMs, () => void this.#run(), true);
   }
 
-  async #lookAt(runner: AllocationRunner, task: TaskRunner, slot: number): Promise<void> {
-    // What cannot be measured now leaves a gap.
+  async #sampleTask(runner: AllocationRunner, task: TaskRunner, slot: number): Promise<void> {
+    // A failed sample leaves a gap.
     const found = await usageOfTask(this.#options.sampler, runner, task).catch(() => undefined);
     const rings = this.#tasks.get(runner.id);
     if (found === undefined || rings === undefined) return;

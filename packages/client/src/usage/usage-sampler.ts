@@ -4,7 +4,7 @@ import { type Clock, nowNs, sleep } from "@steppe/shared";
 import type { AllocationRunner } from "../runners/allocation-runner.js";
 import type { TaskRunner } from "../runners/task-runner.js";
 
-/** The API's shapes; times in nanoseconds, sizes in bytes, `Percent` of one core. */
+/** Usage in the API's format. Times are in nanoseconds, sizes in bytes, and `Percent` is relative to one core. */
 export interface ResourceUsage {
   MemoryStats: Record<string, number | string[]>;
   CpuStats: Record<string, number | string[]>;
@@ -17,9 +17,9 @@ export interface TaskStatistics {
   Pids: Record<string, ResourceUsage> | null;
 }
 
-/** Two looks must be this far apart to say anything about the share of a core. */
+/** The minimum time between two samples for a meaningful CPU percentage. */
 const MIN_INTERVAL_MS = 200;
-/** An older look says what was, not what is. */
+/** An older sample is discarded, because the result would no longer describe the present. */
 const MAX_AGE_MS = 60_000;
 
 interface Sample {
@@ -28,8 +28,8 @@ interface Sample {
 }
 
 /**
- * Turns what tasks have used so far into what they use now, which takes two looks. Nobody looks while nobody asks: thousands of tasks cost
- * nothing. The first question about a task waits for the second look.
+ * Converts the cumulative counters of tasks into rates, which needs two samples. It samples only on request, so
+ * thousands of tasks cost nothing while no client asks. The first request for a task waits for the second sample.
  */
 export class UsageSampler {
   readonly #clock: Clock;
@@ -43,7 +43,7 @@ export class UsageSampler {
     this.#maxAgeMs = maxAgeMs;
   }
 
-  /** `read` tells what a task has used since its start; undefined for one that does not run. */
+  /** `read` returns the task's cumulative usage, or undefined if it is not running. */
   async statistics(key: string, read: () => Promise<TaskUsage | undefined>): Promise<TaskStatistics | undefined> {
     const known = this.#samples.get(key);
     const nowMs = this.#clock.monotonicMs();
@@ -54,7 +54,7 @@ export class UsageSampler {
       this.#samples.delete(key);
       return undefined;
     }
-    // The task was restarted in between: its counters began anew.
+    // The task was restarted between the samples, which reset its counters.
     if (after.usage.cpu.userSeconds < before.usage.cpu.userSeconds) before = after;
     this.#samples.set(key, after);
     this.#forgetOld();
@@ -115,7 +115,7 @@ export class UsageSampler {
   }
 }
 
-/** What a task uses; undefined while it does not run. */
+/** A task's current usage. Undefined if it is not running. */
 export const usageOfTask = (
   sampler: UsageSampler,
   runner: AllocationRunner,
@@ -140,7 +140,7 @@ function memoryStatistics(
   };
 }
 
-/** What an allocation's tasks use together; what is measured is what they have measured. */
+/** Sums the usage of an allocation's tasks. `Measured` is the union of theirs. */
 export function sumUsage(usages: readonly ResourceUsage[]): ResourceUsage {
   const sum: ResourceUsage = {
     MemoryStats: memoryStatistics({}, []),

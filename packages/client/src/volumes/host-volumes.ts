@@ -9,34 +9,34 @@ import { readState } from "../state/state-file.js";
 import { freeBytes, MKDIR_PLUGIN, MkdirPlugin } from "./mkdir-plugin.js";
 import { usersOfVolume, type VolumeUser } from "./volume-users.js";
 
-/** A volume of this node, as it is kept on its disk. `PluginID` is "" for one that was only made known. */
-interface Kept extends HostVolume {
+/** A dynamic host volume as it is stored. `PluginID` is "" for one that was registered instead of created. */
+interface StoredVolume extends HostVolume {
   readonly PluginID: string;
 }
 
 export interface HostVolumesOptions {
-  /** Where the list of volumes is kept. */
+  /** The directory of the file that lists the volumes. */
   readonly directory: string;
-  /** Below it volumes are made. */
+  /** The parent directory of created volumes. */
   readonly volumesDirectory: string;
-  /** Called after each change that is on disk. */
+  /** Called after each change has been saved. */
   readonly onChange: () => void;
   /** The node's allocations. */
   readonly runners?: () => Iterable<VolumeUser>;
 }
 
 /**
- * The volumes of this node that servers have made or made known. They are in the node's fingerprint beside those of the configuration, and
- * survive restarts of the agent; the servers order, one at a time.
+ * The dynamic host volumes that servers have created or registered on this node. They appear in the node's fingerprint
+ * with the static ones, and survive restarts of the agent. Changes are applied one at a time.
  */
 export class HostVolumes {
   readonly #file: string;
   readonly #options: HostVolumesOptions;
   readonly #plugin: MkdirPlugin;
-  #volumes: ReadonlyMap<string, Kept>;
+  #volumes: ReadonlyMap<string, StoredVolume>;
   #last: Promise<unknown> = Promise.resolve();
 
-  private constructor(file: string, options: HostVolumesOptions, volumes: ReadonlyMap<string, Kept>) {
+  private constructor(file: string, options: HostVolumesOptions, volumes: ReadonlyMap<string, StoredVolume>) {
     this.#file = file;
     this.#options = options;
     this.#plugin = new MkdirPlugin(options.volumesDirectory);
@@ -47,11 +47,14 @@ export class HostVolumes {
   static async open(options: HostVolumesOptions): Promise<HostVolumes> {
     const file = path.join(options.directory, "host-volumes.json");
     await mkdir(options.directory, { recursive: true, mode: 0o700 });
-    const kept = await readState<Kept[]>(file, []);
-    return new HostVolumes(file, options, new Map(kept.map((volume) => [volume.ID, volume])));
+    const stored = await readState<StoredVolume[]>(file, []);
+    return new HostVolumes(file, options, new Map(stored.map((volume) => [volume.ID, volume])));
   }
 
-  /** The node with its volumes and the plugin that makes them; `configured` are those of the configuration, which come first. */
+  /**
+   * Adds the volumes and the plugin's attribute to the node's row. `configured`: the static volumes, which take
+   * precedence.
+   */
   fingerprint(node: Node, configured: Node["HostVolumes"]): Node {
     const made = Object.fromEntries(
       [...this.#volumes.values()].map(({ ID, Name, Path, ReadOnly }) => [Name, { Name, Path, ReadOnly, ID }]),
@@ -89,7 +92,7 @@ export class HostVolumes {
     if (known && known.Path !== this.#plugin.pathOf(order.ID))
       throw errors.volumeMoves({ name: known.Name, path: known.Path });
     const report = await this.#plugin.create(order);
-    await this.#keep(order, report.HostPath, MKDIR_PLUGIN.id);
+    await this.#save(order, report.HostPath, MKDIR_PLUGIN.id);
     return report;
   }
 
@@ -97,7 +100,7 @@ export class HostVolumes {
     const { HostPath } = order;
     const found = path.isAbsolute(HostPath) ? await stat(HostPath).catch(() => undefined) : undefined;
     if (found?.isDirectory() !== true) throw errors.volumePath({ path: HostPath });
-    await this.#keep(order, HostPath, "");
+    await this.#save(order, HostPath, "");
     return { HostPath, CapacityBytes: await freeBytes(HostPath) };
   }
 
@@ -107,19 +110,19 @@ export class HostVolumes {
     // The servers may count an allocation as lost or failed while its tasks still run.
     const users = usersOfVolume(volume.Name, this.#options.runners?.() ?? []);
     if (users.length > 0) throw errors.volumeInUse({ name: volume.Name, allocations: users.join(", ") });
-    // First nothing is placed on it any more, then it goes. What was only made known is not this agent's to remove.
+    // Stop advertising the volume before removing it. The directory of a registered volume is never removed.
     await this.#store([...this.#volumes.values()].filter((other) => other.ID !== ID));
     if (volume.PluginID === MKDIR_PLUGIN.id) await this.#plugin.delete(ID);
     return {};
   }
 
-  async #keep({ ID, Name }: HostVolumeOrder, Path: string, PluginID: string): Promise<void> {
+  async #save({ ID, Name }: HostVolumeOrder, Path: string, PluginID: string): Promise<void> {
     const others = [...this.#volumes.values()].filter((volume) => volume.ID !== ID);
     if (others.some((volume) => volume.Name === Name)) throw errors.volumeNameTaken({ name: Name });
     await this.#store([...others, { ID, Name, Path, ReadOnly: false, PluginID }]);
   }
 
-  async #store(volumes: readonly Kept[]): Promise<void> {
+  async #store(volumes: readonly StoredVolume[]): Promise<void> {
     await writeDurably(this.#file, JSON.stringify(volumes));
     this.#volumes = new Map(volumes.map((volume) => [volume.ID, volume]));
     this.#options.onChange();

@@ -7,7 +7,7 @@ import { errors } from "../errors/index.js";
 
 export const MKDIR_PLUGIN = { id: "mkdir", version: "0.0.1" } as const;
 
-/** Directories below one directory of the node. Parameters: `mode` (0700), `uid` and `gid` (the agent's). */
+/** Creates volumes as subdirectories. Parameters: `mode` (default 0700), `uid` and `gid` (default: the agent's). */
 export class MkdirPlugin {
   readonly #directory: string;
 
@@ -15,7 +15,7 @@ export class MkdirPlugin {
     this.#directory = directory;
   }
 
-  /** Makes the directory; one that is there already (an order that comes again) is as good. @throws `volumeParameter` */
+  /** Creates the directory. Succeeds if it exists, because the request may be a retry. @throws `volumeParameter` */
   async create({ ID: id, Parameters: parameters }: HostVolumeOrder): Promise<HostVolumeReport> {
     const { mode = "0700", uid = "", gid = "", ...unknown } = parameters ?? {};
     const [first] = Object.keys(unknown);
@@ -28,7 +28,7 @@ export class MkdirPlugin {
       const before = await stat(hostPath);
       await chown(hostPath, owner ?? before.uid, group ?? before.gid);
     }
-    // Not by mkdir, which the process' umask narrows.
+    // Set separately, because mkdir's mode is subject to the umask.
     await chmod(hostPath, parseInt(mode, 8));
     return { HostPath: hostPath, CapacityBytes: await freeBytes(hostPath) };
   }
@@ -39,13 +39,13 @@ export class MkdirPlugin {
   }
 
   pathOf(id: string): string {
-    // Never out of the directory, whoever made the ID.
+    // The ID becomes a path, so it must not be able to leave the directory.
     if (!/^[0-9a-f-]{36}$/.test(id)) throw errors.volumeParameter({ name: "ID", expected: "a UUID" });
     return path.join(this.#directory, id);
   }
 }
 
-/** What the file system of the directory has left. */
+/** The free space on the directory's file system. */
 export async function freeBytes(directory: string): Promise<number> {
   const { bavail, bsize } = await statfs(directory);
   return bavail * bsize;

@@ -1,17 +1,17 @@
 import { type Allocation, contendedVolume, type Node, volumeUses } from "@steppe/structs";
 
-/** An allocation of this node, as far as volumes are concerned. */
+/** The part of a local allocation that matters for volumes. */
 export interface VolumeUser {
   readonly allocation: Allocation;
-  /** No task runs and none will. */
+  /** No task is running, and none will start. */
   readonly terminal: boolean;
   readonly done: Promise<void>;
 }
 
 /**
- * An allocation that must end before this one may write to its volumes. The servers give a volume away as soon as its writer
- * is told to stop, or is lost; only the node knows when the process has exited. Waiting only for older allocations rules out
- * a cycle.
+ * Finds an allocation that must exit before this one may write to its volumes. The servers reassign a volume as soon as
+ * its writer is told to stop or is lost, and only the node knows when the process has exited. Waiting only for older
+ * allocations rules out a cycle.
  */
 export function earlierWriter(
   allocation: Allocation,
@@ -28,7 +28,7 @@ export function earlierWriter(
   return undefined;
 }
 
-/** The IDs of allocations that have a volume and have not ended. */
+/** The IDs of the non-terminal allocations that use a volume. */
 export function usersOfVolume(name: string, users: Iterable<VolumeUser>): string[] {
   return [...users]
     .filter(({ terminal, allocation }) => !terminal && volumeUses(allocation).some((use) => use.name === name))

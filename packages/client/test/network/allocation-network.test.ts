@@ -138,7 +138,7 @@ withNamespaces("a group with no network but its own", () => {
     const interfaceNames = "tail -n +3 /proc/net/dev | cut -d: -f1 | tr -d ' '";
     const look = `grep -c 192.0.2.53 /etc/resolv.conf; readlink /proc/self/ns/net; id -u; ${interfaceNames}`;
     const task = await preparedTask({
-      ...{ allocationId: row.ID, network: made.place, user },
+      ...{ allocationId: row.ID, network: made.namespace, user },
       config: { command: "/bin/sh", args: ["-c", `${look}; sleep 60`] },
     });
     // The user has to get through to what is its own.
@@ -196,7 +196,7 @@ withNamespaces("a group with no network but its own", () => {
     await expect(made.setUp(environment, () => undefined)).rejects.toMatchObject({
       ...{ code: "networkPlugin", recoverable: true },
     });
-    expect(made.place).toBeUndefined();
+    expect(made.namespace).toBeUndefined();
     expect([...context.store.networks()]).toEqual([]);
     expect(existsSync(`/run/netns/${row.ID}`)).toBe(false);
     expect(execFileSync("iptables-save", { encoding: "utf8" })).not.toContain(`${subnet}.`);

@@ -93,7 +93,7 @@ withBoth("a group with containers and a bridge network", () => {
     expect(address).toMatch(/^10\.214\./);
 
     const script = `require("http").createServer((q, r) => r.end(require("fs").readFileSync("/etc/resolv.conf"))).listen(8080)`;
-    const common: Partial<TaskConfig> = { allocationId: row.ID, network: shared.place };
+    const common: Partial<TaskConfig> = { allocationId: row.ID, network: shared.namespace };
     const container = await preparedTask({
       ...{ ...common, taskName: "c", ports: [{ label: "http", hostIP: "", hostPort: HOST_PORT, to: 8080 }] },
       config: { image: IMAGE, command: "node", args: ["-e", script], ports: ["http"] },
@@ -110,7 +110,7 @@ withBoth("a group with containers and a bridge network", () => {
 
     // A new agent finds the same network.
     const again = new AllocationNetwork({ ...context, allocation: row, group, network });
-    expect(again.place).toEqual(shared.place);
+    expect(again.namespace).toEqual(shared.namespace);
     await reviewNetworks(context, () => true);
     await again.setUp(environment, () => undefined);
     expect(again.status).toEqual(shared.status);
@@ -120,7 +120,7 @@ withBoth("a group with containers and a bridge network", () => {
     await again.tearDown();
     expect(warnings).toEqual([]);
     expect([...store.networks()]).toEqual([]);
-    await expect(engine.json({ path: `/containers/${shared.place?.container}/json` })).rejects.toMatchObject({
+    await expect(engine.json({ path: `/containers/${shared.namespace?.container}/json` })).rejects.toMatchObject({
       engineStatus: 404,
     });
     expect((await run("iptables-save")).stdout).not.toContain(row.ID);

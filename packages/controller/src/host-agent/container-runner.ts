@@ -10,7 +10,7 @@ import { errorMessage, SteppeError } from "@steppe/shared";
 
 import type { HostActionLaunch } from "../schemas/hosts.js";
 import { errors } from "./errors.js";
-import { type End, LOG_TAIL_CHARS, type Runner, type Running, STOP_TIMEOUT_MS } from "./runner.js";
+import { type Exit, LOG_TAIL_CHARS, type Runner, type Running, STOP_TIMEOUT_MS } from "./runner.js";
 
 const LAUNCH_LABEL = "steppe.launch";
 const ENGINE_LABEL = "steppe.engine";
@@ -32,14 +32,14 @@ interface ContainerState {
   readonly OOMKilled: boolean;
 }
 
-/** States of containers, in Docker's words and in Podman's. */
+/** Container states, under Docker's and Podman's names. */
 const NEVER_STARTED: readonly string[] = ["created", "configured", "initialized"];
 const RUNNING: readonly string[] = ["running", "restarting", "paused"];
-const ENDED: readonly string[] = ["exited", "stopped", "dead"];
+const EXITED: readonly string[] = ["exited", "stopped", "dead"];
 
 /**
- * Runs launches as containers of Docker or Podman. What runs is what the engine says, by its labels: it lives on while the agent is
- * restarted. A container's name is its launch's, so that the engine itself refuses a second one.
+ * Runs launches as Docker or Podman containers. The runner keeps no state: it finds its containers by their labels, so
+ * they survive a restart of the agent. A container is named after its launch, so the engine rejects a duplicate.
  */
 export class ContainerRunner implements Runner {
   readonly #socket: string;
@@ -90,7 +90,7 @@ export class ContainerRunner implements Runner {
     const filters = encodeURIComponent(JSON.stringify({ label: [LAUNCH_LABEL] }));
     const path = `/containers/json?all=true&filters=${filters}`;
     const containers = await this.#request<ListedContainer[]>({ path }).catch(this.#rethrow("a list"));
-    const started = containers.filter(({ State }) => RUNNING.includes(State) || ENDED.includes(State));
+    const started = containers.filter(({ State }) => RUNNING.includes(State) || EXITED.includes(State));
     return Promise.all(
       started.map(async ({ Id, Labels, State }) => ({
         id: Id,
@@ -98,7 +98,7 @@ export class ContainerRunner implements Runner {
         engineID: Labels[ENGINE_LABEL] ?? "",
         memoryUsed: 0,
         logTail: await this.#logTail(Id),
-        ...(ENDED.includes(State) ? { end: endOf(await this.#stateOf(Id)) } : {}),
+        ...(EXITED.includes(State) ? { end: exitOf(await this.#stateOf(Id)) } : {}),
       })),
     );
   }
@@ -178,7 +178,7 @@ function ignore(...statuses: number[]): (error: unknown) => void {
   };
 }
 
-function endOf(state: ContainerState | undefined): End {
+function exitOf(state: ContainerState | undefined): Exit {
   if (state === undefined) return { succeeded: false, how: "its container was removed" };
   const { ExitCode: code, OOMKilled: outOfMemory } = state;
   return { succeeded: code === 0, how: `exit code ${code}${outOfMemory ? ", out of memory" : ""}` };
@@ -201,12 +201,12 @@ function containerOf(launch: HostActionLaunch, environment: Readonly<Record<stri
     HostConfig: {
       CpuShares: Math.max(2, Math.round((launch.softMinvCPU * 1024) / VCPU_UNITS)),
       MemoryReservation: launch.softMinMemory,
-      // The agent would not know: whether it is started again is the controller's to say.
+      // Only the controller decides on restarts. The agent would not notice a restart by the engine.
       RestartPolicy: { Name: "no" },
       ...(typeof network === "string" ? { NetworkMode: network } : {}),
     },
   };
 }
 
-/** An image without a tag is `latest`: without one, all tags would be pulled. */
+/** Adds `:latest` to an image without a tag, because the engine would otherwise pull all tags. */
 const withTag = (image: string): string => (/(@|:[^/]+$)/.test(image) ? image : `${image}:latest`);

@@ -8,21 +8,21 @@ import { errors } from "./errors.js";
 
 const TIMEOUT_MS = 15_000;
 
-export interface ControllerAnswer {
+export interface ControllerResponse {
   readonly status: number;
   readonly body: unknown;
 }
 
-/** Speaks to one of the controllers, and to the next one where that does not answer. */
+/** Sends requests to one controller, and fails over to the next if it does not respond. */
 export class ControllerClient {
   readonly #addresses: string[];
   readonly #got: Got;
 
-  /** `tls`: whom to trust, and what to show, where an address begins with `https:`. */
+  /** `tls`: the CA and client certificate for `https:` addresses. */
   constructor(addresses: readonly string[], tls: ConnectionOptions = {}) {
     this.#addresses = addresses.map((address) => address.replace(/\/+$/, ""));
     this.#got = got.extend({
-      // No connection is kept: the controller would close it between two reports, perhaps just as it is used again.
+      // No keep-alive: the controller closes an idle connection between two reports, which races with its reuse.
       agent: { http: false, https: new https.Agent({ ...tls, keepAlive: false }) },
       headers: { "user-agent": "steppe" },
       timeout: { request: TIMEOUT_MS },
@@ -33,19 +33,22 @@ export class ControllerClient {
     });
   }
 
-  /** The controller that answered last. */
+  /** The controller that responded last. */
   get address(): string {
     return this.#addresses[0] ?? "";
   }
 
-  /** The answer of the first that has one, whatever its status; 429 and 503 are another's to answer. Rejects with `noController`. */
-  async post(path: string, body: unknown, token: string): Promise<ControllerAnswer> {
+  /**
+   * Returns the first response, whatever its status, except that 429 and 503 move on to the next controller. @throws
+   * `noController`
+   */
+  async post(path: string, body: unknown, token: string): Promise<ControllerResponse> {
     let reason = "none is configured";
     for (let tried = 0; tried < this.#addresses.length; tried++) {
       try {
-        const answer = await this.#send(`${this.address}${path}`, body, token);
-        if (answer.status !== 429 && answer.status !== 503) return answer;
-        reason = `${this.address} answered ${answer.status}`;
+        const response = await this.#send(`${this.address}${path}`, body, token);
+        if (response.status !== 429 && response.status !== 503) return response;
+        reason = `${this.address} answered ${response.status}`;
       } catch (error) {
         reason = `${this.address}: ${reasonOf(error instanceof RequestError ? error.cause : error)}`;
       }
@@ -54,18 +57,18 @@ export class ControllerClient {
     throw errors.noController({ reason });
   }
 
-  async #send(url: string, json: unknown, token: string): Promise<ControllerAnswer> {
+  async #send(url: string, json: unknown, token: string): Promise<ControllerResponse> {
     const headers = token === "" ? {} : { authorization: `Bearer ${token}` };
     const { statusCode, body } = await this.#got.post(url, { json, headers });
     return { status: statusCode, body: parsed(body) };
   }
 }
 
-/** Where a name has several addresses, the error of each is inside one that says nothing. */
+/** If a host name has several addresses, Node wraps the error of each in an `AggregateError` without a message. */
 const reasonOf = (error: unknown): string =>
   errorMessage(error instanceof AggregateError && error.message === "" ? error.errors[0] : error);
 
-/** What is not JSON (a proxy's page) is told as it is. */
+/** A body that is not JSON, such as a proxy's error page, is returned as text. */
 function parsed(text: string): unknown {
   try {
     return text === "" ? undefined : JSON.parse(text);

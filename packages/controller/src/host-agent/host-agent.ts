@@ -7,14 +7,14 @@ import { ControllerClient } from "./controller-client.js";
 import { errors } from "./errors.js";
 import { addresses, HostFacts, machineID } from "./host-facts.js";
 import { type HostIdentity, IdentityFile } from "./identity-file.js";
-import type { End, Runner, Running } from "./runner.js";
+import type { Exit, Runner, Running } from "./runner.js";
 
 export interface HostAgentOptions {
   /** `http://HOST:9000` of one or more controllers. */
   readonly controllers: readonly string[];
-  /** For controllers at `https://`. */
+  /** For controllers with `https://` addresses. */
   readonly tls?: ConnectionOptions;
-  /** Where the host's identity is kept. */
+  /** The directory in which the host's identity is stored. */
   readonly directory: string;
   readonly runner: Runner;
   readonly clock: Clock;
@@ -29,23 +29,24 @@ const RETRY_MIN_MS = 200;
 const REASON_MAX_CHARS = 300;
 
 /**
- * A host's side of the Controller API: registers, reports what runs, launches and terminates what it is told to, until it is told to
- * terminate itself. It decides nothing: what it does follows from the controller's answers, and what it says from its runner.
+ * The host's side of the Controller API. It registers, reports what is running, and launches and terminates instances
+ * on the controller's orders, until it is ordered to terminate itself. It makes no decisions: its actions come from the
+ * controller's responses, and its reports from its runner.
  */
 export class HostAgent {
   readonly #options: HostAgentOptions;
   readonly #client: ControllerClient;
   readonly #file: IdentityFile;
   readonly #facts = new HostFacts();
-  /** Launches that are on their way: a second order for one changes nothing. */
+  /** Launches in progress, by ID. A repeated order for one of them is ignored. */
   readonly #launching = new Map<string, Promise<void>>();
   readonly #stopping = new Set<string>();
   #identity: HostIdentity | undefined;
   #registered = false;
   #heartbeatMs = HEARTBEAT_DEFAULT_MS;
   #stopped = false;
-  /** There is news: the next report does not wait for its time. */
-  #hurried = false;
+  /** Something has changed, so the next report is sent without waiting for the heartbeat interval. */
+  #reportEarly = false;
   #wake: () => void = () => undefined;
 
   constructor(options: HostAgentOptions) {
@@ -58,18 +59,20 @@ export class HostAgent {
     return this.#identity?.hostID ?? "";
   }
 
-  /** Runs until it is stopped or told to terminate; resolves with which of the two it was. */
+  /**
+   * Runs until `stop` is called or the controller orders it to terminate, and resolves with which of the two happened.
+   */
   async run(): Promise<"stopped" | "terminated"> {
     await this.#options.runner.check();
     this.#identity = await this.#file.load();
     let mode: string = "continue";
     while (!this.#stopped && mode !== "terminate") {
       const startedMs = this.#options.clock.monotonicMs();
-      this.#hurried = false;
-      mode = await this.#turn();
+      this.#reportEarly = false;
+      mode = await this.#heartbeat();
       if (mode === "terminate") break;
       const spentMs = this.#options.clock.monotonicMs() - startedMs;
-      await this.#pause(this.#hurried ? RETRY_MIN_MS : Math.max(RETRY_MIN_MS, this.#heartbeatMs - spentMs));
+      await this.#pause(this.#reportEarly ? RETRY_MIN_MS : Math.max(RETRY_MIN_MS, this.#heartbeatMs - spentMs));
     }
     await Promise.allSettled(this.#launching.values());
     if (mode === "terminate") await this.#terminateAll();
@@ -79,23 +82,24 @@ export class HostAgent {
 
   stop(): void {
     this.#stopped = true;
-    this.#hurry();
+    this.#requestEarlyReport();
   }
 
-  #hurry(): void {
-    this.#hurried = true;
+  #requestEarlyReport(): void {
+    this.#reportEarly = true;
     this.#wake();
   }
 
-  /** One report, and what follows from its answer. What fails is tried again at the next one. */
-  async #turn(): Promise<string> {
+  /** Sends one report and acts on the response. A failure is retried with the next heartbeat. */
+  async #heartbeat(): Promise<string> {
     const { log } = this.#options;
     try {
       const reports = this.#registered;
       let action = reports ? await this.#report() : await this.#register();
       if (action === undefined) return "continue";
       if (action.mode === "terminate" && reports) {
-        // It may only have been silent for too long: then it is a host again as soon as it registers. One that is to go is told so again.
+        // The host may only have missed its heartbeats, in which case registering revives it. If the controller really
+        // wants it terminated, the registration's response repeats the order.
         this.#registered = false;
         action = await this.#register();
       }
@@ -120,12 +124,12 @@ export class HostAgent {
     };
     const running = (await this.#options.runner.list()).filter(({ end }) => end === undefined);
     const body = { info, status: await this.#facts.status(this.hostID, running) };
-    let answer = await this.#client.post("/host/register", body, known?.hostToken || registrationToken);
-    // The token is of a host that is no more: it is a new one then.
-    if (answer.status === 401 && known !== undefined)
-      answer = await this.#client.post("/host/register", body, registrationToken);
-    if (answer.status !== 201) throw refusal("/host/register", answer);
-    const { hostID, hostToken, status, configProperties } = answer.body as HostIdentity & {
+    let response = await this.#client.post("/host/register", body, known?.hostToken || registrationToken);
+    // The token belongs to a host that was deleted, so register as a new host.
+    if (response.status === 401 && known !== undefined)
+      response = await this.#client.post("/host/register", body, registrationToken);
+    if (response.status !== 201) throw refusal("/host/register", response);
+    const { hostID, hostToken, status, configProperties } = response.body as HostIdentity & {
       status: HostAction;
       configProperties?: Record<string, string>;
     };
@@ -137,20 +141,20 @@ export class HostAgent {
     return status;
   }
 
-  /** Undefined where the controller does not know this host any more. */
+  /** Returns undefined if the controller no longer knows this host. */
   async #report(): Promise<HostAction | undefined> {
     const path = `/host/${this.hostID}/updatestatus`;
     const status = await this.#facts.status(this.hostID, await this.#running());
-    const answer = await this.#client.post(path, status, this.#identity?.hostToken ?? "");
-    if (answer.status === 401 || answer.status === 404) {
+    const response = await this.#client.post(path, status, this.#identity?.hostToken ?? "");
+    if (response.status === 401 || response.status === 404) {
       this.#registered = false;
       return undefined;
     }
-    if (answer.status !== 200) throw refusal(path, answer);
-    return answer.body as HostAction;
+    if (response.status !== 200) throw refusal(path, response);
+    return response.body as HostAction;
   }
 
-  /** Starts what is to be done; a launch may take longer than a heartbeat, and must not hold one up. */
+  /** Starts the ordered actions without awaiting them: a launch can take longer than a heartbeat interval. */
   #act({ launchContainer, terminateContainer, mode }: HostAction): void {
     for (const { dockerContainerId } of terminateContainer ?? []) void this.#terminate(dockerContainerId);
     if (mode !== "continue") return;
@@ -167,8 +171,8 @@ export class HostAgent {
     try {
       await runner.launch(launch, { CONTROLLER_URL: this.#client.address, ...given });
       log(`launched ${launch.name || launch.engineId} as ${launch.launchId}`);
-      // The controller learns at once what runs; of several that begin together, in one report.
-      if (this.#launching.size === 1) this.#hurry();
+      // Report the new instance at once. Launches that run concurrently share one report, after the last of them.
+      if (this.#launching.size === 1) this.#requestEarlyReport();
     } catch (error) {
       const reason = errorMessage(error);
       log(`launch ${launch.launchId} failed: ${reason}`);
@@ -177,41 +181,41 @@ export class HostAgent {
   }
 
   /**
-   * What runs. What has ended is told first, and gone after that: until the controller has heard of it, it would have the launch started
-   * once more.
+   * Lists the running instances. An exited one is reported before it is removed, because the controller orders its
+   * launch again until it has learned of the exit.
    */
   async #running(): Promise<readonly Running[]> {
     const found = await this.#options.runner.list();
     try {
-      for (const each of found) if (each.end !== undefined) await this.#settle(each, each.end);
+      for (const each of found) if (each.end !== undefined) await this.#handleExit(each, each.end);
     } catch (error) {
-      // The report says more of what is wrong, and the next one tries again.
+      // The status report that follows logs the cause in more detail, and the next heartbeat retries.
       this.#options.log(errorMessage(error));
     }
     return found.filter(({ end }) => end === undefined);
   }
 
-  async #settle({ id, launchID, engineID, logTail }: Running, { succeeded, how }: End): Promise<void> {
+  async #handleExit({ id, launchID, engineID, logTail }: Running, { succeeded, how }: Exit): Promise<void> {
     if (this.#launching.has(launchID)) return;
     const lastLine = logTail.trimEnd().split("\n").at(-1) ?? "";
     const reason = `It ended with ${how}${lastLine === "" ? "" : `: ${lastLine.slice(0, REASON_MAX_CHARS)}`}`;
     const failure = { errorId: "launchEnded", errorDescription: reason, errorDetail: logTail };
-    await this.#tellEnd({ launchID, engineID, launchStatusInfo: reason, errors: succeeded ? [] : [failure] });
+    await this.#reportExit({ launchID, engineID, launchStatusInfo: reason, errors: succeeded ? [] : [failure] });
     this.#options.log(`launch ${launchID} is over. ${reason}`);
     await this.#options.runner.terminate(id);
   }
 
-  /** A launch that came to nothing is told as an instance that is over before it began. */
+  /** Reports a failed launch as an instance that has terminated without ever running. */
   #reportFailure({ launchId, engineId, buildId }: HostActionLaunch, reason: string): Promise<void> {
     const failure = { errorId: "launchFailed", errorDescription: reason, errorDetail: launchId };
-    return this.#tellEnd({ launchID: launchId, engineID: engineId, buildID: buildId, errors: [failure] });
+    return this.#reportExit({ launchID: launchId, engineID: engineId, buildID: buildId, errors: [failure] });
   }
 
-  async #tellEnd(info: object): Promise<void> {
+  async #reportExit(info: object): Promise<void> {
     const path = `/host/${this.hostID}/engine/register`;
-    const over = { ...info, launchStatus: "complete", status: "terminated" };
-    const answer = await this.#client.post(path, over, this.#identity?.hostToken ?? "");
-    if (answer.status >= 300) throw refusal(path, answer);
+    const report = { ...info, launchStatus: "complete", status: "terminated" };
+    const response = await this.#client.post(path, report, this.#identity?.hostToken ?? "");
+    if (response.status >= 300) throw refusal(path, response);
   }
 
   async #terminate(id: string): Promise<void> {

@@ -6,14 +6,14 @@ import type { Running } from "./runner.js";
 
 const VCPU_UNITS = 1024;
 
-/** What a machine has left, in the API's terms. Keeps the processors' times, to tell how busy they were since the last look. */
+/** Measures a machine's free resources for the API. Remembers CPU times, to compute utilization since the last call. */
 export class HostFacts {
   #times: { idle: number; total: number } | undefined;
 
   async status(hostID: string, containers: readonly Running[]): Promise<HostStatus> {
     const [disk, memoryAvailable] = await Promise.all([statfs("/"), availableMemory()]);
     const diskAvailableRoot = disk.bavail * disk.bsize;
-    const idle = this.#idlePart();
+    const idle = this.#idleFraction();
     const numCPU = cpus().length;
     return {
       CPUUtilized: Math.round((1 - idle) * 1000) / 10,
@@ -42,7 +42,7 @@ export class HostFacts {
     };
   }
 
-  #idlePart(): number {
+  #idleFraction(): number {
     const times = { idle: 0, total: 0 };
     for (const { times: each } of cpus()) {
       times.idle += each.idle;
@@ -55,7 +55,7 @@ export class HostFacts {
   }
 }
 
-/** The addresses at which others may reach this machine. */
+/** This machine's non-loopback addresses. */
 export function addresses(): string[] {
   return Object.values(networkInterfaces())
     .flatMap((each) => each ?? [])
@@ -63,12 +63,12 @@ export function addresses(): string[] {
     .map(({ address }) => address);
 }
 
-/** The identity of this machine, where it has one. */
+/** Empty if the machine has no /etc/machine-id. */
 export async function machineID(): Promise<string> {
   return (await readFile("/etc/machine-id", "utf8").catch(() => "")).trim();
 }
 
-/** What may be had without swapping: caches count as free. */
+/** The bytes of memory available without swapping. The page cache counts as available. */
 async function availableMemory(): Promise<number> {
   const text = await readFile("/proc/meminfo", "utf8").catch(() => "");
   const kib = /^MemAvailable:\s+(\d+) kB$/m.exec(text)?.[1];

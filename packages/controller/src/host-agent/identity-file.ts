@@ -3,13 +3,13 @@ import { join } from "node:path";
 
 import { readIfExists, writeDurably } from "@steppe/shared/small-file";
 
-/** Who the host is, as the controller said at its registration. The token is a secret. */
+/** The identity that the controller assigned at registration. The token is a secret. */
 export interface HostIdentity {
   readonly hostID: string;
   readonly hostToken: string;
 }
 
-/** Keeps the host's identity over restarts of its agent. */
+/** Stores the host's identity across restarts of its agent. */
 export class IdentityFile {
   readonly #directory: string;
 
@@ -17,7 +17,7 @@ export class IdentityFile {
     this.#directory = directory;
   }
 
-  /** Undefined where there is none that could be used. */
+  /** Returns undefined if the file is missing or invalid. */
   async load(): Promise<HostIdentity | undefined> {
     try {
       const { hostID, hostToken } = JSON.parse((await readIfExists(this.#path)) ?? "{}") as Partial<HostIdentity>;

@@ -8,29 +8,31 @@ import { errorMessage } from "@steppe/shared";
 import type { HostActionLaunch } from "../schemas/hosts.js";
 import { errors } from "./errors.js";
 import { groupsIn, OWNER_VARIABLE, ownerOf } from "./process-groups.js";
-import { type End, LOG_TAIL_CHARS, type Runner, type Running, STOP_TIMEOUT_MS } from "./runner.js";
+import { type Exit, LOG_TAIL_CHARS, type Runner, type Running, STOP_TIMEOUT_MS } from "./runner.js";
 
 interface Process {
   readonly child: ChildProcess;
   readonly launch: HostActionLaunch;
   logTail: string;
-  end?: End;
+  end?: Exit;
 }
 
-/** How long the last words of a process may take where something that it has left behind keeps its output open. */
-const LAST_WORDS_MS = 1000;
+/** How long to wait for a process's remaining output after its exit, if a descendant keeps the pipes open. */
+const OUTPUT_DRAIN_MS = 1000;
 
-/** Runs launches as processes of this machine, each in a directory and a process group of its own. They end with the agent. */
+/** Runs launches as local processes, each in its own directory and process group. They stop when the agent stops. */
 export class ProcessRunner implements Runner {
   readonly #directory: string;
   readonly #processes = new Map<string, Process>();
 
-  /** `directory`: below it each launch has its working directory. */
+  /** `directory`: the parent of the launches' working directories. */
   constructor(directory: string) {
     this.#directory = resolve(directory);
   }
 
-  /** Ends what an agent has left behind that was killed: nobody would know of it, and its launches are started anew. */
+  /**
+   * Kills the processes that a killed agent left behind: they cannot be adopted, and their launches are started again.
+   */
   async check(): Promise<void> {
     await mkdir(this.#directory, { recursive: true });
     const groups = await groupsIn(this.#directory);
@@ -48,7 +50,7 @@ export class ProcessRunner implements Runner {
     const cwd = this.#directoryOf(launch);
     await mkdir(cwd, { recursive: true });
     const words = Array.isArray(args) ? args.map(String) : [];
-    // Nothing of the agent's own environment but what programs are found by: its secrets are there.
+    // Only PATH is inherited, because the agent's environment contains its secrets.
     const env = {
       PATH: process.env["PATH"] ?? "",
       HOME: cwd,
@@ -57,10 +59,10 @@ export class ProcessRunner implements Runner {
     };
     const child = spawn(command, words, { cwd, env, detached: true, stdio: ["ignore", "pipe", "pipe"] });
     const running: Process = { child, launch, logTail: "" };
-    const keep = (chunk: Buffer): void =>
+    const appendLog = (chunk: Buffer): void =>
       void (running.logTail = (running.logTail + chunk.toString()).slice(-LOG_TAIL_CHARS));
-    child.stdout.on("data", keep);
-    child.stderr.on("data", keep);
+    child.stdout.on("data", appendLog);
+    child.stderr.on("data", appendLog);
     try {
       await once(child, "spawn");
     } catch (error) {
@@ -69,11 +71,11 @@ export class ProcessRunner implements Runner {
     const id = `process-${launch.launchId}`;
     this.#processes.set(id, running);
     child.once("exit", (code, signal) => {
-      // What it has started ends with it.
+      // Kill the descendants too.
       signalGroup(child.pid, "SIGKILL");
-      const end = (): void => void (running.end ??= endOf(code, signal));
+      const end = (): void => void (running.end ??= exitOf(code, signal));
       child.once("close", end);
-      setTimeout(end, LAST_WORDS_MS).unref();
+      setTimeout(end, OUTPUT_DRAIN_MS).unref();
     });
   }
 
@@ -108,24 +110,24 @@ export class ProcessRunner implements Runner {
 
 async function stop(child: ChildProcess): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return;
-  const gone = once(child, "exit");
+  const exited = once(child, "exit");
   signalGroup(child.pid, "SIGTERM");
   const timer = setTimeout(() => signalGroup(child.pid, "SIGKILL"), STOP_TIMEOUT_MS);
-  await gone;
+  await exited;
   clearTimeout(timer);
 }
 
-function endOf(code: number | null, signal: NodeJS.Signals | null): End {
+function exitOf(code: number | null, signal: NodeJS.Signals | null): Exit {
   return { succeeded: code === 0, how: signal === null ? `exit code ${code}` : `signal ${signal}` };
 }
 
-/** The process with all that it has started. */
+/** Signals a process and its descendants. */
 function signalGroup(pid: number | undefined, signal: NodeJS.Signals): void {
   if (pid === undefined) return;
   try {
     process.kill(-pid, signal);
   } catch (error) {
-    // It has just ended by itself.
+    // ESRCH: the group has just exited.
     if ((error as NodeJS.ErrnoException).code !== "ESRCH") throw error;
   }
 }

@@ -1,39 +1,41 @@
 import type { HostActionLaunch } from "../schemas/hosts.js";
 
-/** Something that runs on the host for a launch. */
+/** The container or process of one launch. */
 export interface Running {
-  /** The container's ID, or what stands for it. */
+  /** The container's ID, or a made-up ID for a process. */
   readonly id: string;
   readonly launchID: string;
   readonly engineID: string;
   /** Bytes; 0 where it is not known. */
   readonly memoryUsed: number;
-  /** The end of what it has written. */
+  /** The last part of its output. */
   readonly logTail: string;
-  /** How it has ended by itself; undefined while it runs. */
-  readonly end?: End;
+  /** Set if it has exited by itself. */
+  readonly end?: Exit;
 }
 
-export interface End {
+export interface Exit {
   readonly succeeded: boolean;
-  /** As in "exit code 3". */
+  /** For example "exit code 3". */
   readonly how: string;
 }
 
-/** What starts and stops things on a host: a container engine, or plain processes. */
+/** Starts and stops launches on a host, as containers or as plain processes. */
 export interface Runner {
-  /** Resolves when it can be used; rejects with what is to be done. */
+  /** Resolves if the runner is usable. Otherwise rejects with a message that tells the operator what to do. */
   check(): Promise<void>;
-  /** Rejects where it cannot be started. To launch one launch twice starts it once. */
+  /** Rejects if the launch cannot be started. Idempotent: a repeated call does not start it again. */
   launch(launch: HostActionLaunch, environment: Readonly<Record<string, string>>): Promise<void>;
-  /** What runs, and what has ended by itself: that stays, and is not launched again, until it is terminated. */
+  /**
+   * Includes launches that have exited by themselves. They stay listed, and are not started again, until `terminate`.
+   */
   list(): Promise<readonly Running[]>;
-  /** Stops one, the hard way after a while; resolves when nothing is left of it. What is gone already is no error. */
+  /** Stops a launch, kills it after `STOP_TIMEOUT_MS`, and removes it. Succeeds if it no longer exists. */
   terminate(id: string): Promise<void>;
-  /** The agent goes: ends what cannot live without it. */
+  /** Called when the agent exits. Stops launches that cannot outlive it. */
   close(): Promise<void>;
 }
 
-/** How long something that is to stop may take. */
+/** How long a launch may take to stop before it is killed. */
 export const STOP_TIMEOUT_MS = 10_000;
 export const LOG_TAIL_CHARS = 4096;

@@ -1,4 +1,7 @@
-/** Docker's own set (docs.docker.com, "Runtime privilege and Linux capabilities") but for `net_raw`, which Nomad's `allow_caps` begins with. */
+/**
+ * Docker's default capabilities (docs.docker.com, "Runtime privilege and Linux capabilities") without `net_raw`. This
+ * is the default of Nomad's `allow_caps`.
+ */
 export const DEFAULT_CAPABILITIES = [
   "audit_write",
   "chown",

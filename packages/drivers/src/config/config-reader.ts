@@ -2,12 +2,12 @@ import { parseDuration } from "@steppe/shared";
 
 import { errors } from "../contract/errors.js";
 
-/** Reads typed values out of a task's `config` block, which is free-form JSON. Each throws `badConfig` on a wrong type. */
+/** Reads typed values from a task's free-form `config` block. Every method throws `badConfig` for a wrong type. */
 export class ConfigReader {
   readonly values: Readonly<Record<string, unknown>>;
   readonly #path: string;
 
-  /** `path`: the blocks that the values stand in, as errors name them: `auth.`. */
+  /** `path`: the prefix of field names in error messages, such as `auth.`. */
   constructor(values: Readonly<Record<string, unknown>>, path = "") {
     this.values = values;
     this.#path = path;
@@ -44,7 +44,7 @@ export class ConfigReader {
     throw this.#wrong(field, "true or false");
   }
 
-  /** Texts by name: an object, or HCL's block, which is a list of objects. */
+  /** Reads a map of strings, given as an object or as an HCL block, which is a list of objects. */
   map(field: string): Record<string, string> {
     const merged: Record<string, string> = {};
     for (const values of this.#objects(field, "an object of texts")) {
@@ -54,7 +54,7 @@ export class ConfigReader {
     return merged;
   }
 
-  /** A block that may stand several times: an object, or a list of objects. */
+  /** Reads a repeatable block, given as an object or as a list of objects. */
   blocks(field: string): ConfigReader[] {
     return this.#objects(field, "a block").map((values) => new ConfigReader(values, `${this.#path}${field}.`));
   }
@@ -68,7 +68,7 @@ export class ConfigReader {
     });
   }
 
-  /** A Go duration (or a number of nanoseconds) in milliseconds; undefined where the field is missing or empty. */
+  /** Reads a Go duration, or a number of nanoseconds, as milliseconds. Undefined if the field is missing or empty. */
   durationMs(field: string): number | undefined {
     const value = this.values[field];
     if (value === undefined || value === null || value === "") return undefined;
@@ -82,7 +82,10 @@ export class ConfigReader {
   }
 }
 
-/** How soon the kernel ends a task when memory runs out; a task may not ask to be spared. @throws `badConfig` */
+/**
+ * Reads `oom_score_adj`. Negative values are rejected: a task cannot shield itself from the OOM killer. @throws
+ * `badConfig`
+ */
 export function oomScore(reader: ConfigReader): number {
   const score = reader.number("oom_score_adj");
   if (score < 0 || score > 1_000)
@@ -90,7 +93,7 @@ export function oomScore(reader: ConfigReader): number {
   return score;
 }
 
-/** What a task that names a program runs: `command` and its `args`. @throws `commandMissing` */
+/** Reads `command` and `args` as one list. @throws `commandMissing` */
 export function commandLine(config: Readonly<Record<string, unknown>>, driver: string): string[] {
   const reader = new ConfigReader(config);
   const command = reader.string("command");

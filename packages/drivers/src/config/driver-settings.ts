@@ -10,7 +10,10 @@ export interface DriverSettings {
   readonly chroot_env?: Readonly<Record<string, unknown>> | undefined;
 }
 
-/** A setting of a driver: `plugin "NAME" { config { KEY } }`, with dots for blocks in it, or the client option `NAME.KEY`. */
+/**
+ * Reads a driver's setting from `plugin "NAME" { config { KEY } }`, or else from the client option `NAME.KEY`. Dots in
+ * the key separate nested blocks.
+ */
 export function driverSetting(config: DriverSettings, driver: string, key: string): unknown {
   let value: unknown = config.plugin?.[driver]?.config;
   for (const part of key.split(".")) {
@@ -21,13 +24,13 @@ export function driverSetting(config: DriverSettings, driver: string, key: strin
   return value ?? config.options?.[`${driver}.${key}`];
 }
 
-/** A duration of the configuration in milliseconds. */
+/** Parses a configured duration into milliseconds. */
 export function configuredMs(text: string | undefined, byDefaultMs: number): number {
   const ns = parseDuration(text ?? "");
   return ns === undefined ? byDefaultMs : ns / 1e6;
 }
 
-/** Whether a driver is switched on by `plugin` or, the older way, by `options`; undefined where neither says. */
+/** Whether a driver is enabled by its `plugin` block or the older `options`. Undefined if neither is set. */
 export function driverEnabled(config: DriverSettings, driver: string): boolean | undefined {
   const fromPlugin = driverSetting({ plugin: config.plugin }, driver, "enabled");
   if (fromPlugin !== undefined) return fromPlugin === true || fromPlugin === "true";

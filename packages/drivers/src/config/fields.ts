@@ -3,25 +3,28 @@ import type { CONFIG_FIELD_RULES } from "@steppe/structs";
 import { errors } from "../contract/errors.js";
 import { ConfigReader } from "./config-reader.js";
 
-/** One field of what a driver is configured with: a task's `config` block, or the agent's `plugin` block. */
+/** Describes one field of a task's `config` block or of the agent's `plugin` block. */
 export interface Field {
-  /** How it is read: a method of `ConfigReader`. */
+  /** The `ConfigReader` method that reads the field. */
   readonly kind: "string" | "strings" | "number" | "boolean" | "durationMs" | "map" | "blocks";
-  /** What it does. */
+  /** The description for the reference manual. */
   readonly about: string;
   readonly byDefault?: string;
-  /** Where it is not as Nomad's field of the same name. */
+  /** How the field differs from Nomad's field of the same name. */
   readonly differs?: string;
-  /** Why it can have no effect here: any value but the default is refused. */
+  /** Why the field is unsupported. If this is set, any value but the default is rejected. */
   readonly refused?: string;
-  /** Of a block. */
+  /** The nested fields, if this is a block. */
   readonly fields?: Fields;
 }
 
 export type Fields = Readonly<Record<string, Field>>;
 
 type Rules = typeof CONFIG_FIELD_RULES;
-/** The fields of a driver's tasks: those that have a rule for what they name of the node, each of them, in blocks too. */
+/**
+ * The fields of a driver's `config` block. The type requires exactly the fields, nested ones included, that have a rule
+ * in `CONFIG_FIELD_RULES`, which states what each field can reach on the node.
+ */
 export type TaskFields<Driver extends keyof Rules> = RuledFields<Rules[Driver]>;
 export type RuledFields<Table> = {
   readonly [Name in keyof Table]: Field &
@@ -29,7 +32,7 @@ export type RuledFields<Table> = {
 };
 
 /**
- * Refuses what a driver does not know, cannot do or cannot read, in blocks too: whatever is accepted has its effect.
+ * Rejects unknown, unsupported and mistyped fields, nested ones included, so that every accepted field has its effect.
  * @throws `unknownField`, `fieldRefused`, `badConfig`
  */
 export function assertFields(

@@ -2,12 +2,12 @@ import type { Readable, Writable } from "node:stream";
 
 import type { ProcessUsage, TaskLimits } from "@steppe/linux";
 
-/** How a task ended. `exitCode` is 128 + signal for a task that a signal ended. */
+/** How a task exited. `exitCode` is 128 + the signal's number if a signal killed it. */
 export interface ExitResult {
   exitCode: number;
   signal: number;
   oomKilled: boolean;
-  /** What the driver has to say beyond the code; shown in the Terminated event. */
+  /** Further detail from the driver, shown in the Terminated event. */
   message?: string;
 }
 
@@ -30,20 +30,20 @@ export interface TaskConfig {
   env: Readonly<Record<string, string>>;
   /** User to run as; empty for the agent's. */
   user: string;
-  /** The task's own directory, its working directory. Not there when the driver did not ask for directories. */
+  /** The task's working directory. It does not exist unless the driver or a hook needs the task's directories. */
   taskDirectory: string;
-  /** Private to the agent and this task: where a driver keeps what outlives the agent. */
+  /** A directory that the task cannot reach, where the driver stores what it needs to recover the task. */
   stateDirectory: string;
   /** Files to append output to; undefined when logs are disabled. */
   logs: { stdoutPath: string; stderrPath: string } | undefined;
   /** Where the task's directories are on this machine. */
   directories: TaskDirectories;
   resources: TaskLimits;
-  /** The group's ports; `to` is 0 where the port inside is the same. */
+  /** The group's ports. `to` is 0 if the port inside the task equals the host port. */
   ports: readonly { label: string; hostIP: string; hostPort: number; to: number }[];
-  /** The group's own network; undefined where tasks use the machine's. */
+  /** The group's network namespace. Undefined if tasks use the host's network. */
   network?: TaskNetwork | undefined;
-  /** Volumes of the node that the task is to see. */
+  /** The volumes to mount into the task. */
   mounts: readonly TaskMount[];
   namespace: string;
   jobID: string;
@@ -51,43 +51,43 @@ export interface TaskConfig {
   groupName: string;
   nodeID: string;
   nodeName: string;
-  /** The signal that the task is asked to end with; empty for the driver's own. */
+  /** The signal that stops the task. Empty for the driver's default. */
   killSignal: string;
-  /** Tells the user how a long start gets on, as an event of the task. */
+  /** Reports the progress of a slow start as a task event. */
   notify: (message: string) => void;
-  /** Fired when the task is not wanted any more, before its start has come to an end. */
+  /** Aborted if the task is killed, or the agent exits, during the start. */
   abort: AbortSignal;
 }
 
 /** The network namespace that the tasks of an allocation share. */
 export interface TaskNetwork {
-  /** What leads into it: a program and its arguments, which runs the rest of its arguments there. Needs root. */
+  /** A command prefix that runs its remaining arguments inside the namespace. Needs root. */
   readonly enter: readonly string[];
-  /** The container that it belongs to; undefined where no task of the group joins it by a container. */
+  /** The pause container that owns the namespace. Undefined if the group has no container tasks. */
   readonly container: string | undefined;
-  /** What tasks with a file system of their own see as /etc/resolv.conf. */
+  /** The file to mount at /etc/resolv.conf in isolated tasks. */
   readonly resolverFile: string;
 }
 
-/** Asks a driver for a container that only keeps a network namespace, which is connected to nothing yet. */
+/** A request for a pause container, which only holds a network namespace that is not connected yet. */
 export interface SandboxRequest {
   readonly allocationId: string;
-  /** Empty for any. */
+  /** Empty for the engine's default. */
   readonly hostname: string;
   readonly notify: (message: string) => void;
-  /** Fired when it is not wanted any more. */
+  /** Aborted when the sandbox is no longer needed. */
   readonly signal: AbortSignal;
 }
 
-/** What a driver needs to find a task again after the agent was restarted: plain JSON. */
+/** Plain JSON with which a driver recovers a task after a restart of the agent. */
 export type HandleState = Readonly<Record<string, string | number | boolean | null>>;
 
-/** What a task has used since its start (times), and what it uses (memory). What the driver cannot tell is 0. */
+/** A task's CPU time since its start, and its current memory use. Values that the driver cannot measure are 0. */
 export interface TaskUsage {
   readonly cpu: {
     readonly userSeconds: number;
     readonly systemSeconds: number;
-    /** Where user and system do not add up to it. */
+    /** Set if the total can differ from user plus system time. */
     readonly totalSeconds?: number;
     readonly throttledPeriods: number;
     readonly throttledNs: number;
@@ -100,49 +100,49 @@ export interface TaskUsage {
     readonly usageBytes: number;
     readonly maxUsageBytes: number;
   };
-  /** Which of these are measured, by the names that the API has for them. */
+  /** The fields that the driver measures, under their names in the API. */
   readonly measured: { readonly cpu: readonly string[]; readonly memory: readonly string[] };
-  /** Process by process, where the driver knows them. */
+  /** Usage by PID, if the driver knows the task's processes. */
   readonly pids?: Readonly<Record<string, ProcessUsage>>;
 }
 
 export interface ExecRequest {
-  /** The program and its arguments; at least the program. */
+  /** The program and its arguments. Never empty. */
   readonly command: readonly string[];
   readonly tty: boolean;
 }
 
-/** A command that runs beside a task. */
+/** A command that runs inside a task, as with `alloc exec`. */
 export interface ExecProcess {
   readonly stdin: Writable;
   readonly stdout: Readable;
   /** Undefined with a tty, which has one stream for both. */
   readonly stderr: Readable | undefined;
-  /** Resolves with the exit code (128 + the number of a signal) when the command has ended. */
+  /** Resolves with the exit code, which is 128 + the signal's number if a signal killed the command. */
   readonly exited: Promise<number>;
-  /** The size of the terminal, in characters; without a tty nothing happens. */
+  /** Sets the terminal's size in characters. Does nothing without a tty. */
   resize(size: { height: number; width: number }): Promise<void>;
-  /** Ends the command and what it has started. */
+  /** Kills the command and its descendants. */
   kill(): void;
 }
 
-/** A task that was started (it may have ended since). */
+/** A task that has been started. It may have exited since. */
 export interface TaskHandle {
   readonly state: HandleState;
-  /** Where the task is in a network of its driver's; absent or empty where it uses the machine's or the group's. */
+  /** The task's address in a network of the driver. Absent or empty if it uses the host's or the group's network. */
   readonly address?: string;
-  /** Resolves when the task has ended; never rejects. Pending forever after `detach`. */
+  /** Resolves when the task has exited. Never rejects. Stays pending forever after `detach`. */
   wait(): Promise<ExitResult>;
-  /** Sends the signal, and SIGKILL to whatever is left after `timeoutMs`. Resolves when the task has ended. */
+  /** Sends the signal, then SIGKILL after `timeoutMs`. Resolves when the task has exited. */
   kill(signal: string, timeoutMs: number): Promise<void>;
   /** Sends a signal; throws `unknownSignal`, `taskNotRunning`. */
   signal(signal: string): Promise<void>;
   usage(): Promise<TaskUsage | undefined>;
-  /** Runs a command where the task runs: its user, directories, environment, isolation. Absent where there is no such place. */
+  /** Runs a command with the task's user, directories, environment and isolation. Absent if the driver cannot. */
   exec?(request: ExecRequest): Promise<ExecProcess>;
-  /** The agent goes away: stop watching, leave the task as it is. Resolves when nothing is written any more. */
+  /** Called when the agent exits: stops watching the task and leaves it running. Resolves after the last write. */
   detach(): void | Promise<void>;
-  /** The task's end is known and recorded: what is left of it may go. */
+  /** Removes what remains of the task, such as its container. Called after its exit has been recorded. */
   dispose?(): Promise<void>;
 }
 
@@ -157,45 +157,45 @@ export interface DriverFingerprint {
 export interface Driver {
   readonly name: string;
   fingerprint(): Promise<DriverFingerprint>;
-  /** Whether a task needs its directories on disk; those that do not are much cheaper. */
+  /** Whether a task needs its directories on disk. A task without them is much cheaper to start. */
   needsDirectories(config: Readonly<Record<string, unknown>>, logsEnabled: boolean): boolean;
   /** Whether tasks get the agent's own environment variables as well (without the agent's credentials). */
   readonly inheritsHostVariables: boolean;
-  /** Tasks have a file system of their own, with their directories at `/alloc`, `/local` and `/secrets`. */
+  /** Tasks get their own file system, with their directories at `/alloc`, `/local` and `/secrets`. */
   readonly isolated?: boolean;
-  /** What it needs comes and goes: it is looked for again from time to time. */
+  /** The driver depends on a service that can start and stop, so the agent fingerprints it periodically. */
   readonly refreshes?: boolean;
-  /** The signal for a stop when the task names none. */
+  /** The signal that stops a task that has no `kill_signal`. */
   readonly defaultKillSignal: string;
   /**
-   * Starts a task; resolves when it runs (it may end at once). Throws an error with a text for the user; `recoverable: true` on
-   * it lets the restart policy try again.
+   * Starts a task and resolves once it runs, even if it exits at once. Rejects with a message for the user. The restart
+   * policy retries an error that has `recoverable: true`.
    */
   start(task: TaskConfig): Promise<TaskHandle>;
   /**
-   * Finds a task again that an earlier agent started. `state` is undefined when that agent died before it could save it.
-   * Returns undefined when the task was never started; a task that ended meanwhile is returned and `wait` resolves at once.
+   * Recovers a task that an earlier agent started. `state` is undefined if that agent died before saving it. Returns
+   * undefined if the task was never started. If the task has exited meanwhile, its handle's `wait` resolves at once.
    */
   recover(state: HandleState | undefined, task: TaskConfig): Promise<TaskHandle | undefined>;
-  /** For drivers whose tasks can only join the network of a container. `pid` is a process of it on this machine. */
+  /** Creates a pause container, for drivers whose tasks can only join a container's network. `pid` is its host PID. */
   createSandbox?(request: SandboxRequest): Promise<{ id: string; pid: number }>;
-  /** Resolves too where there is none any more. */
+  /** Succeeds if the sandbox no longer exists. */
   removeSandbox?(id: string): Promise<void>;
-  /** Removes what an earlier agent of this node has left and what belongs to no live allocation. */
+  /** Removes what an earlier agent of this node left behind for allocations that no longer exist. */
   sweep?(isLive: (allocationId: string) => boolean): Promise<void>;
 }
 
-/** Whether a failed start may be tried again under the restart policy. */
+/** Whether the restart policy may retry a failed start. */
 export function isRecoverable(error: unknown): boolean {
   return (error as { recoverable?: unknown }).recoverable === true;
 }
 
-/** A volume of the node in a task. */
+/** A path on the node that is mounted into a task. */
 export interface TaskMount {
   readonly hostPath: string;
   readonly taskPath: string;
   readonly readOnly: boolean;
-  /** Which side sees the mounts that the other one makes below it later; neither unless told. */
+  /** The direction in which later mounts below the path propagate. By default they do not. */
   readonly propagation?: "host-to-task" | "bidirectional" | undefined;
   /** `z` or `Z`, as in Docker. */
   readonly selinuxLabel?: string | undefined;

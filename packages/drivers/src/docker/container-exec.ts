@@ -12,12 +12,12 @@ interface ExecState {
   readonly Pid: number;
 }
 
-/** How long the Engine may take to say how a command ended whose streams have closed. */
-const EXIT_STEPS = 100;
-const EXIT_STEP_MS = 50;
+/** After a command's streams have closed, its exit code is polled this many times. */
+const EXIT_POLLS = 100;
+const EXIT_POLL_MS = 50;
 const UNKNOWN_EXIT = 255;
 
-/** Runs a command in a container, by the Engine's exec. @throws what the Engine says */
+/** Runs a command in a container through the engine's exec API. @throws the engine client's errors */
 export async function startContainerExec(
   engine: Engine,
   containerId: string,
@@ -39,32 +39,32 @@ export async function startContainerExec(
   });
   const path = `/exec/${id}/start`;
   const { socket, head } = await engine.hijack({ method: "POST", path, body: { Detach: false, Tty: tty } });
-  // What has been read with the answer's head belongs to the output.
+  // Bytes that were read together with the response headers belong to the output.
   if (head.length > 0) socket.unshift(head);
-  // A connection that breaks is the command's end as far as anybody can tell; its code is asked for.
+  // A broken connection is treated as the command's exit, and its exit code is then requested.
   socket.on("error", () => undefined);
   const stdout = new PassThrough();
   const stderr = tty ? undefined : new PassThrough();
   if (stderr === undefined) socket.pipe(stdout);
-  else void distribute(socket, stdout, stderr);
+  else void demultiplex(socket, stdout, stderr);
   const closed = new Promise<void>((resolve) => {
     socket.once("end", resolve);
     socket.once("close", resolve);
   });
-  const look = () => engine.json<ExecState>({ path: `/exec/${id}/json` });
+  const inspect = () => engine.json<ExecState>({ path: `/exec/${id}/json` });
   return {
     stdin: socket,
     stdout,
     stderr,
-    exited: closed.then(() => exitCode(look)).finally(() => socket.destroy()),
+    exited: closed.then(() => exitCode(inspect)).finally(() => socket.destroy()),
     resize: async ({ height, width }) => {
       await engine.json({ method: "POST", path: `/exec/${id}/resize?h=${height}&w=${width}` });
     },
-    kill: () => void endCommand(look, containerId).finally(() => socket.destroy()),
+    kill: () => void killCommand(inspect, containerId).finally(() => socket.destroy()),
   };
 }
 
-async function distribute(source: AsyncIterable<Buffer>, stdout: PassThrough, stderr: PassThrough): Promise<void> {
+async function demultiplex(source: AsyncIterable<Buffer>, stdout: PassThrough, stderr: PassThrough): Promise<void> {
   try {
     for await (const frames of outputFrames(source)) {
       for (const { stream, payload } of frames) {
@@ -73,34 +73,34 @@ async function distribute(source: AsyncIterable<Buffer>, stdout: PassThrough, st
       }
     }
   } catch {
-    // The connection broke, or somebody ended the command: there is no more output.
+    // The connection broke or the command was killed, so there is no more output.
   } finally {
     stdout.end();
     stderr.end();
   }
 }
 
-async function exitCode(look: () => Promise<ExecState>): Promise<number> {
-  for (let step = 0; step < EXIT_STEPS; step++) {
-    const state = await look().catch(() => undefined);
+async function exitCode(inspect: () => Promise<ExecState>): Promise<number> {
+  for (let step = 0; step < EXIT_POLLS; step++) {
+    const state = await inspect().catch(() => undefined);
     if (state === undefined) return UNKNOWN_EXIT;
     if (!state.Running) return state.ExitCode ?? UNKNOWN_EXIT;
-    await sleep(systemClock, EXIT_STEP_MS);
+    await sleep(systemClock, EXIT_POLL_MS);
   }
   return UNKNOWN_EXIT;
 }
 
-/** The Engine cannot end what it has started so; the kernel can, where both are on this machine. */
-async function endCommand(look: () => Promise<ExecState>, containerId: string): Promise<void> {
+/** The engine's API cannot kill an exec process, so this signals it directly. That works only with a local engine. */
+async function killCommand(inspect: () => Promise<ExecState>, containerId: string): Promise<void> {
   const { readFile } = await import("node:fs/promises");
-  const state = await look().catch(() => undefined);
+  const state = await inspect().catch(() => undefined);
   if (state === undefined || !state.Running || state.Pid <= 0) return;
   const groups = await readFile(`/proc/${state.Pid}/cgroup`, "utf8").catch(() => "");
-  // A number from another machine, or used again, belongs to something else.
+  // The PID may be from a remote engine or may have been reused, so check that it is in the container.
   if (!groups.includes(containerId)) return;
   try {
     process.kill(state.Pid, "SIGKILL");
   } catch {
-    // It has ended by itself.
+    // The process has already exited.
   }
 }

@@ -7,9 +7,9 @@ import { startContainerExec } from "./container-exec.js";
 import { type ContainerState, inspectContainer } from "./containers.js";
 import type { LogCopy } from "./log-copy.js";
 
-/** For what is left of the output after a container's end. */
-const LAST_OUTPUT_MS = 5_000;
-const LOOK_AGAIN_MS = 1_000;
+/** How long to wait for the remaining output after a container has exited. */
+const OUTPUT_DRAIN_MS = 5_000;
+const RETRY_MS = 1_000;
 
 interface ContainerOptions {
   readonly engine: Engine;
@@ -22,7 +22,7 @@ interface ContainerOptions {
   readonly logger: Logger;
 }
 
-/** A container that was started, and may have ended since. */
+/** A container that has been started. It may have exited since. */
 export class DockerHandle implements TaskHandle {
   readonly state: HandleState;
   readonly address: string;
@@ -46,9 +46,9 @@ export class DockerHandle implements TaskHandle {
     await this.#send(signal);
     let timer: Timer | undefined;
     const force = (): void => {
-      // An engine that is away at that moment is asked again.
+      // Retry, because the engine may be unreachable at this moment.
       this.#send("SIGKILL").catch(() => undefined);
-      timer = clock.after(LOOK_AGAIN_MS, force);
+      timer = clock.after(RETRY_MS, force);
     };
     timer = clock.after(timeoutMs, force);
     await this.#exited;
@@ -83,7 +83,10 @@ export class DockerHandle implements TaskHandle {
     await this.#options.dispose();
   }
 
-  /** False when it does not run any more: engines differ in how they refuse that. */
+  /**
+   * Returns false if the container is no longer running. Engines report that with different statuses, so it is
+   * inspected.
+   */
   async #send(signal: string): Promise<boolean> {
     const { engine, id } = this.#options;
     const name = signal.toUpperCase();
@@ -98,7 +101,9 @@ export class DockerHandle implements TaskHandle {
     }
   }
 
-  /** Pending forever once the agent lets go. An engine that is restarted, or away, is asked until it answers. */
+  /**
+   * Waits for the container's exit, and retries while the engine is unreachable. Stays pending forever after `detach`.
+   */
   async #watch(): Promise<ExitResult> {
     const { engine, id, copy, clock, logger } = this.#options;
     const { signal } = this.#stop;
@@ -107,20 +112,20 @@ export class DockerHandle implements TaskHandle {
         await engine.json({ method: "POST", path: `/containers/${id}/wait`, endless: true, signal });
         const { State: state } = await engine.json<ContainerState>({ path: `/containers/${id}/json`, signal });
         if (state.Running) continue;
-        await copy?.finish(LAST_OUTPUT_MS);
+        await copy?.finish(OUTPUT_DRAIN_MS);
         return exitOf(state);
       } catch (error) {
         if (signal.aborted) break;
-        if (engineStatus(error) === 404) return GONE;
+        if (engineStatus(error) === 404) return REMOVED;
         logger.debug("the engine does not answer", { container: id, error: errorMessage(error) });
-        await sleep(clock, LOOK_AGAIN_MS);
+        await sleep(clock, RETRY_MS);
       }
     }
     return await new Promise<never>(() => undefined);
   }
 }
 
-const GONE: ExitResult = {
+const REMOVED: ExitResult = {
   exitCode: 137,
   signal: 9,
   oomKilled: false,
@@ -134,7 +139,7 @@ function exitOf(state: ContainerState["State"]): ExitResult {
   return { exitCode, signal, oomKilled, ...(message !== "" && { message }) };
 }
 
-/** A container that an earlier agent had started, and that is no more. */
+/** A container that an earlier agent started and that no longer exists. */
 export class LostHandle implements TaskHandle {
   readonly state: HandleState;
 
@@ -143,7 +148,7 @@ export class LostHandle implements TaskHandle {
   }
 
   wait(): Promise<ExitResult> {
-    return Promise.resolve(GONE);
+    return Promise.resolve(REMOVED);
   }
 
   kill(): Promise<void> {
@@ -181,7 +186,7 @@ interface ContainerStatistics {
 
 function usageOf({ cpu_stats: cpu = {}, memory_stats: memory = {} }: ContainerStatistics): TaskUsage | undefined {
   const { total_usage: total = 0, usage_in_kernelmode: kernel = 0, usage_in_usermode: user = 0 } = cpu.cpu_usage ?? {};
-  const { usage = 0, max_usage: most = 0, stats = {} } = memory;
+  const { usage = 0, max_usage: maxUsage = 0, stats = {} } = memory;
   if (total === 0 && usage === 0) return undefined;
   return {
     cpu: {
@@ -197,7 +202,7 @@ function usageOf({ cpu_stats: cpu = {}, memory_stats: memory = {} }: ContainerSt
       swapBytes: stats["swap"] ?? 0,
       mappedFileBytes: stats["mapped_file"] ?? stats["file_mapped"] ?? 0,
       usageBytes: usage,
-      maxUsageBytes: most,
+      maxUsageBytes: maxUsage,
     },
     measured: {
       cpu: ["Throttled Periods", "Throttled Time", "Percent"],

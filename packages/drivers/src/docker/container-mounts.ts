@@ -1,6 +1,6 @@
 import * as path from "node:path";
 
-import { leadingInside } from "@steppe/linux";
+import { resolveInside } from "@steppe/linux";
 
 import type { ConfigReader } from "../config/config-reader.js";
 import type { TaskConfig } from "../contract/driver.js";
@@ -11,8 +11,9 @@ const MOUNT_TYPES = ["volume", "bind", "tmpfs"];
 const PROPAGATION = { "host-to-task": "rslave", bidirectional: "rshared" } as const;
 
 /**
- * The allocation's directories, the group's volumes, and `volumes = ["SOURCE:TARGET[:OPTIONS]"]`: paths below the task's directory, or, where the
- * node allows it, any, and names of volumes. `joined`: the container uses the group's network, and so its name servers.
+ * Builds the binds for the allocation's directories, the group's volumes, and `volumes = ["SOURCE:TARGET[:OPTIONS]"]`.
+ * A source is a path below the task's directory or, if the node allows it, any path or volume name. `joined`: the
+ * container uses the group's network, and so gets its resolv.conf.
  */
 export function binds(reader: ConfigReader, task: TaskConfig, rules: DockerRules, joined: boolean): string[] {
   const { shared, local, secrets, task: taskDirectory } = task.directories;
@@ -31,7 +32,7 @@ export function binds(reader: ConfigReader, task: TaskConfig, rules: DockerRules
     const relative = !path.isAbsolute(source) && driver === "";
     own.push(bind(sourcePath(source, taskDirectory, rules, relative), target, ...options, relative && label));
   }
-  for (const mount of volumeMounts(reader).filter(isUncopied)) {
+  for (const mount of volumeMounts(reader).filter(hasNoCopy)) {
     volumeOptions(mount, rules);
     own.push(bind(mount.string("source"), mount.string("target"), "nocopy", mount.boolean("readonly") && "ro"));
   }
@@ -45,8 +46,8 @@ const typeOf = (mount: ConfigReader): string => mount.string("type") || "volume"
 export const volumeMounts = (reader: ConfigReader): ConfigReader[] =>
   mountBlocks(reader).filter((mount) => typeOf(mount) === "volume");
 
-/** podman heeds `nocopy` only among the binds. */
-const isUncopied = (mount: ConfigReader): boolean =>
+/** Such mounts are sent as binds, because Podman honours `nocopy` only there. */
+const hasNoCopy = (mount: ConfigReader): boolean =>
   mount.string("source") !== "" && mount.blocks("volume_options").some((options) => options.boolean("no_copy"));
 
 function sourcePath(source: string, directory: string, rules: DockerRules, relative: boolean): string {
@@ -54,8 +55,8 @@ function sourcePath(source: string, directory: string, rules: DockerRules, relat
     assertVolumes(rules, `mounts of the node's ${source}`);
     return source;
   }
-  // An earlier run of the task may have put a link there, which the engine would follow.
-  return leadingInside(directory, source);
+  // An earlier run of the task may have left a symlink there, which the engine would follow.
+  return resolveInside(directory, source);
 }
 
 /** @throws `notAllowed` */
@@ -64,7 +65,7 @@ export function assertVolumes(rules: DockerRules, what: string): void {
 }
 
 export function mounts(reader: ConfigReader, task: TaskConfig, rules: DockerRules): object[] {
-  const blocks = mountBlocks(reader).filter((mount) => typeOf(mount) !== "volume" || !isUncopied(mount));
+  const blocks = mountBlocks(reader).filter((mount) => typeOf(mount) !== "volume" || !hasNoCopy(mount));
   return blocks.map((mount) => {
     const type = typeOf(mount);
     if (!MOUNT_TYPES.includes(type))
@@ -79,7 +80,7 @@ export function mounts(reader: ConfigReader, task: TaskConfig, rules: DockerRule
         ...bindOptions(mount),
       }),
       ...(type === "volume" && { ...(source !== "" && { Source: source }), ...volumeOptions(mount, rules) }),
-      ...(type === "tmpfs" && temporaryOptions(mount)),
+      ...(type === "tmpfs" && tmpfsOptions(mount)),
     };
   });
 }
@@ -89,14 +90,14 @@ function bindOptions(mount: ConfigReader): object {
   return propagation ? { BindOptions: { Propagation: propagation } } : {};
 }
 
-function temporaryOptions(mount: ConfigReader): object {
+function tmpfsOptions(mount: ConfigReader): object {
   const [options] = mount.blocks("tmpfs_options");
   if (options === undefined) return {};
   const [size, mode] = [options.number("size"), options.number("mode")];
   return { TmpfsOptions: { ...(size > 0 && { SizeBytes: size }), ...(mode > 0 && { Mode: mode }) } };
 }
 
-/** A volume driver reaches whatever its options name, the node's own directories too. */
+/** Volumes need `volumes.enabled`, because a volume driver's options can name any directory of the node. */
 function volumeOptions(mount: ConfigReader, rules: DockerRules): object {
   const source = mount.string("source");
   const [options] = mount.blocks("volume_options");

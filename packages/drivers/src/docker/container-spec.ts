@@ -8,10 +8,10 @@ import { assertVolumes, binds, mounts } from "./container-mounts.js";
 import type { DockerRules } from "./docker-rules.js";
 import { DOCKER_TASK_FIELDS } from "./task-fields.js";
 
-/** What engines give a container unless they are told otherwise. */
+/** The capabilities that engines give a container by default. */
 const ENGINE_CAPABILITIES = [...DEFAULT_CAPABILITIES, "net_raw"];
 const DEFAULT_RUNTIMES = ["runc", "nvidia"];
-/** An engine's json-file grows without end by itself. This much outlasts an agent that is away for a while. */
+/** By default a json-file log grows without limit. This size covers the output during a short outage of the agent. */
 const BOUNDED_LOG = { "max-size": "25m", "max-file": "2" };
 
 /** @throws `unknownField`, `fieldRefused`, `badConfig` */
@@ -54,18 +54,24 @@ export function containerSpec(
       ...(reader.string("volume_driver") !== "" && { VolumeDriver: reader.string("volume_driver") }),
       ...security(reader, rules),
       ...limits(reader, task, rules),
-      ...surroundings(reader, rules),
+      ...otherHostConfig(reader, rules),
     },
     NetworkingConfig: networking(reader, networkMode || "bridge"),
   };
 }
 
-/** The container whose network this one uses: the group's, unless the task names another. Engines take no ports and no hostname beside it. */
+/**
+ * The group's pause container, unless the task sets `network_mode`. Engines reject ports and a hostname together with
+ * it.
+ */
 function joinedContainer(reader: ConfigReader, task: TaskConfig): string | undefined {
   return reader.string("network_mode") === "" ? task.network?.container : undefined;
 }
 
-/** The network of another container is its own, but for those of the same allocation: `container:TASK-${NOMAD_ALLOC_ID}`. */
+/**
+ * Reads `network_mode`. Joining another container's network needs the node's permission, unless that container is in
+ * the same allocation: `container:TASK-${NOMAD_ALLOC_ID}`.
+ */
 function ownNetwork(reader: ConfigReader, { allocationId }: TaskConfig, rules: DockerRules): string {
   const mode = reader.string("network_mode");
   const isShared =
@@ -121,7 +127,7 @@ function security(reader: ConfigReader, rules: DockerRules): Record<string, unkn
   const privileged = reader.boolean("privileged");
   if (privileged && !rules.privileged)
     throw errors.notAllowed({ what: "privileged containers", option: "allow_privileged" });
-  // What a container has by itself, but this node does not allow.
+  // The default capabilities that this node does not allow.
   const withheld = allowed.has("all") ? [] : ENGINE_CAPABILITIES.filter((name) => !allowed.has(name));
   const upper = (names: readonly string[]): string[] => names.map((name) => name.toUpperCase());
   return {
@@ -136,7 +142,7 @@ function security(reader: ConfigReader, rules: DockerRules): Record<string, unkn
   };
 }
 
-/** Most of them take guards away; these two add some. */
+/** Most security options remove protections. These two add some. */
 const HARMLESS_OPTION = /^(no-new-privileges([:=]true)?|apparmor[:=](?!unconfined$).+)$/;
 
 function securityOptions(reader: ConfigReader, rules: DockerRules): string[] {
@@ -148,7 +154,7 @@ function securityOptions(reader: ConfigReader, rules: DockerRules): string[] {
 
 const notPrivileged = (what: string): Error => errors.notAllowed({ what, option: "allow_privileged" });
 
-/** The Engine's names of the namespaces, by the task's fields, and what `allowed_modes` calls them. */
+/** For each namespace: the task's field, the engine's field, and the key in `allowed_modes`. */
 const MODES = [
   { field: "pid_mode", name: "PidMode", mode: "pid" },
   { field: "ipc_mode", name: "IpcMode", mode: "ipc" },
@@ -156,7 +162,7 @@ const MODES = [
   { field: "userns_mode", name: "UsernsMode", mode: "userns" },
   { field: "cgroupns", name: "CgroupnsMode", mode: "cgroup" },
 ];
-/** The node's own, another container's, or that of a file. */
+/** Matches modes that share a namespace: the host's, another container's, or one given by a file. */
 const SHARES = /^(host|container|ns)(:|$)/;
 
 function sharedNamespaces(reader: ConfigReader, rules: DockerRules): Record<string, string> {
@@ -196,7 +202,7 @@ function devices(reader: ConfigReader, rules: DockerRules): object[] {
   return wanted;
 }
 
-/** `resources` become shares of the processor, and a bound of the memory with nothing beyond it on a swap device. */
+/** Converts `resources` to CPU shares and a memory limit without swap. */
 function limits(reader: ConfigReader, task: TaskConfig, rules: DockerRules): Record<string, unknown> {
   const { cpuShares, cores, memoryMB, memoryMaxMB } = task.resources;
   const hardMB = Math.max(memoryMB, memoryMaxMB, reader.number("memory_hard_limit"));
@@ -224,13 +230,14 @@ function limits(reader: ConfigReader, task: TaskConfig, rules: DockerRules): Rec
   };
 }
 
-function pidsLimit(reader: ConfigReader, { pidsLimit: most = 0 }: DockerRules): number {
+function pidsLimit(reader: ConfigReader, { pidsLimit: limit = 0 }: DockerRules): number {
   const wanted = reader.number("pids_limit");
-  if (most > 0 && wanted > most) throw errors.notAllowed({ what: `more than ${most} processes`, option: "pids_limit" });
-  return wanted > 0 ? wanted : most;
+  if (limit > 0 && wanted > limit)
+    throw errors.notAllowed({ what: `more than ${limit} processes`, option: "pids_limit" });
+  return wanted > 0 ? wanted : limit;
 }
 
-function surroundings(reader: ConfigReader, rules: DockerRules): Record<string, unknown> {
+function otherHostConfig(reader: ConfigReader, rules: DockerRules): Record<string, unknown> {
   return {
     LogConfig: logging(reader, rules),
     Dns: reader.strings("dns_servers"),
@@ -244,11 +251,13 @@ function surroundings(reader: ConfigReader, rules: DockerRules): Record<string, 
   };
 }
 
-/** Options of log drivers that name a file of the node, which the engine reads or writes as root: Podman's, then those of Docker's drivers. */
+/**
+ * Log driver options that name a host file, which the engine accesses as root. `path` is Podman's, the rest Docker's.
+ */
 const LOG_FILES = /^(path|syslog-tls-(ca-cert|cert|key)|splunk-capath)$/;
 const SOCKET = /^unix(gram)?:/;
 
-/** The task's word counts, then the operator's. */
+/** The task's `logging` block overrides the operator's. */
 function logging(reader: ConfigReader, rules: DockerRules): { Type: string; Config: Record<string, string> } {
   const [own] = reader.blocks("logging");
   const type = own?.string("type") || own?.string("driver") || (own ? "" : rules.logging?.type) || "json-file";
@@ -258,14 +267,14 @@ function logging(reader: ConfigReader, rules: DockerRules): { Type: string; Conf
   return { Type: type, Config: { ...(type === "json-file" && BOUNDED_LOG), ...config } };
 }
 
-/** Names and addresses belong to networks of one's own: the default one takes none but that of the network card. */
+/** Aliases and IP addresses need a custom network. The default network accepts only a MAC address. */
 function networking(reader: ConfigReader, network: string): object {
   const aliases = reader.strings("network_aliases");
   const [ipv4, ipv6, mac] = ["ipv4_address", "ipv6_address", "mac_address"].map((field) => reader.string(field));
   const endpoint = {
     ...(aliases.length > 0 && { Aliases: aliases }),
     ...((ipv4 || ipv6) && { IPAMConfig: { ...(ipv4 && { IPv4Address: ipv4 }), ...(ipv6 && { IPv6Address: ipv6 }) } }),
-    // Where engines since API 1.44 look for it; older ones have it from the container itself.
+    // Engines read it here since API 1.44. Older ones read the container's own `MacAddress`.
     ...(mac && { MacAddress: mac }),
   };
   return Object.keys(endpoint).length === 0 ? {} : { EndpointsConfig: { [network]: endpoint } };

@@ -1,12 +1,12 @@
 import { type Engine, engineStatus } from "../engine/engine.js";
 
-/** Newer engines tell them by network only. */
+/** Newer engines report addresses only under `Networks`. */
 interface Addresses {
   readonly IPAddress?: string;
   readonly GlobalIPv6Address?: string;
 }
 
-/** What is read of the Engine's "Inspect a container". */
+/** The fields of the engine's "Inspect a container" response that the driver uses. */
 export interface ContainerState {
   readonly Id: string;
   readonly State: {
@@ -15,20 +15,20 @@ export interface ContainerState {
     readonly OOMKilled?: boolean;
     readonly ExitCode: number;
     readonly Error?: string;
-    /** Of its first process, on the Engine's machine. */
+    /** The PID of the container's first process, on the engine's host. */
     readonly Pid?: number;
   };
   readonly NetworkSettings?: Addresses & { readonly Networks?: Readonly<Record<string, Addresses>> | null };
   readonly Config: { readonly Tty?: boolean; readonly Labels?: Record<string, string> | null };
 }
 
-/** In the Engine's default network, else in the first that it is in; empty where it has none of its own. */
+/** The container's address in the default network, or else in its first network. Empty if it has none. */
 export function addressOf({ NetworkSettings: settings = {} }: ContainerState, field: keyof Addresses): string {
   const networks = Object.values(settings.Networks ?? {});
   return [settings, ...networks].map((addresses) => addresses[field]).find(Boolean) ?? "";
 }
 
-/** By id or name; undefined where there is none. */
+/** Looks a container up by ID or name. Returns undefined if it does not exist. */
 export async function inspectContainer(engine: Engine, id: string): Promise<ContainerState | undefined> {
   try {
     return await engine.json<ContainerState>({ path: `/containers/${encodeURIComponent(id)}/json` });
@@ -38,7 +38,7 @@ export async function inspectContainer(engine: Engine, id: string): Promise<Cont
   }
 }
 
-/** Ends it, if need be; by id or name. Resolves too where there is none. */
+/** Removes a container by ID or name, and kills it if it is running. Succeeds if it does not exist. */
 export async function removeContainer(engine: Engine, id: string): Promise<void> {
   try {
     await engine.json({ method: "DELETE", path: `/containers/${encodeURIComponent(id)}?force=1&v=1` });

@@ -1,4 +1,4 @@
-import { leadingInside } from "@steppe/linux";
+import { resolveInside } from "@steppe/linux";
 import { type Clock, errorMessage, type Logger, sleep } from "@steppe/shared";
 
 import { ConfigReader } from "../config/config-reader.js";
@@ -19,52 +19,52 @@ import type { DockerRules } from "./docker-rules.js";
 import { ImageCleaner } from "./image-cleaner.js";
 import { credentialsFromFile, credentialsFromHelper, Images, type RegistryCredentials } from "./images.js";
 import { LogCopy } from "./log-copy.js";
-import { assertHeeded } from "./podman.js";
+import { assertEngineSupports } from "./podman.js";
 import { createSandbox } from "./sandbox.js";
 import { createVolumes } from "./volumes.js";
 
-/** What becomes of the containers that an agent has made, and that belong to none of its allocations. */
+/** How to clean up dangling containers: those that this agent created and that belong to none of its allocations. */
 export interface SweepRules {
   readonly enabled: boolean;
-  /** The log names them instead. */
+  /** Only log them. */
   readonly dryRun: boolean;
   readonly periodMs: number;
-  /** Younger ones are left alone, but for those that an earlier agent has made. */
+  /** Younger containers are skipped, except in the first sweep after the agent starts. */
   readonly graceMs: number;
 }
 
 export interface DockerOptions {
   readonly enabled: boolean;
-  /** Why it is not. */
+  /** Why the driver is disabled. */
   readonly reason?: string;
-  /** Tried in turn until one answers. */
+  /** Tried in order until one responds. */
   readonly endpoints: readonly string[];
   readonly rules: DockerRules;
   readonly tls?: EngineTls | undefined;
-  /** A file as `docker login` writes it; "" for none. */
+  /** The path of a file written by `docker login`, or "". */
   readonly authFile: string;
-  /** The program `docker-credential-NAME`, which is asked where the file knows nothing. */
+  /** The NAME of a program `docker-credential-NAME`, which is used if the file has no credentials for a registry. */
   readonly authHelper?: string;
-  /** For a whole pull, unless the task says otherwise. */
+  /** The timeout for a whole pull, unless the task sets its own. */
   readonly pullTimeoutMs: number;
   readonly pullActivityTimeoutMs?: number;
-  /** Of the container that keeps a group's network. */
+  /** The image of the pause container, which holds a group's network namespace. */
   readonly infraImage: string;
   readonly infraPullTimeoutMs: number;
-  /** The output of tasks stays with the engine. */
+  /** Do not copy the output of containers into the tasks' log files. */
   readonly disableLogs?: boolean;
-  /** Containers of ended tasks stay. */
+  /** Do not remove the containers of tasks that have exited. */
   readonly keepContainers?: boolean;
   readonly sweep?: SweepRules;
-  /** How long images stay after their last use; for ever by default. */
+  /** How long images are kept after their last use. Forever by default. */
   readonly imageDelayMs?: number | undefined;
-  /** Marks this agent's containers: others' on the same engine are left alone. */
+  /** The label value that marks this agent's containers. Other containers on the same engine are never touched. */
   readonly owner: string;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** Runs tasks as containers of Docker's engine, or of podman's service, which speaks the same API. */
+/** Runs tasks as containers on Docker, or on Podman's service, which has the same API. */
 export class DockerDriver implements Driver {
   readonly name = "docker";
   readonly defaultKillSignal = "SIGTERM";
@@ -75,7 +75,7 @@ export class DockerDriver implements Driver {
   #engine: Engine | undefined;
   #images: Images | undefined;
   readonly #cleaner: ImageCleaner | undefined;
-  /** Of the engine's default network, for the version of the engine that it was asked of. */
+  /** The gateway of the engine's default network, cached until the engine's version changes. */
   #bridge: { readonly version: EngineVersion; readonly address: string } | undefined;
   #sweep: { readonly isLive: (allocationId: string) => boolean; atMs: number } | undefined;
 
@@ -96,7 +96,7 @@ export class DockerDriver implements Driver {
       const { engine, version } = await this.#find();
       const { rules } = this.#options;
       const bridge = await this.#bridgeAddress(engine, version);
-      await this.#sweepAgain(engine);
+      await this.#sweepIfDue(engine);
       return {
         detected: true,
         healthy: true,
@@ -112,7 +112,8 @@ export class DockerDriver implements Driver {
       };
     } catch (error) {
       const known = this.#engine !== undefined;
-      // An engine that was there and is not is a fault; none at all is what many nodes have.
+      // An engine that has stopped responding is unhealthy. One that never responded is just not detected, which is
+      // normal.
       return { ...absent, detected: known, description: errorMessage(error) };
     }
   }
@@ -124,15 +125,15 @@ export class DockerDriver implements Driver {
     if (image === "") throw errors.imageMissing();
     const { engine, version } = await this.#find();
     const { rules, owner } = this.#options;
-    // What is wrong with the job is said before its image is fetched.
-    assertHeeded(version, reader);
+    // Validate the job before its image is pulled.
+    assertEngineSupports(version, reader);
     const spec = containerSpec(image, reader, task, rules, owner);
-    this.#cleaner?.take(image);
+    this.#cleaner?.acquire(image);
     try {
       const imageId = await this.#ensureImage(image, reader, task);
       await createVolumes(engine, reader);
       const id = await this.#create(engine, { ...spec, Image: imageId }, task, reader);
-      await this.#begin(engine, id);
+      await this.#startContainer(engine, id);
       const started = await inspectContainer(engine, id).catch(() => undefined);
       return this.#handle(engine, id, task, reader.boolean("tty"), started);
     } catch (error) {
@@ -141,7 +142,7 @@ export class DockerDriver implements Driver {
     }
   }
 
-  async #begin(engine: Engine, id: string): Promise<void> {
+  async #startContainer(engine: Engine, id: string): Promise<void> {
     try {
       await engine.json({ method: "POST", path: `/containers/${id}/start` });
     } catch (error) {
@@ -152,17 +153,17 @@ export class DockerDriver implements Driver {
 
   async recover(state: HandleState | undefined, task: TaskConfig): Promise<TaskHandle | undefined> {
     const known = state?.["containerId"];
-    const engine = await this.#findPatiently();
+    const engine = await this.#findWithRetries();
     const name = typeof known === "string" ? known : containerName(task);
     const found = await inspectContainer(engine, name);
     if (found === undefined) return typeof known === "string" ? new LostHandle(known) : undefined;
     if (found.Config.Labels?.["com.hashicorp.nomad.alloc_id"] !== task.allocationId) return undefined;
     if (found.State.Status === "created" || found.State.Status === "configured") {
-      // The earlier agent died before it could start it.
+      // The earlier agent died between creating and starting the container.
       await this.#remove(engine, found.Id);
       return undefined;
     }
-    this.#cleaner?.take(imageOf(new ConfigReader(task.config)));
+    this.#cleaner?.acquire(imageOf(new ConfigReader(task.config)));
     return this.#handle(engine, found.Id, task, found.Config.Tty ?? false, found);
   }
 
@@ -176,23 +177,25 @@ export class DockerDriver implements Driver {
     await removeContainer((await this.#find()).engine, id);
   }
 
-  /** Removes containers of allocations that this agent no longer has: it died between their end and their removal. */
+  /** Removes containers of unknown allocations, which remain if an agent dies between a task's exit and its cleanup. */
   async sweep(isLive: (allocationId: string) => boolean): Promise<void> {
     if (!this.#options.enabled || this.#options.sweep?.enabled === false) return;
     this.#sweep = { isLive, atMs: this.#options.clock.monotonicMs() };
     const found = await this.#find().catch(() => undefined);
-    if (found !== undefined) await this.#removeForeign(found.engine, isLive, 0);
+    if (found !== undefined) await this.#removeDangling(found.engine, isLive, 0);
   }
 
-  /** An engine that fails amidst a start may have started the container all the same. */
-  async #sweepAgain(engine: Engine): Promise<void> {
+  /**
+   * Sweeps periodically, because a start that the engine reported as failed may still have left a running container.
+   */
+  async #sweepIfDue(engine: Engine): Promise<void> {
     const { sweep, clock } = this.#options;
     if (!sweep || !this.#sweep || clock.monotonicMs() - this.#sweep.atMs < sweep.periodMs) return;
     this.#sweep.atMs = clock.monotonicMs();
-    await this.#removeForeign(engine, this.#sweep.isLive, sweep.graceMs);
+    await this.#removeDangling(engine, this.#sweep.isLive, sweep.graceMs);
   }
 
-  async #removeForeign(engine: Engine, isLive: (allocationId: string) => boolean, graceMs: number): Promise<void> {
+  async #removeDangling(engine: Engine, isLive: (allocationId: string) => boolean, graceMs: number): Promise<void> {
     const { owner, sweep, keepContainers, clock, logger } = this.#options;
     const filters = encodeURIComponent(JSON.stringify({ label: [`steppe.owner=${owner}`] }));
     const all = keepContainers ? "" : "all=1&";
@@ -205,11 +208,14 @@ export class DockerDriver implements Driver {
     }
   }
 
-  /** Podman has no network of that name. */
+  /** The gateway of the network `bridge`. Empty with Podman, which has no such network. */
   async #bridgeAddress(engine: Engine, version: EngineVersion): Promise<string> {
     if (this.#bridge?.version === version) return this.#bridge.address;
     const network = await engine
-      .json<{ IPAM?: { Config?: { Gateway?: string }[] | null } }>({ path: "/networks/bridge", timeoutMs: LOOK_MS })
+      .json<{ IPAM?: { Config?: { Gateway?: string }[] | null } }>({
+        path: "/networks/bridge",
+        timeoutMs: PING_TIMEOUT_MS,
+      })
       .catch(() => undefined);
     const address = network?.IPAM?.Config?.[0]?.Gateway ?? "";
     this.#bridge = { version, address };
@@ -245,7 +251,7 @@ export class DockerDriver implements Driver {
     });
   }
 
-  /** The engine that answers; the one that answered before is asked first. @throws `engineUnreachable` */
+  /** Returns the first endpoint that responds. Once one has, only that one is used. @throws `engineAbsent` */
   async #find(): Promise<{ engine: Engine; version: EngineVersion }> {
     const candidates = this.#engine
       ? [this.#engine]
@@ -253,7 +259,7 @@ export class DockerDriver implements Driver {
     const reasons: string[] = [];
     for (const engine of candidates) {
       try {
-        const version = await engine.version(LOOK_MS);
+        const version = await engine.version(PING_TIMEOUT_MS);
         this.#engine = engine;
         this.#images ??= new Images(engine, this.#options.clock);
         return { engine, version };
@@ -264,9 +270,9 @@ export class DockerDriver implements Driver {
     throw errors.engineAbsent({ reason: reasons.join("; ") || "no endpoint is configured" });
   }
 
-  /** Containers run on while their engine is restarted: what is there cannot be known until it answers. */
-  async #findPatiently(): Promise<Engine> {
-    const deadlineMs = this.#options.clock.monotonicMs() + RECOVER_PATIENCE_MS;
+  /** Containers keep running while their engine restarts, so recovery has to wait until the engine responds. */
+  async #findWithRetries(): Promise<Engine> {
+    const deadlineMs = this.#options.clock.monotonicMs() + RECOVER_TIMEOUT_MS;
     for (;;) {
       try {
         return (await this.#find()).engine;
@@ -288,7 +294,7 @@ export class DockerDriver implements Driver {
       ...(activityTimeoutMs !== undefined && { activityTimeoutMs }),
       credentials: await this.#credentials(image, reader),
       softFail: reader.boolean("auth_soft_fail"),
-      archive: archive === "" ? undefined : leadingInside(task.directories.local, archive),
+      archive: archive === "" ? undefined : resolveInside(task.directories.local, archive),
       notify: task.notify,
       signal: task.abort,
     });
@@ -324,7 +330,7 @@ export class DockerDriver implements Driver {
         const old = await inspectContainer(engine, name).catch(() => undefined);
         if (old?.Config.Labels?.["com.hashicorp.nomad.alloc_id"] !== task.allocationId || attempt >= attempts)
           throw Object.assign(errors.containerFailed({ reason: errorMessage(error) }, error), { recoverable: true });
-        // Left by an earlier start of this very task.
+        // An earlier start of the same task left this container.
         await this.#remove(engine, old.Id);
       }
     }
@@ -337,9 +343,9 @@ export class DockerDriver implements Driver {
   }
 }
 
-/** An engine that hangs must not keep the agent from starting: it is looked at again later. */
-const LOOK_MS = 10_000;
-const RECOVER_PATIENCE_MS = 30_000;
+/** An engine that hangs must not block the agent's start. It is fingerprinted again later. */
+const PING_TIMEOUT_MS = 10_000;
+const RECOVER_TIMEOUT_MS = 30_000;
 const CREATE_ATTEMPTS = 5;
 
 interface ListedContainer {
@@ -350,7 +356,7 @@ interface ListedContainer {
 
 const imageOf = (reader: ConfigReader): string => reader.string("image").replace(/^(docker|https?):\/\//, "");
 
-/** Nomad's naming, which people look for. */
+/** The same name as in Nomad, because operators and scripts search for it. */
 function containerName(task: Pick<TaskConfig, "taskName" | "allocationId">): string {
   return `${task.taskName.replace(/[^A-Za-z0-9_.-]/g, "_")}-${task.allocationId}`;
 }

@@ -1,19 +1,19 @@
 /** What this node lets containers do, from the agent's `plugin "docker"` block. */
 export interface DockerRules {
   readonly privileged: boolean;
-  /** Paths of the node may be mounted; those of the allocation always may. */
+  /** Jobs may mount host paths and volumes. The allocation's own directories are always allowed. */
   readonly volumes: boolean;
-  /** Capabilities that jobs may add; those that a container has by itself included. "all" for any. */
+  /** The capabilities that containers may have, including the default ones, or "all". */
   readonly capabilities: readonly string[];
-  /** `DEFAULT_RUNTIMES` unless the operator says otherwise. */
+  /** The allowed runtimes. `DEFAULT_RUNTIMES` if not set. */
   readonly runtimes?: readonly string[];
-  /** What may be shared with the node, or with other containers, by the fields of `MODES`; nothing by default. */
+  /** The namespaces that may be shared with the host or other containers, by the keys of `MODES`. None by default. */
   readonly modes?: Readonly<Record<string, readonly string[]>>;
-  /** Most processes of a container; 0 for any number. */
+  /** The maximum number of processes in a container. 0 means unlimited. */
   readonly pidsLimit?: number;
-  /** How SELinux is to label the allocation's directories; empty for not at all. */
+  /** The SELinux label for the allocation's directories. Empty for none. */
   readonly selinuxLabel?: string;
   readonly logging?: { readonly type: string; readonly config: Readonly<Record<string, string>> };
-  /** Patterns of the names of labels that tell whose a container is. */
+  /** Glob patterns that select the extra labels, such as `job_name`, to put on containers. */
   readonly labels?: readonly string[];
 }

@@ -4,13 +4,16 @@ import { type Engine, engineStatus } from "../engine/engine.js";
 
 const CONFLICT = 409;
 
-/** Removes images some time after the last task that used them has ended. Those that others on this engine use stay: it refuses to remove them. */
+/**
+ * Removes an image some time after the last task that used it has exited. The engine refuses to remove an image that
+ * other containers still use.
+ */
 export class ImageCleaner {
   readonly #delayMs: number;
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #uses = new Map<string, number>();
-  readonly #waiting = new Map<string, Timer>();
+  readonly #removalTimers = new Map<string, Timer>();
 
   constructor(delayMs: number, clock: Clock, logger: Logger) {
     this.#delayMs = delayMs;
@@ -18,10 +21,10 @@ export class ImageCleaner {
     this.#logger = logger;
   }
 
-  /** A task is going to use the image, or does already. */
-  take(image: string): void {
-    this.#waiting.get(image)?.clear();
-    this.#waiting.delete(image);
+  /** Counts a use of the image, and cancels its pending removal. */
+  acquire(image: string): void {
+    this.#removalTimers.get(image)?.clear();
+    this.#removalTimers.delete(image);
     this.#uses.set(image, (this.#uses.get(image) ?? 0) + 1);
   }
 
@@ -31,11 +34,11 @@ export class ImageCleaner {
     if (uses > 0) return;
     this.#uses.delete(image);
     const timer = this.#clock.after(this.#delayMs, () => void this.#remove(engine, image), true);
-    this.#waiting.set(image, timer);
+    this.#removalTimers.set(image, timer);
   }
 
   async #remove(engine: Engine, image: string): Promise<void> {
-    this.#waiting.delete(image);
+    this.#removalTimers.delete(image);
     try {
       await engine.json({ method: "DELETE", path: `/images/${encodeURIComponent(image)}` });
     } catch (error) {

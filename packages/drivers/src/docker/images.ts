@@ -11,27 +11,27 @@ import { errors } from "../contract/errors.js";
 import { type Engine, engineStatus } from "../engine/engine.js";
 import { progressFailure, progressLines, type PullProgress } from "../engine/progress.js";
 
-/** How to prove oneself to a registry. Never shown in logs or events. */
+/** Credentials for an image registry. Never put them in logs or events. */
 export interface RegistryCredentials {
   readonly username: string;
   readonly password: string;
   readonly email: string;
   readonly serverAddress: string;
-  /** What some registries (Azure's) give in exchange for a password. */
+  /** A token that some registries, such as Azure's, issue in exchange for a password. */
   readonly identityToken?: string;
 }
 
 export interface ImageRequest {
   readonly image: string;
   readonly forcePull: boolean;
-  /** For the whole pull. */
+  /** The timeout for the whole pull. */
   readonly timeoutMs: number;
-  /** How long the engine may be silent during it; for ever by default. */
+  /** The timeout between two progress reports. Unlimited by default. */
   readonly activityTimeoutMs?: number;
   readonly credentials: RegistryCredentials | undefined;
-  /** A pull without credentials follows where one with them fails. */
+  /** If a pull with credentials fails, retry without them. */
   readonly softFail: boolean;
-  /** An archive of images in the file system, instead of a registry. */
+  /** The path of an image archive to load instead of pulling. */
   readonly archive: string | undefined;
   readonly notify: (message: string) => void;
   readonly signal: AbortSignal;
@@ -45,11 +45,11 @@ interface Download {
   readonly onActivity: () => void;
 }
 
-const ACTIVITY_LOOK_MS = 1_000;
+const ACTIVITY_CHECK_MS = 1_000;
 const FIRST_REPORT_MS = 5_000;
 const REPORT_INTERVAL_MS = 30_000;
 
-/** Sees to it that images are there. Tasks that want the same image at the same time share one pull. */
+/** Pulls or loads images. Tasks that need the same image at the same time share one pull. */
 export class Images {
   readonly #engine: Engine;
   readonly #clock: Clock;
@@ -60,7 +60,7 @@ export class Images {
     this.#clock = clock;
   }
 
-  /** Resolves with the image's id. @throws `imageFailed`, which may be tried again */
+  /** Resolves with the image's ID. @throws `imageFailed`, which is recoverable */
   async ensure(request: ImageRequest): Promise<string> {
     const { image, archive } = request;
     if (archive !== undefined) await this.#load(archive, request.signal);
@@ -71,7 +71,7 @@ export class Images {
     try {
       await this.#pullOnce(request, name, tag);
     } catch (error) {
-      // An image that was made on this machine is in no registry: what is here will do, unless the job insists.
+      // A locally built image is in no registry, so use the local copy unless `force_pull` is set.
       if (known !== undefined && !request.forcePull) return known;
       throw error;
     }
@@ -103,32 +103,32 @@ export class Images {
 
   async #pull(request: ImageRequest, name: string, tag: string): Promise<void> {
     const { image, credentials, softFail, timeoutMs, activityTimeoutMs = Infinity } = request;
-    // Others may wait for this pull too: its first task's end is no reason to break it off.
+    // The pull has its own signal: other tasks may be waiting for it when the first one is killed.
     const stop = new AbortController();
     const giveUp = (reason: string): void => stop.abort(new Error(reason));
-    const whole = this.#clock.after(timeoutMs, () => giveUp(`it took longer than ${timeoutMs / 1000}s`), true);
-    let heardAtMs = this.#clock.monotonicMs();
-    const onActivity = (): void => void (heardAtMs = this.#clock.monotonicMs());
-    const silence = this.#clock.every(
-      Math.min(ACTIVITY_LOOK_MS, activityTimeoutMs),
+    const totalTimer = this.#clock.after(timeoutMs, () => giveUp(`it took longer than ${timeoutMs / 1000}s`), true);
+    let lastActivityMs = this.#clock.monotonicMs();
+    const onActivity = (): void => void (lastActivityMs = this.#clock.monotonicMs());
+    const activityTimer = this.#clock.every(
+      Math.min(ACTIVITY_CHECK_MS, activityTimeoutMs),
       () => {
-        if (this.#clock.monotonicMs() - heardAtMs >= activityTimeoutMs)
+        if (this.#clock.monotonicMs() - lastActivityMs >= activityTimeoutMs)
           giveUp(`the engine has not reported any progress for ${activityTimeoutMs / 1000}s`);
       },
       true,
     );
-    const place = { request, name, tag, signal: stop.signal, onActivity };
+    const target = { request, name, tag, signal: stop.signal, onActivity };
     try {
-      await this.#download(place, credentials).catch(async (error: unknown) => {
+      await this.#download(target, credentials).catch(async (error: unknown) => {
         if (!softFail || !credentials || stop.signal.aborted) throw error;
-        await this.#download(place, undefined);
+        await this.#download(target, undefined);
       });
     } catch (error) {
       const cause = (stop.signal.aborted ? stop.signal.reason : error) as Error;
       throw recoverable(errors.imageFailed({ image, reason: cause.message }, error));
     } finally {
-      whole.clear();
-      silence.clear();
+      totalTimer.clear();
+      activityTimer.clear();
     }
   }
 
@@ -169,17 +169,17 @@ export class Images {
   }
 }
 
-/** A registry's port has a colon too: only what follows the last slash can be a tag. */
+/** Splits an image into name and tag. A registry's port has a colon too, so a tag can only follow the last slash. */
 function parseReference(image: string): { name: string; tag: string } {
   const at = image.indexOf("@");
   const named = at > 0 ? image.slice(0, at) : image;
   const colon = named.indexOf(":", named.lastIndexOf("/") + 1);
   const [name, tag] = colon < 0 ? [named, "latest"] : [named.slice(0, colon), named.slice(colon + 1)];
-  // A digest says more than a tag, and not every engine takes both.
+  // A digest is more specific than a tag, and not every engine accepts both.
   return { name, tag: at > 0 ? image.slice(at + 1) : tag };
 }
 
-/** The host that an image comes from, as Docker's own configuration names it. */
+/** An image's registry, under the name that Docker's configuration file uses. */
 function registryOf(image: string): string {
   const first = image.split("/")[0] ?? "";
   const named = image.includes("/") && (/[.:]/.test(first) || first === "localhost");
@@ -188,7 +188,7 @@ function registryOf(image: string): string {
 
 interface LoginFile {
   readonly auths?: Readonly<Record<string, LoginEntry>>;
-  /** Programs that keep credentials: for some registries, and for all others. */
+  /** Credential helpers: `credHelpers` by registry, and `credsStore` for all other registries. */
   readonly credHelpers?: Readonly<Record<string, string>>;
   readonly credsStore?: string;
 }
@@ -201,9 +201,8 @@ interface LoginEntry {
 }
 
 /**
- * What `docker login` knows of this image's registry (docs.docker.com, "docker login"): from its configuration file itself, else from the program
- * that the file names for this registry, else from the one for all.
- * @throws `imageFailed`
+ * Finds the credentials for an image's registry in a file written by `docker login`. Tries the file's own entries, then
+ * the helper for this registry, then the default helper. @throws `imageFailed`
  */
 export async function credentialsFromFile(file: string, image: string): Promise<RegistryCredentials | undefined> {
   const bytes = await readFile(file.replace(/^~/, os.homedir())).catch(() => undefined);
@@ -216,7 +215,7 @@ export async function credentialsFromFile(file: string, image: string): Promise<
   }
   const registry = registryOf(image);
   const { auths, credHelpers, credsStore } = login;
-  // Until 2014 the file was nothing but its entries.
+  // Until 2014 the entries were at the top level of the file.
   const isOld = [auths, credHelpers, credsStore].every((part) => part === undefined);
   const found = entryOf(isOld ? (login as Readonly<Record<string, LoginEntry>>) : auths, image);
   const own = found && credentialsOf(found, registry);
@@ -226,27 +225,27 @@ export async function credentialsFromFile(file: string, image: string): Promise<
 }
 
 /**
- * Entries are named by a registry's host, by the address of its API, or, Podman's, by the beginning of its images' names (containers-auth.json(5)):
- * the longest that fits counts.
+ * Finds the longest key that matches the image. A key is a registry's host, the URL of its API or, with Podman, a
+ * prefix of image names (containers-auth.json(5)).
  */
 function entryOf<T>(entries: Readonly<Record<string, T>> | undefined, image: string): T | undefined {
-  const registry = placeOf(registryOf(image));
+  const registry = normalizeRegistry(registryOf(image));
   const { name } = parseReference(image);
-  const wanted = placeOf(name).startsWith(`${registry}/`) ? placeOf(name) : `${registry}/${name}`;
-  const fitting = Object.entries(entries ?? {})
-    .map(([name, entry]) => ({ place: placeOf(name), entry }))
-    .filter(({ place }) => `${wanted}/`.startsWith(`${place}/`));
-  return fitting.sort((a, b) => b.place.length - a.place.length)[0]?.entry;
+  const wanted = normalizeRegistry(name).startsWith(`${registry}/`) ? normalizeRegistry(name) : `${registry}/${name}`;
+  const matching = Object.entries(entries ?? {})
+    .map(([name, entry]) => ({ target: normalizeRegistry(name), entry }))
+    .filter(({ target }) => `${wanted}/`.startsWith(`${target}/`));
+  return matching.sort((a, b) => b.target.length - a.target.length)[0]?.entry;
 }
 
-/** Docker Hub has several names. */
-const placeOf = (address: string): string =>
+/** Normalizes a registry address. Docker Hub has several names. */
+const normalizeRegistry = (address: string): string =>
   address
     .replace(/^https?:\/\//, "")
     .replace(/(?:\/v[12])?\/*$/, "")
     .replace(/^(?:index|registry-1)\.docker\.io(?=\/|$)/, "docker.io");
 
-/** Undefined for the empty entry that a login leaves whose credentials are kept elsewhere. */
+/** Returns undefined for the empty entry that `docker login` writes if a helper stores the credentials. */
 function credentialsOf(entry: LoginEntry, registry: string): RegistryCredentials | undefined {
   const [name = "", ...rest] = Buffer.from(entry.auth ?? "", "base64")
     .toString()
@@ -256,32 +255,37 @@ function credentialsOf(entry: LoginEntry, registry: string): RegistryCredentials
   return { username, password, email: "", serverAddress: registry, ...(identityToken && { identityToken }) };
 }
 
-const HELPER_MS = 30_000;
-/** What helpers say in place of a user's name when the secret is an identity token. */
+const HELPER_TIMEOUT_MS = 30_000;
+/** The user name with which a helper indicates that the secret is an identity token. */
 const TOKEN_USER = "<token>";
 
 /**
- * Asks `docker-credential-NAME` (docs.docker.com, "Credential helper protocol"): the registry goes in, JSON comes out. Undefined where it has none.
- * @throws `imageFailed`
+ * Runs `docker-credential-NAME get` (docs.docker.com, "Credential helper protocol"), which reads the registry from
+ * stdin and prints JSON. Returns undefined if it has no credentials. @throws `imageFailed`
  */
 export async function credentialsFromHelper(name: string, image: string): Promise<RegistryCredentials | undefined> {
   const registry = registryOf(image);
   const program = `docker-credential-${path.basename(name)}`;
-  const answer = await new Promise<string>((resolve, reject) => {
-    const child = execFile(program, ["get"], { timeout: HELPER_MS, env: process.env }, (error, stdout, stderr) => {
-      if (!error) return resolve(stdout);
-      if (/credentials not found/i.test(stdout + stderr)) return resolve("");
-      // Its output could hold a secret only when it succeeds.
-      const absent = (error as { code?: unknown }).code === "ENOENT" && "is not in the agent's PATH";
-      const reason = `${program} ${absent || `failed: ${(stdout + stderr).trim() || error.message}`}`;
-      reject(recoverable(errors.imageFailed({ image, reason }, error)));
-    });
+  const output = await new Promise<string>((resolve, reject) => {
+    const child = execFile(
+      program,
+      ["get"],
+      { timeout: HELPER_TIMEOUT_MS, env: process.env },
+      (error, stdout, stderr) => {
+        if (!error) return resolve(stdout);
+        if (/credentials not found/i.test(stdout + stderr)) return resolve("");
+        // The output is safe to show: a helper prints a secret only when it succeeds.
+        const absent = (error as { code?: unknown }).code === "ENOENT" && "is not in the agent's PATH";
+        const reason = `${program} ${absent || `failed: ${(stdout + stderr).trim() || error.message}`}`;
+        reject(recoverable(errors.imageFailed({ image, reason }, error)));
+      },
+    );
     child.stdin?.on("error", () => undefined);
     child.stdin?.end(registry);
   });
-  if (answer === "") return undefined;
+  if (output === "") return undefined;
   try {
-    const { Username: username = "", Secret: secret = "" } = JSON.parse(answer) as Record<string, string>;
+    const { Username: username = "", Secret: secret = "" } = JSON.parse(output) as Record<string, string>;
     const common = { email: "", serverAddress: registry };
     if (username === TOKEN_USER) return { ...common, username: "", password: "", identityToken: secret };
     return username === "" && secret === "" ? undefined : { ...common, username, password: secret };
@@ -290,7 +294,7 @@ export async function credentialsFromHelper(name: string, image: string): Promis
   }
 }
 
-/** Base64 for addresses, with its padding: engines take none without it (moby, api/pkg/authconfig; podman, pkg/auth). */
+/** Encodes as base64url with padding, which engines require (moby, api/pkg/authconfig; podman, pkg/auth). */
 function registryAuth(credentials: RegistryCredentials): string {
   const { username, password, email, serverAddress: serveraddress, identityToken: identitytoken } = credentials;
   return Buffer.from(JSON.stringify({ username, password, email, serveraddress, identitytoken }))

@@ -11,19 +11,19 @@ import type { EngineTls } from "../engine/engine.js";
 import { DockerDriver, type DockerOptions } from "./docker-driver.js";
 import type { DockerRules } from "./docker-rules.js";
 
-/** Where engines listen unless somebody says otherwise: Docker's, and podman's service. */
-const USUAL_SOCKETS = ["/var/run/docker.sock", "/run/podman/podman.sock"];
+/** The default sockets of Docker and of Podman's service. */
+const DEFAULT_SOCKETS = ["/var/run/docker.sock", "/run/podman/podman.sock"];
 const DEFAULT_PULL_TIMEOUT_MS = 5 * 60_000;
 const DEFAULT_ACTIVITY_TIMEOUT_MS = 2 * 60_000;
 const MIN_ACTIVITY_TIMEOUT_MS = 60_000;
 const DEFAULT_IMAGE_DELAY_MS = 3 * 60_000;
 const DEFAULT_SWEEP_MS = 5 * 60_000;
-/** Nomad's choice: a program of a few hundred kilobytes that waits. */
+/** The same pause image as Nomad's: a program of a few hundred kilobytes that only sleeps. */
 const INFRA_IMAGE = `registry.k8s.io/pause-${GO_ARCHITECTURE}:3.3`;
 
-/** The docker driver as the agent's configuration wants it; it is on unless it is switched off. */
+/** Creates the docker driver from the agent's configuration. */
 export function createDockerDriver(options: {
-  /** On unless it is switched off. */
+  /** True by default. */
   enabled?: boolean;
   reason?: string;
   config: DriverSettings;
@@ -67,13 +67,13 @@ export function createDockerDriver(options: {
 
 type Setting = (key: string) => unknown;
 
-/** Where the engine is. What the environment says of TLS goes with the address that it names. */
+/** Chooses the engine's endpoints. The TLS variables of the environment apply only to DOCKER_HOST. */
 function connection(setting: Setting): Pick<DockerOptions, "endpoints" | "tls"> {
   const configured = textOf(setting("endpoint"));
   if (configured !== "") return { endpoints: [configured], tls: tlsOf(setting) };
   const { DOCKER_HOST: named = "" } = process.env;
   if (named !== "") return { endpoints: [named], tls: tlsOfEnvironment() };
-  const usual = USUAL_SOCKETS.filter((file, i) => i === 0 || existsSync(file));
+  const usual = DEFAULT_SOCKETS.filter((file, i) => i === 0 || existsSync(file));
   return { endpoints: usual.map((file) => `unix://${file}`) };
 }
 
@@ -95,14 +95,14 @@ function rulesOf(setting: Setting): DockerRules {
     ...(hasLogging && {
       logging: {
         type: textOf(setting("logging.type")),
-        config: textsOf(setting("logging.config")),
+        config: stringMapOf(setting("logging.config")),
       },
     }),
     labels: listOf(setting("extra_labels")) ?? [],
   };
 }
 
-/** As Docker's own client reads them (docs.docker.com, "docker", environment variables). */
+/** Reads the TLS variables as Docker's own client does (docs.docker.com, "docker", environment variables). */
 function tlsOfEnvironment(): EngineTls | undefined {
   const { DOCKER_TLS_VERIFY: verify = "", DOCKER_CERT_PATH: directory = "" } = process.env;
   if (verify === "" && directory === "") return undefined;
@@ -124,8 +124,8 @@ function listOf(value: unknown): string[] | undefined {
   return Array.isArray(value) ? value.map(String) : undefined;
 }
 
-/** A block, which HCL's JSON has as a list. */
-function textsOf(value: unknown): Record<string, string> {
+/** Reads a block of strings, which HCL's JSON form represents as a list of objects. */
+function stringMapOf(value: unknown): Record<string, string> {
   const entries = [value].flat().flatMap((block) => Object.entries(block ?? {}));
   return Object.fromEntries(entries.map(([name, text]) => [name, String(text)]));
 }

@@ -11,7 +11,7 @@ import { LogPosition, type StoredPosition } from "./log-position.js";
 export interface LogCopyOptions {
   readonly engine: Engine;
   readonly containerId: string;
-  /** The container has a terminal: its output is one stream. */
+  /** The container has a tty, so its output is a single stream. */
   readonly terminal: boolean;
   readonly logs: { readonly stdoutPath: string; readonly stderrPath: string };
   readonly stateDirectory: string;
@@ -20,21 +20,21 @@ export interface LogCopyOptions {
 }
 
 const RETRY_MS = 1_000;
-/** An engine that is still starting refuses for a while. */
+/** How many consecutive error responses are tolerated. An engine that is still starting sends some. */
 const REFUSALS_MAX = 10;
-/** How many of the last entries are asked for where the engine cannot read its log from the beginning. */
+/** How many of the latest entries are requested if the engine cannot read its log from the start. */
 const TAIL_ENTRIES = 1_000;
-/** Statuses that do not pass: no such container, or a log driver that keeps nothing to be read. */
-const FINAL: readonly (number | undefined)[] = [400, 404, 501];
+/** Statuses that a retry cannot fix: the container does not exist, or its log driver cannot be read. */
+const PERMANENT_STATUSES: readonly (number | undefined)[] = [400, 404, 501];
 
 const TIME = /^(\d{4}-\d\d-\d\dT\S+) /;
 
 type Files = Readonly<Record<"stdout" | "stderr", FileHandle>>;
 
 /**
- * Copies a container's output from the Engine's log into the task's log files. The Engine keeps what is written while no agent runs; the
- * position is kept beside the task's state, so that an agent that was killed and started again goes on where the earlier one was: the Engine's
- * times alone would not do, podman's are whole seconds.
+ * Copies a container's output from the engine's log to the task's log files. The engine retains output while no agent
+ * runs. The position is stored in the task's state directory, so that a restarted agent continues where the previous
+ * one stopped. Timestamps alone would not be enough, because Podman's have a resolution of one second.
  */
 export class LogCopy {
   readonly #options: LogCopyOptions;
@@ -42,7 +42,7 @@ export class LogCopy {
   readonly #done: Promise<void>;
   #position = new LogPosition();
   #refusals = 0;
-  /** Undefined for all. */
+  /** How many of the latest entries to request. Undefined for all. */
   #tail: number | undefined;
   #ended = false;
 
@@ -54,7 +54,7 @@ export class LogCopy {
     });
   }
 
-  /** The container has ended: resolves when all of its output is there, or cannot be had. */
+  /** Call this when the container has exited. Resolves when all output is copied, or after the timeout. */
   async finish(timeoutMs: number): Promise<void> {
     this.#ended = true;
     const timer = this.#options.clock.after(timeoutMs, () => this.#stop.abort(), true);
@@ -77,17 +77,18 @@ export class LogCopy {
       stderr = await openLog(logs.stderrPath);
       while (!this.#stop.signal.aborted) {
         const last = this.#ended;
-        const how = await this.#follow({ stdout, stderr });
-        // A stream that ends with its container holds everything; one that ended before the container did was cut off.
-        if (how === "impossible" || (how === "complete" && last)) return;
-        if (!this.#ended || how === "broken") await sleep(clock, RETRY_MS);
+        const outcome = await this.#follow({ stdout, stderr });
+        // The output is complete only if the stream was opened after the container's exit. An earlier one may have been
+        // cut off.
+        if (outcome === "impossible" || (outcome === "complete" && last)) return;
+        if (!this.#ended || outcome === "broken") await sleep(clock, RETRY_MS);
       }
     } finally {
       await Promise.all([stdout.close(), stderr?.close()]);
     }
   }
 
-  /** One connection, up to its end. */
+  /** Copies from one connection until it closes. */
   async #follow(files: Files): Promise<"complete" | "broken" | "impossible"> {
     const { engine, containerId, terminal, logger } = this.#options;
     const since = this.#position.reconnect();
@@ -107,11 +108,13 @@ export class LogCopy {
       logger.debug("a container's output broke off", { container: containerId, error: errorMessage(error) });
       const status = engineStatus(error);
       if (status !== undefined) this.#refusals++;
-      return FINAL.includes(status) || this.#refusals > REFUSALS_MAX ? "impossible" : "broken";
+      return PERMANENT_STATUSES.includes(status) || this.#refusals > REFUSALS_MAX ? "impossible" : "broken";
     }
   }
 
-  /** A crash or a full disk has left an entry that the engine cannot read: it gets past it only when it begins behind it. */
+  /**
+   * A crash or a full disk has left an entry that the engine cannot read. Only a request that starts after it succeeds.
+   */
   #readFromEnd(reason: string): "broken" {
     const { containerId, logger } = this.#options;
     logger.warn("the engine cannot read all of a container's output", { container: containerId, reason });
@@ -142,7 +145,7 @@ export class LogCopy {
     try {
       if (text !== "") this.#position = new LogPosition(JSON.parse(text) as StoredPosition);
     } catch {
-      // Cut off by the earlier agent's death: some output is shown twice, none is lost.
+      // The earlier agent died while writing the file. Some output is copied twice, but none is lost.
     }
   }
 }

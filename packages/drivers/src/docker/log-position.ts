@@ -1,26 +1,27 @@
-/** How far a log has been copied: the last entry's time, how many bytes with that time there were, and the latest time of all. */
+/** How far a log has been copied: the last entry's timestamp, and the number of bytes copied with that timestamp. */
 export interface StoredPosition {
   readonly time: string;
   readonly bytes: number;
-  /** Entries are not in the order of their times: this may be another entry's. Positions of earlier agents lack it. */
+  /** The latest timestamp so far, since entries are not sorted by time. Missing in files of older agents. */
   readonly newest?: string;
 }
 
-/** How far the machine's clock may be set back while nobody reads. */
+/** How far the clock can be set back while the log is not being read, without losing output. */
 const MARGIN_SECONDS = 600;
-/** Parts of a long line have one time, and other entries may stand between them. */
-const TIMES_KEPT = 32;
+/** How many timestamps are tracked. The parts of a long line share one, and other entries can come between them. */
+const TIMESTAMPS_TRACKED = 32;
 const NOTHING = Buffer.alloc(0);
 
 /**
- * Tells the new entries of a container's log from those that a reconnection shows again. The log's order is always the same, but it is not that of
- * the times: two streams are stamped before they are written, and clocks are set back. So the last entry is looked for by its time and by how many
- * bytes had that time up to it (podman's times are whole seconds); everything after it is new, whatever its time.
+ * Separates new log entries from those that the engine repeats after a reconnect. The log's order is stable, but it is
+ * not sorted by time: stdout and stderr are stamped before they are written, and clocks can be set back. So the last
+ * copied entry is identified by its timestamp and by the byte count with that timestamp (Podman's have a resolution of
+ * one second). Everything after it is new, whatever its timestamp.
  */
 export class LogPosition {
   #stored: StoredPosition;
-  /** Bytes by time, of the latest entries that were shown on this connection. */
-  readonly #shown = new Map<string, number>();
+  /** Byte counts by timestamp, for the latest entries received on this connection. */
+  readonly #received = new Map<string, number>();
   #repeating = false;
   #time = "";
 
@@ -32,24 +33,26 @@ export class LogPosition {
     return this.#stored;
   }
 
-  /** A connection begins, which is to show entries from this second on; undefined for all. */
+  /** Call this before each connection. Returns its `since` parameter in seconds, or undefined for the whole log. */
   reconnect(): number | undefined {
-    this.#shown.clear();
+    this.#received.clear();
     this.#repeating = this.#stored.time !== "";
     return this.#repeating ? Math.max(0, Math.floor(Date.parse(this.#stored.time) / 1000) - MARGIN_SECONDS) : undefined;
   }
 
-  /** Takes the next entry; returns what of it is new. Without a time it goes on with the one before it. */
+  /**
+   * Consumes the next entry and returns the part that is new. An entry without a timestamp continues the previous one.
+   */
   take(known: string | undefined, text: Buffer): Buffer {
     const time = known ?? this.#time;
     this.#time = time;
-    const bytes = (this.#shown.get(time) ?? 0) + text.length;
-    this.#shown.delete(time);
-    this.#shown.set(time, bytes);
-    if (this.#shown.size > TIMES_KEPT) this.#shown.delete(this.#shown.keys().next().value as string);
+    const bytes = (this.#received.get(time) ?? 0) + text.length;
+    this.#received.delete(time);
+    this.#received.set(time, bytes);
+    if (this.#received.size > TIMESTAMPS_TRACKED) this.#received.delete(this.#received.keys().next().value as string);
     if (!this.#repeating) return this.#advance(time, bytes, text);
     const { time: last, bytes: copied, newest = last } = this.#stored;
-    // What was copied last is no longer in the log, which the engine keeps short.
+    // The engine has rotated the last copied entry out of its log.
     if (compareTimes(time, newest) > 0) return this.#advance(time, bytes, text);
     if (time !== last || bytes < copied) return NOTHING;
     return this.#advance(time, bytes, text.subarray(text.length - (bytes - copied)));

@@ -9,18 +9,20 @@ import { inspectContainer, removeContainer } from "./containers.js";
 import type { Images } from "./images.js";
 
 export interface SandboxRules {
-  /** The image of the container that does nothing but keep a namespace. */
+  /** The image of the pause container. */
   readonly image: string;
   readonly pullTimeoutMs: number;
   readonly owner: string;
 }
 
-/** Tells the container's process from others with its number: an Engine may be on another machine. */
+/**
+ * An environment variable that proves a PID is the pause container's. With a remote engine it would be another process.
+ */
 const MARK = "STEPPE_SANDBOX";
 
 /**
- * Starts a container without a network, whose namespace is then connected from outside. Containers of tasks join it, and it outlives them all.
- * @throws `containerFailed`, `imageFailed`
+ * Starts a pause container without a network. The agent then connects its namespace, and the containers of the tasks
+ * join it. It outlives them all. @throws `containerFailed`, `imageFailed`
  */
 export async function createSandbox(
   engine: Engine,
@@ -28,7 +30,7 @@ export async function createSandbox(
   { image, pullTimeoutMs, owner }: SandboxRules,
   { allocationId, hostname, notify, signal }: SandboxRequest,
 ): Promise<{ id: string; pid: number }> {
-  // Nomad's name, which people look for. One that is there already was left by an earlier attempt.
+  // The same name as in Nomad, because operators search for it. An existing container is left from an earlier attempt.
   const name = `nomad_init_${allocationId}`;
   const pull = { image, timeoutMs: pullTimeoutMs, notify, signal, archive: undefined, credentials: undefined };
   const imageId = await images.ensure({ ...pull, forcePull: false, softFail: false });
@@ -40,7 +42,7 @@ export async function createSandbox(
       body: {
         Image: imageId,
         Env: [`${MARK}=${allocationId}`],
-        // It has nothing to finish, and some engines wait for that even when they are told to remove it.
+        // The container needs no graceful stop, and some engines would wait for one even on a forced removal.
         StopSignal: "SIGKILL",
         ...(hostname !== "" && { Hostname: hostname }),
         Labels: { "com.hashicorp.nomad.alloc_id": allocationId, "steppe.owner": owner },

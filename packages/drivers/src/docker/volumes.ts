@@ -14,15 +14,15 @@ interface VolumeSpec {
 }
 
 /**
- * Makes the volumes that a job says more of than their names. podman makes a directory of its own disk whatever a container's request says of them,
- * and every engine takes a volume that is there already for the one that is wanted.
- * @throws `containerFailed`
+ * Creates the volumes for which a job sets a driver or options. This cannot be left to the container's creation: Podman
+ * would ignore both and create a local directory, and every engine reuses an existing volume of the same name without
+ * comparing them. @throws `containerFailed`
  */
 export async function createVolumes(engine: Engine, reader: ConfigReader): Promise<void> {
   for (const volume of describedVolumes(reader)) {
     const request = { method: "POST" as const, path: "/volumes/create", body: volume };
     const found = await engine.json<{ Driver: string; Options?: Record<string, string> | null }>(request);
-    if (isAsWanted(found, volume)) continue;
+    if (matchesSpec(found, volume)) continue;
     const reason = `the node has a volume ${volume.Name} of another driver or with other options: remove it, or give this one another name`;
     throw errors.containerFailed({ reason });
   }
@@ -46,8 +46,8 @@ function describedVolumes(reader: ConfigReader): VolumeSpec[] {
   ];
 }
 
-/** Plugins have their own ways to tell of their options. */
-function isAsWanted(
+/** Options are compared only for the `local` driver, because each plugin reports them differently. */
+function matchesSpec(
   { Driver, Options }: { Driver: string; Options?: Readonly<Record<string, string>> | null },
   wanted: VolumeSpec,
 ): boolean {

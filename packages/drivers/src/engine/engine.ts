@@ -9,28 +9,28 @@ import { readPem } from "@steppe/shared/pem";
 import { errors } from "../contract/errors.js";
 
 /**
- * The newest version of the API that this driver was written for (moby, api/docs/CHANGELOG.md). Engine 20.10 and Podman 4 speak 1.41, Engine 29
- * refuses what is below 1.44.
+ * The newest API version that this client was written for (moby, api/docs/CHANGELOG.md). Docker 20.10 and Podman 4
+ * support up to 1.41, and Docker 29 rejects versions below 1.44.
  */
 const NEWEST_VERSION = "1.44";
-const ANSWER_MS = 60_000;
-const CONNECT_MS = 10_000;
+const RESPONSE_TIMEOUT_MS = 60_000;
+const CONNECT_TIMEOUT_MS = 10_000;
 const BODY_BYTES_MAX = 16 * 1024 * 1024;
 
 export interface EngineRequest {
   readonly method?: "GET" | "POST" | "DELETE";
-  /** Below the API's version, with its query. */
+  /** The path and query, without the API version prefix. */
   readonly path: string;
   readonly body?: unknown;
   readonly headers?: Readonly<Record<string, string>>;
-  /** Until the answer, and between its parts; a minute by default. */
+  /** The idle timeout, before and during the response. One minute by default. */
   readonly timeoutMs?: number;
-  /** For what streams or waits: no time-out but the signal. */
+  /** Disables the idle timeout, for requests that stream or block. Only `signal` cancels them. */
   readonly endless?: boolean;
   readonly signal?: AbortSignal | undefined;
 }
 
-/** What an engine says of itself. */
+/** The response to `GET /version`. */
 export interface EngineVersion {
   readonly Version?: string;
   readonly Os?: string;
@@ -39,25 +39,25 @@ export interface EngineVersion {
   readonly Components?: readonly { readonly Name: string }[];
 }
 
-/** Files in PEM format. They are read for each connection: certificates are renewed while the agent runs. */
+/** Paths of PEM files. They are read for each connection, because certificates are renewed while the agent runs. */
 export interface EngineTls {
   readonly ca?: string | undefined;
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
-  /** Whether the engine has to prove who it is. */
+  /** Whether to verify the engine's certificate. */
   readonly verify: boolean;
 }
 
-/** The Engine's HTTP API (docs.docker.com, "Docker Engine API"), over a unix socket or TCP. */
+/** A client for the Docker Engine API, which Podman serves too, over a Unix socket or TCP. */
 export class Engine {
-  /** As it was given, such as `unix:///var/run/docker.sock`. */
+  /** As configured, such as `unix:///var/run/docker.sock`. */
   readonly endpoint: string;
   readonly #target: { socketPath: string } | { host: string; port: number };
   readonly #secure: boolean;
   readonly #tls: EngineTls | undefined;
-  #known: { readonly server: string; readonly version: EngineVersion } | undefined;
+  #cached: { readonly server: string; readonly version: EngineVersion } | undefined;
 
-  /** `tls` counts for `tcp://` and `https://`. @throws `badEndpoint` */
+  /** `tls` applies to `tcp://` and `https://` endpoints. @throws `badEndpoint` */
   constructor(endpoint: string, tls?: EngineTls) {
     this.endpoint = endpoint;
     this.#tls = tls;
@@ -74,60 +74,60 @@ export class Engine {
   }
 
   /**
-   * Whether it answers, and as what. Its version is asked for only where its greeting is new: podman takes half a second of processor time for it,
-   * and any engine more for `/info`. @throws as `json`
+   * Pings the engine and returns its version. The version is cached until the ping's headers change, because `/version`
+   * costs Podman half a second of CPU time, and `/info` costs any engine more. @throws the same as `json`
    */
-  async version(timeoutMs = ANSWER_MS): Promise<EngineVersion> {
-    // Both are asked without a version of the API, which every engine answers.
-    const greeting = await this.#request({ path: "/_ping", timeoutMs }, "");
-    greeting.resume();
-    const server = ["server", "api-version"].map((name) => String(greeting.headers[name])).join(" ");
-    if (this.#known?.server === server) return this.#known.version;
+  async version(timeoutMs = RESPONSE_TIMEOUT_MS): Promise<EngineVersion> {
+    // Both requests omit the API version prefix, which every engine accepts.
+    const ping = await this.#request({ path: "/_ping", timeoutMs }, "");
+    ping.resume();
+    const server = ["server", "api-version"].map((name) => String(ping.headers[name])).join(" ");
+    if (this.#cached?.server === server) return this.#cached.version;
     const version = await readJson<EngineVersion>(
       await this.#request({ path: "/version", timeoutMs }, ""),
       this.endpoint,
     );
-    this.#known = { server, version };
+    this.#cached = { server, version };
     return version;
   }
 
-  /** @throws `engineRefused` with the Engine's status, `engineUnreachable` */
+  /** @throws `engineRefused` (see `engineStatus`), `engineUnreachable` */
   async json<T>(request: EngineRequest): Promise<T> {
     return await readJson<T>(await this.stream(request), this.endpoint);
   }
 
-  /** The body as it comes. @throws as `json` */
+  /** Returns the response with its body unread. @throws the same as `json` */
   async stream(request: EngineRequest): Promise<http.IncomingMessage> {
     return await this.#request(request, await this.#prefix());
   }
 
-  /** The version of the API that both sides speak, as requests name it. */
+  /** The path prefix for the negotiated API version. */
   async #prefix(): Promise<string> {
-    const version = apiVersion(this.#known?.version ?? (await this.version()));
+    const version = apiVersion(this.#cached?.version ?? (await this.version()));
     return version === "" ? "" : `/v${version}`;
   }
 
   async #request(request: EngineRequest, prefix: string): Promise<http.IncomingMessage> {
     const response = await new Promise<http.IncomingMessage>((resolve, reject) => {
-      const sent = this.#send(request, prefix, {}, reject);
-      sent.on("response", resolve);
-      end(sent, request.body);
+      const outgoing = this.#send(request, prefix, {}, reject);
+      outgoing.on("response", resolve);
+      end(outgoing, request.body);
     });
-    return await this.#accepted(response);
+    return await this.#checkStatus(response);
   }
 
-  /** Posts, and takes the connection over as a stream both ways. @throws as `json` */
+  /** Sends a request that upgrades the connection to a raw two-way stream. @throws the same as `json` */
   async hijack(request: EngineRequest): Promise<{ socket: Socket; head: Buffer }> {
     const prefix = await this.#prefix();
     const found = await new Promise<http.IncomingMessage | { socket: Socket; head: Buffer }>((resolve, reject) => {
       const headers = { Connection: "Upgrade", Upgrade: "tcp" };
-      const sent = this.#send({ ...request, endless: true }, prefix, headers, reject);
-      sent.on("upgrade", (_response, socket: Socket, head: Buffer) => resolve({ socket, head }));
-      sent.on("response", resolve);
-      end(sent, request.body);
+      const outgoing = this.#send({ ...request, endless: true }, prefix, headers, reject);
+      outgoing.on("upgrade", (_response, socket: Socket, head: Buffer) => resolve({ socket, head }));
+      outgoing.on("response", resolve);
+      end(outgoing, request.body);
     });
     if ("socket" in found && "head" in found) return found;
-    await this.#accepted(found);
+    await this.#checkStatus(found);
     found.destroy();
     throw errors.engineUnreachable({ endpoint: this.endpoint, reason: "it does not hand its connection over" });
   }
@@ -135,10 +135,10 @@ export class Engine {
   #send(
     request: EngineRequest,
     prefix: string,
-    more: Record<string, string>,
+    extraHeaders: Record<string, string>,
     reject: (error: unknown) => void,
   ): http.ClientRequest {
-    const { method = "GET", path, body, headers, endless = false, timeoutMs = ANSWER_MS, signal } = request;
+    const { method = "GET", path, body, headers, endless = false, timeoutMs = RESPONSE_TIMEOUT_MS, signal } = request;
     const options: https.RequestOptions = {
       ...this.#target,
       ...(this.#secure && readTls(this.#tls)),
@@ -150,22 +150,22 @@ export class Engine {
         ...("socketPath" in this.#target && { Host: "docker" }),
         ...(body !== undefined && !isStream(body) && { "Content-Type": "application/json" }),
         ...headers,
-        ...more,
+        ...extraHeaders,
       },
       ...(signal && { signal }),
     };
-    const sent = (this.#secure ? https : http).request(options);
-    sent.setTimeout(endless ? CONNECT_MS : timeoutMs, () => {
-      if (!endless) sent.destroy(new Error(`no answer within ${timeoutMs / 1000}s`));
-      else if (sent.socket?.connecting) sent.destroy(new Error("no connection"));
+    const outgoing = (this.#secure ? https : http).request(options);
+    outgoing.setTimeout(endless ? CONNECT_TIMEOUT_MS : timeoutMs, () => {
+      if (!endless) outgoing.destroy(new Error(`no answer within ${timeoutMs / 1000}s`));
+      else if (outgoing.socket?.connecting) outgoing.destroy(new Error("no connection"));
     });
-    sent.on("error", (error) =>
+    outgoing.on("error", (error) =>
       reject(errors.engineUnreachable({ endpoint: this.endpoint, reason: errorMessage(error) }, error)),
     );
-    return sent;
+    return outgoing;
   }
 
-  async #accepted(response: http.IncomingMessage): Promise<http.IncomingMessage> {
+  async #checkStatus(response: http.IncomingMessage): Promise<http.IncomingMessage> {
     const { statusCode: status = 0 } = response;
     if (status < 400) return response;
     const text = await readText(response);
@@ -173,13 +173,13 @@ export class Engine {
     try {
       reason = (JSON.parse(text) as { message?: string }).message ?? reason;
     } catch {
-      // Some answers are plain text: they speak for themselves.
+      // Some error responses are plain text, which is used as it is.
     }
     throw Object.assign(errors.engineRefused({ reason: reason || `status ${status}` }), { engineStatus: status });
   }
 }
 
-/** Empty for an engine that does not say: it takes requests that name none. */
+/** Negotiates the API version. Empty if the engine reports none, in which case requests have no prefix. */
 function apiVersion({ ApiVersion: newest = "", MinAPIVersion: oldest = "" }: EngineVersion): string {
   if (newest === "") return "";
   const common = isOlder(newest, NEWEST_VERSION) ? newest : NEWEST_VERSION;
@@ -201,7 +201,7 @@ function readTls(tls: EngineTls | undefined): https.RequestOptions {
   return { ca: authority, cert: certificate, key: read(key, "key"), rejectUnauthorized: verify };
 }
 
-/** The Engine's status of a refusal; undefined for other failures. */
+/** The HTTP status with which the engine rejected a request. Undefined for other errors. */
 export function engineStatus(error: unknown): number | undefined {
   return (error as { engineStatus?: number }).engineStatus;
 }

@@ -11,13 +11,13 @@ export interface PullProgress {
 export const progressFailure = (line: PullProgress): string | undefined => line.errorDetail?.message ?? line.error;
 
 export async function* progressLines(body: AsyncIterable<Buffer>): AsyncGenerator<PullProgress> {
-  let waiting = "";
+  let buffered = "";
   const decoder = new TextDecoder();
   for await (const chunk of body) {
-    waiting += decoder.decode(chunk, { stream: true });
-    const parts = waiting.split("\n");
-    waiting = parts.pop() ?? "";
+    buffered += decoder.decode(chunk, { stream: true });
+    const parts = buffered.split("\n");
+    buffered = parts.pop() ?? "";
     for (const part of parts) if (part.trim() !== "") yield JSON.parse(part) as PullProgress;
   }
-  if (waiting.trim() !== "") yield JSON.parse(waiting) as PullProgress;
+  if (buffered.trim() !== "") yield JSON.parse(buffered) as PullProgress;
 }

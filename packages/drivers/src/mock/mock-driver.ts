@@ -33,7 +33,7 @@ interface MockOptions {
 
 interface MockOutput {
   text: string;
-  /** How many times it is written, the first one counted. */
+  /** How many times the text is written in total. */
   times: number;
   intervalMs: number;
 }
@@ -61,8 +61,8 @@ function readOptions(config: Readonly<Record<string, unknown>>): MockOptions {
 }
 
 /**
- * Tasks that exist only as timers: for tests, benchmarks and demonstrations with thousands of them. A task is resumed after
- * the agent's restart as if it had kept running.
+ * Simulates tasks with timers, for tests, benchmarks and demonstrations with thousands of tasks. After a restart of the
+ * agent a task resumes as if it had kept running.
  */
 export class MockDriver implements Driver {
   readonly name = "mock_driver";
@@ -73,7 +73,7 @@ export class MockDriver implements Driver {
   readonly #clock: Clock;
   readonly #logger: Logger;
 
-  /** `reason`: why it is not enabled. */
+  /** `reason`: why the driver is disabled. */
   constructor(options: { enabled: boolean; reason?: string; clock: Clock; logger: Logger }) {
     this.#enabled = options.enabled;
     this.#reason = options.reason ?? "disabled";
@@ -138,7 +138,7 @@ async function append(file: string, text: string): Promise<void> {
   await log.appendFile(text).finally(() => log.close());
 }
 
-/** Timers use nothing that could be told apart. */
+/** A simulated task has no measurable usage. */
 const NO_USAGE: TaskUsage = {
   cpu: { userSeconds: 0, systemSeconds: 0, throttledPeriods: 0, throttledNs: 0 },
   memory: { rssBytes: 0, cacheBytes: 0, swapBytes: 0, mappedFileBytes: 0, usageBytes: 0, maxUsageBytes: 0 },

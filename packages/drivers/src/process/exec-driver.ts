@@ -9,14 +9,16 @@ import { EXEC_TASK_FIELDS } from "./process-fields.js";
 
 export interface IsolatedDriverOptions {
   readonly enabled: boolean;
-  /** Why it is not. */
+  /** Why the driver is disabled. */
   readonly reason?: string;
   readonly rules: IsolationRules;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** Runs commands isolated from the machine and from each other: see `Isolation`. Not offered where that cannot be had. */
+/**
+ * Runs commands isolated from the host and from each other: see `Isolation`. Not detected on hosts that cannot isolate.
+ */
 export class ExecDriver implements Driver {
   readonly name = "exec";
   readonly defaultKillSignal = "SIGINT";

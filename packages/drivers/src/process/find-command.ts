@@ -6,7 +6,7 @@ import { isExecutable } from "@steppe/linux";
 import type { TaskConfig } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 
-/** Looks for the command in the task's local directory, in the task directory, then in PATH; throws `commandNotFound`. */
+/** Searches the task's `local` directory, then its own directory, then PATH. @throws `commandNotFound` */
 export async function findCommand(command: string, task: Pick<TaskConfig, "taskDirectory" | "env">): Promise<string> {
   const { taskDirectory } = task;
   const searchPath = task.env["PATH"] ?? "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";

@@ -2,14 +2,14 @@ import { chmod, chown, lstat, mkdir, readlink, realpath, symlink, writeFile } fr
 import * as path from "node:path";
 
 import {
-  findGroupTree,
+  findCgroupTree,
   findPrograms,
-  findReduced,
+  findLimitedProgram,
   findUser,
-  type GroupTree,
+  type CgroupTree,
   isExecutable,
   quoted,
-  type TaskGroup,
+  type Cgroup,
   type TaskUser,
 } from "@steppe/linux";
 import type { Clock, Logger } from "@steppe/shared";
@@ -22,7 +22,7 @@ import { startExec } from "./process-exec.js";
 import { recoverSupervised, startSupervised, type SupervisedOptions } from "./supervised-task.js";
 import { assertAllowed, type UserRules } from "./user-rules.js";
 
-/** What of the machine a task sees, unless the agent's `chroot_env` says otherwise: Nomad's list (drivers, "exec", chroot). */
+/** The host paths that a task sees unless `chroot_env` is set. This is Nomad's list (drivers, "exec", chroot). */
 const DEFAULT_CHROOT: Readonly<Record<string, string>> = Object.fromEntries(
   // prettier-ignore
   ["/bin", "/etc", "/lib", "/lib32", "/lib64", "/run/resolvconf", "/run/systemd/resolve", "/sbin", "/usr"].map((name) => [name, name]),
@@ -30,13 +30,14 @@ const DEFAULT_CHROOT: Readonly<Record<string, string>> = Object.fromEntries(
 const PROGRAMS = ["unshare", "mount", "chroot", "setpriv", "setsid", "nsenter", "ln"] as const;
 const DEVICES = ["null", "zero", "full", "random", "urandom", "tty"];
 /**
- * What tasks may add as long as the node's `allow_caps` says nothing. A task sees the machine's own files and devices, so that the others of
- * Docker's set would give its user what is root's: to read and to change them, to make devices, and to leave its root directory.
+ * The capabilities that non-root tasks may add if `allow_caps` is not set. A task sees the host's own files and
+ * devices, so the rest of Docker's set would let it read and change root's files, create devices, and escape the
+ * chroot.
  */
 const ADDED_CAPABILITIES = ["audit_write", "kill", "net_bind_service", "setpcap"];
-/** What it takes to enter the task's root as its user. */
+/** The capabilities needed to enter the chroot and then switch to the task's user. */
 const NEEDED_CAPABILITIES = ["sys_chroot", "setuid", "setgid"];
-/** The same for who is his user already: the directories above are not for everybody. */
+/** The capabilities needed to enter the chroot after switching user, because its parent directories are private. */
 const ROOT_CAPABILITIES = ["sys_chroot", "dac_read_search"];
 const DEFAULT_USER = "nobody";
 const DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -45,30 +46,30 @@ type Programs = Readonly<Record<(typeof PROGRAMS)[number], string>>;
 
 export interface IsolationRules extends UserRules {
   readonly chrootEnv: Readonly<Record<string, string>> | undefined;
-  /** Capabilities that jobs may have; "all" for any. Undefined where the operator has not said. */
+  /** The capabilities that jobs may have, or "all". Undefined if `allow_caps` is not set. */
   readonly capabilities: readonly string[] | undefined;
-  /** `private` or `host`, for tasks that do not say. */
+  /** `private` or `host`: the default for tasks that do not set it. */
   readonly pidMode?: string;
   readonly ipcMode?: string;
 }
 
 /**
- * Runs a task as a user of its own, with namespaces of its own for mounts, processes and inter-process communication, in a root directory that
- * shows only a part of the machine, read-only, and in a control group. All of it is made by util-linux and coreutils, so that it needs no native
- * code:
+ * Runs a task as its own user, in its own mount, PID and IPC namespaces, in a cgroup, and in a chroot that has only
+ * some host directories, read-only. It uses util-linux and coreutils for all of this, and so needs no native code:
  *
- *     supervisor -> unshare -> sh (process 1 of the namespace: joins the group, mounts, waits) -> the task, by setsid, setpriv and chroot
+ *     supervisor -> unshare -> sh (PID 1: joins the cgroup, mounts, waits) -> setsid, setpriv, chroot -> the task
  *
- * The mounts are in the namespace alone and vanish with it: nothing is left to be unmounted when a task, the agent or the machine dies.
+ * The mounts exist only in the namespace and disappear with it, so nothing has to be unmounted after a task, the agent
+ * or the machine dies.
  */
 export class Isolation {
   readonly #programs: Programs;
-  readonly #tree: GroupTree;
+  readonly #tree: CgroupTree;
   readonly #rules: IsolationRules;
   readonly #clock: Clock;
   readonly #logger: Logger;
 
-  private constructor(programs: Programs, tree: GroupTree, rules: IsolationRules, clock: Clock, logger: Logger) {
+  private constructor(programs: Programs, tree: CgroupTree, rules: IsolationRules, clock: Clock, logger: Logger) {
     this.#programs = programs;
     this.#tree = tree;
     this.#rules = rules;
@@ -76,13 +77,13 @@ export class Isolation {
     this.#logger = logger;
   }
 
-  /** A text says what this machine lacks. */
+  /** Returns the reason as a string if this machine cannot isolate tasks. */
   static async find(rules: IsolationRules, clock: Clock, logger: Logger): Promise<Isolation | string> {
     if (process.platform !== "linux") return "it needs Linux";
     if (process.getuid?.() !== 0) return "it needs an agent that runs as root";
     const programs = await findIsolationPrograms();
     if (typeof programs === "string") return programs;
-    const tree = await findGroupTree(clock);
+    const tree = await findCgroupTree(clock);
     if (typeof tree === "string") return tree;
     return new Isolation(programs, tree, rules, clock, logger);
   }
@@ -96,19 +97,19 @@ export class Isolation {
     const mounts = await this.#mountPoints(task, user);
     const group = await this.#tree.create(groupName(task), task.resources);
     const { unshare, setsid } = this.#programs;
-    const ownProcesses = modeOf(reader, "pid_mode", this.#rules.pidMode) === "private";
-    const ownMemory = modeOf(reader, "ipc_mode", this.#rules.ipcMode) === "private";
-    const pids = ownProcesses ? ["--pid", "--fork", "--kill-child=SIGKILL"] : [];
-    const ipc = ownMemory ? ["--ipc"] : [];
-    const script = this.#script(task, group, mounts, { ownProcesses, ownMemory });
-    const propagation = followsHost(task) ? "slave" : "private";
+    const privatePid = modeOf(reader, "pid_mode", this.#rules.pidMode) === "private";
+    const privateIpc = modeOf(reader, "ipc_mode", this.#rules.ipcMode) === "private";
+    const pids = privatePid ? ["--pid", "--fork", "--kill-child=SIGKILL"] : [];
+    const ipc = privateIpc ? ["--ipc"] : [];
+    const script = this.#script(task, group, mounts, { privatePid, privateIpc });
+    const propagation = propagatesFromHost(task) ? "slave" : "private";
     const prefix = [unshare, "--mount", "--propagation", propagation, ...ipc, ...pids, "--", "/bin/sh", "-c", script];
     return await startSupervised(
       {
         directory: task.stateDirectory,
         enter: task.network?.enter ?? [],
         prefix: [...prefix, "steppe-isolation"],
-        // Seen from the task, its control group is the uppermost.
+        // The cgroup namespace makes the task's own cgroup appear as the root.
         command: [setsid, unshare, "--cgroup", "--", ...entry, program, ...command.slice(1)],
         env: { PATH: DEFAULT_PATH, ...task.env },
         workingDirectory: "/",
@@ -124,7 +125,7 @@ export class Isolation {
     return recoverSupervised(task.stateDirectory, this.#supervised(task, this.#tree.open(groupName(task))));
   }
 
-  #supervised(task: TaskConfig, group: TaskGroup): SupervisedOptions {
+  #supervised(task: TaskConfig, group: Cgroup): SupervisedOptions {
     return {
       clock: this.#clock,
       logger: this.#logger,
@@ -141,36 +142,45 @@ export class Isolation {
   }
 
   /**
-   * What gives up the agent's rights, on the way into the task's root. A user who is not root keeps none of them by himself: those that the job adds
-   * are handed on as ambient capabilities, and it takes a second step, inside, to leave behind the one that entering the root needs.
+   * Builds the command prefix that enters the chroot and drops the agent's privileges. A non-root user loses all
+   * capabilities, so those that the job adds are passed as ambient capabilities. A second `setpriv` inside the chroot
+   * then drops the ones that were needed to enter it.
    */
   async #enter(task: TaskConfig, reader: ConfigReader, { uid, gid, groups }: TaskUser): Promise<string[]> {
     const { setpriv, chroot } = this.#programs;
     const { kept, added } = this.#capabilities(reader, uid);
     const bounding = (needed: readonly string[]): string =>
-      `--bounding-set=-all,${listed([...kept, ...added, ...needed])}`;
+      `--bounding-set=-all,${capabilityList([...kept, ...added, ...needed])}`;
     const root = task.directories.task;
     const directory = reader.string("work_dir");
     const change = directory === "" ? [] : ["/bin/sh", "-c", 'cd "$0" && exec "$@"', directory];
     if (added.length === 0 || uid === 0) {
-      const rights = ["--no-new-privs", "--inh-caps=-all", bounding(NEEDED_CAPABILITIES)];
-      return [setpriv, ...rights, chroot, `--userspec=${uid}:${gid}`, `--groups=${groups.join(",")}`, root, ...change];
+      const privileges = ["--no-new-privs", "--inh-caps=-all", bounding(NEEDED_CAPABILITIES)];
+      return [
+        setpriv,
+        ...privileges,
+        chroot,
+        `--userspec=${uid}:${gid}`,
+        `--groups=${groups.join(",")}`,
+        root,
+        ...change,
+      ];
     }
-    const become = [`--reuid=${uid}`, `--regid=${gid}`, `--groups=${groups.join(",")}`];
+    const switchUser = [`--reuid=${uid}`, `--regid=${gid}`, `--groups=${groups.join(",")}`];
     const ambient = (names: readonly string[]): string[] =>
-      ["--inh-caps", "--ambient-caps"].map((option) => `${option}=-all,${listed(names)}`);
+      ["--inh-caps", "--ambient-caps"].map((option) => `${option}=-all,${capabilityList(names)}`);
     const inside = await this.#findInside("setpriv", task);
     const outer = [
       setpriv,
       "--no-new-privs",
       bounding(ROOT_CAPABILITIES),
-      ...become,
+      ...switchUser,
       ...ambient([...added, ...ROOT_CAPABILITIES]),
     ];
     return [...outer, chroot, root, inside, ...ambient(added), ...change];
   }
 
-  /** Those that the task keeps of the usual ones, and those that it wants besides. @throws `notAllowed` */
+  /** The default capabilities that the task keeps, and those that it adds. @throws `notAllowed` */
   #capabilities(reader: ConfigReader, uid: number): { kept: string[]; added: string[] } {
     const plain = (name: string): string => name.toLowerCase().replace(/^cap_/, "");
     const { capabilities = uid === 0 ? DEFAULT_CAPABILITIES : ADDED_CAPABILITIES } = this.#rules;
@@ -185,22 +195,25 @@ export class Isolation {
     return { kept: kept.filter(isAllowed), added };
   }
 
-  /** Looks for a program where the task will: in its own directories, then in what it sees of the machine. */
+  /** Resolves a program as the task will see it: in its own directories, then in the mounted host paths. */
   async #findInside(program: string, task: TaskConfig): Promise<string> {
     const searched = (task.env["PATH"] ?? DEFAULT_PATH).split(":").map((directory) => path.join(directory, program));
     const own = [path.join("/local", program), path.join("/", program)];
     const candidates = path.isAbsolute(program) ? [program] : program.includes("/") ? own : [...own, ...searched];
-    const shown = Object.entries(this.#rules.chrootEnv ?? DEFAULT_CHROOT);
+    const hostPaths = Object.entries(this.#rules.chrootEnv ?? DEFAULT_CHROOT);
     for (const candidate of candidates) {
       if (await isExecutable(path.join(task.directories.task, candidate))) return candidate;
-      for (const [host, inside] of shown)
+      for (const [host, inside] of hostPaths)
         if (candidate.startsWith(`${inside}/`) && (await isExecutable(host + candidate.slice(inside.length))))
           return candidate;
     }
     throw errors.commandNotFound({ command: program, path: task.directories.task });
   }
 
-  /** Makes the places to mount upon; returns what goes where. The root itself is closed to the task, which could put links in their places. */
+  /**
+   * Creates the mount points and returns the mounts. The root directory is not writable by the task, which could
+   * otherwise replace mount points with symlinks.
+   */
   async #mountPoints(task: TaskConfig, { uid, gid }: TaskUser): Promise<Mount[]> {
     const { task: root, secrets, shared } = task.directories;
     await chmod(root, 0o755);
@@ -219,23 +232,24 @@ export class Isolation {
         from: hostPath,
         to: await mountPoint(root, taskPath),
         readOnly,
-        follows: propagation !== undefined,
+        propagates: propagation !== undefined,
       });
-    if (task.network) mounts.push({ from: task.network.resolverFile, to: await resolverPoint(root), readOnly: true });
-    else mounts.push(...(await resolverElsewhere(root, mounts)));
+    if (task.network)
+      mounts.push({ from: task.network.resolverFile, to: await resolverMountPoint(root), readOnly: true });
+    else mounts.push(...(await resolverTargetMounts(root, mounts)));
     return mounts;
   }
 
-  /** For the namespace's first process. Its own last words, if any, stand in the task's stderr. */
-  #script(task: TaskConfig, group: TaskGroup, mounts: readonly Mount[], own: OwnNamespaces): string {
+  /** The shell script of the namespace's first process. Its error messages go to the task's stderr. */
+  #script(task: TaskConfig, group: Cgroup, mounts: readonly Mount[], own: PrivateNamespaces): string {
     const root = task.directories.task;
     const table = quoted(path.join(task.stateDirectory, "mounts"));
     const rows = [
       ...mounts.map(bindRow),
-      ...deviceRows(path.join(root, "dev"), own.ownMemory),
+      ...deviceRows(path.join(root, "dev"), own.privateIpc),
       ...systemRows(path.join(root, "sys"), group),
-      // Mounted in the task's root alone: this shell still reads the machine's.
-      own.ownProcesses
+      // /proc is mounted only inside the chroot, so this shell still reads the host's.
+      own.privatePid
         ? row("proc", path.join(root, "proc"), "proc", "nosuid,nodev,noexec")
         : bindRow({ from: "/proc", to: path.join(root, "proc"), readOnly: false }),
     ];
@@ -243,10 +257,10 @@ export class Isolation {
       "set -e",
       ...group.joinFiles.map((file) => `echo 0 >${quoted(file)}`),
       ...this.#devices(path.join(root, "dev")),
-      // All by one process: a machine starts hundreds of tasks at once.
+      // One `mount` process makes all mounts, because a node can start hundreds of tasks at once.
       `printf '%s\\n' ${quoted(rows.join("\n"))} >${table}`,
       `${this.#programs.mount} --all --fstab ${table}`,
-      ...(followsHost(task) ? mounts.filter(({ follows }) => !follows) : []).map(
+      ...(propagatesFromHost(task) ? mounts.filter(({ propagates }) => !propagates) : []).map(
         ({ to }) => `${this.#programs.mount} --make-private ${quoted(to)}`,
       ),
       "set +e",
@@ -256,7 +270,7 @@ export class Isolation {
     return lines.join("\n");
   }
 
-  /** Devices, and where message queues are (mq_overview(7)). */
+  /** The script lines that create /dev, including /dev/mqueue (mq_overview(7)). */
   #devices(dev: string): string[] {
     const { mount, ln } = this.#programs;
     const at = (name: string): string => quoted(path.join(dev, name));
@@ -272,7 +286,8 @@ export class Isolation {
 
   async #exec(task: TaskConfig, request: ExecRequest, pid: number): Promise<ExecProcess> {
     const entry = await this.#enter(task, new ConfigReader(task.config), await this.#user(task));
-    // The mounts are there before the task has a process. Its root is entered anew: its own process may not have got there yet.
+    // The mounts exist before the task's process does, but that process may not have called chroot yet. So enter the
+    // chroot explicitly instead of copying the process's root.
     const into = [this.#programs.nsenter, `--target=${pid}`, "--mount", "--pid", "--ipc", "--net", "--cgroup"];
     return await startExec(request, {
       env: { PATH: DEFAULT_PATH, ...task.env },
@@ -283,17 +298,20 @@ export class Isolation {
   }
 }
 
-interface OwnNamespaces {
-  readonly ownProcesses: boolean;
-  readonly ownMemory: boolean;
+interface PrivateNamespaces {
+  readonly privatePid: boolean;
+  readonly privateIpc: boolean;
 }
 
-/** The group that terminals belong to, on every distribution. */
+/** The GID of the `tty` group on every distribution. */
 const TERMINAL_GROUP = 5;
 
-const listed = (names: readonly string[]): string => [...new Set(names)].map((name) => `+${name}`).join(",");
+const capabilityList = (names: readonly string[]): string => [...new Set(names)].map((name) => `+${name}`).join(",");
 
-/** Who shares the node's processes sees what other tasks were started with: that is for the node to allow. @throws `notAllowed`, `badConfig` */
+/**
+ * Reads `pid_mode` or `ipc_mode`. The node must allow `host`, because it exposes the command lines and environments of
+ * other tasks. @throws `notAllowed`, `badConfig`
+ */
 function modeOf(reader: ConfigReader, field: string, byDefault = "private"): string {
   const mode = reader.string(field) || byDefault;
   if (!["private", "host"].includes(mode)) throw errors.badConfig({ field, expected: "private or host" });
@@ -302,12 +320,12 @@ function modeOf(reader: ConfigReader, field: string, byDefault = "private"): str
   return mode;
 }
 
-/** A text says which program is missing, or is one that cannot do what isolation takes. */
+/** Returns a message if a program is missing or lacks the options that isolation needs. */
 export async function findIsolationPrograms(): Promise<Programs | string> {
   const programs = await findPrograms(PROGRAMS);
   if (typeof programs === "string") return programs;
   const { unshare, setpriv, chroot, nsenter } = programs;
-  const reduced = await findReduced([unshare, setpriv, chroot, nsenter]);
+  const reduced = await findLimitedProgram([unshare, setpriv, chroot, nsenter]);
   if (reduced === undefined) return programs;
   return `${reduced} has too few options (BusyBox's has): install the packages util-linux and coreutils`;
 }
@@ -316,14 +334,15 @@ interface Mount {
   readonly from: string;
   readonly to: string;
   readonly readOnly: boolean;
-  /** What the node mounts below it later appears in the task. */
-  readonly follows?: boolean;
+  /** Mounts that the host makes below this path later propagate into the task. */
+  readonly propagates?: boolean;
 }
 
-/** Such a task's mount namespace is a slave of the node's, and its other mounts are made private one by one. */
-const followsHost = ({ mounts }: TaskConfig): boolean => mounts.some(({ propagation }) => propagation !== undefined);
+/** If so, the task's mount namespace is a slave of the host's, and its other mounts are made private one by one. */
+const propagatesFromHost = ({ mounts }: TaskConfig): boolean =>
+  mounts.some(({ propagation }) => propagation !== undefined);
 
-/** A row of fstab(5). Places that are not there are made. */
+/** Formats a row of fstab(5) that creates its mount point if it is missing. */
 function row(from: string, to: string, type: string, options: string): string {
   const escaped = [from, to].map((name) =>
     name.replace(/[\s\\#]/g, (sign) => `\\${sign.charCodeAt(0).toString(8).padStart(3, "0")}`),
@@ -333,33 +352,35 @@ function row(from: string, to: string, type: string, options: string): string {
 
 const bindRow = ({ from, to, readOnly }: Mount): string => row(from, to, "none", readOnly ? "bind,ro" : "bind");
 
-/** Devices, terminals, and where shared memory and semaphores are (shm_overview(7), pts(4)). */
-function deviceRows(dev: string, ownMemory: boolean): string[] {
+/** The fstab rows for devices, terminals and shared memory (pts(4), shm_overview(7)). */
+function deviceRows(dev: string, privateIpc: boolean): string[] {
   const shm = path.join(dev, "shm");
   const terminals = `newinstance,ptmxmode=0666,mode=0620,gid=${TERMINAL_GROUP}`;
   return [
     ...DEVICES.map((name) => bindRow({ from: `/dev/${name}`, to: path.join(dev, name), readOnly: false })),
     row("devpts", path.join(dev, "pts"), "devpts", terminals),
-    // What is written there counts for the task's memory.
-    ownMemory
+    // Data in this tmpfs counts against the task's memory limit.
+    privateIpc
       ? row("shm", shm, "tmpfs", "mode=1777,nosuid,nodev,noexec")
       : bindRow({ from: "/dev/shm", to: shm, readOnly: false }),
   ];
 }
 
-/** The machine's devices as the task's network has them, and its own control group, from which programs learn their limits. */
-function systemRows(sys: string, group: TaskGroup): string[] {
+/**
+ * The fstab rows for /sys, as seen from the task's network, and for its cgroup, from which programs read their limits.
+ */
+function systemRows(sys: string, group: Cgroup): string[] {
   const cgroup = path.join(sys, "fs/cgroup");
-  const places = Object.entries(group.places).map(([name, from]) => ({ from, to: path.join(cgroup, name) }));
-  const isSplit = places.some(({ to }) => to !== cgroup);
+  const cgroupMounts = Object.entries(group.directories).map(([name, from]) => ({ from, to: path.join(cgroup, name) }));
+  const isSplit = cgroupMounts.some(({ to }) => to !== cgroup);
   return [
     row("sysfs", sys, "sysfs", "ro,nosuid,nodev,noexec"),
     ...(isSplit ? [row("tmpfs", cgroup, "tmpfs", "mode=755,size=1m")] : []),
-    ...places.map((place) => bindRow({ ...place, readOnly: true })),
+    ...cgroupMounts.map((place) => bindRow({ ...place, readOnly: true })),
   ];
 }
 
-/** Makes a directory inside of the root, step by step: a link that an earlier run of the task has left is not followed. */
+/** Creates a directory below the root, one component at a time, so that a symlink left by the task is not followed. */
 async function mountPoint(root: string, inside: string): Promise<string> {
   let current = root;
   for (const part of path.normalize(`/${inside}`).split("/").filter(Boolean)) {
@@ -370,20 +391,20 @@ async function mountPoint(root: string, inside: string): Promise<string> {
   return current;
 }
 
-/** On many machines /etc/resolv.conf is a link out of what tasks see: what counts is where it leads. */
-async function resolverPoint(root: string): Promise<string> {
+/** Creates the mount point for resolv.conf. On many hosts /etc/resolv.conf is a symlink, so its target is used. */
+async function resolverMountPoint(root: string): Promise<string> {
   const target = path.resolve("/etc", await readlink("/etc/resolv.conf").catch(() => "resolv.conf"));
   const file = path.join(await mountPoint(root, path.dirname(target)), path.basename(target));
   await writeFile(file, "", { flag: "wx" }).catch(ignoreExisting);
   return file;
 }
 
-/** Where /etc/resolv.conf leads out of what the task sees, it gets the file that it leads to. */
-async function resolverElsewhere(root: string, mounts: readonly Mount[]): Promise<Mount[]> {
+/** If /etc/resolv.conf is a symlink to a file outside the mounted paths, mounts that file too. */
+async function resolverTargetMounts(root: string, mounts: readonly Mount[]): Promise<Mount[]> {
   const from = await realpath("/etc/resolv.conf").catch(() => undefined);
   if (from === undefined || from === "/etc/resolv.conf" || mounts.some((mount) => from.startsWith(`${mount.from}/`)))
     return [];
-  return [{ from, to: await resolverPoint(root), readOnly: true }];
+  return [{ from, to: await resolverMountPoint(root), readOnly: true }];
 }
 
 function ignoreExisting(error: NodeJS.ErrnoException): void {

@@ -7,12 +7,12 @@ import { errors } from "../contract/errors.js";
 import type { IsolatedDriverOptions } from "./exec-driver.js";
 import { findIsolationPrograms, Isolation } from "./isolation.js";
 import { JAVA_TASK_FIELDS } from "./process-fields.js";
-import { execPlainly, startPlainly } from "./raw-exec.js";
+import { execUnisolated, startUnisolated } from "./raw-exec.js";
 import { recoverSupervised, type SupervisedOptions } from "./supervised-task.js";
 
 const VERSION_TIMEOUT_MS = 20_000;
 
-/** Runs Java programs: isolated as `exec` does where this machine allows it, else as plain processes. */
+/** Runs Java programs, isolated like `exec` if this machine supports it, and otherwise as plain processes. */
 export class JavaDriver implements Driver {
   readonly name = "java";
   readonly defaultKillSignal = "SIGINT";
@@ -35,7 +35,7 @@ export class JavaDriver implements Driver {
     const found = await javaVersion();
     if (found === undefined) return { ...absent, description: "java is not installed" };
     const programs = await findIsolationPrograms();
-    // An agent that is root would run the task with all of its rights.
+    // Without isolation, an agent that runs as root would run the task as root.
     if (typeof programs === "string" && process.getuid?.() === 0) return { ...absent, description: programs };
     const isolation = await Isolation.find(rules, clock, logger);
     this.#isolation = typeof isolation === "string" ? undefined : isolation;
@@ -60,7 +60,7 @@ export class JavaDriver implements Driver {
     assertFields(this.name, task.config, JAVA_TASK_FIELDS);
     const command = commandOf(new ConfigReader(task.config));
     if (this.#isolation) return await this.#isolation.start(task, command);
-    return await startPlainly(task, command, this.#plain(task));
+    return await startUnisolated(task, command, this.#plain(task));
   }
 
   async recover(_state: HandleState | undefined, task: TaskConfig): Promise<TaskHandle | undefined> {
@@ -70,7 +70,7 @@ export class JavaDriver implements Driver {
 
   #plain(task: TaskConfig): SupervisedOptions {
     const { clock, logger } = this.#options;
-    return { clock, logger, exec: (request) => execPlainly(task, request) };
+    return { clock, logger, exec: (request) => execUnisolated(task, request) };
   }
 }
 
@@ -86,7 +86,7 @@ function commandOf(reader: ConfigReader): string[] {
   ];
 }
 
-/** `java -version` speaks on its error output: a line each for the version, the runtime and the virtual machine. */
+/** `java -version` prints three lines to stderr: the version, the runtime and the virtual machine. */
 function javaVersion(): Promise<{ version: string; runtime: string; machine: string } | undefined> {
   return new Promise((resolve) => {
     execFile("java", ["-version"], { timeout: VERSION_TIMEOUT_MS }, (error, stdout, stderr) => {

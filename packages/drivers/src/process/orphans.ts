@@ -1,10 +1,10 @@
 import { readFile } from "node:fs/promises";
 import * as path from "node:path";
 
-import { isAlive, type ProcessIdentity, processNumbers, ProcessTable, readProcessStat } from "@steppe/linux";
+import { isAlive, type ProcessIdentity, listPids, ProcessTable, readProcessStat } from "@steppe/linux";
 import { type Clock, type Logger, sleep } from "@steppe/shared";
 
-/** How long a task without an allocation may take to end in order. */
+/** The time between SIGTERM and SIGKILL. */
 const GRACE_MS = 5_000;
 
 interface Orphan {
@@ -14,10 +14,10 @@ interface Orphan {
 }
 
 /**
- * Ends tasks that run under this data directory though nothing in it speaks of them: it was lost while they ran. The servers give the node's
- * allocations up and place them anew; without this they would run twice. Resolves when they have ended.
+ * Kills tasks that were started from this data directory but are unknown to it, because it was lost while they ran. The
+ * servers replace their allocations, so the tasks would otherwise run twice. Resolves when they have exited.
  */
-export async function endOrphans(options: {
+export async function killOrphans(options: {
   driversDirectory: string;
   isKnown: (allocationId: string) => boolean;
   clock: Clock;
@@ -27,13 +27,13 @@ export async function endOrphans(options: {
   const orphans = (await findSupervisors(driversDirectory)).filter(({ allocation }) => !isKnown(allocation));
   for (const { allocation, task } of orphans)
     logger.warn("a task runs whose allocation is not known here: it is ended", { allocation, task });
-  await Promise.all(orphans.map(({ supervisor }) => endTree(supervisor, clock)));
+  await Promise.all(orphans.map(({ supervisor }) => killTree(supervisor, clock)));
 }
 
-/** Supervisors name the directory of their task as `$0`: DRIVERS/ALLOCATION/TASK. */
+/** A supervisor's `$0` is its task's state directory: DRIVERS/ALLOCATION/TASK. */
 async function findSupervisors(driversDirectory: string): Promise<Orphan[]> {
   const found: Orphan[] = [];
-  for (const pid of await processNumbers()) {
+  for (const pid of await listPids()) {
     const [, option, , directory = ""] = (await readFile(`/proc/${pid}/cmdline`, "utf8").catch(() => "")).split("\0");
     const [allocation = "", task = "", ...rest] = path.relative(driversDirectory, directory).split(path.sep);
     if (option !== "-c" || !path.isAbsolute(directory) || allocation === ".." || task === "" || rest.length > 0)
@@ -44,12 +44,12 @@ async function findSupervisors(driversDirectory: string): Promise<Orphan[]> {
   return found;
 }
 
-async function endTree(supervisor: ProcessIdentity, clock: Clock): Promise<void> {
-  const below = (await ProcessTable.read()).descendantsOf(supervisor.pid);
-  for (const { pid } of below) send(pid, "SIGTERM");
+async function killTree(supervisor: ProcessIdentity, clock: Clock): Promise<void> {
+  const descendants = (await ProcessTable.read()).descendantsOf(supervisor.pid);
+  for (const { pid } of descendants) send(pid, "SIGTERM");
   const deadlineMs = clock.monotonicMs() + GRACE_MS;
-  while ((await anyAlive([supervisor, ...below])) && clock.monotonicMs() < deadlineMs) await sleep(clock, 50);
-  for (const process of [...below, ...(await ProcessTable.read()).descendantsOf(supervisor.pid), supervisor])
+  while ((await anyAlive([supervisor, ...descendants])) && clock.monotonicMs() < deadlineMs) await sleep(clock, 50);
+  for (const process of [...descendants, ...(await ProcessTable.read()).descendantsOf(supervisor.pid), supervisor])
     if (await isAlive(process)) send(process.pid, "SIGKILL");
 }
 
@@ -61,6 +61,6 @@ function send(pid: number, signal: string): void {
   try {
     process.kill(pid, signal);
   } catch {
-    // It has ended meanwhile.
+    // The process has exited meanwhile.
   }
 }

@@ -9,11 +9,11 @@ import { sleep, systemClock } from "@steppe/shared";
 import type { ExecProcess, ExecRequest } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 
-export interface ExecPlace {
+export interface ExecContext {
   readonly env: Readonly<Record<string, string>>;
   readonly workingDirectory: string;
   readonly user: { readonly uid: number; readonly gid: number } | undefined;
-  /** What leads into the task's isolation, such as `nsenter` and its arguments; empty for none. */
+  /** A command prefix that enters the task's isolation, such as `nsenter` and its arguments. May be empty. */
   readonly prefix: readonly string[];
 }
 
@@ -21,14 +21,14 @@ const SCRIPT = ["/usr/bin/script", "/bin/script"];
 /** How long a terminal may take to appear, in steps of 20 ms. */
 const TERMINAL_STEPS = 100;
 
-/** Starts a command beside a task, as a process of this machine. @throws `noTerminal`, or what the system says */
-export async function startExec(request: ExecRequest, place: ExecPlace): Promise<ExecProcess> {
-  const [program = "", ...args] = [...place.prefix, ...request.command];
-  return request.tty ? await startWithTerminal(program, args, place) : await startPlain(program, args, place);
+/** Starts a command in a task's context, as a local process. @throws `noTerminal`, `supervisorFailed` */
+export async function startExec(request: ExecRequest, context: ExecContext): Promise<ExecProcess> {
+  const [program = "", ...args] = [...context.prefix, ...request.command];
+  return request.tty ? await startWithTerminal(program, args, context) : await startPlain(program, args, context);
 }
 
-async function startPlain(program: string, args: readonly string[], place: ExecPlace): Promise<ExecProcess> {
-  const child = spawn(program, [...args], options(place, { ...place.env }));
+async function startPlain(program: string, args: readonly string[], context: ExecContext): Promise<ExecProcess> {
+  const child = spawn(program, [...args], options(context, { ...context.env }));
   await spawned(child);
   return {
     stdin: child.stdin,
@@ -41,18 +41,22 @@ async function startPlain(program: string, args: readonly string[], place: ExecP
 }
 
 /**
- * Node cannot make a pseudo-terminal without a native module, but `script` of util-linux can: it copies between its own pipes and a terminal
- * that it makes for the command. The size is set on the terminal's device, and the kernel tells the command (SIGWINCH).
+ * Node cannot create a pseudo-terminal without a native module, so util-linux's `script` creates one and copies between
+ * it and its own pipes. The size is set on the terminal device, and the kernel sends the command SIGWINCH.
  */
-async function startWithTerminal(program: string, args: readonly string[], place: ExecPlace): Promise<ExecProcess> {
+async function startWithTerminal(program: string, args: readonly string[], context: ExecContext): Promise<ExecProcess> {
   const script = await firstExecutable(SCRIPT);
   if (script === undefined) throw errors.noTerminal();
-  // `script` starts the command by the shell of its environment: the task's own SHELL is given back to the command.
-  const { SHELL: shell } = place.env;
+  // `script` runs the command with $SHELL, which must be /bin/sh. The task's own value is restored for the command.
+  const { SHELL: shell } = context.env;
   const restore = shell === undefined ? "unset SHELL; " : `SHELL=${quoted(shell)}; `;
   const line = `${restore}exec ${[program, ...args].map(quoted).join(" ")}`;
-  const env = { TERM: "xterm-256color", ...place.env, SHELL: "/bin/sh" };
-  const child = spawn(script, ["--quiet", "--flush", "--return", "--command", line, "/dev/null"], options(place, env));
+  const env = { TERM: "xterm-256color", ...context.env, SHELL: "/bin/sh" };
+  const child = spawn(
+    script,
+    ["--quiet", "--flush", "--return", "--command", line, "/dev/null"],
+    options(context, env),
+  );
   await spawned(child);
   const stdout = new PassThrough();
   child.stdout.pipe(stdout);
@@ -67,18 +71,18 @@ async function startWithTerminal(program: string, args: readonly string[], place
   };
 }
 
-function options(place: ExecPlace, env: Record<string, string>) {
+function options(context: ExecContext, env: Record<string, string>) {
   return {
-    cwd: place.workingDirectory,
+    cwd: context.workingDirectory,
     env,
     detached: true,
     stdio: ["pipe", "pipe", "pipe"] as ["pipe", "pipe", "pipe"],
-    ...(place.user ?? {}),
+    ...(context.user ?? {}),
   };
 }
 
 function spawned(child: ChildProcess): Promise<void> {
-  // Writing to a command that has ended is nobody's failure: its end is told by its exit.
+  // Ignore EPIPE from writing to a command that has exited: the exit is reported separately.
   child.stdin?.on("error", () => undefined);
   return new Promise((resolve, reject) => {
     child.once("spawn", resolve);
@@ -92,7 +96,7 @@ function exitOf(child: ChildProcess): Promise<number> {
   });
 }
 
-/** A process of its own session ends with all that it has started. */
+/** The child leads its own session, so killing its group kills its descendants too. */
 function killGroup(child: ChildProcess): void {
   if (child.pid === undefined || child.exitCode !== null || child.signalCode !== null) return;
   try {
@@ -106,12 +110,12 @@ async function resizeTerminal(child: ChildProcess, height: number, width: number
   const device = await terminalOf(child);
   if (device === undefined) return;
   await new Promise<void>((resolve) => {
-    // A terminal that has gone has no size.
+    // Ignore errors: the terminal may have been closed.
     execFile("stty", ["-F", device, "rows", String(height), "cols", String(width)], () => resolve());
   });
 }
 
-/** The terminal of the command that `script` runs: what its child has as its input. */
+/** Finds the terminal device that `script` created, which is the stdin of its child. */
 async function terminalOf(child: ChildProcess): Promise<string | undefined> {
   const { pid } = child;
   for (let step = 0; step < TERMINAL_STEPS && child.exitCode === null && child.signalCode === null; step++) {

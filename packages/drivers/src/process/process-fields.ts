@@ -8,12 +8,12 @@ const COMMAND: Pick<TaskFields<"exec">, "command" | "args"> = {
   args: { kind: "strings", about: "Its arguments." },
 };
 
-const PLACE: Pick<TaskFields<"exec">, "work_dir"> = {
+const WORK_DIR: Pick<TaskFields<"exec">, "work_dir"> = {
   work_dir: { kind: "string", about: "The working directory, by default the task's." },
 };
 
 const ISOLATION: Omit<TaskFields<"exec">, "command" | "args"> = {
-  ...PLACE,
+  ...WORK_DIR,
   pid_mode: {
     kind: "string",
     about: "`private`, or `host` to see the node's processes (`default_pid_mode`).",
@@ -23,7 +23,7 @@ const ISOLATION: Omit<TaskFields<"exec">, "command" | "args"> = {
   cap_drop: { kind: "strings", about: "Capabilities to remove, or `all`." },
 };
 
-/** `config` of tasks. */
+/** The fields of a task's `config` block. */
 export const EXEC_TASK_FIELDS: TaskFields<"exec"> = { ...COMMAND, ...ISOLATION };
 
 export const JAVA_TASK_FIELDS: TaskFields<"java"> = {
@@ -37,7 +37,7 @@ export const JAVA_TASK_FIELDS: TaskFields<"java"> = {
 
 export const RAW_EXEC_TASK_FIELDS: TaskFields<"raw_exec"> = {
   ...COMMAND,
-  ...PLACE,
+  ...WORK_DIR,
   denied_envvars: { kind: "strings", about: "More variables to hide from the task." },
   oom_score_adj: {
     kind: "number",
@@ -56,7 +56,7 @@ const USERS: Fields = {
   denied_host_gids: { kind: "string", about: "The same for groups." },
 };
 
-/** `config` of `plugin` blocks. */
+/** The fields of the agent's `plugin` block. */
 export const ISOLATED_PLUGIN_FIELDS: Fields = {
   enabled: { kind: "boolean", byDefault: "true", about: "Offer the driver." },
   default_pid_mode: { kind: "string", byDefault: "private", about: "`host`: tasks can see the node's processes." },

@@ -2,11 +2,11 @@ import { ProcessTable } from "@steppe/linux";
 
 import type { TaskUsage } from "../contract/driver.js";
 
-/** Questions about many tasks in the same breath share one look at the processes. */
+/** Usage requests for many tasks within this time share one scan of /proc. */
 const TABLE_AGE_MS = 100;
 let shared: { readonly table: Promise<ProcessTable>; readonly atMs: number } | undefined;
 
-/** What a process and everything that it has started use. */
+/** The total usage of a process and its descendants. */
 export async function processUsage(root: number): Promise<TaskUsage | undefined> {
   const nowMs = performance.now();
   if (!shared || nowMs - shared.atMs > TABLE_AGE_MS) shared = { table: ProcessTable.read(), atMs: nowMs };

@@ -26,13 +26,13 @@ import { enterAs } from "./supervisor.js";
 import { assertAllowed, type UserRules } from "./user-rules.js";
 
 export interface RawExecRules extends UserRules {
-  /** Patterns of the names of variables that no task gets. */
+  /** Glob patterns for environment variables that are hidden from all tasks. */
   readonly deniedVariables: readonly string[];
 }
 
 const CGROUPS = "/sys/fs/cgroup";
 
-/** Runs commands as plain processes, without isolation, that outlive the agent. Linux only: it needs /proc and setsid. */
+/** Runs commands as plain processes that outlive the agent, without isolation. Needs Linux's /proc and setsid. */
 export class RawExecDriver implements Driver {
   readonly name = "raw_exec";
   readonly defaultKillSignal = "SIGINT";
@@ -43,7 +43,7 @@ export class RawExecDriver implements Driver {
   readonly #clock: Clock;
   readonly #logger: Logger;
 
-  /** `reason`: why it is not enabled. */
+  /** `reason`: why the driver is disabled. */
   constructor(options: { enabled: boolean; reason?: string; rules?: RawExecRules; clock: Clock; logger: Logger }) {
     this.#enabled = options.enabled;
     this.#reason = options.reason ?? "disabled";
@@ -68,9 +68,9 @@ export class RawExecDriver implements Driver {
   async start(task: TaskConfig): Promise<TaskHandle> {
     assertFields(this.name, task.config, RAW_EXEC_TASK_FIELDS);
     if (task.user !== "") await assertAllowed(await findUser(task.user), this.#rules);
-    const place = await joining(new ConfigReader(task.config));
+    const place = await cgroupPrefix(new ConfigReader(task.config));
     const command = commandLine(task.config, this.name);
-    return await startPlainly(this.#withoutDenied(task), command, this.#supervised(task), place);
+    return await startUnisolated(this.#withoutDenied(task), command, this.#supervised(task), place);
   }
 
   recover(_state: HandleState | undefined, task: TaskConfig): Promise<TaskHandle | undefined> {
@@ -81,7 +81,7 @@ export class RawExecDriver implements Driver {
     return {
       clock: this.#clock,
       logger: this.#logger,
-      exec: (request) => execPlainly(this.#withoutDenied(task), request),
+      exec: (request) => execUnisolated(this.#withoutDenied(task), request),
     };
   }
 
@@ -92,8 +92,8 @@ export class RawExecDriver implements Driver {
   }
 }
 
-/** What leads into the control groups that a job names, and says how soon the kernel may end the task. @throws `cgroupFailed` */
-async function joining(reader: ConfigReader): Promise<readonly string[]> {
+/** Builds the command prefix that joins the job's cgroups and sets `oom_score_adj`. @throws `cgroupFailed` */
+async function cgroupPrefix(reader: ConfigReader): Promise<readonly string[]> {
   const unified = reader.string("cgroup_v2_override");
   const split = Object.entries(reader.map("cgroup_v1_override"));
   const groups = [
@@ -112,8 +112,8 @@ async function joining(reader: ConfigReader): Promise<readonly string[]> {
   return ["/bin/sh", "-c", script, "steppe-join", ...files, "--"];
 }
 
-/** Starts a command as a process of this machine like any other. */
-export async function startPlainly(
+/** Starts a command under a supervisor, without isolation. */
+export async function startUnisolated(
   task: TaskConfig,
   [program = "", ...args]: readonly string[],
   options: SupervisedOptions,
@@ -137,8 +137,8 @@ export async function startPlainly(
   );
 }
 
-/** Runs a command beside such a task. */
-export async function execPlainly(task: TaskConfig, request: ExecRequest): Promise<ExecProcess> {
+/** Runs a command in the context of a task that `startUnisolated` started. */
+export async function execUnisolated(task: TaskConfig, request: ExecRequest): Promise<ExecProcess> {
   const [program = "", ...args] = request.command;
   const command = [await findCommand(program, task), ...args];
   const user = task.user === "" ? undefined : await findUser(task.user);

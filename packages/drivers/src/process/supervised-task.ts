@@ -8,20 +8,23 @@ import { errors } from "../contract/errors.js";
 import { processUsage } from "./process-usage.js";
 import { isSupervising, readSupervisor, startSupervisor, type SupervisedCommand } from "./supervisor.js";
 
-/** How often a task without a child-exit event (a recovered one) is looked at. */
+/** The poll interval for a recovered task, whose supervisor is not a child process and so raises no exit event. */
 const POLL_INTERVAL_MS = 250;
-/** Slow look at tasks whose supervisor is this process's child: only its violent end goes unnoticed otherwise. */
+/**
+ * The poll interval if the supervisor is a child process. It is only needed if the supervisor is killed before its
+ * task.
+ */
 const BACKUP_POLL_INTERVAL_MS = 5_000;
-/** How long a supervisor that was begun by a dead agent may take to show its task. */
+/** How long to wait for a supervisor to record its task, if the previous agent died right after spawning it. */
 const RECOVER_GRACE_MS = 2_000;
 
-/** What drivers of processes differ in once a task runs. */
+/** What the process drivers do differently once a task is running. */
 export interface SupervisedOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Runs a command where the task runs; `pid` is the task's on this machine. */
+  /** Runs a command in the task's context. `pid` is the task's PID on the host. */
   readonly exec: (request: ExecRequest, pid: number) => Promise<ExecProcess>;
-  /** Says whether the kernel ended the task for its use of memory. */
+  /** Whether the OOM killer killed the task. */
   readonly oomKilled?: () => Promise<boolean>;
   readonly dispose?: () => Promise<void>;
 }
@@ -35,7 +38,7 @@ export async function startSupervised(command: SupervisedCommand, options: Super
   return new SupervisedHandle(identity, watcher, options);
 }
 
-/** Finds the task of an earlier agent by what its supervisor has written; undefined where none was started. */
+/** Recovers an earlier agent's task from its supervisor's files. Returns undefined if it was never started. */
 export async function recoverSupervised(
   directory: string,
   options: SupervisedOptions,
@@ -43,18 +46,18 @@ export async function recoverSupervised(
   const { clock, logger } = options;
   let found = await readSupervisor(directory);
   const deadlineMs = clock.monotonicMs() + RECOVER_GRACE_MS;
-  while (found.begun && !found.task && found.exitCode === undefined && clock.monotonicMs() < deadlineMs) {
+  while (found.attempted && !found.task && found.exitCode === undefined && clock.monotonicMs() < deadlineMs) {
     await sleep(clock, 50);
     found = await readSupervisor(directory);
   }
   if (!found.task) return undefined;
   const watcher = new ExitWatcher(directory, clock, logger);
   watcher.start(POLL_INTERVAL_MS);
-  watcher.look();
+  watcher.poll();
   return new SupervisedHandle(found.task, watcher, options);
 }
 
-/** Learns of a task's end from its supervisor's directory. */
+/** Detects a task's exit from the files in its supervisor's directory. */
 class ExitWatcher {
   readonly exited: Promise<ExitResult>;
   readonly #directory: string;
@@ -62,12 +65,12 @@ class ExitWatcher {
   readonly #logger: Logger;
   #resolve: (result: ExitResult) => void = () => undefined;
   #timer: Timer | undefined;
-  /** As it was found at the last look: while it lives there is nothing else to read. */
+  /** The supervisor as of the last poll. While it is alive, the files need not be read again. */
   #supervisor: ProcessIdentity | undefined;
-  /** Known only where the supervisor is a child of this process, and was not killed. */
+  /** Known only if the supervisor is a child of this process and was not killed. */
   #supervisorCode: number | undefined;
-  #looking = false;
-  #lookAgain = false;
+  #polling = false;
+  #pollAgain = false;
   #done = false;
 
   constructor(directory: string, clock: Clock, logger: Logger) {
@@ -78,7 +81,7 @@ class ExitWatcher {
   }
 
   start(intervalMs: number): void {
-    if (!this.#done) this.#timer = this.#clock.every(intervalMs, () => this.look(), true);
+    if (!this.#done) this.#timer = this.#clock.every(intervalMs, () => this.poll(), true);
   }
 
   stop(): void {
@@ -88,23 +91,23 @@ class ExitWatcher {
 
   supervisorExited(exitCode: number | null): void {
     this.#supervisorCode = exitCode ?? undefined;
-    this.look();
+    this.poll();
   }
 
-  look(): void {
+  poll(): void {
     if (this.#done) return;
-    if (this.#looking) {
-      this.#lookAgain = true;
+    if (this.#polling) {
+      this.#pollAgain = true;
       return;
     }
-    this.#looking = true;
+    this.#polling = true;
     this.#check()
       .catch((error: unknown) => this.#logger.warn("cannot look after a task", { directory: this.#directory, error }))
       .finally(() => {
-        this.#looking = false;
-        if (this.#lookAgain) {
-          this.#lookAgain = false;
-          this.look();
+        this.#polling = false;
+        if (this.#pollAgain) {
+          this.#pollAgain = false;
+          this.poll();
         }
       });
   }
@@ -113,12 +116,12 @@ class ExitWatcher {
     if (this.#supervisor && (await isAlive(this.#supervisor))) return;
     const found = await readSupervisor(this.#directory);
     const running = await isSupervising(found);
-    this.#supervisor = found.begun ? found.supervisor : undefined;
-    // Read again: the exit code may have been written between the first reading and the supervisor's end.
+    this.#supervisor = found.attempted ? found.supervisor : undefined;
+    // Read again: the exit code may have been written between the first read and the supervisor's exit.
     const { exitCode = this.#supervisorCode } = await readSupervisor(this.#directory);
     if (exitCode !== undefined) return this.#finish(exitResult(exitCode));
     if (running) return;
-    // The machine was rebooted, or somebody killed the supervisor: only SIGKILL takes it.
+    // The machine was rebooted, or the supervisor was killed with SIGKILL.
     this.#finish({ exitCode: 137, signal: 9, oomKilled: false, message: "the task's supervisor was killed" });
   }
 
@@ -129,7 +132,7 @@ class ExitWatcher {
   }
 }
 
-/** A shell reports a signal as 128 + its number; a command that exits so by itself cannot be told apart. */
+/** A shell reports a signal as 128 + its number. A command that exits with such a code looks the same. */
 function exitResult(exitCode: number): ExitResult {
   const signal = exitCode > 128 && exitCode <= 128 + 64 ? exitCode - 128 : 0;
   return { exitCode, signal, oomKilled: false };
@@ -161,9 +164,9 @@ class SupervisedHandle implements TaskHandle {
   async kill(signal: string, timeoutMs: number): Promise<void> {
     await this.#send(signal);
     const timer = this.#options.clock.after(timeoutMs, () => {
-      // Left to the next poll if it fails: there is nobody to tell but the log, which the watcher keeps.
+      // A failure is ignored here. The watcher keeps polling, and logs its own errors.
       this.#send("SIGKILL").then(
-        () => this.#watcher.look(),
+        () => this.#watcher.poll(),
         () => undefined,
       );
     });
@@ -175,13 +178,15 @@ class SupervisedHandle implements TaskHandle {
     if (!(await this.#send(signal))) throw errors.taskNotRunning();
   }
 
-  /** Signals the whole process group; false when the task is no more. The start time guards against a reused number. */
+  /**
+   * Signals the task's process group. Returns false if the task has exited. The start time guards against PID reuse.
+   */
   async #send(signal: string): Promise<boolean> {
     const name = signal.toUpperCase();
     if (!(name in os.constants.signals)) throw errors.unknownSignal({ signal });
     const { pid } = this.#identity;
     if (!(await isAlive(this.#identity))) return false;
-    // Between its birth and setsid's call the task has no group of its own yet.
+    // Between fork and its setsid call the task has no process group of its own yet.
     return sendSignal(-pid, name) || sendSignal(pid, name);
   }
 

@@ -5,7 +5,7 @@ import * as path from "node:path";
 import {
   bootId,
   findPrograms,
-  findReduced,
+  findLimitedProgram,
   isAlive,
   openLog,
   parseProcessStat,
@@ -19,25 +19,25 @@ import { readIfExists } from "@steppe/shared/small-file";
 import { errors } from "../contract/errors.js";
 
 /**
- * A task has to outlive the agent and its exit code must not get lost, so the agent cannot be its parent's only witness.
- * Each task gets a supervisor, a POSIX shell (1 MB; a Node process would take 40) in a session of its own:
+ * A task must outlive the agent, and its exit code must not get lost, so the agent cannot be its parent. Each task gets
+ * a supervisor: a POSIX shell (1 MB, where a Node process would take 40) in its own session.
  *
  *   agent --(detached)--> sh (supervisor) --> task, leader of its own session and process group
  *
- * - The inner shell writes its /proc stat line (process number and start time) to `task` and becomes the command by exec,
- *   which keeps both. The supervisor does the same for itself in `supervisor`.
- * - `names`, where it is there, puts variables back that the shells cannot carry.
- * - The task runs in the foreground: a shell's background jobs start with SIGINT and SIGQUIT ignored, and SIGINT is the
- *   default kill signal. `setsid` gives it a process group that signals reach without reaching the supervisor.
- * - When the task has ended, the supervisor kills what is left of its group (the number cannot have been reused that
- *   fast), then writes `exit`. One write of one short line is atomic enough: a line without its newline does not count.
- * - `exit` is filled with spaces before the task starts and overwritten in place, which needs no room on a full disk.
- *   For file systems that copy on write, the supervisor also exits with the task's code.
+ * - The inner shell writes its /proc stat line (PID and start time) to `task` and then execs the command, which keeps
+ *   both. The supervisor writes its own line to `supervisor`.
+ * - The file `names`, if it exists, restores the environment variables that shells drop.
+ * - The task runs in the foreground, because a shell's background jobs start with SIGINT and SIGQUIT ignored, and
+ *   SIGINT is the default kill signal. `setsid` gives it a process group that can be signaled without the supervisor.
+ * - When the task has exited, the supervisor kills the rest of its group (the ID cannot have been reused that fast) and
+ *   writes `exit`. One write of one short line is atomic enough, since readers ignore a line without its newline.
+ * - `exit` is filled with spaces before the task starts and overwritten in place, which works on a full disk. For
+ *   copy-on-write file systems, the supervisor also exits with the task's code.
  *
- * /proc/self is the number on this machine, also where the task has a number space of its own but not yet its own /proc.
+ * /proc/self gives the host's PID even in the task's PID namespace, because its own /proc is only in its chroot.
  *
- * Only builtins are used besides setsid, since PATH is the task's. The scripts keep to positional parameters and
- * `steppe_` names: an assignment to a variable that the task's environment exports would leak into it.
+ * Apart from setsid, the scripts use only builtins, because PATH is the task's. They use only positional parameters and
+ * `steppe_` names, because an assignment to a variable that the task's environment exports would leak into it.
  */
 const INNER_SCRIPT = `read -r steppe_stat </proc/self/stat
 printf '%s\\n' "$steppe_stat" >"$1/task" || exit 126
@@ -46,7 +46,7 @@ shift
 [ ! -r "$steppe_names" ] || . "$steppe_names"
 exec "$@"`;
 
-/** What shells can spell: they drop other variables, such as \`discovery.type\`, on the way to the task. */
+/** Valid shell variable names. Shells drop other variables, such as `discovery.type`, from the environment. */
 const SHELL_NAME = /^[A-Za-z_][A-Za-z0-9_]*$/;
 
 const SUPERVISOR_SCRIPT = `read -r steppe_stat </proc/self/stat
@@ -61,11 +61,11 @@ exit "$steppe_code"`;
 export interface SupervisedCommand {
   /** Private directory of this task: holds `boot`, `supervisor`, `task` and `exit`. */
   directory: string;
-  /** What leads the supervisor and all below it to where the task belongs, such as its network; empty for the machine's own places. */
+  /** A command prefix for the supervisor and its descendants, such as one that enters a network. May be empty. */
   enter: readonly string[];
-  /** What leads into the task's isolation, and runs the rest of its arguments there; empty for none. */
+  /** A command prefix for the task alone, which enters its isolation. May be empty. */
   prefix: readonly string[];
-  /** The program, by its absolute path, and its arguments; `setsid` first. */
+  /** The program's absolute path and its arguments, preceded by `setsid`. */
   command: readonly string[];
   env: Readonly<Record<string, string>>;
   workingDirectory: string;
@@ -74,28 +74,28 @@ export interface SupervisedCommand {
   user: TaskUser | undefined;
 }
 
-/** What a supervisor's directory tells. */
+/** The contents of a supervisor's directory. */
 export interface SupervisorState {
-  /** A start was begun on this boot of the machine. */
-  begun: boolean;
+  /** A start was attempted since the machine last booted. */
+  attempted: boolean;
   supervisor: ProcessIdentity | undefined;
   task: ProcessIdentity | undefined;
   exitCode: number | undefined;
 }
 
-/** Starts the supervisor and waits until the task has a process. `onEnd` is called when the supervisor has gone. */
+/** Starts the supervisor and waits until the task has a process. `onExit` is called when the supervisor exits. */
 export async function startSupervisor(
   command: SupervisedCommand,
   clock: Clock,
-  onEnd: (exitCode: number | null) => void,
+  onExit: (exitCode: number | null) => void,
 ): Promise<ProcessIdentity> {
   const { directory, user } = command;
   await rm(directory, { recursive: true, force: true });
-  // A user has to get through to the task's directory, and need not list others'.
+  // The task's user must be able to traverse the parent directory, but not to list it.
   await mkdir(path.dirname(directory), { recursive: true, mode: 0o711 });
   await mkdir(directory, { mode: 0o700 });
   if (user) await chown(directory, user.uid, user.gid);
-  // Marks the attempt before it is made: an agent that dies right after the spawn looks for the task on its return.
+  // Record the attempt first, so that the next agent looks for the task if this one dies right after the spawn.
   await writeFile(path.join(directory, "boot"), await bootId());
   await writeNames(command);
   const outputs: FileHandle[] = [];
@@ -113,7 +113,7 @@ export async function startSupervisor(
       ...ids,
     });
     child.on("error", (error) => (spawnError = error));
-    child.on("exit", onEnd);
+    child.on("exit", onExit);
     child.unref();
   } finally {
     for (const output of outputs) await output.close();
@@ -121,7 +121,7 @@ export async function startSupervisor(
   return await waitForTask(directory, clock, () => spawnError);
 }
 
-/** Has the inner shell hand over the variables that shells drop. A file, and not an argument, since everybody may read those. */
+/** Writes the variables that shells drop to a file that the inner shell sources. Arguments would be world-readable. */
 async function writeNames({ directory, env, user }: SupervisedCommand): Promise<void> {
   const others = Object.entries(env).filter(([name]) => !SHELL_NAME.test(name));
   if (others.length === 0) return;
@@ -132,8 +132,9 @@ async function writeNames({ directory, env, user }: SupervisedCommand): Promise<
 }
 
 /**
- * Only root may enter a network: who does, becomes the user on the way in. `setpriv` gives him his groups; where it is missing, or BusyBox's, `ids`
- * are what Node can do by itself.
+ * Extends a command prefix so that it switches to the user last, because only root can enter a network namespace.
+ * `setpriv` also sets the supplementary groups. If it is missing or is BusyBox's, `nsenter` switches the user, or else
+ * Node's `spawn` does with the returned `ids`.
  */
 export async function enterAs(
   enter: readonly string[],
@@ -151,7 +152,7 @@ let setprivPath: Promise<string | undefined> | undefined;
 
 async function findSetpriv(): Promise<string | undefined> {
   const found = await findPrograms(["setpriv"]);
-  return typeof found === "string" || (await findReduced([found.setpriv])) ? undefined : found.setpriv;
+  return typeof found === "string" || (await findLimitedProgram([found.setpriv])) ? undefined : found.setpriv;
 }
 
 /** Output is appended, so that rotation can truncate the file under the writer. */
@@ -173,13 +174,13 @@ async function waitForTask(directory: string, clock: Clock, spawnError: () => un
   }
 }
 
-/** Reads what is known about a task of an earlier agent (or of this one). */
+/** Reads the files of a supervisor that this agent or an earlier one started. */
 export async function readSupervisor(directory: string): Promise<SupervisorState> {
   const [boot, supervisor, task, exit] = await Promise.all(
     ["boot", "supervisor", "task", "exit"].map((name) => readIfExists(path.join(directory, name))),
   );
   return {
-    begun: boot !== undefined && boot === (await bootId()),
+    attempted: boot !== undefined && boot === (await bootId()),
     supervisor: identity(supervisor),
     task: identity(task),
     exitCode: exit?.endsWith("\n") ? Number(exit) : undefined,
@@ -188,7 +189,7 @@ export async function readSupervisor(directory: string): Promise<SupervisorState
 
 /** Whether the supervisor or its task still runs. */
 export async function isSupervising(state: SupervisorState): Promise<boolean> {
-  if (!state.begun) return false;
+  if (!state.attempted) return false;
   for (const process of [state.supervisor, state.task]) if (process && (await isAlive(process))) return true;
   return false;
 }

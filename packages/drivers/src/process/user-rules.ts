@@ -2,16 +2,16 @@ import { localUserIds, type TaskUser } from "@steppe/linux";
 
 import { errors } from "../contract/errors.js";
 
-/** What the operator forbids. */
+/** The users and groups that the operator denies to tasks. */
 export interface UserRules {
-  /** By name or number. */
+  /** User names or UIDs. */
   readonly deniedUsers: readonly string[];
   /** Lists such as `0,10-15`. */
   readonly deniedUids?: string;
   readonly deniedGids?: string;
 }
 
-/** Compares who the user is, not how the job spells him. @throws `notAllowed` */
+/** Checks the resolved user, so that a job cannot evade a rule by using a UID or an alias. @throws `notAllowed` */
 export async function assertAllowed(user: TaskUser, rules: UserRules): Promise<void> {
   const { name, uid, groups } = user;
   const denied = [...rules.deniedUsers, ...(await localUserIds(rules.deniedUsers))];

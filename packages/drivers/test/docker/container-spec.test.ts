@@ -5,7 +5,7 @@ import { ConfigReader } from "../../src/config/config-reader.js";
 import { assertKnownFields, containerSpec } from "../../src/docker/container-spec.js";
 import { DEFAULT_CAPABILITIES } from "../../src/config/capabilities.js";
 import type { DockerRules } from "../../src/docker/docker-rules.js";
-import { assertHeeded } from "../../src/docker/podman.js";
+import { assertEngineSupports } from "../../src/docker/podman.js";
 import { preparedTask, removeTemporaryDirectories, taskConfig } from "../fixtures.js";
 
 afterEach(removeTemporaryDirectories);
@@ -118,7 +118,8 @@ test.each([
   [{ cgroupns: "host" }, "cgroupns"],
   [{ mount: [{ target: "/x", volume_options: [{ no_copy: true }] }] }, "mount.volume_options"],
 ])("podman would pass over %j: it is refused by name", (config, field) => {
-  const check = (engine: string): void => assertHeeded({ Components: [{ Name: engine }] }, new ConfigReader(config));
+  const check = (engine: string): void =>
+    assertEngineSupports({ Components: [{ Name: engine }] }, new ConfigReader(config));
   expect(() => check("Podman Engine")).toThrow(`config: ${field} has no effect with the docker driver: podman`);
   expect(() => check("Engine")).not.toThrow();
 });

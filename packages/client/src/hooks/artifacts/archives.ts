@@ -8,13 +8,13 @@ import { text } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
 import { createGunzip } from "node:zlib";
 
-import { findPrograms, insideOf, linuxErrors } from "@steppe/linux";
+import { findPrograms, joinInside, linuxErrors } from "@steppe/linux";
 
 import { limited } from "./download.js";
 
 type Compression = "gz" | "bz2" | "xz" | "zst";
 
-/** What an archive is: `tar`, `zip`, or one file that is compressed. */
+/** The format of an archive: `tar`, `zip`, or a single compressed file. */
 export interface ArchiveKind {
   readonly content: "tar" | "zip" | "file";
   readonly compression: Compression | undefined;
@@ -37,7 +37,9 @@ const KINDS: readonly (readonly [suffix: string, kind: ArchiveKind])[] = [
   ["zst", { content: "file", compression: "zst" }],
 ];
 
-/** The kind that a name ends in, or that the job names by `archive`. @throws for one that is named and not known */
+/**
+ * The format from the `archive` option, or else from the name's suffix. @throws if the option names an unknown format
+ */
 export function archiveKind(name: string, given: string | undefined): ArchiveKind | undefined {
   if (given === "false" || given === "0") return undefined;
   const isNamed = given !== undefined && given !== "" && given !== "true" && given !== "1";
@@ -47,16 +49,18 @@ export function archiveKind(name: string, given: string | undefined): ArchiveKin
   return found?.[1];
 }
 
-/** More than the highest level of compression takes. */
+/** More than the highest compression level needs. */
 const XZ_MEMORY_MAX = "512MiB";
 
 export interface UnpackLimits {
   readonly bytesMax: number;
-  /** 0 for any number. */
+  /** 0 means unlimited. */
   readonly filesMax: number;
 }
 
-/** Unpacks a .tar or .zip into a directory. Nothing in it may lead out of the directory. @throws `escapesDirectory` */
+/**
+ * Unpacks a tar or zip archive into a directory. Entries that lead outside it are rejected. @throws `escapesDirectory`
+ */
 export async function unpack(file: string, kind: ArchiveKind, directory: string, limits: UnpackLimits): Promise<void> {
   if (kind.content === "zip") return await unpackZip(file, directory, limits);
   if (kind.compression === undefined) return await unpackTar(file, directory, limits);
@@ -104,12 +108,12 @@ const DECOMPRESSORS: Readonly<Record<Compression, (packed: Readable) => Promise<
   },
 };
 
-/** Knows every check and filter that an .xz may have. */
+/** Decompresses with the `xz` program, which supports every integrity check and filter. */
 async function* runXz(program: string, packed: Readable): AsyncGenerator<Buffer> {
   const environment = { XZ_OPT: `--memlimit-decompress=${XZ_MEMORY_MAX}` };
   const child = spawn(program, ["-dc"], { env: environment, stdio: ["pipe", "pipe", "pipe"] });
   const result = Promise.all([once(child, "close") as Promise<[number | null]>, text(child.stderr)]);
-  // Both are told by how the program ends.
+  // Errors of both promises are reported through the program's exit code.
   const fed = pipeline(packed, child.stdin).catch(() => undefined);
   result.catch(() => undefined);
   try {
@@ -122,7 +126,7 @@ async function* runXz(program: string, packed: Readable): AsyncGenerator<Buffer>
   }
 }
 
-/** For machines without the program: it knows the usual ones. */
+/** The fallback for machines without `xz`. It supports only the common checks and filters. */
 export async function* readXz(packed: Readable): AsyncGenerator<Uint8Array> {
   const { XzReadableStream } = (await import("xz-decompress")).default;
   try {
@@ -142,17 +146,20 @@ function attempt(act: () => void, done: (error?: Error) => void): void {
   }
 }
 
-/** A file that cannot be read ends what is made of it. */
+/** Pipes the input into the decompressor, and passes read errors on. */
 function chained(packed: Readable, plain: Transform): Readable {
   packed.on("error", (error) => plain.destroy(error));
   return packed.pipe(plain);
 }
 
-function assertFew(files: number, { filesMax }: UnpackLimits): void {
+function assertFileCount(files: number, { filesMax }: UnpackLimits): void {
   if (filesMax > 0 && files > filesMax) throw new Error(`the archive has more than ${filesMax} files`);
 }
 
-/** The library itself neither follows links nor leaves the directory; what it would pass over in silence is an error here. */
+/**
+ * The library does not follow symlinks or leave the directory, but it skips such entries silently. Here they are
+ * errors.
+ */
 async function unpackTar(file: string, directory: string, limits: UnpackLimits): Promise<void> {
   const tar = await import("tar");
   let escaping: string | undefined;
@@ -167,7 +174,7 @@ async function unpackTar(file: string, directory: string, limits: UnpackLimits):
     },
   });
   if (escaping !== undefined) throw linuxErrors.escapesDirectory({ path: escaping });
-  assertFew(files, limits);
+  assertFileCount(files, limits);
   await tar.extract({ file, cwd: directory, strict: true, preserveOwner: false });
 }
 
@@ -176,16 +183,16 @@ const leadsOut = (entry: string): boolean => path.normalize(entry).split("/")[0]
 async function unpackZip(file: string, directory: string, limits: UnpackLimits): Promise<void> {
   const { default: yauzl } = await import("yauzl");
   const zip = await yauzl.openPromise(file);
-  assertFew(zip.entryCount, limits);
+  assertFileCount(zip.entryCount, limits);
   let left = limits.bytesMax;
   for await (const entry of zip.eachEntry()) {
-    const target = insideOf(directory, entry.fileName);
+    const target = joinInside(directory, entry.fileName);
     if (entry.fileName.endsWith("/")) {
       await mkdir(target, { recursive: true });
       continue;
     }
     await mkdir(path.dirname(target), { recursive: true });
-    // Files only: a link's target would be written as the file's content.
+    // Every entry becomes a regular file. For a symlink, its target is written as the content.
     const mode = (entry.externalFileAttributes >>> 16) & 0o777;
     await pipeline(
       await zip.openReadStreamPromise(entry),

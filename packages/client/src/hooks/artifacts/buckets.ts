@@ -2,19 +2,20 @@ import { createPrivateKey, sign } from "node:crypto";
 import { mkdir, readFile } from "node:fs/promises";
 import * as path from "node:path";
 
-import { insideOf } from "@steppe/linux";
+import { joinInside } from "@steppe/linux";
 import { readJson } from "@steppe/shared/json";
 import aws4 from "aws4";
 
-import { type Download, download, downloadText, RefusedDownload } from "./download.js";
+import { type Download, download, downloadText, DownloadStatusError } from "./download.js";
 import type { ArtifactSettings } from "./settings.js";
 import type { Source } from "./source.js";
 
 const KEYS_MAX = 10_000;
 
 /**
- * Fetches an object of S3, or of what speaks as it does, by signed requests. Credentials are options of the artifact, or variables of the agent
- * that the node lends to artifacts; without any the request is not signed. A folder comes whole. Returns what was made.
+ * Downloads an object or a whole folder from S3 or a compatible store, and returns which of the two it was. Credentials
+ * come from the artifact's options, or from the environment variables that the node passes to artifacts. Without any,
+ * the requests are not signed.
  */
 export async function fetchFromS3(
   source: Source,
@@ -31,43 +32,45 @@ export async function fetchFromS3(
     ...options,
     headers: { ...options.headers, ...signature(wanted, source, settings) },
   });
-  return await fetchObjects({ url, place: placeOf(url), target, sign });
+  return await fetchObjects({ url, location: bucketAndPrefix(url), target, sign });
 }
 
-interface Wanted {
+interface ObjectRequest {
   readonly url: URL;
-  readonly place: { readonly bucket: string; readonly prefix: string };
+  readonly location: { readonly bucket: string; readonly prefix: string };
   readonly target: string;
-  /** How to ask for an address with what proves who asks. */
+  /** Returns the download options that authenticate a request to this URL. */
   readonly sign: (url: URL) => Download;
 }
 
-/** The object of that name, or all those in the folder of that name. */
-async function fetchObjects({ url, place, target, sign }: Wanted): Promise<"file" | "directory"> {
+/** Downloads the object with this name or, if there is none, all objects in the folder with this name. */
+async function fetchObjects({ url, location, target, sign }: ObjectRequest): Promise<"file" | "directory"> {
   try {
     await download(url, target, sign(url));
     return "file";
   } catch (error) {
-    if (!(error instanceof RefusedDownload) || error.status !== 404) throw error;
-    const keys = await listKeys(place, sign).catch((refusal: unknown) => {
-      // Who may read an object need not be let list them: then the answer about the object says what is wrong.
-      if (refusal instanceof RefusedDownload) return [];
+    if (!(error instanceof DownloadStatusError) || error.status !== 404) throw error;
+    const keys = await listKeys(location, sign).catch((refusal: unknown) => {
+      // The credentials may allow reading but not listing. The error for the object is then the more useful one.
+      if (refusal instanceof DownloadStatusError) return [];
       throw refusal;
     });
     if (keys.length === 0) throw error;
     await mkdir(target);
     for (const key of keys.filter((name) => !name.endsWith("/"))) {
-      const file = insideOf(target, key.slice(place.prefix.length));
+      const file = joinInside(target, key.slice(location.prefix.length));
       await mkdir(path.dirname(file), { recursive: true });
-      const object = new URL(`${place.bucket.replace(/\/$/, "")}/${key.split("/").map(encodeURIComponent).join("/")}`);
+      const object = new URL(
+        `${location.bucket.replace(/\/$/, "")}/${key.split("/").map(encodeURIComponent).join("/")}`,
+      );
       await download(object, file, sign(object));
     }
     return "directory";
   }
 }
 
-/** Page by page (docs.aws.amazon.com/AmazonS3/latest/API, "ListObjectsV2"; Google's storage answers the same). */
-async function listKeys({ bucket, prefix }: Wanted["place"], sign: Wanted["sign"]): Promise<string[]> {
+/** Lists keys page by page (docs.aws.amazon.com/AmazonS3/latest/API, "ListObjectsV2"). GCS supports the same call. */
+async function listKeys({ bucket, prefix }: ObjectRequest["location"], sign: ObjectRequest["sign"]): Promise<string[]> {
   const keys: string[] = [];
   let next: string | undefined;
   do {
@@ -91,8 +94,8 @@ const unescaped = (text: string): string =>
     .replaceAll("&#39;", "'")
     .replaceAll("&amp;", "&");
 
-/** AWS names the bucket in the host, or, as all others do, first in the path. */
-function placeOf(url: URL): { bucket: string; prefix: string } {
+/** Splits a URL into bucket and prefix. The bucket is in the host name (AWS only) or is the first path segment. */
+function bucketAndPrefix(url: URL): { bucket: string; prefix: string } {
   const [, first = "", ...rest] = url.pathname.split("/");
   const isInHost = url.hostname.endsWith(".amazonaws.com") && !/^s3[.-]/.test(url.hostname);
   const key = decodeURIComponent((isInHost ? [first, ...rest] : rest).join("/"));
@@ -121,8 +124,8 @@ function signature(url: URL, { options }: Source, { environment }: ArtifactSetti
 const GOOGLE_STORAGE = "https://storage.googleapis.com";
 
 /**
- * Fetches an object or a folder of Google's storage: `https://www.googleapis.com/storage/v1/BUCKET/OBJECT`, with `#GENERATION` for one of its
- * versions. Returns what was made.
+ * Downloads an object or a folder from Google Cloud Storage, and returns which of the two it was. The address is
+ * `https://www.googleapis.com/storage/v1/BUCKET/OBJECT`, optionally with `#GENERATION`.
  */
 export async function fetchFromGcs(
   source: Source,
@@ -138,11 +141,14 @@ export async function fetchFromGcs(
   const origin = named.hostname === "www.googleapis.com" ? GOOGLE_STORAGE : named.origin;
   const url = new URL(`${origin}/${bucket}/${object}`);
   if (named.hash !== "") url.searchParams.set("generation", named.hash.slice(1));
-  const place = { bucket: `${origin}/${bucket}`, prefix: `${decodeURIComponent(object).replace(/\/$/, "")}/` };
-  return await fetchObjects({ url, place, target, sign: () => ({ ...options, headers }) });
+  const location = { bucket: `${origin}/${bucket}`, prefix: `${decodeURIComponent(object).replace(/\/$/, "")}/` };
+  return await fetchObjects({ url, location, target, sign: () => ({ ...options, headers }) });
 }
 
-/** A service account signs its own token (developers.google.com/identity/protocols/oauth2/service-account, "without OAuth"). */
+/**
+ * A service account signs its own JWT (developers.google.com/identity/protocols/oauth2/service-account, "without
+ * OAuth").
+ */
 async function googleToken({ environment }: ArtifactSettings): Promise<string | undefined> {
   const file = environment["GOOGLE_APPLICATION_CREDENTIALS"];
   if (!file) return environment["GOOGLE_OAUTH_ACCESS_TOKEN"] || undefined;

@@ -9,7 +9,7 @@ interface Checksum {
   readonly digits: string;
 }
 
-/** `TYPE:HEX`, or the digits alone, whose number says the type. */
+/** Parses `TYPE:HEX`, or only the hex digits, whose length then determines the type. */
 function readChecksum(text: string): Checksum {
   const colon = text.indexOf(":");
   const digits = text.slice(colon + 1).toLowerCase();
@@ -20,26 +20,26 @@ function readChecksum(text: string): Checksum {
 }
 
 /**
- * A file of sums: `HEX  NAME` as sha256sum writes it, `SHA256 (NAME) = HEX` as BSD does, or one sum alone. Names may have directories before them:
- * the one counts that most of the artifact's path ends in.
+ * Finds an artifact's checksum in a checksum file. A line is `HEX  NAME` as from sha256sum, `SHA256 (NAME) = HEX` as on
+ * BSD, or a bare checksum. Names can include directories: the longest one that the artifact's path ends with wins.
  */
-export function sumIn(text: string, place: string): string {
+export function findChecksum(text: string, artifactPath: string): string {
   const sums = text.split(/\r?\n/).flatMap((line) => {
     const [, type, ofBsd = "", digits] = /^(\w+) \((.+)\) = ([0-9a-fA-F]+)\s*$/.exec(line) ?? [];
     if (type !== undefined) return [{ name: ofBsd, sum: `${type}:${digits}` }];
     const [, sum = "", name = ""] = /^\s*([0-9a-fA-F]{32,128})(?:\s+[*?]?(?:\.\/)?(.*?))?\s*$/.exec(line) ?? [];
     return sum === "" ? [] : [{ name, sum }];
   });
-  const isEnd = ({ name }: { name: string }): boolean => name !== "" && `/${place}`.endsWith(`/${name}`);
-  const [longest] = sums.filter(isEnd).sort((a, b) => b.name.length - a.name.length);
-  const base = path.basename(place);
+  const isSuffix = ({ name }: { name: string }): boolean => name !== "" && `/${artifactPath}`.endsWith(`/${name}`);
+  const [longest] = sums.filter(isSuffix).sort((a, b) => b.name.length - a.name.length);
+  const base = path.basename(artifactPath);
   const found =
     longest ?? sums.find(({ name }) => path.basename(name) === base) ?? sums.find(({ name }) => name === "");
   if (!found) throw new Error(`the file of checksums has none for ${base}`);
   return found.sum;
 }
 
-/** @throws unless the file has that sum */
+/** @throws if the file's checksum differs */
 export async function verify(file: string, checksum: string): Promise<void> {
   const { type, digits } = readChecksum(checksum);
   const hash = createHash(type);

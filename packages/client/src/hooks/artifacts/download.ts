@@ -7,19 +7,19 @@ import { pipeline } from "node:stream/promises";
 
 import { proxyAgent } from "@steppe/api";
 
-const SILENCE_MS = 30_000;
+const IDLE_TIMEOUT_MS = 30_000;
 const REDIRECTS_MAX = 10;
 
 export interface Download {
   readonly headers: Readonly<Record<string, string>>;
-  /** Certificates are not checked. */
+  /** Skip certificate verification. */
   readonly insecure: boolean;
   readonly bytesMax: number;
   readonly timeoutMs: number;
 }
 
-/** The answer of another status than 200. */
-export class RefusedDownload extends Error {
+/** The server responded with a status other than 200. */
+export class DownloadStatusError extends Error {
   readonly status: number;
 
   constructor(status: number) {
@@ -28,21 +28,21 @@ export class RefusedDownload extends Error {
   }
 }
 
-/** Fetches an address into a file, through redirects and the proxy that the environment names. */
+/** Downloads a URL to a file. Follows redirects, and uses the proxy from the environment. */
 export async function download(url: URL, file: string, options: Download): Promise<void> {
   const signal = AbortSignal.timeout(options.timeoutMs);
   const response = await open(url, options, signal, REDIRECTS_MAX);
   await pipeline(response, limited(options.bytesMax), createWriteStream(file), { signal });
 }
 
-/** The same for what is short. */
+/** Like `download`, but returns a short body as a string. */
 export async function downloadText(url: URL, options: Download): Promise<string> {
   const signal = AbortSignal.timeout(options.timeoutMs);
   const response = await open(url, options, signal, REDIRECTS_MAX);
   return await pipeline(response, limited(options.bytesMax), (body: AsyncIterable<Buffer>) => text(body), { signal });
 }
 
-/** Breaks off what is longer than it may be. */
+/** A stream that fails when more than `bytesMax` bytes pass through it. */
 export function limited(bytesMax: number): Transform {
   let bytes = 0;
   return new Transform({
@@ -63,14 +63,16 @@ async function open(
   const secure = url.protocol === "https:";
   const agent = proxyAgent(url);
   const response = await new Promise<http.IncomingMessage>((resolve, reject) => {
-    const line = {
+    const requestOptions = {
       headers: { "User-Agent": "steppe", ...options.headers },
       signal,
       ...(agent && { agent }),
       ...(secure && { rejectUnauthorized: !options.insecure }),
     };
-    const request = (secure ? https : http).get(url, line, resolve);
-    request.setTimeout(SILENCE_MS, () => request.destroy(new Error(`no answer within ${SILENCE_MS / 1000}s`)));
+    const request = (secure ? https : http).get(url, requestOptions, resolve);
+    request.setTimeout(IDLE_TIMEOUT_MS, () =>
+      request.destroy(new Error(`no answer within ${IDLE_TIMEOUT_MS / 1000}s`)),
+    );
     request.on("error", reject);
   });
   const { statusCode: code = 0 } = response;
@@ -80,13 +82,13 @@ async function open(
     if (redirects === 0) throw new Error("too many redirects");
     const next = new URL(location, url);
     if (next.protocol !== "http:" && next.protocol !== "https:") throw new Error(`redirected to ${next.protocol}`);
-    // Credentials are for the host that they were given for.
+    // The headers may contain credentials, so they are not sent to another host.
     const headers = next.host === url.host ? options.headers : {};
     return await open(next, { ...options, headers }, signal, redirects - 1);
   }
   if (code !== 200) {
     response.destroy();
-    throw new RefusedDownload(code);
+    throw new DownloadStatusError(code);
   }
   return response;
 }

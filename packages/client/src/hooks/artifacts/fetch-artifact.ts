@@ -2,14 +2,14 @@ import { chmod, cp, lstat, mkdir, mkdtemp, readdir, realpath, rename, rm } from 
 import * as path from "node:path";
 import { fileURLToPath } from "node:url";
 
-import { assertLeadsInside, assertReallyInside, giveTo, insideOf, type TaskOwner } from "@steppe/linux";
+import { assertResolvesInside, assertRealPathInside, chownTree, joinInside, type TaskOwner } from "@steppe/linux";
 import { errorMessage, Glob } from "@steppe/shared";
 import type { Artifact } from "@steppe/structs";
 
 import { errors } from "../../errors/index.js";
 import { archiveKind, decompress, unpack } from "./archives.js";
 import { fetchFromGcs, fetchFromS3 } from "./buckets.js";
-import { sumIn, verify } from "./checksum.js";
+import { findChecksum, verify } from "./checksum.js";
 import { type Download, download, downloadText } from "./download.js";
 import { cloneGit, cloneMercurial } from "./repository.js";
 import { type ArtifactSettings, artifactSettings } from "./settings.js";
@@ -17,19 +17,18 @@ import { readSource, type Source } from "./source.js";
 
 const SUMS_BYTES_MAX = 1024 * 1024;
 
-/** What has come: a file, or a directory whose content is meant. */
+/** A downloaded file, or a directory whose contents are the artifact. */
 interface Fetched {
   readonly path: string;
   readonly isDirectory: boolean;
   readonly name: string;
-  /** Neither was it packed, nor is it a part of something. */
+  /** It was neither extracted from a tar or zip archive nor selected with `//`. */
   readonly isPlain: boolean;
 }
 
 /**
- * Fetches what a task needs into its directory, from where go-getter's addresses lead. All texts are interpolated already. What fails may be tried
- * again under the restart policy.
- * @throws `artifactFailed`, `escapesDirectory`
+ * Downloads an artifact with a go-getter address into the task's directory. Its fields must be interpolated already.
+ * @throws `artifactFailed`, which is recoverable, and `escapesDirectory`
  */
 export async function fetchArtifact(
   artifact: Artifact,
@@ -37,17 +36,17 @@ export async function fetchArtifact(
   settings: ArtifactSettings = artifactSettings({}),
   owner?: TaskOwner,
 ): Promise<void> {
-  const target = insideOf(taskDirectory, artifact.RelativeDest || "local/");
+  const target = joinInside(taskDirectory, artifact.RelativeDest || "local/");
   await mkdir(taskDirectory, { recursive: true });
-  // An earlier artifact may have brought a link, or an earlier allocation left one on the disk that it handed over.
-  assertLeadsInside(taskDirectory, artifact.GetterMode === "file" ? path.dirname(target) : target);
-  // On the same disk as its place: what is only half there never has the name that the task looks for.
+  // An earlier artifact, or the migrated disk of an earlier allocation, may have put a symlink there.
+  assertResolvesInside(taskDirectory, artifact.GetterMode === "file" ? path.dirname(target) : target);
+  // Download to the same file system and then rename, so that the task never sees a partial file.
   const workDirectory = await mkdtemp(path.join(taskDirectory, ".artifact-"));
   try {
     const source = readSource(artifact);
     const fetched = await selectPart(source, await fetchWhole(source, artifact, settings, workDirectory));
-    // Only what was fetched changes its owner, not what the destination holds already.
-    if (artifact.Chown && owner) await giveTo(owner, fetched.path);
+    // Only the downloaded files change their owner, not those already in the destination.
+    if (artifact.Chown && owner) await chownTree(owner, fetched.path);
     await place(fetched, target, artifact.GetterMode);
   } catch (error) {
     const { code } = error as { code?: string };
@@ -95,12 +94,12 @@ async function fetchWhole(
   return await unpacked(source, file, artifact.GetterMode, settings);
 }
 
-/** A sum, or the one that a file of sums has for what is at this address. */
+/** The checksum option itself or, for `file:URL`, the artifact's entry in that checksum file. */
 async function expectedSum({ checksum = "", address }: Source, options: Download): Promise<string> {
   if (!checksum.startsWith("file:")) return checksum;
   const url = new URL(checksum.slice("file:".length));
   if (!/^https?:$/.test(url.protocol)) throw new Error("a file of checksums has an address that begins with http");
-  return sumIn(
+  return findChecksum(
     await downloadText(url, { ...options, bytesMax: SUMS_BYTES_MAX }),
     decodeURIComponent(new URL(address).pathname),
   );
@@ -125,7 +124,7 @@ async function unpacked(source: Source, file: string, mode: string, settings: Ar
   return { ...all, path: path.join(target, only), isDirectory: false };
 }
 
-/** The part behind `//`; it may have stars, as long as one thing answers to it. */
+/** Selects the path after `//`. It may contain `*`, but must match exactly one entry. */
 async function selectPart({ subdirectory }: Source, whole: Fetched): Promise<Fetched> {
   if (subdirectory === "") return whole;
   if (!whole.isDirectory) throw new Error(`there is no ${subdirectory} in it: it is one file`);
@@ -144,7 +143,7 @@ async function selectPart({ subdirectory }: Source, whole: Fetched): Promise<Fet
   const [only, ...others] = found;
   if (only === undefined) throw new Error(`there is no ${subdirectory} in it`);
   if (others.length > 0) throw new Error(`${subdirectory} is more than one thing in it`);
-  await assertReallyInside(whole.path, only);
+  await assertRealPathInside(whole.path, only);
   return { path: only, isDirectory: (await lstat(only)).isDirectory(), name: path.basename(only), isPlain: false };
 }
 
@@ -159,7 +158,7 @@ async function place({ path: from, isDirectory, name, isPlain }: Fetched, target
   await rename(from, file);
 }
 
-/** What is there already and not in the artifact stays. */
+/** Merges a directory into the target. Existing files that are not in the artifact are kept. */
 async function moveInto(from: string, target: string): Promise<void> {
   await mkdir(target, { recursive: true });
   for (const entry of await readdir(from, { withFileTypes: true })) {
@@ -174,7 +173,7 @@ async function moveInto(from: string, target: string): Promise<void> {
   }
 }
 
-/** Jobs read no files of the node, other tasks' and the agent's own among them, but those that the node offers. */
+/** Jobs may copy local files only from the allowed directories. Others include the agent's and other tasks' files. */
 async function assertAllowed(address: string, { allowedDirectories }: ArtifactSettings): Promise<string> {
   const file = await realpath(address.startsWith("file:") ? fileURLToPath(address) : address).catch(() => undefined);
   for (const directory of allowedDirectories) {
@@ -187,7 +186,7 @@ async function assertAllowed(address: string, { allowedDirectories }: ArtifactSe
   );
 }
 
-/** A source as logs and events may show it. */
+/** Removes credentials and the query from a source, for logs and events. */
 function withoutSecrets(source: string): string {
   return source.replace(/\/\/[^/@]*@/, "//").replace(/\?.*$/, "");
 }

@@ -1,7 +1,7 @@
 import { mkdir, stat, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
-import { giveTo } from "@steppe/linux";
+import { chownTree } from "@steppe/linux";
 import type { Artifact } from "@steppe/structs";
 
 import * as events from "../../tasks/task-events.js";
@@ -36,7 +36,7 @@ async function fetchAll(context: TaskContext, settings: ArtifactSettings): Promi
   const owner = await context.owner();
   for (const artifact of artifacts)
     await fetchArtifact(environment.interpolateValue(artifact) as Artifact, directories.task, settings, owner);
-  if (owner) await giveTo(owner, directories.local);
+  if (owner) await chownTree(owner, directories.local);
   await mkdir(path.dirname(marker), { recursive: true, mode: 0o700 });
   await writeFile(marker, "");
 }

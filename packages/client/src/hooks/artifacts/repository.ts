@@ -5,16 +5,16 @@ import * as path from "node:path";
 import type { Source } from "./source.js";
 
 interface Clone {
-  /** A new directory for what comes. */
+  /** The directory to clone into. It must not exist yet. */
   readonly directory: string;
-  /** Beside it: for what only the programs need. */
+  /** A scratch directory for files such as the SSH key. */
   readonly workDirectory: string;
   readonly timeoutMs: number;
-  /** The address is a directory of this node, and may be read. */
+  /** The address is a local directory that the job is allowed to read. */
   readonly isLocal: boolean;
 }
 
-/** Copies a git repository, with its submodules. Its options: `ref`, `depth`, and `sshkey`, a private key in base64. */
+/** Clones a Git repository with its submodules. Options: `ref`, `depth`, and `sshkey`, a private key in base64. */
 export async function cloneGit({ address, options }: Source, clone: Clone): Promise<void> {
   const { directory, timeoutMs, workDirectory, isLocal } = clone;
   const { ref, depth, sshkey } = options;
@@ -22,7 +22,8 @@ export async function cloneGit({ address, options }: Source, clone: Clone): Prom
   if (depth !== undefined && !/^\d+$/.test(depth)) throw new Error(`depth ${depth} is no number`);
   const environment = {
     ...process.env,
-    // Hooks and prompts have no place on a node; `ext::` and the like would run commands, and `file` would read the node's files.
+    // Git must not prompt. Protocols are limited, because `ext::` would run commands and `file` would read the node's
+    // files.
     GIT_TERMINAL_PROMPT: "0",
     GIT_ALLOW_PROTOCOL: `http:https:ssh:git${isLocal ? ":file" : ""}`,
     ...(sshkey && { GIT_SSH_COMMAND: await keyCommand(sshkey, workDirectory) }),
@@ -32,7 +33,7 @@ export async function cloneGit({ address, options }: Source, clone: Clone): Prom
     await git("clone", "--quiet", "--", address, directory);
     if (ref) await git("-C", directory, "checkout", "--quiet", ref);
   } else {
-    // A ref may be a commit, which `clone --branch` does not take.
+    // The ref may be a commit, which `clone --branch` does not accept.
     await git("init", "--quiet", directory);
     await git("-C", directory, "remote", "add", "origin", address);
     await git("-C", directory, "fetch", "--quiet", "--depth", depth, "origin", ref || "HEAD");
@@ -47,7 +48,7 @@ export async function cloneGit({ address, options }: Source, clone: Clone): Prom
   );
 }
 
-/** Mercurial, with its option `rev`. */
+/** Clones a Mercurial repository. Option: `rev`. */
 export async function cloneMercurial({ address, options: { rev } }: Source, clone: Clone): Promise<void> {
   if (rev?.startsWith("-")) throw new Error(`${rev} is no revision`);
   const revision = rev ? ["--updaterev", rev] : [];
@@ -61,7 +62,7 @@ export async function cloneMercurial({ address, options: { rev } }: Source, clon
 
 async function keyCommand(key: string, directory: string): Promise<string> {
   const file = path.join(directory, "key");
-  // Whoever puts a key into a query has to write its plus signs as %2B, and often does not.
+  // Users often forget to write "+" as %2B in a query, which turns it into a space.
   await writeFile(file, Buffer.from(key.replaceAll(" ", "+"), "base64"), { mode: 0o600 });
   return `ssh -i '${file}' -o IdentitiesOnly=yes -o StrictHostKeyChecking=accept-new -o BatchMode=yes`;
 }

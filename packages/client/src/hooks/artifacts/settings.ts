@@ -2,20 +2,20 @@ import type { ClientConfig } from "../../config/config.js";
 import { CLIENT } from "../../config/settings.js";
 import type { Getter } from "./source.js";
 
-/** What the node allows artifacts, and how long it waits for them: its block `client { artifact }`. */
+/** The node's limits and timeouts for artifacts, from `client { artifact }`. */
 export interface ArtifactSettings {
   readonly timeoutsMs: Readonly<Record<Getter, number>>;
   readonly httpBytesMax: number;
   readonly unpackedBytesMax: number;
-  /** 0 for any number. */
+  /** 0 means unlimited. */
   readonly unpackedFilesMax: number;
   /** Directories of this node that jobs may copy from. */
   readonly allowedDirectories: readonly string[];
-  /** What getters see of the agent's environment, besides its proxies. */
+  /** The agent's environment variables that downloads may use, in addition to the proxy variables. */
   readonly environment: Readonly<Record<string, string | undefined>>;
 }
 
-/** A copy from a directory of the node. */
+/** The timeout for a copy from a local directory. */
 const FILE_TIMEOUT_MS = 30 * 60_000;
 
 export function artifactSettings({ artifact }: Pick<ClientConfig, "artifact">): ArtifactSettings {

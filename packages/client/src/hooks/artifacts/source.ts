@@ -4,15 +4,15 @@ import type { Artifact } from "@steppe/structs";
 
 export type Getter = "http" | "git" | "hg" | "s3" | "gcs" | "file";
 
-/** Where an artifact comes from, read as go-getter reads it (its README, "URL Format"). */
+/** An artifact's source, parsed by go-getter's rules (its README, "URL Format"). */
 export interface Source {
   readonly getter: Getter;
-  /** Without what is said below, but with the rest of the query for `http`. */
+  /** The address without getter prefix, subdirectory and options. For `http` it keeps the remaining query. */
   readonly address: string;
-  /** What stands behind `//`: only that part is wanted. */
+  /** The path after `//`, which selects a part of the download. */
   readonly subdirectory: string;
   readonly checksum: string | undefined;
-  /** The kind of archive, `false` for none; undefined to go by the name. */
+  /** The archive format, or `false` for none. If undefined, the name's suffix decides. */
   readonly archive: string | undefined;
   readonly name: string;
   readonly options: Readonly<Record<string, string>>;
@@ -28,10 +28,12 @@ const GETTERS: Readonly<Record<string, Getter>> = {
   file: "file",
   ssh: "git",
 };
-/** Options that say how to take what comes; no server hears of them. */
+/** Options that control the handling of the download, and are not sent to the server. */
 const OWN_OPTIONS = ["checksum", "archive", "filename"];
 
-/** Options stand in the block, or in the query. All texts are interpolated already. @throws what is wrong with the source */
+/**
+ * Parses a source that is already interpolated. Options come from the block or from the query. @throws if it is invalid
+ */
 export function readSource({ GetterSource: source, GetterOptions: given }: Artifact): Source {
   const [, forced, rest = source] = /^([A-Za-z0-9]+)::(.+)$/s.exec(source) ?? [];
   const [whole = "", query = ""] = splitOnce(rest, "?");
@@ -66,14 +68,14 @@ function splitOnce(text: string, separator: string): [string, string] {
   return at < 0 ? [text, ""] : [text.slice(0, at), text.slice(at + separator.length)];
 }
 
-/** The first `//` that does not belong to the scheme. */
+/** Splits at the first `//` that is not part of the scheme. */
 function splitSubdirectory(address: string): [string, string] {
   const scheme = /^[a-z][a-z\d+.-]*:\/\//i.exec(address)?.[0].length ?? 0;
   const at = address.indexOf("//", scheme);
   return at < 0 ? [address, ""] : [address.slice(0, at), address.slice(at + 2).replace(/^\/+|\/+$/g, "")];
 }
 
-/** Addresses without a scheme, as people copy them. */
+/** Detects the getter, including for shorthand addresses without a scheme. */
 function detect(
   address: string,
   subdirectory: string,

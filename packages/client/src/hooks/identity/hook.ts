@@ -34,7 +34,7 @@ class IdentityHook implements TaskHook {
   }
 
   get needsDirectory(): boolean {
-    return this.credentials.wanted;
+    return this.credentials.exposed;
   }
 
   get variables(): Record<string, string> {
@@ -44,11 +44,11 @@ class IdentityHook implements TaskHook {
   /** If only other hooks need the token and the servers sign none, those hooks send their requests without one. */
   async prepare(): Promise<void> {
     const identities = this.credentials;
-    if (!identities.wanted && !this.#context.needsCredentials) return;
+    if (!identities.exposed && !this.#context.needsCredentials) return;
     try {
       await identities.acquire();
     } catch (error) {
-      if (identities.wanted) throw Object.assign(error as Error, { recoverable: true });
+      if (identities.exposed) throw Object.assign(error as Error, { recoverable: true });
       const fields = { allocation: this.#context.allocation.ID, error: errorMessage(error) };
       this.#node.logger.warn("a task has no identity", fields);
     }

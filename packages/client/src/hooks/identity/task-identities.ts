@@ -1,7 +1,7 @@
 import * as path from "node:path";
 
 import type { TaskDirectories } from "@steppe/drivers";
-import { findUser, insideOf, writeTaskFile } from "@steppe/linux";
+import { findUser, joinInside, writeTaskFile } from "@steppe/linux";
 import { Backoff, type Clock, errorMessage, type Logger, type Random, type Timer } from "@steppe/shared";
 import type { Allocation, Task } from "@steppe/structs";
 
@@ -11,7 +11,7 @@ import type { TaskChange } from "../../tasks/task-change.js";
 type Identity = NonNullable<Task["Identity"]>;
 
 const DEFAULT_NAME = "default";
-/** Timers hold at most 2^31 milliseconds; a renewal that early does no harm. */
+/** Node's timers are limited to 2^31 ms, and renewing earlier than needed does no harm. */
 const RENEWAL_MAX_MS = 7 * 24 * 3600_000;
 const RENEWAL_MIN_MS = 1_000;
 const KEY_CHECK_INTERVAL_MS = 5_000;
@@ -20,7 +20,7 @@ export interface TaskIdentitiesOptions {
   readonly allocation: Allocation;
   readonly task: Task;
   readonly directories: TaskDirectories;
-  /** Nobody but the task reaches its secrets directory. */
+  /** The task is isolated, so no other user can reach its secrets directory. */
   readonly isolated: boolean;
   readonly signer: IdentitySigner;
   readonly onChange: (change: TaskChange) => void;
@@ -29,7 +29,9 @@ export interface TaskIdentitiesOptions {
   readonly logger: Logger;
 }
 
-/** What a task proves itself with: signed before it starts, handed over as the job wants it, and renewed before it expires. */
+/**
+ * A task's workload identities. They are signed before it starts, exposed as files or variables, and renewed in time.
+ */
 export class TaskIdentities {
   readonly #options: TaskIdentitiesOptions;
   readonly #tokens = new Map<string, SignedIdentity>();
@@ -43,18 +45,18 @@ export class TaskIdentities {
     this.#retry = new Backoff({ minMs: 500, maxMs: 30_000, random: options.random });
   }
 
-  /** Whether the task itself is to get any. */
-  get wanted(): boolean {
+  /** Whether the job exposes any identity to the task. */
+  get exposed(): boolean {
     const { Identity: own, Identities: others } = this.#options.task;
     return own?.Env === true || own?.File === true || (others ?? []).length > 0;
   }
 
-  /** The task's token for this cluster's API; empty before it was signed. */
+  /** The task's token for this cluster's API. Empty until it has been signed. */
   get token(): string {
     return this.#tokens.get(DEFAULT_NAME)?.JWT ?? "";
   }
 
-  /** What the task's environment gets. */
+  /** The environment variables of identities with `env = true`. */
   get variables(): Record<string, string> {
     const variables: Record<string, string> = {};
     for (const [name, identity] of this.#all()) {
@@ -65,7 +67,7 @@ export class TaskIdentities {
     return variables;
   }
 
-  /** Has all of them signed and written; what is good for long enough is kept. Rejects with what the servers say. */
+  /** Requests and writes every identity that has no token yet. Rejects with the servers' error. */
   async acquire(): Promise<void> {
     await Promise.all(
       [...this.#all()].map(async ([name, identity]) => {
@@ -75,8 +77,8 @@ export class TaskIdentities {
   }
 
   /**
-   * To be called when the servers refuse the task's token. Renews the identities whose signing key has been removed.
-   * The others stay: the refusal may be about a policy, and a renewal can restart the task. Never rejects.
+   * Call this when the servers reject the task's token. Renews only the identities whose signing key has been removed,
+   * because the rejection may be due to a policy, and a renewal can restart the task. Never rejects.
    */
   async renewRevoked(): Promise<void> {
     const { signer, clock, logger, allocation, task } = this.#options;
@@ -113,7 +115,7 @@ export class TaskIdentities {
     this.#tokens.set(name, signed);
     if (identity.File) await this.#write(name, identity, signed.JWT);
     const leftMs = Date.parse(signed.Expiration) - clock.nowMs();
-    // At half of its time, a little apart from those that were signed together.
+    // Renew at half of the lifetime, with jitter to spread out identities that were signed together.
     const delayMs = leftMs * (0.5 + 0.1 * this.#options.random.next());
     this.#schedule(name, identity, Math.min(RENEWAL_MAX_MS, Math.max(RENEWAL_MIN_MS, delayMs)));
   }
@@ -145,7 +147,7 @@ export class TaskIdentities {
   async #write(name: string, identity: Identity, token: string): Promise<void> {
     const { directories, isolated, task } = this.#options;
     const usual = name === DEFAULT_NAME ? "secrets/nomad_token" : `secrets/nomad_${name}.jwt`;
-    const file = insideOf(directories.task, identity.Filepath || usual);
+    const file = joinInside(directories.task, identity.Filepath || usual);
     await writeTaskFile({
       root: path.dirname(directories.shared),
       path: file,

@@ -4,14 +4,14 @@ import type { Allocation, AllocNetworkStatus, NetworkResource, TaskGroup } from 
 
 import { errors } from "../../errors/index.js";
 import { addressesOf, type AttachmentResult, type PortMapping } from "../../network/cni.js";
-import { dropNamespace, isNamespace, keepNamespace, makeNamespace, namespaceFile } from "../../network/namespace.js";
+import { removeNamespace, isNamespace, bindNamespace, makeNamespace, namespaceFile } from "../../network/namespace.js";
 import { NO_ADDRESS } from "../../network/no-address.js";
 import { LOOPBACK, type NamespacePrograms, type NodeNetworks } from "../../network/node-networks.js";
 import type { StateStore, StoredNetwork } from "../../state/state-store.js";
 import type { TaskEnvironment } from "../../tasks/task-environment.js";
 import { writeResolver } from "./resolver.js";
 
-/** What all networks of allocations on a node share. */
+/** What all allocation networks of a node share. */
 export interface NetworkContext {
   readonly networks: NodeNetworks;
   readonly drivers: ReadonlyMap<string, Driver>;
@@ -30,26 +30,29 @@ interface AllocationNetworkOptions extends NetworkContext {
 
 const INTERFACE = "eth0";
 
-/** The network that a group asks for, where that is not simply the machine's. */
+/** The group's network block, unless the group uses the host's network. */
 export function ownNetwork(group: TaskGroup): NetworkResource | undefined {
   const network = group.Networks?.[0];
   return ["", "host"].includes(network?.Mode ?? "") ? undefined : network;
 }
 
-/** The namespace that the tasks of one allocation share, and what connects it. Its first task has it made; it lasts until all have ended. */
+/**
+ * The network namespace that the tasks of one allocation share. The first task sets it up, and it lasts until all have
+ * exited.
+ */
 export class AllocationNetwork {
   readonly #options: AllocationNetworkOptions;
   readonly #abort = new AbortController();
   #stored: StoredNetwork | undefined;
-  #standing: Promise<void> | undefined;
+  #setup: Promise<void> | undefined;
 
   constructor(options: AllocationNetworkOptions) {
     this.#options = options;
     this.#stored = options.store.network(options.allocation.ID);
   }
 
-  /** How tasks get in; undefined until it stands. */
-  get place(): TaskNetwork | undefined {
+  /** What a driver needs to join the namespace. Undefined until the setup is complete. */
+  get namespace(): TaskNetwork | undefined {
     const { programs } = this.#options.networks;
     if (!this.#stored?.status || typeof programs === "string") return undefined;
     const { namespace, sandbox } = this.#stored;
@@ -57,31 +60,34 @@ export class AllocationNetwork {
     return { enter, container: sandbox?.id, resolverFile: this.#options.resolverFile };
   }
 
-  /** What the allocation is told, and tells the servers. */
+  /** The addresses and DNS settings, for the tasks' environment and for the servers. */
   get status(): AllocNetworkStatus {
     return this.#stored?.status ?? NO_ADDRESS;
   }
 
   /**
-   * Resolves when the network stands. Callers share one attempt, and may try again after a failure. `environment` is that of the task which asks.
-   * @throws errors with a text for the user
+   * Resolves when the network is ready. Concurrent callers share one attempt, and can retry after a failure. The
+   * network block is interpolated with the calling task's `environment`. @throws errors with a message for the user
    */
   async setUp(environment: TaskEnvironment, notify: (message: string) => void): Promise<void> {
     const network = environment.interpolateValue(this.#options.network) as NetworkResource;
-    this.#standing ??= this.#establish(network, notify).catch((error: unknown) => {
-      this.#standing = undefined;
+    this.#setup ??= this.#establish(network, notify).catch((error: unknown) => {
+      this.#setup = undefined;
       throw error;
     });
-    await this.#standing;
+    await this.#setup;
   }
 
-  /** To be called when no task runs any more. What cannot be taken down now is tried again when an agent starts. */
+  /**
+   * Call this when no task is running any more. Whatever cannot be removed now is retried at the next start of the
+   * agent.
+   */
   async tearDown(): Promise<void> {
     this.#abort.abort();
-    await this.#standing?.catch(() => undefined);
+    await this.#setup?.catch(() => undefined);
     const { store, allocation } = this.#options;
     const stored = store.network(allocation.ID);
-    if (stored) await takeDown(allocation.ID, stored, this.#options);
+    if (stored) await tearDownStored(allocation.ID, stored, this.#options);
   }
 
   async #establish(network: NetworkResource, notify: (message: string) => void): Promise<void> {
@@ -91,11 +97,11 @@ export class AllocationNetwork {
     if (typeof programs === "string") throw errors.networkAbsent({ mode, reason: programs });
     const list = lists.get(mode);
     if (!list && mode !== "none") throw errors.networkAbsent({ mode, reason: "it is not configured" });
-    if (list) await networks.plugins.assertThere(list);
+    if (list) await networks.plugins.assertInstalled(list);
     const earlier = store.network(allocation.ID);
     if (earlier?.status && (await isNamespace(earlier.namespace))) return;
-    // Half of it was made, or the machine was rebooted: addresses and rules may be left.
-    if (earlier) await takeDown(allocation.ID, earlier, this.#options);
+    // An interrupted setup or a reboot may have left address leases and firewall rules behind.
+    if (earlier) await tearDownStored(allocation.ID, earlier, this.#options);
     const namespace = namespaceFile(allocation.ID);
     const place = { containerId: allocation.ID, namespace };
     const attachment = list
@@ -108,25 +114,25 @@ export class AllocationNetwork {
         }
       : null;
     try {
-      const begun = { namespace, sandbox: null, attachment, result: null, status: null };
-      await this.#save(begun);
+      const initial = { namespace, sandbox: null, attachment, result: null, status: null };
+      await this.#save(initial);
       const sandbox = await this.#makeNamespace(namespace, programs, network.Hostname ?? "", notify);
-      await this.#save({ ...begun, sandbox });
+      await this.#save({ ...initial, sandbox });
       await networks.plugins.add({ ...place, list: LOOPBACK, interfaceName: "lo", args: "", portMappings: [] });
-      const made = (result: AttachmentResult): Promise<void> => this.#save({ ...begun, sandbox, result });
-      const result = attachment && (await networks.plugins.add(attachment, made));
+      const saveResult = (result: AttachmentResult): Promise<void> => this.#save({ ...initial, sandbox, result });
+      const result = attachment && (await networks.plugins.add(attachment, saveResult));
       const status = networkStatus(result, network.DNS ?? null);
       await writeResolver(resolverFile, status.DNS);
-      await this.#save({ ...begun, sandbox, result, status });
+      await this.#save({ ...initial, sandbox, result, status });
     } catch (error) {
-      const begun = store.network(allocation.ID);
-      if (begun) await takeDown(allocation.ID, begun, this.#options);
-      // Engines are restarted, and addresses given back.
+      const initial = store.network(allocation.ID);
+      if (initial) await tearDownStored(allocation.ID, initial, this.#options);
+      // A retry can succeed: an engine may be restarting, or an address may be released.
       throw Object.assign(error as Error, { recoverable: true });
     }
   }
 
-  /** A container's namespace where some task can join no other, else one of our own. */
+  /** Uses a pause container's namespace if some task can join only that. Otherwise creates a plain one. */
   async #makeNamespace(
     file: string,
     programs: NamespacePrograms,
@@ -143,11 +149,11 @@ export class AllocationNetwork {
     }
     const request = { allocationId: allocation.ID, hostname, notify, signal: this.#abort.signal };
     const { id, pid } = await driver.createSandbox(request);
-    await keepNamespace(file, pid, programs);
+    await bindNamespace(file, pid, programs);
     return { driver: driver.name, id };
   }
 
-  /** On disk before the next step: an agent that dies leaves nothing that its successor does not know of. */
+  /** Saves each step before the next one, so that the next agent can clean up after a crash. */
   async #save(stored: StoredNetwork): Promise<void> {
     const { store, allocation } = this.#options;
     store.putNetwork(allocation.ID, stored);
@@ -157,8 +163,8 @@ export class AllocationNetwork {
 }
 
 /**
- * Goes through the networks of earlier agents: takes down those of allocations that this one does not know, and has the plugins look at the others,
- * which are taken as they are, since tasks run in them. One at a time: nobody waits for it.
+ * Goes through the networks of earlier agents. Tears down those of unknown allocations. Runs CNI CHECK on the others
+ * and only logs a failure, because tasks are running in them. Handles one at a time, since nothing waits for it.
  */
 export async function reviewNetworks(
   context: NetworkContext,
@@ -167,10 +173,10 @@ export async function reviewNetworks(
   const { store, networks, logger } = context;
   for (const [id, stored] of [...store.networks()]) {
     const { namespace, attachment, result, status } = stored;
-    if (!isLive(id)) await takeDown(id, stored, context);
+    if (!isLive(id)) await tearDownStored(id, stored, context);
     else if (attachment && result && status && (await isNamespace(namespace)))
       await networks.plugins.check(attachment, result).catch((error: unknown) => {
-        // It may have been taken down meanwhile.
+        // The network may have been torn down meanwhile.
         if (store.network(id) !== stored) return;
         const fields = { allocation: id, reason: errorMessage(error) };
         logger.warn("an allocation's network is not as it was made: stop the allocation to have a new one", fields);
@@ -178,19 +184,22 @@ export async function reviewNetworks(
   }
 }
 
-/** Gives back addresses and rules, then the namespace. What fails is told in the log, and stays in the journal for the next agent. */
-async function takeDown(
+/**
+ * Releases addresses and rules, then the namespace. After a failure, which is logged, the journal entry stays for the
+ * next agent.
+ */
+async function tearDownStored(
   id: string,
   { namespace, sandbox, attachment, result }: StoredNetwork,
   { networks: { plugins, programs }, drivers, store, logger }: NetworkContext,
 ): Promise<void> {
   const steps = [
-    // Plugins pass over a namespace that is no more, but not over a file that holds none.
+    // Plugins tolerate a missing namespace file, but not a file without a namespace.
     async () => {
-      if (!(await isNamespace(namespace))) await dropNamespace(namespace, programs);
+      if (!(await isNamespace(namespace))) await removeNamespace(namespace, programs);
     },
     async () => attachment && (await plugins.remove(attachment, result ?? undefined)),
-    () => dropNamespace(namespace, programs),
+    () => removeNamespace(namespace, programs),
     async () => sandbox && (await drivers.get(sandbox.driver)?.removeSandbox?.(sandbox.id)),
   ];
   let failed = false;
@@ -205,7 +214,7 @@ async function takeDown(
   await store.flush();
 }
 
-/** What is mapped from the machine into the namespace, for both protocols: jobs do not say which they speak. */
+/** The port mappings from the host into the namespace, for both TCP and UDP, because jobs do not specify a protocol. */
 export function portMappings(allocation: Allocation, bindsAddresses: boolean): PortMapping[] {
   return (allocation.AllocatedResources.Shared.Ports ?? []).flatMap(({ Value, To = 0, HostIP, HostNetwork }) =>
     (["tcp", "udp"] as const).map((protocol) => ({
@@ -218,8 +227,9 @@ export function portMappings(allocation: Allocation, bindsAddresses: boolean): P
 }
 
 /**
- * `CNI_ARGS`: what Nomad tells plugins, and what the job does. A semicolon ends a value, and plugins refuse the whole where one has an equals sign
- * (containernetworking/cni, pkg/types/args.go). @throws `networkArgument` for the job's own
+ * Builds `CNI_ARGS` from Nomad's standard arguments and the job's own. A semicolon would end a value, and plugins
+ * reject all arguments if a value has an equals sign (containernetworking/cni, pkg/types/args.go). Such standard
+ * arguments are left out. @throws `networkArgument` for the job's own
  */
 export function networkArguments(allocation: Allocation, region: string, network: NetworkResource): string {
   const known = {
@@ -230,18 +240,18 @@ export function networkArguments(allocation: Allocation, region: string, network
     NOMAD_GROUP_NAME: allocation.TaskGroup,
     NOMAD_ALLOC_ID: allocation.ID,
   };
-  const isTellable = (pair: readonly string[]): boolean => !/[;=]/.test(pair.join(""));
+  const isValid = (pair: readonly string[]): boolean => !/[;=]/.test(pair.join(""));
   const own = Object.entries(network.CNI?.Args ?? {});
-  const refused = own.find((pair) => !isTellable(pair));
+  const refused = own.find((pair) => !isValid(pair));
   if (refused) throw errors.networkArgument({ name: refused[0] });
-  const told = Object.entries({
-    ...Object.fromEntries(Object.entries(known).filter(isTellable)),
+  const all = Object.entries({
+    ...Object.fromEntries(Object.entries(known).filter(isValid)),
     ...Object.fromEntries(own),
   });
-  return told.map(([key, value]) => `${key}=${value}`).join(";");
+  return all.map(([key, value]) => `${key}=${value}`).join(";");
 }
 
-/** What the job says of names counts more than what plugins say. */
+/** The job's DNS settings override those from the plugins. */
 export function networkStatus(result: AttachmentResult | null, dns: AllocNetworkStatus["DNS"]): AllocNetworkStatus {
   if (!result) return { ...NO_ADDRESS, DNS: dns };
   const addresses = addressesOf(result);

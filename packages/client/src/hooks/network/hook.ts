@@ -30,7 +30,7 @@ function allocationHook(
     forTask: (context) => ({
       name: "network",
       get network() {
-        return network.place;
+        return network.namespace;
       },
       prepare: () => join(network, context),
     }),

@@ -3,23 +3,25 @@ import * as path from "node:path";
 
 import type { AllocNetworkStatus } from "@steppe/structs";
 
-const MACHINES = "/etc/resolv.conf";
-/** What systemd-resolved asks itself, where programs are to ask it on a loopback address. */
-const BEHIND_RESOLVED = "/run/systemd/resolve/resolv.conf";
+const HOST_RESOLV_CONF = "/etc/resolv.conf";
+/** The upstream servers of systemd-resolved, for hosts whose /etc/resolv.conf names only its loopback stub. */
+const UPSTREAM_RESOLV_CONF = "/run/systemd/resolve/resolv.conf";
 
 /** Writes the resolv.conf(5) of a group's own network. */
 export async function writeResolver(file: string, dns: AllocNetworkStatus["DNS"]): Promise<void> {
-  const [machines, behind] = await Promise.all(
-    [MACHINES, BEHIND_RESOLVED].map((source) => readFile(source, "utf8").catch(() => "")),
+  const [host, upstream] = await Promise.all(
+    [HOST_RESOLV_CONF, UPSTREAM_RESOLV_CONF].map((source) => readFile(source, "utf8").catch(() => "")),
   );
   await mkdir(path.dirname(file), { recursive: true, mode: 0o711 });
-  await writeFile(file, resolverText(dns, machines ?? "", behind ?? ""), { mode: 0o644 });
+  await writeFile(file, resolverText(dns, host ?? "", upstream ?? ""), { mode: 0o644 });
 }
 
-/** What the job does not say is as on the machine, but for servers on its loopback address, which nobody reaches from another network. */
-export function resolverText(dns: AllocNetworkStatus["DNS"], machines: string, behind: string): string {
-  const own = linesOf(machines);
-  const inherited = own.some(isReachableServer) ? own : linesOf(behind);
+/**
+ * Settings that the job omits come from the host, except for loopback name servers, which the namespace cannot reach.
+ */
+export function resolverText(dns: AllocNetworkStatus["DNS"], host: string, upstream: string): string {
+  const own = linesOf(host);
+  const inherited = own.some(isReachableServer) ? own : linesOf(upstream);
   const { Servers: servers, Searches: searches, Options: options } = dns ?? {};
   const lines = [
     ...(servers?.length ? servers.map((server) => `nameserver ${server}`) : inherited.filter(isReachableServer)),

@@ -4,17 +4,18 @@ import type { AllocationDirectory } from "../../directory/allocation-directory.j
 import { unpackDisk } from "../../directory/disk-transfer.js";
 import { hasStatus, type ServerPool } from "../../servers/server-pool.js";
 
-/** Longer than a server lets us wait for the end of the previous allocation. */
-const SILENCE_MAX_MS = 60_000;
-/** Transfers that began and broke: a disk that is full, or a node that dies while it sends. */
+/** The idle timeout. It is longer than a server waits for the previous allocation to stop. */
+const IDLE_TIMEOUT_MS = 60_000;
+/** How often a transfer is started. It can break because a disk is full or the sending node dies. */
 const TRANSFERS_MAX = 5;
 
 /**
- * Brings the disk of an allocation on another node here. Waits for the end of that allocation, for as long as its node lives. Best effort: resolves with
- * the reason where there is nothing to be had, and the allocation begins with an empty disk.
+ * Copies the ephemeral disk of an allocation on another node. Waits for that allocation to stop, for as long as its
+ * node is alive. Best effort: if the disk is unavailable, resolves with the reason, and the allocation starts with an
+ * empty disk.
  */
 export async function migrateDisk(options: {
-  /** The allocation whose disk it is. */
+  /** The ID of the allocation whose disk is copied. */
   previous: string;
   nodeId: string;
   directory: AllocationDirectory;
@@ -32,7 +33,7 @@ export async function migrateDisk(options: {
   for (;;) {
     let began = false;
     try {
-      const stream = await pool.stream({ method: "GET", path, timeoutMs: SILENCE_MAX_MS, signal });
+      const stream = await pool.stream({ method: "GET", path, timeoutMs: IDLE_TIMEOUT_MS, signal });
       began = true;
       await unpackDisk(stream, directory, tasks, signal);
       return {};
@@ -46,6 +47,6 @@ export async function migrateDisk(options: {
   }
 }
 
-/** 409 is about this moment; whatever else a server refuses, it will refuse again. */
+/** 409 means that the allocation has not stopped yet. Any other 4xx status would be repeated. */
 const isFinal = (error: unknown): boolean =>
   error instanceof SteppeError && error.code === "unexpectedResponse" && error.status < 500 && !hasStatus(error, 409);

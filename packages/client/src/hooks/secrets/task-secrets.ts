@@ -7,16 +7,16 @@ import type { Task } from "@steppe/structs";
 import { errors } from "../../errors/index.js";
 import { PROVIDER_NAME } from "../../fingerprint/secret-providers.js";
 import type { ServerPool } from "../../servers/server-pool.js";
-import { encoded, type VariableAnswer } from "../../servers/variables.js";
+import { encodePath, type VariableResponse } from "../../servers/variables.js";
 
 const TIMEOUT_MS = 15_000;
-const ANSWER_BYTES_MAX = 1024 * 1024;
+const RESPONSE_BYTES_MAX = 1024 * 1024;
 
 /**
- * Variables by which a loader, a shell or an interpreter runs other code than the program's, as sudo knows them (sudoers(5), "env_delete"). Providers
- * have the agent's rights, and jobs have not.
+ * Variables that make a loader, shell or interpreter run other code, as listed by sudo (sudoers(5), "env_delete"). Jobs
+ * must not set them, because providers run with the agent's privileges.
  */
-const STEERING =
+const UNSAFE_VARIABLES =
   /^(LD_|GLIBC_|GCONV_|MALLOC_|BASH|PYTHON|PERL|RUBY|NODE_|GIT_|SSL|OPENSSL_|(PATH|HOME|ENV|IFS|PS4|SHELLOPTS|FPATH|ZDOTDIR|_?J.*_OPTIONS|CDPATH)$)/i;
 
 type Secret = NonNullable<Task["Secrets"]>[number];
@@ -25,18 +25,18 @@ export interface SecretSources {
   readonly pool: ServerPool;
   readonly namespace: string;
   readonly token: string;
-  /** Where the operator has put programs that read other stores, by the names of their providers. */
+  /** The directory of the secret provider plugins, each named after its provider. */
   readonly providersDirectory: string;
   readonly signal: AbortSignal;
 }
 
-/** What a task's `secret` blocks give: `secret.NAME.KEY`, for `${...}` in its job. @throws `secretFailed`, which may be tried again */
+/** Reads a task's `secret` blocks into values named `secret.NAME.KEY`. @throws `secretFailed`, which is recoverable */
 export async function readSecrets(secrets: readonly Secret[], sources: SecretSources): Promise<Record<string, string>> {
   const found: Record<string, string> = {};
   for (const secret of secrets) {
     const { Name: name, Provider: provider } = secret;
     try {
-      const items = provider === "nomad" ? await readVariable(secret, sources) : await askProvider(secret, sources);
+      const items = provider === "nomad" ? await readVariable(secret, sources) : await runProvider(secret, sources);
       for (const [key, value] of Object.entries(items)) found[`secret.${name}.${key}`] = String(value);
     } catch (error) {
       const failure = errors.secretFailed({ name, reason: errorMessage(error) }, error);
@@ -46,50 +46,53 @@ export async function readSecrets(secrets: readonly Secret[], sources: SecretSou
   return found;
 }
 
-async function readVariable({ Path: place, Config: config }: Secret, sources: SecretSources): Promise<object> {
+async function readVariable({ Path: secretPath, Config: config }: Secret, sources: SecretSources): Promise<object> {
   const { pool, token, signal } = sources;
   const namespace = config?.["namespace"] || sources.namespace;
-  const answer = await pool.request<VariableAnswer | null>({
+  const response = await pool.request<VariableResponse | null>({
     method: "GET",
-    path: `/v1/var/${encoded(place)}?namespace=${encodeURIComponent(namespace)}`,
+    path: `/v1/var/${encodePath(secretPath)}?namespace=${encodeURIComponent(namespace)}`,
     timeoutMs: TIMEOUT_MS,
     token,
     signal,
     nullIfMissing: true,
   });
-  if (!answer.data) throw new Error(`there is no variable ${place} in the namespace ${namespace}`);
-  return answer.data.Items;
+  if (!response.data) throw new Error(`there is no variable ${secretPath} in the namespace ${namespace}`);
+  return response.data.Items;
 }
 
-/** `PROVIDER fetch PATH` writes `{"result": {KEY: VALUE}}`, or `{"error": TEXT}` (developer.hashicorp.com/nomad, "Create a secret provider plugin"). */
-async function askProvider(secret: Secret, { providersDirectory, signal }: SecretSources): Promise<object> {
-  const { Provider: provider, Path: place, Env: env } = secret;
-  const steering = Object.keys(env ?? {}).find((name) => STEERING.test(name));
-  if (steering !== undefined) throw new Error(`a job cannot set ${steering} for a provider: the node's operator can`);
+/**
+ * `PROVIDER fetch PATH` prints `{"result": {KEY: VALUE}}` or `{"error": TEXT}` (developer.hashicorp.com/nomad, "Create
+ * a secret provider plugin").
+ */
+async function runProvider(secret: Secret, { providersDirectory, signal }: SecretSources): Promise<object> {
+  const { Provider: provider, Path: secretPath, Env: env } = secret;
+  const unsafe = Object.keys(env ?? {}).find((name) => UNSAFE_VARIABLES.test(name));
+  if (unsafe !== undefined) throw new Error(`a job cannot set ${unsafe} for a provider: the node's operator can`);
   const program = path.join(providersDirectory, provider);
   if (!PROVIDER_NAME.test(provider)) throw new Error(`${JSON.stringify(provider)} is no name of a provider`);
   const text = await new Promise<string>((resolve, reject) => {
     const options = {
       env: { PATH: process.env["PATH"], ...env },
       timeout: TIMEOUT_MS,
-      maxBuffer: ANSWER_BYTES_MAX,
+      maxBuffer: RESPONSE_BYTES_MAX,
       signal,
     };
-    execFile(program, ["fetch", place], options, (error, output) => {
+    execFile(program, ["fetch", secretPath], options, (error, output) => {
       if ((error as NodeJS.ErrnoException | null)?.code === "ENOENT")
         reject(new Error(`there is no provider ${provider} on this node: keep it in a variable, and say "nomad"`));
-      // What went wrong stands in the answer; what else the program writes may be a secret.
+      // Only the JSON response's error is shown, because the program's other output may contain a secret.
       else if (error && output.trim() === "") reject(new Error(`${provider} has failed without a reason`));
       else resolve(output);
     });
   });
-  let answer: { result?: object; error?: string } | null;
+  let response: { result?: object; error?: string } | null;
   try {
-    answer = JSON.parse(text) as typeof answer;
+    response = JSON.parse(text) as typeof response;
   } catch {
     throw new Error(`the answer of ${provider} is no JSON`);
   }
-  if (answer?.error) throw new Error(answer.error);
-  if (typeof answer?.result !== "object") throw new Error(`the answer of ${provider} has no result`);
-  return answer.result;
+  if (response?.error) throw new Error(response.error);
+  if (typeof response?.result !== "object") throw new Error(`the answer of ${provider} has no result`);
+  return response.result;
 }

@@ -25,69 +25,71 @@ export interface AllocationServicesOptions {
   readonly allocation: Allocation;
   readonly group: TaskGroup;
   readonly node: () => Node;
-  /** Where the allocation is inside of its group's own network; empty where it has none. */
+  /** The allocation's address in its group's network namespace. Empty if it has none. */
   readonly network: () => AllocNetworkStatus;
-  /** The environment of a task, for what services say in `${...}`. */
+  /** A task's environment, for interpolating `${...}` in services. */
   readonly environment: (task: Task) => TaskEnvironment;
   readonly handle: (task: string) => TaskHandle | undefined;
-  /** Tells the servers what is offered now. */
+  /** Replaces the allocation's registrations on the servers. */
   readonly register: (rows: readonly ServiceRegistration[]) => void;
-  /** A check has changed: the allocation's health may have. */
+  /** Called when a check's state has changed, which may change the allocation's health. */
   readonly onCheckChange: () => void;
-  /** A check asks for the restart of a task; undefined means all lasting ones. */
+  /** Called when `check_restart` triggers. An undefined task means all long-running tasks. */
   readonly onUnhealthy: (task: string | undefined, check: string) => void;
   readonly clock: Clock;
   readonly random: Random;
 }
 
-/** A service that is offered at the moment, and what watches it. */
-interface Offered {
+/** A registered service and its checks. */
+interface RegisteredService {
   readonly row: ServiceRegistration;
   readonly checks: readonly CheckRunner[];
-  /** Start times of the tasks behind it: a restart gives the checks their grace again. */
+  /** The start times of the service's tasks. A restart renews the checks' grace period. */
   starts: string;
 }
 
 /**
- * The services of one allocation. A service of the group is offered from the moment when all main tasks have been started, one of a task
- * from that task's start on, so that nobody is sent to where nothing listens yet; each until its tasks are asked to end or have ended.
+ * The services of one allocation. A group's service is registered once all main tasks are running, and a task's service
+ * once that task is, so that clients are not sent to a port that has no listener yet. A service is deregistered when
+ * one of its tasks is about to be stopped or has exited.
  */
 export class AllocationServices {
   readonly #options: AllocationServicesOptions;
-  readonly #offered = new Map<string, Offered>();
+  readonly #registered = new Map<string, RegisteredService>();
   #group: TaskGroup;
   #withdrawn = false;
-  /** Tasks that run but are about to be ended. */
-  readonly #leaving = new Set<string>();
+  /** Running tasks that are about to be stopped. */
+  readonly #stoppingTasks = new Set<string>();
 
   constructor(options: AllocationServicesOptions) {
     this.#options = options;
     this.#group = options.group;
   }
 
-  /** The job changed without replacing the allocation. */
+  /** Applies an in-place update. The next `observe` registers the services again. */
   update(group: TaskGroup): void {
     this.#group = group;
-    for (const [key, offered] of this.#offered) this.#end(key, offered);
+    for (const [key, registered] of this.#registered) this.#stopService(key, registered);
   }
 
-  /** To be called after every change of a task's state. */
+  /** Call this after every change of a task's state. */
   observe(states: ReadonlyMap<string, TaskState>): void {
     if (this.#withdrawn) return;
     let changed = false;
-    for (const name of this.#leaving) if (states.get(name)?.State !== TaskStateName.running) this.#leaving.delete(name);
+    for (const name of this.#stoppingTasks)
+      if (states.get(name)?.State !== TaskStateName.running) this.#stoppingTasks.delete(name);
     for (const { service, task, tasks } of this.#services()) {
       const key = `${task?.Name ?? ""}/${service.Name}/${service.PortLabel}`;
       const running = tasks.every(
-        (name) => states.get(name)?.State === TaskStateName.running && !this.#leaving.has(name),
+        (name) => states.get(name)?.State === TaskStateName.running && !this.#stoppingTasks.has(name),
       );
-      const known = this.#offered.get(key);
+      const known = this.#registered.get(key);
       const starts = tasks.map((name) => states.get(name)?.StartedAt ?? "").join();
       if (running && !known) {
-        this.#offered.set(key, this.#offer(service, task, starts));
+        this.#registered.set(key, this.#startService(service, task, starts));
         changed = true;
       } else if (!running && known) {
-        this.#end(key, known);
+        this.#stopService(key, known);
         changed = true;
       } else if (known && running && starts !== known.starts) {
         known.starts = starts;
@@ -97,39 +99,39 @@ export class AllocationServices {
     if (changed) this.#register();
   }
 
-  /** One running task is about to be ended, and may begin again: nobody is to be sent to it until then. */
+  /** Deregisters the services of a task that is about to be stopped, until it has started again. */
   leave(task: string, states: ReadonlyMap<string, TaskState>): void {
-    this.#leaving.add(task);
+    this.#stoppingTasks.add(task);
     this.observe(states);
   }
 
-  /** The tasks are about to be ended: nobody is to be sent here any more. */
+  /** Deregisters all services for good, because the allocation is stopping. */
   withdraw(): void {
     if (this.#withdrawn) return;
     this.#withdrawn = true;
-    const any = this.#offered.size > 0;
-    for (const [key, offered] of this.#offered) this.#end(key, offered);
+    const any = this.#registered.size > 0;
+    for (const [key, registered] of this.#registered) this.#stopService(key, registered);
     if (any) this.#options.register([]);
   }
 
-  /** The agent lets go of the allocation: checks end, registrations stay. */
+  /** Called when the agent exits: stops the checks and keeps the registrations. */
   detach(): void {
     this.#withdrawn = true;
-    for (const { checks } of this.#offered.values()) for (const check of checks) check.stop();
+    for (const { checks } of this.#registered.values()) for (const check of checks) check.stop();
   }
 
-  /** Every check of every service passes, as far as it counts. */
+  /** Whether every check passes, apart from those that `on_update` ignores. */
   get healthy(): boolean {
     const expected = this.#services().filter(({ service }) =>
       (service.Checks ?? []).some((check) => check.OnUpdate !== "ignore"),
     );
-    if (expected.length > 0 && this.#offered.size === 0) return false;
-    return [...this.#offered.values()].every(({ checks }) => checks.every((check) => check.healthy));
+    if (expected.length > 0 && this.#registered.size === 0) return false;
+    return [...this.#registered.values()].every(({ checks }) => checks.every((check) => check.healthy));
   }
 
-  /** By the checks' ids; null where there are none. */
+  /** The latest results by check ID. Null if no check is running. */
   results(): Record<string, CheckResult> | null {
-    const all = [...this.#offered.values()].flatMap(({ checks }) =>
+    const all = [...this.#registered.values()].flatMap(({ checks }) =>
       checks.map(({ result }) => [result.ID, result] as const),
     );
     return all.length === 0 ? null : Object.fromEntries(all);
@@ -149,14 +151,14 @@ export class AllocationServices {
   }
 
   #register(): void {
-    const rows = [...this.#offered.values()].map(({ row, checks }) => ({
+    const rows = [...this.#registered.values()].map(({ row, checks }) => ({
       ...row,
       Checks: checks.map((check) => ({
         ID: check.id,
         Name: check.check.Name,
         Type: check.check.Type,
         Status: check.state,
-        // Of a healthy check there is nothing to read, and a text that changes would be written at every look.
+        // A passing check's output is omitted: it is of no interest, and a changing text would cause needless writes.
         Output: check.state === "passing" ? "" : check.output.slice(0, 512),
         ...(check.check.Notes ? { Notes: check.check.Notes } : {}),
       })),
@@ -164,19 +166,19 @@ export class AllocationServices {
     this.#options.register(rows);
   }
 
-  #end(key: string, { checks }: Offered): void {
+  #stopService(key: string, { checks }: RegisteredService): void {
     for (const check of checks) check.stop();
-    this.#offered.delete(key);
+    this.#registered.delete(key);
   }
 
-  #offer(service: Service, task: Task | undefined, starts: string): Offered {
+  #startService(service: Service, task: Task | undefined, starts: string): RegisteredService {
     const { allocation, node, environment } = this.#options;
     const env = environment(task ?? (this.#group.Tasks[0] as Task));
     const name = env.interpolate(service.Name);
     const canary = allocation.DeploymentStatus?.Canary === true;
     const tags = (canary && service.CanaryTags?.length ? service.CanaryTags : service.Tags) ?? [];
     const meta = canary && service.CanaryMeta ? service.CanaryMeta : service.Meta;
-    const { address, port } = this.#place(service, service.PortLabel, service.AddressMode, env);
+    const { address, port } = this.#resolveAddress(service, service.PortLabel, service.AddressMode, env);
     const own = (this.#group.Services ?? []).includes(service);
     const part = own ? `group-${this.#group.Name}` : (task?.Name ?? "");
     const row: ServiceRegistration = {
@@ -205,14 +207,19 @@ export class AllocationServices {
     return { row, checks, starts };
   }
 
-  /** Where a port is: one of the allocation's by its label, or a number. */
-  #place(service: Service, label: string, mode: string, env: TaskEnvironment): { address: string; port: number } {
+  /** Resolves a port label or number to an address and port, according to the address mode. */
+  #resolveAddress(
+    service: Service,
+    label: string,
+    mode: string,
+    env: TaskEnvironment,
+  ): { address: string; port: number } {
     const { allocation, node } = this.#options;
     const { Shared: shared, Tasks: tasks } = allocation.AllocatedResources;
     const outside = node().Attributes["unique.network.ip-address"] ?? "127.0.0.1";
     const inside = ["driver", "alloc", "alloc_ipv6"].includes(mode);
     const { Address: ipv4, AddressIPv6: ipv6 } = this.#options.network();
-    // A container may have a network of its engine's, where the group has none.
+    // A container can have an address in its engine's network even if the group has no network.
     const ofDriver = mode === "driver" ? (this.#options.handle(service.TaskName)?.address ?? "") : "";
     const own = inside && ((mode === "alloc_ipv6" ? ipv6 : ipv4) || ofDriver);
     const mapped = (shared.Ports ?? []).find((port) => port.Label === label);
@@ -247,7 +254,7 @@ export class AllocationServices {
       check.Command,
       check.Args,
     ]);
-    const place = this.#place(service, check.PortLabel || service.PortLabel, check.AddressMode || "host", env);
+    const place = this.#resolveAddress(service, check.PortLabel || service.PortLabel, check.AddressMode || "host", env);
     return new CheckRunner({
       id: createHash("md5").update(identity).digest("hex"),
       check,

@@ -13,9 +13,9 @@ export interface CheckRunnerOptions {
   readonly group: string;
   readonly task: string;
   readonly probe: (timeoutMs: number, signal: AbortSignal) => Promise<ProbeResult>;
-  /** The state or what there is to say about it has changed. */
+  /** Called when the check's state has changed. */
   readonly onChange: () => void;
-  /** The check has failed as often in a row as its `check_restart` allows. */
+  /** Called when the check has reached the limit of consecutive failures of its `check_restart`. */
   readonly onLimit: () => void;
   readonly clock: Clock;
   readonly random: Random;
@@ -24,7 +24,7 @@ export interface CheckRunnerOptions {
 const MIN_INTERVAL_MS = 1_000;
 const MIN_TIMEOUT_MS = 1_000;
 
-/** Looks at a service again and again. */
+/** Runs one health check periodically. */
 export class CheckRunner {
   readonly #options: CheckRunnerOptions;
   readonly #stop = new AbortController();
@@ -35,7 +35,7 @@ export class CheckRunner {
   #atMs: number;
   #successes = 0;
   #failures = 0;
-  /** Failures in a row that count for `check_restart`; from when on they do. */
+  /** Consecutive failures that count towards `check_restart`. They count from `#graceEndMs` on. */
   #unhealthy = 0;
   #graceEndMs: number;
 
@@ -49,7 +49,7 @@ export class CheckRunner {
   }
 
   start(): void {
-    void this.#look();
+    void this.#probe();
   }
 
   stop(): void {
@@ -57,7 +57,7 @@ export class CheckRunner {
     this.#timer?.clear();
   }
 
-  /** The task was started again: it gets its grace again. */
+  /** Starts a new grace period. Call this when the task has been restarted. */
   renewGrace(): void {
     this.#unhealthy = 0;
     this.#graceEndMs = this.#newGrace();
@@ -79,7 +79,7 @@ export class CheckRunner {
     return this.#options.check;
   }
 
-  /** As far as the health of the allocation is concerned: `on_update` says what may be overlooked. */
+  /** Whether the check counts as healthy for a deployment. `on_update` can ignore warnings or all failures. */
   get healthy(): boolean {
     const { OnUpdate: onUpdate } = this.#options.check;
     if (onUpdate === "ignore" || this.#state === "passing") return true;
@@ -107,7 +107,7 @@ export class CheckRunner {
     return clock.monotonicMs() + (check.CheckRestart?.Grace ?? 0) / 1e6;
   }
 
-  async #look(): Promise<void> {
+  async #probe(): Promise<void> {
     const { check, probe, clock, random } = this.#options;
     const timeoutMs = Math.min(DELAY_MAX_MS, Math.max(MIN_TIMEOUT_MS, check.Timeout / 1e6));
     let result: ProbeResult;
@@ -117,13 +117,13 @@ export class CheckRunner {
       result = { status: "critical", output: `nomad: ${errorMessage(error)}`, code: 0 };
     }
     if (this.#stop.signal.aborted) return;
-    this.#take(result);
+    this.#record(result);
     const intervalMs = Math.max(MIN_INTERVAL_MS, check.Interval / 1e6);
-    // Checks that were started together drift apart.
-    this.#timer = clock.after(intervalMs * (0.95 + 0.1 * random.next()), () => void this.#look(), true);
+    // Jitter spreads out checks that started together.
+    this.#timer = clock.after(intervalMs * (0.95 + 0.1 * random.next()), () => void this.#probe(), true);
   }
 
-  #take({ status, output, code }: ProbeResult): void {
+  #record({ status, output, code }: ProbeResult): void {
     const { check, clock, onChange } = this.#options;
     const passing = status === "passing";
     this.#successes = passing ? this.#successes + 1 : 0;

@@ -8,8 +8,16 @@ import { errorMessage } from "@steppe/shared";
 
 import type { ServerPool } from "../../servers/server-pool.js";
 
-/** What belongs to one connection alone (RFC 9110, section 7.6.1). */
-const OWN_HEADERS = ["connection", "keep-alive", "proxy-connection", "te", "transfer-encoding", "upgrade", "host"];
+/** Hop-by-hop headers, which a proxy must not forward (RFC 9110, section 7.6.1). */
+const HOP_BY_HOP_HEADERS = [
+  "connection",
+  "keep-alive",
+  "proxy-connection",
+  "te",
+  "transfer-encoding",
+  "upgrade",
+  "host",
+];
 
 export interface TaskApiOptions {
   readonly pool: ServerPool;
@@ -17,8 +25,9 @@ export interface TaskApiOptions {
 }
 
 /**
- * The API that every task finds at `secrets/api.sock`: requests go on to a server, with the token that they bring. Without one they are refused,
- * also where the cluster has no ACLs: what can open the socket need not be the task. Returns what takes it away.
+ * Serves the task API at `secrets/api.sock`, which forwards requests to a server with their own token. Requests without
+ * a token are denied even if ACLs are disabled, because other processes may be able to open the socket. Returns a
+ * function that closes it.
  */
 export async function openTaskApi(secretsDirectory: string, options: TaskApiOptions): Promise<() => void> {
   const server = http.createServer((request, response) => {
@@ -29,7 +38,7 @@ export async function openTaskApi(secretsDirectory: string, options: TaskApiOpti
       response.writeHead(400).end(`The request cannot be forwarded: ${errorMessage(error)}`);
     }
   });
-  // The path of a socket has 108 bytes at most: this one is always short.
+  // A socket's path is limited to 108 bytes, so bind through the directory's descriptor, whose path is short.
   const directory = await open(secretsDirectory, constants.O_RDONLY | constants.O_DIRECTORY);
   try {
     const file = path.join(secretsDirectory, "api.sock");
@@ -59,15 +68,23 @@ function forward(request: http.IncomingMessage, response: http.ServerResponse, {
   const [address] = pool.addresses();
   if (address === undefined) return refuse(503, "No server is known");
   const { host, port } = splitAddress(address);
-  const headers = Object.fromEntries(Object.entries(request.headers).filter(([name]) => !OWN_HEADERS.includes(name)));
-  const line = { host, port, method: request.method, path: request.url, headers: { ...headers, ...pool.agentHeaders } };
-  const secure = tls?.(address);
-  const onAnswer = (answer: http.IncomingMessage): void => {
-    response.writeHead(answer.statusCode ?? 502, answer.headers);
-    answer.pipe(response);
-    answer.on("error", () => response.destroy());
+  const headers = Object.fromEntries(
+    Object.entries(request.headers).filter(([name]) => !HOP_BY_HOP_HEADERS.includes(name)),
+  );
+  const target = {
+    host,
+    port,
+    method: request.method,
+    path: request.url,
+    headers: { ...headers, ...pool.agentHeaders },
   };
-  const outgoing = secure ? https.request({ ...line, ...secure }, onAnswer) : http.request(line, onAnswer);
+  const secure = tls?.(address);
+  const onResponse = (upstream: http.IncomingMessage): void => {
+    response.writeHead(upstream.statusCode ?? 502, upstream.headers);
+    upstream.pipe(response);
+    upstream.on("error", () => response.destroy());
+  };
+  const outgoing = secure ? https.request({ ...target, ...secure }, onResponse) : http.request(target, onResponse);
   outgoing.on("error", (error) =>
     response.headersSent ? response.destroy() : refuse(502, `No answer from a server: ${error.message}`),
   );

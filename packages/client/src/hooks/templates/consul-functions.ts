@@ -1,34 +1,37 @@
 import { CONSUL_PREFIX } from "@steppe/api";
 import { Mapping, type TemplateFunction, textOf, textOfBytes } from "@steppe/template";
 
-import { encoded } from "../../servers/variables.js";
+import { encodePath } from "../../servers/variables.js";
 import type { ClusterData, Dependency } from "./template-data.js";
 
-/** Where to look: `NAME?QUERY@DATACENTER~NEAR|FILTER`. Keys have the first three, and may have the other signs in their names. */
-interface Place {
+/**
+ * A parsed argument of the form `NAME?QUERY@DATACENTER~NEAR|FILTER`. Keys have only the first three parts, so `~` and
+ * `|` can occur in their names.
+ */
+interface Target {
   readonly name: string;
-  /** Of the request. */
+  /** Query parameters for the request. */
   readonly parameters: readonly string[];
   readonly filter: string;
 }
 
 const KEY = /^\/?([^?@]*)(?:\?([^@]*))?(?:@([\w.-]+))?$/;
 const CATALOG = /^([^?@~|]*)(?:\?([^@~|]*))?(?:@([\w.-]+))?(?:~([\w.-]+))?(?:\|([\w,]+))?$/;
-/** What Consul Enterprise divides; there is one of each here. */
-const DIVISION = /^(?:(?:ns|partition)=default)?$/;
+/** Matches the only Consul Enterprise namespace and partition that exist here: `default`. */
+const DEFAULT_TENANCY = /^(?:(?:ns|partition)=default)?$/;
 
-/** What the API says of a key. */
-interface KeyAnswer {
+/** A key in a response of the KV API. */
+interface KeyResponse {
   readonly Key: string;
   readonly CreateIndex: number;
   readonly ModifyIndex: number;
   readonly LockIndex: number;
   readonly Flags: number;
   readonly Session?: string;
-  /** In base64; null for an empty one. */
+  /** In base64. Null for an empty value. */
   readonly Value: string | null;
 }
-interface NodeAnswer {
+interface NodeResponse {
   readonly ID: string;
   readonly Node: string;
   readonly Address: string;
@@ -36,7 +39,7 @@ interface NodeAnswer {
   readonly TaggedAddresses: unknown;
   readonly Meta: unknown;
 }
-interface NodeServiceAnswer {
+interface NodeServiceResponse {
   readonly ID: string;
   readonly Service: string;
   readonly Tags: readonly string[] | null;
@@ -47,9 +50,9 @@ interface NodeServiceAnswer {
   readonly Weights: unknown;
   readonly EnableTagOverride: boolean;
 }
-interface InstanceAnswer {
-  readonly Node: NodeAnswer;
-  readonly Service: NodeServiceAnswer;
+interface InstanceResponse {
+  readonly Node: NodeResponse;
+  readonly Service: NodeServiceResponse;
   readonly Checks: readonly { readonly CheckID: string; readonly Status: string }[];
 }
 
@@ -65,21 +68,24 @@ export function consulFunctions(options: Options): Record<string, TemplateFuncti
 
 function keyFunctions({ nodeName, read, require }: Options): Record<string, TemplateFunction> {
   const at = (path: unknown): Dependency => {
-    const place = placeOf(path, KEY, nodeName);
-    return dependency(`kv/${encoded(place.name)}`, place.parameters, `kv.block(${textOf(path)})`);
+    const target = parseTarget(path, KEY, nodeName);
+    return dependency(`kv/${encodePath(target.name)}`, target.parameters, `kv.block(${textOf(path)})`);
   };
   const find = (wanted: Dependency): Pair | undefined => {
-    const [found] = (read(wanted) as KeyAnswer[] | null | undefined) ?? [];
+    const [found] = (read(wanted) as KeyResponse[] | null | undefined) ?? [];
     return found && pairOf(found, "");
   };
-  /** The keys in a folder, or with `deep` in all below it too. `needed`: a template without any is not written. */
+  /**
+   * Lists the keys in a folder, and with `deep` those in subfolders. With `needed`, the template waits until there is
+   * one.
+   */
   const below = (path: unknown, { deep, needed }: { readonly deep: boolean; readonly needed: boolean }): Pair[] => {
-    const { name, parameters } = placeOf(path, KEY, nodeName);
+    const { name, parameters } = parseTarget(path, KEY, nodeName);
     const folder = name === "" || name.endsWith("/") ? name : `${name}/`;
-    const wanted = dependency(`kv/${encoded(folder)}`, ["recurse=", ...parameters], `kv.list(${textOf(path)})`);
-    const pairs = ((read(wanted) as KeyAnswer[] | null | undefined) ?? [])
+    const wanted = dependency(`kv/${encodePath(folder)}`, ["recurse=", ...parameters], `kv.list(${textOf(path)})`);
+    const pairs = ((read(wanted) as KeyResponse[] | null | undefined) ?? [])
       .map((row) => pairOf(row, folder))
-      // A key that ends in a slash is a folder that somebody made to see it in Consul's interface.
+      // A key that ends in a slash is only a folder marker, as Consul's UI creates them.
       .filter(({ Key }) => Key !== "" && !Key.endsWith("/") && (deep || !Key.includes("/")));
     if (needed && pairs.length === 0) require(wanted);
     return pairs;
@@ -92,7 +98,7 @@ function keyFunctions({ nodeName, read, require }: Options): Record<string, Temp
       return found?.Value ?? "";
     },
     keyExists: (path) => find(at(path)) !== undefined,
-    // An empty value is none to consul-template.
+    // Like consul-template, this treats an empty value as missing.
     keyOrDefault: (path, fallback) => find(at(path))?.Value || fallback,
     ls: (path) => below(path, { deep: false, needed: false }),
     safeLs: (path) => below(path, { deep: false, needed: true }),
@@ -105,52 +111,52 @@ function catalogFunctions({ nodeName, read }: Options): Record<string, TemplateF
   const rows = <T>(path: string, parameters: readonly string[], label: string): readonly T[] =>
     (read(dependency(path, parameters, label)) as T[] | null | undefined) ?? [];
   return {
-    /** `service "TAG.NAME"`, with what must be true of its health after a bar or as a second argument. */
+    /** `service "TAG.NAME"`, with an optional health filter after `|` or as a second argument. */
     service: (...args) => {
       const text = args.map(textOf).join("|");
-      const { name: full, parameters, filter } = placeOf(text, CATALOG, nodeName);
+      const { name: full, parameters, filter } = parseTarget(text, CATALOG, nodeName);
       const statuses = statusesIn(filter);
       const dot = full.lastIndexOf(".");
       if (full.length === dot + 1) throw new Error("service needs the name of one");
       const tag = dot < 0 ? [] : [`tag=${encodeURIComponent(full.slice(0, dot))}`];
       const healthy = statuses === undefined ? ["passing=true"] : [];
       const path = `health/service/${encodeURIComponent(full.slice(dot + 1))}`;
-      return rows<InstanceAnswer>(path, [...healthy, ...tag, ...parameters], `health.service(${text})`)
+      return rows<InstanceResponse>(path, [...healthy, ...tag, ...parameters], `health.service(${text})`)
         .map(instanceOf)
         .filter(({ Status }) => statuses === undefined || statuses.includes("any") || statuses.includes(Status));
     },
-    services: (place = "") => {
-      const { parameters } = placeOf(place, CATALOG, nodeName);
-      const wanted = dependency("catalog/services", parameters, `catalog.services(${textOf(place)})`);
+    services: (target = "") => {
+      const { parameters } = parseTarget(target, CATALOG, nodeName);
+      const wanted = dependency("catalog/services", parameters, `catalog.services(${textOf(target)})`);
       const found = (read(wanted) as Record<string, string[]> | null | undefined) ?? {};
       const names = Object.keys(found).sort();
       return names.map((Name) => ({ Name, Tags: sorted(found[Name]) }));
     },
-    /** The task's own node, or another one; nothing where there is none. */
-    node: (place = "") => {
-      const { name, parameters } = placeOf(place, CATALOG, nodeName);
+    /** The named node, by default the task's own. Null if it does not exist. */
+    node: (target = "") => {
+      const { name, parameters } = parseTarget(target, CATALOG, nodeName);
       const path = `catalog/node-services/${encodeURIComponent(name || nodeName)}`;
-      const wanted = dependency(path, parameters, `catalog.node(${textOf(place)})`);
-      const found = read(wanted) as { Node: NodeAnswer; Services: NodeServiceAnswer[] } | null | undefined;
+      const wanted = dependency(path, parameters, `catalog.node(${textOf(target)})`);
+      const found = read(wanted) as { Node: NodeResponse; Services: NodeServiceResponse[] } | null | undefined;
       return found ? { Node: nodeOf(found.Node), Services: found.Services.map(nodeServiceOf) } : null;
     },
-    nodes: (place = "") => {
-      const { parameters } = placeOf(place, CATALOG, nodeName);
-      return rows<NodeAnswer>("catalog/nodes", parameters, `catalog.nodes(${textOf(place)})`).map(nodeOf);
+    nodes: (target = "") => {
+      const { parameters } = parseTarget(target, CATALOG, nodeName);
+      return rows<NodeResponse>("catalog/nodes", parameters, `catalog.nodes(${textOf(target)})`).map(nodeOf);
     },
     datacenters: () => rows<string>("catalog/datacenters", [], "catalog.datacenters"),
   };
 }
 
-/** @throws what is wrong with it */
-function placeOf(place: unknown, shape: RegExp, nodeName: string): Place {
-  const text = textOf(place);
+/** @throws if the argument is invalid */
+function parseTarget(target: unknown, shape: RegExp, nodeName: string): Target {
+  const text = textOf(target);
   const match = shape.exec(text);
   if (match === null) throw new Error(`${JSON.stringify(text)} is no name with @DATACENTER after it`);
   const [, name = "", query = "", datacenter, near, filter = ""] = match;
-  const division = query.split("&").find((part) => !DIVISION.test(part));
-  if (division !== undefined)
-    throw new Error(`there are no Consul namespaces, partitions and peers here: leave ${JSON.stringify(division)} out`);
+  const tenancy = query.split("&").find((part) => !DEFAULT_TENANCY.test(part));
+  if (tenancy !== undefined)
+    throw new Error(`there are no Consul namespaces, partitions and peers here: leave ${JSON.stringify(tenancy)} out`);
   const parameters = [
     ...(datacenter === undefined ? [] : [`dc=${datacenter}`]),
     ...(near === undefined ? [] : [`near=${near === "_agent" ? nodeName : near}`]),
@@ -164,30 +170,30 @@ function dependency(path: string, parameters: readonly string[], label: string):
 }
 
 interface Pair {
-  /** The whole name. */
+  /** The full key. */
   readonly Path: string;
-  /** The name below the path that was asked for. */
+  /** The key relative to the requested folder. */
   readonly Key: string;
   readonly Value: string;
   readonly CreateIndex: number;
   readonly ModifyIndex: number;
   readonly LockIndex: number;
-  readonly Flags: KeyAnswer["Flags"];
+  readonly Flags: KeyResponse["Flags"];
   readonly Session: string;
 }
 
 function pairOf(
-  { Key: Path, CreateIndex, ModifyIndex, LockIndex, Flags, Session = "", Value }: KeyAnswer,
+  { Key: Path, CreateIndex, ModifyIndex, LockIndex, Flags, Session = "", Value }: KeyResponse,
   folder: string,
 ): Pair {
   const [Key, text] = [Path.slice(folder.length), textOfBytes(Buffer.from(Value ?? "", "base64"))];
   return { Path, Key, Value: text, CreateIndex, ModifyIndex, LockIndex, Flags, Session };
 }
 
-/** A map of the API's, which templates range over by its keys. */
+/** Wraps an object of the API, so that templates can range over its keys. */
 const mapOf = (value: unknown): Mapping => new Mapping(new Map(Object.entries(value ?? {})));
 
-const nodeOf = ({ ID, Node, Address, Datacenter, TaggedAddresses, Meta }: NodeAnswer) => ({
+const nodeOf = ({ ID, Node, Address, Datacenter, TaggedAddresses, Meta }: NodeResponse) => ({
   ID,
   Node,
   Address,
@@ -196,7 +202,7 @@ const nodeOf = ({ ID, Node, Address, Datacenter, TaggedAddresses, Meta }: NodeAn
   Meta: mapOf(Meta),
 });
 
-const nodeServiceOf = ({ Tags, ID, Service, Meta, Port, Address, EnableTagOverride }: NodeServiceAnswer) => ({
+const nodeServiceOf = ({ Tags, ID, Service, Meta, Port, Address, EnableTagOverride }: NodeServiceResponse) => ({
   ID,
   Service,
   Tags: sorted(Tags),
@@ -208,8 +214,8 @@ const nodeServiceOf = ({ Tags, ID, Service, Meta, Port, Address, EnableTagOverri
 
 const sorted = (tags: readonly string[] | null | undefined): string[] => [...(tags ?? [])].sort();
 
-/** An instance of a service as templates see it: where it is reached, whether it is well, and its node. */
-function instanceOf({ Node: node, Service: service, Checks }: InstanceAnswer) {
+/** A service instance as templates see it: its address, health and node. */
+function instanceOf({ Node: node, Service: service, Checks }: InstanceResponse) {
   return {
     Node: node.Node,
     NodeID: node.ID,
@@ -233,13 +239,15 @@ function instanceOf({ Node: node, Service: service, Checks }: InstanceAnswer) {
 const MAINTENANCE = /^_(?:node|service)_maintenance/;
 const STATUSES = ["critical", "warning", "passing"];
 
-/** That of the worst check; somebody who works on the service or its node counts before all. */
-function statusOf(checks: InstanceAnswer["Checks"]): string {
+/** The status of the worst check. Maintenance mode of the service or node takes precedence. */
+function statusOf(checks: InstanceResponse["Checks"]): string {
   if (checks.some(({ CheckID }) => MAINTENANCE.test(CheckID))) return "maintenance";
   return STATUSES.find((status) => checks.some((check) => check.Status === status)) ?? "passing";
 }
 
-/** The words of a filter; undefined for none, which asks for what is well. @throws for a word that is no status */
+/**
+ * Parses a health filter. Undefined for an empty one, which selects passing instances. @throws for an unknown status
+ */
 function statusesIn(filter: string): string[] | undefined {
   if (filter === "") return undefined;
   const words = filter.split(",");

@@ -4,7 +4,7 @@ import { bytesOf, trimSpace } from "@steppe/template";
 
 import { errors } from "../../errors/index.js";
 
-/** What a backslash stands for within double quotes: JSON's escapes, so that `toJSON` writes what is read here. */
+/** The escapes inside double quotes. They are JSON's, so that the output of `toJSON` can be read back. */
 const ESCAPES: Readonly<Record<string, string>> = {
   '"': '"',
   "\\": "\\",
@@ -17,14 +17,14 @@ const ESCAPES: Readonly<Record<string, string>> = {
 };
 
 /**
- * Reads lines of `NAME=value`, as hashicorp/go-envparse does: quoted and bare pieces may follow on each other, `#` begins a comment wherever it
- * is not quoted, and double quotes have escapes. @throws `templateFailed`, with the line
+ * Parses lines of `NAME=value` by the rules of hashicorp/go-envparse: quoted and unquoted pieces can be concatenated,
+ * an unquoted `#` starts a comment, and double quotes support escapes. @throws `templateFailed`, with the line number
  */
 export function parseVariables(text: string): Record<string, string> {
   const variables = new Map<string, string>();
   for (const [i, raw] of linesOf(text).entries()) {
     const line = trimSpace(raw);
-    if (line === "" || line === DOS_END || line.startsWith("#")) continue;
+    if (line === "" || line === DOS_EOF || line.startsWith("#")) continue;
     try {
       const equals = line.indexOf("=");
       if (equals < 0) throw new Error("there is no =");
@@ -36,12 +36,13 @@ export function parseVariables(text: string): Record<string, string> {
   return Object.fromEntries(variables);
 }
 
-/** What DOS puts behind a text. */
-const DOS_END = "\x1a";
+/** The DOS end-of-file marker. */
+const DOS_EOF = "\x1a";
 
-/** A template may hold any bytes, variables only text. */
+/** Splits into lines. A template can produce any bytes, but variables must be valid text. */
 function linesOf(text: string): string[] {
-  // Files have lost theirs; in a value it is refused, as go-envparse does, and nobody sees it.
+  // A source file's BOM was already removed. One from a value is rejected as in go-envparse, and named since it is
+  // invisible.
   if (text.startsWith("\uFEFF"))
     throw errors.templateFailed({ reason: "variables, line 1: a byte-order mark (U+FEFF) stands in front; delete it" });
   let known: string;
@@ -74,12 +75,12 @@ class Value {
 
   read(): string {
     let value = "";
-    /** Spaces after it are not part of the value. */
+    /** The end of the value without trailing whitespace. */
     let end = 0;
     for (let char = this.#next(); char !== "" && char !== "#"; char = this.#next()) {
       if (char === "'") value += this.#literal();
       else if (char === '"') value += this.#escaped();
-      else value += assertShown(char);
+      else value += assertPrintable(char);
       if (!/\s/.test(char)) end = value.length;
     }
     return value.slice(0, end);
@@ -101,7 +102,7 @@ class Value {
     let found = "";
     for (let char = this.#next(); char !== '"'; char = this.#next()) {
       if (char === "") throw new Error('a " is not closed');
-      found += char === "\\" ? this.#escape() : assertShown(char);
+      found += char === "\\" ? this.#escape() : assertPrintable(char);
     }
     return found;
   }
@@ -129,7 +130,7 @@ class Value {
   }
 }
 
-function assertShown(char: string): string {
+function assertPrintable(char: string): string {
   if (char < " " && char !== "\t") throw new Error(`${JSON.stringify(char)} cannot be in a value`);
   return char;
 }

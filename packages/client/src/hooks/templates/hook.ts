@@ -39,7 +39,7 @@ class TemplatesHook implements TaskHook {
 
   async prepare(): Promise<void> {
     if (!this.#hasTemplates) return;
-    // The files are kept up to date anyway, and a restart preserves the task's own edits unless `render_templates` is set.
+    // The files are kept up to date anyway. A restart preserves the task's edits unless `render_templates` is set.
     if (this.#templates?.rendered && !this.#context.task.RestartPolicy.RenderTemplates) return;
     const owner = await this.#context.owner();
     await (this.#templates ??= this.#create(owner)).renderAll(this.#context.signal);
@@ -48,7 +48,7 @@ class TemplatesHook implements TaskHook {
   async restore(): Promise<void> {
     if (!this.#hasTemplates) return;
     const owner = await this.#context.owner();
-    await (this.#templates ??= this.#create(owner)).renderAfterReturn();
+    await (this.#templates ??= this.#create(owner)).renderAfterRestart();
   }
 
   stop(): void {

@@ -3,7 +3,7 @@ import { lstat } from "node:fs/promises";
 import * as path from "node:path";
 
 import type { TaskDirectories } from "@steppe/drivers";
-import { assertLeadsInside, assertReallyInside, insideOf, readRegularFile, writeTaskFile } from "@steppe/linux";
+import { assertResolvesInside, assertRealPathInside, joinInside, readRegularFile, writeTaskFile } from "@steppe/linux";
 import { type Clock, errorMessage, type Logger, pause, type Random, type Timer } from "@steppe/shared";
 import { decodeText } from "@steppe/shared/text";
 import type { Template } from "@steppe/structs";
@@ -25,10 +25,10 @@ import { clusterFunctions, withoutDenied } from "./template-functions.js";
 import { type TemplateSettings, templateSettings, templateWait } from "./template-settings.js";
 
 const SOURCE_BYTES_MAX = 4 * 1024 * 1024;
-/** Changes that come together are rendered together. */
-const QUIET_MS = 100;
-/** A task that waits this long for what its templates need says so. */
-const PATIENCE_MS = 3_000;
+/** Debounce: changes within this time are rendered together. */
+const DEBOUNCE_MS = 100;
+/** After waiting this long for missing data, the task gets an event that names it. */
+const MISSING_REPORT_MS = 3_000;
 
 export interface TaskTemplatesOptions {
   /** Interpolated already. */
@@ -36,15 +36,15 @@ export interface TaskTemplatesOptions {
   readonly namespace: string;
   readonly nodeName: string;
   readonly directories: TaskDirectories;
-  /** The task's own, without what templates add. */
+  /** The task's environment, without the variables that templates add. */
   readonly env: () => Readonly<Record<string, string>>;
-  /** What the node allows; without it, what nodes do by default. */
+  /** The node's template settings. The defaults apply if this is omitted. */
   readonly settings?: TemplateSettings;
   readonly pool: ServerPool;
   readonly token: () => string;
-  /** Called when the servers refuse that token. */
+  /** Called when the servers reject the token. */
   readonly onDenied?: () => void;
-  /** What the task waits for. */
+  /** Reports the data that the task is waiting for. */
   readonly notify: (message: string) => void;
   readonly onChange: (change: TaskChange) => void;
   readonly onFailure: (reason: string) => void;
@@ -59,8 +59,8 @@ interface Rendered {
 }
 
 /**
- * The templates of one task: rendered before it starts, and again whenever what they read has changed. A pass reads what is known and notes what
- * is not; it is repeated until nothing is missing, so that the language itself never waits.
+ * Renders the templates of one task before it starts, and again whenever their data changes. A pass uses the cached
+ * data and collects what is missing. It is repeated until nothing is missing, so template functions never block.
  */
 export class TaskTemplates {
   readonly #options: TaskTemplatesOptions;
@@ -71,7 +71,7 @@ export class TaskTemplates {
   #wake: (() => void) | undefined;
   #settled = false;
   #timer: Timer | undefined;
-  /** When the changes that `#timer` waits on are rendered at the latest. */
+  /** The deadline for rendering the changes that `#timer` is debouncing. */
   #renderByMs = 0;
   #splay: Timer | undefined;
   readonly #changes = new Map<string, TaskChange>();
@@ -96,29 +96,29 @@ export class TaskTemplates {
     });
   }
 
-  /** What templates with `env` add to the task's environment. */
+  /** The variables from templates with `env = true`. */
   get variables(): Record<string, string> {
     return Object.assign({}, ...this.#variables.values()) as Record<string, string>;
   }
 
-  /** All have been written, and are written again when what they read changes. */
+  /** Every template has been written at least once, and is now kept up to date. */
   get rendered(): boolean {
     return this.#options.templates.every((template) => this.#done.has(template));
   }
 
-  /** Renders all, waiting for what they need. Rejects with what is wrong with them. `signal`: the task is not wanted any more. */
+  /** Renders all templates, waiting for their data. Rejects if a template fails or `signal` is aborted. */
   async renderAll(signal: AbortSignal): Promise<void> {
     const { clock, notify } = this.#options;
     const startedMs = clock.monotonicMs();
-    let told = "";
+    let reported = "";
     this.#settled = false;
     while (!signal.aborted) {
       const changed = new Promise<void>((resolve) => (this.#wake = resolve));
       const missing = await this.#pass(() => undefined);
       if (missing.length === 0) break;
       const text = `Missing: ${this.#describe(missing)}`;
-      if (text !== told && clock.monotonicMs() - startedMs >= PATIENCE_MS) notify((told = text));
-      await pause(clock, PATIENCE_MS, signal, changed);
+      if (text !== reported && clock.monotonicMs() - startedMs >= MISSING_REPORT_MS) notify((reported = text));
+      await pause(clock, MISSING_REPORT_MS, signal, changed);
     }
     if (signal.aborted) throw errors.templateFailed({ reason: "the task is no longer wanted" });
     this.#settled = true;
@@ -131,7 +131,7 @@ export class TaskTemplates {
     this.#data.stop();
   }
 
-  /** Renders what there is; nothing is written while anything is missing. */
+  /** Renders once and returns the missing dependencies. No file is written unless all data is there. */
   async #pass(onWritten: (template: Template) => void): Promise<Dependency[]> {
     const used = new Set<string>();
     const rendered: [Template, string][] = [];
@@ -176,7 +176,7 @@ export class TaskTemplates {
     try {
       return { text: evaluate(parsed, options), missing };
     } catch (error) {
-      // What is not known yet may be why: `index` of a variable that is still being asked for, for example.
+      // Missing data may be the cause, for example `index` on a variable that has not been fetched yet.
       if (missing.length > 0) return { text: "", missing };
       throw error;
     }
@@ -194,7 +194,7 @@ export class TaskTemplates {
   }
 
   async #source(template: Template): Promise<string> {
-    const file = this.#place(template.SourcePath);
+    const file = this.#resolvePath(template.SourcePath);
     if (!existsSync(file))
       throw errors.templateFailed({ reason: `its source ${template.SourcePath} is not in the allocation directory` });
     await this.#assertInside(file);
@@ -203,13 +203,13 @@ export class TaskTemplates {
     return template.Envvars ? decodeText(bytes, template.SourcePath) : textOfBytes(bytes);
   }
 
-  /** True when the file is not what it was. */
+  /** Returns true if the file's content has changed. */
   async #write(template: Template, text: string): Promise<boolean> {
     if (template.Envvars) this.#variables.set(template, parseVariables(text));
-    const file = this.#place(template.DestPath);
+    const file = this.#resolvePath(template.DestPath);
     const content = bytesOf(text);
     const isFile = (await lstat(file).catch(() => undefined))?.isFile();
-    // What the task has put there instead, a pipe or a larger file, differs and is replaced.
+    // If the task has replaced the file with a pipe or a larger file, that counts as different and is overwritten.
     const known = isFile ? await readRegularFile(file, content.length).catch(() => undefined) : undefined;
     if (known?.equals(content)) return false;
     const { Uid: uid, Gid: gid } = template;
@@ -224,31 +224,33 @@ export class TaskTemplates {
     return true;
   }
 
-  /** Where a path of the job is on this machine: as the task sees it, or relative to the task's directory. */
-  #place(name: string): string {
+  /**
+   * Resolves a path from the job on the host. It is either absolute as the task sees it, or relative to its directory.
+   */
+  #resolvePath(name: string): string {
     const { task, shared } = this.#options.directories;
     const root = path.dirname(shared);
-    if (name === shared || name.startsWith(`${shared}/`)) return insideOf(shared, name.slice(shared.length));
-    if (name.startsWith(`${task}/`)) return insideOf(task, name.slice(task.length));
-    if (name === "/alloc" || name.startsWith("/alloc/")) return insideOf(shared, name.slice("/alloc".length));
-    if (name.startsWith("../alloc/")) return insideOf(shared, name.slice("../alloc".length));
-    return insideOf(root, path.relative(root, insideOf(task, name)));
+    if (name === shared || name.startsWith(`${shared}/`)) return joinInside(shared, name.slice(shared.length));
+    if (name.startsWith(`${task}/`)) return joinInside(task, name.slice(task.length));
+    if (name === "/alloc" || name.startsWith("/alloc/")) return joinInside(shared, name.slice("/alloc".length));
+    if (name.startsWith("../alloc/")) return joinInside(shared, name.slice("../alloc".length));
+    return joinInside(root, path.relative(root, joinInside(task, name)));
   }
 
   async #assertInside(file: string): Promise<void> {
-    await assertReallyInside(path.dirname(this.#options.directories.shared), file);
+    await assertRealPathInside(path.dirname(this.#options.directories.shared), file);
   }
 
-  /** For the function `file`, which reads at once: what a link of the task's leads to may be none of its business. */
+  /** Resolves a path for the synchronous function `file`. A task's symlink must not lead outside its allocation. */
   #readable(name: string): string {
     const { task, shared } = this.#options.directories;
     if (this.#settings.readsAnyFile && path.isAbsolute(name)) return name;
-    const file = insideOf(task, name);
-    assertLeadsInside(path.dirname(shared), file);
+    const file = joinInside(task, name);
+    assertResolvesInside(path.dirname(shared), file);
     return file;
   }
 
-  /** What is missing, and why as far as that is known: once for all that have the reason in common. */
+  /** Lists the missing dependencies, grouped by their last error. */
   #describe(missing: readonly Dependency[]): string {
     const byReason = new Map<string, Set<string>>();
     for (const dependency of missing) {
@@ -265,10 +267,10 @@ export class TaskTemplates {
     const { templates, clock } = this.#options;
     const waits = templates.map(({ Wait: wait }) => templateWait(wait, this.#settings));
     const nowMs = clock.monotonicMs();
-    if (!this.#timer) this.#renderByMs = nowMs + Math.max(QUIET_MS, ...waits.map(({ maxMs }) => maxMs));
+    if (!this.#timer) this.#renderByMs = nowMs + Math.max(DEBOUNCE_MS, ...waits.map(({ maxMs }) => maxMs));
     this.#timer?.clear();
     this.#timer = clock.after(
-      Math.max(0, Math.min(Math.max(QUIET_MS, ...waits.map(({ minMs }) => minMs)), this.#renderByMs - nowMs)),
+      Math.max(0, Math.min(Math.max(DEBOUNCE_MS, ...waits.map(({ minMs }) => minMs)), this.#renderByMs - nowMs)),
       () => {
         this.#timer = undefined;
         this.#rendering = (this.#rendering ?? Promise.resolve()).then(() => this.#renderAgain());
@@ -288,8 +290,8 @@ export class TaskTemplates {
     }
   }
 
-  /** An agent that was away compares with what it finds on disk. */
-  async renderAfterReturn(): Promise<void> {
+  /** Renders after a restart of the agent. A file that differs from the one on disk triggers its `change_mode`. */
+  async renderAfterRestart(): Promise<void> {
     this.#settled = true;
     await this.#renderAgain();
   }
@@ -300,17 +302,17 @@ export class TaskTemplates {
     const reason = `Template with change_mode ${mode} re-rendered`;
     this.#changes.set(`${mode}\0${signal}\0${JSON.stringify(script)}`, { mode, signal, script, reason });
     if (this.#splay) return;
-    // Apart from others who read the same: a restart of all at the same moment would be an outage.
+    // Splay: a random delay, because restarting all tasks that read the same data at once would cause an outage.
     const splayMs = this.#options.random.next() * Math.max(...this.#options.templates.map(({ Splay }) => Splay / 1e6));
-    this.#splay = this.#options.clock.after(splayMs, () => this.#tellChanges(), true);
+    this.#splay = this.#options.clock.after(splayMs, () => this.#notifyChanges(), true);
   }
 
-  #tellChanges(): void {
+  #notifyChanges(): void {
     this.#splay = undefined;
     const changes = [...this.#changes.values()];
     this.#changes.clear();
     const restart = changes.find(({ mode }) => mode === "restart");
-    // A task that begins anew finds everything as it is.
+    // A restart makes the other change modes unnecessary.
     for (const change of restart ? [restart] : changes) this.#options.onChange(change);
   }
 }

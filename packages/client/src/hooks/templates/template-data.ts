@@ -4,50 +4,50 @@ import type { ServiceRegistration } from "@steppe/structs";
 
 import { errors } from "../../errors/index.js";
 import { hasStatus, type ServerPool } from "../../servers/server-pool.js";
-import type { VariableAnswer } from "../../servers/variables.js";
+import type { VariableResponse } from "../../servers/variables.js";
 
-/** What a template reads from the cluster: a path of the HTTP API, whose answer is watched. */
+/** Data that a template reads from the cluster: a path of the HTTP API, which is watched. */
 export interface Dependency {
   readonly path: string;
-  /** For people who wonder what a template waits for. */
+  /** The name shown in the task's "Missing" event. */
   readonly label: string;
 }
 
-/** How the functions of a template come to their data. */
+/** How template functions get their data. */
 export interface ClusterData {
-  /** The cluster's answer: null for what does not exist, undefined for what is not known yet. */
+  /** The cached response: null if the object does not exist, undefined if it has not been fetched yet. */
   readonly read: (dependency: Dependency) => unknown;
-  /** The template cannot be made without it: it is waited for. */
+  /** Marks the dependency as missing, so that rendering waits until it exists. */
   readonly require: (dependency: Dependency) => void;
 }
 
-export type VariableStub = Omit<VariableAnswer, "Items">;
-export type ServiceAnswer = ServiceRegistration;
+export type VariableStub = Omit<VariableResponse, "Items">;
+export type ServiceResponse = ServiceRegistration;
 
-const ANSWER_MS = 15_000;
-/** How often one looks at what says no index that could be waited for: the list of regions. */
-const LOOK_INTERVAL_MS = 10_000;
-/** Between two answers, so that a busy service does not keep its readers busy. */
+const RESPONSE_TIMEOUT_MS = 15_000;
+/** The poll interval for endpoints without blocking queries, such as the list of regions. */
+const POLL_INTERVAL_MS = 10_000;
+/** The pause between two queries, so that a rapidly changing service does not overload its watchers. */
 const QUIET_PAUSE_MS = 100;
 
-/** Known: the answer, or null for what does not exist. */
-interface Watched {
+/** One watched dependency. Once `known` is set, `value` is the response, or null if the object does not exist. */
+interface Watch {
   readonly dependency: Dependency;
   readonly stop: AbortController;
   known: boolean;
   value: unknown;
-  /** The answer as text: an index that moved without news is no change. */
+  /** The response as JSON, to ignore a new index with the same content. */
   text: string;
   failure: string;
 }
 
 export interface TemplateDataOptions {
   readonly pool: ServerPool;
-  /** The token to ask with: the task's own identity. */
+  /** The token for the requests, which is the task's workload identity. */
   readonly token: () => string;
-  /** Called when the servers refuse that token. */
+  /** Called when the servers reject the token. */
   readonly onDenied?: (() => void) | undefined;
-  /** How long one question waits for news; a minute by default. */
+  /** The wait time of a blocking query. One minute by default. */
   readonly queryWaitMs?: number;
   readonly onChange: () => void;
   readonly clock: Clock;
@@ -55,16 +55,16 @@ export interface TemplateDataOptions {
   readonly logger: Logger;
 }
 
-/** Answers of the cluster that the templates of one task are made of, kept up to date by blocking queries. */
+/** Caches the data for one task's templates, and keeps it up to date with blocking queries. */
 export class TemplateData {
   readonly #options: TemplateDataOptions;
-  readonly #watched = new Map<string, Watched>();
+  readonly #watched = new Map<string, Watch>();
 
   constructor(options: TemplateDataOptions) {
     this.#options = options;
   }
 
-  /** The answer as it is known; `known: false` begins to ask. Null for what does not exist. */
+  /** Returns the cached response, which is null if the object does not exist. The first call starts the watch. */
   read(dependency: Dependency): { known: boolean; value: unknown } {
     let watched = this.#watched.get(dependency.path);
     if (watched === undefined) {
@@ -75,12 +75,12 @@ export class TemplateData {
     return watched;
   }
 
-  /** Why an answer is not there, as far as that is known. */
+  /** The last error for a dependency, or "". */
   failureOf(dependency: Dependency): string {
     return this.#watched.get(dependency.path)?.failure ?? "";
   }
 
-  /** Nothing reads the others any more. */
+  /** Stops watching all other paths. */
   retain(paths: ReadonlySet<string>): void {
     for (const [path, watched] of this.#watched) {
       if (paths.has(path)) continue;
@@ -93,7 +93,7 @@ export class TemplateData {
     this.retain(new Set());
   }
 
-  async #watch(watched: Watched): Promise<void> {
+  async #watch(watched: Watch): Promise<void> {
     const { pool, token, queryWaitMs: waitMs = 60_000, clock, random, logger } = this.#options;
     const { dependency, stop } = watched;
     const retry = new Backoff({ minMs: 250, maxMs: 10_000, random });
@@ -101,23 +101,23 @@ export class TemplateData {
     while (!stop.signal.aborted) {
       try {
         const separator = dependency.path.includes("?") ? "&" : "?";
-        const answer = await pool.request({
+        const response = await pool.request({
           method: "GET",
           path: `${dependency.path}${separator}index=${index}&wait=${waitMs}ms`,
-          timeoutMs: waitMs + waitMs / 16 + ANSWER_MS,
+          timeoutMs: waitMs + waitMs / 16 + RESPONSE_TIMEOUT_MS,
           signal: stop.signal,
           token: token(),
           nullIfMissing: true,
         });
         retry.reset();
-        index = answer.index < index ? 0 : answer.index;
-        this.#learn(watched, answer.data);
-        await pause(clock, answer.index === 0 ? LOOK_INTERVAL_MS : QUIET_PAUSE_MS, stop.signal);
+        index = response.index < index ? 0 : response.index;
+        this.#store(watched, response.data);
+        await pause(clock, response.index === 0 ? POLL_INTERVAL_MS : QUIET_PAUSE_MS, stop.signal);
       } catch (error) {
         if (stop.signal.aborted) return;
         index = 0;
         if (hasStatus(error, 403)) this.#options.onDenied?.();
-        // A server without that API knows no such path, and says no index.
+        // A missing key yields null. A 404 error has no index, and means that the server's Consul API is disabled.
         const absent = hasStatus(error, 404) && dependency.path.startsWith(CONSUL_PREFIX);
         watched.failure = errorMessage(absent ? errors.consulAbsent({}, error) : error);
         logger.debug("a template's data cannot be read", { what: dependency.label, error: watched.failure });
@@ -126,7 +126,7 @@ export class TemplateData {
     }
   }
 
-  #learn(watched: Watched, value: unknown): void {
+  #store(watched: Watch, value: unknown): void {
     const text = JSON.stringify(value);
     watched.failure = "";
     if (watched.known && watched.text === text) return;

@@ -12,27 +12,27 @@ import {
   textOfBytes,
 } from "@steppe/template";
 
-import { encoded, type VariableAnswer } from "../../servers/variables.js";
+import { encodePath, type VariableResponse } from "../../servers/variables.js";
 import { consulFunctions } from "./consul-functions.js";
-import type { ClusterData, Dependency, ServiceAnswer, VariableStub } from "./template-data.js";
+import type { ClusterData, Dependency, ServiceResponse, VariableStub } from "./template-data.js";
 
-/** The function `file` reads on the event loop, and a task decides how large its files are. */
+/** The function `file` reads synchronously, and a task controls the size of its files. */
 const FILE_BYTES_MAX = 16 * 1024 * 1024;
 
 export interface ClusterFunctionsOptions extends ClusterData {
   readonly namespace: string;
-  /** The node that the task runs on, as the catalog has it. */
+  /** The name of the task's node in the catalog. */
   readonly nodeName: string;
-  /** What the task's environment has by that name, and what is known of the node: `node.unique.name`, `attr.*`, `meta.*`. */
+  /** The task's environment variables and the node's attributes: `node.unique.name`, `attr.*`, `meta.*`. */
   readonly env: Readonly<Record<string, string>>;
-  /** The path of a file of the task's, on this machine. @throws for one that leads out of it */
+  /** Resolves the path of a task's file on the host. @throws if it leads outside the allocation's directory */
   readonly fileOf: (path: string) => string;
   readonly nowMs: () => number;
-  /** What a template of go-sockaddr's makes of this machine's addresses. */
+  /** Evaluates a go-sockaddr template on this machine. */
   readonly sockaddr?: (expression: string) => string;
 }
 
-/** `a/b@namespace`, as consul-template has it. */
+/** Parses `a/b@namespace`, as consul-template does. */
 function splitNamespace(text: string, byDefault: string): { name: string; namespace: string } {
   const at = text.lastIndexOf("@");
   if (at < 0) return { name: text, namespace: byDefault };
@@ -41,7 +41,10 @@ function splitNamespace(text: string, byDefault: string): { name: string; namesp
 
 const query = (namespace: string): string => `namespace=${encodeURIComponent(namespace)}`;
 
-/** Functions that read the task's surroundings and the cluster (developer.hashicorp.com/nomad, job specification, "template"). */
+/**
+ * The functions that read the task's environment and files, and the cluster (developer.hashicorp.com/nomad, job
+ * specification, "template").
+ */
 export function clusterFunctions(options: ClusterFunctionsOptions): Record<string, TemplateFunction> {
   const { env, fileOf, nowMs, sockaddr } = options;
   return {
@@ -76,7 +79,7 @@ function variableFunctions(options: ClusterFunctionsOptions): Record<string, Tem
   const { namespace: own, read, require } = options;
   const dependency = (path: unknown): Dependency => {
     const { name, namespace } = splitNamespace(textOf(path), own);
-    return { path: `/v1/var/${encoded(name)}?${query(namespace)}`, label: `nomad.var.block(${name}@${namespace})` };
+    return { path: `/v1/var/${encodePath(name)}?${query(namespace)}`, label: `nomad.var.block(${name}@${namespace})` };
   };
   const list = (prefix: unknown, needed: boolean): Named[] => {
     const { name, namespace } = splitNamespace(textOf(prefix), own);
@@ -89,7 +92,7 @@ function variableFunctions(options: ClusterFunctionsOptions): Record<string, Tem
   return {
     nomadVar: (path) => {
       const wanted = dependency(path);
-      const found = read(wanted) as VariableAnswer | null | undefined;
+      const found = read(wanted) as VariableResponse | null | undefined;
       if (!found) {
         require(wanted);
         return new Mapping(new Map());
@@ -98,12 +101,12 @@ function variableFunctions(options: ClusterFunctionsOptions): Record<string, Tem
     },
     nomadVarExists: (path) => Boolean(read(dependency(path))),
     nomadVarList: (prefix = "") => list(prefix, false),
-    // A template without any is not written.
+    // The template waits until the list is not empty.
     nomadVarListSafe: (prefix = "") => list(prefix, true),
   };
 }
 
-/** What is known of a variable, in the order in which JSON has it. */
+/** A variable's metadata, in the key order of its JSON form. */
 const metadataOf = ({ Namespace, Path, CreateIndex, ModifyIndex, CreateTime, ModifyTime }: VariableStub): object => ({
   Namespace,
   Path,
@@ -113,7 +116,7 @@ const metadataOf = ({ Namespace, Path, CreateIndex, ModifyIndex, CreateTime, Mod
   ModifyTime,
 });
 
-function itemsOf(variable: VariableAnswer): Mapping {
+function itemsOf(variable: VariableResponse): Mapping {
   const { Items: items, ...metadata } = variable;
   const item = ([key, value]: [string, string]): Named =>
     new Named(value, { Key: key, Value: value, K: key, V: value });
@@ -132,7 +135,7 @@ function itemsOf(variable: VariableAnswer): Mapping {
   });
 }
 
-/** `name@region`: without one, the task's own. */
+/** Parses `name@region`. The default is the task's own region. */
 function splitRegion(text: string): { name: string; region: string } {
   const [name = "", region = ""] = text.split("@");
   return { name, region: region === "" ? "" : `&region=${encodeURIComponent(region)}` };
@@ -140,7 +143,9 @@ function splitRegion(text: string): { name: string; region: string } {
 
 function serviceFunctions({ namespace: own, read }: ClusterFunctionsOptions): Record<string, TemplateFunction> {
   return {
-    /** `nomadService "TAG.NAME@REGION"`, or `nomadService COUNT KEY "NAME"` for some of them, the same ones for the same key. */
+    /**
+     * `nomadService "TAG.NAME@REGION"`, or `nomadService COUNT KEY "NAME"`, which picks a stable subset for each key.
+     */
     nomadService: (...args) => {
       if (args.length !== 1 && args.length !== 3)
         throw new Error("expected arguments <service> or <count> <key> <service>");
@@ -150,7 +155,7 @@ function serviceFunctions({ namespace: own, read }: ClusterFunctionsOptions): Re
       const [tag, name] = dot < 0 ? ["", full] : [full.slice(0, dot), full.slice(dot + 1)];
       const choose = count === "" ? "" : `&choose=${encodeURIComponent(`${count}|${key}`)}`;
       const path = `/v1/service/${encodeURIComponent(name)}?${query(own)}${region}${choose}`;
-      const rows = read({ path, label: `nomad.service(${full})` }) as ServiceAnswer[] | null | undefined;
+      const rows = read({ path, label: `nomad.service(${full})` }) as ServiceResponse[] | null | undefined;
       return (rows ?? []).filter(({ Tags: tags }) => tag === "" || (tags ?? []).includes(tag)).map(serviceOf);
     },
     nomadServices: (place = "") => {
@@ -166,13 +171,13 @@ function serviceFunctions({ namespace: own, read }: ClusterFunctionsOptions): Re
   };
 }
 
-function serviceOf(row: ServiceAnswer): Named {
+function serviceOf(row: ServiceResponse): Named {
   const { ID, ServiceName: Name, NodeID: Node, Address, Port, Datacenter, JobID, AllocID } = row;
   const service = { ID, Name, Node, Address, Port, Datacenter, Tags: [...(row.Tags ?? [])].sort(), JobID, AllocID };
   return new Named(`${Address}:${Port}`, { ...row, ...service }, service);
 }
 
-/** Functions of consul-template that read from elsewhere. A clear word is better than an empty file. */
+/** Unsupported functions of consul-template. They fail with an explanation instead of rendering an empty file. */
 const REFUSED: Record<string, TemplateFunction> = Object.fromEntries([
   ...["connect", "caRoots", "caLeaf", "peerings", "partitions", "exportedServices"].map((name) => [
     name,
@@ -194,12 +199,12 @@ function refuse(name: string, from: string, instead: string): TemplateFunction {
   };
 }
 
-/** As the layout says, in UTC; `unix` for seconds. */
+/** Formats a time in UTC with a Go layout. The layout `unix` gives seconds. */
 function timestamp(nowMs: number, layout: string): string {
   return layout === "unix" ? String(Math.floor(nowMs / 1000)) : formatTime(nowMs, layout);
 }
 
-/** `*` in a pattern stands for any part of a name: `sprig_*` is all of sprig. */
+/** Replaces denied functions with ones that fail. Patterns can contain `*`, as in `sprig_*`. */
 export function withoutDenied(
   functions: Readonly<Record<string, TemplateFunction>>,
   patterns: readonly string[],

@@ -12,17 +12,17 @@ export interface TemplateWait {
 /** As in consul-template, the longest wait is four times the shortest unless it is given. */
 const completeWait = (minMs = 0, maxMs = 4 * minMs): TemplateWait => ({ minMs, maxMs: Math.max(minMs, maxMs) });
 
-/** What the node allows templates, and how often it renders them: its block `client { template }`. */
+/** The node's restrictions and timing for templates, from `client { template }`. */
 export interface TemplateSettings {
   /** Functions that this node does not allow. */
   readonly denied: readonly string[];
   readonly readsAnyFile: boolean;
-  /** How long more changes are waited for, where the template does not say. */
+  /** The debounce times for templates without a `wait` block. */
   readonly wait: TemplateWait;
   readonly waitBoundsMs: readonly [least: number, most: number];
-  /** How long one question to the servers waits for news. */
+  /** The wait time of a blocking query. */
   readonly queryWaitMs: number;
-  /** What a template of go-sockaddr's makes of this machine's addresses. */
+  /** Evaluates a go-sockaddr template on this machine. */
   readonly sockaddr: (expression: string) => string;
 }
 

@@ -12,7 +12,7 @@ import {
 import { errors } from "../../errors/index.js";
 import type { TaskEnvironment } from "../../tasks/task-environment.js";
 
-/** The node's volumes that the task mounts. @throws `volumeMissing` */
+/** The host volumes that the task mounts. @throws `volumeMissing` */
 export function hostMounts(
   allocation: Pick<Allocation, "Name">,
   group: TaskGroup,
@@ -36,7 +36,7 @@ export function hostMounts(
   });
 }
 
-/** A task that may only read a volume may not mount anything into it either. */
+/** A read-only mount never propagates from the task to the host. */
 function propagationOf(mode: string, readOnly: boolean): TaskMount["propagation"] {
   if (mode === "bidirectional" && !readOnly) return mode;
   return mode === "bidirectional" || mode === "host-to-task" ? "host-to-task" : undefined;

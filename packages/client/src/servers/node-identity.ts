@@ -6,15 +6,15 @@ import { readIfExists, writeDurably } from "@steppe/shared/small-file";
 
 import { errors } from "../errors/index.js";
 
-/** Who this node is to the servers. The secret authorizes its requests and never appears in a log. */
+/** The node's ID and secret. The secret authenticates its requests and must never be logged. */
 export interface NodeIdentity {
   nodeId: string;
   secretId: string;
 }
 
 /**
- * Reads the identity out of `directory`, or makes one on a node's first start. Both files are private to the
- * agent's user and synced before use: a node that forgot its id would come back as another node.
+ * Reads the identity from `directory`, or creates it on a node's first start. Both files are private to the agent's
+ * user and are synced before use, because a node that lost its ID would register as a different node.
  */
 export async function loadIdentity(directory: string, random: Random): Promise<NodeIdentity> {
   await mkdir(directory, { recursive: true, mode: 0o711 });
@@ -36,7 +36,7 @@ async function loadId(file: string, random: Random): Promise<string> {
   return text;
 }
 
-/** A file that says who this node is; undefined where there is none. @throws `identityUnreadable` */
+/** Reads a file of the node's identity. Undefined if it does not exist. @throws `identityUnreadable` */
 export async function readIdentityFile(file: string): Promise<string | undefined> {
   try {
     return await readIfExists(file);

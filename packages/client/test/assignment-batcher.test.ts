@@ -2,7 +2,7 @@ import { describe, expect, test } from "@jest/globals";
 import type { Allocation } from "@steppe/structs";
 
 import { ManualClock } from "../../shared/test/manual-clock.js";
-import { type Assignment, GatheredAssignments } from "../src/servers/gathered-assignments.js";
+import { type Assignment, AssignmentBatcher } from "../src/servers/assignment-batcher.js";
 import { allocation, mockTask } from "./fixtures.js";
 
 const many = (count: number, AllocModifyIndex: number): Allocation[] =>
@@ -12,14 +12,14 @@ const heads = (rows: readonly Allocation[]): Assignment[] =>
 
 describe("assignments that come in many steps", () => {
   test("a few start at once", () => {
-    const gathered = new GatheredAssignments(new ManualClock());
+    const gathered = new AssignmentBatcher(new ManualClock());
     const rows = many(10, 5);
     expect(gathered.take(rows, true)).toEqual(rows);
     expect(gathered.waiting).toBe(false);
   });
 
   test("a big job's are kept back until an answer brings no more, then all of them are there in full", () => {
-    const gathered = new GatheredAssignments(new ManualClock());
+    const gathered = new AssignmentBatcher(new ManualClock());
     const [first, second, last] = [many(64, 5), many(64, 6), many(3, 7)];
     expect(gathered.take(first, true)).toBeUndefined();
     expect(gathered.waiting).toBe(true);
@@ -29,7 +29,7 @@ describe("assignments that come in many steps", () => {
   });
 
   test("nothing new for a while ends it too", () => {
-    const gathered = new GatheredAssignments(new ManualClock());
+    const gathered = new AssignmentBatcher(new ManualClock());
     const rows = many(64, 5);
     gathered.take(rows, true);
     expect(gathered.take(heads(rows), false)).toEqual(rows);
@@ -37,7 +37,7 @@ describe("assignments that come in many steps", () => {
 
   test("for a second at most, however much more comes", () => {
     const clock = new ManualClock();
-    const gathered = new GatheredAssignments(clock);
+    const gathered = new AssignmentBatcher(clock);
     let all: Allocation[] = [];
     let taken: Assignment[] | undefined;
     let answers = 0;
@@ -52,7 +52,7 @@ describe("assignments that come in many steps", () => {
   });
 
   test("what has changed or gone meanwhile is not taken from what was kept back", () => {
-    const gathered = new GatheredAssignments(new ManualClock());
+    const gathered = new AssignmentBatcher(new ManualClock());
     const rows = many(64, 5);
     gathered.take(rows, true);
     const [changed, gone] = rows as [Allocation, Allocation];
@@ -64,7 +64,7 @@ describe("assignments that come in many steps", () => {
   });
 
   test("rows without a job share that of the row that they name", () => {
-    const gathered = new GatheredAssignments(new ManualClock());
+    const gathered = new AssignmentBatcher(new ManualClock());
     const [first, other] = many(2, 5) as [Allocation, Allocation];
     const { Job: _, ...rest } = other;
     const taken = gathered.take([first, { ...rest, JobOf: first.ID }], true);
