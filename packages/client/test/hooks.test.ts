@@ -17,7 +17,9 @@ async function startNode(...added: HookFactory[]) {
   const server = await startServer();
   const dataDir = await temporaryDirectory();
   const { logger, lines } = recordingLogger();
-  const startAgent = () => startClient(() => [server.address], dataDir, {}, logger, [...HOOKS, ...added]);
+  // Fingerprinting the other drivers and the CNI plugins would only cost time.
+  const config = { options: { "driver.allowlist": "raw_exec,mock_driver" }, cni_path: dataDir };
+  const startAgent = () => startClient(() => [server.address], dataDir, config, logger, [...HOOKS, ...added]);
   const eventsOf = (id: string) => server.updates.get(id)?.TaskStates?.["t"]?.Events?.map((event) => event.Type);
   return { server, lines, startAgent, eventsOf, client: await startAgent() };
 }

@@ -376,7 +376,7 @@ function systemRows(sys: string, group: Cgroup): string[] {
   return [
     row("sysfs", sys, "sysfs", "ro,nosuid,nodev,noexec"),
     ...(isSplit ? [row("tmpfs", cgroup, "tmpfs", "mode=755,size=1m")] : []),
-    ...cgroupMounts.map((place) => bindRow({ ...place, readOnly: true })),
+    ...cgroupMounts.map((mount) => bindRow({ ...mount, readOnly: true })),
   ];
 }
 

@@ -68,9 +68,9 @@ export class RawExecDriver implements Driver {
   async start(task: TaskConfig): Promise<TaskHandle> {
     assertFields(this.name, task.config, RAW_EXEC_TASK_FIELDS);
     if (task.user !== "") await assertAllowed(await findUser(task.user), this.#rules);
-    const place = await cgroupPrefix(new ConfigReader(task.config));
+    const cgroups = await cgroupPrefix(new ConfigReader(task.config));
     const command = commandLine(task.config, this.name);
-    return await startUnisolated(this.#withoutDenied(task), command, this.#supervised(task), place);
+    return await startUnisolated(this.#withoutDenied(task), command, this.#supervised(task), cgroups);
   }
 
   recover(_state: HandleState | undefined, task: TaskConfig): Promise<TaskHandle | undefined> {
@@ -117,14 +117,14 @@ export async function startUnisolated(
   task: TaskConfig,
   [program = "", ...args]: readonly string[],
   options: SupervisedOptions,
-  place: readonly string[] = [],
+  cgroups: readonly string[] = [],
 ): Promise<TaskHandle> {
   const setsidPath = await findSetsid();
   if (setsidPath === undefined) throw errors.supervisorFailed({ reason: "setsid is not installed" });
   return await startSupervised(
     {
       directory: task.stateDirectory,
-      enter: [...place, ...(task.network?.enter ?? [])],
+      enter: [...cgroups, ...(task.network?.enter ?? [])],
       prefix: [],
       command: [setsidPath, await findCommand(program, task), ...args],
       env: task.env,
@@ -143,8 +143,8 @@ export async function execUnisolated(task: TaskConfig, request: ExecRequest): Pr
   const command = [await findCommand(program, task), ...args];
   const user = task.user === "" ? undefined : await findUser(task.user);
   const { enter: prefix, ids } = await enterAs(task.network?.enter ?? [], user);
-  const place = { env: task.env, workingDirectory: workDirectoryOf(task), prefix, user: ids };
-  return await startExec({ ...request, command }, place);
+  const context = { env: task.env, workingDirectory: workDirectoryOf(task), prefix, user: ids };
+  return await startExec({ ...request, command }, context);
 }
 
 function workDirectoryOf(task: TaskConfig): string {

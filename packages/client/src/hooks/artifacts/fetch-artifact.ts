@@ -47,7 +47,7 @@ export async function fetchArtifact(
     const fetched = await selectPart(source, await fetchWhole(source, artifact, settings, workDirectory));
     // Only the downloaded files change their owner, not those already in the destination.
     if (artifact.Chown && owner) await chownTree(owner, fetched.path);
-    await place(fetched, target, artifact.GetterMode);
+    await install(fetched, target, artifact.GetterMode);
   } catch (error) {
     const { code } = error as { code?: string };
     if (code === "escapesDirectory") throw error;
@@ -147,7 +147,11 @@ async function selectPart({ subdirectory }: Source, whole: Fetched): Promise<Fet
   return { path: only, isDirectory: (await lstat(only)).isDirectory(), name: path.basename(only), isPlain: false };
 }
 
-async function place({ path: from, isDirectory, name, isPlain }: Fetched, target: string, mode: string): Promise<void> {
+async function install(
+  { path: from, isDirectory, name, isPlain }: Fetched,
+  target: string,
+  mode: string,
+): Promise<void> {
   if (isDirectory) {
     if (mode === "file") throw new Error('it is a directory, and mode = "file" takes a file');
     return await moveInto(from, target);
@@ -162,14 +166,14 @@ async function place({ path: from, isDirectory, name, isPlain }: Fetched, target
 async function moveInto(from: string, target: string): Promise<void> {
   await mkdir(target, { recursive: true });
   for (const entry of await readdir(from, { withFileTypes: true })) {
-    const [source, place] = [path.join(from, entry.name), path.join(target, entry.name)];
-    const known = await lstat(place).catch(() => undefined);
+    const [source, destination] = [path.join(from, entry.name), path.join(target, entry.name)];
+    const known = await lstat(destination).catch(() => undefined);
     if (entry.isDirectory() && known?.isDirectory() && entry.name !== ".git") {
-      await moveInto(source, place);
+      await moveInto(source, destination);
       continue;
     }
-    if (known) await rm(place, { recursive: true, force: true });
-    await rename(source, place);
+    if (known) await rm(destination, { recursive: true, force: true });
+    await rename(source, destination);
   }
 }
 

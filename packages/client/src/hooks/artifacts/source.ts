@@ -82,8 +82,8 @@ function detect(
 ): { getter: Getter | undefined; address: string; subdirectory: string } {
   const scheme = /^([a-z][a-z\d+.-]*):\/\//i.exec(address)?.[1]?.toLowerCase();
   if (scheme !== undefined) return { getter: GETTERS[scheme], address, subdirectory };
-  const [, user, host = "", place = ""] = /^([\w.-]+)@([\w.-]+):(?!\/)(.+)$/.exec(address) ?? [];
-  if (user !== undefined) return { getter: "git", address: `ssh://${user}@${host}/${place}`, subdirectory };
+  const [, user, host = "", repositoryPath = ""] = /^([\w.-]+)@([\w.-]+):(?!\/)(.+)$/.exec(address) ?? [];
+  if (user !== undefined) return { getter: "git", address: `ssh://${user}@${host}/${repositoryPath}`, subdirectory };
   const [, forge, repository = "", below = ""] =
     /^((?:github|gitlab|bitbucket)\.[a-z]+)\/([^/]+\/[^/]+)\/?(.*)$/.exec(address) ?? [];
   if (forge !== undefined) {

@@ -103,10 +103,10 @@ export class AllocationNetwork {
     // An interrupted setup or a reboot may have left address leases and firewall rules behind.
     if (earlier) await tearDownStored(allocation.ID, earlier, this.#options);
     const namespace = namespaceFile(allocation.ID);
-    const place = { containerId: allocation.ID, namespace };
+    const target = { containerId: allocation.ID, namespace };
     const attachment = list
       ? {
-          ...place,
+          ...target,
           list,
           interfaceName: INTERFACE,
           args: networkArguments(allocation, this.#options.region, network),
@@ -118,7 +118,7 @@ export class AllocationNetwork {
       await this.#save(initial);
       const sandbox = await this.#makeNamespace(namespace, programs, network.Hostname ?? "", notify);
       await this.#save({ ...initial, sandbox });
-      await networks.plugins.add({ ...place, list: LOOPBACK, interfaceName: "lo", args: "", portMappings: [] });
+      await networks.plugins.add({ ...target, list: LOOPBACK, interfaceName: "lo", args: "", portMappings: [] });
       const saveResult = (result: AttachmentResult): Promise<void> => this.#save({ ...initial, sandbox, result });
       const result = attachment && (await networks.plugins.add(attachment, saveResult));
       const status = networkStatus(result, network.DNS ?? null);

@@ -254,14 +254,19 @@ export class AllocationServices {
       check.Command,
       check.Args,
     ]);
-    const place = this.#resolveAddress(service, check.PortLabel || service.PortLabel, check.AddressMode || "host", env);
+    const target = this.#resolveAddress(
+      service,
+      check.PortLabel || service.PortLabel,
+      check.AddressMode || "host",
+      env,
+    );
     return new CheckRunner({
       id: createHash("md5").update(identity).digest("hex"),
       check,
       service: row.ServiceName,
       group: `${allocation.JobID}.${allocation.TaskGroup}[${/\[(\d+)\]$/.exec(allocation.Name)?.[1] ?? 0}]`,
       task,
-      probe: (timeoutMs, signal) => this.#probe(check, task, place, timeoutMs, signal),
+      probe: (timeoutMs, signal) => this.#probe(check, task, target, timeoutMs, signal),
       onChange: () => {
         this.#register();
         onCheckChange();
@@ -275,11 +280,11 @@ export class AllocationServices {
   async #probe(
     check: ServiceCheck,
     task: string,
-    place: { address: string; port: number },
+    target: { address: string; port: number },
     timeoutMs: number,
     signal: AbortSignal,
   ): Promise<ProbeResult> {
-    const host = place.address.includes(":") ? `[${place.address}]` : place.address;
+    const host = target.address.includes(":") ? `[${target.address}]` : target.address;
     const { TLSServerName: tlsServerName, TLSSkipVerify: tlsSkipVerify } = check;
     switch (check.Type) {
       case "http":
@@ -287,7 +292,7 @@ export class AllocationServices {
           "http",
           await probeHttp(
             {
-              url: `${check.Protocol || "http"}://${host}:${place.port}${check.Path.startsWith("/") ? "" : "/"}${check.Path}`,
+              url: `${check.Protocol || "http"}://${host}:${target.port}${check.Path.startsWith("/") ? "" : "/"}${check.Path}`,
               method: check.Method || "GET",
               headers: check.Header ?? {},
               body: check.Body,
@@ -299,7 +304,7 @@ export class AllocationServices {
           ),
         );
       case "tcp":
-        return probeResult("tcp", await probeTcp(place.address, place.port, timeoutMs, signal));
+        return probeResult("tcp", await probeTcp(target.address, target.port, timeoutMs, signal));
       case "script":
         return probeScript(this.#options.handle(task), [check.Command, ...(check.Args ?? [])], timeoutMs);
       case "grpc":
@@ -307,7 +312,7 @@ export class AllocationServices {
           "grpc",
           await probeGrpc(
             {
-              address: `${host}:${place.port}`,
+              address: `${host}:${target.port}`,
               service: check.GRPCService,
               tls: check.GRPCUseTLS,
               tlsSkipVerify,

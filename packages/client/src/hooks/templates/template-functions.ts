@@ -158,8 +158,8 @@ function serviceFunctions({ namespace: own, read }: ClusterFunctionsOptions): Re
       const rows = read({ path, label: `nomad.service(${full})` }) as ServiceResponse[] | null | undefined;
       return (rows ?? []).filter(({ Tags: tags }) => tag === "" || (tags ?? []).includes(tag)).map(serviceOf);
     },
-    nomadServices: (place = "") => {
-      const path = `/v1/services?${query(own)}${splitRegion(textOf(place)).region}`;
+    nomadServices: (target = "") => {
+      const path = `/v1/services?${query(own)}${splitRegion(textOf(target)).region}`;
       const rows = read({ path, label: "nomad.services" }) as
         { Services: { ServiceName: string; Tags: string[] | null }[] | null }[] | null | undefined;
       return (rows ?? [])
