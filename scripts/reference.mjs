@@ -49,7 +49,7 @@ curl -i 'http://127.0.0.1:4646/v1/jobs?changes&index=812&wait=60s'  # {"Written"
 
 - \`Written\` contains the rows that are new or changed. \`Removed\` contains the keys of rows that are deleted or no longer match \`filter\`; you may not have had all of them.
 - The content type of changes is \`application/vnd.steppe.changes+json\`.
-- An answer of type \`application/json\` is the whole list, and replaces what you have. Servers send it when they no longer have all changes since \`index\`: after a restart, after about 8000 changes, or when more than 1000 rows or the rights of the token have changed.
+- An answer of type \`application/json\` is the whole list, and replaces what you have. Servers send it when they no longer have all changes since \`index\`: after a restart, after about 8000 changes or 32 MiB of replaced rows, or when more than 1000 rows or the rights of the token have changed.
 - You can ask another server each time, also with \`stale\`. Pages (\`per_page\`) are always whole.`;
 
 /** What one method of a path needs and does; ↻ where it can wait for a change, ± where it can send only what has changed. */

@@ -1,5 +1,14 @@
-import { type Timer, yieldToEventLoop } from "@steppe/shared";
-import { jobFinished, jobKey, modifyKey, type ReadView, type RowOf, type TableName, tables } from "@steppe/state";
+import { SteppeError, type Timer, yieldToEventLoop } from "@steppe/shared";
+import {
+  isUnusedCatalogIndex,
+  jobFinished,
+  jobKey,
+  modifyKey,
+  type ReadView,
+  type RowOf,
+  type TableName,
+  tables,
+} from "@steppe/state";
 import { dependenciesOf, hasDependencies, type Job } from "@steppe/structs";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
 import {
@@ -115,6 +124,14 @@ export class GarbageCollector implements LeaderLoop {
     await sweep("nodes", isGarbageNode, (rows, decidedAt) =>
       propose("nodeDelete", { nodeIDs: idsOf(rows), decidedAt }),
     );
+    await sweep(
+      "catalogIndexes",
+      (view, { Subject }) => isUnusedCatalogIndex(view, Subject),
+      (rows) => propose("catalogIndexCollect", { subjects: rows.map(({ Subject }) => Subject) }),
+    ).catch((error: unknown) => {
+      // These rows stay until all servers are upgraded.
+      if (!(error instanceof SteppeError) || error.code !== "olderServer") throw error;
+    });
   }
 }
 

@@ -326,3 +326,29 @@ describe("what changes while its deletion is on the way to the log stays", () =>
     expect(cluster.allocs(job)).toHaveLength(1);
   });
 });
+
+test("the index rows of catalog names go after their last instance, and no query's index goes backwards", async () => {
+  const register = (Node: string, ServiceName: string) =>
+    cluster.apply("catalogRegister", {
+      registrations: [{ node: { Node }, service: { Node, ServiceID: "id", ServiceName } }],
+      nowMs: 0,
+    } as never);
+  const deregister = (node: string) => cluster.apply("catalogDeregister", { deregistrations: [{ node }], nowMs: 0 });
+  for (const name of ["Stays", "Goes", "Returns"]) register(name, name);
+  for (const name of ["Goes", "Returns"]) deregister(name);
+  const indexOf = (name: string) => cluster.store.rowIndex("catalogIndexes", `service\0${name}`);
+  const before = { stays: indexOf("stays"), goes: indexOf("goes") };
+  overtaking.set("catalogIndexCollect", () => register("Stays-2", "Returns"));
+  await gc();
+  expect([...cluster.store.scan("catalogIndexes")].map(({ Subject }) => Subject.replace("\0", " "))).toEqual([
+    "node stays",
+    "node stays-2",
+    "service returns",
+    "service stays",
+  ]);
+  expect(indexOf("stays")).toBe(before.stays);
+  const collected = indexOf("goes");
+  expect(collected).toBeGreaterThan(before.goes);
+  register("Goes", "Goes");
+  expect(indexOf("goes")).toBeGreaterThan(collected);
+});

@@ -102,3 +102,5 @@ export { indexWatch, rowWatch, tableWatch } from "./watchers.js";
 export { claimSlot, volumeClaimsOf } from "./volume-claims.js";
 export { SEED_INDEX } from "./seed.js";
 export type { TableChecksums } from "./content-hash.js";
+export { RetainedBytes } from "./retained-bytes.js";
+export { isUnusedCatalogIndex } from "./commands/consul/catalog.js";

@@ -46,3 +46,14 @@ test("after a start those are known that come now, and what has not changed sinc
   started.run("jobRegister", { job: job({ ID: "late" }), evaluation: null });
   expect(keysSince(started, "jobs", index)).toEqual(["default\0late"]);
 });
+
+test("old versions of large rows are kept within a limit in bytes, and evict no other table's changes", () => {
+  const store = new TestStore();
+  store.run("evalUpsert", { evaluations: [evaluation()] });
+  const { index } = store;
+  for (let n = 0; n < 80; n++)
+    store.run("jobRegister", { job: job({ Meta: { text: String(n).padEnd(1024 * 1024) } }), evaluation: null });
+  expect(store.changesSince("jobs", index + 80 - 33)).toBeUndefined();
+  expect(store.changesSince("jobs", index + 80 - 15)).toHaveLength(15);
+  expect(store.changesSince("evaluations", index - 1)).toHaveLength(1);
+});

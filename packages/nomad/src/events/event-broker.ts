@@ -1,26 +1,28 @@
 import { Turns } from "@steppe/pipeline";
 import { systemClock, TURN_BUDGET_MS } from "@steppe/shared";
-import type { Change, CommandName, StateStore } from "@steppe/state";
+import { type Change, type CommandName, RetainedBytes, type StateStore } from "@steppe/state";
 
 import { EventBatch } from "./event-batch.js";
 
 export interface EventBrokerOptions {
   readonly state: Pick<StateStore, "subscribe" | "onRestore" | "get">;
-  /** How many log entries are kept for those who come later or are slow; default 1024. */
+  /** How many log entries are buffered for late or slow subscribers. Default: 1024. */
   readonly entriesMax?: number;
 }
 
-/** Changes that the kept entries may have together: a plan may have thousands. */
+/** The limit on the changes of all buffered entries. One plan can have thousands. */
 const CHANGES_MAX = 100_000;
-/** Bytes of serialized events that are kept for other readers. */
+/** The limit on the memory of the old rows that the buffered entries refer to. */
+const RETAINED_BYTES_MAX = 32 * 1024 * 1024;
+/** The limit on the serialized events that are cached for other subscribers. */
 const CACHED_BYTES_MAX = 32 * 1024 * 1024;
 
 /**
- * Keeps the last log entries as events. Readers have a position in it and take what they can: a slow one costs nothing, and is closed when
- * what it should read next is gone.
+ * Buffers the latest log entries as events. Each subscriber reads at its own position, so a slow one costs no memory.
+ * Its stream is closed when the next entry that it needs has been dropped.
  */
 export class EventBroker {
-  /** One budget for all readers. With one for each, a turn would grow with their number. */
+  /** All subscribers share one time budget, so that an event-loop iteration does not grow with their number. */
   readonly turns = new Turns(systemClock, TURN_BUDGET_MS.events);
   readonly #state: EventBrokerOptions["state"];
   readonly #entriesMax: number;
@@ -28,6 +30,9 @@ export class EventBroker {
   /** The position of the first batch: positions count all batches since the start. */
   #start = 0;
   #changes = 0;
+  /** The estimated size of each batch, and the sum. */
+  #sizes: number[] = [];
+  #bytes = 0;
   readonly #waiting = new Set<() => void>();
   #wakeScheduled = false;
   #generation = 0;
@@ -40,8 +45,8 @@ export class EventBroker {
   }
 
   /**
-   * A reader's place: at the first entry that is kept whose index is at least this one. It is lost when the entry that it is at is dropped,
-   * or when the state is replaced.
+   * A cursor at the first buffered entry with at least this index. The cursor is lost when its entry is dropped, or
+   * when the state is replaced.
    */
   cursor(fromIndex: number): EventCursor {
     const found = this.#batches.findIndex((batch) => batch.index >= fromIndex);
@@ -49,24 +54,24 @@ export class EventBroker {
     return new EventCursor(position, this.#generation, this);
   }
 
-  /** What is at a position: undefined where nothing is yet, `lost` where it was dropped. */
+  /** The batch at a position: undefined if there is none yet, `lost` if it was dropped. */
   at(position: number, generation: number): EventBatch | undefined | "lost" {
     if (generation !== this.#generation || position < this.#start) return "lost";
     return this.#batches[position - this.#start];
   }
 
-  /** Calls `wake` once, soon after the next entry. Returns how to end that. */
+  /** Calls `wake` once, soon after the next entry. Returns a function that cancels the wait. */
   wait(wake: () => void): () => void {
     this.#waiting.add(wake);
     return () => this.#waiting.delete(wake);
   }
 
-  /** The agent stops: readers come to an end, which a connection that breaks off is not. */
+  /** Ends all streams in an orderly way when the agent stops, so that clients see no broken connection. */
   close(): void {
     this.#clear();
   }
 
-  /** Drops what was serialized of the oldest entries while there is too much of it. */
+  /** Evicts the serialized events of the oldest entries until the cache is within its limit. */
   trim(): void {
     let bytes = 0;
     for (const batch of this.#batches) bytes += batch.cachedBytes;
@@ -81,29 +86,38 @@ export class EventBroker {
     if (changes.length === 0 || this.#entriesMax === 0) return;
     this.#batches.push(new EventBatch(index, changes, command, this.#state));
     this.#changes += changes.length;
-    // In runs: taking the first one off a long array for every entry would cost more than the entry.
+    const retained = new RetainedBytes();
+    const bytes = changes.reduce((sum, change) => sum + retained.of(change), 0);
+    this.#sizes.push(bytes);
+    this.#bytes += bytes;
+    // Drop in bulk: shifting a long array for every entry would cost more than the entry.
     const count = this.#batches.length;
     const drop = count > this.#entriesMax * 2 ? count - this.#entriesMax : 0;
     let dropped = 0;
-    while (dropped < count - 1 && (dropped < drop || this.#changes > CHANGES_MAX))
-      this.#changes -= this.#batches[dropped++]?.changeCount ?? 0;
+    while (dropped < count - 1 && (dropped < drop || this.#changes > CHANGES_MAX || this.#bytes > RETAINED_BYTES_MAX)) {
+      this.#changes -= this.#batches[dropped]?.changeCount ?? 0;
+      this.#bytes -= this.#sizes[dropped++] ?? 0;
+    }
     if (dropped > 0) {
       this.#batches = this.#batches.slice(dropped);
+      this.#sizes = this.#sizes.slice(dropped);
       this.#start += dropped;
     }
     this.#scheduleWake();
   }
 
-  /** The state was replaced: what comes next does not follow from what was sent. */
+  /** Invalidates all cursors: after a restore, new events do not continue the ones that were sent. */
   #clear(): void {
     this.#generation++;
     this.#start += this.#batches.length;
     this.#batches = [];
     this.#changes = 0;
+    this.#sizes = [];
+    this.#bytes = 0;
     this.#scheduleWake();
   }
 
-  /** Once for all entries of a turn, and not within the one that applies them. */
+  /** Wakes the subscribers once for all entries of this event-loop iteration, in the next one. */
   #scheduleWake(): void {
     if (this.#wakeScheduled || this.#waiting.size === 0) return;
     this.#wakeScheduled = true;
@@ -116,7 +130,7 @@ export class EventBroker {
   }
 }
 
-/** Where a reader is. */
+/** A subscriber's position in the buffer. */
 export class EventCursor {
   #position: number;
   readonly #generation: number;

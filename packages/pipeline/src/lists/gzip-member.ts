@@ -1,4 +1,7 @@
+import { promisify } from "node:util";
 import zlib from "node:zlib";
+
+import { limitCompression } from "../messages/compression-limit.js";
 
 /**
  * One gzip member out of parts that were compressed apart, each once. Deflate's blocks follow each other without a header
@@ -22,6 +25,7 @@ const LAST_BLOCK = Buffer.from([3, 0]);
 /** The fastest level is within a fifth of the default's size on JSON lists, in a third of the time. */
 const LEVEL = 1;
 const DEFLATE_OPTIONS = { level: LEVEL, finishFlush: zlib.constants.Z_FULL_FLUSH };
+const deflateRaw = promisify(zlib.deflateRaw);
 
 /** Compresses a part now: about 5 us per KB. */
 export function deflatePart(text: Buffer): DeflatedPart {
@@ -29,12 +33,8 @@ export function deflatePart(text: Buffer): DeflatedPart {
 }
 
 /** Compresses a part on the thread pool. */
-export function deflatePartAsync(text: Buffer): Promise<DeflatedPart> {
-  return new Promise((resolve, reject) => {
-    zlib.deflateRaw(text, DEFLATE_OPTIONS, (error, deflated) =>
-      error === null ? resolve(describe(text, deflated)) : reject(error),
-    );
-  });
+export async function deflatePartAsync(text: Buffer): Promise<DeflatedPart> {
+  return describe(text, await limitCompression(() => deflateRaw(text, DEFLATE_OPTIONS)));
 }
 
 /** A part of a few bytes as a stored block: brackets and commas between the others. */

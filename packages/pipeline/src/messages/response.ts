@@ -1,3 +1,4 @@
+import { promisify } from "node:util";
 import zlib from "node:zlib";
 
 import { errorMessage, SteppeError } from "@steppe/shared";
@@ -5,6 +6,9 @@ import { errorMessage, SteppeError } from "@steppe/shared";
 import type { Raft } from "@steppe/peers";
 import type { ApiRequest, ApiResponse } from "./api-message.js";
 import type { ConsistencyMode } from "./parsed-request.js";
+import { limitCompression } from "./compression-limit.js";
+
+const gzipAsync = promisify(zlib.gzip);
 
 /** Bodies below this are not worth compressing. */
 export const GZIP_MIN_BYTES = 1024;
@@ -86,9 +90,7 @@ export function compressedResponse(
 
 /** Compresses on the thread pool. */
 export function gzip(body: Buffer): Promise<Buffer> {
-  return new Promise((resolve, reject) => {
-    zlib.gzip(body, (error, bytes) => (error === null ? resolve(bytes) : reject(error)));
-  });
+  return limitCompression(() => gzipAsync(body));
 }
 
 export function textResponse(status: number, text: string, extra?: Readonly<Record<string, string>>): ApiResponse {

@@ -88,6 +88,7 @@ export const COMMAND_IDS = {
   127: "consulBindingRuleDelete",
   128: "consulAuthMethodDelete",
   129: "consulAclCopy",
+  130: "catalogIndexCollect",
   140: "hostRegister",
   141: "hostMode",
   142: "hostRemove",

@@ -16,7 +16,7 @@ import {
   oneTimeTokenUpsert,
 } from "./cluster/acl.js";
 import { allocClientUpdate, allocDesiredTransition } from "./jobs/allocations.js";
-import { catalogDeregister, catalogRegister } from "./consul/catalog.js";
+import { catalogDeregister, catalogIndexCollect, catalogRegister } from "./consul/catalog.js";
 import {
   configEntryDelete,
   configEntrySet,
@@ -112,6 +112,7 @@ export const commands = {
   transaction,
   catalogRegister,
   catalogDeregister,
+  catalogIndexCollect,
   sessionCreate,
   sessionDestroy,
   keyValueCollect,

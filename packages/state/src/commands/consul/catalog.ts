@@ -1,5 +1,6 @@
 import { type CatalogCheck, type CatalogNode, type CatalogService, CheckStatus } from "@steppe/structs";
 import { errors } from "../../errors.js";
+import type { ReadView } from "../../read-view.js";
 import { catalogServiceKey, checkKey, nodeSubject, serviceSubject } from "../../rows.js";
 import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
@@ -8,7 +9,7 @@ import { endSessionsOfCheck } from "./sessions.js";
 
 export interface CatalogRegistration {
   readonly node: CatalogNode;
-  /** The node is there already, and keeps its address and the rest. */
+  /** If the node exists, leave its address and other fields as they are. */
   readonly skipNodeUpdate?: boolean;
   readonly service?: CatalogService;
   readonly checks?: readonly CatalogCheck[];
@@ -22,7 +23,7 @@ export interface CatalogDeregistration {
   readonly checkID?: string;
 }
 
-/** Puts nodes, services and checks into the catalog. What is there already as it is given stays untouched. */
+/** Registers nodes, services and checks. An unchanged row is not rewritten, so it keeps its index. */
 export const catalogRegister = command<{ registrations: CatalogRegistration[]; nowMs: number }, { index: number }>({
   apply: (txn, { registrations, nowMs }) => {
     for (const { node, skipNodeUpdate, service, checks } of registrations) {
@@ -34,7 +35,7 @@ export const catalogRegister = command<{ registrations: CatalogRegistration[]; n
   },
 });
 
-/** Takes nodes (with all that is on them), services or checks out of the catalog; what is not there is passed over. */
+/** Deregisters nodes (with their services and checks), services or checks. Unknown ones are ignored. */
 export const catalogDeregister = command<
   { deregistrations: CatalogDeregistration[]; nowMs: number },
   { index: number }
@@ -48,6 +49,25 @@ export const catalogDeregister = command<
     return { index: txn.index };
   },
 });
+
+/**
+ * Deletes the `catalogIndexes` rows of names that are no longer in the catalog. A query for such a name then reports
+ * the table's index, which this entry raises, so the index of a blocking query never goes backwards.
+ */
+export const catalogIndexCollect = command<{ subjects: string[] }, { index: number }>({
+  since: 4,
+  apply: (txn, { subjects }) => {
+    for (const subject of subjects) if (isUnusedCatalogIndex(txn, subject)) txn.delete("catalogIndexes", subject);
+    return { index: txn.index };
+  },
+});
+
+/** Whether the catalog has no service or node with the name that this key of `catalogIndexes` stands for. */
+export function isUnusedCatalogIndex(read: Pick<ReadView, "byIndex">, subject: string): boolean {
+  const name = subject.slice(subject.indexOf("\0") + 1);
+  const table = subject.startsWith(serviceSubject("")) ? "catalogServices" : "catalogNodes";
+  return read.byIndex(table, "byName", name).length === 0;
+}
 
 export function putNode(txn: Txn, node: CatalogNode): void {
   const before = txn.get("catalogNodes", node.Node);
@@ -119,7 +139,7 @@ function touchCheck(txn: Txn, check: CatalogCheck): void {
   touch(txn, nodeSubject(check.Node));
 }
 
-/** What is said of a node is said of every service on it. */
+/** The response for a service includes its nodes, so a change of a node also changes the services on it. */
 function touchNode(txn: Txn, name: string): void {
   touch(txn, nodeSubject(name));
   for (const { ServiceName } of txn.byIndex("catalogServices", "byNode", name)) touch(txn, serviceSubject(ServiceName));
@@ -131,7 +151,7 @@ function touch(txn: Txn, subject: string): void {
 
 const INDEXES: ReadonlySet<string> = new Set(["CreateIndex", "ModifyIndex"]);
 
-/** Equal but for the indexes. Rows of the catalog are small: their texts are compared. */
+/** Whether two rows are equal apart from their indexes. Catalog rows are small, so their JSON is compared. */
 function sameRow(before: object, after: object): boolean {
   const text = (row: object): string =>
     JSON.stringify(row, (key, value: unknown) => (INDEXES.has(key) ? undefined : value));
