@@ -1,7 +1,7 @@
 #!/usr/bin/env node
-// Bundles the compiled `steppe` program into dist/program, where Node would have to find, read and link 800 modules to start an
-// agent: as one script for agents, with what V8 has compiled of it, and as chunks for all other commands, which load what they need.
-// bin/steppe.js says when which is used. esbuild takes a few seconds, so that this is part of every build.
+// Bundles the compiled `steppe` program into dist/program; otherwise Node would load 800 modules to start an agent.
+// There are two bundles: one script for agents, with a V8 code cache, and lazily loaded chunks for all other commands.
+// bin/steppe.js chooses between them. esbuild takes a few seconds, so every build runs this.
 import { isAscii } from "node:buffer";
 import { cpSync, mkdirSync, readFileSync, renameSync, rmSync, utimesSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -15,10 +15,10 @@ import { writeCompiled } from "./bin/program.js";
 const here = fileURLToPath(new URL(".", import.meta.url));
 const out = join(here, "dist/program");
 const next = `${out}-${process.pid}`;
-/** What loads files that lie beside it (a native addon, a binary, definitions of protocols) stays a package. */
+/** Packages that load files of their own (a native addon, a binary, protocol definitions) are not bundled. */
 const PACKAGES = ["classic-level", "msgpackr-extract", "esbuild", "@grpc/grpc-js"];
 
-/** What the program reads or starts by its path lies beside it in `packages`, and so it runs without the packages themselves. */
+/** Files that the program reads or runs by path. They are copied next to the bundle, so that it needs no workspace. */
 const READ = {
   "@steppe/agent": ["package.json"],
   "@steppe/ui": ["package.json", "dist/static", "dist/reference"],
@@ -35,7 +35,7 @@ const packageFiles = {
   },
 };
 
-/** CommonJS that is imported when it is needed: in chunks it has a default export, and no other names. */
+/** CommonJS packages that are imported dynamically. As chunks they have only a default export. */
 const BY_DEFAULT = ["prom-client", "unbzip2-stream", "xz-decompress", "yauzl"];
 
 /** CommonJS packages call it for Node's own modules. */
@@ -66,7 +66,7 @@ const common = {
   target: "node20",
   external: PACKAGES,
   plugins: [compiledChecks, packageFiles],
-  // Less to read. Names stay, so that a stack still says where it was; NODE_OPTIONS=--enable-source-maps shows the lines, too.
+  // Minify, but keep names for readable stack traces. NODE_OPTIONS=--enable-source-maps adds the lines.
   minifyWhitespace: true,
   minifySyntax: true,
   sourcemap: true,
@@ -75,20 +75,20 @@ const common = {
   logLevel: "warning",
 };
 
-/** V8 keeps what it has compiled of scripts, and not of modules. What is imported when it is needed runs no sooner for it. */
+/** V8's code cache works for scripts and not for modules. Dynamic imports are still evaluated lazily. */
 async function bundleAgent() {
   await build({
     ...common,
     entryPoints: { agent: "dist/process.js" },
     outExtension: { ".js": ".cjs" },
     format: "cjs",
-    // Node knows no import() in scripts whose compiled form it is given: "A dynamic import callback was not specified".
+    // Node does not support import() in a script with a code cache: "A dynamic import callback was not specified".
     supported: { "dynamic-import": false },
     define: { "import.meta.url": "urlOfThisProgram" },
     banner: { js: 'const urlOfThisProgram = require("node:url").pathToFileURL(__filename).href;' },
   });
   const program = join(next, "agent.cjs");
-  // bin/program.js reads it so. esbuild writes other characters as they are only in regular expressions: \u201c is the same there.
+  // bin/program.js reads the bundle as ASCII. esbuild escapes other characters, except in regular expressions.
   if (!isAscii(readFileSync(program)))
     throw new Error("the bundle is not ASCII: escape what is not in regular expressions");
   writeCompiled(program);
@@ -135,7 +135,7 @@ try {
   await bundleAgent();
   await bundleCommands();
   await addPackageFiles();
-  // What the compiler writes from now on is newer than the bundle, also where esbuild has read it already.
+  // Date the bundle to the start of bundling, so that any compiler output written since then counts as newer.
   utimesSync(join(next, "steppe.js"), startedAt, startedAt);
   rmSync(out, { recursive: true, force: true });
   renameSync(next, out);

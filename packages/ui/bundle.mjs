@@ -1,7 +1,8 @@
 #!/usr/bin/env node
-// Bundles the web application into dist/static: hashed files, and the page that loads them. esbuild takes a fraction of a
-// second, so that this is part of every build; the types are checked by `tsc -b`. The page of the API's reference (/docs) is
-// Swagger UI, of which dist/reference has the two files that it needs: its package is four times as large, and reports installs.
+// Bundles the web application into dist/static: files with hashed names, and the page that loads them. esbuild takes
+// less than a second, so every build runs this; `tsc -b` checks the types. dist/reference gets the two files of Swagger
+// UI that /docs needs. Its whole package is four times as large and reports installations, so it is not a runtime
+// dependency.
 import { copyFile, mkdir, readFile, rm, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -11,7 +12,7 @@ import { build } from "esbuild";
 
 const here = fileURLToPath(new URL(".", import.meta.url));
 const out = join(here, "dist/static");
-/** What a page must load before it shows anything, compressed. */
+/** The limit for the compressed scripts that must load before the first render. */
 const FIRST_SCRIPT_BYTES_MAX = 150_000;
 
 await rm(out, { recursive: true, force: true });
@@ -68,7 +69,7 @@ await mkdir(reference, { recursive: true });
 for (const file of ["swagger-ui.css", "swagger-ui-bundle.js"])
   await copyFile(fileURLToPath(import.meta.resolve(`swagger-ui-dist/${file}`)), join(reference, file));
 
-/** The chunks that a script loads before it runs, and theirs. */
+/** The chunks that a script imports statically, directly or indirectly. */
 function staticImports(path, seen = new Set()) {
   for (const { path: imported, kind } of metafile.outputs[path].imports) {
     if (kind !== "import-statement" || seen.has(imported)) continue;

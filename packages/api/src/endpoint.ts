@@ -2,25 +2,25 @@ import type { TSchema } from "@sinclair/typebox";
 
 /**
  * How a request is served.
- * - `read`: a synchronous look at the state, under the consistency mode that the client asked for.
+ * - `read`: reads the state synchronously, in the consistency mode that the client requested.
  * - `write`: runs on the leader and proposes a command.
- * - `local`: answered by the server that was asked, from what it knows itself.
- * - `stream`: the handler writes the answer as it comes (logs, events).
- * - `unsupported`: 501 with the endpoint's `reason`; there is no handler.
+ * - `local`: the server that receives the request responds from its own data.
+ * - `stream`: the handler writes the response body itself (logs, events).
+ * - `unsupported`: status 501 with the endpoint's `reason`; there is no handler.
  */
 export type EndpointKind = "read" | "write" | "local" | "stream" | "unsupported";
 
-/** Below this path the main HTTP API has Consul's: for the requests that servers hand each other, and for node agents. */
+/** The prefix of Consul's API on the main HTTP port. Servers forward requests there, and node agents use it. */
 export const CONSUL_PREFIX = "/consul";
-/** The same for what a node agent was asked and hands over. */
+/** The prefix of Consul requests that a node agent has received and forwards to a server. */
 export const CONSUL_AGENT_PREFIX = "/consul-agent";
 
 export type HttpMethod = "GET" | "PUT" | "POST" | "DELETE";
 
-/** The type of what is new in a list, which is no list itself. */
+/** The content type of a response to `?changes` that holds only changed rows instead of the whole list. */
 export const CHANGES_TYPE = "application/vnd.steppe.changes+json";
 
-/** What a list endpoint understands in its query. */
+/** The query parameters that a list endpoint supports. */
 export interface ListSupport {
   readonly prefix: boolean;
   readonly filter: boolean;
@@ -32,8 +32,8 @@ export interface ListSupport {
 }
 
 /**
- * The places in which a request can name its target, in order of precedence: the first that is not empty counts.
- * A place is `?name` for a query parameter, `:name` for a path parameter, or else a field of the body (`Job.Region`).
+ * Where a request can name its target, in order of precedence: the first non-empty source wins. A source is `?name` for
+ * a query parameter, `:name` for a path parameter, or else a field of the body (`Job.Region`).
  */
 export interface TargetSources {
   readonly namespace?: readonly string[];
@@ -42,60 +42,61 @@ export interface TargetSources {
   readonly id?: readonly string[];
 }
 
-/** One row of the table of endpoints: everything about it that is data. */
+/** One row of the endpoint table. */
 export interface Endpoint {
-  /** PUT answers POST as well, unless `putOnly`. */
+  /** A PUT endpoint accepts POST too, unless `putOnly` is set. */
   readonly method: HttpMethod;
   readonly putOnly?: boolean;
-  /** In place of `method`, where one endpoint answers several. */
+  /** Overrides `method` for an endpoint that accepts several. */
   readonly methods?: readonly HttpMethod[];
-  /** Why it is not supported, for the client. */
+  /** For `unsupported` endpoints: the reason that is sent to the client. */
   readonly reason?: string;
   /**
-   * Segments after slashes: literal, `:name` (one segment) or `:name+` (one or more; whatever literal segments the path
-   * has after it must be the last ones of the request, so that a job's id may contain slashes).
+   * Each segment is a literal, `:name` (one segment) or `:name+` (one or more, so that a job's ID may contain slashes).
+   * The segments after `:name+` are matched against the end of the request's path.
    */
   readonly path: string;
   readonly kind: EndpointKind;
-  /** Waits for `index` and `wait`; reads only. */
+  /** Supports blocking queries with `index` and `wait`. Only for reads. */
   readonly blocking?: boolean;
   /**
-   * The ACL capability that the caller needs: one of a namespace (`read-job`), of a scope (`node:read`), or a word: `none` is open to
-   * everybody, `any` too but shows each caller what is theirs, `management` needs a management token. Alternatives are separated by
-   * `|`, what is needed together by `+`.
+   * The ACL capability that the caller needs: a namespace capability (`read-job`), a scoped one (`node:read`), or a
+   * keyword. `none` allows all callers, `any` does too but the handler filters the response by the caller's token, and
+   * `management` needs a management token. `|` separates alternatives, and `+` joins capabilities that are all
+   * required.
    */
   readonly capability: string;
-  /** The token that comes with a request is not looked at: who asks for the first one may still have that of another cluster. */
+  /** The request's token is ignored: a client that logs in or bootstraps may still send another cluster's token. */
   readonly anonymous?: boolean;
-  /** Tasks may in their own namespace, by nothing but their identity. */
+  /** A task's workload identity is authorized in its own namespace, without any policy. */
   readonly tasks?: boolean;
   /**
-   * `object`: the capability is needed in the namespace of the stored object (an allocation by its ID), which only the
-   * handler knows and checks with `requireNamespace`. Default: in the request's.
+   * The namespace in which the capability is checked; by default the request's. With `object` it is the stored object's
+   * (an allocation found by ID), which only the handler knows and checks with `requireNamespace`.
    */
   readonly namespaceOf?: "request" | "object";
   /** Set if the body can name the namespace, region or ID. By default only the query and the path do. */
   readonly target?: TargetSources;
-  /** Set for the lists whose paging, filter and order the pipeline does. */
+  /** Set if the request pipeline does the list's paging, filtering and ordering. */
   readonly list?: ListSupport;
-  /** The fields that tell the rows of a list apart: it answers `?changes` with those that were written or removed. */
+  /** The fields that identify a row. If set, the list supports `?changes`, which returns only changed rows. */
   readonly rowKey?: readonly string[];
-  /** What the body must be: `required` refuses an empty one, `raw` is not JSON. Default: no body is read. */
+  /** `required` rejects an empty body, and `raw` is not parsed as JSON. By default no body is read. */
   readonly body?: "required" | "optional" | "raw";
   readonly bodySchema?: TSchema;
-  /** What the answer holds, where it is JSON. */
+  /** The schema of a JSON response. */
   readonly responseSchema?: TSchema;
-  /** The types of what it may hold that is no JSON of that schema; with none and without a schema its body is empty. */
+  /** Content types of responses that `responseSchema` does not describe. `[]` without a schema means an empty body. */
   readonly responseTypes?: readonly string[];
-  /** The status of success; 200 unless told. */
+  /** The status of success; 200 by default. */
   readonly successStatus?: 204;
-  /** Another status that comes with the same answer: what it tells of is not well. */
+  /** For health endpoints: the status that accompanies the normal body if the subject is unhealthy. */
   readonly unhealthyStatus?: 429 | 500;
-  /** False: `?region=` is ignored, the agent that was asked answers (what is about this very agent). */
+  /** False for endpoints about the agent itself: `?region=` is ignored and the request is never forwarded. */
   readonly regional?: boolean;
-  /** Writes what all regions share: other regions pass it on to the authoritative one. */
+  /** Writes data that all regions share. Other regions forward the request to the authoritative region. */
   readonly authoritative?: boolean;
-  /** The status of a wrong method; 405 unless the API that people know says otherwise. */
+  /** The status for a wrong method: 405, unless the original API uses another. */
   readonly wrongMethodStatus?: number;
   /** One line for the API reference. */
   readonly summary: string;
@@ -115,12 +116,12 @@ export function defineEndpoints<const T extends Readonly<Record<string, Endpoint
   return table;
 }
 
-/** A list with everything but what is switched off. */
+/** A list that supports all query parameters, except those that are switched off. */
 export function list(except: Partial<ListSupport> = {}): ListSupport {
   return { prefix: true, filter: true, paging: true, reverse: true, namespaceWildcard: true, ...except };
 }
 
-/** All methods that an endpoint answers to. */
+/** All methods that an endpoint accepts. */
 export function methodsOf(endpoint: Endpoint): readonly HttpMethod[] {
   if (endpoint.methods !== undefined) return endpoint.methods;
   return endpoint.method === "PUT" && endpoint.putOnly !== true ? ["PUT", "POST"] : [endpoint.method];

@@ -12,7 +12,7 @@ export {
   type TargetSources,
 } from "./endpoint.js";
 export type { BodyOf, EndpointsWith, ListEndpointName, ParamsOf, ResponseOf, RowOf } from "./endpoint-types.js";
-export type { ListAnswer } from "./client/followed-list.js";
+export type { ListResponse } from "./client/followed-list.js";
 export { endpointEntries, type EndpointName, endpoints, type Endpoints } from "./endpoints/index.js";
 export { openApiDocument, openApiPath } from "./openapi.js";
 export { filterProblem } from "./filter/errors.js";
@@ -20,7 +20,7 @@ export { type Filter, compileFilter } from "./filter/filter.js";
 export { filterRowSchemas, type RowSchema } from "./filter/row-schema.js";
 export {
   createJsonTransport,
-  type JsonAnswer,
+  type JsonResponse,
   type JsonRequest,
   type JsonTransport,
   splitAddress,
@@ -30,4 +30,4 @@ export {
 export { NODE_CLUSTER_HEADER, NODE_PROOF_ATTRIBUTE, NODE_PROOF_HEADER, nodeProof } from "./client/node-proof.js";
 export { NO_RESUMPTION, type OutboundTls, type PeerName, type PeerTls, withoutDelay } from "./client/peer-tls.js";
 export { proxyAgent, proxyOf } from "./client/proxy.js";
-export type { AnswerMeta, QueryValues } from "./client/query.js";
+export type { ResponseMeta, QueryValues } from "./client/query.js";

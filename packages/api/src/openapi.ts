@@ -2,31 +2,38 @@ import type { TSchema } from "@sinclair/typebox";
 
 import { CHANGES_TYPE, type Endpoint, type HttpMethod, methodsOf } from "./endpoint.js";
 
-/** A JSON document, as OpenAPI and JSON Schema are. */
+/** A JSON object, such as an OpenAPI document or a JSON Schema. */
 export type JsonObject = Record<string, unknown>;
 
-/** Which side of a shape is described: of what a client sends every key may be missing or null, and a length of time may be a text. */
+/**
+ * Whether a schema describes a request or a response. In a request any key may be missing or null, and a duration may
+ * be a string.
+ */
 type Side = "input" | "output";
 
-/** What a schema has beside the words of JSON Schema. */
-interface FieldMarks {
+/** Steppe's own keywords in a schema, which are not part of JSON Schema. */
+interface SchemaExtensions {
   readonly goType?: string;
   readonly nullable?: boolean;
   readonly needed?: boolean;
 }
 
-/** The words that there are. In a request null says nothing, as `""` does; an answer has `""` only where that is the zero value. */
-const wordsOf = (words: readonly string[], schema: JsonObject, side: Side): unknown[] =>
+/**
+ * The values of an enum. In a request both null and `""` mean unset. A response has `""` only if that is the default.
+ */
+const enumValues = (words: readonly string[], schema: JsonObject, side: Side): unknown[] =>
   side === "input" ? [...words, null] : words.filter((word) => word !== "" || schema["default"] === "");
 
-/** The schemas of the document, by name: a shape that several endpoints have is there once. */
+/** The document's named schemas. A schema that several endpoints share appears once. */
 class Components {
   readonly schemas: Record<string, JsonObject> = {};
   readonly #names = { input: new Map<unknown, string>(), output: new Map<unknown, string>() };
 
-  /** The JSON Schema of a shape. What only Go's rules need is left out, `nullable` becomes a type, structures become references. */
+  /**
+   * Converts to plain JSON Schema: drops Steppe's keywords, turns `nullable` into a type and structs into references.
+   */
   convert(schema: TSchema, side: Side): JsonObject {
-    const { goType, nullable, needed, ...rest } = schema as TSchema & FieldMarks;
+    const { goType, nullable, needed, ...rest } = schema as TSchema & SchemaExtensions;
     const mayBeNull = nullable === true || (side === "input" && needed !== true);
     if (rest["properties"] !== undefined) {
       const converted = { $ref: this.#reference(schema, goType, side) };
@@ -45,7 +52,7 @@ class Components {
     for (const [key, value] of Object.entries(schema)) {
       if (key === "items" || key === "additionalProperties")
         converted[key] = typeof value === "object" ? this.convert(value as TSchema, side) : value;
-      else if (key === "enum") converted[key] = wordsOf(value as readonly string[], schema, side);
+      else if (key === "enum") converted[key] = enumValues(value as readonly string[], schema, side);
       else converted[key] = value;
     }
     return converted;
@@ -62,11 +69,11 @@ class Components {
       const fields: JsonObject = {};
       const struct: JsonObject = { type: "object", properties: fields };
       if (side === "input") struct["description"] = "Keys in any case. Unknown ones are ignored.";
-      // Before its fields: a structure may hold itself.
+      // Register the schema before converting its fields, because a struct may contain itself.
       this.schemas[name] = struct;
       for (const [key, field] of Object.entries(properties as Record<string, TSchema>))
         fields[key] = this.convert(field, side);
-      const isNeeded = ([, field]: [string, TSchema]): boolean => (field as FieldMarks).needed === true;
+      const isNeeded = ([, field]: [string, TSchema]): boolean => (field as SchemaExtensions).needed === true;
       const required =
         side === "output"
           ? (schema["required"] as string[] | undefined)
@@ -100,13 +107,13 @@ const query = (name: string, description: string, schema: JsonObject = { type: "
 
 const FLAG = { type: "string", enum: ["", "true", "false"] };
 
-/** What differs between the APIs that share the conventions. */
+/** The names in which Nomad's and Consul's APIs differ. */
 export interface ApiSpelling {
   readonly tokenHeader: string;
-  /** The query parameter that names the region which is to answer. */
+  /** The query parameter that selects the region. */
   readonly regionParameter: string;
   readonly namespaces: boolean;
-  /** What is said of `?cached` at an endpoint; undefined where it has no effect. */
+  /** The description of `?cached` for an endpoint; undefined if the parameter has no effect there. */
   readonly cached?: (name: string, endpoint: Endpoint) => string | undefined;
 }
 
@@ -194,7 +201,7 @@ function responses(endpoint: Endpoint, components: Components): JsonObject {
   };
 }
 
-/** What is new in a list: rows as it has them, and of those that have left it what tells them apart. */
+/** The schema of a `?changes` response: whole rows that were written, and the keys of rows that were removed. */
 function changesSchema(content: JsonObject, rowKey: readonly string[]): JsonObject {
   const { schema } = content["application/json"] as { schema: JsonObject };
   const properties = Object.fromEntries(rowKey.map((name) => [name, { type: "string" }]));
@@ -208,7 +215,7 @@ function changesSchema(content: JsonObject, rowKey: readonly string[]): JsonObje
   };
 }
 
-/** What the path and the query may hold: it follows from the endpoint's kind. */
+/** An endpoint's path and query parameters, derived from its row. */
 function parametersOf(endpoint: Endpoint, { regionParameter, namespaces }: ApiSpelling): JsonObject[] {
   const parameters: JsonObject[] = [];
   for (const [, name = "", greedy] of endpoint.path.matchAll(/:(\w+)(\+?)/g)) {

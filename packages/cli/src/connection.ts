@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { Readable } from "node:stream";
 import type { TLSSocketOptions } from "node:tls";
 
-import type { EndpointName, EndpointsWith, ListAnswer, ListEndpointName, ResponseOf, RowOf } from "@steppe/api";
+import type { EndpointName, EndpointsWith, ListResponse, ListEndpointName, ResponseOf, RowOf } from "@steppe/api";
 import { errorMessage } from "@steppe/shared";
 import { readPem } from "@steppe/shared/pem";
 
@@ -93,7 +93,7 @@ export class Connection {
     name: N,
     request: ApiRequest<N>,
     index: number,
-  ): Promise<ApiResponse<ListAnswer<RowOf<N>>>> {
+  ): Promise<ApiResponse<ListResponse<RowOf<N>>>> {
     return this.#json(name, blocking(request, { changes: true, index }));
   }
 

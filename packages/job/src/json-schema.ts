@@ -11,7 +11,7 @@ interface Schema {
   readonly default?: unknown;
 }
 
-/** The JSON Schema (draft 2020-12) of job files in JSON, for editors: made from the schema that the server checks with. */
+/** The JSON Schema (draft 2020-12) of JSON job files, for editors. It is derived from the server's own schema. */
 export function jobJsonSchema(): Record<string, unknown> {
   return {
     $schema: "https://json-schema.org/draft/2020-12/schema",
@@ -22,7 +22,7 @@ export function jobJsonSchema(): Record<string, unknown> {
   };
 }
 
-/** Everything may be left out or null, as a client may; unknown names are pointed out. */
+/** Every field may be missing or null, as in a request. Unknown keys are flagged. */
 function editorSchema(schema: Schema): Record<string, unknown> {
   const { type, properties, items, additionalProperties, minimum, goType } = schema;
   return {

@@ -1,5 +1,5 @@
-// A plain script: a cluster of three servers and two nodes, a job, the loss of the leader, and an hour that passes at once.
-//   node packages/testing/examples/script.mjs
+// A plain script that starts three servers and two nodes, runs a job, stops the leader, and skips an hour.
+// Run it with: node packages/testing/examples/script.mjs
 import { createCluster } from "@steppe/testing";
 
 const startedMs = performance.now();

@@ -10,9 +10,9 @@ import {
 import { ApiClient } from "@steppe/api/client";
 import type { Clock } from "@steppe/shared";
 
-/** The next heartbeat is sent before this share of the time that the servers gave the node. */
+/** A node sends its next heartbeat within this fraction of its heartbeat TTL. */
 const HEARTBEAT_SHARE_MAX = 0.5;
-/** Timers of the real clock are late now and then. */
+/** Allows for real timers that fire late. */
 const HEARTBEAT_SLACK_MS = 50;
 
 export interface AgentParts {
@@ -25,7 +25,7 @@ export interface AgentParts {
 /** A server or a node agent of the cluster. */
 export class ClusterAgent {
   readonly name: string;
-  /** `http://127.0.0.1:PORT`, also while it is stopped: it comes back with the same. */
+  /** `http://127.0.0.1:PORT`. It stays the same across `stop` and `start`. */
   readonly address: string;
   /** `HOST:PORT` of a server, as /v1/status/leader names it. */
   readonly rpcAddress: string;
@@ -47,17 +47,17 @@ export class ClusterAgent {
     return this.#running !== undefined;
   }
 
-  /** What made the agent give up, if anything did. */
+  /** The fatal error that stopped the agent, if any. */
   get failure(): Error | undefined {
     return this.#failure;
   }
 
-  /** The HTTP API, asked at this agent; with the management token where ACLs are on. */
+  /** A client for this agent's HTTP API. With ACLs it uses the management token. */
   get api(): ApiClient {
     return new ApiClient({ address: this.address, token: this.#parts.token() });
   }
 
-  /** The HTTP API, for `app.use(...)` of an Express app. It passes all requests on while the agent is stopped. */
+  /** The HTTP API as middleware for an Express app. While the agent is stopped, it calls `next` for every request. */
   readonly middleware: RunningAgent["middleware"] = (request, response, next) => {
     if (this.#running === undefined) next();
     else this.#running.middleware(request, response, next);
@@ -73,7 +73,7 @@ export class ClusterAgent {
     return addressOf(this.#configuration?.consulApi);
   }
 
-  /** Starts it (again), with what it has on disk. */
+  /** Starts the agent, or restarts it from its data directory. */
   async start(): Promise<void> {
     if (this.#running !== undefined) return;
     this.#failure = undefined;
@@ -89,8 +89,8 @@ export class ClusterAgent {
   }
 
   /**
-   * Stops it as a machine stops that is switched off: what it has on disk stays. A server hands leadership over first. A node's tasks go on
-   * without it, and the servers notice when its heartbeats are missing: `clock.advance("2m")`.
+   * Stops the agent cleanly and keeps its data. A leader transfers leadership first. A node's tasks keep running, and
+   * the servers mark the node down once it has missed its heartbeats: `clock.advance("2m")`.
    */
   async stop(): Promise<void> {
     await this.#stop({ leave: false, killTasks: false });
@@ -101,14 +101,14 @@ export class ClusterAgent {
     return this.#running?.ready ?? Promise.resolve();
   }
 
-  /** @internal It should have sent a heartbeat, and no server has answered yet. */
+  /** @internal Whether a heartbeat is due and no server has acknowledged it yet. */
   get overdue(): boolean {
     const stats = this.#running?.clientStats();
     if (stats?.lastContactMs === undefined) return false;
     return stats.lastContactMs > HEARTBEAT_SHARE_MAX * stats.heartbeatTtlMs + HEARTBEAT_SLACK_MS;
   }
 
-  /** @internal Stops it with its tasks, also those that an earlier `stop` left running. */
+  /** @internal Stops the agent and its tasks, including those that an earlier `stop` left running. */
   async end(): Promise<void> {
     if (!this.running && this.#hasRun && this.#parts.file.client?.enabled === true) await this.start();
     await this.#stop({ leave: false, killTasks: true, handOver: false });

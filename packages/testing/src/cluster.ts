@@ -23,8 +23,9 @@ const HOST = "127.0.0.1";
 const OTHER_APIS_PORTS = 3;
 
 /**
- * Starts servers and node agents in this process, on free ports of loopback, and waits until there is a leader and every node is ready.
- * What they store is in a temporary directory, which `stop` removes. What has been started is stopped again if anything fails.
+ * Starts servers and node agents in this process, on free loopback ports, and waits until there is a leader and all
+ * nodes are ready. Their data is in a temporary directory, which `stop` removes. If the start fails, all agents are
+ * stopped.
  */
 export async function createCluster(options: ClusterOptions = {}): Promise<Cluster> {
   const counts = countsOf(options);
@@ -59,7 +60,7 @@ export async function createCluster(options: ClusterOptions = {}): Promise<Clust
   }
 }
 
-/** Where the Controller and the Consul API listen, if they are on. One machine has each port once: what is configured is the first server's. */
+/** The ports of an agent's Controller and Consul APIs. Only the first server can use the configured ports. */
 function otherApis([controller, consul, dns]: readonly (number | undefined)[]): ConfigurationFile {
   const port = (found: number | undefined): { port: number } => ({ port: must(found, "each agent has its own") });
   return { controller_api: port(controller), consul_api: { ...port(consul), dns: port(dns) } };
@@ -76,7 +77,7 @@ function serverFiles(count: number, ports: readonly number[]): ConfigurationFile
       enabled: true,
       bootstrap_expect: count,
       server_join: { retry_join: join },
-      // Few heartbeats, and long steps of the clock between them.
+      // A long TTL lets the test clock advance in large steps between heartbeats.
       min_heartbeat_ttl: "30s",
     },
   }));
@@ -109,7 +110,7 @@ interface ClusterParts {
 export class Cluster implements AsyncDisposable {
   readonly servers: readonly ClusterAgent[];
   readonly nodes: readonly ClusterAgent[];
-  /** The time of all agents. */
+  /** The clock that all agents share. */
   readonly clock: TestClock;
   readonly #directory: string;
   readonly #ports: ReservedPorts;
@@ -130,17 +131,17 @@ export class Cluster implements AsyncDisposable {
     return this.#token;
   }
 
-  /** `http://127.0.0.1:PORT` of the first server that runs: what NOMAD_ADDR is set to. */
+  /** `http://127.0.0.1:PORT` of the first running server, suitable for NOMAD_ADDR. */
   get address(): string {
     return this.#anyServer().address;
   }
 
-  /** The HTTP API of the first server that runs. */
+  /** A client for the first running server. */
   get api(): ApiClient {
     return this.#anyServer().api;
   }
 
-  /** The server that leads; waits until there is one. */
+  /** Waits until there is a leader, and returns it. */
   leader(): Promise<ClusterAgent> {
     return this.until(async () => {
       const { data } = await this.api.get<string>("/v1/status/leader");
@@ -148,7 +149,7 @@ export class Cluster implements AsyncDisposable {
     });
   }
 
-  /** The allocations of a job, without those that an earlier version or a replacement has ended. */
+  /** The job's allocations whose desired status is `run`. */
   async allocations(jobID: string, namespace?: string): Promise<Allocation[]> {
     const path = `/v1/job/${encodeURIComponent(jobID)}/allocations`;
     const { data } = await this.api.get<Allocation[]>(path, { namespace });
@@ -156,8 +157,8 @@ export class Cluster implements AsyncDisposable {
   }
 
   /**
-   * Asks again and again until the condition gives something true, and returns that. A condition that throws is not fulfilled yet.
-   * @throws `notFulfilled` with what it threw last
+   * Polls the condition until it returns a truthy value, and returns that. An exception counts as "not yet".
+   * @throws `notFulfilled` after the timeout, with the last exception as its cause
    */
   async until<T>(
     condition: () => T | Promise<T>,
@@ -179,7 +180,7 @@ export class Cluster implements AsyncDisposable {
     throw errors.notFulfilled({ seconds: timeoutMs / 1000, reason }, failure);
   }
 
-  /** Ends everything, tasks too, and removes what was stored. May be called several times. */
+  /** Stops all agents and tasks, and deletes their data. It is safe to call it again. */
   stop(): Promise<void> {
     return (this.#stopped ??= this.#stop());
   }
@@ -208,13 +209,13 @@ export class Cluster implements AsyncDisposable {
   }
 
   /**
-   * @internal Lets the agents do what fell due in one step of the clock. A node that is alive must have had its say before the next step,
-   * however slow the machine is; one that finds no leader is not waited for long.
+   * @internal Lets the agents process one step of the clock. However slow the machine is, each live node must send its
+   * heartbeat before the next step. The wait is limited for nodes that cannot reach a leader.
    */
   async settle(): Promise<void> {
     const startMs = performance.now();
     const waitedMs = (): number => performance.now() - startMs;
-    // Turns of the event loop first: to sleep is to give the processor away, and on a busy machine it comes back late, hundreds of times.
+    // Spin on the event loop before sleeping: on a busy machine each of hundreds of sleeps would return late.
     do await new Promise((resolve) => (waitedMs() < SPIN_MS ? setImmediate(resolve) : setTimeout(resolve, 1)));
     while (this.nodes.some((node) => node.overdue) && waitedMs() < SETTLE_MS);
   }
@@ -224,7 +225,7 @@ export class Cluster implements AsyncDisposable {
   }
 
   async #stop(): Promise<void> {
-    // Nodes first: they tell the servers how their tasks ended, which is quick while there are servers.
+    // Stop the nodes first: they report their tasks' final states, which is quick only while servers are running.
     await Promise.all(this.nodes.map((node) => node.end()));
     await Promise.all(this.servers.map((server) => server.end()));
     await this.#ports.release();
@@ -232,7 +233,7 @@ export class Cluster implements AsyncDisposable {
   }
 }
 
-/** What `promise` gives, or undefined after `timeoutMs`. */
+/** The promise's value, or undefined after `timeoutMs`. */
 async function within<T>(timeoutMs: number, promise: Promise<T>): Promise<T | undefined> {
   let timer: NodeJS.Timeout | undefined;
   const timeout = new Promise<undefined>((resolve) => (timer = setTimeout(resolve, timeoutMs, undefined)));

@@ -3,15 +3,15 @@ import type { ConfigurationFile } from "@steppe/agent";
 import { errors } from "./errors.js";
 
 export interface ClusterOptions {
-  /** Servers of the one region: 1, 3 or 5 make sense; 1 by default. */
+  /** The number of servers, usually 1, 3 or 5; 1 by default. They form one region. */
   readonly servers?: number;
   /** Node agents; 1 by default. They have the drivers `mock_driver` and `raw_exec`. */
   readonly nodes?: number;
   /** Switches ACLs on and bootstraps them: `cluster.token` is the management token, which `cluster.api` uses. */
   readonly acl?: boolean;
-  /** Agent configuration for every agent, in the names of the configuration file, above what the cluster sets itself. */
+  /** Settings for every agent, with the keys of the configuration file. They override the cluster's defaults. */
   readonly configuration?: ConfigurationFile;
-  /** What the agents log to standard output: TRACE, DEBUG, INFO, WARN, ERROR; OFF by default. */
+  /** The level of the agents' log on standard output: TRACE, DEBUG, INFO, WARN or ERROR; OFF by default. */
   readonly logLevel?: string;
   /** How long `createCluster` waits for a leader and for every node to be ready; two minutes by default. */
   readonly readyTimeoutMs?: number;
@@ -35,7 +35,7 @@ export interface Counts {
 
 /** @throws `option`, `count` */
 export function countsOf(options: ClusterOptions): Counts {
-  // Nobody checks the types of a plain script: a misspelt `servers` would be a cluster of one.
+  // Plain JavaScript has no type check: a misspelt `servers` would silently give one server.
   const unknown = Object.keys(options).find((name) => !Object.hasOwn(OPTIONS, name));
   if (unknown !== undefined) throw errors.option({ name: unknown, known: Object.keys(OPTIONS).join(", ") });
   const { servers = 1, nodes = 1 } = options;

@@ -2,9 +2,9 @@ import { type Clock, parseDuration, systemClock, type Timer } from "@steppe/shar
 
 import { errors } from "./errors.js";
 
-/** The longest step that `advance` takes at once: much less than a node's time between two heartbeats. */
+/** The longest step of `advance`. It is much shorter than the interval between a node's heartbeats. */
 const STEP_MS = 5_000;
-/** `setTimeout` takes no more; a later timer is looked at again then. */
+/** The longest delay that `setTimeout` accepts. A later timer is re-armed after it. */
 const TIMEOUT_MAX_MS = 2 ** 31 - 1;
 
 interface Pending {
@@ -16,13 +16,13 @@ interface Pending {
 }
 
 /**
- * The machine's clock with an offset that a test can enlarge. Time goes on by itself, as tasks and sockets are real; `advance` lets hours
- * pass at once: every timer that falls due meanwhile fires, in order, and the wall clock is that much later.
+ * The system clock plus an offset that a test can increase. Time also passes by itself, because tasks and sockets are
+ * real. `advance` skips ahead: all timers that become due fire in order, and the wall clock moves too.
  */
 export class TestClock implements Clock {
   #offsetMs = 0;
   readonly #pending = new Set<Pending>();
-  /** Called after each step of `advance`: resolves when what the step set off has been dealt with. */
+  /** Called after each step of `advance`. Resolves when the work that the step triggered is done. */
   readonly #settle: (() => Promise<void>) | undefined;
   #order = 0;
   #alarm: NodeJS.Timeout | undefined;
@@ -53,9 +53,8 @@ export class TestClock implements Clock {
   }
 
   /**
-   * Lets time pass: milliseconds, or text such as `"1h30m"`. It passes in steps, and after each of them the agents get to do what
-   * was due, so that nodes keep sending their heartbeats: a node that is alive is not taken for lost because a test is in a hurry.
-   * An hour takes some seconds.
+   * Advances the clock by milliseconds, or by a duration such as `"1h30m"`. It moves in steps and lets the agents run
+   * after each, so live nodes keep sending heartbeats and are not marked down. An hour takes a few seconds.
    * @throws `duration`
    */
   async advance(duration: number | string): Promise<void> {
@@ -72,22 +71,25 @@ export class TestClock implements Clock {
     const dueMs = this.monotonicMs() + delayMs;
     const timer: Pending = { dueMs, order: this.#order++, intervalMs, background, fn };
     this.#pending.add(timer);
-    // One that keeps the process alive may have to wake an alarm that does not.
+    // A foreground timer must keep the process alive, even if the pending alarm was unreferenced.
     if (dueMs < this.#alarmDueMs) this.#arm(dueMs);
     else if (!background) this.#alarm?.ref();
     return { clear: () => void this.#pending.delete(timer) };
   }
 
-  /** Calls what is due, the earliest first. What it sets for now is called in the next turn: timers must not starve sockets. */
+  /**
+   * Fires the due timers, earliest first. Timers that they add wait for the next event-loop iteration, so that I/O is
+   * not starved.
+   */
   #fire(): void {
     const nowMs = this.monotonicMs();
     const due = [...this.#pending].filter((timer) => timer.dueMs <= nowMs);
     due.sort((a, b) => a.dueMs - b.dueMs || a.order - b.order);
     for (const timer of due) {
-      // An earlier one may have cleared it.
+      // An earlier callback may have cleared this timer.
       if (!this.#pending.delete(timer)) continue;
       if (timer.intervalMs !== undefined) {
-        // Missed beats are not made up for, as with setInterval.
+        // As with setInterval, missed intervals are skipped.
         timer.dueMs = nowMs + timer.intervalMs;
         this.#pending.add(timer);
       }

@@ -5,7 +5,7 @@ import got, { type Got, HTTPError, type OptionsInit, type Response, TimeoutError
 
 import { badAnswer, timedOut, unexpectedResponse, unreachable } from "./errors.js";
 import { proxyAgent } from "./proxy.js";
-import { type AnswerMeta, answerMeta, type QueryValues, withQuery } from "./query.js";
+import { type ResponseMeta, responseMeta, type QueryValues, withQuery } from "./query.js";
 
 export interface ApiClientOptions {
   /** `http://host:4646` or `https://host:4646`. */
@@ -15,7 +15,7 @@ export interface ApiClientOptions {
   namespace?: string | undefined;
   /** The ACL token's secret, sent as X-Nomad-Token. */
   token?: string | undefined;
-  /** Time for one answer, 30 s by default; a blocking query gets its wait time on top. */
+  /** The timeout of one request, 30 s by default. A blocking query gets its wait time on top. */
   timeoutMs?: number;
   /** PEM. */
   tls?: { ca?: string; cert?: string; key?: string; rejectUnauthorized?: boolean };
@@ -29,15 +29,16 @@ export interface CallOptions {
   signal?: AbortSignal;
 }
 
-export type Answer<T> = AnswerMeta & { data: T };
+/** A parsed response body with the metadata from its headers. */
+export type Answer<T> = ResponseMeta & { data: T };
 
-/** A call's path parameter, escaped: job ids may hold slashes, spaces and percent signs. */
+/** Escapes a path parameter: job IDs may contain slashes, spaces and percent signs. */
 const segment = encodeURIComponent;
 
 /**
- * The HTTP API for programs that ask now and then: the command line, joins, tests. Every method rejects with a
- * SteppeError: code `unexpectedResponse` with the server's status and text, else `unreachable`, `timedOut`, `badAnswer`.
- * Nothing is retried.
+ * An untyped client for one agent's HTTP API, for occasional requests. Every method rejects with a SteppeError whose
+ * code is `unexpectedResponse` (with the server's status and text), `unreachable`, `timedOut` or `badAnswer`. Nothing
+ * is retried.
  */
 export class ApiClient {
   readonly address: string;
@@ -92,7 +93,7 @@ export class ApiClient {
       throw error instanceof TimeoutError ? timedOut(line, timeoutMs) : unreachable(line, error);
     }
     try {
-      return { ...answerMeta(headers), data: (text === "" ? null : JSON.parse(text)) as T };
+      return { ...responseMeta(headers), data: (text === "" ? null : JSON.parse(text)) as T };
     } catch (error) {
       throw badAnswer(line, error);
     }
@@ -110,13 +111,13 @@ export class ApiClient {
     return this.request("DELETE", path, query ? { query } : {});
   }
 
-  /** A blocking query: answers when the state is newer than `index`, or after `waitMs` at the latest (plus jitter). */
+  /** A blocking query: the server responds when its state is newer than `index`, or after `waitMs` plus jitter. */
   block<T>(path: string, index: number, waitMs: number, options: CallOptions = {}): Promise<Answer<T>> {
     const query = { ...options.query, index, wait: `${waitMs}ms` };
     return this.request("GET", path, { ...options, query, timeoutMs: waitMs + waitMs / 16 + this.#timeoutMs });
   }
 
-  /** The answer's body as it comes (logs, monitor, events, snapshots). Errors arrive as the stream's `error` event. */
+  /** Streams the response body (logs, monitor, events, snapshots). Errors arrive as the stream's `error` event. */
   stream(path: string, query?: QueryValues): Readable {
     return this.#got.stream(this.#url(path, query), { timeout: { connect: this.#timeoutMs } });
   }

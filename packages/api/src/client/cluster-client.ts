@@ -3,35 +3,35 @@ import { Backoff, sleep, SteppeError, systemClock, systemRandom } from "@steppe/
 import type { BodyOf, EndpointsWith, ParamsOf, ResponseOf, RowOf } from "../endpoint-types.js";
 import type { Endpoint } from "../endpoint.js";
 import { type Answer, ApiClient, type ApiClientOptions } from "./api-client.js";
-import { FollowedList, type ListAnswer, type ListNews } from "./followed-list.js";
+import { FollowedList, type ListResponse, type ListNews } from "./followed-list.js";
 import type { QueryValues } from "./query.js";
 
 export interface ClusterClientOptions extends Omit<ApiClientOptions, "address"> {
-  /** `http://host:4646` of servers or agents: where one does not answer, the next one is asked. */
+  /** `http://host:4646` of servers or node agents. If one is unreachable, the client tries the next. */
   readonly addresses: readonly string[];
 }
 
-/** The operations that answer with JSON: those of the table, by their names in `/v1/openapi.json`. */
+/** The endpoints that respond with JSON, by their operation IDs in `/v1/openapi.json`. */
 export type OperationName = EndpointsWith<{ kind: "read" | "write" | "local" }>;
 
-/** The operations that wait for a change. */
+/** The operations that support blocking queries. */
 export type WatchedName = Extract<OperationName, EndpointsWith<{ blocking: true }>>;
 
-/** The lists that tell what is new in them. */
+/** The lists that support `?changes`. */
 export type FollowedName = Extract<WatchedName, EndpointsWith<{ rowKey: readonly string[] }>>;
 
 /** The response body of an operation. */
 export type AnswerOf<N extends OperationName> = ResponseOf<N>;
 
-/** What an operation is asked with: the names in its path, its body, and what its query may hold. */
+/** The request of an operation: its path parameters, body and query. */
 export type RequestOf<N extends OperationName> = ParamsOf<N> & {
   readonly body?: BodyOf<N>;
   readonly query?: QueryValues;
   readonly signal?: AbortSignal;
 };
 
-/** The request may be left out where the path has no names. */
-type Asked<N extends OperationName> = [keyof ParamsOf<N>] extends [never]
+/** The request is optional for an operation without path parameters. */
+type RequestArgument<N extends OperationName> = [keyof ParamsOf<N>] extends [never]
   ? [request?: RequestOf<N>]
   : [request: RequestOf<N>];
 
@@ -40,11 +40,11 @@ const PAUSE_MIN_MS = 200;
 const PAUSE_MAX_MS = 5000;
 
 /**
- * Every operation of the HTTP API with its types, asked at a cluster rather than at one server:
- * `await client.ask("getJob", { id: "web" })`. Errors are those of `ApiClient`.
+ * A typed client for all operations of the HTTP API, which fails over between addresses: `await client.ask("getJob", {
+ * id: "web" })`. It throws the same errors as `ApiClient`.
  */
 export class ClusterClient {
-  /** Replaced, never changed: a request goes through the list as it found it. */
+  /** Replaced and never mutated, so that a request in progress iterates over a stable list. */
   #clients: readonly ApiClient[];
 
   constructor({ addresses, ...options }: ClusterClientOptions) {
@@ -53,32 +53,35 @@ export class ClusterClient {
   }
 
   /**
-   * One answer. What only reads is asked at each server until one answers; what writes goes to the next server only where the connection was
-   * refused, since otherwise it may have been done.
+   * Sends one request. A read is tried on each address until one succeeds. A write goes to the next address only if the
+   * connection was refused, because after any other failure it may have been applied.
    */
-  async ask<N extends OperationName>(name: N, ...[request]: Asked<N>): Promise<Answer<AnswerOf<N>>> {
+  async ask<N extends OperationName>(name: N, ...[request]: RequestArgument<N>): Promise<Answer<AnswerOf<N>>> {
     return this.#send(name, request ?? {}, {});
   }
 
   /**
-   * The answer now, and again whenever it has changed, until `signal` ends it. While no server answers it goes on trying; an error that
-   * says the request is wrong is thrown.
+   * Yields the current response, and a new one after each change, until `signal` aborts. Retries network and server
+   * errors with back-off, and throws for a 4xx status.
    */
-  watch<N extends WatchedName>(name: N, ...[request]: Asked<N>): AsyncGenerator<Answer<AnswerOf<N>>, void> {
+  watch<N extends WatchedName>(name: N, ...[request]: RequestArgument<N>): AsyncGenerator<Answer<AnswerOf<N>>, void> {
     return this.#watch(name, request, {});
   }
 
   /**
-   * A list now, and what is new in it whenever that is something, until `signal` ends it. Only that is sent, and another server goes on where
-   * one has stopped. Errors are those of `watch`.
+   * Like `watch` for a list, but after the first response only changed rows are transferred, even after failing over to
+   * tryNext server. Yields the whole list first, and then each change.
    */
-  async *follow<N extends FollowedName>(name: N, ...[request]: Asked<N>): AsyncGenerator<ListNews<RowOf<N>>, void> {
+  async *follow<N extends FollowedName>(
+    name: N,
+    ...[request]: RequestArgument<N>
+  ): AsyncGenerator<ListNews<RowOf<N>>, void> {
     const { endpoints } = await import("../endpoints/index.js");
     const list = new FollowedList<RowOf<N>>(endpoints[name].rowKey);
     let isFirst = true;
     for await (const { data } of this.#watch(name, request, { changes: true })) {
-      const news = list.take((data ?? []) as ListAnswer<RowOf<N>>);
-      if (isFirst || news.written.length + news.removed.length > 0) yield news;
+      const changes = list.apply((data ?? []) as ListResponse<RowOf<N>>);
+      if (isFirst || changes.written.length + changes.removed.length > 0) yield changes;
       isFirst = false;
     }
   }
@@ -89,21 +92,21 @@ export class ClusterClient {
     extra: QueryValues,
   ): AsyncGenerator<Answer<AnswerOf<N>>, void> {
     const signal = request?.signal;
-    const isOver = (): boolean => signal?.aborted === true;
+    const isAborted = (): boolean => signal?.aborted === true;
     let index = 0;
     const backoff = new Backoff({ minMs: PAUSE_MIN_MS, maxMs: PAUSE_MAX_MS, random: systemRandom });
-    while (!isOver()) {
+    while (!isAborted()) {
       try {
-        const waiting = index === 0 ? extra : { ...extra, index, wait: `${WAIT_MS}ms` };
-        const answer = await this.#send(name, request ?? {}, waiting);
+        const blockingQuery = index === 0 ? extra : { ...extra, index, wait: `${WAIT_MS}ms` };
+        const answer = await this.#send(name, request ?? {}, blockingQuery);
         backoff.reset();
-        const isNews = answer.index !== index;
-        // After a restore the index may go back: everything is read anew.
+        const hasChanged = answer.index !== index;
+        // After a snapshot restore the index may go backwards. Start again with a full read.
         index = answer.index < index ? 0 : Math.max(1, answer.index);
-        if (isNews) yield answer;
+        if (hasChanged) yield answer;
       } catch (error) {
-        if (isOver()) return;
-        if (!isPassing(error)) throw error;
+        if (isAborted()) return;
+        if (!isTransient(error)) throw error;
         await sleep(systemClock, backoff.nextMs());
       }
     }
@@ -112,17 +115,17 @@ export class ClusterClient {
   async #send<N extends OperationName>(
     name: N,
     request: Partial<RequestOf<N>>,
-    waiting: QueryValues,
+    blockingQuery: QueryValues,
   ): Promise<Answer<AnswerOf<N>>> {
-    // Loaded when it is needed: the table is large, and whoever uses `ApiClient` alone has no use for it.
+    // Loaded on first use: the table is large, and users of `ApiClient` alone do not need it.
     const { endpoints } = await import("../endpoints/index.js");
     const endpoint: Endpoint = endpoints[name];
     const { body, query, signal } = request as Partial<RequestOf<OperationName>>;
     const options = {
-      query: { ...query, ...waiting },
+      query: { ...query, ...blockingQuery },
       ...(body === undefined ? {} : { body }),
       ...(signal && { signal }),
-      ...("wait" in waiting ? { timeoutMs: WAIT_MS * 1.2 } : {}),
+      ...("wait" in blockingQuery ? { timeoutMs: WAIT_MS * 1.2 } : {}),
     };
     const path = pathOf(endpoint.path, request);
     let failure: unknown;
@@ -130,8 +133,8 @@ export class ClusterClient {
       try {
         return await client.request(endpoint.method, path, options);
       } catch (error) {
-        const another = endpoint.kind === "write" ? wasRefused(error) : isPassing(error);
-        if (!another || signal?.aborted === true) throw error;
+        const tryNext = endpoint.kind === "write" ? wasRefused(error) : isTransient(error);
+        if (!tryNext || signal?.aborted === true) throw error;
         failure = error;
         if (client === this.#clients[0]) this.#clients = [...this.#clients.slice(1), client];
       }
@@ -144,10 +147,10 @@ function pathOf(path: string, names: Readonly<Record<string, unknown>>): string 
   return path.replaceAll(/:(\w+)\+?/g, (_, name: string) => encodeURIComponent(String(names[name])));
 }
 
-/** Another server, or the same one later, may answer. */
-const isPassing = (error: unknown): boolean => error instanceof SteppeError && error.status >= 500;
+/** Whether a retry, or tryNext server, may succeed. */
+const isTransient = (error: unknown): boolean => error instanceof SteppeError && error.status >= 500;
 
-/** Nothing was sent. */
+/** Whether the connection was refused, which proves that nothing was sent. */
 function wasRefused(error: unknown): boolean {
   for (let cause = error; cause instanceof Error; cause = cause.cause)
     if ((cause as NodeJS.ErrnoException).code === "ECONNREFUSED") return true;

@@ -7,14 +7,14 @@ const errors = defineErrors({
   badAnswer: { message: "{method} {address}{path}: the answer is not JSON", status: 502 },
 });
 
-/** What was asked, for the text of an error. Holds no headers: those carry secrets. */
+/** Identifies a request in error messages. It has no headers, because those carry secrets. */
 export interface RequestLine {
   method: string;
   address: string;
   path: string;
 }
 
-/** The connection failed before an answer came: nothing is known about what the server did. */
+/** The connection failed before a response arrived. The server may or may not have processed the request. */
 export function unreachable(line: RequestLine, cause: unknown): SteppeError {
   const reason =
     cause instanceof Error ? cause.message || String((cause as NodeJS.ErrnoException).code) : String(cause);
@@ -33,7 +33,7 @@ export function badAnswer(line: RequestLine, cause: unknown): SteppeError {
   return errors.badAnswer({ ...line }, cause);
 }
 
-/** The server answered with an error: code `unexpectedResponse`, the server's status, and its text in the message. */
+/** The server responded with an error status. The error has that status, and the body in its message. */
 export function unexpectedResponse(status: number, body: string): SteppeError {
   return new SteppeError("unexpectedResponse", `Unexpected response code: ${status} (${body.trim()})`, status);
 }

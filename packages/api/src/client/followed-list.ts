@@ -1,18 +1,18 @@
-/** What is new in a list since it was told last. */
+/** The changes to a list since the previous update. */
 export interface ListNews<Row> {
-  /** All rows as they are now, by the fields that tell them apart, such as `default/web`. It stays current: copy what you keep. */
+  /** All current rows by key, such as `default/web`. Later updates mutate this map: copy it to keep a snapshot. */
   readonly rows: ReadonlyMap<string, Row>;
   /** Rows that are new or different. */
   readonly written: readonly Row[];
-  /** Rows that have left the list, as they were last. */
+  /** The last known versions of the rows that were removed. */
   readonly removed: readonly Row[];
 }
 
-/** What a server answers to `?changes`: the whole list, or what is new in it. */
-export type ListAnswer<Row> =
+/** A response to `?changes`: the whole list, or only its changes. */
+export type ListResponse<Row> =
   readonly Row[] | { readonly Written: readonly Row[]; readonly Removed: readonly Partial<Row>[] };
 
-/** A list that is kept current by what is new in it. */
+/** A local copy of a list, updated from `?changes` responses. */
 export class FollowedList<Row extends object> {
   readonly #rows = new Map<string, Row>();
   readonly #rowKey: readonly string[];
@@ -21,17 +21,17 @@ export class FollowedList<Row extends object> {
     this.#rowKey = rowKey;
   }
 
-  take(answer: ListAnswer<Row>): ListNews<Row> {
-    const isWhole = "length" in answer;
-    const rows = new Map((isWhole ? answer : answer.Written).map((row) => [this.#keyOf(row), row]));
-    const gone = isWhole
+  apply(response: ListResponse<Row>): ListNews<Row> {
+    const isWhole = "length" in response;
+    const rows = new Map((isWhole ? response : response.Written).map((row) => [this.#keyOf(row), row]));
+    const removedKeys = isWhole
       ? [...this.#rows.keys()].filter((key) => !rows.has(key))
-      : answer.Removed.map((row) => this.#keyOf(row));
-    const removed = gone.flatMap((key) => this.#rows.get(key) ?? []);
-    for (const key of gone) this.#rows.delete(key);
+      : response.Removed.map((row) => this.#keyOf(row));
+    const removed = removedKeys.flatMap((key) => this.#rows.get(key) ?? []);
+    for (const key of removedKeys) this.#rows.delete(key);
     const written: Row[] = [];
     for (const [key, row] of rows) {
-      // A whole list has what has not changed, too.
+      // A whole list also contains unchanged rows.
       if (isWhole && JSON.stringify(this.#rows.get(key)) === JSON.stringify(row)) continue;
       this.#rows.set(key, row);
       written.push(row);

@@ -7,7 +7,7 @@ import { SteppeError } from "@steppe/shared";
 
 import { aborted, badAnswer, type RequestLine, timedOut, unexpectedResponse, unreachable } from "./errors.js";
 import { NO_RESUMPTION, type PeerTls, withoutDelay } from "./peer-tls.js";
-import { type AnswerMeta, answerMeta } from "./query.js";
+import { type ResponseMeta, responseMeta } from "./query.js";
 
 export interface JsonRequest {
   method: "GET" | "PUT" | "POST" | "DELETE";
@@ -18,29 +18,29 @@ export interface JsonRequest {
   headers?: Readonly<Record<string, string>>;
   /** Sent as JSON. */
   body?: unknown;
-  /** A 404 that says at which index nothing was there is an answer, null, from which one can go on waiting. Default: it is refused. */
+  /** Resolves with null for a 404 that carries an index, so that a blocking query can continue from it. */
   nullIfMissing?: boolean;
-  /** From the start of the request to the end of the answer. */
+  /** The limit from the start of the request to the end of the response. */
   timeoutMs: number;
   signal?: AbortSignal | undefined;
 }
 
-export interface JsonAnswer<T> extends AnswerMeta {
+export interface JsonResponse<T> extends ResponseMeta {
   data: T;
 }
 
 export interface JsonTransport {
   /**
-   * One request, never retried. Rejects with a SteppeError: the server's status for an answer that is not 2xx,
-   * `unreachable`, `timedOut` or `aborted` where there is no answer.
+   * Sends one request and never retries. Rejects with a SteppeError: with the server's status if that is not 2xx, or
+   * with the code `unreachable`, `timedOut` or `aborted` if no response arrived.
    */
-  request<T>(request: JsonRequest): Promise<JsonAnswer<T>>;
+  request<T>(request: JsonRequest): Promise<JsonResponse<T>>;
   /**
-   * The body of an answer as it comes. `timeoutMs` is how long the other end may be silent, before the answer and within it.
-   * Rejects as `request` does; an answer that is cut off is the stream's error.
+   * Streams a response body. Here `timeoutMs` is an idle timeout, before and during the response. Rejects as `request`
+   * does. A truncated response is an error of the stream.
    */
   stream(request: JsonRequest): Promise<Readable>;
-  /** Closes all connections; what is under way is rejected. */
+  /** Closes all connections. Pending requests are rejected. */
   close(): void;
 }
 
@@ -52,11 +52,11 @@ export function createJsonTransport(options: JsonTransportOptions = {}): JsonTra
   const agentOptions = { keepAlive: true, keepAliveMsecs: 5_000, maxSockets: options.maxSockets ?? 32 };
   const plain = new http.Agent(agentOptions);
   const secure = new https.Agent({ ...agentOptions, ...NO_RESUMPTION });
-  const open: Open = (request, onAnswer) => {
+  const open: Open = (request, onResponse) => {
     const tls = options.tls?.(`${request.host}:${request.port}`);
     return tls === undefined
-      ? http.request({ ...request, agent: plain }, onAnswer)
-      : withoutDelay(https.request({ ...request, ...tls, agent: secure }, onAnswer));
+      ? http.request({ ...request, agent: plain }, onResponse)
+      : withoutDelay(https.request({ ...request, ...tls, agent: secure }, onResponse));
   };
   return {
     request: <T>(request: JsonRequest) => send<T>(open, request),
@@ -69,14 +69,14 @@ export function createJsonTransport(options: JsonTransportOptions = {}): JsonTra
 }
 
 export interface JsonTransportOptions {
-  /** How to reach an address (`host:port`) by HTTPS; undefined, or without this: by plain HTTP. */
+  /** The TLS options for an address (`host:port`). Without them the transport uses plain HTTP. */
   readonly tls?: (address: string) => PeerTls | undefined;
   readonly maxSockets?: number;
 }
 
-type Open = (request: http.RequestOptions, onAnswer: (incoming: http.IncomingMessage) => void) => http.ClientRequest;
+type Open = (request: http.RequestOptions, onResponse: (incoming: http.IncomingMessage) => void) => http.ClientRequest;
 
-function send<T>(open: Open, request: JsonRequest): Promise<JsonAnswer<T>> {
+function send<T>(open: Open, request: JsonRequest): Promise<JsonResponse<T>> {
   const { method, address, path, timeoutMs, signal } = request;
   const line: RequestLine = { method, address, path };
   return new Promise((resolve, reject) => {
@@ -116,8 +116,8 @@ function send<T>(open: Open, request: JsonRequest): Promise<JsonAnswer<T>> {
   });
 }
 
-/** What a refusal may say; more of it is not read. */
-const REFUSAL_BYTES_MAX = 64 * 1024;
+/** How much of an error response's body is kept. */
+const ERROR_BODY_BYTES_MAX = 64 * 1024;
 
 function openStream(open: Open, request: JsonRequest): Promise<Readable> {
   const { method, address, path, timeoutMs, signal } = request;
@@ -131,7 +131,7 @@ function openStream(open: Open, request: JsonRequest): Promise<Readable> {
       const chunks: Buffer[] = [];
       let bytes = 0;
       incoming.on("data", (chunk: Buffer) => {
-        if ((bytes += chunk.length) <= REFUSAL_BYTES_MAX) chunks.push(chunk);
+        if ((bytes += chunk.length) <= ERROR_BODY_BYTES_MAX) chunks.push(chunk);
       });
       incoming.on("error", (error) => reject(unreachable(line, error)));
       incoming.on("end", () => reject(unexpectedResponse(status, Buffer.concat(chunks).toString())));
@@ -139,7 +139,7 @@ function openStream(open: Open, request: JsonRequest): Promise<Readable> {
     const onAbort = (): void => void outgoing.destroy(aborted(line));
     signal?.addEventListener("abort", onAbort, { once: true });
     outgoing.on("close", () => signal?.removeEventListener("abort", onAbort));
-    // The socket's own clock: it starts anew with every byte, so a long answer may take as long as it needs.
+    // The socket's idle timer restarts with every byte, so a long response has no overall limit.
     outgoing.setTimeout(timeoutMs, () => outgoing.destroy(timedOut(line, timeoutMs)));
     outgoing.on("error", (error) => reject(error instanceof SteppeError ? error : unreachable(line, error)));
     outgoing.end();
@@ -150,11 +150,11 @@ function settle<T>(
   request: JsonRequest,
   incoming: http.IncomingMessage,
   body: Buffer,
-  resolve: (answer: JsonAnswer<T>) => void,
+  resolve: (response: JsonResponse<T>) => void,
   reject: (error: unknown) => void,
 ): void {
   const status = incoming.statusCode ?? 0;
-  const meta = answerMeta(incoming.headers);
+  const meta = responseMeta(incoming.headers);
   if (status === 404 && request.nullIfMissing === true && meta.index > 0) return resolve({ data: null as T, ...meta });
   if (status < 200 || status > 299) return reject(unexpectedResponse(status, body.toString()));
   try {
@@ -166,13 +166,13 @@ function settle<T>(
   }
 }
 
-/** `host:port`, with brackets around an address of IPv6; a port that is there stays. */
+/** Adds the port to an address that has none, with brackets around an IPv6 address. */
 export function withPort(address: string, port: number): string {
   if (isIPv6(address)) return `[${address}]:${port}`;
   return /:\d+$/.test(address) ? address : `${address}:${port}`;
 }
 
-/** Splits `host:port`; an IPv6 host stands in brackets. */
+/** Splits `host:port`. An IPv6 host is in brackets. */
 export function splitAddress(address: string): { host: string; port: number } {
   const colon = address.lastIndexOf(":");
   return { host: address.slice(0, colon).replace(/^\[|\]$/g, ""), port: Number(address.slice(colon + 1)) };

@@ -3,10 +3,12 @@ import { createHmac } from "node:crypto";
 /** Marks a request as a node agent's, which is the only HTTP that the servers' RPC port serves. */
 export const NODE_PROOF_HEADER = "x-steppe-node-proof";
 
-/** The attribute of nodes whose agent sends that header. Earlier agents do not. */
+/** The attribute of nodes whose agent sends that header. Older agents do not. */
 export const NODE_PROOF_ATTRIBUTE = "unique.steppe.node_proof";
 
-/** The value of the header. It is not the node's secret, because servers pass headers on to other nodes and regions. */
+/**
+ * The header's value. It is not the node's secret itself, because servers forward headers to other nodes and regions.
+ */
 export function nodeProof(nodeID: string, secretID: string): string {
   return `${nodeID} ${createHmac("sha256", secretID).update(NODE_PROOF_HEADER).digest("hex")}`;
 }

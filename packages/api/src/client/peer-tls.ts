@@ -1,26 +1,28 @@
 import type { ClientRequest } from "node:http";
 import type { PeerCertificate, SecureContext } from "node:tls";
 
-/** How one connection to another agent is made: the key material in force, and who must be at the other end. */
+/** TLS options for one connection to another agent: the current certificates, and the check of the peer's name. */
 export interface PeerTls {
   readonly secureContext: SecureContext;
   readonly servername: string;
   readonly checkServerIdentity: (host: string, certificate: PeerCertificate) => Error | undefined;
 }
 
-/** Whom a request is meant for: a server of a region, or any agent of it (a node agent that may be a server, too). */
+/** The expected peer: a server of the region, or any agent of it (a node agent may be a server too). */
 export interface PeerName {
   readonly role: "server" | "agent";
   readonly region: string;
 }
 
-/** HTTPS to other agents; asked for every request, so that renewed certificates are used at once. */
+/**
+ * Provides TLS options for requests to other agents. It is called per request, so renewed certificates apply at once.
+ */
 export interface OutboundTls {
-  /** Undefined where the address speaks plain HTTP. */
+  /** Undefined if the address uses plain HTTP. */
   optionsFor(address: string, peer: PeerName): PeerTls | undefined;
 }
 
-/** What agents that keep connections to others are made of. Sessions are not resumed: a renewed certificate would not be shown. */
+/** Options for an `https.Agent` that disable TLS session resumption, which would bypass a renewed certificate. */
 export const NO_RESUMPTION = { maxCachedSessions: 0 } as const;
 
 const KEEP_ALIVE_DELAY_MS = 5000;

@@ -6,8 +6,9 @@ import { HttpsProxyAgent } from "https-proxy-agent";
 type Environment = Readonly<Record<string, string | undefined>>;
 
 /**
- * The proxy that the environment names for an address: HTTP_PROXY or HTTPS_PROXY, unless NO_PROXY has the host, as programs in Go read them
- * (pkg.go.dev/golang.org/x/net/http/httpproxy). This very machine is never reached by one. @throws for a proxy that is no address
+ * The proxy for a URL from HTTP_PROXY, HTTPS_PROXY and NO_PROXY, read as Go programs read them
+ * (pkg.go.dev/golang.org/x/net/http/httpproxy). Loopback addresses never use a proxy. @throws if the proxy is not a
+ * valid URL
  */
 export function proxyOf(url: URL, environment: Environment = process.env): URL | undefined {
   const read = (name: string): string => environment[name] || environment[name.toLowerCase()] || "";
@@ -25,7 +26,7 @@ export function proxyOf(url: URL, environment: Environment = process.env): URL |
   return new URL(/^[a-z][a-z\d+.-]*:\/\//i.test(given) ? given : `http://${given}`);
 }
 
-/** For node:http and node:https: what reaches the address by its proxy; undefined where it is reached as it is. */
+/** An agent for node:http or node:https that connects through the URL's proxy; undefined for a direct connection. */
 export function proxyAgent(
   url: URL,
   environment?: Environment,
@@ -39,7 +40,7 @@ function isLoopback(host: string): boolean {
   return host === "localhost" || host === "::1" || (isIP(host) === 4 && host.startsWith("127."));
 }
 
-/** An address, a network, or a name that stands for all names below it too; each may have a port. */
+/** Matches one NO_PROXY entry: an IP address, a CIDR range, or a domain with its subdomains, optionally with a port. */
 function isExcepted(entry: string, host: string, port: string): boolean {
   if (entry === "") return false;
   if (entry === "*") return true;

@@ -12,9 +12,9 @@ export function withQuery(path: string, values: QueryValues | undefined): string
   return `${path}${path.includes("?") ? "&" : "?"}${parts.join("&")}`;
 }
 
-/** What the answer's headers say about the state that it was read from. */
-export interface AnswerMeta {
-  /** `X-Nomad-Index`, or `X-Consul-Index`: pass it to the next blocking query; 0 where the header is missing. */
+/** The response headers that describe the state that a read was served from. */
+export interface ResponseMeta {
+  /** `X-Nomad-Index` or `X-Consul-Index`, for the next blocking query; 0 if the header is missing. */
   index: number;
   knownLeader: boolean;
   lastContactMs: number;
@@ -23,7 +23,7 @@ export interface AnswerMeta {
 }
 
 /** Reads the headers of either API out of Node's lower-cased header object. */
-export function answerMeta(headers: Readonly<Record<string, string | string[] | undefined>>): AnswerMeta {
+export function responseMeta(headers: Readonly<Record<string, string | string[] | undefined>>): ResponseMeta {
   const text = (name: string): string => {
     const value = headers[name];
     return (Array.isArray(value) ? value[0] : value) ?? "";

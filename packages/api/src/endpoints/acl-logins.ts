@@ -17,7 +17,7 @@ import {
 import { defineEndpoints } from "../endpoint.js";
 import { REGION_BODY_THEN_QUERY } from "./targets.js";
 
-/** Logging in with a proof of identity that somebody else gave: how (auth methods), and what one gets for it (binding rules). */
+/** Login through an external identity provider: auth methods, and the binding rules that grant policies and roles. */
 export const aclLoginEndpoints = defineEndpoints({
   listAuthMethods: {
     method: "GET",

@@ -20,7 +20,7 @@ import {
 import { defineEndpoints, list } from "../endpoint.js";
 import { REGION_QUERY_THEN_BODY } from "./targets.js";
 
-/** Policies and roles: what may be done. */
+/** Policies and roles, which define permissions. */
 const policyEndpoints = defineEndpoints({
   listAclPolicies: {
     method: "GET",
@@ -137,7 +137,7 @@ const policyEndpoints = defineEndpoints({
   },
 });
 
-/** Tokens: who may do it. */
+/** Tokens, which grant those permissions to callers. */
 const tokenEndpoints = defineEndpoints({
   bootstrapAcl: {
     method: "PUT",

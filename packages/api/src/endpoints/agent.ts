@@ -12,17 +12,17 @@ import {
 
 import { defineEndpoints } from "../endpoint.js";
 
-const here = { regional: false } as const;
+const agentLocal = { regional: false } as const;
 
 function gossipChange<const Path extends string>(path: Path, summary: string) {
-  const how = { ...here, method: "PUT", kind: "local", capability: "agent:write", body: "required" } as const;
-  return { ...how, path, bodySchema: GossipKeyRequestSchema, responseSchema: GossipKeysSchema, summary };
+  const common = { ...agentLocal, method: "PUT", kind: "local", capability: "agent:write", body: "required" } as const;
+  return { ...common, path, bodySchema: GossipKeyRequestSchema, responseSchema: GossipKeysSchema, summary };
 }
 
-/** What concerns the very agent that is asked, and the servers that it knows. */
+/** Endpoints about the agent that receives the request, and the servers that it knows. */
 export const agentEndpoints = defineEndpoints({
   listAgentServers: {
-    ...here,
+    ...agentLocal,
     method: "GET",
     path: "/v1/agent/servers",
     kind: "local",
@@ -31,16 +31,16 @@ export const agentEndpoints = defineEndpoints({
     summary: "A node agent's servers.",
   },
   setAgentServers: {
-    ...here,
+    ...agentLocal,
     method: "PUT",
     path: "/v1/agent/servers",
     kind: "local",
     capability: "agent:write",
     responseTypes: [],
-    summary: "Sets them: `address=HOST:PORT`, repeatable.",
+    summary: "Sets a node agent's servers: `address=HOST:PORT`, repeatable.",
   },
   joinServers: {
-    ...here,
+    ...agentLocal,
     method: "PUT",
     path: "/v1/agent/join",
     kind: "local",
@@ -49,7 +49,7 @@ export const agentEndpoints = defineEndpoints({
     summary: "Joins other servers: `address=HOST[:PORT]`, repeatable.",
   },
   forceLeave: {
-    ...here,
+    ...agentLocal,
     method: "PUT",
     path: "/v1/agent/force-leave",
     kind: "local",
@@ -58,7 +58,7 @@ export const agentEndpoints = defineEndpoints({
     summary: "Removes the failed server `node`, with `prune` from the list too.",
   },
   streamLogs: {
-    ...here,
+    ...agentLocal,
     method: "GET",
     path: "/v1/agent/monitor",
     kind: "stream",
@@ -68,16 +68,17 @@ export const agentEndpoints = defineEndpoints({
       "Follows the log from `log_level` on, of another agent with `node_id` or `server_id`. `plain=true` is text, `log_json=true` JSON lines.",
   },
   exportLogs: {
-    ...here,
+    ...agentLocal,
     method: "GET",
     path: "/v1/agent/monitor/export",
     kind: "stream",
     capability: "agent:read",
     responseTypes: ["application/json", "text/plain"],
-    summary: "The past log: its `log_file` (`on_disk=true`) or systemd unit (`service_name`, `logs_since`, `follow`).",
+    summary:
+      "The agent's past log, from its `log_file` (`on_disk=true`) or systemd unit (`service_name`, `logs_since`, `follow`).",
   },
   getHost: {
-    ...here,
+    ...agentLocal,
     method: "GET",
     path: "/v1/agent/host",
     kind: "local",
@@ -86,7 +87,7 @@ export const agentEndpoints = defineEndpoints({
     summary: "Details of the agent's machine. Needs ACLs or `enable_debug`.",
   },
   reloadAgent: {
-    ...here,
+    ...agentLocal,
     method: "PUT",
     path: "/v1/agent/reload",
     kind: "local",
@@ -95,7 +96,7 @@ export const agentEndpoints = defineEndpoints({
     summary: "Reloads log level and certificates, like `SIGHUP`.",
   },
   listSchedulers: {
-    ...here,
+    ...agentLocal,
     method: "GET",
     path: "/v1/agent/schedulers",
     kind: "local",
@@ -104,7 +105,7 @@ export const agentEndpoints = defineEndpoints({
     summary: "This server's schedulers.",
   },
   getSchedulerWorkers: {
-    ...here,
+    ...agentLocal,
     method: "GET",
     path: "/v1/agent/schedulers/config",
     kind: "local",
@@ -113,7 +114,7 @@ export const agentEndpoints = defineEndpoints({
     summary: "The number of schedulers, and their job types.",
   },
   setSchedulerWorkers: {
-    ...here,
+    ...agentLocal,
     method: "PUT",
     path: "/v1/agent/schedulers/config",
     kind: "local",
@@ -124,7 +125,7 @@ export const agentEndpoints = defineEndpoints({
     summary: "Sets the job types that this server schedules while it leads. `num_schedulers` 0 is none.",
   },
   listGossipKeys: {
-    ...here,
+    ...agentLocal,
     method: "GET",
     path: "/v1/agent/keyring/list",
     kind: "local",
@@ -136,7 +137,7 @@ export const agentEndpoints = defineEndpoints({
   useGossipKey: gossipChange("/v1/agent/keyring/use", "Encrypts with an installed gossip key from now on."),
   removeGossipKey: gossipChange("/v1/agent/keyring/remove", "Removes an unused gossip key."),
   getCommandLine: {
-    ...here,
+    ...agentLocal,
     method: "GET",
     path: "/v1/agent/pprof/cmdline",
     kind: "local",
@@ -145,7 +146,7 @@ export const agentEndpoints = defineEndpoints({
     summary: "The process's command line, separated by NUL. Needs `enable_debug`.",
   },
   getProfile: {
-    ...here,
+    ...agentLocal,
     method: "GET",
     path: "/v1/agent/pprof/:profile",
     kind: "local",

@@ -20,8 +20,8 @@ import {
 import { defineEndpoints } from "../endpoint.js";
 
 /**
- * What a node agent answers. Any agent may be asked: a server finds the node of the allocation (or of `node_id`) and hands the request
- * over to it. Bodies are read by the node: `body` is not declared, so that the pipeline leaves them alone.
+ * Endpoints that a node agent serves. Any agent accepts them: a server looks up the allocation's node (or `node_id`)
+ * and forwards the request. Most rows declare no `body`, so that the pipeline leaves it unread for the node.
  */
 export const clientEndpoints = defineEndpoints({
   listAllocationFiles: {

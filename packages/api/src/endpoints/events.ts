@@ -5,7 +5,7 @@ export const eventEndpoints = defineEndpoints({
     method: "GET",
     path: "/v1/event/stream",
     kind: "stream",
-    // Each topic has a capability of its own, which the handler asks for.
+    // The handler checks a capability for each topic.
     capability: "none",
     responseTypes: ["application/json", "text/event-stream"],
     summary:

@@ -26,8 +26,8 @@ import { unsupportedEndpoints } from "./unsupported.js";
 import { volumeEndpoints } from "./volumes.js";
 
 /**
- * Every endpoint of the HTTP API. Routing, validation, the API reference, the typed client and the contract tests loop over
- * this table, and a handler that is missing for one of its names does not compile.
+ * All endpoints of Nomad's HTTP API. Routing, validation, the API reference, the typed clients and the contract tests
+ * are derived from this table. A name without a handler is a compile error.
  */
 export const endpoints = {
   ...jobEndpoints,
@@ -62,5 +62,5 @@ export const endpoints = {
 export type Endpoints = typeof endpoints;
 export type EndpointName = keyof Endpoints;
 
-/** The table as a list of pairs, for those who loop over it. */
+/** The table as `[name, endpoint]` pairs. */
 export const endpointEntries = Object.entries(endpoints) as readonly [EndpointName, Endpoint][];

@@ -20,7 +20,7 @@ import {
 import { defineEndpoints } from "../endpoint.js";
 import { QUERY_THEN_BODY } from "./targets.js";
 
-/** What is done with a job that exists: launches of it, its versions, its counts. */
+/** Operations on an existing job: dispatching, versions and scaling. */
 export const jobOperationEndpoints = defineEndpoints({
   forcePeriodicJob: {
     method: "PUT",

@@ -3,7 +3,7 @@ import { JobListStubSchema, NamespaceSchema, NodeListStubSchema, NodePoolSchema 
 
 import { defineEndpoints, list } from "../endpoint.js";
 
-/** Namespaces and node pools: what jobs are kept apart by, and where they run. */
+/** Namespaces, which isolate jobs, and node pools, which group the nodes that jobs run on. */
 export const namespaceEndpoints = defineEndpoints({
   listNamespaces: {
     method: "GET",

@@ -115,8 +115,8 @@ export const nodeEndpoints = defineEndpoints({
 });
 
 /**
- * What a node agent calls. They are authorized by the node's secret (header `X-Steppe-Node-Secret`), not by an ACL token:
- * the handler compares it, because only it knows the node.
+ * Endpoints that node agents call. They are authorized by the node's secret (header `X-Steppe-Node-Secret`), not by an
+ * ACL token. The handler checks the secret, because only it knows the node.
  */
 export const nodeAgentEndpoints = defineEndpoints({
   createIntroductionToken: {

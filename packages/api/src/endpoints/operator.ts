@@ -12,7 +12,7 @@ import {
 
 import { defineEndpoints } from "../endpoint.js";
 
-/** What operators do to the cluster itself. */
+/** Endpoints for operating the cluster: Raft, autopilot, the scheduler's configuration and snapshots. */
 export const operatorEndpoints = defineEndpoints({
   getRaftConfiguration: {
     method: "GET",
@@ -62,7 +62,7 @@ export const operatorEndpoints = defineEndpoints({
     body: "required",
     bodySchema: SchedulerConfigSchema,
     responseSchema: SchedulerSetResponseSchema,
-    summary: "Changes it, with `cas` only at this `ModifyIndex`.",
+    summary: "Changes the scheduler's configuration, with `cas` only at this `ModifyIndex`.",
   },
   getAutopilotConfiguration: {
     method: "GET",
@@ -83,7 +83,7 @@ export const operatorEndpoints = defineEndpoints({
     wrongMethodStatus: 404,
     bodySchema: AutopilotConfigSchema,
     responseSchema: bool(),
-    summary: "Changes it, with `cas` only at this `ModifyIndex`.",
+    summary: "Changes the autopilot's configuration, with `cas` only at this `ModifyIndex`.",
   },
   getAutopilotHealth: {
     method: "GET",

@@ -3,7 +3,7 @@ import { QuotaSpecSchema, QuotaUsageSchema } from "@steppe/structs";
 
 import { defineEndpoints } from "../endpoint.js";
 
-/** Quotas: what all jobs of the namespaces that they are attached to may take together. */
+/** Quotas, which limit the total resources of all jobs in the namespaces that they are attached to. */
 export const quotaEndpoints = defineEndpoints({
   listQuotas: {
     method: "GET",

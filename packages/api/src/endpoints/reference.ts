@@ -4,7 +4,7 @@ import { defineEndpoints } from "../endpoint.js";
 
 const open = { method: "GET", kind: "local", capability: "none", regional: false } as const;
 
-/** The API's description of itself. */
+/** The API's own documentation. */
 export const referenceEndpoints = defineEndpoints({
   getOpenApi: {
     ...open,
@@ -22,6 +22,6 @@ export const referenceEndpoints = defineEndpoints({
     ...open,
     path: "/docs/:file",
     responseTypes: ["text/css", "text/javascript"],
-    summary: "The files of that page.",
+    summary: "The scripts and styles of `/docs`.",
   },
 });

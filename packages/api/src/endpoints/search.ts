@@ -14,7 +14,7 @@ export const searchEndpoints = defineEndpoints({
     path: "/v1/search",
     kind: "read",
     blocking: true,
-    // Each context has a capability of its own, which the handler asks for.
+    // The handler checks a capability for each context.
     capability: "none",
     body: "required",
     bodySchema: SearchRequestSchema,

@@ -56,7 +56,7 @@ export const serviceEndpoints = defineEndpoints({
     responseSchema: Type.Array(ServiceInstanceSchema),
     summary: "The allocation's service instances.",
   },
-  /** Of node agents: authorized by the node's secret. */
+  /** Called by node agents, and authorized by the node's secret. */
   updateNodeServices: {
     method: "PUT",
     path: "/v1/node/:id/services",

@@ -10,7 +10,7 @@ import {
 
 import { defineEndpoints } from "../endpoint.js";
 
-/** What concerns the cluster and the agent that is asked. */
+/** The status of the cluster and of the agent that receives the request. */
 export const systemEndpoints = defineEndpoints({
   getLeader: {
     method: "GET",

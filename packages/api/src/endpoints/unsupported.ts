@@ -6,16 +6,14 @@ const WRITES: readonly HttpMethod[] = ["PUT", "POST"];
 const ENTERPRISE = "Nomad Enterprise only endpoint";
 const CSI = "CSI plugins are not supported: name host volumes as host_volume in the client's configuration";
 
-/** A path that people's tools know and that this server does not serve; it says so, and why. */
+/** A path of Nomad's API that Steppe does not implement. The response gives the reason. */
 function unsupported<const Path extends string>(path: Path, methods: readonly HttpMethod[], reason: string) {
   const [method = "GET"] = methods;
-  return {
-    ...({ path, method, methods, reason, kind: "unsupported", capability: "none" } as const),
-    summary: `Not supported: ${reason}.`,
-  };
+  const summary: string = `Not supported: ${reason}.`;
+  return { path, method, methods, reason, kind: "unsupported", capability: "none", summary } as const;
 }
 
-/** What answers 501. */
+/** The endpoints that respond with status 501. */
 export const unsupportedEndpoints = defineEndpoints({
   sentinelPolicies: unsupported("/v1/sentinel/policies", ALL, ENTERPRISE),
   sentinelPolicy: unsupported("/v1/sentinel/policy/:name", ALL, ENTERPRISE),

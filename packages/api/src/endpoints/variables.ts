@@ -32,7 +32,7 @@ export const variableEndpoints = defineEndpoints({
     capability: "none",
     wrongMethodStatus: 400,
     responseTypes: [],
-    summary: "Refused: the path is missing.",
+    summary: "Always fails: the variable's path is missing.",
   },
   getVariable: {
     method: "GET",

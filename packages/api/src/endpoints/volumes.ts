@@ -13,7 +13,7 @@ import { SUBMITTED_VOLUME } from "./targets.js";
 
 const read = { method: "GET", kind: "read", blocking: true } as const;
 
-/** Volumes that are made while the cluster runs. Those of a client's configuration are in its node's HostVolumes only. */
+/** Dynamic host volumes. Static ones, from a client's configuration, appear only in its node's `HostVolumes`. */
 export const volumeEndpoints = defineEndpoints({
   listVolumes: {
     ...read,

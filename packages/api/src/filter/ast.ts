@@ -1,11 +1,13 @@
 /** A path into a row, `TaskGroups.0.Name` or `"/TaskGroups/0/Name"`. */
 export interface SelectorNode {
   readonly parts: readonly string[];
-  /** What the selector means where a value is expected: a bare word is a string; a quoted pointer loses its first slash. */
+  /**
+   * The selector's meaning in a value position: a bare word is a string, and a quoted pointer loses its first slash.
+   */
   readonly text: string;
 }
 
-/** What a comparison does. `contains` is `in` with its sides swapped, so there is one kind for both. */
+/** The operator of a comparison. `contains` is `in` with its sides swapped, so both are `in`. */
 export type Operator = "equal" | "in" | "matches" | "empty" | "nil";
 
 /** One comparison; `value` is the literal's text, absent for `is empty` and `is nil`. */

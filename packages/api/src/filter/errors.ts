@@ -1,11 +1,11 @@
 import { defineErrors, errorMessage } from "@steppe/shared";
 
 /**
- * Errors of the filter language. The texts are those that a Nomad agent was recorded to answer: tools match on the prefixes.
- * A list that answers another status (`/v1/jobs/statuses`: 500) changes the status, not the text.
+ * Errors of the filter language. The texts were recorded from a Nomad agent, because tools match on their prefixes. A
+ * list that responds with another status (`/v1/jobs/statuses`: 500) keeps the text.
  */
 export const filterErrors = defineErrors({
-  /** The text is no filter expression. */
+  /** The text is not a valid filter expression. */
   filterSyntax: {
     message:
       "failed to create result paginator: failed to read filter expression: {line}:{column} ({offset}): {problem}",
@@ -21,7 +21,7 @@ export const filterErrors = defineErrors({
 
 const PREFIX = /^failed to (?:create result paginator: failed to read filter expression|read result page): /;
 
-/** What is wrong, without the words that Nomad's lists put before it: for the other APIs. */
+/** The error's message without Nomad's prefix, for the Consul and Controller APIs. */
 export function filterProblem(error: unknown): string {
   return errorMessage(error).replace(PREFIX, "");
 }

@@ -10,7 +10,7 @@ type Row = Readonly<Record<string, unknown>>;
 export type Predicate = (row: Row) => boolean;
 type Scope = ReadonlyMap<string, Origin>;
 
-/** Compiles an expression into closures: nothing of the tree is looked at again while rows are read. */
+/** Compiles an expression into closures, so that the syntax tree is not walked again for each row. */
 export function compileExpression(
   expression: Expression,
   schema: RowSchema | undefined,
@@ -46,7 +46,8 @@ function compileMatch(node: MatchNode, schema: RowSchema | undefined, scope: Sco
   const selector = compileSelector(node.selector, schema, scope);
   const test = operatorTest(node, selector);
   const { negated } = node;
-  // A key that a map does not hold is equal to nothing, in nothing, empty and nil; `not` turns each round.
+  // For a missing map key, `==`, `in` and `matches` are false, and `is empty` and `is nil` are true. `not` inverts
+  // each.
   const whenMissing = (node.operator === "empty" || node.operator === "nil") !== negated;
   const passes = (value: unknown): boolean => (value === MISSING ? whenMissing : test(value) !== negated);
   return (row) => {
@@ -121,7 +122,7 @@ function isNil(value: unknown, selector: Selector): boolean {
 function compileCollection(node: CollectionNode, schema: RowSchema | undefined, scope: Scope): Predicate {
   const selector = compileSelector(node.selector, schema, scope);
   const binding: Binding = { collection: selector, key: 0, element: null };
-  // With one name, a list binds its elements and a map its keys: both bodies are compiled, and the value chooses.
+  // With one name, a list binds its elements and a map its keys. Compile both, and choose by the value at run time.
   const onList = compileExpression(node.body, schema, bindNames(node, binding, scope, "element"));
   const onMap =
     "only" in node.names ? compileExpression(node.body, schema, bindNames(node, binding, scope, "key")) : onList;

@@ -8,15 +8,15 @@ import type { RowSchema } from "./row-schema.js";
 export interface Filter {
   readonly text: string;
   /**
-   * Whether a stored row passes. Rows are plain data whose fields have the names of the stored structures (not of list stubs).
-   * @throws SteppeError filterEvaluation (400): no such field, a value that does not convert, a bad regular expression
+   * Whether a row matches. Selectors name the fields of the stored objects, not those of list stubs.
+   * @throws SteppeError filterEvaluation (400) for an unknown field, a failed conversion or a bad regular expression
    */
   matches(row: object): boolean;
 }
 
 /**
- * Compiles a filter expression; an empty text means no filter and is the caller's to skip.
- * `schema` is that of the rows (`filterRowSchemas`); without one, fields are what their names mean in jobs, nodes and so on.
+ * Compiles a filter expression. An empty text means no filter, and the caller must skip it. `schema` describes the rows
+ * (`filterRowSchemas`). Without it, a field has the type of its namesake in jobs, nodes and other tables.
  * @throws SteppeError filterSyntax (400)
  */
 export function compileFilter(text: string, schema?: RowSchema): Filter {

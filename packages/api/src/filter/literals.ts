@@ -1,13 +1,15 @@
 import { parseBool } from "@steppe/shared";
 import { evaluationError } from "./errors.js";
 
-/** The type that a number has in the stored structure; JSON has only one. `dynamic`: as an integer if the literal is one. */
+/**
+ * The Go type of a numeric field, which JSON does not record. `dynamic` compares as an integer if the literal is one.
+ */
 export type NumberKind = "int" | "uint" | "float" | "dynamic";
 
 const ESCAPE = /\\(?:([abfnrtv\\"])|x([0-9a-fA-F]{2})|([0-7]{3})|u([0-9a-fA-F]{4})|U([0-9a-fA-F]{8}))/y;
 const NAMED: Readonly<Record<string, number>> = { a: 7, b: 8, f: 12, n: 10, r: 13, t: 9, v: 11, "\\": 92, '"': 34 };
 
-/** The text that the body of a double-quoted Go string stands for; undefined where Go's `strconv.Unquote` would refuse it. */
+/** Unescapes the body of a double-quoted Go string. Undefined if Go's `strconv.Unquote` would reject it. */
 export function unquote(body: string): string | undefined {
   if (body.includes("\n")) return undefined;
   if (!body.includes("\\")) return body;
@@ -48,12 +50,12 @@ const INTEGER =
   /^([+-]?)(?:0[xX](?:_?[0-9a-fA-F])+|0[bB](?:_?[01])+|0[oO](?:_?[0-7])+|0(?:_?[0-7])*|[1-9](?:_?[0-9])*)$/;
 const FLOAT = /^[+-]?(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:[eE][+-]?[0-9]+)?|inf(?:inity)?|nan)$/i;
 /**
- * The right side of a comparison. It is text, converted to the type of the field it meets, each conversion at most once:
- * a filter meets thousands of rows.
+ * The literal of a comparison. Its text is converted to the type of the field that it is compared with. Conversions are
+ * cached, because a filter runs on thousands of rows.
  */
 export class Literal {
   private readonly numbers: Partial<Record<NumberKind, number>> = {};
-  private truth: boolean | undefined;
+  private booleanValue: boolean | undefined;
 
   constructor(readonly text: string) {}
 
@@ -73,9 +75,9 @@ export class Literal {
   }
 
   private boolean(): boolean {
-    this.truth ??= parseBool(this.text);
-    if (this.truth === undefined) throw conversionError("ParseBool", this.text, "invalid syntax");
-    return this.truth;
+    this.booleanValue ??= parseBool(this.text);
+    if (this.booleanValue === undefined) throw conversionError("ParseBool", this.text, "invalid syntax");
+    return this.booleanValue;
   }
 
   private number(kind: NumberKind): number {

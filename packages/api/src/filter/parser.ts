@@ -1,7 +1,7 @@
 import type { CollectionNames, CollectionNode, Expression, MatchNode, Operator, SelectorNode } from "./ast.js";
 import { Scanner } from "./scanner.js";
 
-/** How deep groups, negations and collections may nest; more than any person writes, less than the stack holds. */
+/** The nesting limit of groups, negations and collections. It keeps the recursive parser from overflowing the stack. */
 const MAX_DEPTH = 200;
 
 /**
@@ -76,7 +76,7 @@ class Parser extends Scanner {
       const inner = this.deeper(() => this.or());
       this.space();
       if (inner !== undefined && this.atEnd()) throw this.ruleError("grouping", "Unmatched parentheses");
-      // A collection in parentheses is a group like any other: it may stand where a comparison may.
+      // A collection in parentheses is an ordinary group, and is allowed wherever a comparison is.
       return inner !== undefined && this.literal(")")
         ? isCollection(inner)
           ? { kind: "and" as const, operands: [inner] }

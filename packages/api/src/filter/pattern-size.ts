@@ -1,15 +1,15 @@
-/** How many characters the repetitions in one filter may stand for: compiling so many takes some 20 ms. */
+/** The most characters that a filter's repetitions may expand to. Compiling that many takes about 20 ms. */
 export const REPEATED_CHARACTERS_MAX = 10_000;
 
 const REPEAT = /\{([0-9]{1,4})(?:,([0-9]{0,4}))?\}/y;
 
 /**
- * How much longer a filter is whose repetitions (`x{1000}`, `(ab){2,5}`) are written out. It is read as if it were one pattern: that gives
- * too much rather than too little.
+ * How many characters a filter grows by if its repetitions (`x{1000}`, `(ab){2,5}`) are expanded. The whole filter is
+ * read as one pattern, which can only overestimate.
  */
 export function repeatedCharacters(text: string): number {
   if (!text.includes("{")) return 0;
-  /** What was counted before each group that is open. */
+  /** For each open group, the count before it began. */
   const outer: number[] = [];
   let [whole, last] = [0, 0];
   for (let at = 0; at < text.length; at++) {

@@ -7,11 +7,11 @@ import { translatePattern } from "./translate.js";
 const MAX_STEPS = 100_000;
 
 /**
- * Compiles an RE2 pattern into an unanchored test. RE2's syntax and meaning hold, in linear time. JavaScript's RegExp is five to
- * ten times faster and takes over where a pattern provably means the same to it and a text is so short that its worst case stays
- * below MAX_STEPS.
+ * Compiles an RE2 pattern into an unanchored test with RE2's semantics. JavaScript's RegExp is five to ten times faster
+ * than the linear-time engine. It is used if the pattern provably has the same meaning there and the text is so short
+ * that the worst case stays below MAX_STEPS.
  *
- * @throws SteppeError filterEvaluation for a pattern that RE2 refuses
+ * @throws SteppeError filterEvaluation for a pattern that RE2 rejects
  */
 export function compilePattern(pattern: string): (text: string) => boolean {
   let linear: RE2JS;

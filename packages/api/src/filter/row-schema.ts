@@ -14,9 +14,9 @@ import {
 import type { NumberKind } from "./literals.js";
 
 /**
- * What a filter must know of a stored row that JSON cannot tell: which objects are maps and which structures (a missing key of a
- * map is "not equal", a missing field of a structure is an error), which fields are left out while empty, and which Go type
- * a number has. The schemas of @steppe/structs say all of it.
+ * The type information that a filter needs and JSON lacks: which objects are maps and which are structs (a missing map
+ * key is "not equal", a missing struct field is an error), which fields are omitted when empty, and the Go type of each
+ * number. The schemas of @steppe/structs satisfy this interface.
  */
 export interface RowSchema {
   readonly type?: string;
@@ -27,8 +27,8 @@ export interface RowSchema {
   readonly default?: unknown;
   readonly goType?: string;
   /**
-   * A structure has the fields that it holds, and `properties` says what some of them are, at whatever depth; what has a default may be
-   * left out. Paths go through its lists: any element may match.
+   * Marks a partial schema. An object's fields are those that it has, and `properties` gives the types of some, at any
+   * depth. A field with a default may be absent. A path may pass through a list, and then any element may match.
    */
   readonly loose?: boolean;
 }
@@ -39,7 +39,7 @@ const OPEN: RowSchema = { goType: "interface {}" };
 /** The schemas of the rows that lists filter, by table. */
 export const filterRowSchemas: Readonly<Record<string, RowSchema>> = {
   jobs: JobSchema as RowSchema,
-  // `Drain` is added while encoding, and nobody may learn a secret by guessing at it with filters.
+  // `Drain` is added only while encoding. `SecretID` is hidden, or a client could guess it with repeated filters.
   nodes: without(NodeSchema as RowSchema, "Drain", "SecretID"),
   allocations: AllocationSchema as RowSchema,
   evaluations: EvaluationSchema as RowSchema,
@@ -48,7 +48,7 @@ export const filterRowSchemas: Readonly<Record<string, RowSchema>> = {
   nodePools: NodePoolSchema as RowSchema,
   hostVolumes: DynamicHostVolumeSchema as RowSchema,
   volumeClaims: VolumeClaimSchema as RowSchema,
-  // What is of Consul's catalog is not shown.
+  // The fields that belong to Consul's catalog are not part of Nomad's API.
   serviceRegistrations: without(ServiceRegistrationSchema as RowSchema, "Provider", "Meta", "Checks"),
 };
 
@@ -62,8 +62,8 @@ const SECRET_FIELDS = new Set(["SecretID"]);
 let fieldsByName: Map<string, RowSchema> | undefined;
 
 /**
- * The schema of a structure's field; undefined where the structure has none of this name. A structure without a schema has the
- * fields that it holds, of the types that fields of the same name have elsewhere.
+ * The schema of a struct's field; undefined if there is no such field. For a struct without a schema, the type is taken
+ * from a field of the same name in the known schemas, and is "unknown" if only the row has it.
  */
 export function fieldSchema(
   struct: RowSchema | undefined,
@@ -94,7 +94,7 @@ function collectFields(schemas: readonly RowSchema[]): Map<string, RowSchema> {
   return fields;
 }
 
-/** Whether an object of this schema is a map. A name that means a list elsewhere is a map where its value is an object. */
+/** Whether an object value with this schema is a map. Array schemas count: a schema found by field name may not fit. */
 export function isMapSchema(schema: RowSchema | undefined): boolean {
   if (schema === undefined || schema.properties !== undefined) return false;
   return isOpenSchema(schema) || schema.type === "object" || schema.type === "array";
@@ -104,19 +104,19 @@ export function isOpenSchema(schema: RowSchema | undefined): boolean {
   return schema !== undefined && schema.type === undefined && schema.properties === undefined;
 }
 
-/** The schema of what a map holds. */
+/** The schema of a map's values. */
 export function valueSchema(map: RowSchema | undefined): RowSchema | undefined {
   if (isOpenSchema(map)) return OPEN;
   return typeof map?.additionalProperties === "object" ? map.additionalProperties : undefined;
 }
 
-/** The schema of what a list holds. */
+/** The schema of a list's elements. */
 export function itemSchema(list: RowSchema | undefined): RowSchema | undefined {
   if (list?.loose === true) return list;
   return isOpenSchema(list) ? OPEN : list?.items;
 }
 
-/** What a field that is left out while it is empty holds. */
+/** The value of a field that was omitted because it is empty. */
 export function zeroValue(schema: RowSchema): unknown {
   return schema.properties !== undefined && schema.nullable !== true ? {} : (schema.default ?? null);
 }

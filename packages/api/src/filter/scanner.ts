@@ -9,8 +9,8 @@ const NUMBER = /-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?/y;
 const POINTER = /"((?:\/[\p{L}\p{N}\-_.~:|]+)+)"/uy;
 
 /**
- * The words of the filter language. Each method reads one at the current position and says what it found; where it finds
- * nothing, it leaves the position alone and remembers what would have been accepted. The furthest such place is the error.
+ * Reads the tokens of the filter language. Each method tries one token at the current position. If it fails, it keeps
+ * the position and records what it expected. A syntax error is reported at the furthest such position.
  */
 export class Scanner {
   private position = 0;
@@ -25,7 +25,7 @@ export class Scanner {
     return false;
   }
 
-  /** Runs an alternative; undefined puts the position back. */
+  /** Runs an alternative, and backtracks if it returns undefined. */
   protected attempt<T>(alternative: () => T | undefined): T | undefined {
     const start = this.position;
     const result = alternative();
@@ -42,7 +42,7 @@ export class Scanner {
     return false;
   }
 
-  /** Skips white space; false where there is none, for the words that demand it around them. */
+  /** Skips white space. Returns false if there was none, for keywords that require it. */
   protected space(): boolean {
     const found = this.take(SPACE) !== "";
     this.miss("[ \\t\\r\\n]");
@@ -67,7 +67,9 @@ export class Scanner {
     }
   }
 
-  /** The text of a literal: a bare word, a number or a quoted string. What it means depends on the field it meets. */
+  /**
+   * The text of a literal: a bare word, a number or a quoted string. Its type depends on the field it is compared with.
+   */
   protected value(): string | undefined {
     return this.selector()?.text ?? this.number() ?? this.string();
   }
@@ -139,7 +141,7 @@ export class Scanner {
   private string(): string | undefined {
     const quote = this.literal("`") ? "`" : this.literal('"') ? '"' : undefined;
     if (quote === undefined) return undefined;
-    // The body ends at the first quote, escaped or not; only then is it unquoted. So a double-quoted text cannot hold one.
+    // The body ends at the first quote, even an escaped one, so a double-quoted string cannot contain `\"`.
     const end = this.text.indexOf(quote, this.position);
     if (end < 0) throw this.ruleError("string", "Unterminated string literal");
     const body = this.text.slice(this.position, end);
@@ -156,7 +158,7 @@ export class Scanner {
     return found;
   }
 
-  /** Remembers what would have been accepted here. */
+  /** Records a token that was expected at this position, for the error message. */
   private miss(label: string): void {
     if (this.position > this.furthest) {
       this.furthest = this.position;

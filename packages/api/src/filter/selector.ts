@@ -2,17 +2,17 @@ import type { SelectorNode } from "./ast.js";
 import { evaluationError } from "./errors.js";
 import { fieldSchema, isMapSchema, itemSchema, type RowSchema, valueSchema, zeroValue } from "./row-schema.js";
 
-/** What a path into a map yields where its last key is absent: the operator then fixes the result. */
+/** The result of a path whose last key is absent from a map. The operator then decides the match. */
 export const MISSING: unique symbol = Symbol("missing");
 
-/** What a path yields that goes through a list: a value of each element, any of which may match. */
+/** The result of a path that passes through a list: one value per element, any of which may match. */
 export class ElementValues {
   constructor(readonly values: readonly unknown[]) {}
 }
 
 type JsonObject = Readonly<Record<string, unknown>>;
 
-/** What the names of a collection expression stand for in the current turn; evaluation is synchronous, so one suffices. */
+/** The current key and element of an `any` or `all` loop. Evaluation is synchronous, so one object is reused. */
 export interface Binding {
   readonly collection: Selector;
   /** The element's key in a map or index in a list. */
@@ -25,12 +25,12 @@ export type Origin = { readonly kind: "row" } | { readonly kind: "element" | "ke
 
 const INDEX = /^[0-9]+$/;
 
-/** A compiled path. `read` walks it; `schema` is then that of what was read last. */
+/** A compiled path. After `read`, `schema` is the schema of the value that was read. */
 export class Selector {
   schema: RowSchema | undefined;
   private readonly parts: readonly string[];
   private readonly name: string;
-  /** Of a path of one part into a row with a schema, which is the common case: the field. */
+  /** The fast path: the field's schema, if the path is a single field of a row with a schema. */
   private readonly field: RowSchema | undefined;
 
   constructor(
@@ -44,7 +44,7 @@ export class Selector {
     this.field = origin.kind === "row" && this.parts.length === 1 && field !== "unknown" ? field : undefined;
   }
 
-  /** The value at the path, null for what is nil, MISSING, or ElementValues. Throws an evaluation error where a structure lacks the field. */
+  /** Returns the value at the path, null for nil, MISSING or ElementValues. Throws for an unknown struct field. */
   read(row: JsonObject): unknown {
     const { origin } = this;
     if (origin.kind === "row") {

@@ -1,16 +1,16 @@
-/** A pattern that JavaScript's RegExp reads as RE2 does, with a bound on its cost: at most weight * length ** degree steps. */
+/** A RegExp that is equivalent to an RE2 pattern, and takes at most `weight * length ** degree` steps. */
 export interface TranslatedPattern {
   readonly regExp: RegExp;
   readonly weight: number;
   readonly degree: number;
 }
 
-/** A translated piece: what it adds to the cost, and whether it can only match at the start of the text. */
+/** A translated part of a pattern, with its share of the cost and whether it matches only at the start of the text. */
 interface Piece {
   readonly source: string;
-  /** Characters it is made of, repetitions written out. */
+  /** Its length in characters, with repetitions expanded. */
   readonly size: number;
-  /** Ways to match it at one place: alternatives and bounded repetitions multiply. */
+  /** The number of ways it can match at one position. Alternatives and bounded repetitions multiply. */
   readonly ways: number;
   /** Unbounded repetitions on one path through it. */
   readonly degree: number;
@@ -27,8 +27,8 @@ const PUNCTUATION = /^[!-/:-@[-`{-~]$/;
 const MAX_WEIGHT = 10_000;
 
 /**
- * Translates a pattern that RE2 accepts; undefined where equal meaning or a bound on the cost is not evident: flags other than
- * a leading (?i), unusual classes, and repetition of a group without a bound or around another unbounded repetition.
+ * Translates a valid RE2 pattern. Returns undefined unless equivalence and a cost bound are evident: for flags other
+ * than a leading (?i), unusual classes, and groups that repeat without a bound or around an unbounded repetition.
  */
 export function translatePattern(pattern: string): TranslatedPattern | undefined {
   const foldCase = pattern.startsWith("(?i)");
@@ -37,11 +37,11 @@ export function translatePattern(pattern: string): TranslatedPattern | undefined
   if (whole === undefined) return undefined;
   const weight = (whole.size + 1) * whole.ways;
   if (weight > MAX_WEIGHT) return undefined;
-  // An unanchored pattern is tried at every place of the text, which is one more loop around it.
+  // An unanchored pattern is tried at every position of the text, which raises the degree by one.
   return { regExp: new RegExp(whole.source, "u"), weight, degree: whole.degree + (whole.anchored ? 0 : 1) };
 }
 
-/** One pass over the pattern. Where a construct is not evidently safe, it gives up for good. */
+/** Translates in one pass, and gives up at the first construct that is not evidently safe. */
 class Translator {
   private position = 0;
 
@@ -96,7 +96,7 @@ class Translator {
     if (bounds === undefined) return atom;
     const { min, max, source } = bounds;
     const lazy = this.accept("?") ? "?" : "";
-    // Only single characters repeat without a bound, and what repeats at all holds no unbounded repetition: no nesting.
+    // No nested repetition: only single characters may repeat without a bound, and never inside a repeated group.
     const nested = atom.source.startsWith("(?:");
     if (!atom.repeatable || (nested && max === undefined) || (atom.degree > 0 && max !== 1)) return undefined;
     const times = max ?? min + 1;
@@ -161,7 +161,7 @@ class Translator {
   private escape(): Piece | undefined {
     const letter = this.pattern[this.position + 1] ?? "";
     this.position += 2;
-    // Under (?i) RE2 folds these classes too: \w holds the Kelvin sign then. Left to RE2.
+    // Under (?i) RE2 case-folds these classes too (\w then includes the Kelvin sign), so leave them to RE2.
     if (this.foldCase && /[dws]/i.test(letter)) return undefined;
     const set = CLASSES[letter];
     if (set !== undefined) return character(`[${set}]`);
@@ -213,7 +213,7 @@ class Translator {
 
   private literal(char: string): Piece | undefined {
     if (!this.foldCase || !/\p{L}|\p{M}/u.test(char)) return character(encode(char));
-    // Two letters of ASCII fold to a third character; letters beyond ASCII are left to RE2's own tables.
+    // `k` and `s` also fold to a non-ASCII character. Letters beyond ASCII are left to RE2's tables.
     if (!/^[A-Za-z]$/.test(char)) return undefined;
     const extra = { k: "\\u{212a}", s: "\\u{17f}" }[char.toLowerCase()] ?? "";
     return character(`[${char.toLowerCase()}${char.toUpperCase()}${extra}]`);
@@ -254,7 +254,7 @@ function assertion(source: string): Piece {
   return { source, size: 1, ways: 1, degree: 0, anchored: false, repeatable: false };
 }
 
-/** A character that stands for itself, in a class or outside. */
+/** Escapes a literal character, for use inside or outside a class. */
 function encode(char: string): string {
   return /^[A-Za-z0-9 ]$/.test(char) ? char : `\\u{${(char.codePointAt(0) ?? 0).toString(16)}}`;
 }

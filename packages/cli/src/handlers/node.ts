@@ -1,4 +1,4 @@
-import type { BodyOf, ListAnswer, RowOf } from "@steppe/api";
+import type { BodyOf, ListResponse, RowOf } from "@steppe/api";
 import { formatDuration } from "@steppe/shared";
 import type { Allocation, Node } from "@steppe/structs";
 
@@ -189,7 +189,7 @@ function nodeArgument(invocation: Invocation): string {
 
 /** A response to one of the two blocking queries that monitor a drain. */
 type DrainUpdate =
-  | { readonly of: "allocations"; readonly response: ApiResponse<ListAnswer<Allocation>> }
+  | { readonly of: "allocations"; readonly response: ApiResponse<ListResponse<Allocation>> }
   | { readonly of: "node"; readonly response: ApiResponse<Node> };
 
 /** Prints the allocations' status changes until the drain is complete and all drained allocations have stopped. */
@@ -240,7 +240,7 @@ async function monitorDrain(invocation: Invocation, id: string): Promise<number>
 
 /** Updates `known` from a whole list or from its changes, and reports each change of a client status. */
 function applyChanges(
-  changes: ListAnswer<Allocation>,
+  changes: ListResponse<Allocation>,
   known: Map<string, Allocation>,
   report: (id: string, text: string) => void,
 ): void {

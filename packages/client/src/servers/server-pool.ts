@@ -1,6 +1,6 @@
 import type { Readable } from "node:stream";
 
-import type { JsonAnswer, JsonRequest, JsonTransport } from "@steppe/api";
+import type { JsonResponse, JsonRequest, JsonTransport } from "@steppe/api";
 import { errorMessage, type Logger, SteppeError } from "@steppe/shared";
 
 import { errors } from "../errors/index.js";
@@ -86,7 +86,7 @@ export class ServerPool {
    * Tries one server after the other until one responds. A 4xx response is thrown without trying others. Requests must
    * be idempotent, because a lost response leads to a retry. @throws `noServers`, `noServerAnswers`
    */
-  async request<T>(request: PoolRequest): Promise<JsonAnswer<T>> {
+  async request<T>(request: PoolRequest): Promise<JsonResponse<T>> {
     const { token, ...rest } = request;
     return await this.#withFailover(request, (address) =>
       token === undefined
