@@ -25,7 +25,7 @@ import { Volumes } from "./pages/cluster/volumes.js";
 import { Job } from "./pages/job/index.js";
 import { Jobs } from "./pages/jobs.js";
 import { Queue, Queues } from "./pages/queues.js";
-import { Link, paths, usePlace } from "./router.js";
+import { Link, paths, useRoute } from "./router.js";
 import { Shell } from "./shell.js";
 
 interface PageArguments {
@@ -33,7 +33,7 @@ interface PageArguments {
   readonly tab: string;
 }
 
-/** The first segment of the path, and what is shown there: alone, and with a name after it. */
+/** The pages by the first path segment: `list` for the segment alone, and `one` if a name follows. */
 const PAGES: Readonly<Record<string, { list?: ComponentType; one?: ComponentType<PageArguments> }>> = {
   jobs: { list: Jobs, one: JobOrEditor },
   allocations: { one: Allocation },
@@ -81,9 +81,9 @@ export function App() {
 
 function Content() {
   const [error, reset] = useErrorBoundary() as [Error | undefined, () => void];
-  const { segments } = usePlace();
+  const { segments } = useRoute();
   const [area = "jobs", name, tab = ""] = segments;
-  if (error !== undefined) return <Broken error={error} reset={reset} key={segments.join("/")} />;
+  if (error !== undefined) return <CrashNotice error={error} reset={reset} key={segments.join("/")} />;
   const { list: List, one: One } = PAGES[area] ?? {};
   if (name === undefined && List !== undefined) return <List />;
   if (name !== undefined && One !== undefined) return <One key={`${area}/${name}`} name={name} tab={tab} />;
@@ -96,7 +96,7 @@ function Content() {
   );
 }
 
-function Broken({ error, reset }: { error: Error; reset: () => void }) {
+function CrashNotice({ error, reset }: { error: Error; reset: () => void }) {
   return (
     <div class="notice bad" role="alert">
       <strong>This page has crashed</strong>

@@ -1,4 +1,4 @@
-/** Texts for people, of what the API says in nanoseconds, bytes and identifiers. */
+/** The first eight characters of a UUID. */
 
 export const shortId = (id: string): string => id.slice(0, 8);
 
@@ -6,13 +6,14 @@ const MINUTE_S = 60;
 const HOUR_S = 60 * MINUTE_S;
 const DAY_S = 24 * HOUR_S;
 
-// Made once: a formatter costs a thousand times what it does with one value, and tables format hundreds in a frame.
+// Created once: constructing a formatter costs a thousand times as much as one call, and tables make hundreds of calls
+// per frame.
 const NUMBERS = new Intl.NumberFormat("en-US");
 const DATE_TIMES = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "medium" });
 const DAYS = new Intl.DateTimeFormat(undefined, { month: "short", day: "numeric" });
 const CLOCK_TIMES = new Intl.DateTimeFormat(undefined, { timeStyle: "medium", hourCycle: "h23" });
 
-/** `3 m ago`, of a time in nanoseconds since 1970 or an RFC 3339 text. */
+/** Formats Unix nanoseconds or an RFC 3339 time as `3 m ago`. */
 export function ago(time: number | string | null | undefined, nowMs = Date.now()): string {
   const ms = toMs(time);
   if (ms === undefined) return "–";
@@ -51,7 +52,7 @@ export function clockTime(time: number | string): string {
   return ms === undefined ? "" : CLOCK_TIMES.format(ms);
 }
 
-/** The time of day, and the day where that is not today. */
+/** The time of day, with the date unless it is today. */
 export function shortTime(time: number | string, nowMs = Date.now()): string {
   const ms = toMs(time);
   if (ms === undefined) return "";
@@ -59,7 +60,7 @@ export function shortTime(time: number | string, nowMs = Date.now()): string {
   return isToday ? CLOCK_TIMES.format(ms) : `${DAYS.format(ms)}, ${CLOCK_TIMES.format(ms)}`;
 }
 
-/** A text of the servers, who write their times in UTC, with the reader's own. */
+/** Rewrites the UTC timestamps in a server's message in the user's time zone. */
 export const withLocalTimes = (text: string): string =>
   text.replace(/\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z/g, (time) => shortTime(time));
 
@@ -108,12 +109,12 @@ const ESCAPE = String.fromCharCode(27);
 const TERMINAL_CODES = new RegExp(`${ESCAPE}\\[[0-9;:?]*[ -/]*[@-~]`, "g");
 const CODE_CUT_OFF = new RegExp(`${ESCAPE}(\\[[0-9;:?]*)?$`);
 
-/** Takes the codes for colours and the like out of a text that comes in pieces, also where one of them ends within a code. */
+/** Returns a function that strips ANSI escape codes from successive chunks, even if a code spans two chunks. */
 export function withoutTerminalCodes(): (piece: string) => string {
-  let begun = "";
+  let partial = "";
   return (piece) => {
-    const text = begun + piece;
-    begun = CODE_CUT_OFF.exec(text)?.[0] ?? "";
-    return text.slice(0, text.length - begun.length).replace(TERMINAL_CODES, "");
+    const text = partial + piece;
+    partial = CODE_CUT_OFF.exec(text)?.[0] ?? "";
+    return text.slice(0, text.length - partial.length).replace(TERMINAL_CODES, "");
   };
 }

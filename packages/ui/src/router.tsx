@@ -1,33 +1,33 @@
 import type { AnchorHTMLAttributes, ComponentChildren } from "preact";
 
-import { session, takeScope } from "./data/session.js";
+import { session, setScopeFromUrl } from "./data/session.js";
 import { Store, useStore } from "./data/store.js";
 
 const BASE = "/ui";
 
-export interface Place {
-  /** Below `/ui`, decoded segment by segment. */
+export interface Route {
+  /** The decoded path segments after `/ui`. */
   readonly segments: readonly string[];
   readonly query: URLSearchParams;
 }
 
-const place = new Store<Place>(here());
+const route = new Store<Route>(readRoute());
 
-addEventListener("popstate", arrive);
+addEventListener("popstate", updateRoute);
 
-let moved = false;
+let navigated = false;
 
-/** Whether this is another place than the one that the browser opened. */
-export const hasMoved = (): boolean => moved;
+/** Whether the user has navigated since the page was loaded. */
+export const hasNavigated = (): boolean => navigated;
 
-function arrive(): void {
-  moved = true;
-  const next = here();
-  takeScope(next.query);
-  place.set(next);
+function updateRoute(): void {
+  navigated = true;
+  const next = readRoute();
+  setScopeFromUrl(next.query);
+  route.set(next);
 }
 
-function here(): Place {
+function readRoute(): Route {
   const path = location.pathname.replace(/^\/ui\/?/, "");
   const segments = path
     .split("/")
@@ -44,14 +44,14 @@ function decodeSegment(segment: string): string {
   }
 }
 
-export const usePlace = (): Place => useStore(place);
+export const useRoute = (): Route => useStore(route);
 
 interface NavigateOptions {
-  /** Takes the place of this entry in the history. */
+  /** Replaces the current history entry instead of adding one. */
   readonly replace?: boolean;
 }
 
-/** Goes to a path below `/ui`, in the region and namespace that are chosen. */
+/** Navigates to a path below `/ui`, and keeps the selected region and namespace. */
 export const navigate = (path: string, options?: NavigateOptions): void => go(withScope(path), options);
 
 function go(path: string, { replace = false }: NavigateOptions = {}): void {
@@ -60,10 +60,10 @@ function go(path: string, { replace = false }: NavigateOptions = {}): void {
     history.pushState({ entry: `${Date.now()} ${history.length}` }, "", BASE + path);
     scrollTo(0, 0);
   }
-  arrive();
+  updateRoute();
 }
 
-/** An address holds the whole view: whoever is given it sees the same. */
+/** Adds the region and the namespace to a path, so that a shared URL shows the same view. */
 function withScope(path: string): string {
   const { region, namespace } = session.get();
   const [name = "", text] = path.split("?", 2);
@@ -73,18 +73,18 @@ function withScope(path: string): string {
   return query.size === 0 ? name : `${name}?${query.toString()}`;
 }
 
-const memories = new Map<string, object>();
+const historyStates = new Map<string, object>();
 
-/** What is to be found again when one comes back to a page: an object to write into, empty where one has not been here. */
-export function memoryOf<T extends object>(name: string): Partial<T> {
+/** A mutable object that lasts as long as the current history entry, for state to restore after Back. */
+export function historyState<T extends object>(name: string): Partial<T> {
   const { entry = "" } = (history.state ?? {}) as { entry?: string };
   const key = `${entry} ${location.pathname} ${name}`;
-  const memory = memories.get(key) ?? {};
-  memories.set(key, memory);
+  const memory = historyStates.get(key) ?? {};
+  historyStates.set(key, memory);
   return memory;
 }
 
-/** Keeps a part of the view in the address, so that it can be sent to somebody else and survives a reload. */
+/** Stores view state in the URL, so that it can be shared and survives a reload. */
 export function setQuery(name: string, value: string, options: NavigateOptions = { replace: true }): void {
   const query = new URLSearchParams(location.search);
   if (value === "") query.delete(name);
@@ -93,12 +93,12 @@ export function setQuery(name: string, value: string, options: NavigateOptions =
   go(location.pathname.slice(BASE.length) + (text === "" ? "" : `?${text}`), options);
 }
 
-/** A choice that is part of the address: what is left as it comes is not in it. */
-export function useQuery(name: string, usual = ""): [value: string, set: (value: string) => void] {
-  return [usePlace().query.get(name) ?? usual, (value) => setQuery(name, value === usual ? "" : value)];
+/** State that is stored in a query parameter. The default value is omitted from the URL. */
+export function useQuery(name: string, defaultValue = ""): [value: string, set: (value: string) => void] {
+  return [useRoute().query.get(name) ?? defaultValue, (value) => setQuery(name, value === defaultValue ? "" : value)];
 }
 
-/** The sign-in, and from there back to this page. */
+/** The path of the sign-in page, with the current page to return to. */
 export function signInPath(): string {
   const here = location.pathname.slice(BASE.length) + location.search;
   return here.startsWith(paths.signIn) ? paths.signIn : `${paths.signIn}?back=${encodeURIComponent(here)}`;
@@ -124,7 +124,7 @@ export const paths = {
   signIn: "/settings/tokens",
 };
 
-/** The menu: names in paths, with their titles. */
+/** The menu's sections, with each entry's path segment and title. */
 export const AREAS = [
   [
     "Workloads",
@@ -159,7 +159,7 @@ export const AREAS = [
   ],
 ] as const;
 
-/** Takes `name@namespace` apart; names may have an `@` of their own. */
+/** Splits `name@namespace`. The name may contain `@` too. */
 export function splitName(segment: string): { name: string; namespace: string } {
   const at = segment.lastIndexOf("@");
   if (at <= 0) return { name: segment, namespace: "default" };
@@ -172,7 +172,7 @@ interface LinkProps extends Pick<AnchorHTMLAttributes<HTMLAnchorElement>, "aria-
   readonly children?: ComponentChildren;
 }
 
-/** A link within the application; opened in another tab it is a plain link. */
+/** A link that navigates without a reload. With a modifier key it behaves as a plain link. */
 export function Link({ to, children, ...rest }: LinkProps) {
   const follow = (event: MouseEvent): void => {
     if (event.defaultPrevented || event.button !== 0 || event.metaKey || event.ctrlKey || event.shiftKey) return;

@@ -15,7 +15,7 @@ interface Hit {
   readonly to: string;
 }
 
-const PLACES: readonly Hit[] = [
+const PAGE_HITS: readonly Hit[] = [
   ["Jobs", "/jobs"],
   ["Run a job", paths.newJob],
   ...AREAS.flatMap(([, entries]) => entries.filter(([name]) => name !== "jobs")).map(([name, title]) => [
@@ -30,7 +30,7 @@ interface Match {
   readonly Scope: readonly string[] | null;
 }
 
-/** What a match of the server's fuzzy search leads to, by the search's name for it. */
+/** Converts a fuzzy search match to a result, by search context. */
 const KINDS: Readonly<Record<string, (match: Match) => Hit>> = {
   jobs: ({ ID, Scope }) => ({
     kind: "job",
@@ -80,7 +80,7 @@ const inJob = (kind: string, title: string, scope: Match["Scope"]): Hit => ({
   to: paths.job(scope?.[1] ?? "", scope?.[0] ?? "default"),
 });
 
-// The types know a combobox only with a <datalist>; this one has a listbox of its own.
+// The JSX types allow a combobox only with a <datalist>. This one has its own listbox.
 const COMBOBOX = { type: "search", role: "combobox" } as object;
 
 /** Fuzzy search over everything in the region, by keyboard. */
@@ -105,7 +105,7 @@ export function SearchPalette({ onClose }: { onClose: () => void }) {
       event.preventDefault();
       go(hits[chosen]);
     } else if (event.key === "Escape") {
-      // A search field would only be emptied by it.
+      // By default, Escape only clears a search field.
       event.preventDefault();
       onClose();
     }
@@ -163,7 +163,7 @@ interface Found {
 
 const NOTHING: Found = { hits: [], truncated: false };
 
-interface Answer<Found> {
+interface SearchResponse<Found> {
   readonly Matches: Readonly<Record<string, readonly Found[] | null>>;
   readonly Truncations: Readonly<Record<string, boolean>>;
 }
@@ -171,14 +171,14 @@ interface Answer<Found> {
 const HITS_MAX = 8;
 const START_OF_ID = /^[0-9a-f]{2}[0-9a-f-]{0,34}$/;
 
-/** By parts of names; and by the start of an identifier, where the fuzzy search knows allocations and nodes by their names only. */
+/** Searches names, and also ID prefixes, because the fuzzy search finds allocations and nodes only by name. */
 async function search(text: string, namespace: string, signal: AbortSignal): Promise<Found> {
   const options = { method: "PUT", query: { namespace }, signal } as const;
   const prefix = text.toLowerCase();
   const [named, identified] = await Promise.all([
-    request<Answer<Match>>("/v1/search/fuzzy", { ...options, body: { Text: text, Context: "all" } }),
+    request<SearchResponse<Match>>("/v1/search/fuzzy", { ...options, body: { Text: text, Context: "all" } }),
     START_OF_ID.test(prefix)
-      ? request<Answer<string>>("/v1/search", { ...options, body: { Prefix: prefix, Context: "all" } })
+      ? request<SearchResponse<string>>("/v1/search", { ...options, body: { Prefix: prefix, Context: "all" } })
       : undefined,
   ]);
   const idsOf = (context: string): readonly string[] => (identified?.Matches[context] ?? []).slice(0, HITS_MAX);
@@ -196,7 +196,7 @@ function useHits(text: string): Found {
   useEffect(() => {
     if (text.trim().length < 2) return setFound(NOTHING);
     const abort = new AbortController();
-    // A letter that is followed by another at once is not worth a search.
+    // Debounces the search while the user types.
     const timer = setTimeout(() => {
       const namespace = session.get().namespace;
       search(text.trim(), namespace, abort.signal).then(
@@ -209,6 +209,6 @@ function useHits(text: string): Found {
       abort.abort();
     };
   }, [text]);
-  const pages = PLACES.filter(({ title }) => title.toLowerCase().includes(text.trim().toLowerCase()));
+  const pages = PAGE_HITS.filter(({ title }) => title.toLowerCase().includes(text.trim().toLowerCase()));
   return { ...found, hits: [...found.hits, ...pages] };
 }

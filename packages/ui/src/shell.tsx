@@ -5,15 +5,15 @@ import { adviceFor, type Failure, isWithoutLeader } from "./data/failure.js";
 import { link, useLive } from "./data/live.js";
 import { session } from "./data/session.js";
 import { useStore } from "./data/store.js";
-import { AREAS, Link, paths, setQuery, signInPath, usePlace } from "./router.js";
+import { AREAS, Link, paths, setQuery, signInPath, useRoute } from "./router.js";
 import { SearchPalette } from "./search-palette.js";
 import { type Theme, theme } from "./theme.js";
 
-/** What surrounds every page: where one can go, whom one asks, and whether what is shown is current. */
+/** The layout around every page: the menu, the region and namespace selectors, and the connection status. */
 export function Shell({ children }: { children: ComponentChildren }) {
   const [open, setOpen] = useState(false);
   const [searching, setSearching] = useState(false);
-  const { segments } = usePlace();
+  const { segments } = useRoute();
   useEffect(() => setOpen(false), [segments]);
   useEffect(() => {
     const listener = (event: KeyboardEvent): void => {
@@ -34,7 +34,7 @@ export function Shell({ children }: { children: ComponentChildren }) {
       </a>
       <aside class="sidebar">
         <Link to={paths.jobs} class="brand">
-          <Mark />
+          <Logo />
           Steppe
         </Link>
         <Areas current={segments[0] ?? "jobs"} />
@@ -52,10 +52,10 @@ export function Shell({ children }: { children: ComponentChildren }) {
           <kbd>Ctrl K</kbd>
         </button>
         <Scope />
-        <LinkLight />
+        <ConnectionIndicator />
       </header>
       <main id="content" tabIndex={-1} onPointerDown={() => setOpen(false)}>
-        <LinkNotice />
+        <ConnectionBanner />
         {children}
       </main>
       {searching && <SearchPalette onClose={() => setSearching(false)} />}
@@ -63,7 +63,7 @@ export function Shell({ children }: { children: ComponentChildren }) {
   );
 }
 
-function Mark() {
+function Logo() {
   return (
     <svg viewBox="0 0 32 32" aria-hidden="true" class="mark">
       <rect width="32" height="32" rx="8" />
@@ -94,7 +94,7 @@ function Areas({ current }: { current: string }) {
   );
 }
 
-/** The region and the namespace that the pages are about. */
+/** The selectors for the region and the namespace. */
 function Scope() {
   const { region, namespace } = useStore(session);
   const regions = useLive<string[]>({ path: "/v1/regions", topics: ["Node"] }).value ?? [];
@@ -129,41 +129,46 @@ function Scope() {
   );
 }
 
-const LINK_WORDS = { connecting: "Connecting", events: "Live", queries: "Live", retrying: "Reconnecting" } as const;
+const CONNECTION_LABELS = {
+  connecting: "Connecting",
+  events: "Live",
+  queries: "Live",
+  retrying: "Reconnecting",
+} as const;
 
-function LinkLight() {
+function ConnectionIndicator() {
   const { mode } = useStore(link);
   const tone = mode === "retrying" ? "bad" : mode === "connecting" ? "busy" : "good";
   return (
     <span class={`status link ${tone}`} role="status">
       <span class="dot" aria-hidden="true" />
-      <span>{LINK_WORDS[mode]}</span>
+      <span>{CONNECTION_LABELS[mode]}</span>
     </span>
   );
 }
 
-/** Says that what is shown is not current, as long as that lasts. */
-function LinkNotice() {
+/** A banner that warns of stale data while the connection is down. */
+function ConnectionBanner() {
   const state = useStore(link);
   const { region } = useStore(session);
   if (state.mode !== "retrying") return null;
   const { failure } = state;
   return (
     <div class="notice wait" role="status">
-      <strong>{whatIsMissing(failure, region)}</strong>
+      <strong>{describeOutage(failure, region)}</strong>
       <p>What you see is what was known last; it will be current again without a reload. {adviceFor(failure)}</p>
     </div>
   );
 }
 
-function whatIsMissing(failure: Failure, region: string): string {
+function describeOutage(failure: Failure, region: string): string {
   if (isWithoutLeader(failure)) return "The cluster has no leader";
   return region === "" ? "The agent is unreachable" : `The region ${region} is unreachable`;
 }
 
 function SignedIn() {
   const { token } = useStore(session);
-  usePlace();
+  useRoute();
   return token === "" ? <Link to={signInPath()}>Sign in</Link> : <Link to={paths.signIn}>Signed in</Link>;
 }
 

@@ -20,7 +20,9 @@ const preference = matchMedia("(prefers-color-scheme: dark)");
 
 const isDark = (): boolean => theme.get() === "dark" || (theme.get() === "system" && preference.matches);
 
-/** Whether what is shown is dark, for what draws itself: it changes with the choice, and with the hour where the system does. */
+/**
+ * Whether the effective theme is dark, for canvas and terminal colours. It follows the user's and the system's choice.
+ */
 export const dark = new Store(isDark());
 
 theme.subscribe(() => dark.set(isDark()));

@@ -2,7 +2,7 @@ import { describe, expect, test } from "@jest/globals";
 import { parseJobFile } from "@steppe/hcl";
 
 import { faultsIn, markedTokens, tokens } from "../src/components/code-tokens.js";
-import { offerAt } from "../src/data/job-words.js";
+import { completeAt } from "../src/components/job-completion.js";
 
 const JOB = `job "web" {
   type = "service"
@@ -62,7 +62,7 @@ describe("the editor of jobs", () => {
 
   test("offers what the block around may have, and nothing within texts", () => {
     const [place = 0, inText = 0] = [JOB.indexOf("|"), JOB.lastIndexOf("|")];
-    const namesAt = (text: string, caret: number) => offerAt(text, caret)?.words.map(({ name }) => name) ?? [];
+    const namesAt = (text: string, caret: number) => completeAt(text, caret)?.words.map(({ name }) => name) ?? [];
     expect(namesAt(JOB, place)).toEqual(expect.arrayContaining(["network", "task", "restart", "shutdown_delay"]));
     expect(namesAt(JOB, place)).not.toContain("driver");
     const begun = JOB.replace("    |", "    re");

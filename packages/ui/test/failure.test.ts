@@ -1,9 +1,9 @@
 import { describe, expect, test } from "@jest/globals";
 
-import { refusalOf } from "../src/data/failure.js";
+import { responseError } from "../src/data/failure.js";
 
 const said = (status: number, text: string): string =>
-  refusalOf(new Response(null, { status, statusText: "Conflict" }), text).message;
+  responseError(new Response(null, { status, statusText: "Conflict" }), text).message;
 
 describe("why a request had no success", () => {
   test("a message is shown as it is", () => {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "@jest/globals";
 
-import { adviceFor, isPassing } from "../src/data/failure.js";
+import { adviceFor, isTransient } from "../src/data/failure.js";
 import { ago, bytes, duration, matchesQuery, span, withoutTerminalCodes } from "../src/format.js";
 
 describe("texts for people", () => {
@@ -44,7 +44,7 @@ describe("failures", () => {
   });
 
   test("what passes by itself is tried again, what somebody has to mend is not", () => {
-    expect([0, 429, 500, 503].map((status) => isPassing({ status, message: "" }))).toEqual([true, true, true, true]);
-    expect([400, 403, 404].map((status) => isPassing({ status, message: "" }))).toEqual([false, false, false]);
+    expect([0, 429, 500, 503].map((status) => isTransient({ status, message: "" }))).toEqual([true, true, true, true]);
+    expect([400, 403, 404].map((status) => isTransient({ status, message: "" }))).toEqual([false, false, false]);
   });
 });

@@ -15,6 +15,11 @@ let answers: Record<string, unknown>;
 /** What is new in the next list that is asked for it. */
 let news: object | undefined;
 let asked: string[];
+/**
+ * The hub's calls of `fetch`. Its queries do not pause, so a query sends its next request in the same event-loop
+ * iteration as it delivers a value: once a test sees the value, a surplus request would be listed here.
+ */
+let sent: string[];
 let streams: ServerResponse[];
 /** Blocking queries that wait. */
 let held: Set<ServerResponse>;
@@ -22,6 +27,7 @@ let held: Set<ServerResponse>;
 beforeEach(async () => {
   [messages, asked, streams, answers, held] = [[], [], [], {}, new Set()];
   news = undefined;
+  sent = [];
   server = createServer((request, response) => {
     const url = request.url ?? "";
     asked.push(url);
@@ -50,7 +56,11 @@ beforeEach(async () => {
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const base = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   hub = new LiveHub((message) => messages.push(message), {
-    fetch: (input, init) => fetch(base + (input as string), init),
+    fetch: (input, init) => {
+      sent.push(input as string);
+      return fetch(base + (input as string), init);
+    },
+    sleep: () => Promise.resolve(),
   });
 });
 
@@ -73,8 +83,8 @@ describe("what keeps a page current", () => {
     start();
     paths.forEach((path, id) => hub.receive({ type: "open", id, spec: { path, topics: ["Job"] } }));
     await until(() => values().length === 2 && streams.length === 1);
-    await new Promise((resolve) => setTimeout(resolve, 500));
-    expect(asked.filter((url) => !url.startsWith("/v1/event/"))).toEqual(paths);
+    await until(() => messages.some((message) => message.type === "link" && message.link.mode === "events"));
+    expect(sent.filter((url) => !url.startsWith("/v1/event/"))).toEqual(paths);
   });
 
   test("an event that concerns an answer has it fetched again, another one does not", async () => {
@@ -84,14 +94,13 @@ describe("what keeps a page current", () => {
     await until(() => values().length === 1 && streams.length === 1);
     await until(() => messages.some((message) => message.type === "link" && message.link.mode === "events"));
     answers["/v1/job/web"] = { Version: 1 };
-    await new Promise((resolve) => setTimeout(resolve, 300));
-    const before = asked.length;
+    const before = sent.length;
     happen({ Topic: "Job", Key: "other", Type: "JobRegistered" });
     happen({ Topic: "Node", Key: "web", Type: "NodeRegistration" });
     happen({ Topic: "Job", Key: "web", Type: "JobRegistered" });
     await until(() => values().length === 2);
     expect(values()[1]).toEqual({ Version: 1 });
-    expect(asked.length).toBe(before + 1);
+    expect(sent.length).toBe(before + 1);
   });
 
   test("without a leader the page is told, keeps what it knows, and is current again by itself", async () => {
@@ -127,8 +136,8 @@ describe("what keeps a page current", () => {
     paths.forEach((path, id) => hub.receive({ type: "open", id, spec: { path, topics: ["Job"] } }));
     const waiting = (): string[] => asked.filter((url) => url.includes("wait=2s")).map((url) => url.slice(0, 5));
     await until(() => values().length === 4 && waiting().length === 2);
-    await new Promise((resolve) => setTimeout(resolve, 300));
-    expect(held.size).toBe(2);
+    await until(() => held.size === 2);
+    expect(sent.filter((url) => url.includes("wait=2s"))).toHaveLength(2);
     for (const response of held) response.end("{}");
     await until(() => new Set(waiting()).size === 4);
   });

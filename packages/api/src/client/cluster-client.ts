@@ -40,8 +40,9 @@ const PAUSE_MIN_MS = 200;
 const PAUSE_MAX_MS = 5000;
 
 /**
- * A typed client for all operations of the HTTP API, which fails over between addresses: `await client.ask("getJob", {
- * id: "web" })`. It throws the same errors as `ApiClient`.
+ * A typed client for all operations of the HTTP API, which fails over between addresses. It throws the same errors as
+ * `ApiClient`. Example:
+ * `await client.ask("getJob", { id: "web" })`
  */
 export class ClusterClient {
   /** Replaced and never mutated, so that a request in progress iterates over a stable list. */
@@ -70,7 +71,7 @@ export class ClusterClient {
 
   /**
    * Like `watch` for a list, but after the first response only changed rows are transferred, even after failing over to
-   * tryNext server. Yields the whole list first, and then each change.
+   * another server. Yields the whole list first, and then each change.
    */
   async *follow<N extends FollowedName>(
     name: N,
@@ -133,8 +134,8 @@ export class ClusterClient {
       try {
         return await client.request(endpoint.method, path, options);
       } catch (error) {
-        const tryNext = endpoint.kind === "write" ? wasRefused(error) : isTransient(error);
-        if (!tryNext || signal?.aborted === true) throw error;
+        const failOver = endpoint.kind === "write" ? wasRefused(error) : isTransient(error);
+        if (!failOver || signal?.aborted === true) throw error;
         failure = error;
         if (client === this.#clients[0]) this.#clients = [...this.#clients.slice(1), client];
       }
@@ -147,7 +148,7 @@ function pathOf(path: string, names: Readonly<Record<string, unknown>>): string 
   return path.replaceAll(/:(\w+)\+?/g, (_, name: string) => encodeURIComponent(String(names[name])));
 }
 
-/** Whether a retry, or tryNext server, may succeed. */
+/** Whether a retry, or another server, may succeed. */
 const isTransient = (error: unknown): boolean => error instanceof SteppeError && error.status >= 500;
 
 /** Whether the connection was refused, which proves that nothing was sent. */

@@ -139,7 +139,11 @@ const DELETES = {
 /** The kinds that have all three commands. */
 export type ResourceName = keyof typeof READS & keyof typeof DELETES;
 
-export async function listResource(invocation: Invocation, kind: keyof typeof LISTS, query: Query = {}): Promise<number> {
+export async function listResource(
+  invocation: Invocation,
+  kind: keyof typeof LISTS,
+  query: Query = {},
+): Promise<number> {
   const { out, flags } = invocation;
   const prefix = flags.text("prefix") ?? (kind === "variable" ? invocation.args[0] : undefined);
   const { rows, headings, cells } = await LISTS[kind](invocation, { prefix, filter: flags.text("filter"), ...query });

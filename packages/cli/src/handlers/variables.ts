@@ -15,7 +15,7 @@ export const VARIABLE_FILE = nameFields({
   namespace: "Namespace",
   path: "Path",
   items: "Items",
-  // A file withoutSecretsInConflict by `var get` also has these.
+  // A file written by `var get` also has these.
   modify_index: "ModifyIndex",
   create_index: "CreateIndex",
   create_time: "CreateTime",
@@ -46,7 +46,7 @@ export async function putVariable(invocation: Invocation): Promise<number> {
   };
   if (Object.keys(Items).length === 0)
     throw errors.usage({ expected: "PATH KEY=VALUE..., or @FILE", command: `steppe ${invocation.command.name}` });
-  // A file withoutSecretsInConflict by `var get` carries the index at which it was read.
+  // A file written by `var get` carries the index at which it was read.
   const index = flags.number("check-index") ?? specification.ModifyIndex;
   const cas = force ? undefined : index || before?.ModifyIndex || 0;
 

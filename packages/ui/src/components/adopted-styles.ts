@@ -1,4 +1,4 @@
-/** An element in place of `<style>`, whose text the page's policy would refuse: it becomes a sheet made by script, which may be used. */
+/** Replaces `<style>`, which the Content Security Policy blocks, with a constructed style sheet, which it allows. */
 class AdoptedStyle extends HTMLElement {
   readonly #styles = new CSSStyleSheet();
 
@@ -21,7 +21,7 @@ class AdoptedStyle extends HTMLElement {
 
 const NAME = "steppe-style";
 
-/** An element whose styles are set by script: as text of an attribute the page's policy would refuse them, too. */
+/** Creates an element whose `style` attribute is applied through the CSSOM, because the policy blocks inline styles. */
 function createElement(name: string): HTMLElement {
   if (customElements.get(NAME) === undefined) customElements.define(NAME, AdoptedStyle);
   return styledByScript(Document.prototype.createElement.call(document, name.toLowerCase() === "style" ? NAME : name));
@@ -36,7 +36,7 @@ function styledByScript(element: HTMLElement): HTMLElement {
   return element;
 }
 
-/** The document for a library that writes styles as text: what it makes are elements that may have styles. */
+/** A `document` for a library that writes inline styles. The elements that it creates comply with the policy. */
 export function documentWithoutInlineStyles(): Document {
   return new Proxy(document, {
     get(target, key) {
@@ -47,7 +47,7 @@ export function documentWithoutInlineStyles(): Document {
   });
 }
 
-/** The same for what asks the page's own document while `run` runs. */
+/** Like `documentWithoutInlineStyles`, for code that uses the global `document` during `run`. */
 export function withoutInlineStyles(run: () => void): void {
   Object.defineProperty(document, "createElement", { value: createElement, configurable: true });
   try {

@@ -1,6 +1,6 @@
 import type { ComponentChildren } from "preact";
 
-import { useIsBefore } from "../data/moment.js";
+import { useIsBefore } from "../data/timer-hooks.js";
 import type { AllocationRow } from "../data/rows.js";
 import { megabytes, megahertz, shortId } from "../format.js";
 import { Link, paths } from "../router.js";
@@ -10,7 +10,7 @@ import { Ago } from "./time.js";
 
 interface AllocationsProps {
   readonly rows: readonly AllocationRow[];
-  /** On a job's page the node is told, on a node's page the job. */
+  /** The page that shows the table. A job's page has a node column, and a node's page has a job column. */
   readonly of: "job" | "node";
   readonly empty: ComponentChildren;
   readonly fill?: boolean;
@@ -20,23 +20,23 @@ interface AllocationsProps {
 export function Allocations({ rows, of, empty, fill = false }: AllocationsProps) {
   return (
     <Table
-      {...{ label: "Allocations", rows, columns: of === "job" ? OF_JOB : OF_NODE, fill, empty }}
+      {...{ label: "Allocations", rows, columns: of === "job" ? JOB_PAGE_COLUMNS : NODE_PAGE_COLUMNS, fill, empty }}
       keyOf={(row) => row.ID}
       to={(row) => paths.allocation(row.ID)}
     />
   );
 }
 
-/** What an allocation is at: what it should be counts where it is not that yet, and what crashes is not just "running". */
+/** An allocation's client status, refined to "stopping", "crashing" or "unhealthy" if one of those applies. */
 export function AllocationStatus({
   row,
 }: {
   row: Pick<AllocationRow, "ClientStatus" | "DesiredStatus" | "crashingUntil" | "healthy">;
 }) {
   const isCrashing = useIsBefore(row.crashingUntil);
-  const isThere = row.ClientStatus === "running" || row.ClientStatus === "pending";
-  if (isThere && row.DesiredStatus !== "run") return <Status value="draining" label="stopping" />;
-  if (isThere && isCrashing) return <Status value="crashing" />;
+  const isActive = row.ClientStatus === "running" || row.ClientStatus === "pending";
+  if (isActive && row.DesiredStatus !== "run") return <Status value="draining" label="stopping" />;
+  if (isActive && isCrashing) return <Status value="crashing" />;
   return <Status value={row.ClientStatus === "running" && row.healthy === false ? "unhealthy" : row.ClientStatus} />;
 }
 
@@ -98,7 +98,7 @@ const CHANGED: Column<AllocationRow> = {
   wideOnly: true,
 };
 
-const OF_JOB: readonly Column<AllocationRow>[] = [
+const JOB_PAGE_COLUMNS: readonly Column<AllocationRow>[] = [
   ID,
   NAME,
   STATUS,
@@ -122,7 +122,7 @@ const OF_JOB: readonly Column<AllocationRow>[] = [
   CHANGED,
 ];
 
-const OF_NODE: readonly Column<AllocationRow>[] = [
+const NODE_PAGE_COLUMNS: readonly Column<AllocationRow>[] = [
   ID,
   {
     title: "Job",

@@ -17,16 +17,16 @@ interface CheckResult {
   readonly Timestamp: number;
 }
 
-const WORDS: Readonly<Record<string, string>> = { success: "passing", failure: "critical" };
+const LABELS: Readonly<Record<string, string>> = { success: "passing", failure: "critical" };
 
-/** Whether services of a group, or of the tasks in it, are checked. */
+/** Whether any service of the group or of its tasks has health checks. */
 export const hasChecks = (job: Job | null | undefined, group: string): boolean =>
   (job?.TaskGroups ?? [])
     .filter(({ Name }) => Name === group)
     .flatMap(({ Services, Tasks }) => [...(Services ?? []), ...(Tasks ?? []).flatMap((task) => task.Services ?? [])])
     .some(({ Checks }) => (Checks ?? []).length > 0);
 
-/** What the checks of an allocation's services found last: those that fail first. */
+/** The latest results of an allocation's health checks, failing ones first. */
 export function Checks({ id, title }: { id: string; title: string }) {
   const results = useLive<Record<string, CheckResult>>({
     path: `/v1/client/allocation/${id}/checks`,
@@ -39,7 +39,7 @@ export function Checks({ id, title }: { id: string; title: string }) {
       <ul class="checks">
         {checks.map((check) => (
           <li key={check.ID}>
-            <Status value={WORDS[check.Status] ?? check.Status} />
+            <Status value={LABELS[check.Status] ?? check.Status} />
             <span>
               <b>{check.Check}</b> <span class="muted">of {check.Service}</span>
               {check.Output !== "" && <span class="message">{withLocalTimes(check.Output)}</span>}

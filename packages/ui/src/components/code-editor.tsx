@@ -1,52 +1,53 @@
 import { useRef } from "preact/hooks";
 
 import { type Fault, markedTokens } from "./code-tokens.js";
-import { type Complete, Offered, useCompletion, writeText } from "./completion.js";
+import { type Complete, CompletionList, useCompletion, writeText } from "./completion.js";
 
 interface CodeEditorProps {
-  /** What is written here, for those who cannot see it. */
+  /** The label for screen readers. */
   readonly label: string;
   readonly value: string;
   readonly onChange: (value: string) => void;
   /** Ctrl-Enter. */
   readonly onSubmit: () => void;
-  /** What is wrong in it, marked in the text. */
+  /** Errors to mark in the text. */
   readonly faults?: readonly Fault[];
-  /** What may stand at a place. */
+  /** Provides completions. */
   readonly complete?: Complete | undefined;
 }
 
 /**
- * A text field with line numbers and colours: the browser's own editing, undo, search and input methods, with the coloured text below a
- * transparent one. Tab leaves the field, as everywhere; indentation follows the line above.
+ * A code editor with line numbers and syntax highlighting. It is a transparent `<textarea>` over the highlighted text,
+ * so the browser's own editing, undo, search and input methods work. Tab moves the focus as usual. A new line keeps the
+ * indentation of the previous one.
  */
 export function CodeEditor({ label, value, onChange, onSubmit, faults = [], complete }: CodeEditorProps) {
   const back = useRef<HTMLDivElement>(null);
   const field = useRef<HTMLTextAreaElement>(null);
-  const { offer, chosen, look, take, steer, close } = useCompletion(field, complete);
+  const { completion, chosen, update, accept, handleKey, close } = useCompletion(field, complete);
   const press = (event: KeyboardEvent): void => {
     const { key, ctrlKey, metaKey } = event;
-    const asks = key === " " && ctrlKey && complete !== undefined;
-    const isTaken = offer !== undefined && steer(key);
-    if (!isTaken && !asks && key !== "Enter") return;
+    const wantsCompletion = key === " " && ctrlKey && complete !== undefined;
+    const isHandled = completion !== undefined && handleKey(key);
+    if (!isHandled && !wantsCompletion && key !== "Enter") return;
     event.preventDefault();
-    if (isTaken) return;
-    if (asks) look(true);
+    if (isHandled) return;
+    if (wantsCompletion) update(true);
     else if (ctrlKey || metaKey) onSubmit();
     else if (field.current !== null) breakLine(field.current);
   };
   return (
     <div class="code-editor">
       <div class="code-back" aria-hidden="true" ref={back}>
-        <Coloured value={value} faults={faults} />
+        <Highlighted value={value} faults={faults} />
       </div>
       <textarea
         ref={field}
         aria-label={label}
         aria-invalid={faults.length > 0}
         aria-autocomplete={complete === undefined ? "none" : "list"}
-        aria-controls={offer === undefined ? undefined : "offered"}
-        aria-activedescendant={offer === undefined || chosen < 0 ? undefined : `offered-${chosen}`}
+        aria-controls={completion === undefined ? undefined : "completions"}
+        aria-activedescendant={completion === undefined || chosen < 0 ? undefined : `completions-${chosen}`}
         spellcheck={false}
         autocapitalize="off"
         autocomplete="off"
@@ -54,7 +55,7 @@ export function CodeEditor({ label, value, onChange, onSubmit, faults = [], comp
         value={value}
         onInput={(event) => {
           onChange(event.currentTarget.value);
-          look(false);
+          update(false);
         }}
         onScroll={({ currentTarget: { scrollTop, scrollLeft } }) => {
           back.current?.scrollTo(scrollLeft, scrollTop);
@@ -64,13 +65,15 @@ export function CodeEditor({ label, value, onChange, onSubmit, faults = [], comp
         onBlur={close}
         onKeyDown={press}
       />
-      {offer !== undefined && field.current !== null && <Offered {...{ offer, chosen, take }} field={field.current} />}
+      {completion !== undefined && field.current !== null && (
+        <CompletionList {...{ completion, chosen, accept }} field={field.current} />
+      )}
     </div>
   );
 }
 
-/** The numbers of the lines and the text as it is seen. */
-function Coloured({ value, faults }: { value: string; faults: readonly Fault[] }) {
+/** The visible layer: line numbers and highlighted text. */
+function Highlighted({ value, faults }: { value: string; faults: readonly Fault[] }) {
   const wrong = new Set(faults.map(({ line }) => line));
   return (
     <>

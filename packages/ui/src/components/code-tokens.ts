@@ -1,7 +1,7 @@
 const TOKEN =
   /(?<comment>#[^\n]*|\/\/[^\n]*|\/\*[\s\S]*?\*\/)|(?<key>"(?:[^"\\\n]|\\.)*"(?=\s*:)|\b[A-Za-z_][\w-]*(?=\s*=[^=]))|(?<string>"(?:[^"\\\n]|\\.)*"|<<-?(\w+)[\s\S]*?\n\s*\4\b)|(?<number>\b\d+(?:\.\d+)?\b|\b(?:true|false|null)\b)|(?<block>\b[A-Za-z_][\w-]*(?=(?:\s+"[^"\n]*")*\s*\{))/g;
 
-/** The parts of a text with the class of each; what has none is between them. */
+/** Splits a text into tokens with their CSS class. Text between tokens has the class "". */
 export function tokens(text: string): [kind: string, text: string][] {
   const parts: [string, string][] = [];
   let end = 0;
@@ -15,7 +15,7 @@ export function tokens(text: string): [kind: string, text: string][] {
   return parts;
 }
 
-/** A place in a text that is wrong. */
+/** A range of the text with an error. */
 export interface Fault {
   readonly line: number;
   readonly start: number;
@@ -23,7 +23,7 @@ export interface Fault {
   readonly message: string;
 }
 
-/** The same parts, cut where faults begin and end. */
+/** Like `tokens`, but split at the boundaries of errors, whose ranges get the class `fault`. */
 export function markedTokens(text: string, faults: readonly Fault[]): [kind: string, text: string][] {
   const cuts = faults.flatMap(({ start, end }) => [start, end]);
   const parts: [string, string][] = [];
@@ -40,14 +40,14 @@ export function markedTokens(text: string, faults: readonly Fault[]): [kind: str
   return parts;
 }
 
-/** `FILE:LINE,COLUMN-COLUMN: what is wrong`, as the servers tell it, or with a line after the second column's place. */
-const PLACE = /^.*?:(\d+),(\d+)-(?:(\d+),)?(\d+): (.*)$/gm;
-/** What else could stand there is offered as one writes. */
+/** The server's format: `FILE:LINE,COLUMN-COLUMN: message`, or `FILE:LINE,COLUMN-LINE,COLUMN: message`. */
+const HCL_POSITION = /^.*?:(\d+),(\d+)-(?:(\d+),)?(\d+): (.*)$/gm;
+/** The list of valid names is cut from the message, because completion offers them. */
 const ALTERNATIVES = / An? \S+ block may have .*/;
-/** As browsers say it of JSON. */
-const JSON_PLACE = /^(.*) at position (\d+)/;
+/** The format of `JSON.parse` errors. */
+const JSON_POSITION = /^(.*) at position (\d+)/;
 
-/** Where a text is wrong, out of what is said of it. */
+/** Extracts the error ranges from a parser's message. */
 export function faultsIn(text: string, message: string): Fault[] {
   const lines = text.split("\n");
   const offsetOf = (line: number, column: number): number =>
@@ -56,16 +56,16 @@ export function faultsIn(text: string, message: string): Fault[] {
   const fault = (line: number, start: number, end: number, what: string): Fault => ({
     line,
     message: what.replace(ALTERNATIVES, ""),
-    // At the end of a line there is nothing to mark but what is before it.
+    // There is no character to mark at the end of a line, so mark the previous one.
     start: text[start] === undefined || text[start] === "\n" ? Math.max(0, start - 1) : start,
     end: Math.max(end, start + 1),
   });
-  const json = JSON_PLACE.exec(message);
+  const json = JSON_POSITION.exec(message);
   if (json !== null) {
     const start = Number(json[2]);
     return [fault(text.slice(0, start).split("\n").length, start, start + 1, json[1] ?? "")];
   }
-  return [...message.matchAll(PLACE)].map(([, line, from, lastLine, to, what = ""]) =>
+  return [...message.matchAll(HCL_POSITION)].map(([, line, from, lastLine, to, what = ""]) =>
     fault(Number(line), offsetOf(Number(line), Number(from)), offsetOf(Number(lastLine ?? line), Number(to)), what),
   );
 }

@@ -1,69 +1,69 @@
 import type { RefObject } from "preact";
 import { useState } from "preact/hooks";
 
-/** What may stand where one writes. */
+/** One completion, with its description. */
 export interface Word {
   readonly name: string;
   readonly about: string;
 }
 
 export interface Completion {
-  /** Where the word that is being written begins. */
+  /** The offset at which the word being typed starts. */
   readonly start: number;
   readonly words: readonly Word[];
 }
 
 export type Complete = (text: string, caret: number) => Completion | undefined;
 
-/** The only way of writing into a field that the browser's undo knows: after any other, undo puts old text in the wrong place. */
+/** Inserts text in the only way that the browser's undo history records. Any other way corrupts undo. */
 export const writeText = (text: string): boolean => document.execCommand("insertText", false, text);
 
-/** What is offered in a field, and how one chooses from it. */
+/** The state and the actions of a text field's completion list. */
 export function useCompletion(field: RefObject<HTMLTextAreaElement | null>, complete: Complete | undefined) {
-  const [offer, setOffer] = useState<Completion>();
+  const [completion, setCompletion] = useState<Completion>();
   const [chosen, choose] = useState(-1);
-  const close = (): void => setOffer(undefined);
-  const look = (isAsked: boolean): void => {
+  const close = (): void => setCompletion(undefined);
+  const update = (isExplicit: boolean): void => {
     const { value = "", selectionStart: caret = 0 } = field.current ?? {};
     const found = complete?.(value, caret);
-    // Unasked only for a word that has been begun.
-    setOffer(found !== undefined && (isAsked || caret > found.start) ? found : undefined);
+    // Without Ctrl-Space, the list opens only after the first character of a word.
+    setCompletion(found !== undefined && (isExplicit || caret > found.start) ? found : undefined);
     choose(-1);
   };
-  const take = (at: number): void => {
-    const word = offer?.words[at];
-    if (offer === undefined || word === undefined || field.current === null) return;
+  const accept = (at: number): void => {
+    const word = completion?.words[at];
+    if (completion === undefined || word === undefined || field.current === null) return;
     field.current.focus();
-    field.current.setSelectionRange(offer.start, field.current.selectionStart);
+    field.current.setSelectionRange(completion.start, field.current.selectionStart);
     writeText(`${word.name} `);
     close();
   };
-  /** Keys are the list's only as far as one goes into it: Enter breaks the line until a word is chosen. */
-  const steer = (key: string): boolean => {
+  /** Returns whether the list has handled the key. Enter inserts a line break unless a completion is selected. */
+  const handleKey = (key: string): boolean => {
     if (key === "Escape") close();
-    else if (key === "ArrowDown") choose((chosen + 1) % (offer?.words.length ?? 1));
+    else if (key === "ArrowDown") choose((chosen + 1) % (completion?.words.length ?? 1));
     else if (key === "ArrowUp" && chosen >= 0) choose(chosen - 1);
-    else if (key === "Enter" && chosen >= 0) take(chosen);
+    else if (key === "Enter" && chosen >= 0) accept(chosen);
     else return false;
     return true;
   };
-  return { offer, chosen, look, take, steer, close };
+  return { completion, chosen, update, accept, handleKey, close };
 }
 
-interface OfferedProps {
-  readonly offer: Completion;
+interface CompletionListProps {
+  readonly completion: Completion;
   readonly field: HTMLTextAreaElement;
-  /** The place of the chosen word; -1 where none is. */
+  /** The index of the selected word, or -1. */
   readonly chosen: number;
-  readonly take: (at: number) => void;
+  readonly accept: (at: number) => void;
 }
 
 const LINE_PX = 20;
 const PADDING_PX = 14;
 const HEIGHT_PX = 190;
 
-/** The words that fit, below the one that is being written, or above it where there is no room. */
-export function Offered({ offer: { start, words }, field, chosen, take }: OfferedProps) {
+/** The completion list. It opens below the caret, or above it if there is no room. */
+export function CompletionList({ completion: { start, words }, field, chosen, accept }: CompletionListProps) {
   const before = field.value.slice(0, start).split("\n");
   const top = PADDING_PX + before.length * LINE_PX - field.scrollTop;
   const isAbove = top + HEIGHT_PX > field.clientHeight && top - LINE_PX > HEIGHT_PX;
@@ -71,8 +71,8 @@ export function Offered({ offer: { start, words }, field, chosen, take }: Offere
   const vertical = isAbove ? { bottom: `${field.clientHeight - top + LINE_PX}px` } : { top: `${top}px` };
   return (
     <ul
-      id="offered"
-      class="offered"
+      id="completions"
+      class="completions"
       role="listbox"
       aria-label="Names that fit"
       style={{ ...vertical, left: `min(calc(46px + ${column}ch - ${field.scrollLeft}px), 100% - 300px)` }}
@@ -80,14 +80,14 @@ export function Offered({ offer: { start, words }, field, chosen, take }: Offere
       {words.map(({ name, about }, at) => (
         <li
           key={name}
-          id={`offered-${at}`}
+          id={`completions-${at}`}
           role="option"
           aria-selected={at === chosen}
           ref={(element) => void (at === chosen && element?.scrollIntoView({ block: "nearest" }))}
           // The field keeps the focus.
           onMouseDown={(event) => {
             event.preventDefault();
-            take(at);
+            accept(at);
           }}
         >
           <b>{name}</b> <span class="muted">{about}</span>

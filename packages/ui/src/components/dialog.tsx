@@ -10,19 +10,19 @@ interface DialogProps {
   readonly onClose: () => void;
   readonly children: ComponentChildren;
   readonly wide?: boolean;
-  /** What it shows is shown only once: it is closed by its own button, not by a key or a click beside it. */
+  /** For content that cannot be shown again, such as a secret. Escape and a click outside do not close the dialog. */
   readonly shownOnce?: boolean;
 }
 
-/** Opens a dialog over the page as long as the component is there; then the focus goes back to where it was. */
+/** Shows a modal dialog while the component is mounted, and restores the focus afterwards. */
 export function useModal() {
   const element = useRef<HTMLDialogElement>(null);
-  // Before the next event is read: what is typed right after a key that opens it is meant for it.
+  // A layout effect, so that keys typed right after the opening shortcut already go to the dialog.
   useLayoutEffect(() => {
     const dialog = element.current;
     dialog?.showModal();
     return () => {
-      // The page behind takes no focus before this, and what had it may have gone meanwhile.
+      // The page cannot take the focus until the dialog is closed, and the element that had it may have been removed.
       dialog?.close();
       if (document.activeElement === document.body) focusHeading();
     };
@@ -30,7 +30,7 @@ export function useModal() {
   return element;
 }
 
-/** A dialog over the page: Escape closes it. */
+/** A modal dialog that Escape closes. */
 export function Dialog({ title, onClose, children, wide = false, shownOnce = false }: DialogProps) {
   const element = useModal();
   const leave = shownOnce ? () => {} : onClose;
@@ -41,7 +41,7 @@ export function Dialog({ title, onClose, children, wide = false, shownOnce = fal
       aria-label={title}
       onKeyDown={(event) => {
         if (event.key !== "Escape") return;
-        // A browser closes a dialog at the second Escape whatever the page says to the first.
+        // Handle Escape here: on a second Escape, browsers close the dialog even if `cancel` is prevented.
         event.preventDefault();
         leave();
       }}
@@ -67,16 +67,16 @@ export function Dialog({ title, onClose, children, wide = false, shownOnce = fal
 }
 
 interface ActionDialogProps extends DialogProps {
-  /** What the button says. */
+  /** The label of the submit button. */
   readonly action: string;
   readonly danger?: boolean;
-  /** Does it; the dialog is closed afterwards, or says why not. */
+  /** Performs the action. The dialog closes on success, and shows the error on failure. */
   readonly run: () => Promise<unknown>;
-  /** What comes of it is shown here too: `run` closes the dialog where there is nothing more to show. */
+  /** Keeps the dialog open after success, to show a result. `run` must close it if there is none. */
   readonly staysOpen?: boolean;
 }
 
-/** Asks before something is done, and shows what came of it. */
+/** A confirmation dialog that runs an action. */
 export function ActionDialog(props: ActionDialogProps) {
   const { action, danger = false, run, staysOpen = false, children, ...dialog } = props;
   const { busy, failure, start } = useAction(run, staysOpen ? undefined : dialog.onClose);
@@ -103,7 +103,7 @@ export function ActionDialog(props: ActionDialogProps) {
   );
 }
 
-/** Something that is done once at a time, with what went wrong. */
+/** Runs an asynchronous action, at most one at a time, and tracks whether it is running or has failed. */
 export function useAction(run: () => Promise<unknown>, onDone: () => void = () => {}) {
   const [busy, setBusy] = useState(false);
   const [failure, setFailure] = useState<Failure>();

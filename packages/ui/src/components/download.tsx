@@ -3,9 +3,9 @@ import { Problem } from "./states.js";
 
 interface DownloadProps {
   readonly label?: string;
-  /** What the file is called. */
+  /** The file name. */
   readonly name: string;
-  /** Fetched by the page: a plain link would not send the token. */
+  /** Fetches the content. A plain link would not send the token. */
   readonly load: () => Promise<Blob>;
 }
 

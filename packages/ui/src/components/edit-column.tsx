@@ -1,9 +1,9 @@
-import { May } from "./may.js";
+import { IfAllowed } from "./if-allowed.js";
 import type { Column } from "./table.js";
 
 interface EditColumnProps<Row> {
-  /** The operation that changes a row: who may not do it has no buttons. */
-  readonly may: string;
+  /** The API operation that changes a row. Users without permission for it see no buttons. */
+  readonly operation: string;
   readonly edit: (row: Row) => void;
   readonly remove: (row: Row) => void;
   /** Rows that are built in have no buttons at all. */
@@ -12,9 +12,9 @@ interface EditColumnProps<Row> {
   readonly isRemovable?: (row: Row) => boolean;
 }
 
-/** The last column of what can be changed and deleted in its list. */
+/** A table column with Edit and Delete buttons. */
 export const editColumn = <Row extends { readonly Name: string }>({
-  may,
+  operation,
   edit,
   remove,
   isFixed = () => false,
@@ -25,7 +25,7 @@ export const editColumn = <Row extends { readonly Name: string }>({
   align: "end",
   render: (row) =>
     isFixed(row) ? null : (
-      <May do={may}>
+      <IfAllowed do={operation}>
         <span class="row tight">
           <button type="button" aria-label={`Edit ${row.Name}`} onClick={() => edit(row)}>
             Edit
@@ -36,6 +36,6 @@ export const editColumn = <Row extends { readonly Name: string }>({
             </button>
           )}
         </span>
-      </May>
+      </IfAllowed>
     ),
 });

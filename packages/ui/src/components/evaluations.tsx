@@ -10,16 +10,16 @@ import { Ago } from "./time.js";
 interface EvaluationsProps {
   /** In the order in which they are shown. */
   readonly rows: readonly Evaluation[];
-  /** On a job's page the job is not told. */
+  /** The page that shows the table. A job's page has no job column. */
   readonly of: "job" | "cluster";
   readonly empty: ComponentChildren;
 }
 
-/** A table of evaluations: what made the scheduler look at a job, and what came of it. */
+/** A table of evaluations, with their triggers and outcomes. */
 export function Evaluations({ rows, of, empty }: EvaluationsProps) {
   return (
     <Table
-      {...{ label: "Evaluations", rows, columns: of === "job" ? OF_JOB : OF_CLUSTER, fill: true, empty }}
+      {...{ label: "Evaluations", rows, columns: of === "job" ? JOB_PAGE_COLUMNS : CLUSTER_COLUMNS, fill: true, empty }}
       keyOf={(row) => row.ID}
       to={(row) => paths.evaluation(row.ID)}
     />
@@ -28,17 +28,17 @@ export function Evaluations({ rows, of, empty }: EvaluationsProps) {
 
 const hasFailed = (row: Evaluation): boolean => Object.keys(row.FailedTGAllocs ?? {}).length > 0;
 
-/** What the scheduler has done, or why it has not, in one line. */
+/** Summarizes an evaluation's outcome in one line. */
 export function outcomeOf(row: Evaluation): string {
   const failed = Object.keys(row.FailedTGAllocs ?? {});
   if (failed.length > 0) return `cannot place ${failed.join(", ")}`;
   const updates = Object.entries(row.PlanAnnotations?.DesiredTGUpdates ?? {});
-  const said = updates.flatMap(([group, counts]) =>
+  const parts = updates.flatMap(([group, counts]) =>
     Object.entries(counts as unknown as Record<string, number>)
       .filter(([kind, count]) => count > 0 && kind !== "Ignore")
       .map(([kind, count]) => `${spaced(kind)} ${count} of ${group}`),
   );
-  return said.join(", ") || withLocalTimes(row.StatusDescription ?? "");
+  return parts.join(", ") || withLocalTimes(row.StatusDescription ?? "");
 }
 
 const ID: Column<Evaluation> = {
@@ -79,9 +79,9 @@ const REST: readonly Column<Evaluation>[] = [
   },
 ];
 
-const OF_JOB: readonly Column<Evaluation>[] = [ID, ...REST];
+const JOB_PAGE_COLUMNS: readonly Column<Evaluation>[] = [ID, ...REST];
 
-const OF_CLUSTER: readonly Column<Evaluation>[] = [
+const CLUSTER_COLUMNS: readonly Column<Evaluation>[] = [
   { ...ID, wideOnly: true },
   {
     title: "Job",

@@ -2,7 +2,7 @@ import { type Fields, readText, selectFields } from "@steppe/structs/fields";
 
 import type { Column } from "./table.js";
 
-/** The columns of a table of fields. The name is left out: each page draws that in its own way. */
+/** The list columns of a field table. The name is omitted, because each page renders it differently. */
 export const listColumns = (fields: Fields): Column<object>[] =>
   selectFields(fields, "heading")
     .filter(({ name }) => name !== "Name")

@@ -1,17 +1,17 @@
 import type { ComponentChildren } from "preact";
 
 interface FiltersProps {
-  /** What is filtered, as in "the jobs". */
+  /** The list's name for screen readers, such as "the jobs". */
   readonly of: string;
-  /** By what: it stands in the empty field. */
+  /** The searched fields, for the placeholder. */
   readonly by: string;
   readonly text: string;
   readonly onText: (text: string) => void;
-  /** Further choices. */
+  /** Additional filter controls. */
   readonly children?: ComponentChildren;
 }
 
-/** The row above a list in which one says what is to be seen of it. */
+/** The filter bar above a list. */
 export function Filters({ of, by, text, onText, children }: FiltersProps) {
   return (
     <div class="filters" role="search">

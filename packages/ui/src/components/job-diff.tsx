@@ -3,7 +3,7 @@ import type { FieldDiff, JobDiff, ObjectDiff, TaskGroupDiff } from "@steppe/stru
 
 import { duration } from "../format.js";
 
-/** What differs between two versions of a job, block by block. */
+/** The diff between two versions of a job, block by block. */
 export function JobDiffView({ diff }: { diff: JobDiff }) {
   if (diff.Type === "None") return <p class="muted">No differences.</p>;
   return (
@@ -80,15 +80,15 @@ function Fields({ fields }: { fields: readonly FieldDiff[] | null }) {
   );
 }
 
-/** Fields that the API has in nanoseconds. */
+/** The names of fields that hold durations in nanoseconds. */
 const DURATION = /(Delay|Interval|Deadline|Time|Timeout|TTL|After|Wait|Limit|Disconnect|Splay|Period|Grace)$/;
 
 function change({ Name: name, Type: type, Old: before, New: after }: FieldDiff): string {
-  const said = (value: string): string =>
+  const formatValue = (value: string): string =>
     DURATION.test(name) && /^\d{7,}$/.test(value) ? duration(Number(value)) : JSON.stringify(value);
-  if (type === "Added") return said(after);
-  if (type === "Deleted") return said(before);
-  return `${said(before)} → ${said(after)}`;
+  if (type === "Added") return formatValue(after);
+  if (type === "Deleted") return formatValue(before);
+  return `${formatValue(before)} → ${formatValue(after)}`;
 }
 
 interface LineProps {

@@ -2,16 +2,18 @@ import type { JobHealth } from "@steppe/structs";
 
 import { Status } from "./status.js";
 
-/** How a job is: the servers' own word, the same as in `steppe job status`. */
+/** A job's health as the server computes it, the same as in `steppe job status`. */
 export const JobStatus = ({ health }: { health: JobHealth }) => <Status value={health.State} />;
 
-/** What explains itself, or is meant to be. */
-const QUIET: ReadonlySet<string> = new Set(["healthy", "deploying", "complete", "stopped"]);
+/** States that are normal or intended, and need no explanation. */
+const NORMAL_STATES: ReadonlySet<string> = new Set(["healthy", "deploying", "complete", "stopped"]);
 
-/** Why a job is not well; "" where there is nothing to explain. */
-export const reasonOf = ({ State, Description }: JobHealth): string => (QUIET.has(State) ? "" : Description);
+/** Why a job is unhealthy; "" in a normal state. */
+export const reasonOf = ({ State, Description }: JobHealth): string => (NORMAL_STATES.has(State) ? "" : Description);
 
-/** The same with its reason below, for lists: a crash is told by what ended, since its restarts have a column. */
+/**
+ * The status with its reason below, for lists. A crashing job shows its last failure: restarts have their own column.
+ */
 export function JobStatusWithReason({ health }: { health: JobHealth }) {
   const reason = (health.State === "crashing" && health.LastFailure?.Message) || reasonOf(health);
   return (

@@ -5,7 +5,7 @@ interface MeterProps {
   readonly format: (value: number) => string;
 }
 
-/** How much of something is taken. */
+/** A bar that shows the used share of a resource. */
 export function Meter({ label, used, total, format }: MeterProps) {
   const share = total > 0 ? Math.min(1, used / total) : 0;
   const tone = share > 0.95 ? "bad" : share > 0.8 ? "wait" : "good";

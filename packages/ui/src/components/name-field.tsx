@@ -3,13 +3,13 @@ import type { ComponentChildren } from "preact";
 interface NameFieldProps {
   readonly value: string;
   readonly onChange: (value: string) => void;
-  /** What else is to be known of it. */
+  /** Additional help text. */
   readonly children?: ComponentChildren;
-  /** Names of some things may have underscores as well. */
+  /** Whether underscores are allowed too. */
   readonly underscores?: boolean;
 }
 
-/** The name of something new, as the servers take it. */
+/** An input for a new object's name, with the server's validation rule. */
 export function NameField({ value, onChange, children, underscores = false }: NameFieldProps) {
   return (
     <label class="field">

@@ -3,11 +3,11 @@ import type { NamedValue } from "../data/variable.js";
 interface NamedValuesProps {
   readonly values: readonly NamedValue[];
   readonly onChange: (values: readonly NamedValue[]) => void;
-  /** Else each value is behind dots. */
+  /** If false, the values are masked. */
   readonly shown: boolean;
 }
 
-/** Values with their names, to be changed, added and removed. */
+/** An editable list of name-value pairs. */
 export function NamedValues({ values, onChange, shown }: NamedValuesProps) {
   return (
     <>

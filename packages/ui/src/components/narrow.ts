@@ -2,7 +2,7 @@ import { useEffect, useState } from "preact/hooks";
 
 const query = matchMedia("(max-width: 760px)");
 
-/** Whether there is only as much room as on a phone. */
+/** Whether the viewport is as narrow as a phone's. */
 export function useNarrow(): boolean {
   const [narrow, setNarrow] = useState(query.matches);
   useEffect(() => {

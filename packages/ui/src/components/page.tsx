@@ -1,22 +1,22 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 
-import { hasMoved, Link } from "../router.js";
+import { hasNavigated, Link } from "../router.js";
 
 interface PageProps {
   readonly title: string;
   /** Beside the title: a status, an identifier. */
   readonly aside?: ComponentChildren;
-  /** Below the title: a sentence that explains what stands beside it. */
+  /** A sentence below the title that explains `aside`. */
   readonly note?: string;
   readonly crumbs?: readonly (readonly [label: string, to: string])[];
   readonly actions?: ComponentChildren;
   readonly children: ComponentChildren;
-  /** The page is as high as the window, and what is in it scrolls. */
+  /** The page fills the window's height, and its content scrolls. */
   readonly fill?: boolean;
 }
 
-/** Where one is after the page has changed: a screen reader says it, and the next Tab goes on from there. */
+/** Focuses the heading after a navigation, so that screen readers announce it and Tab continues from there. */
 export const focusHeading = (): void => document.querySelector<HTMLElement>("h1")?.focus({ preventScroll: true });
 
 export function Page({ title, aside, note = "", crumbs = [], actions, children, fill = false }: PageProps) {
@@ -24,8 +24,8 @@ export function Page({ title, aside, note = "", crumbs = [], actions, children, 
     document.title = `${title} · Steppe`;
   }, [title]);
   useEffect(() => {
-    // A list that one comes back to has given the focus to the row that one came from.
-    if (hasMoved() && document.activeElement === document.body) focusHeading();
+    // After going back to a list, the row that was opened already has the focus.
+    if (hasNavigated() && document.activeElement === document.body) focusHeading();
   }, []);
   return (
     <div class={fill ? "page fill" : "page"}>

@@ -5,11 +5,11 @@ import { number, plural } from "../format.js";
 interface PlacementFailureProps {
   readonly group: string;
   readonly metric: AllocMetric;
-  /** How many allocations of the group had no place; undefined where that is not known. */
+  /** How many of the group's allocations are queued; undefined if unknown. */
   readonly queued: number | undefined;
 }
 
-/** What the scheduler saw when it found no place for a group: from the nodes in the pool down to none, by reason. */
+/** Shows why a group could not be placed: the nodes in the pool, and how many were excluded for each reason. */
 export function PlacementFailure({ group, metric, queued }: PlacementFailureProps) {
   const missing = Math.max(queued ?? 0, metric.CoalescedFailures + 1);
   return (
@@ -46,8 +46,8 @@ export function PlacementFailure({ group, metric, queued }: PlacementFailureProp
 }
 
 function available(metric: AllocMetric): string {
-  const said = Object.entries(metric.NodesAvailable ?? {}).map(([datacenter, count]) => `${count} in ${datacenter}`);
-  return said.length === 0 ? "" : `(ready: ${said.join(", ")})`;
+  const parts = Object.entries(metric.NodesAvailable ?? {}).map(([datacenter, count]) => `${count} in ${datacenter}`);
+  return parts.length === 0 ? "" : `(ready: ${parts.join(", ")})`;
 }
 
 const REASONS = [
@@ -57,7 +57,7 @@ const REASONS = [
   ["Used up", "DimensionExhausted"],
 ] as const;
 
-/** Why nodes were ruled out, in the order in which the scheduler looks. */
+/** The reasons for excluding nodes, in the order in which the scheduler checks them. */
 const reasonsOf = (metric: AllocMetric): [kind: string, reason: string, nodes: number][] =>
   REASONS.flatMap(([kind, field]) =>
     Object.entries(metric[field] ?? {}).map(([reason, count]): [string, string, number] => [kind, reason, count]),

@@ -2,7 +2,7 @@ import type { ComponentChildren } from "preact";
 
 import { adviceFor, type Failure } from "../data/failure.js";
 import type { Live } from "../data/live.js";
-import { useRights } from "../data/rights.js";
+import { usePermissions } from "../data/permissions.js";
 import { Link, signInPath } from "../router.js";
 
 export function Loading({ label = "Loading" }: { label?: string }) {
@@ -14,15 +14,15 @@ export function Loading({ label = "Loading" }: { label?: string }) {
   );
 }
 
-/** What went wrong, and what to do about it. */
+/** An error message with advice. */
 export function Problem({ failure, title }: { failure: Failure; title?: string }) {
-  const refused = failure.status === 401 || failure.status === 403;
+  const isDenied = failure.status === 401 || failure.status === 403;
   return (
     <div class="notice bad" role="alert">
-      <strong>{title ?? (refused ? "Not allowed" : "This did not work")}</strong>
+      <strong>{title ?? (isDenied ? "Not allowed" : "This did not work")}</strong>
       <p class="message">{failure.message || `Status ${failure.status}`}</p>
       <p>{adviceFor(failure)}</p>
-      {refused && (
+      {isDenied && (
         <p>
           <Link to={signInPath()}>Sign in</Link>
         </p>
@@ -31,7 +31,7 @@ export function Problem({ failure, title }: { failure: Failure; title?: string }
   );
 }
 
-/** A place where nothing is yet: says what would be here and how it gets here. */
+/** An empty state. Its children explain what would appear here and how to create it. */
 export function Empty({ title, children }: { title: string; children?: ComponentChildren }) {
   return (
     <div class="empty">
@@ -45,9 +45,9 @@ export function Empty({ title, children }: { title: string; children?: Component
   );
 }
 
-/** Where nothing is yet, or nothing that the one who looks may see: the two are never said for each other. */
+/** An empty state that distinguishes "nothing exists" from "this token cannot see anything". */
 export function NoneYet({ title, children }: { title: string; children?: ComponentChildren }) {
-  const { isKnown, seesAll } = useRights();
+  const { isKnown, seesAll } = usePermissions();
   if (!isKnown) return <Loading />;
   if (seesAll) return <Empty title={title}>{children}</Empty>;
   return (
@@ -58,11 +58,11 @@ export function NoneYet({ title, children }: { title: string; children?: Compone
   );
 }
 
-/** Shows what is known of something live; what went wrong meanwhile stands above it. */
-export function WhenKnown<T>({ live, children }: { live: Live<T>; children: (value: T) => ComponentChildren }) {
+/** Renders a live query: a spinner, an error, or the value with any later 4xx error above it. */
+export function WhenLoaded<T>({ live, children }: { live: Live<T>; children: (value: T) => ComponentChildren }) {
   const { value, failure } = live;
   if (value === undefined) return failure === undefined ? <Loading /> : <Problem failure={failure} />;
-  // While the agent is away the top of the page says so; what was known stays.
+  // Network and server errors appear in the banner at the top of the page, and the last value stays visible.
   const shown = failure !== undefined && failure.status >= 400 && failure.status < 500;
   return (
     <>

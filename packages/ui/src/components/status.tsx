@@ -45,7 +45,7 @@ const TONES: Readonly<Record<string, Tone>> = {
 
 export const toneOf = (status: string): Tone => TONES[status.toLowerCase()] ?? "off";
 
-/** A word with a dot: colour never says anything alone. */
+/** A status with a coloured dot. The label is always shown, so colour is never the only signal. */
 export function Status({ value, label = value }: { value: string; label?: string }) {
   return (
     <span class={`status ${toneOf(value)}`}>
@@ -55,10 +55,10 @@ export function Status({ value, label = value }: { value: string; label?: string
   );
 }
 
-/** The order in which a bar shows them, with the words of the job summary. */
+/** The job summary's states, in the order of the bar. */
 const PARTS = ["Running", "Starting", "Queued", "Complete", "Unknown", "Lost", "Unhealthy", "Failed"] as const;
 
-/** How many allocations are in which state, as a bar. */
+/** A bar of allocation counts by state. */
 export function StatusBar({ counts, wide = false }: { counts: Readonly<Record<string, number>>; wide?: boolean }) {
   const parts = PARTS.map((name) => [name, counts[name] ?? 0] as const).filter(([, count]) => count > 0);
   const total = parts.reduce((sum, [, count]) => sum + count, 0);

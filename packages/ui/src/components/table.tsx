@@ -1,7 +1,7 @@
 import { Component, type ComponentChildren } from "preact";
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 
-import { memoryOf, navigate, useQuery } from "../router.js";
+import { historyState, navigate, useQuery } from "../router.js";
 import { useNarrow } from "./narrow.js";
 
 export interface Column<Row> {
@@ -9,16 +9,16 @@ export interface Column<Row> {
   readonly render: (row: Row) => ComponentChildren;
   /** A track of a CSS grid: `2fr`, `120px`. */
   readonly width: string;
-  /** What rows are put in order by, where people may choose this column. */
+  /** The sort key. Only columns that have one are sortable. */
   readonly order?: (row: Row) => string | number;
-  /** Left out where there is little room. */
+  /** The column is hidden on narrow screens. */
   readonly wideOnly?: boolean;
   readonly align?: "end";
-  /** In place of the title. */
+  /** Replaces the title in the header cell. */
   readonly head?: ComponentChildren;
 }
 
-/** Rows that something is to be done with, by their keys. */
+/** The keys of the selected rows. */
 export interface Selection<Row> {
   readonly keys: ReadonlySet<string>;
   readonly nameOf: (row: Row) => string;
@@ -30,40 +30,40 @@ export interface TableProps<Row> {
   readonly rows: readonly Row[];
   readonly columns: readonly Column<Row>[];
   readonly keyOf: (row: Row) => string;
-  /** Where a row leads: it is opened by a click or Enter. */
+  /** The path that a click or Enter on the row navigates to. */
   readonly to?: (row: Row) => string;
   readonly onOpen?: (row: Row) => void;
   /** Rows can be selected, by their boxes or the space bar. */
   readonly selection?: Selection<Row> | undefined;
-  /** The whole room below is the table's; else it grows with its rows up to a bound. */
+  /** The table fills the remaining height. Otherwise it grows with its rows, up to a limit. */
   readonly fill?: boolean;
   readonly empty?: ComponentChildren;
 }
 
 const ROW_PX = 44;
-/** Rows beyond both edges, so that quick scrolling shows no holes. */
+/** Extra rows rendered above and below the viewport, so that fast scrolling shows no gaps. */
 const OVERSCAN = 8;
-/** How long a list may take to come in which one goes back to a place. */
-const PLACE_MS = 2000;
+/** How long restoring the scroll position waits for the rows to load. */
+const RESTORE_TIMEOUT_MS = 2000;
 
-/** What rows are put in order by. */
+/** The sort order. */
 interface Order {
   readonly column: number;
   readonly descending: boolean;
 }
 
-/** Where one is in a table. */
-interface Whereabouts {
+/** The position to restore when the user navigates back to a table. */
+interface SavedPosition {
   top: number;
-  /** The row that was opened from here. */
+  /** The key of the row that the user opened. */
   opened: string;
 }
 
-/** A page's own list has its order in the address, as `-name` for the names downwards; the tables in its cards keep theirs. */
-function useOrder<Row>(columns: readonly Column<Row>[], inAddress: boolean) {
+/** A page's main table stores its sort order in the URL (`-name` is descending). Other tables use component state. */
+function useOrder<Row>(columns: readonly Column<Row>[], inUrl: boolean) {
   const [sort, setSort] = useQuery("sort");
   const own = useState("");
-  const [text, setText] = inAddress ? [sort, setSort] : own;
+  const [text, setText] = inUrl ? [sort, setSort] : own;
   const descending = text.startsWith("-");
   const name = descending ? text.slice(1) : text;
   const column = columns.findIndex(({ title }) => title !== "" && title.toLowerCase() === name);
@@ -73,7 +73,7 @@ function useOrder<Row>(columns: readonly Column<Row>[], inAddress: boolean) {
   return [order, setOrder] as const;
 }
 
-/** A table of which only the rows in sight are drawn: twenty thousand cost as much as twenty. */
+/** A virtualized table: it renders only the visible rows, so its cost does not depend on their number. */
 export function Table<Row>(props: TableProps<Row>) {
   const { label, rows, keyOf, to, onOpen, selection, fill = false, empty } = props;
   const narrow = useNarrow();
@@ -81,10 +81,10 @@ export function Table<Row>(props: TableProps<Row>) {
     const shown = narrow ? props.columns.filter(({ wideOnly }) => wideOnly !== true) : props.columns;
     return selection === undefined ? shown : [selectionColumn({ rows, keyOf, selection }), ...shown];
   }, [narrow, props.columns, selection?.keys, selection && rows]);
-  const memory = useMemo(() => memoryOf<Whereabouts>(label), []);
+  const memory = useMemo(() => historyState<SavedPosition>(label), []);
   const [order, setOrder] = useOrder(props.columns, fill);
   const sorted = useMemo(() => inOrder(rows, props.columns, order), [rows, order]);
-  const { box, first, count } = useWindow(sorted.length, memory);
+  const { box, first, count } = useVisibleRange(sorted.length, memory);
   const open = onOpen ?? (to === undefined ? undefined : (row: Row) => navigate(to(row)));
   const opens =
     open &&
@@ -92,7 +92,7 @@ export function Table<Row>(props: TableProps<Row>) {
       memory.opened = keyOf(row);
       open(row);
     });
-  useReturn(box, memory, sorted, keyOf);
+  useRestoreFocus(box, memory, sorted, keyOf);
   if (rows.length === 0 && empty !== undefined) return <>{empty}</>;
   return (
     <div
@@ -172,7 +172,7 @@ interface TableRowProps<Row> {
   readonly select: (() => void) | undefined;
 }
 
-/** Drawn again only when it is another row, or stands elsewhere: scrolling costs what comes into sight. */
+/** Renders again only if its row, position or columns change, so that scrolling renders only the new rows. */
 class TableRow<Row> extends Component<TableRowProps<Row>> {
   override shouldComponentUpdate(next: TableRowProps<Row>): boolean {
     const { row, at, columns } = this.props;
@@ -184,7 +184,7 @@ class TableRow<Row> extends Component<TableRowProps<Row>> {
       if (event.target !== event.currentTarget) return;
       if (event.key === "Enter") open?.(row);
       if (event.key !== " " || select === undefined) return;
-      // It would scroll.
+      // The space bar would scroll the page.
       event.preventDefault();
       select();
     };
@@ -220,15 +220,15 @@ interface HeadCellProps<Row> {
 function HeadCell<Row>({ column, index, order, setOrder }: HeadCellProps<Row>) {
   const chosen = order?.column === index ? order : undefined;
   const direction = chosen === undefined ? "none" : chosen.descending ? "descending" : "ascending";
-  // Up, then down, then as the server gave them.
-  const turn = (): void =>
+  // Cycles through ascending, descending and the server's order.
+  const cycleOrder = (): void =>
     setOrder(chosen?.descending === true ? undefined : { column: index, descending: chosen !== undefined });
   return (
     <div role="columnheader" class={column.align === "end" ? "th end" : "th"} aria-sort={direction}>
       {column.order === undefined ? (
         (column.head ?? column.title)
       ) : (
-        <button type="button" onClick={turn}>
+        <button type="button" onClick={cycleOrder}>
           {column.title}
           <span class="arrow" aria-hidden="true">
             {chosen === undefined ? "" : chosen.descending ? "↓" : "↑"}
@@ -239,7 +239,7 @@ function HeadCell<Row>({ column, index, order, setOrder }: HeadCellProps<Row>) {
   );
 }
 
-/** A click on a link or button within a row is theirs; so is the end of a selection of text. */
+/** Whether a click opens the row. Clicks on controls, and clicks that end a text selection, do not. */
 function opens(event: MouseEvent): boolean {
   if (event.button !== 0 || event.metaKey || event.ctrlKey) return false;
   if ((event.target as Element).closest("a, button, input, label, select") !== null) return false;
@@ -269,10 +269,10 @@ function inOrder<Row>(rows: readonly Row[], columns: readonly Column<Row>[], ord
     .map(([, row]) => row);
 }
 
-/** Whoever comes back to a list goes on from the row that was opened. */
-function useReturn<Row>(
+/** After navigating back, focuses the row that the user had opened. */
+function useRestoreFocus<Row>(
   box: { readonly current: HTMLElement | null },
-  memory: Partial<Whereabouts>,
+  memory: Partial<SavedPosition>,
   rows: readonly Row[],
   keyOf: (row: Row) => string,
 ): void {
@@ -288,12 +288,12 @@ function useReturn<Row>(
   });
 }
 
-/** Which rows are in sight. */
-function useWindow(total: number, memory: Partial<Whereabouts>) {
+/** Tracks the range of rows to render, and saves and restores the scroll position. */
+function useVisibleRange(total: number, memory: Partial<SavedPosition>) {
   const box = useRef<HTMLDivElement>(null);
   const [range, setRange] = useState({ first: 0, count: 40 });
-  const look = useRef(() => {});
-  look.current = () => {
+  const measure = useRef(() => {});
+  measure.current = () => {
     const element = box.current;
     if (element === null) return;
     const first = Math.max(0, Math.floor(element.scrollTop / ROW_PX) - OVERSCAN);
@@ -304,24 +304,24 @@ function useWindow(total: number, memory: Partial<Whereabouts>) {
   useLayoutEffect(() => {
     const element = box.current;
     if (element !== null && wanted.current > 0) {
-      // Long lists come in pieces: the place may not be there yet.
+      // Long lists arrive in batches, so the saved position may not exist yet.
       element.scrollTop = wanted.current;
       if (element.scrollHeight - element.clientHeight >= wanted.current) wanted.current = 0;
     }
-    look.current();
+    measure.current();
   }, [total]);
   useEffect(() => {
-    // A list that has become shorter never reaches it: what changes later must not move the reader.
-    const timer = setTimeout(() => (wanted.current = 0), PLACE_MS);
+    // A list that has shrunk never reaches the position. Give up, so that later changes do not scroll the table.
+    const timer = setTimeout(() => (wanted.current = 0), RESTORE_TIMEOUT_MS);
     return () => clearTimeout(timer);
   }, []);
   useEffect(() => {
     const element = box.current;
     if (element === null) return undefined;
     const listener = (): void => {
-      // It is told once more after the page has gone, with nothing scrolled.
+      // The listener fires once more after unmounting, with a scroll position of 0.
       if (wanted.current === 0 && element.isConnected) memory.top = element.scrollTop;
-      look.current();
+      measure.current();
     };
     element.addEventListener("scroll", listener, { passive: true });
     const observer = new ResizeObserver(listener);

@@ -3,7 +3,7 @@ import { useEffect } from "preact/hooks";
 import { Store, useStore } from "../data/store.js";
 import { ago, dateTime } from "../format.js";
 
-/** One clock for all the times on a page: they are written anew when it ticks. */
+/** One timer for all relative times on the page. They render again on each tick. */
 const clock = new Store(Date.now());
 let shown = 0;
 let timer: ReturnType<typeof setInterval> | undefined;
@@ -21,6 +21,6 @@ function useClock(): void {
 /** How long ago, with the exact time on hover. */
 export function Ago({ time }: { time: number | string | null | undefined }) {
   useClock();
-  // Not the last tick: what has changed since would lie in the future.
+  // Use the current time, not the last tick's: a change since that tick would appear to be in the future.
   return <time title={dateTime(time)}>{ago(time)}</time>;
 }

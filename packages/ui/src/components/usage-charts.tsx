@@ -9,7 +9,7 @@ import { useQuery } from "../router.js";
 import { dark } from "../theme.js";
 import { Card } from "./page.js";
 
-/** Seconds by the name that the address has. */
+/** The selectable time ranges, by their value in the URL. */
 const SPANS: Readonly<Record<string, readonly [title: string, seconds: number]>> = {
   "10m": ["Last 10 minutes", 600],
   "1h": ["Last hour", 3600],
@@ -19,10 +19,10 @@ const LONGEST = "12h";
 
 interface UsageChartsProps {
   readonly source: UsageSource;
-  /** What there is in all: the reserved part of a task, the whole machine of a node. */
+  /** The capacity: a task's reserved resources, or a node's total. */
   readonly cpuMaxMHz: number;
   readonly memoryMaxBytes: number;
-  /** What else can be chosen. */
+  /** Additional controls. */
   readonly actions?: ComponentChildren;
   readonly note?: ComponentChildren;
 }
@@ -80,7 +80,7 @@ interface ChartProps {
 }
 
 const HEIGHT_PX = 150;
-/** A chart that has just begun shows a minute. */
+/** The minimum time range of a chart. */
 const SPAN_S = 60;
 
 function Chart({ title, values, max, format, color }: ChartProps) {
@@ -121,10 +121,10 @@ function Chart({ title, values, max, format, color }: ChartProps) {
   );
 }
 
-/** Rows of the table that stands for the line. */
+/** The number of rows in the table for screen readers. */
 const PARTS = 12;
 
-/** What the line shows, for those who do not see it. */
+/** The chart's data as a table for screen readers. */
 function Numbers({ title, values, format }: Pick<ChartProps, "title" | "format"> & { values: Values }) {
   const [first, last] = [values[0]?.[0], values.at(-1)?.[0]];
   if (first === undefined || last === undefined) return <p class="unseen">{title}: nothing was measured yet</p>;
@@ -153,11 +153,11 @@ function Numbers({ title, values, format }: Pick<ChartProps, "title" | "format">
   );
 }
 
-/** What is round in MiB is no round number. */
+/** Byte axes use powers of two as tick steps. */
 const ROUND_BYTES = { incrs: Array.from({ length: 50 }, (_, power) => 2 ** power) };
 
 interface PlotOptions extends Pick<ChartProps, "max" | "format" | "color"> {
-  /** The value that is pointed at, by its place. */
+  /** Called with the index of the value under the cursor. */
   readonly onPoint: (index: number | null) => void;
 }
 
@@ -177,7 +177,7 @@ function optionsOf(element: HTMLElement, { max, format, color, onPoint }: PlotOp
     hooks: { setCursor: [({ cursor }) => onPoint(cursor.idx ?? null)] },
     padding: [12, 28, 0, 0],
     scales: {
-      // From the samples: what the chart proposes for one of them is a span of years.
+      // Set the range from the samples: for a single sample uPlot would choose a range of years.
       x: { range: ({ data: [times] }) => spanOf(times[0], times.at(-1)) },
       y: { range: (_plot, _low, high) => [0, Math.max(high * 1.2, max > 0 ? max * 0.25 : 1)] },
     },
@@ -208,7 +208,7 @@ function spanOf(first = Date.now() / 1000, last = first): [from: number, to: num
   return [Math.min(first, last - SPAN_S), last];
 }
 
-/** A canvas knows neither custom properties nor `light-dark()`. */
+/** Resolves a CSS custom property to a colour. A canvas understands neither `var()` nor `light-dark()`. */
 function resolved(element: HTMLElement, property: string): string {
   const probe = document.createElement("span");
   probe.style.color = `var(${property})`;

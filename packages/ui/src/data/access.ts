@@ -2,7 +2,7 @@ import type { AclRole, AclToken } from "@steppe/structs";
 
 import type { LiveSpec } from "./live-messages.js";
 
-/** A token as lists have it: its secret is never among it. */
+/** A token in a list, which never includes its secret. */
 export type TokenRow = Omit<AclToken, "SecretID" | "ExpirationTTL">;
 
 export interface PolicyRow {
@@ -13,7 +13,7 @@ export interface PolicyRow {
 
 export type RoleRow = AclRole;
 
-/** What says who may do what. */
+/** The live queries of the ACL objects. */
 export const accessSpecs = {
   tokens: { path: "/v1/acl/tokens", topics: ["ACLToken"] },
   roles: { path: "/v1/acl/roles", topics: ["ACLRole"] },

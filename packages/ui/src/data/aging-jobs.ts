@@ -2,11 +2,11 @@ import { type BriefJob, LIST_KINDS } from "./rows.js";
 
 const keyOf = (job: BriefJob): string => LIST_KINDS.jobs.identify(job).key;
 
-/** A failure speaks against a job for some minutes: after them it is well, though nothing has happened. */
+/** A failure counts against a job's health for a few minutes. Then the job is healthy again, without any event. */
 const isAging = ({ Health: { State, Unhealthy } }: BriefJob): boolean =>
   State === "crashing" || Object.keys(Unhealthy ?? {}).length > 0;
 
-/** The jobs of a list whose health changes by time alone: these are asked for again now and then, and not all. */
+/** Tracks the jobs in a list whose health changes with time alone, so that only these need to be polled. */
 export class AgingJobs {
   readonly #jobs = new Map<string, { readonly ID: string; readonly Namespace: string }>();
 
@@ -15,8 +15,8 @@ export class AgingJobs {
     this.change(jobs, []);
   }
 
-  change(written: readonly BriefJob[], gone: readonly string[]): void {
-    for (const key of gone) this.#jobs.delete(key);
+  change(written: readonly BriefJob[], removedKeys: readonly string[]): void {
+    for (const key of removedKeys) this.#jobs.delete(key);
     for (const job of written) {
       const { ID, Namespace } = job;
       if (isAging(job)) this.#jobs.set(keyOf(job), { ID, Namespace });
@@ -24,7 +24,7 @@ export class AgingJobs {
     }
   }
 
-  /** What `POST /v1/jobs/statuses` is sent to get them; undefined while there are none. */
+  /** The body of the `POST /v1/jobs/statuses` that fetches these jobs; undefined if there are none. */
   request(): object | undefined {
     return this.#jobs.size === 0 ? undefined : { Jobs: [...this.#jobs.values()] };
   }

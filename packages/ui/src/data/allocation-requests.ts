@@ -2,7 +2,7 @@ import type { AllocUsageHistory } from "@steppe/structs";
 
 import { withoutTerminalCodes } from "../format.js";
 import { adviceFor, failureOf, RequestError } from "./failure.js";
-import { ask, request, type RequestOptions, urlOf } from "./request.js";
+import { send, request, type RequestOptions, urlOf } from "./request.js";
 import { session } from "./session.js";
 
 export interface FileEntry {
@@ -35,41 +35,41 @@ export const readUsageHistory = (id: string): Promise<AllocUsageHistory> =>
 /** The first bytes of a file, as text. */
 export async function readFileStart(id: string, path: string, bytesMax: number, signal: AbortSignal): Promise<string> {
   const query = { path, offset: 0, limit: bytesMax };
-  return (await ask(`/v1/client/fs/readat/${id}`, { query, signal })).text();
+  return (await send(`/v1/client/fs/readat/${id}`, { query, signal })).text();
 }
 
 export const fileBlob = async (id: string, path: string): Promise<Blob> =>
-  (await ask(`/v1/client/fs/cat/${id}`, { query: { path } })).blob();
+  (await send(`/v1/client/fs/cat/${id}`, { query: { path } })).blob();
 
-/** Some kilobytes are more than a few lines. */
-const END_BYTES = 8192;
+/** Enough for the last few lines. */
+const TAIL_BYTES = 8192;
 
-/** The end of a task's output as it is now. */
-export async function logEnd({ id, task, type, signal }: Omit<LogOptions, "bytes">): Promise<string> {
-  const query = { task, type, plain: true, origin: "end", offset: END_BYTES };
-  return withoutTerminalCodes()(await (await ask(`/v1/client/fs/logs/${id}`, { query, signal })).text());
+/** The last lines of a task's output. */
+export async function readLogTail({ id, task, type, signal }: Omit<LogOptions, "bytes">): Promise<string> {
+  const query = { task, type, plain: true, origin: "end", offset: TAIL_BYTES };
+  return withoutTerminalCodes()(await (await send(`/v1/client/fs/logs/${id}`, { query, signal })).text());
 }
 
-/** All that is kept of a task's output. */
+/** All of a task's output that the node still has. */
 export const logBlob = async (id: string, task: string, type: string): Promise<Blob> =>
-  (await ask(`/v1/client/fs/logs/${id}`, { query: { task, type, plain: true, origin: "start" } })).blob();
+  (await send(`/v1/client/fs/logs/${id}`, { query: { task, type, plain: true, origin: "start" } })).blob();
 
 export interface LogOptions {
   readonly id: string;
   readonly task: string;
   readonly type: "stdout" | "stderr";
-  /** How much of what is there already is told. */
+  /** How many bytes of past output to start with. */
   readonly bytes: number;
   readonly signal: AbortSignal;
 }
 
-/** A task's output as plain text: the end of what there is, and what comes. Ends when the agent ends it. */
+/** Streams a task's output as plain text: the last `bytes`, then new output, until the agent closes the stream. */
 export async function* followLog({ id, task, type, bytes, signal }: LogOptions): AsyncGenerator<string> {
   const query = { task, type, follow: true, plain: true, origin: "end", offset: bytes };
-  yield* textOf(await ask(`/v1/client/fs/logs/${id}`, { query, signal }));
+  yield* textOf(await send(`/v1/client/fs/logs/${id}`, { query, signal }));
 }
 
-/** What comes over a connection that stays open, as text without the codes of terminals. */
+/** Decodes a streaming response as text, without ANSI escape codes. */
 export async function* textOf(response: Response): AsyncGenerator<string> {
   if (response.body === null) throw new RequestError(0, "The agent sent no log");
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
@@ -89,10 +89,10 @@ export interface ExecOptions {
   readonly id: string;
   readonly task: string;
   readonly command: readonly string[];
-  /** The name of a command that the job has prepared, in place of one. */
+  /** The name of one of the task's actions, to run instead of `command`. */
   readonly action?: string;
   readonly onOutput: (bytes: Uint8Array) => void;
-  /** The command has ended, or the connection: says which. */
+  /** Called once, when the command exits or the connection closes. */
   readonly onEnd: (reason: string) => void;
 }
 
@@ -103,15 +103,17 @@ interface ExecFrame {
   readonly result?: { readonly exit_code?: number };
 }
 
-/** A page is not told why its WebSocket was refused: the same request without one is refused for the same reason, and says it. */
-async function refusalOf(path: string, query: NonNullable<RequestOptions["query"]>): Promise<string> {
-  const failure = await ask(path, { query }).then(() => undefined, failureOf);
+/**
+ * Browsers hide why a WebSocket upgrade failed. The same request over plain HTTP fails alike, with a readable error.
+ */
+async function upgradeFailure(path: string, query: NonNullable<RequestOptions["query"]>): Promise<string> {
+  const failure = await send(path, { query }).then(() => undefined, failureOf);
   if (failure === undefined || failure.status === 400)
     return "The command did not start: check that the task still runs, and that proxies forward WebSockets";
   return `${failure.message}. ${adviceFor(failure)}`;
 }
 
-/** A command in a task with a terminal, over a WebSocket. */
+/** A command that runs in a task with a TTY, connected over a WebSocket. */
 export class ExecSession {
   readonly #socket: WebSocket;
   #ended = false;
@@ -120,7 +122,8 @@ export class ExecSession {
     const path = `/v1/client/allocation/${id}/exec`;
     const query = { task, tty: true, ...(action === "" ? { command: JSON.stringify(command) } : { action }) };
     const { token } = session.get();
-    // A page cannot set the headers of a WebSocket: the token goes among the protocols, of which the server takes the first.
+    // Browsers cannot set headers on a WebSocket, so the token travels as a second subprotocol. The server picks the
+    // first.
     const protocols = ["steppe.exec", ...(token === "" ? [] : [`steppe.token.${token}`])];
     this.#socket = new WebSocket(
       `${location.protocol === "https:" ? "wss" : "ws"}://${location.host}${urlOf(path, query)}`,
@@ -140,7 +143,7 @@ export class ExecSession {
     this.onOpen(() => (opened = true));
     this.#socket.addEventListener("close", ({ reason }) => {
       if (opened) end(reason || "The connection was closed");
-      else if (!this.#ended) void refusalOf(path, query).then(end);
+      else if (!this.#ended) void upgradeFailure(path, query).then(end);
     });
   }
 

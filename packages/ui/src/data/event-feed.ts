@@ -1,32 +1,32 @@
 import { type StreamedEvent, withSubjects } from "./event-subject.js";
-import { type Failure, failureOf, refusalOf } from "./failure.js";
+import { type Failure, failureOf, responseError } from "./failure.js";
 import { jsonLines } from "./json-lines.js";
 import type { ClusterEvent, LiveSession } from "./live-messages.js";
 import { pause } from "./live-query.js";
-import { Pulse } from "./pulse.js";
+import { LivenessProbe } from "./liveness-probe.js";
 
 export interface EventFeedOptions {
   readonly session: LiveSession;
-  /** For who reads the events themselves: they begin with all that the server keeps, and tell what they are about. */
-  readonly withPast: boolean;
-  /** With the topics that it carries; `*` is all. */
+  /** For the events page: start with the events that the server has buffered, and include their payloads. */
+  readonly withHistory: boolean;
+  /** Called with the stream's topics; `*` is all. */
   readonly onOpen: (topics: readonly string[]) => void;
   readonly onEvents: (events: readonly ClusterEvent[]) => void;
-  /** The stream has ended or does not come about; it is tried again. */
+  /** The stream has closed or could not be opened. The feed retries. */
   readonly onFailure: (failure: Failure) => void;
-  /** This caller gets no stream, or there is none here. */
-  readonly onRefusal: () => void;
+  /** The token may not read the stream, or the server has none. The feed gives up. */
+  readonly onDenied: () => void;
   readonly fetch?: typeof fetch;
 }
 
-/** Everything, which takes a management token; else what a reader of all namespaces may see. */
+/** Tried in order: all topics, which needs a management token, and then those that a read-only token may see. */
 const TOPICS = [["*"], ["Job", "Allocation", "Evaluation", "Deployment", "Node", "Service", "Namespace"]] as const;
 const RETRY_MIN_MS = 250;
 const RETRY_MAX_MS = 5000;
-/** After all that is there. */
+/** An index beyond any real one, so that only future events are sent. */
 const FROM_NOW = 999_999_999_999_999;
 
-/** The cluster's event stream over one connection, taken up again where it broke off. */
+/** Reads the cluster's event stream, and after a disconnect resumes at the next index. */
 export class EventFeed {
   readonly #options: EventFeedOptions;
   readonly #closed = new AbortController();
@@ -35,7 +35,7 @@ export class EventFeed {
 
   constructor(options: EventFeedOptions) {
     this.#options = options;
-    this.#nextIndex = options.withPast ? 0 : FROM_NOW;
+    this.#nextIndex = options.withHistory ? 0 : FROM_NOW;
     void this.#run();
   }
 
@@ -55,7 +55,7 @@ export class EventFeed {
       if (failure.status >= 400 && failure.status < 500 && failure.status !== 429) {
         topics++;
         if (topics < TOPICS.length) continue;
-        return this.#options.onRefusal();
+        return this.#options.onDenied();
       }
       this.#options.onFailure(failure);
       await pause(Math.min(RETRY_MAX_MS, RETRY_MIN_MS * 2 ** this.#failures++) * (0.5 + Math.random() / 2), signal);
@@ -63,33 +63,33 @@ export class EventFeed {
   }
 
   async #read(topics: readonly string[]): Promise<void> {
-    const { session, withPast, onOpen, onEvents, fetch: get = fetch } = this.#options;
+    const { session, withHistory, onOpen, onEvents, fetch: get = fetch } = this.#options;
     const query = new URLSearchParams(topics.map((topic) => ["topic", topic]));
     query.set("namespace", "*");
     query.set("index", String(this.#nextIndex));
-    // Whatever is looked at is asked for: the stream says only that it has changed.
-    if (!withPast) query.set("payload", "false");
+    // Live queries use events only as a signal to fetch again, so they need no payloads.
+    if (!withHistory) query.set("payload", "false");
     if (session.region !== "") query.set("region", session.region);
     const silence = new AbortController();
-    const pulse = new Pulse({ session, fetch: get, onSilence: (error) => silence.abort(error) });
+    const probe = new LivenessProbe({ session, fetch: get, onUnresponsive: (error) => silence.abort(error) });
     try {
       const response = await get(`/v1/event/stream?${query.toString()}`, {
         headers: session.token === "" ? {} : { "X-Nomad-Token": session.token },
         signal: AbortSignal.any([this.#closed.signal, silence.signal]),
         cache: "no-store",
       });
-      if (!response.ok || response.body === null) throw refusalOf(response, await response.text());
+      if (!response.ok || response.body === null) throw responseError(response, await response.text());
       this.#failures = 0;
       onOpen(topics);
       for await (const line of jsonLines(response.body)) {
-        pulse.heard();
+        probe.reset();
         const { Events: events = [], Index: index = 0 } = line as { Events?: StreamedEvent[]; Index?: number };
         if (events.length === 0) continue;
         this.#nextIndex = index + 1;
         onEvents(withSubjects(events));
       }
     } finally {
-      pulse.close();
+      probe.close();
     }
   }
 }

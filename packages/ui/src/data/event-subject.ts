@@ -1,7 +1,7 @@
 import type { ClusterEvent } from "./live-messages.js";
 
-/** What the stream tells of an object: each kind has some of these. */
-interface Told {
+/** The fields of an event's payload that the events page shows. Each kind of object has only some of them. */
+interface PayloadObject {
   readonly Name?: string;
   readonly ServiceName?: string;
   readonly JobID?: string;
@@ -11,23 +11,23 @@ interface Told {
   readonly ModifyTime?: number;
 }
 
-/** An event as its stream writes it: with the object as it was then. */
+/** An event as the server sends it, with the whole object as its payload. */
 export interface StreamedEvent extends Omit<ClusterEvent, "Subject"> {
-  readonly Payload?: Readonly<Record<string, Told | null>>;
+  readonly Payload?: Readonly<Record<string, PayloadObject | null>>;
 }
 
-const toldIn = ({ Payload: payload }: StreamedEvent): Told => Object.values(payload ?? {})[0] ?? {};
+const payloadOf = ({ Payload: payload }: StreamedEvent): PayloadObject => Object.values(payload ?? {})[0] ?? {};
 
 /**
- * Events of one change, with what people know their objects by: the whole objects would be kept for each of thousands of rows. All of them
- * happened when the change was made; some kinds do not tell their time, or that of an earlier change.
+ * Replaces each payload with a short summary, because the page keeps thousands of events. The events belong to one
+ * change and all get its latest time: some objects carry no time, or that of an earlier change.
  */
 export function withSubjects(events: readonly StreamedEvent[]): ClusterEvent[] {
-  const time = events.reduce((latest, event) => Math.max(latest, toldIn(event).ModifyTime ?? 0), 0);
+  const time = events.reduce((latest, event) => Math.max(latest, payloadOf(event).ModifyTime ?? 0), 0);
   return events.map((streamed) => {
     const { Payload: _, ...event } = streamed;
-    const told = toldIn(streamed);
-    const name = told.Name || told.ServiceName || told.JobID || event.Key;
-    return { ...event, Subject: { name, state: told.ClientStatus ?? told.Status ?? "", time } };
+    const object = payloadOf(streamed);
+    const name = object.Name || object.ServiceName || object.JobID || event.Key;
+    return { ...event, Subject: { name, state: object.ClientStatus ?? object.Status ?? "", time } };
   });
 }

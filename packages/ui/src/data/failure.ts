@@ -1,4 +1,4 @@
-/** Why a request had no success; `status` 0 means that no answer came. */
+/** A failed request. `status` is 0 if no response arrived. */
 export interface Failure {
   readonly status: number;
   readonly message: string;
@@ -14,8 +14,8 @@ export class RequestError extends Error implements Failure {
   }
 }
 
-/** What an answer without success says. One that holds data is no message, and may hold secrets: it is never shown. */
-export function refusalOf({ status, statusText }: Response, text: string): RequestError {
+/** The error for a failed response. A JSON body is never shown: it is not a message, and may contain secrets. */
+export function responseError({ status, statusText }: Response, text: string): RequestError {
   const message = text.trim().slice(0, 2000);
   const isData = /^[{[]/.test(message);
   return new RequestError(status, isData || message === "" ? `${status} ${statusText}`.trim() : message);
@@ -31,12 +31,12 @@ const NO_LEADER = /no cluster leader|leadership lost|no leader/i;
 
 export const isWithoutLeader = ({ message }: Failure): boolean => NO_LEADER.test(message);
 
-/** Whether the same request may have success a little later without anybody doing anything. */
-export function isPassing(failure: Failure): boolean {
+/** Whether a later retry may succeed without any action by the user. */
+export function isTransient(failure: Failure): boolean {
   return failure.status === 0 || failure.status === 429 || failure.status >= 500;
 }
 
-/** What the person who sees the failure can do about it. */
+/** Advice for the user on how to resolve the failure. */
 export function adviceFor(failure: Failure): string {
   const { status } = failure;
   if (isWithoutLeader(failure))

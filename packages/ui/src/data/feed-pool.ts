@@ -1,27 +1,27 @@
 import { EventFeed, type EventFeedOptions } from "./event-feed.js";
 import type { Failure } from "./failure.js";
 
-type Listener = Pick<EventFeedOptions, "onOpen" | "onEvents" | "onFailure" | "onRefusal">;
+type Listener = Pick<EventFeedOptions, "onOpen" | "onEvents" | "onFailure" | "onDenied">;
 
 interface SharedFeed {
   readonly feed: EventFeed;
   readonly listeners: Set<Listener>;
-  /** What it said last: whoever joins later is told, too. */
-  tell: ((listener: Listener) => void) | undefined;
+  /** Replays the feed's latest state (open, failed or denied) to a listener that joins later. */
+  replay: ((listener: Listener) => void) | undefined;
 }
 
-/** Streams of events for all tabs: those that ask the same, as the same person, share one connection. */
+/** Shares event streams between tabs. Tabs with the same token and region use one connection. */
 export class FeedPool {
   readonly #feeds = new Map<string, SharedFeed>();
 
-  /** Returns what ends it; the last one to leave closes the connection. */
+  /** Subscribes, and returns the function that unsubscribes. The connection closes with its last listener. */
   join(options: EventFeedOptions): () => void {
-    const { session, withPast } = options;
-    const key = JSON.stringify([session.token, session.region, withPast]);
-    // Who wants the past has to be told all of it.
-    const shared = (withPast ? undefined : this.#feeds.get(key)) ?? this.#open(key, options);
+    const { session, withHistory } = options;
+    const key = JSON.stringify([session.token, session.region, withHistory]);
+    // A listener that wants past events needs a new stream: an existing one has already delivered them.
+    const shared = (withHistory ? undefined : this.#feeds.get(key)) ?? this.#open(key, options);
     shared.listeners.add(options);
-    shared.tell?.(options);
+    shared.replay?.(options);
     return () => {
       if (!shared.listeners.delete(options) || shared.listeners.size > 0) return;
       shared.feed.close();
@@ -31,21 +31,21 @@ export class FeedPool {
 
   #open(key: string, options: EventFeedOptions): SharedFeed {
     const listeners = new Set<Listener>();
-    const all = (tell: (listener: Listener) => void): void => {
-      for (const listener of [...listeners]) tell(listener);
+    const broadcast = (notify: (listener: Listener) => void): void => {
+      for (const listener of [...listeners]) notify(listener);
     };
-    const remember = (tell: (listener: Listener) => void): void => {
-      shared.tell = tell;
-      all(tell);
+    const remember = (notify: (listener: Listener) => void): void => {
+      shared.replay = notify;
+      broadcast(notify);
     };
     const feed = new EventFeed({
       ...options,
       onOpen: (topics) => remember((listener) => listener.onOpen(topics)),
-      onEvents: (events) => all((listener) => listener.onEvents(events)),
+      onEvents: (events) => broadcast((listener) => listener.onEvents(events)),
       onFailure: (failure: Failure) => remember((listener) => listener.onFailure(failure)),
-      onRefusal: () => remember((listener) => listener.onRefusal()),
+      onDenied: () => remember((listener) => listener.onDenied()),
     });
-    const shared: SharedFeed = { feed, listeners, tell: undefined };
+    const shared: SharedFeed = { feed, listeners, replay: undefined };
     this.#feeds.set(key, shared);
     return shared;
   }

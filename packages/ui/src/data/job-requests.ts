@@ -3,7 +3,7 @@ import type { Allocation, Deployment, Evaluation, Job, JobDiff, JobSummary } fro
 import type { LiveSpec } from "./live-messages.js";
 import { request } from "./request.js";
 
-/** A job's name, as all its requests need it. */
+/** Identifies a job. */
 export interface JobName {
   readonly id: string;
   readonly namespace: string;
@@ -12,17 +12,17 @@ export interface JobName {
 export const jobPath = ({ id, namespace }: JobName, rest = "", query = ""): string =>
   `/v1/job/${encodeURIComponent(id)}${rest}?namespace=${encodeURIComponent(namespace)}${query}`;
 
-/** The API gives deployments in the order of their identifiers, which says nothing; here the newest is first. */
+/** The API orders deployments by ID, which is random. */
 export const newestFirst = (deployments: readonly Deployment[]): Deployment[] =>
   [...deployments].sort((a, b) => b.CreateIndex - a.CreateIndex);
 
-/** Jobs as lists show them, those that a filter names. */
+/** The path of the brief statuses of the jobs that match a filter. */
 const statusPath = (namespace: string, filter: string): string =>
   `/v1/jobs/statuses?${new URLSearchParams({ brief: "true", include_children: "true", namespace, filter }).toString()}`;
 
 const HEALTH_TOPICS = ["Job", "Allocation", "Evaluation", "Deployment"];
 
-/** What is looked at on a job's page. */
+/** The live queries of a job's pages. */
 export const jobSpecs = {
   job: (job: JobName): LiveSpec => ({ path: jobPath(job), topics: ["Job"], about: job.id }),
   health: ({ id, namespace }: JobName): LiveSpec => ({
@@ -42,7 +42,7 @@ export const jobSpecs = {
     topics: ["Allocation"],
     about: job.id,
   }),
-  /** No more than are shown: a job may have thousands. */
+  /** Fetches only as many as the page shows: a job may have thousands. */
   newestAllocations: (job: JobName, count: number): LiveSpec => ({
     path: jobPath(job, "/allocations", `&reverse=true&per_page=${count}`),
     list: "allocations",
@@ -59,7 +59,7 @@ export const jobSpecs = {
     topics: ["Evaluation"],
     about: job.id,
   }),
-  /** Each with what differs from the one before, or from the version that is named. */
+  /** The versions, each with its diff from the previous one, or from the version `against`. */
   versions: (job: JobName, against = ""): LiveSpec => ({
     path: jobPath(
       job,
@@ -69,7 +69,7 @@ export const jobSpecs = {
     topics: ["Job"],
     about: job.id,
   }),
-  /** Room may come and go with any node, so that all of them concern it. */
+  /** Not limited to this job's events: a change of any node can change the free capacity. */
   why: (job: JobName): LiveSpec => ({ path: jobPath(job, "/why"), topics: ["Job", "Evaluation", "Node"] }),
 };
 
@@ -99,17 +99,17 @@ export interface AllocationMetric {
 
 export type { Allocation, Deployment, Evaluation, Job, JobSummary };
 
-/** What a job was made of: its text, and the values of the text's variables. */
+/** A job's source text and the values of its variables. */
 export interface Submission {
   readonly Source: string;
   readonly Format: string;
-  /** Texts of `-var`. */
+  /** The values given with `-var`. */
   readonly VariableFlags: Readonly<Record<string, string>> | null;
   /** Lines of `name = value`, as in files of variables. */
   readonly Variables: string;
 }
 
-/** A job file as the API's job: HCL is read by the server. A file that names no namespace is for the one given. */
+/** Parses a job file; HCL is sent to the server for that. `namespace` applies if the file names none. */
 export async function parseJob(submission: Submission, namespace: string): Promise<Job> {
   const { Source: source, VariableFlags, Variables } = submission;
   let job: Job;
@@ -117,7 +117,7 @@ export async function parseJob(submission: Submission, namespace: string): Promi
     const value = JSON.parse(source) as { Job?: Job } & Job;
     job = value.Job ?? value;
   } else {
-    // Without the defaults, which would name a namespace; the server fills them in when it plans and registers.
+    // Canonicalizing would fill in the default namespace. The server adds the defaults when it plans and registers.
     const body = { JobHCL: source, VariableFlags, Variables, Canonicalize: false };
     job = await request<Job>("/v1/jobs/parse", { method: "POST", body });
   }
@@ -129,7 +129,7 @@ const nameOf = (job: Job): JobName => ({ id: job.ID, namespace: job.Namespace })
 export const planJob = (job: Job): Promise<JobPlan> =>
   request<JobPlan>(jobPath(nameOf(job), "/plan"), { method: "PUT", body: { Job: job, Diff: true } });
 
-/** Registers a job, if it is still as it was at this index. */
+/** Registers a job, unless it has been modified since `modifyIndex`. */
 export const runJob = (job: Job, modifyIndex: number, submission?: Submission): Promise<unknown> =>
   request("/v1/jobs", {
     method: "PUT",
@@ -152,7 +152,7 @@ export const revertJob = (job: JobName, version: number, current: number): Promi
     body: { JobID: job.id, JobVersion: version, EnforcePriorVersion: current },
   });
 
-/** Names a version, which is then kept; "" takes its name away. */
+/** Tags a version, which protects it from garbage collection. An empty name removes the tag. */
 export const tagVersion = (job: JobName, { Version, VersionTag }: Job, name: string): Promise<unknown> => {
   const path = (tag: string): string => jobPath(job, `/versions/${encodeURIComponent(tag)}/tag`);
   if (name === "") return request(path(VersionTag?.Name ?? ""), { method: "DELETE" });

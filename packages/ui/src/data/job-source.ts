@@ -11,11 +11,11 @@ export interface JobText {
   readonly source: string;
   /** Values of its variables, as `-var` takes them. */
   readonly flags: readonly NamedValue[];
-  /** What stands in files of variables: `name = "value"`. */
+  /** The content of a variable file: `name = "value"`. */
   readonly variables: string;
 }
 
-/** A group whose count is not what the job's text says: it was scaled since. */
+/** A group that has been scaled, so that its count differs from the job's source text. */
 export interface ScaledGroup {
   readonly name: string;
   readonly written: number;
@@ -27,10 +27,10 @@ export interface WrittenJob {
   readonly scaled: readonly ScaledGroup[];
 }
 
-/** The count that a group of a parsed file gets: one that it does not name is filled in by the server. */
+/** The effective count of a parsed group, with the server's default if the file gives none. */
 const countOf = (group: TaskGroup): number => group.Count ?? group.Scaling?.Min ?? 1;
 
-/** What a job's current version was written as; undefined for jobs that came without a text. */
+/** Fetches the source of the job's current version; undefined if it was submitted without one. */
 export async function writtenJob(name: JobName, job: Job, signal?: AbortSignal): Promise<WrittenJob | undefined> {
   const path = jobPath(name, "/submission", `&version=${job.Version}`);
   const submission = await request<Submission>(path, { signal }).catch((error: unknown) => {
@@ -38,7 +38,7 @@ export async function writtenJob(name: JobName, job: Job, signal?: AbortSignal):
     throw error;
   });
   if (submission === undefined) return undefined;
-  // A text that cannot be read here, such as TypeScript, is shown all the same.
+  // A source that cannot be parsed here, such as TypeScript, is still shown.
   const written = await parseJob(submission, name.namespace).catch(() => undefined);
   const scaled = job.TaskGroups.flatMap(({ Name, Count: now }) => {
     const group = written?.TaskGroups?.find((one) => one.Name === Name);
@@ -48,13 +48,13 @@ export async function writtenJob(name: JobName, job: Job, signal?: AbortSignal):
   return { submission, scaled };
 }
 
-/** Registers a stopped job again as it was, with the text that its last version was made of. */
+/** Starts a stopped job by registering it again, with its source text. */
 export async function startJob(job: Job): Promise<void> {
   const written = await writtenJob({ id: job.ID, namespace: job.Namespace }, job);
   await runJob({ ...job, Stop: false }, job.JobModifyIndex, written?.submission);
 }
 
-/** The job with the counts that its groups were scaled to; one that was changed in the text since stays as it is written. */
+/** Applies the scaled counts to a parsed job. A count that the user has edited since keeps the edited value. */
 export const withScaledCounts = (job: Job, scaled: readonly ScaledGroup[]): Job => ({
   ...job,
   TaskGroups: job.TaskGroups.map((group) => {
@@ -63,7 +63,7 @@ export const withScaledCounts = (job: Job, scaled: readonly ScaledGroup[]): Job 
   }),
 });
 
-export const sayScaled = (scaled: readonly ScaledGroup[]): string =>
+export const describeScaled = (scaled: readonly ScaledGroup[]): string =>
   scaled.map(({ name, written, now }) => `${name} has a count of ${now}, the text says ${written}`).join("; ");
 
 export const submissionOf = ({ source, flags, variables }: JobText): Submission => ({
@@ -79,11 +79,11 @@ export const textOf = ({ Source, VariableFlags, Variables }: Submission): JobTex
   variables: Variables ?? "",
 });
 
-/** What was written and not run yet, for this tab only: a reload or a look at another page does not lose it. */
+/** An edit that has not been run yet. It is saved in the tab's session storage, and survives reloads and navigation. */
 export class JobDraft {
   readonly #key: string;
 
-  /** `name`: of the job that is edited; "" for a new one. */
+  /** `name` identifies the edited job, and is "" for a new one. */
   constructor(name: string) {
     this.#key = `steppe.draft.${session.get().region}/${name}`;
   }
@@ -93,16 +93,16 @@ export class JobDraft {
     return text === null ? undefined : (JSON.parse(text) as JobText);
   }
 
-  keep(text: JobText): void {
+  save(text: JobText): void {
     try {
       sessionStorage.setItem(this.#key, JSON.stringify(text));
     } catch {
-      // Too long for the browser: an older text would be taken for this one.
-      this.forget();
+      // The storage quota is exceeded. Remove the older draft, or it would be restored in place of this one.
+      this.discard();
     }
   }
 
-  forget(): void {
+  discard(): void {
     sessionStorage.removeItem(this.#key);
   }
 }

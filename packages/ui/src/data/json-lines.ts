@@ -1,4 +1,4 @@
-/** The lines of a text that comes in pieces, each as JSON; empty ones are left out. */
+/** Parses a stream of newline-delimited JSON. Empty lines are skipped. */
 export async function* jsonLines(body: ReadableStream<Uint8Array>): AsyncGenerator<unknown> {
   const decoder = new TextDecoder();
   const reader = body.getReader();
@@ -12,7 +12,7 @@ export async function* jsonLines(body: ReadableStream<Uint8Array>): AsyncGenerat
       for (const line of lines) if (line.trim() !== "") yield JSON.parse(line) as unknown;
     }
   } finally {
-    // Whoever stops reading ends the request.
+    // Cancels the request if the consumer stops early.
     await reader.cancel().catch(() => undefined);
   }
 }

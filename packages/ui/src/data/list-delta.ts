@@ -1,24 +1,26 @@
-/** How a row of a list is told from others, and from what it was. */
+/** `key` identifies a row, and `version` changes whenever the row does. */
 export interface RowIdentity {
   readonly key: string;
   readonly version: string;
 }
 
-/** What a server says is new in a list: rows, and of those that have left it what tells them apart. */
+/** A response to `?changes`: the written rows, and the key fields of the removed ones. */
 export interface ListChanges {
   readonly Written: readonly unknown[];
   readonly Removed: readonly unknown[];
 }
 
-/** What has changed between two answers of a list. */
+/** The difference between two versions of a list. */
 export interface ListDelta<Row> {
   readonly changed: readonly (readonly [key: string, row: Row])[];
   readonly removed: readonly string[];
-  /** The keys in their order; absent where that is as it was. */
+  /** All keys in order; absent if the order has not changed. */
   readonly order?: readonly string[];
 }
 
-/** Compares each answer of a list with the one before, so that only what differs has to be handed on. */
+/**
+ * Runs in the worker. Compares each response with the previous one, so that only differences are posted to the page.
+ */
 export class ListTracker<Row, Shown> {
   readonly #identify: (row: Row) => RowIdentity;
   readonly #project: (row: Row) => Shown;
@@ -29,7 +31,7 @@ export class ListTracker<Row, Shown> {
     this.#project = project;
   }
 
-  /** Undefined where nothing has changed. */
+  /** Takes a whole list. Returns undefined if nothing has changed. */
   compare(rows: readonly Row[]): ListDelta<Shown> | undefined {
     const before = this.#versions;
     const versions = new Map<string, string>();
@@ -46,10 +48,10 @@ export class ListTracker<Row, Shown> {
     return { changed, removed, ...(order === undefined ? {} : { order }) };
   }
 
-  /** The same where only what is new is told. New rows go to the end. */
-  patch(written: readonly Row[], gone: readonly string[]): ListDelta<Shown> | undefined {
+  /** Like `compare`, for a response that has only changes. New rows are appended. */
+  patch(written: readonly Row[], removedKeys: readonly string[]): ListDelta<Shown> | undefined {
     const versions = this.#versions;
-    const removed = gone.filter((key) => versions.delete(key));
+    const removed = removedKeys.filter((key) => versions.delete(key));
     const changed: [string, Shown][] = [];
     const { size } = versions;
     for (const row of written) {
@@ -69,17 +71,17 @@ function sameOrder(before: ReadonlyMap<string, string>, after: ReadonlyMap<strin
   return true;
 }
 
-/** The list on the other side: rows that have not changed stay the same objects. */
+/** The page's copy of a list. Unchanged rows keep their identity, so they are not rendered again. */
 export class ListMirror<Shown> {
   readonly #rows = new Map<string, Shown>();
   #order: readonly string[] = [];
 
-  /** How many rows are there: of a long list that comes in pieces, so far. */
+  /** The number of rows received so far. */
   get size(): number {
     return this.#rows.size;
   }
 
-  /** Long lists come in pieces: that the rows are put in order once costs a fraction of doing it for each. */
+  /** Applies one batch. Ordering is left to `rows`, so that a long list is ordered once and not for each batch. */
   apply({ changed, removed, order }: ListDelta<Shown>): void {
     for (const key of removed) this.#rows.delete(key);
     for (const [key, row] of changed) this.#rows.set(key, row);
@@ -91,7 +93,7 @@ export class ListMirror<Shown> {
     const rows: Shown[] = [];
     for (const key of this.#order) {
       const row = this.#rows.get(key);
-      // What has not come yet is not shown yet.
+      // The row's batch has not arrived yet.
       if (row !== undefined) rows.push(row);
     }
     return rows;

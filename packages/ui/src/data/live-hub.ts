@@ -1,32 +1,37 @@
 import { FeedPool } from "./feed-pool.js";
-import { type Failure, failureOf, isPassing } from "./failure.js";
+import { type Failure, failureOf, isTransient } from "./failure.js";
 import { type ListChanges, type ListDelta, ListTracker } from "./list-delta.js";
 import {
   type ClusterEvent,
   type FromWorker,
-  type LinkState,
+  type ConnectionState,
   type LiveSession,
   type LiveSpec,
-  PIECE_ROWS_MAX,
+  BATCH_ROWS_MAX,
   type ToWorker,
 } from "./live-messages.js";
-import { LiveQuery } from "./live-query.js";
+import { BLOCKING_QUERIES_MAX, LiveQuery, type LiveQueryOptions } from "./live-query.js";
 import { AgingJobs } from "./aging-jobs.js";
 import { type BriefJob, LIST_KINDS } from "./rows.js";
-import { Pulse } from "./pulse.js";
-import { HELD_MAX, Turns } from "./turns.js";
+import { LivenessProbe } from "./liveness-probe.js";
+import { Semaphore } from "./semaphore.js";
 
-/** So long the first requests wait for the stream of events: whatever happens after them is told then, and none is made twice. */
+/**
+ * How long the first requests wait for the event stream to open. A request sent earlier would have to be repeated,
+ * because changes between it and the opening would be missed.
+ */
 const FIRST_WAIT_MS = 1000;
 
 export interface LiveHubOptions {
   readonly fetch?: typeof fetch;
   /** Shared with the hubs of other tabs. */
   readonly feeds?: FeedPool;
-  readonly turns?: Turns;
+  readonly connections?: Semaphore;
+  /** Replaces the queries' pauses between requests, for tests. */
+  readonly sleep?: LiveQueryOptions["sleep"];
 }
 
-/** Hand on what a query was answered. */
+/** Callbacks that post a query's responses to the page. */
 interface Deliveries {
   readonly deliver: (value: unknown, index: number) => void;
   readonly deliverChanges?: (changes: ListChanges) => void;
@@ -34,32 +39,35 @@ interface Deliveries {
 }
 
 /**
- * Keeps everything current that a tab looks at. Runs in a worker: the page's own thread sees only what has changed. A browser allows six
- * connections to a server for all its tabs together, so they have one stream of events rather than a waiting query for each thing they show.
+ * Keeps all live queries of one tab up to date. It runs in a worker, and posts only changes to the page. A browser
+ * allows six connections to a server across all tabs, so queries share one event stream instead of each holding a
+ * blocking query.
  */
 export class LiveHub {
   readonly #post: (message: FromWorker) => void;
   readonly #specs = new Map<number, LiveSpec>();
   readonly #queries = new Map<number, LiveQuery>();
   readonly #fetch: typeof fetch;
+  readonly #sleep: LiveQueryOptions["sleep"];
   #session: LiveSession = { token: "", region: "" };
   readonly #feeds: FeedPool;
   #leaveFeed: (() => void) | undefined;
-  /** The topics that the stream carries; none while there is no stream. */
+  /** The event stream's topics; empty while it is not open. */
   #topics: readonly string[] = [];
-  readonly #turns: Turns;
-  #refused = false;
-  #link: LinkState = { mode: "connecting" };
+  readonly #connections: Semaphore;
+  #streamDenied = false;
+  #link: ConnectionState = { mode: "connecting" };
   #eventsWanted = false;
-  #pulse: Pulse | undefined;
-  /** Set while nothing is asked yet. */
-  #beginning: ReturnType<typeof setTimeout> | undefined;
+  #probe: LivenessProbe | undefined;
+  /** Set while the first requests wait for the event stream. */
+  #startTimer: ReturnType<typeof setTimeout> | undefined;
 
   constructor(post: (message: FromWorker) => void, options: LiveHubOptions = {}) {
     this.#post = post;
     this.#fetch = options.fetch ?? fetch.bind(globalThis);
+    this.#sleep = options.sleep;
     this.#feeds = options.feeds ?? new FeedPool();
-    this.#turns = options.turns ?? new Turns();
+    this.#connections = options.connections ?? new Semaphore(BLOCKING_QUERIES_MAX);
   }
 
   receive(message: ToWorker): void {
@@ -68,13 +76,13 @@ export class LiveHub {
         return this.#start(message.session);
       case "open":
         this.#specs.set(message.id, message.spec);
-        if (this.#beginning === undefined) this.#open(message.id, message.spec);
+        if (this.#startTimer === undefined) this.#open(message.id, message.spec);
         return;
       case "close":
         this.#specs.delete(message.id);
         this.#queries.get(message.id)?.close();
         this.#queries.delete(message.id);
-        this.#share();
+        this.#updateContention();
         return;
       case "leave":
         return this.close();
@@ -82,16 +90,16 @@ export class LiveHub {
         this.#queries.get(message.id)?.refresh();
         return;
       case "events":
-        if (message.wanted !== this.#eventsWanted) this.#followFrom({ withPast: message.wanted });
+        if (message.wanted !== this.#eventsWanted) this.#joinFeed({ withHistory: message.wanted });
         this.#eventsWanted = message.wanted;
     }
   }
 
-  /** Ends everything. */
+  /** Closes all queries and leaves the event stream. */
   close(): void {
     this.#leaveFeed?.();
-    this.#pulse?.close();
-    clearTimeout(this.#beginning);
+    this.#probe?.close();
+    clearTimeout(this.#startTimer);
     for (const query of this.#queries.values()) query.close();
     this.#queries.clear();
   }
@@ -100,89 +108,91 @@ export class LiveHub {
     this.close();
     this.#session = session;
     this.#topics = [];
-    this.#refused = false;
-    this.#tell({ mode: "connecting" });
-    this.#beginning = setTimeout(() => this.#begin(), FIRST_WAIT_MS);
-    this.#followFrom({ withPast: this.#eventsWanted });
+    this.#streamDenied = false;
+    this.#setLink({ mode: "connecting" });
+    this.#startTimer = setTimeout(() => this.#startQueries(), FIRST_WAIT_MS);
+    this.#joinFeed({ withHistory: this.#eventsWanted });
   }
 
-  #followFrom({ withPast }: { withPast: boolean }): void {
+  #joinFeed({ withHistory }: { withHistory: boolean }): void {
     this.#leaveFeed?.();
     const { token, region } = this.#session;
     this.#leaveFeed = this.#feeds.join({
       session: { token, region },
-      withPast,
+      withHistory,
       fetch: this.#fetch,
-      onOpen: (topics) => this.#opened(topics),
-      onEvents: (events) => this.#happened(events),
-      onFailure: (failure) => this.#broken(failure),
-      onRefusal: () => this.#refuse(),
+      onOpen: (topics) => this.#onStreamOpen(topics),
+      onEvents: (events) => this.#onEvents(events),
+      onFailure: (failure) => this.#onStreamFailure(failure),
+      onDenied: () => this.#onStreamDenied(),
     });
   }
 
-  /** Asks for all that is looked at, where that has not been done yet. */
-  #begin(): boolean {
-    if (this.#beginning === undefined) return false;
-    clearTimeout(this.#beginning);
-    this.#beginning = undefined;
+  /** Starts the queries that were waiting for the event stream. Returns false if they had already started. */
+  #startQueries(): boolean {
+    if (this.#startTimer === undefined) return false;
+    clearTimeout(this.#startTimer);
+    this.#startTimer = undefined;
     for (const [id, spec] of this.#specs) this.#open(id, spec);
     return true;
   }
 
-  #refuse(): void {
-    this.#refused = true;
-    this.#tell({ mode: "queries" });
-    this.#begin();
-    this.#pulse = new Pulse({
+  #onStreamDenied(): void {
+    this.#streamDenied = true;
+    this.#setLink({ mode: "queries" });
+    this.#startQueries();
+    this.#probe = new LivenessProbe({
       session: this.#session,
       fetch: this.#fetch,
-      onSilence: (failure) => this.#tell({ mode: "retrying", failure: failureOf(failure) }),
-      onAnswer: () => this.#answered(),
+      onUnresponsive: (failure) => this.#setLink({ mode: "retrying", failure: failureOf(failure) }),
+      onResponse: () => this.#onResponse(),
     });
   }
 
   #open(id: number, spec: LiveSpec): void {
-    const { deliver, deliverChanges, aging } = spec.list === undefined ? this.#whole(id) : this.#rows(id, spec.list);
+    const { deliver, deliverChanges, aging } =
+      spec.list === undefined ? this.#valueDeliveries(id) : this.#listDeliveries(id, spec.list);
     const query = new LiveQuery({
       spec,
       session: this.#session,
       fetch: this.#fetch,
-      notified: () => this.#tellsOf(spec),
-      turns: this.#turns,
+      hasEventStream: () => this.#isCoveredByStream(spec),
+      connections: this.#connections,
+      sleep: this.#sleep,
       onValue: (value, index) => {
         deliver(value, index);
-        this.#answered();
+        this.#onResponse();
       },
       onChanges:
         deliverChanges &&
         ((changes) => {
           deliverChanges(changes);
-          this.#answered();
+          this.#onResponse();
         }),
       aging,
       onFailure: (failure) => {
         this.#post({ type: "failure", id, failure });
-        if (isPassing(failure)) this.#tell({ mode: "retrying", failure });
+        if (isTransient(failure)) this.#setLink({ mode: "retrying", failure });
       },
     });
     this.#queries.set(id, query);
-    this.#share();
+    this.#updateContention();
   }
 
-  #tellsOf({ topics }: LiveSpec): boolean {
+  #isCoveredByStream({ topics }: LiveSpec): boolean {
     return topics.length > 0 && (this.#topics[0] === "*" || topics.every((topic) => this.#topics.includes(topic)));
   }
 
-  /** Who waits long while others want to wait, too, is to give its connection back sooner. */
-  #share(): void {
-    const waiting = [...this.#queries.values()].filter(({ spec }) => !this.#tellsOf(spec));
-    const isCrowded = waiting.length > HELD_MAX;
-    if (isCrowded === this.#turns.isCrowded) return;
-    this.#turns.isCrowded = isCrowded;
-    if (isCrowded) for (const query of waiting) query.giveWay();
+  /** If more queries need to block than there are permits, each uses a short wait, so that they can rotate. */
+  #updateContention(): void {
+    const blocking = [...this.#queries.values()].filter(({ spec }) => !this.#isCoveredByStream(spec));
+    const isContended = blocking.length > this.#connections.permits;
+    if (isContended === this.#connections.isContended) return;
+    this.#connections.isContended = isContended;
+    if (isContended) for (const query of blocking) query.shortenWait();
   }
 
-  #whole(id: number): Deliveries {
+  #valueDeliveries(id: number): Deliveries {
     let text: string | undefined;
     const deliver = (value: unknown, index: number): void => {
       const next = JSON.stringify(value);
@@ -193,64 +203,64 @@ export class LiveHub {
     return { deliver };
   }
 
-  #rows(id: number, kind: keyof typeof LIST_KINDS): Deliveries {
+  #listDeliveries(id: number, kind: keyof typeof LIST_KINDS): Deliveries {
     const { identify, project } = LIST_KINDS[kind];
     const keyOf = (row: unknown): string => identify(row as never).key;
     const tracker = new ListTracker<unknown, unknown>(identify as never, project as never);
     const aging = new AgingJobs();
     let first = true;
     const post = (delta: ListDelta<unknown>): void => {
-      for (const [piece, last] of pieces(delta)) this.#post({ type: "delta", id, delta: piece, last });
+      for (const [batch, last] of batches(delta)) this.#post({ type: "delta", id, delta: batch, last });
     };
     return {
       deliver: (value) => {
         const rows = (value ?? []) as unknown[];
         const delta = tracker.compare(rows);
         if (kind === "jobs") aging.replace(rows as BriefJob[]);
-        // An empty list is an answer, too.
+        // The first response is posted even if the list is empty.
         if (delta !== undefined || first) post(delta ?? { changed: [], removed: [], order: [] });
         first = false;
       },
       deliverChanges: ({ Written, Removed }) => {
-        const gone = Removed.map(keyOf);
-        const delta = tracker.patch(Written, gone);
-        if (kind === "jobs") aging.change(Written as BriefJob[], gone);
+        const removedKeys = Removed.map(keyOf);
+        const delta = tracker.patch(Written, removedKeys);
+        if (kind === "jobs") aging.change(Written as BriefJob[], removedKeys);
         if (delta !== undefined) post(delta);
       },
       aging: () => aging.request(),
     };
   }
 
-  #opened(topics: readonly string[]): void {
+  #onStreamOpen(topics: readonly string[]): void {
     this.#topics = topics;
-    this.#share();
-    this.#tell({ mode: "events" });
-    // What happened while there was no stream is fetched; what waited by itself need not any more.
-    if (!this.#begin()) for (const query of this.#queries.values()) query.reconsider();
+    this.#updateContention();
+    this.#setLink({ mode: "events" });
+    // Fetch the changes missed while the stream was down, and cancel blocking queries that it now covers.
+    if (!this.#startQueries()) for (const query of this.#queries.values()) query.restart();
   }
 
-  #broken(failure: Failure): void {
+  #onStreamFailure(failure: Failure): void {
     this.#topics = [];
-    this.#share();
-    this.#tell({ mode: "retrying", failure });
-    if (!this.#begin()) for (const query of this.#queries.values()) query.reconsider();
+    this.#updateContention();
+    this.#setLink({ mode: "retrying", failure });
+    if (!this.#startQueries()) for (const query of this.#queries.values()) query.restart();
   }
 
-  #happened(events: readonly ClusterEvent[]): void {
+  #onEvents(events: readonly ClusterEvent[]): void {
     for (const query of this.#queries.values()) {
-      const news = events.filter((event) => event.Index > query.index && concerns(event, query.spec));
-      if (news.length > 0) query.refresh();
+      const relevant = events.filter((event) => event.Index > query.index && concerns(event, query.spec));
+      if (relevant.length > 0) query.refresh();
     }
     if (this.#eventsWanted) this.#post({ type: "events", events });
   }
 
-  #answered(): void {
+  #onResponse(): void {
     if (this.#link.mode !== "retrying") return;
-    if (this.#topics.length > 0) this.#tell({ mode: "events" });
-    else if (this.#refused) this.#tell({ mode: "queries" });
+    if (this.#topics.length > 0) this.#setLink({ mode: "events" });
+    else if (this.#streamDenied) this.#setLink({ mode: "queries" });
   }
 
-  #tell(link: LinkState): void {
+  #setLink(link: ConnectionState): void {
     this.#link = link;
     this.#post({ type: "link", link });
   }
@@ -261,15 +271,15 @@ function concerns(event: ClusterEvent, { topics, about }: LiveSpec): boolean {
   return about === undefined || event.Key === about || (event.FilterKeys?.includes(about) ?? false);
 }
 
-function* pieces(delta: ListDelta<unknown>): Generator<readonly [ListDelta<unknown>, boolean]> {
+function* batches(delta: ListDelta<unknown>): Generator<readonly [ListDelta<unknown>, boolean]> {
   const { changed, removed, order } = delta;
-  if (changed.length <= PIECE_ROWS_MAX) {
+  if (changed.length <= BATCH_ROWS_MAX) {
     yield [delta, true];
     return;
   }
-  for (let at = 0; at < changed.length; at += PIECE_ROWS_MAX) {
-    const part = changed.slice(at, at + PIECE_ROWS_MAX);
-    const last = at + PIECE_ROWS_MAX >= changed.length;
+  for (let at = 0; at < changed.length; at += BATCH_ROWS_MAX) {
+    const part = changed.slice(at, at + BATCH_ROWS_MAX);
+    const last = at + BATCH_ROWS_MAX >= changed.length;
     yield [
       { changed: part, removed: at === 0 ? removed : [], ...(at === 0 && order !== undefined ? { order } : {}) },
       last,

@@ -2,21 +2,21 @@ import type { Failure } from "./failure.js";
 import type { ListDelta } from "./list-delta.js";
 import type { ListKindName } from "./rows.js";
 
-/** Rows in one message: the page draws between two of them, and shows the first at once. */
-export const PIECE_ROWS_MAX = 500;
+/** The most rows in one message. The page can render between messages, and shows the first batch at once. */
+export const BATCH_ROWS_MAX = 500;
 
-/** What is looked at, and what it changes with. */
+/** A live query: the path to fetch, and the events that invalidate the response. */
 export interface LiveSpec {
   /** Path and query, without the region. */
   readonly path: string;
   /** Set for lists that are compared row by row. */
   readonly list?: ListKindName;
-  /** The topics of the event stream that say that it may have changed. Where the stream has not all of them, it is asked for by blocking queries. */
+  /** The event topics that signal a possible change. If the stream lacks any of them, blocking queries are used. */
   readonly topics: readonly string[];
-  /** Only events with this key, or with it among their filter keys, concern it. */
+  /** If set, only events with this key or filter key are relevant. */
   readonly about?: string;
-  /** A status that is no refusal here, but comes with an answer. */
-  readonly answeredBy?: number;
+  /** An error status that still comes with a valid body, such as 429 from a health endpoint. */
+  readonly acceptStatus?: number;
 }
 
 /** An event of the cluster's stream. */
@@ -27,12 +27,12 @@ export interface ClusterEvent {
   readonly Namespace: string;
   readonly FilterKeys: readonly string[] | null;
   readonly Index: number;
-  /** What people know its object by, and when it happened in nanoseconds since 1970: 0 where the servers do not say. */
+  /** The object's name and state, and the event's time in Unix nanoseconds (0 if unknown). */
   readonly Subject?: { readonly name: string; readonly state: string; readonly time: number };
 }
 
-/** How the agent is reached: `events` by its stream, `queries` by blocking queries only, or not at the moment. */
-export type LinkState =
+/** The state of the connection: `events` uses the event stream, and `queries` only blocking queries. */
+export type ConnectionState =
   | { readonly mode: "connecting" }
   | { readonly mode: "events" }
   | { readonly mode: "queries" }
@@ -47,7 +47,7 @@ export type ToWorker =
   | { readonly type: "session"; readonly session: LiveSession }
   | { readonly type: "open"; readonly id: number; readonly spec: LiveSpec }
   | { readonly type: "close"; readonly id: number }
-  /** The tab is closed, or not seen any more. */
+  /** The tab is closing or has been hidden. */
   | { readonly type: "leave" }
   | { readonly type: "refresh"; readonly id: number }
   | { readonly type: "events"; readonly wanted: boolean };
@@ -56,5 +56,5 @@ export type FromWorker =
   | { readonly type: "value"; readonly id: number; readonly value: unknown; readonly index: number }
   | { readonly type: "delta"; readonly id: number; readonly delta: ListDelta<unknown>; readonly last: boolean }
   | { readonly type: "failure"; readonly id: number; readonly failure: Failure }
-  | { readonly type: "link"; readonly link: LinkState }
+  | { readonly type: "link"; readonly link: ConnectionState }
   | { readonly type: "events"; readonly events: readonly ClusterEvent[] };

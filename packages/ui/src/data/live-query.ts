@@ -1,42 +1,49 @@
-import { type Failure, failureOf, isPassing, refusalOf } from "./failure.js";
+import { type Failure, failureOf, isTransient, responseError } from "./failure.js";
 import type { LiveSession, LiveSpec } from "./live-messages.js";
 import type { ListChanges } from "./list-delta.js";
-import type { Turns } from "./turns.js";
+import type { Semaphore } from "./semaphore.js";
+
+/** A blocking query holds one of the six connections that a browser allows for all tabs together. */
+export const BLOCKING_QUERIES_MAX = 2;
 
 export interface LiveQueryOptions {
   readonly spec: LiveSpec;
   readonly session: LiveSession;
-  /** Whether the event stream will say when there is something new. */
-  readonly notified: () => boolean;
-  readonly turns: Turns;
+  /** Whether the event stream signals this query's changes. */
+  readonly hasEventStream: () => boolean;
+  /** One permit for each blocking query. */
+  readonly connections: Semaphore;
   readonly onValue: (value: unknown, index: number) => void;
-  /** Set for lists: what is new in one, where the server tells only that. */
+  /** Set for lists. Called if the server sends only the changed rows. */
   readonly onChanges?: ((changes: ListChanges) => void) | undefined;
-  /** The request for the rows that change by time alone; undefined while there are none. */
+  /** The request body that fetches the rows which change with time alone; undefined if there are none. */
   readonly aging?: (() => object | undefined) | undefined;
   readonly onFailure: (failure: Failure) => void;
   readonly fetch?: typeof fetch;
-  readonly sleep?: (durationMs: number, signal: AbortSignal) => Promise<void>;
+  readonly sleep?: ((durationMs: number, signal: AbortSignal) => Promise<void>) | undefined;
   readonly random?: () => number;
 }
 
-/** The least time between two answers; of long lists it is a multiple of what the last one took. */
+/** The minimum pause between two requests. After a slow response it is PACE_FACTOR times as long as that took. */
 const PACE_MS = 100;
 const PACE_FACTOR = 3;
-/** What has no index to wait for, such as the regions, is asked for now and then. */
+/** The polling interval for endpoints without an index, such as the list of regions. */
 const UNINDEXED_MS = 10_000;
-/** The type of an answer that has only what is new in a list. */
+/** The content type of a response that has only a list's changes. */
 const CHANGES_TYPE = "application/vnd.steppe.changes+json";
-/** What ends without an event, or changes by time alone, is seen after a minute. */
+/** Lists are also refreshed at this interval, for changes that cause no event. */
 const LIST_EVERY_MS = 60_000;
-/** The event stream has said that there is something new: where there is nothing for this list, nobody waits for it. */
-const AT_ONCE = "1ms";
+/** The `wait` of a `?changes` request after an event. It must not block if the event did not affect this list. */
+const NO_WAIT = "1ms";
+/** The `wait` of a blocking query, and the shorter one while other queries wait for a connection. */
+const WAIT = "60s";
+const CONTENDED_WAIT = "2s";
 const RETRY_MIN_MS = 250;
 const RETRY_MAX_MS = 5000;
 
 /**
- * Keeps one answer current. Where the event stream tells of changes the answer is fetched when it says so; otherwise by blocking queries,
- * which the server answers when there is something new. Nothing is asked again and again on suspicion.
+ * Keeps one response up to date. It fetches again when the event stream signals a change, or uses blocking queries if
+ * the stream does not cover it.
  */
 export class LiveQuery {
   readonly #options: LiveQueryOptions;
@@ -45,8 +52,8 @@ export class LiveQuery {
   #dirty = true;
   #wake: (() => void) | undefined;
   #index = 0;
-  /** False after a failure: the next answer is to come at once, whether or not there is anything new. */
-  #isSure = true;
+  /** False after a failure. The next request then does not block, so that a recovery is noticed at once. */
+  #lastSucceeded = true;
   #isIndexed = true;
   #failures = 0;
 
@@ -59,26 +66,26 @@ export class LiveQuery {
     return this.#options.spec;
   }
 
-  /** The state that the last answer is of, or a later one. */
+  /** The index of the last response. */
   get index(): number {
     return this.#index;
   }
 
-  /** There is, or may be, something new. */
+  /** Schedules a new fetch, because the data may have changed. */
   refresh(): void {
     this.#dirty = true;
     this.#wake?.();
   }
 
-  /** The event stream has come or gone: a blocking query that waits gives its connection back. */
-  reconsider(): void {
+  /** Called when the event stream opens or closes. Cancels the pending request and fetches again. */
+  restart(): void {
     this.#wait.abort();
     this.refresh();
   }
 
-  /** Others want to wait, too: what waits begins again, with less time. */
-  giveWay(): void {
-    if (this.#waits()) this.#wait.abort();
+  /** Called when other queries need the connection. Restarts a pending blocking query with a shorter wait. */
+  shortenWait(): void {
+    if (this.#willBlock()) this.#wait.abort();
   }
 
   close(): void {
@@ -100,38 +107,38 @@ export class LiveQuery {
         if (this.#wait.signal.aborted) continue;
         await this.#afterFailure(failureOf(error));
       }
-      if (!this.#blocks()) await this.#untilDirty();
+      if (!this.#needsBlocking()) await this.#untilDirty();
     }
   }
 
   #pace(tookMs: number): number {
-    if (!this.#blocks()) return Math.max(PACE_MS, PACE_FACTOR * tookMs);
+    if (!this.#needsBlocking()) return Math.max(PACE_MS, PACE_FACTOR * tookMs);
     return this.#isIndexed ? PACE_MS : UNINDEXED_MS;
   }
 
-  /** A refusal stays until something changes; whatever passes by itself is tried again. */
+  /** Retries a transient failure with back-off. Any other failure waits for an event, or without a stream is polled. */
   async #afterFailure(failure: Failure): Promise<void> {
     this.#options.onFailure(failure);
-    // What is known of a list still holds: what is new in it is asked for.
+    // A list keeps its index: its rows are still valid, and only the changes are needed.
     if (this.#options.onChanges === undefined) this.#index = 0;
-    this.#isSure = false;
-    if (!isPassing(failure) && this.#options.notified()) return;
+    this.#lastSucceeded = false;
+    if (!isTransient(failure) && this.#options.hasEventStream()) return;
     const random = this.#options.random ?? Math.random;
     const delayMs = Math.min(RETRY_MAX_MS, RETRY_MIN_MS * 2 ** this.#failures++) * (0.5 + random() / 2);
-    await this.#sleep(isPassing(failure) ? delayMs : RETRY_MAX_MS);
+    await this.#sleep(isTransient(failure) ? delayMs : RETRY_MAX_MS);
     this.#dirty = true;
   }
 
   async #fetchOnce(): Promise<void> {
     this.#dirty = false;
     this.#wait = new AbortController();
-    const { turns } = this.#options;
+    const { connections } = this.#options;
     const signal = AbortSignal.any([this.#closed.signal, this.#wait.signal]);
-    const giveBack = this.#waits() ? await turns.take(signal) : undefined;
+    const release = this.#willBlock() ? await connections.acquire(signal) : undefined;
     try {
-      await this.#ask(signal);
+      await this.#request(signal);
     } finally {
-      giveBack?.();
+      release?.();
     }
   }
 
@@ -142,47 +149,48 @@ export class LiveQuery {
     return get(url, { headers, signal, cache: "no-store", ...sent });
   }
 
-  async #ask(signal: AbortSignal): Promise<void> {
+  async #request(signal: AbortSignal): Promise<void> {
     const { spec, onValue, onChanges } = this.#options;
     const response = await this.#send(this.#url(), signal);
     const text = await response.text();
-    if (!response.ok && response.status !== spec.answeredBy) throw refusalOf(response, text);
-    this.#isSure = true;
+    if (!response.ok && response.status !== spec.acceptStatus) throw responseError(response, text);
+    this.#lastSucceeded = true;
     const index = Number(response.headers.get("X-Nomad-Index") ?? response.headers.get("X-Steppe-Index") ?? 0);
-    // An index that went back means that the state was restored: what is there must be taken as it is.
+    // A lower index means that a snapshot was restored. The next request starts from scratch.
     this.#index = index < this.#index ? 0 : index;
     this.#isIndexed = index > 0;
     if (response.headers.get("Content-Type") === CHANGES_TYPE) onChanges?.(JSON.parse(text) as ListChanges);
     else onValue(text === "" ? undefined : (JSON.parse(text) as unknown), index);
   }
 
-  /** Rows that are different after some time though nothing has happened to them. */
-  async #askForAging(): Promise<void> {
+  /** Fetches the rows that change with time alone. */
+  async #fetchAgingRows(): Promise<void> {
     const { aging, onChanges, spec } = this.#options;
     const body = aging?.();
     if (body === undefined) return;
     const response = await this.#send(this.#withRegion(spec.path), this.#closed.signal, body);
     const text = await response.text();
-    if (!response.ok) throw refusalOf(response, text);
+    if (!response.ok) throw responseError(response, text);
     onChanges?.({ Written: JSON.parse(text) as unknown[], Removed: [] });
   }
 
-  #blocks(): boolean {
-    return !this.#options.notified();
+  #needsBlocking(): boolean {
+    return !this.#options.hasEventStream();
   }
 
-  /** Whether the next answer comes only when there is something new. */
-  #waits(): boolean {
-    return this.#blocks() && this.#index > 0 && this.#isSure;
+  /** Whether the next request is a blocking query. */
+  #willBlock(): boolean {
+    return this.#needsBlocking() && this.#index > 0 && this.#lastSucceeded;
   }
 
   #url(): string {
-    const { spec, turns, onChanges } = this.#options;
+    const { spec, connections, onChanges } = this.#options;
     const query = new URLSearchParams();
     if (onChanges !== undefined) query.set("changes", "true");
-    if (this.#waits() || (onChanges !== undefined && this.#index > 0)) {
+    if (this.#willBlock() || (onChanges !== undefined && this.#index > 0)) {
       query.set("index", String(this.#index));
-      query.set("wait", this.#waits() ? turns.wait : AT_ONCE);
+      const wait = connections.isContended ? CONTENDED_WAIT : WAIT;
+      query.set("wait", this.#willBlock() ? wait : NO_WAIT);
     }
     return this.#withRegion(spec.path, query);
   }
@@ -194,10 +202,10 @@ export class LiveQuery {
     return text === "" ? path : `${path}${path.includes("?") ? "&" : "?"}${text}`;
   }
 
-  /** Resolves when there may be something new. */
+  /** Resolves when the data may have changed. */
   async #untilDirty(): Promise<void> {
-    const isOver = (): boolean => this.#dirty || this.#closed.signal.aborted;
-    while (!isOver()) {
+    const isDone = (): boolean => this.#dirty || this.#closed.signal.aborted;
+    while (!isDone()) {
       let timer: ReturnType<typeof setTimeout> | undefined;
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
@@ -205,9 +213,9 @@ export class LiveQuery {
       });
       clearTimeout(timer);
       this.#wake = undefined;
-      if (isOver()) return;
+      if (isDone()) return;
       this.#dirty = true;
-      await this.#askForAging().catch(() => undefined);
+      await this.#fetchAgingRows().catch(() => undefined);
     }
   }
 

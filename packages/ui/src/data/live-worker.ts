@@ -1,22 +1,23 @@
 import { FeedPool } from "./feed-pool.js";
 import { LiveHub } from "./live-hub.js";
 import type { ToWorker } from "./live-messages.js";
-import { Turns } from "./turns.js";
+import { BLOCKING_QUERIES_MAX } from "./live-query.js";
+import { Semaphore } from "./semaphore.js";
 
-/** One end of the connection with a tab. */
+/** The worker's end of the message channel to a tab. */
 interface Port {
   postMessage(message: unknown): void;
   addEventListener(type: "message", listener: (event: MessageEvent<ToWorker>) => void): void;
   addEventListener(type: "close", listener: () => void): void;
 }
 
-/** What all tabs share: a browser allows six connections to a server for all of them together. */
-const shared = { feeds: new FeedPool(), turns: new Turns() };
+/** Shared by all tabs, because a browser's limit of six connections to a server applies to all of them together. */
+const shared = { feeds: new FeedPool(), connections: new Semaphore(BLOCKING_QUERIES_MAX) };
 
 function serve(port: Port): void {
   const hub = new LiveHub((message) => port.postMessage(message), shared);
   port.addEventListener("message", ({ data }) => hub.receive(data));
-  // Of a tab that has crashed; browsers that do not tell are told by the tab itself.
+  // Fires if a tab crashes. Not all browsers support it, so a tab also sends `leave` itself.
   port.addEventListener("close", () => hub.close());
 }
 

@@ -5,21 +5,21 @@ import { ListMirror } from "./list-delta.js";
 import {
   type ClusterEvent,
   type FromWorker,
-  type LinkState,
+  type ConnectionState,
   type LiveSpec,
-  PIECE_ROWS_MAX,
+  BATCH_ROWS_MAX,
   type ToWorker,
 } from "./live-messages.js";
 import { session } from "./session.js";
 import { Store } from "./store.js";
 
-/** How the agent is reached at the moment. */
-export const link = new Store<LinkState>({ mode: "connecting" });
+/** The current state of the connection to the agent. */
+export const link = new Store<ConnectionState>({ mode: "connecting" });
 
-/** What is known of something that is looked at. */
+/** The result of a live query. */
 export interface Live<T> {
   readonly value: T | undefined;
-  /** Why it is not current; what was known last stays in `value`. */
+  /** Set while the query fails. `value` then keeps the last successful response. */
   readonly failure: Failure | undefined;
   /** Fetches it now. */
   readonly refresh: () => void;
@@ -29,17 +29,18 @@ type Listener = (message: FromWorker & { id: number }) => void;
 
 const listeners = new Map<number, Listener>();
 const specs = new Map<number, LiveSpec>();
-/** With the index up to which each has been told: a new worker tells of all that the server keeps again. */
+/** Each listener with the index of the last event that it received. A new stream replays the server's buffer. */
 const eventListeners = new Map<(events: readonly ClusterEvent[]) => void, number>();
-/** The way to the worker; it is the same one for all tabs where the browser has shared ones. */
+/** The connection to the worker. All tabs share one worker if the browser supports SharedWorker. */
 let worker: { readonly port: Worker | MessagePort; readonly leave: () => void } | undefined;
 let lastId = 0;
 
-/** Keeps everything current while the page is seen. */
+/** Runs the live queries while the page is visible. */
 export function startLive(): void {
   const follow = (): void => (document.visibilityState === "visible" ? start() : stop());
   follow();
-  // Browsers allow six connections to a server for all tabs together, and keep those of pages that one can go back to.
+  // A hidden page must release its connections: browsers allow six across all tabs, and count those of pages in the
+  // back-forward cache.
   document.addEventListener("visibilitychange", follow);
   addEventListener("pageshow", follow);
   addEventListener("pagehide", stop);
@@ -48,11 +49,11 @@ export function startLive(): void {
     if (next.token === token && next.region === region) return;
     ({ token, region } = next);
     for (const listener of eventListeners.keys()) eventListeners.set(listener, 0);
-    handSession();
+    postSession();
   });
 }
 
-function handSession(): void {
+function postSession(): void {
   const { token, region } = session.get();
   post({ type: "session", session: { token, region } });
 }
@@ -78,23 +79,23 @@ function connect(): NonNullable<typeof worker> {
   return { port, leave };
 }
 
-/** Starts what fetches all that is looked at. */
+/** Connects to the worker and opens all active queries. */
 function start(): void {
   if (worker !== undefined) return;
   worker = connect();
   (worker.port as Worker).addEventListener("message", ({ data }: MessageEvent<FromWorker>) => {
     if (data.type === "link") link.set(data.link);
-    else if (data.type === "events") tell(data.events);
+    else if (data.type === "events") dispatchEvents(data.events);
     else listeners.get(data.id)?.(data);
   });
-  handSession();
+  postSession();
   for (const [id, spec] of specs) post({ type: "open", id, spec });
   if (eventListeners.size > 0) post({ type: "events", wanted: true });
 }
 
-function tell(events: readonly ClusterEvent[]): void {
-  for (const [listener, told] of eventListeners) {
-    const fresh = events.filter(({ Index }) => Index > told);
+function dispatchEvents(events: readonly ClusterEvent[]): void {
+  for (const [listener, lastIndex] of eventListeners) {
+    const fresh = events.filter(({ Index }) => Index > lastIndex);
     if (fresh.length === 0) continue;
     eventListeners.set(listener, Math.max(...fresh.map(({ Index }) => Index)));
     listener(fresh);
@@ -105,7 +106,7 @@ function post(message: ToWorker): void {
   worker?.port.postMessage(message);
 }
 
-/** Events from now on, after those that the server keeps; returns what ends it. */
+/** Subscribes to the server's buffered events and all later ones. Returns the function that unsubscribes. */
 export function followEvents(listener: (events: readonly ClusterEvent[]) => void): () => void {
   eventListeners.set(listener, 0);
   post({ type: "events", wanted: true });
@@ -115,23 +116,26 @@ export function followEvents(listener: (events: readonly ClusterEvent[]) => void
   };
 }
 
-interface Known<T> {
+interface QueryState<T> {
   readonly value: T | undefined;
   readonly failure: Failure | undefined;
 }
 
 const UNKNOWN = { value: undefined, failure: undefined };
 
-/** Looks at something while the component is there; undefined looks at nothing. */
-function useSpec<T>(spec: LiveSpec | undefined, makeListener: () => (message: FromWorker) => Partial<Known<T>> | null) {
+/** Runs a live query while the component is mounted. An undefined spec runs none. */
+function useSpec<T>(
+  spec: LiveSpec | undefined,
+  makeListener: () => (message: FromWorker) => Partial<QueryState<T>> | null,
+) {
   const key = spec === undefined ? "" : JSON.stringify(spec);
-  const [state, setState] = useState<Known<T> & { key: string }>({ ...UNKNOWN, key });
+  const [state, setState] = useState<QueryState<T> & { key: string }>({ ...UNKNOWN, key });
   const id = useMemo(() => ++lastId, [key]);
   useEffect(() => {
     if (key === "") return undefined;
-    const take = makeListener();
+    const reduce = makeListener();
     listeners.set(id, (message) => {
-      const change = take(message);
+      const change = reduce(message);
       if (change !== null) setState((before) => ({ ...(before.key === key ? before : UNKNOWN), ...change, key }));
     });
     const wanted = JSON.parse(key) as LiveSpec;
@@ -144,12 +148,12 @@ function useSpec<T>(spec: LiveSpec | undefined, makeListener: () => (message: Fr
     };
   }, [id]);
   const refresh = (): void => post({ type: "refresh", id });
-  // What belongs to the question before must not be shown as the answer to this one.
-  const known: Known<T> = state.key === key ? state : UNKNOWN;
+  // After the spec has changed, the previous query's result must not be shown.
+  const known: QueryState<T> = state.key === key ? state : UNKNOWN;
   return { value: known.value, failure: known.failure, refresh };
 }
 
-/** One object or small list, current as long as the component is there. */
+/** A live object or small list. */
 export function useLive<T>(spec: LiveSpec | undefined): Live<T> {
   return useSpec<T>(spec, () => (message) => {
     if (message.type === "value") return { value: message.value as T, failure: undefined };
@@ -157,7 +161,7 @@ export function useLive<T>(spec: LiveSpec | undefined): Live<T> {
   });
 }
 
-/** A long list, of which only what changes is handed over. */
+/** A live list that may be long. The worker posts only the rows that change. */
 export function useLiveList<Row>(spec: LiveSpec | undefined): Live<readonly Row[]> {
   return useSpec<readonly Row[]>(spec, () => {
     const mirror = new ListMirror<Row>();
@@ -166,7 +170,7 @@ export function useLiveList<Row>(spec: LiveSpec | undefined): Live<readonly Row[
       if (message.type !== "delta") return null;
       const { delta, last } = message;
       mirror.apply(delta as never);
-      return last || mirror.size <= PIECE_ROWS_MAX ? { value: mirror.rows(), failure: undefined } : null;
+      return last || mirror.size <= BATCH_ROWS_MAX ? { value: mirror.rows(), failure: undefined } : null;
     };
   });
 }

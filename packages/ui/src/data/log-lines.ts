@@ -2,47 +2,47 @@ import { withoutTerminalCodes } from "../format.js";
 import { followLog, textOf } from "./allocation-requests.js";
 import { type JobName, jobPath } from "./job-requests.js";
 import { jsonLines } from "./json-lines.js";
-import { ask } from "./request.js";
+import { send } from "./request.js";
 
 /** One output of one task. */
 export interface LogSource {
   readonly allocation: string;
   readonly task: string;
   readonly type: "stdout" | "stderr";
-  /** What tells it from the others that are on show. */
+  /** Distinguishes this source from the others in the same view. */
   readonly label: string;
 }
 
-export interface LogPiece {
+export interface LogChunk {
   readonly source: LogSource;
   readonly text: string;
 }
 
-/** Opens what is read, and tells of each piece as it comes; resolves when nothing more will come. */
-export type ReadLog = (take: (piece: LogPiece) => void, signal: AbortSignal) => Promise<void>;
+/** Opens a log and calls `onChunk` for each chunk. Resolves when the log ends. */
+export type ReadLog = (onChunk: (piece: LogChunk) => void, signal: AbortSignal) => Promise<void>;
 
-/** How much of what has been written already is shown at first. */
+/** How much past output is shown at first. */
 const FIRST_BYTES = 64 * 1024;
 
-/** Several outputs at once; for few of them, since each takes a connection. */
+/** Follows several outputs. Each takes a connection, so this suits only a few. */
 export const readSources =
   (sources: readonly LogSource[]): ReadLog =>
-  async (take, signal) => {
+  async (onChunk, signal) => {
     await Promise.all(
       sources.map(async (source) => {
         const { allocation: id, task, type } = source;
-        for await (const text of followLog({ id, task, type, bytes: FIRST_BYTES, signal })) take({ source, text });
+        for await (const text of followLog({ id, task, type, bytes: FIRST_BYTES, signal })) onChunk({ source, text });
       }),
     );
   };
 
-/** An agent's own log, from a level on. */
+/** Follows an agent's own log, at `level` and above. */
 export const agentLog =
   (agent: Readonly<Record<string, string>>, level: string): ReadLog =>
-  async (take, signal) => {
+  async (onChunk, signal) => {
     const source: LogSource = { allocation: "", task: "", type: "stdout", label: "" };
-    const response = await ask("/v1/agent/monitor", { query: { ...agent, log_level: level, plain: true }, signal });
-    for await (const text of textOf(response)) take({ source, text });
+    const response = await send("/v1/agent/monitor", { query: { ...agent, log_level: level, plain: true }, signal });
+    for await (const text of textOf(response)) onChunk({ source, text });
   };
 
 interface JobLogLine {
@@ -59,16 +59,16 @@ export interface JobLogChoice {
   readonly type: string;
 }
 
-/** What all tasks of a job write, over one connection. */
+/** Follows the output of all tasks of a job, over one connection. */
 export const readJob =
   (job: JobName, choice: JobLogChoice): ReadLog =>
-  async (take, signal) => {
+  async (onChunk, signal) => {
     const sources = new Map<string, { source: LogSource; plain: (piece: string) => string }>();
-    const response = await ask(jobPath(job, "/logs"), { query: { ...choice, follow: true, tail: 8192 }, signal });
+    const response = await send(jobPath(job, "/logs"), { query: { ...choice, follow: true, tail: 8192 }, signal });
     if (response.body === null) return;
     for await (const line of jsonLines(response.body)) {
       const { AllocID = "", AllocName = "", Task = "", Type = "stdout", Data = "" } = line as JobLogLine;
-      // A sign of life.
+      // A heartbeat.
       if (Data === "") continue;
       const key = `${AllocID} ${Task} ${Type}`;
       const known = sources.get(key) ?? {
@@ -76,13 +76,13 @@ export const readJob =
         plain: withoutTerminalCodes(),
       };
       sources.set(key, known);
-      take({ source: known.source, text: known.plain(Data) });
+      onChunk({ source: known.source, text: known.plain(Data) });
     }
   };
 
-/** The end of all of it, as far as one file is worth reading, with what each line is from. */
+/** The last MiB of each task's output as one file, with each line prefixed by its source. */
 export async function jobLogBlob(job: JobName, choice: JobLogChoice): Promise<Blob> {
-  const response = await ask(jobPath(job, "/logs"), { query: { ...choice, tail: 1024 * 1024 } });
+  const response = await send(jobPath(job, "/logs"), { query: { ...choice, tail: 1024 * 1024 } });
   const texts: string[] = [];
   if (response.body === null) return new Blob([]);
   const open = new Map<string, string>();
@@ -93,7 +93,7 @@ export async function jobLogBlob(job: JobName, choice: JobLogChoice): Promise<Bl
     open.set(from, lines.pop() ?? "");
     for (const text of lines) texts.push(`${from} | ${text}\n`);
   }
-  // What a task wrote last may have no end of line: before a crash it matters most.
+  // Keep an unterminated last line: after a crash it is the most important one.
   for (const [from, text] of open) if (text !== "") texts.push(`${from} | ${text}\n`);
   return new Blob(texts, { type: "text/plain" });
 }

@@ -8,7 +8,7 @@ export interface AuthMethod {
   readonly Default: boolean;
 }
 
-/** A sign-in that the browser has left this page for; for this tab only, like the session. */
+/** A sign-in in progress at the provider. It is saved in the tab's session storage. */
 interface Pending {
   readonly AuthMethodName: string;
   readonly RedirectURI: string;
@@ -16,19 +16,19 @@ interface Pending {
 }
 
 const KEY = "steppe.oidc";
-/** The page that the sign-in leads back to. */
+/** The storage key of the page to return to after the sign-in. */
 const BACK_KEY = "steppe.oidc.back";
-/** Nomad's own page for this, so that what the provider allows for it is allowed here too. */
+/** The same path as Nomad's, so that redirect URIs that are registered for Nomad keep working. */
 const RETURN_PATH = "/ui/settings/tokens";
 
-/** The methods by which a browser can sign in; the default one first. None where access is not controlled. */
+/** The OIDC auth methods, the default one first. */
 export async function browserMethods(): Promise<AuthMethod[]> {
   const methods = await request<AuthMethod[]>("/v1/acl/auth-methods", { token: "" });
   return methods.filter(({ Type }) => Type === "OIDC").sort((a, b) => Number(b.Default) - Number(a.Default));
 }
 
-/** Leaves for the identity provider, which sends the browser back to this page. */
-export async function leaveForProvider(method: string, back: string): Promise<void> {
+/** Redirects to the identity provider, which later redirects back to this application. */
+export async function redirectToProvider(method: string, back: string): Promise<void> {
   const pending: Pending = {
     AuthMethodName: method,
     RedirectURI: location.origin + RETURN_PATH,
@@ -44,30 +44,30 @@ export async function leaveForProvider(method: string, back: string): Promise<vo
   location.assign(AuthURL);
 }
 
-export function takeBack(): string {
+export function takeReturnPath(): string {
   const back = sessionStorage.getItem(BACK_KEY) ?? "";
   sessionStorage.removeItem(BACK_KEY);
   return back;
 }
 
-/** What the provider has said, where the browser comes back from one. */
-export interface Returned {
+/** The query parameters of the provider's redirect. */
+export interface ProviderCallback {
   readonly code: string;
   readonly state: string;
-  /** Why the provider has refused; "" where it has not. */
+  /** The provider's error; "" on success. */
   readonly problem: string;
 }
 
-export function returnedFrom(query: URLSearchParams): Returned | undefined {
+export function parseCallback(query: URLSearchParams): ProviderCallback | undefined {
   const [code, state] = [query.get("code") ?? "", query.get("state") ?? ""];
   const problem = query.get("error_description") ?? query.get("error") ?? "";
   return (code !== "" && state !== "") || problem !== "" ? { code, state, problem } : undefined;
 }
 
-/** The secret of the token that the provider's code is worth. @throws where this tab has not asked for it */
-export async function tokenFor({ code, state, problem }: Returned): Promise<string> {
+/** Exchanges the provider's code for a token's secret. @throws if the sign-in did not start in this tab */
+export async function tokenFor({ code, state, problem }: ProviderCallback): Promise<string> {
   const text = sessionStorage.getItem(KEY);
-  // A code is worth one attempt.
+  // A code can be used only once.
   sessionStorage.removeItem(KEY);
   if (problem !== "") throw new Error(`The identity provider refused: ${problem}`);
   if (text === null) throw new Error("This sign-in did not start in this tab. Start again.");

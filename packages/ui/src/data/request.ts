@@ -1,4 +1,4 @@
-import { refusalOf } from "./failure.js";
+import { responseError } from "./failure.js";
 import { session } from "./session.js";
 
 export interface RequestOptions {
@@ -6,11 +6,11 @@ export interface RequestOptions {
   readonly query?: Readonly<Record<string, string | number | boolean | undefined>>;
   readonly body?: unknown;
   readonly signal?: AbortSignal | undefined;
-  /** In place of the session's. */
+  /** Overrides the session's token. */
   readonly token?: string;
 }
 
-/** Path and query of a request to the region that the session is about. */
+/** The path and query of a request to the session's region. */
 export function urlOf(path: string, query: RequestOptions["query"] = {}, region = session.get().region): string {
   const parameters = new URLSearchParams();
   for (const [name, value] of Object.entries(query))
@@ -21,8 +21,8 @@ export function urlOf(path: string, query: RequestOptions["query"] = {}, region 
   return `${path}${path.includes("?") ? "&" : "?"}${text}`;
 }
 
-/** One request; its answer whatever its type. @throws RequestError where it is no success. */
-export async function ask(path: string, options: RequestOptions = {}): Promise<Response> {
+/** Sends a request and returns the raw response. @throws RequestError unless the status is 2xx */
+export async function send(path: string, options: RequestOptions = {}): Promise<Response> {
   const { method = "GET", query, body, signal, token = session.get().token } = options;
   const response = await fetch(urlOf(path, query), {
     method,
@@ -34,13 +34,13 @@ export async function ask(path: string, options: RequestOptions = {}): Promise<R
     ...(signal === undefined ? {} : { signal }),
     cache: "no-store",
   });
-  if (!response.ok) throw refusalOf(response, await response.text());
+  if (!response.ok) throw responseError(response, await response.text());
   return response;
 }
 
-/** One request with an answer in JSON. */
+/** Sends a request and parses the JSON response. */
 export async function request<T>(path: string, options?: RequestOptions): Promise<T> {
-  const response = await ask(path, options);
+  const response = await send(path, options);
   const text = await response.text();
   return (text === "" ? undefined : JSON.parse(text)) as T;
 }

@@ -1,6 +1,6 @@
 import type { AllocListStub, Evaluation, Job, JobHealth, JobListStub, JobSummary, NodeListStub } from "@steppe/structs";
 
-/** A job as `/v1/jobs/statuses` has it where it is to be brief. */
+/** A job as `/v1/jobs/statuses?brief=true` returns it. */
 export type BriefJob = Omit<JobListStub, "Datacenters"> & { readonly Health: JobHealth };
 
 /** A job as the lists show it. */
@@ -20,9 +20,9 @@ export interface JobRow extends Pick<
 > {
   readonly periodic: boolean;
   readonly parameterized: boolean;
-  /** Its allocations by state, without those that others have taken the place of. */
+  /** The number of allocations in each state, without those that have been replaced. */
   readonly counts: Readonly<Record<string, number>>;
-  /** Of a periodic or parameterized job: how many of its children are pending, running and dead. */
+  /** For a periodic or parameterized job: the number of pending, running and dead children. */
   readonly children: Readonly<Record<string, number>> | null;
 }
 
@@ -45,7 +45,7 @@ export interface AllocationRow extends Pick<
   readonly healthy: boolean | null;
   readonly canary: boolean;
   readonly restarts: number;
-  /** Until when it counts as crashing, in nanoseconds. */
+  /** The time until which the allocation counts as crashing, in nanoseconds. */
   readonly crashingUntil: number | undefined;
   readonly cpu: number;
   readonly memoryMB: number;
@@ -55,7 +55,7 @@ export type NodeRow = Omit<NodeListStub, "Attributes">;
 
 const same = <Row>(row: Row): Row => row;
 
-/** The lists that are compared row by row, by name: the worker that does it cannot be handed functions. */
+/** The lists that are compared row by row. A query names its kind, because functions cannot be posted to a worker. */
 export const LIST_KINDS = {
   jobs: {
     identify: (row: BriefJob) => ({
@@ -81,11 +81,12 @@ export const LIST_KINDS = {
 export type ListKindName = keyof typeof LIST_KINDS;
 
 const LIVE = ["Running", "Starting", "Queued", "Unknown"] as const;
-const ENDED = ["Complete", "Failed", "Lost"] as const;
+const TERMINAL = ["Complete", "Failed", "Lost"] as const;
 
 /**
- * How many allocations are in which state now. A summary counts whatever is kept, also of earlier versions: of what has ended only so
- * many are of interest as places are empty. How many a system job wants nobody tells: there what has failed stays.
+ * The number of allocations in each state. A job summary also counts the finished allocations of earlier versions, so
+ * finished ones are counted only up to the number of missing instances. A system job has no desired count, so all its
+ * failed allocations are counted.
  */
 export function currentCounts(
   { Type: type, Stop: stopped }: Pick<JobListStub, "Type" | "Stop">,
@@ -96,17 +97,17 @@ export function currentCounts(
     groups.reduce((total, group) => total + group[name], 0);
   const counts: Record<string, number> = Object.fromEntries(LIVE.map((name) => [name, sum(name)]));
   const live = LIVE.reduce((total, name) => total + sum(name), 0);
-  let empty = type.startsWith("sys") ? Infinity : Math.max(0, wanted - live);
-  // What should go on running has not done its work by ending: there a failure is the nearer reason for an empty place.
-  const endless = !stopped && (type === "service" || type === "system");
-  for (const name of endless ? [...ENDED].reverse() : ENDED) {
-    counts[name] = type === "system" && name === "Complete" && live > 0 ? 0 : Math.min(sum(name), empty);
-    empty -= counts[name];
+  let missing = type.startsWith("sys") ? Infinity : Math.max(0, wanted - live);
+  // For a service or system job, a failure explains a missing instance better than a completion does.
+  const isLongRunning = !stopped && (type === "service" || type === "system");
+  for (const name of isLongRunning ? [...TERMINAL].reverse() : TERMINAL) {
+    counts[name] = type === "system" && name === "Complete" && live > 0 ? 0 : Math.min(sum(name), missing);
+    missing -= counts[name];
   }
   return counts;
 }
 
-/** The same of a job of which everything is known. */
+/** `currentCounts` for a whole job with its summary and health. */
 export const countsOf = (job: Job, { Summary: groups }: JobSummary, health?: JobHealth): Record<string, number> =>
   withUnhealthy(
     currentCounts(
@@ -120,7 +121,7 @@ export const countsOf = (job: Job, { Summary: groups }: JobSummary, health?: Job
 const unhealthyOf = (health: JobHealth | undefined): number =>
   Object.values(health?.Unhealthy ?? {}).reduce((sum, count) => sum + count, 0);
 
-/** What runs, but crashes or fails its checks, is not counted among what runs well. */
+/** Moves allocations that crash or fail their checks from Running and Starting to Unhealthy. */
 export function withUnhealthy(counts: Readonly<Record<string, number>>, unhealthy = 0): Record<string, number> {
   const { Running: running = 0, Starting: starting = 0 } = counts;
   const ofRunning = Math.min(running, unhealthy);

@@ -1,6 +1,6 @@
 import { useEffect, useState } from "preact/hooks";
 
-/** One value that somebody may change and many look at. */
+/** An observable value. */
 export class Store<T> {
   #value: T;
   readonly #listeners = new Set<(value: T) => void>();
@@ -25,11 +25,11 @@ export class Store<T> {
   }
 }
 
-/** A store's value, in a component that is drawn again when it changes. */
+/** Returns a store's value, and renders the component again when it changes. */
 export function useStore<T>(store: Store<T>): T {
   const [value, setValue] = useState(() => store.get());
   useEffect(() => {
-    // It may have changed between the first drawing and now.
+    // The value may have changed between the first render and this effect.
     setValue(() => store.get());
     return store.subscribe((next) => setValue(() => next));
   }, [store]);

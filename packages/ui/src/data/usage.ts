@@ -3,7 +3,7 @@ import { useEffect, useMemo, useState } from "preact/hooks";
 
 import { pause } from "./live-query.js";
 
-/** What is used at one moment; null where nothing was measured. */
+/** Resource usage at one time; null if there was no measurement. */
 export interface UsagePoint {
   /** Seconds since 1970. */
   readonly time: number;
@@ -12,20 +12,20 @@ export interface UsagePoint {
 }
 
 export interface UsageSource {
-  /** Names what is looked at: another one begins anew. */
+  /** Identifies the measured object. A new name resets the data. */
   readonly name: string;
-  /** What nodes have kept of the last hours. */
+  /** Fetches the history that the nodes have recorded. */
   readonly history: () => Promise<UsageHistory | undefined>;
-  /** What is used now; left out where the last minute is near enough. */
+  /** Fetches the current usage. Omitted if the history's resolution of one minute is enough. */
   readonly now?: () => Promise<UsagePoint | undefined>;
 }
 
-/** What is measured has no index to wait for: it is sampled, as long as somebody looks. */
+/** Statistics do not support blocking queries, so they are polled while the page is visible. */
 const NOW_MS = 2000;
 const HISTORY_MS = 60_000;
 const SAMPLES_MAX = 300;
 
-/** The last hours, minute by minute, and since the page was opened every two seconds. */
+/** The history at one point per minute, followed by a sample every two seconds since the page was opened. */
 export function useUsage({ name, history, now }: UsageSource): readonly UsagePoint[] {
   const [past, setPast] = useState<readonly UsagePoint[]>([]);
   const [samples, setSamples] = useState<readonly UsagePoint[]>([]);
@@ -33,10 +33,10 @@ export function useUsage({ name, history, now }: UsageSource): readonly UsagePoi
     const abort = new AbortController();
     setPast([]);
     setSamples([]);
-    const every = async (intervalMs: number, look: () => Promise<void>): Promise<void> => {
+    const every = async (intervalMs: number, poll: () => Promise<void>): Promise<void> => {
       while (!abort.signal.aborted) {
-        // What fails once may come the next time; the state of the page itself says when the agent is away.
-        if (!document.hidden) await look().catch(() => undefined);
+        // Ignore a failed poll. The page's connection indicator already shows an unreachable agent.
+        if (!document.hidden) await poll().catch(() => undefined);
         await pause(intervalMs, abort.signal);
       }
     };

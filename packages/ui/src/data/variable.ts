@@ -1,6 +1,6 @@
 export type NamedValue = readonly [name: string, value: string];
 
-/** A variable in a list: never its values. */
+/** A variable in a list, which never includes its items. */
 export interface VariableMeta {
   readonly Namespace: string;
   readonly Path: string;

@@ -1,6 +1,6 @@
 import { Store } from "./store.js";
 
-/** Whether the tab is seen: one that is not takes no connection from the others. */
-export const seen = new Store(document.visibilityState === "visible");
+/** Whether the tab is visible. A hidden tab releases its connections for the others. */
+export const tabVisible = new Store(document.visibilityState === "visible");
 
-document.addEventListener("visibilitychange", () => seen.set(document.visibilityState === "visible"));
+document.addEventListener("visibilitychange", () => tabVisible.set(document.visibilityState === "visible"));

@@ -1,4 +1,4 @@
-/** What `/v1/job/:id/why` says, as far as it is shown. */
+/** The fields of `/v1/job/:id/why` that the page shows. */
 export interface Explanation {
   readonly Notes: readonly string[];
   readonly Groups: readonly GroupExplanation[];

@@ -11,16 +11,16 @@ import { jobPath, type JobName, type JobPlan, parseJob, planJob, runJob } from "
 import {
   JobDraft,
   type JobText,
-  sayScaled,
+  describeScaled,
   type ScaledGroup,
   submissionOf,
   textOf,
   withScaledCounts,
   writtenJob,
 } from "../data/job-source.js";
-import type * as JobWords from "../data/job-words.js";
+import type * as JobCompletion from "../components/job-completion.js";
 import { request } from "../data/request.js";
-import { useRights } from "../data/rights.js";
+import { usePermissions } from "../data/permissions.js";
 import { session } from "../data/session.js";
 import { useStore } from "../data/store.js";
 import { Link, navigate, paths, signInPath, splitName } from "../router.js";
@@ -50,22 +50,22 @@ const EXAMPLE = `job "hello" {
 }
 `;
 
-/** What the editor begins with. */
-interface Beginning {
+/** The editor's initial content. */
+interface InitialContent {
   readonly text: JobText;
   readonly scaled: readonly ScaledGroup[];
 }
 
-const NEW: Beginning = { text: { source: EXAMPLE, flags: [], variables: "" }, scaled: [] };
+const NEW: InitialContent = { text: { source: EXAMPLE, flags: [], variables: "" }, scaled: [] };
 
 const AS_WRITTEN: readonly ScaledGroup[] = [];
 
-/** Writes a job, or changes one: nothing is done before its plan has been seen. */
+/** Creates or edits a job. The user must see its plan before running it. */
 export function JobEditor({ name }: { name?: string }) {
   const { namespace } = useStore(session);
   const edited = name === undefined ? undefined : splitName(name);
   const job = edited && { id: edited.name, namespace: edited.namespace };
-  const { beginning, failure } = useBeginning(job);
+  const { initial, failure } = useInitialContent(job);
   const title = job === undefined ? "Run a job" : `Edit ${job.id}`;
   const crumbs = [
     ["Jobs", paths.jobs] as const,
@@ -74,10 +74,10 @@ export function JobEditor({ name }: { name?: string }) {
   return (
     <Page title={title} crumbs={crumbs}>
       {failure !== undefined && <Problem failure={failure} />}
-      {beginning === undefined && failure === undefined && <Loading />}
-      {beginning !== undefined && (
+      {initial === undefined && failure === undefined && <Loading />}
+      {initial !== undefined && (
         <Editor
-          {...{ beginning, edited: job }}
+          {...{ initial, edited: job }}
           draft={new JobDraft(name ?? "")}
           namespace={job?.namespace ?? (namespace === "*" ? "default" : namespace)}
         />
@@ -86,14 +86,14 @@ export function JobEditor({ name }: { name?: string }) {
   );
 }
 
-/** The text of the current version, or what the cluster keeps where there is none. */
-function useBeginning(job: JobName | undefined): { beginning?: Beginning; failure?: Failure } {
-  const [state, setState] = useState<{ beginning?: Beginning; failure?: Failure }>(
-    job === undefined ? { beginning: NEW } : {},
+/** Loads the source of the job's current version, or its JSON if no source was submitted. */
+function useInitialContent(job: JobName | undefined): { initial?: InitialContent; failure?: Failure } {
+  const [state, setState] = useState<{ initial?: InitialContent; failure?: Failure }>(
+    job === undefined ? { initial: NEW } : {},
   );
   useEffect(() => {
     if (job === undefined) return;
-    const load = async (): Promise<Beginning> => {
+    const load = async (): Promise<InitialContent> => {
       const current = await request<Job>(jobPath(job));
       const written = await writtenJob(job, current);
       if (written !== undefined) return { text: textOf(written.submission), scaled: written.scaled };
@@ -101,7 +101,7 @@ function useBeginning(job: JobName | undefined): { beginning?: Beginning; failur
       return { text: { source, flags: [], variables: "" }, scaled: [] };
     };
     load().then(
-      (beginning) => setState({ beginning }),
+      (initial) => setState({ initial }),
       (error: unknown) => setState({ failure: failureOf(error) }),
     );
   }, [job?.id, job?.namespace]);
@@ -109,27 +109,27 @@ function useBeginning(job: JobName | undefined): { beginning?: Beginning; failur
 }
 
 interface EditorProps {
-  readonly beginning: Beginning;
+  readonly initial: InitialContent;
   readonly draft: JobDraft;
-  /** Where a job goes that names no namespace itself. */
+  /** The namespace of a job that names none. */
   readonly namespace: string;
   readonly edited: JobName | undefined;
 }
 
-function Editor({ beginning, draft, namespace, edited }: EditorProps) {
-  const { text, change, isDraft, startOver } = useText(beginning.text, draft);
+function Editor({ initial, draft, namespace, edited }: EditorProps) {
+  const { text, change, isDraft, startOver } = useText(initial.text, draft);
   const [keepsCounts, setKeepsCounts] = useState(true);
-  const [allScaled, setScaled] = useState(beginning.scaled);
+  const [allScaled, setScaled] = useState(initial.scaled);
   const scaled = keepsCounts ? allScaled : AS_WRITTEN;
-  const askAnew = (found: readonly ScaledGroup[]): void => {
+  const onRescaled = (found: readonly ScaledGroup[]): void => {
     setScaled(found);
     setKeepsCounts(true);
   };
-  const { current, busy, failure, changedMeanwhile, plan, run } = usePlan({ text, namespace, scaled, askAnew, draft });
-  const { isKnown, may } = useRights(namespace);
+  const { current, busy, failure, changedJob, plan, run } = usePlan({ text, namespace, scaled, onRescaled, draft });
+  const { isKnown, can } = usePermissions(namespace);
   const faults = useFaults(text, namespace);
   const complete = useCompletion();
-  if (isKnown && !may("registerJob")) return <MayNotRun namespace={namespace} />;
+  if (isKnown && !can("registerJob")) return <NotAllowedNotice namespace={namespace} />;
   return (
     <div class="editor-page">
       <CodeEditor
@@ -141,7 +141,7 @@ function Editor({ beginning, draft, namespace, edited }: EditorProps) {
       />
       <div class="stack">
         {isDraft && <DraftNotice onStartOver={startOver} />}
-        {changedMeanwhile !== undefined && <ChangedNotice job={changedMeanwhile} />}
+        {changedJob !== undefined && <ChangedNotice job={changedJob} />}
         {allScaled.length > 0 && <ScaledNotice scaled={allScaled} keeps={keepsCounts} onChange={setKeepsCounts} />}
         <div class="row">
           <button type="button" class={current === undefined ? "primary" : ""} disabled={busy} onClick={plan}>
@@ -163,7 +163,7 @@ function Editor({ beginning, draft, namespace, edited }: EditorProps) {
         {failure !== undefined && <Problem failure={failure} title="The job was refused" />}
         {failure === undefined && faults.length > 0 && <Faults faults={faults} />}
         {busy && current === undefined && <Loading label="Planning" />}
-        {current !== undefined && <WhatWouldBeDone planned={current} edited={edited} />}
+        {current !== undefined && <PlanResult planned={current} edited={edited} />}
         <Variables text={text} onChange={change} />
       </div>
     </div>
@@ -182,7 +182,7 @@ function Faults({ faults }: { faults: readonly Fault[] }) {
   );
 }
 
-function MayNotRun({ namespace }: { namespace: string }) {
+function NotAllowedNotice({ namespace }: { namespace: string }) {
   return (
     <Empty title={`Your token cannot run jobs in the namespace ${namespace}`}>
       <p>
@@ -193,28 +193,28 @@ function MayNotRun({ namespace }: { namespace: string }) {
   );
 }
 
-/** The text as it is edited: kept for this tab until it is run. */
-function useText(beginning: JobText, draft: JobDraft) {
+/** The edited text. It is saved as a draft until the job is run. */
+function useText(initial: JobText, draft: JobDraft) {
   const found = useMemo(() => draft.read(), []);
-  const [text, setText] = useState(found ?? beginning);
+  const [text, setText] = useState(found ?? initial);
   const [isDraft, setIsDraft] = useState(found !== undefined);
   const change = (part: Partial<JobText>): void => {
     const next = { ...text, ...part };
     setText(next);
-    draft.keep(next);
+    draft.save(next);
   };
   const startOver = (): void => {
-    draft.forget();
-    setText(beginning);
+    draft.discard();
+    setText(initial);
     setIsDraft(false);
   };
   return { text, change, isDraft, startOver };
 }
 
-/** So long nothing is typed before the text is looked at. */
-const PAUSE_MS = 700;
+/** How long typing must pause before the text is validated. */
+const DEBOUNCE_MS = 700;
 
-/** Where the text is wrong, as the server reads it; told when one stops typing. */
+/** The errors that the server finds in the text, updated when typing pauses. */
 function useFaults(text: JobText, namespace: string): readonly Fault[] {
   const [found, setFound] = useState<{ readonly text: JobText; readonly faults: readonly Fault[] }>();
   useEffect(() => {
@@ -225,29 +225,29 @@ function useFaults(text: JobText, namespace: string): readonly Fault[] {
         () => tell([]),
         (error: unknown) => tell(faultsIn(text.source, failureOf(error).message)),
       );
-    }, PAUSE_MS);
+    }, DEBOUNCE_MS);
     return () => {
       isCurrent = false;
       clearTimeout(timer);
     };
   }, [text, namespace]);
-  // What is being written may have moved or mended those behind it.
+  // An edit may have moved or fixed the errors after it, so those are hidden until the next validation.
   const isSame = ({ end }: Fault): boolean =>
     text.source.startsWith(found?.text.source.slice(0, end) ?? "") && found?.text.flags === text.flags;
   return useMemo(() => (found?.faults ?? []).filter(isSame), [found, text]);
 }
 
-/** Names of blocks and arguments; they come after the editor. */
+/** Loads the completion data lazily, so that it does not delay the editor. */
 function useCompletion() {
-  const [words, setWords] = useState<typeof JobWords>();
-  useEffect(() => void import("../data/job-words.js").then(setWords, () => undefined), []);
-  return words?.offerAt;
+  const [words, setWords] = useState<typeof JobCompletion>();
+  useEffect(() => void import("../components/job-completion.js").then(setWords, () => undefined), []);
+  return words?.completeAt;
 }
 
 interface Planned {
   readonly job: Job;
   readonly plan: JobPlan;
-  /** What was planned: anything else has to be planned anew. */
+  /** The inputs of the plan. If any of them changes, the plan is stale. */
   readonly of: readonly unknown[];
 }
 
@@ -255,16 +255,16 @@ interface PlanOptions {
   readonly text: JobText;
   readonly namespace: string;
   readonly scaled: readonly ScaledGroup[];
-  /** Whether the job stays as it was scaled meanwhile. */
-  readonly askAnew: (scaled: readonly ScaledGroup[]) => void;
+  /** Called if the job was scaled concurrently, to ask the user again whether to keep the new counts. */
+  readonly onRescaled: (scaled: readonly ScaledGroup[]) => void;
   readonly draft: JobDraft;
 }
 
-/** A job is run only as it was planned: where somebody else has changed it meanwhile it is planned anew. */
-function usePlan({ text, namespace, scaled, askAnew, draft }: PlanOptions) {
+/** Plans and runs the job. If it has been modified since the plan, it is planned again instead of being run. */
+function usePlan({ text, namespace, scaled, onRescaled, draft }: PlanOptions) {
   const [planned, setPlanned] = useState<Planned>();
   const [failure, setFailure] = useState<Failure>();
-  const [changedMeanwhile, setChanged] = useState<Job>();
+  const [changedJob, setChanged] = useState<Job>();
   const [busy, setBusy] = useState(false);
   const of = [text, namespace, scaled];
   const current = planned?.of.every((part, at) => part === of[at]) === true ? planned : undefined;
@@ -284,7 +284,7 @@ function usePlan({ text, namespace, scaled, askAnew, draft }: PlanOptions) {
     const now = await request<Job>(jobPath(name));
     const found = (await writtenJob(name, now))?.scaled ?? [];
     setChanged(now);
-    askAnew(found);
+    onRescaled(found);
     await makePlan(found);
   };
   const run = (): void => {
@@ -297,11 +297,11 @@ function usePlan({ text, namespace, scaled, askAnew, draft }: PlanOptions) {
         if (failureOf(error).status !== 409) throw error;
         return await planAnew({ id: job.ID, namespace: job.Namespace });
       }
-      draft.forget();
+      draft.discard();
       navigate(paths.job(job.ID, job.Namespace));
     });
   };
-  return { current, busy, failure, changedMeanwhile, plan: () => attempt(() => makePlan(scaled)), run };
+  return { current, busy, failure, changedJob, plan: () => attempt(() => makePlan(scaled)), run };
 }
 
 function ChangedNotice({ job }: { job: Job }) {
@@ -322,7 +322,7 @@ const badJson = (error: SyntaxError): Failure => ({
   message: `The job is not valid JSON: ${error.message}`,
 });
 
-function WhatWouldBeDone({ planned: { job, plan }, edited }: { planned: Planned; edited: JobName | undefined }) {
+function PlanResult({ planned: { job, plan }, edited }: { planned: Planned; edited: JobName | undefined }) {
   const isNew = plan.JobModifyIndex === 0;
   const isAnother = !isNew && (job.ID !== edited?.id || job.Namespace !== edited.namespace);
   return (
@@ -366,7 +366,7 @@ function ScaledNotice({ scaled, keeps, onChange }: ScaledNoticeProps) {
   return (
     <div class="notice" role="status">
       <strong>The job has been scaled since this version</strong>
-      <p>{sayScaled(scaled)}.</p>
+      <p>{describeScaled(scaled)}.</p>
       <label class="check">
         <input type="checkbox" checked={keeps} onChange={(event) => onChange(event.currentTarget.checked)} />
         <span>Keep the current count, unless I change it here</span>
@@ -375,7 +375,7 @@ function ScaledNotice({ scaled, keeps, onChange }: ScaledNoticeProps) {
   );
 }
 
-/** What `-var` and `-var-file` are for the command line. */
+/** The inputs that correspond to `-var` and `-var-file`. */
 function Variables({ text, onChange }: { text: JobText; onChange: (part: Partial<JobText>) => void }) {
   const [isGiven] = useState(text.flags.length > 0 || text.variables !== "");
   return (

@@ -1,25 +1,25 @@
 import type { ComponentChildren } from "preact";
 import { useMemo, useState } from "preact/hooks";
 
-import { May } from "../components/may.js";
+import { IfAllowed } from "../components/if-allowed.js";
 import { Filters } from "../components/filters.js";
 import { HEALTH_STATES, JobStatusWithReason, rankOf } from "../components/job-status.js";
 import { Page } from "../components/page.js";
-import { Empty, NoneYet, WhenKnown } from "../components/states.js";
+import { Empty, NoneYet, WhenLoaded } from "../components/states.js";
 import { StatusBar } from "../components/status.js";
 import { type Column, Table } from "../components/table.js";
 import { Ago } from "../components/time.js";
 import { useLiveList } from "../data/live.js";
-import { useAt } from "../data/moment.js";
-import { useRights } from "../data/rights.js";
+import { useAt } from "../data/timer-hooks.js";
+import { usePermissions } from "../data/permissions.js";
 import type { JobRow } from "../data/rows.js";
 import { session } from "../data/session.js";
 import { useStore } from "../data/store.js";
 import { matchesQuery, number, plural } from "../format.js";
-import { Link, paths, setQuery, usePlace } from "../router.js";
+import { Link, paths, setQuery, useRoute } from "../router.js";
 import { SelectedJobs } from "./selected-jobs.js";
 
-/** Filters for more than one state. */
+/** The health states that the "broken" filter matches. */
 const BROKEN = new Set(["failed", "crashing", "degraded", "pending"]);
 const STATES = ["broken", ...HEALTH_STATES];
 
@@ -52,19 +52,19 @@ export function Jobs() {
       fill
       aside={jobs.value && <span class="count">{number(jobs.value.filter(isListed).length)}</span>}
       actions={
-        <May do="registerJob" in={namespace}>
+        <IfAllowed do="registerJob" in={namespace}>
           <Link to={paths.newJob} class="button primary">
             Run a job
           </Link>
-        </May>
+        </IfAllowed>
       }
     >
-      <WhenKnown live={jobs}>{(rows) => (rows.length === 0 ? <NoJobs /> : <JobList rows={rows} />)}</WhenKnown>
+      <WhenLoaded live={jobs}>{(rows) => (rows.length === 0 ? <NoJobs /> : <JobList rows={rows} />)}</WhenLoaded>
     </Page>
   );
 }
 
-/** Runs of a job are found on its page, and by searching for them. */
+/** Child jobs are hidden from the list. They appear on their parent's page and in search results. */
 const isListed = (row: JobRow): boolean => row.ParentID === "";
 
 const keyOf = (row: JobRow): string => `${row.Namespace}\0${row.ID}`;
@@ -79,11 +79,11 @@ function NoJobs() {
       <pre>
         <code>{"steppe job init\nsteppe job run example.nomad.hcl"}</code>
       </pre>
-      <May do="registerJob">
+      <IfAllowed do="registerJob">
         <Link to={paths.newJob} class="button primary">
           Run your first job
         </Link>
-      </May>
+      </IfAllowed>
     </NoneYet>
   );
 }
@@ -91,7 +91,7 @@ function NoJobs() {
 const NONE: ReadonlySet<string> = new Set();
 
 function JobList({ rows }: { rows: readonly JobRow[] }) {
-  const { query } = usePlace();
+  const { query } = useRoute();
   const text = query.get("q") ?? "";
   const state = query.get("state") ?? "";
   const kind = query.get("kind") ?? "";
@@ -109,9 +109,9 @@ function JobList({ rows }: { rows: readonly JobRow[] }) {
         .sort(worstFirst),
     [rows, text, state, kind],
   );
-  const { may } = useRights();
+  const { can } = usePermissions();
   const [keys, setKeys] = useState<ReadonlySet<string>>(NONE);
-  // What a filter hides is not meant.
+  // Selected rows that the filter hides are not acted on.
   const selected = shown.filter((row) => keys.has(keyOf(row)));
   const selection = { keys, nameOf: (row: JobRow) => row.Name, onChange: setKeys };
   return (
@@ -125,8 +125,8 @@ function JobList({ rows }: { rows: readonly JobRow[] }) {
       </Filters>
       {selected.length > 0 && <SelectedJobs rows={selected} onClear={() => setKeys(NONE)} />}
       <Table
-        {...{ label: "Jobs", rows: shown, columns: several ? COLUMNS : COLUMNS_OF_ONE, keyOf }}
-        selection={may("deregisterJob") || may("registerJob") ? selection : undefined}
+        {...{ label: "Jobs", rows: shown, columns: several ? COLUMNS : SINGLE_NAMESPACE_COLUMNS, keyOf }}
+        selection={can("deregisterJob") || can("registerJob") ? selection : undefined}
         to={(row) => paths.job(row.ID, row.Namespace)}
         fill
         empty={<Empty title="No job matches">Remove a filter to see more.</Empty>}
@@ -155,11 +155,11 @@ function Choices({ label, name, current, options }: ChoicesProps) {
   );
 }
 
-/** Jobs in a card: the runs of another job. */
+/** A table of child jobs, for a card on the parent's page. */
 export function JobTable({ rows, empty }: { rows: readonly JobRow[]; empty: ComponentChildren }) {
   return (
     <Table
-      {...{ label: "Jobs", rows, empty, columns: COLUMNS_OF_ONE }}
+      {...{ label: "Jobs", rows, empty, columns: SINGLE_NAMESPACE_COLUMNS }}
       keyOf={(row) => row.ID}
       to={(row) => paths.job(row.ID, row.Namespace)}
     />
@@ -228,13 +228,13 @@ const COLUMNS: readonly Column<JobRow>[] = [
   },
 ];
 
-/** Where all are in one namespace it need not be told. */
-const COLUMNS_OF_ONE = COLUMNS.filter((one) => one !== NAMESPACE);
+/** The columns if all jobs are in one namespace. */
+const SINGLE_NAMESPACE_COLUMNS = COLUMNS.filter((one) => one !== NAMESPACE);
 
 const kindOf = (row: JobRow): string =>
   `${row.Type}${row.periodic ? ", periodic" : row.parameterized ? ", parameterized" : ""}`;
 
-/** How many run well, and the others beside them. */
+/** The number of healthy running allocations or children, with the other counts beside it. */
 function Running({ row: { children, counts } }: { row: JobRow }) {
   const { Pending = 0, Running = 0, Dead = 0 } = children ?? {};
   return (

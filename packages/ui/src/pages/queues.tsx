@@ -2,9 +2,9 @@ import { useState } from "preact/hooks";
 
 import { ActionDialog, Dialog } from "../components/dialog.js";
 import { Filters } from "../components/filters.js";
-import { May } from "../components/may.js";
+import { IfAllowed } from "../components/if-allowed.js";
 import { Page } from "../components/page.js";
-import { Empty, NoneYet, WhenKnown } from "../components/states.js";
+import { Empty, NoneYet, WhenLoaded } from "../components/states.js";
 import { Status } from "../components/status.js";
 import { type Column, Table } from "../components/table.js";
 import { Ago } from "../components/time.js";
@@ -15,12 +15,12 @@ import { useStore } from "../data/store.js";
 import { matchesQuery, number, plural, shortId } from "../format.js";
 import { Link, paths, useQuery } from "../router.js";
 
-/** Items may be long: of many the oldest are shown. */
+/** Work items can be large, so only this many of the oldest are fetched. */
 const SHOWN_MAX = 100;
 const STATUSES = ["failed", "queued", "delayed", "leased", "complete", "aborted"] as const;
 type WorkStatus = (typeof STATUSES)[number];
 
-/** An engine with what is in its queue, as the Controller API lists it. */
+/** An engine with its work item counts, as the Controller API lists it. */
 interface QueueRow extends Readonly<Record<WorkStatus, number>> {
   readonly engineID: string;
   readonly engineName: string;
@@ -46,7 +46,7 @@ interface Listed<Row> {
   readonly total: number;
 }
 
-/** Unix seconds, as this API tells times. */
+/** The Controller API's times are Unix seconds. */
 const Since = ({ seconds }: { seconds: number }) => <Ago time={seconds * 1e9} />;
 const nameOf = (row: QueueRow): string => row.engineName || shortId(row.engineID);
 
@@ -58,7 +58,7 @@ export function Queues() {
   const rows = (queues.value?.result ?? []).filter((row) => namespace === "*" || row.namespace === namespace);
   return (
     <Page title="Queues" fill>
-      <WhenServed live={queues}>
+      <WhenControllerEnabled live={queues}>
         {() =>
           rows.length === 0 ? (
             <NoneYet title="No engine has a queue">
@@ -80,14 +80,14 @@ export function Queues() {
             </>
           )
         }
-      </WhenServed>
+      </WhenControllerEnabled>
     </Page>
   );
 }
 
-/** Servers have this API only where it is switched on. */
-function WhenServed<T>({ live, children }: Parameters<typeof WhenKnown<T>>[0]) {
-  if (live.value !== undefined || live.failure?.status !== 404) return <WhenKnown live={live}>{children}</WhenKnown>;
+/** Renders the live query, or instructions if the Controller API is not enabled. */
+function WhenControllerEnabled<T>({ live, children }: Parameters<typeof WhenLoaded<T>>[0]) {
+  if (live.value !== undefined || live.failure?.status !== 404) return <WhenLoaded live={live}>{children}</WhenLoaded>;
   return (
     <Empty title="The Controller API is off">
       <p>Queues are its engines'. Switch it on in the configuration of each server, and restart them one by one:</p>
@@ -137,7 +137,7 @@ const COLUMNS: readonly Column<QueueRow>[] = [
   },
 ];
 
-/** The work of one engine, what has failed first. */
+/** The page of one engine's work items, failed ones first. */
 export function Queue({ name: engineID }: { name: string }) {
   const filter = new URLSearchParams({ filter: `engineID == ${JSON.stringify(engineID)}` }).toString();
   const spec = { path: `/controller/queues?${filter}`, topics: ["Engine", "Work"], about: engineID };
@@ -148,35 +148,35 @@ export function Queue({ name: engineID }: { name: string }) {
       title={row === undefined ? shortId(engineID) : nameOf(row)}
       crumbs={[["Queues", "/queues"]]}
       aside={row && <Status value={row.engineState} />}
-      actions={row && row.failed > 0 && <TryAgain queue={row} />}
+      actions={row && row.failed > 0 && <RetryFailed queue={row} />}
       fill
     >
-      <WhenServed live={queues}>
+      <WhenControllerEnabled live={queues}>
         {() => (row === undefined ? <Empty title="There is no such engine" /> : <WorkOf queue={row} />)}
-      </WhenServed>
+      </WhenControllerEnabled>
     </Page>
   );
 }
 
-function TryAgain({ queue }: { queue: QueueRow }) {
-  const [asking, setAsking] = useState(false);
+function RetryFailed({ queue }: { queue: QueueRow }) {
+  const [confirming, setConfirming] = useState(false);
   const items = plural(queue.failed, "failed item");
   return (
-    <May do="dispatchJob" in={queue.namespace}>
-      <button type="button" class="primary" onClick={() => setAsking(true)}>
+    <IfAllowed do="dispatchJob" in={queue.namespace}>
+      <button type="button" class="primary" onClick={() => setConfirming(true)}>
         Try failed work again
       </button>
-      {asking && (
+      {confirming && (
         <ActionDialog
           title={`Try ${items} again?`}
           action="Try again"
           run={() => request(`/controller/engine/${queue.engineID}/work/retry`, { method: "POST", body: {} })}
-          onClose={() => setAsking(false)}
+          onClose={() => setConfirming(false)}
         >
           <p>What has failed goes back into the queue, with all its attempts anew.</p>
         </ActionDialog>
       )}
-    </May>
+    </IfAllowed>
   );
 }
 
@@ -199,7 +199,7 @@ function WorkOf({ queue }: { queue: QueueRow }) {
           ))}
         </select>
       </div>
-      <WhenKnown live={work}>
+      <WhenLoaded live={work}>
         {({ result, total }) => (
           <>
             {result.length < total && <p class="muted">{`The oldest ${number(result.length)} of ${number(total)}`}</p>}
@@ -210,7 +210,7 @@ function WorkOf({ queue }: { queue: QueueRow }) {
             />
           </>
         )}
-      </WhenKnown>
+      </WhenLoaded>
       {chosen !== undefined && (
         <Dialog title={`Work ${shortId(chosen.workItem.internalTaskID)}`} wide onClose={() => setChosen(undefined)}>
           <pre class="code" tabIndex={0}>

@@ -6,17 +6,17 @@ import { type Failure, failureOf, RequestError } from "../data/failure.js";
 import { type JobName, jobPath, stopJob } from "../data/job-requests.js";
 import { startJob } from "../data/job-source.js";
 import { request } from "../data/request.js";
-import { type Allowed, useRightsIn } from "../data/rights.js";
+import { type Permissions, usePermissionsIn } from "../data/permissions.js";
 import type { JobRow } from "../data/rows.js";
 import { plural } from "../format.js";
 
 interface Action {
   readonly title: string;
-  /** What has become of a job when it is done. */
+  /** The action in the past tense, for the result message. */
   readonly done: string;
   readonly consequence: string;
   readonly danger: boolean;
-  readonly concerns: (row: JobRow, may: Allowed["may"]) => boolean;
+  readonly concerns: (row: JobRow, can: Permissions["can"]) => boolean;
   readonly run: (job: JobName) => Promise<unknown>;
 }
 
@@ -26,7 +26,7 @@ const ACTIONS: readonly Action[] = [
     done: "stopped",
     consequence: "All their allocations are stopped. The jobs stay in the list, and can be started again as they are.",
     danger: true,
-    concerns: ({ Stop }, may) => !Stop && may("deregisterJob"),
+    concerns: ({ Stop }, can) => !Stop && can("deregisterJob"),
     run: (job) => stopJob(job, false),
   },
   {
@@ -34,7 +34,7 @@ const ACTIONS: readonly Action[] = [
     done: "started",
     consequence: "This runs their last versions again.",
     danger: false,
-    concerns: ({ Stop }, may) => Stop && may("registerJob"),
+    concerns: ({ Stop }, can) => Stop && can("registerJob"),
     run: async (job) => startJob(await request<Job>(jobPath(job))),
   },
   {
@@ -42,17 +42,17 @@ const ACTIONS: readonly Action[] = [
     done: "purged",
     consequence: "They are stopped and forgotten, with all their versions. This cannot be undone.",
     danger: true,
-    concerns: (_row, may) => may("deregisterJob"),
+    concerns: (_row, can) => can("deregisterJob"),
     run: (job) => stopJob(job, true),
   },
 ];
 
-/** What can be done with all selected jobs at once. */
+/** The bulk actions for the selected jobs. */
 export function SelectedJobs({ rows, onClear }: { rows: readonly JobRow[]; onClear: () => void }) {
-  const [asked, setAsked] = useState<{ readonly action: Action; readonly rows: readonly JobRow[] }>();
-  const rightsIn = useRightsIn([...new Set(rows.map((row) => row.Namespace))]);
+  const [pending, setPending] = useState<{ readonly action: Action; readonly rows: readonly JobRow[] }>();
+  const permissionsIn = usePermissionsIn([...new Set(rows.map((row) => row.Namespace))]);
   const concerned = (action: Action): JobRow[] =>
-    rows.filter((row) => action.concerns(row, rightsIn(row.Namespace).may));
+    rows.filter((row) => action.concerns(row, permissionsIn(row.Namespace).can));
   return (
     <div class="selected" role="group" aria-label="Selected jobs">
       <span role="status">{plural(rows.length, "job")} selected</span>
@@ -64,7 +64,7 @@ export function SelectedJobs({ rows, onClear }: { rows: readonly JobRow[]; onCle
             key={action.title}
             type="button"
             class={action.danger ? "danger" : ""}
-            onClick={() => setAsked({ action, rows: of.sort((a, b) => (a.ID < b.ID ? -1 : 1)) })}
+            onClick={() => setPending({ action, rows: of.sort((a, b) => (a.ID < b.ID ? -1 : 1)) })}
           >
             {action.title} {of.length === rows.length ? "" : of.length}
           </button>
@@ -73,17 +73,17 @@ export function SelectedJobs({ rows, onClear }: { rows: readonly JobRow[]; onCle
       <button type="button" onClick={onClear}>
         Select none
       </button>
-      {asked !== undefined && <Confirmation {...asked} onClose={() => setAsked(undefined)} />}
+      {pending !== undefined && <Confirmation {...pending} onClose={() => setPending(undefined)} />}
     </div>
   );
 }
 
-/** Jobs that are changed at the same time. */
-const AT_ONCE = 8;
+/** How many jobs are changed concurrently. */
+const CONCURRENCY = 8;
 
 interface ConfirmationProps {
   readonly action: Action;
-  /** As they were when it was asked: what comes into the list meanwhile is not meant. */
+  /** The selection when the dialog opened. Jobs that enter the list later are not affected. */
   readonly rows: readonly JobRow[];
   readonly onClose: () => void;
 }
@@ -94,8 +94,8 @@ function Confirmation({ action, rows, onClose }: ConfirmationProps) {
   const run = async (): Promise<void> => {
     const failed: JobRow[] = [];
     let first: Failure | undefined;
-    for (let from = 0; from < left.length; from += AT_ONCE) {
-      const runs = left.slice(from, from + AT_ONCE).map((row) =>
+    for (let from = 0; from < left.length; from += CONCURRENCY) {
+      const runs = left.slice(from, from + CONCURRENCY).map((row) =>
         action.run({ id: row.ID, namespace: row.Namespace }).catch((error: unknown) => {
           failed.push(row);
           const { status, message } = failureOf(error);

@@ -3,7 +3,7 @@ import { useMemo } from "preact/hooks";
 
 import { Filters } from "../components/filters.js";
 import { Page } from "../components/page.js";
-import { Empty, NoneYet, WhenKnown } from "../components/states.js";
+import { Empty, NoneYet, WhenLoaded } from "../components/states.js";
 import { type Column, Table } from "../components/table.js";
 import { useLive } from "../data/live.js";
 import { session } from "../data/session.js";
@@ -22,7 +22,7 @@ interface ServiceRow {
   readonly tags: readonly string[];
 }
 
-/** The services that jobs offer. */
+/** The list of registered services. */
 export function Services() {
   const { namespace } = useStore(session);
   const [text, setText] = useQuery("q");
@@ -34,7 +34,7 @@ export function Services() {
   const shown = rows.filter((row) => matchesQuery(text, row.name, row.namespace, row.tags.join(" ")));
   return (
     <Page title="Services" fill>
-      <WhenKnown live={services}>
+      <WhenLoaded live={services}>
         {() =>
           rows.length === 0 ? (
             <NoServices />
@@ -50,7 +50,7 @@ export function Services() {
             </>
           )
         }
-      </WhenKnown>
+      </WhenLoaded>
     </Page>
   );
 }
@@ -96,7 +96,7 @@ function Tags({ tags }: { tags: readonly string[] }) {
   );
 }
 
-/** Where one service can be reached. */
+/** The page of a service, with the addresses of its instances. */
 export function Service({ name: segment }: { name: string }) {
   const { name, namespace } = splitName(segment);
   const instances = useLive<ServiceRegistration[]>({
@@ -106,7 +106,7 @@ export function Service({ name: segment }: { name: string }) {
   });
   return (
     <Page title={name} crumbs={[["Services", "/services"]]} aside={<span class="tag">{namespace}</span>} fill>
-      <WhenKnown live={instances}>
+      <WhenLoaded live={instances}>
         {(rows) => (
           <Table
             {...{ label: "Instances", rows, columns: INSTANCE_COLUMNS, fill: true }}
@@ -114,7 +114,7 @@ export function Service({ name: segment }: { name: string }) {
             empty={<Empty title="This service has no instances now" />}
           />
         )}
-      </WhenKnown>
+      </WhenLoaded>
     </Page>
   );
 }

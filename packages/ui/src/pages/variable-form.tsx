@@ -1,7 +1,7 @@
 import { useEffect, useState } from "preact/hooks";
 
 import { useAction } from "../components/dialog.js";
-import { May } from "../components/may.js";
+import { IfAllowed } from "../components/if-allowed.js";
 import { Card } from "../components/page.js";
 import { NamedValues } from "../components/named-values.js";
 import { Problem } from "../components/states.js";
@@ -11,10 +11,10 @@ import { Link, paths } from "../router.js";
 type Edited = Pick<Variable, "Path" | "Namespace" | "Items">;
 
 interface VariableFormProps {
-  /** As it is now: it may be changed by others while it is edited here. */
+  /** The live variable. Other users may change it while it is being edited. */
   readonly variable?: Variable;
   readonly namespace: string;
-  /** `checkIndex`: the variable must not have changed since; 0: it must not be there. */
+  /** Saves with check-and-set on `checkIndex`. 0 requires that the variable does not exist. */
   readonly onSave: (variable: Edited, checkIndex: number) => Promise<Variable>;
 }
 
@@ -28,9 +28,9 @@ const sameItems = (a: Items, b: Items): boolean => {
   return text(a) === text(b);
 };
 
-/** What is being made of a variable that others may change meanwhile. */
+/** Tracks the user's edits of a variable that may change concurrently. */
 function useEdits(variable: Variable | undefined) {
-  // What the edits began with.
+  // The version that the edits are based on.
   const [base, setBase] = useState(variable);
   const [items, setItems] = useState(itemsOf(variable));
   const named = items.filter(([name]) => name !== "");
@@ -40,7 +40,7 @@ function useEdits(variable: Variable | undefined) {
   };
   const index = variable?.ModifyIndex ?? 0;
   const isNewer = index > (base?.ModifyIndex ?? 0);
-  // Nothing is lost by showing what was saved: nothing was edited, or it is what was written here.
+  // The stored version can replace the form if there are no edits, or if it equals them.
   const isSafe = sameItems(items, itemsOf(base)) || sameItems(named, itemsOf(variable));
   useEffect(() => {
     if (isNewer && isSafe) take();
@@ -48,7 +48,7 @@ function useEdits(variable: Variable | undefined) {
   return { items, setItems, named, base, setBase, take, isOverwriting: isNewer && !isSafe };
 }
 
-/** The values of a variable, each behind dots until it is wanted. What somebody else saves meanwhile never takes one's edits away. */
+/** Edits a variable. Values are masked until revealed, and a concurrent change never discards the user's edits. */
 export function VariableForm({ variable, namespace, onSave }: VariableFormProps) {
   const [path, setPath] = useState(variable?.Path ?? "");
   const { items, setItems, named, base, setBase, take, isOverwriting } = useEdits(variable);
@@ -90,16 +90,16 @@ export function VariableForm({ variable, namespace, onSave }: VariableFormProps)
       >
         <NamedValues values={items} onChange={setItems} shown={shown} />
       </Card>
-      {isOverwriting && <ChangedMeanwhile onTake={take} onKeep={() => setBase(variable)} />}
+      {isOverwriting && <ConflictNotice onTake={take} onKeep={() => setBase(variable)} />}
       {isTaken && <PathTaken path={triedPath} namespace={namespace} />}
       {failure !== undefined && !isTaken && <Problem failure={failure} title="The variable was not saved" />}
-      <May do="putVariable" in={namespace}>
+      <IfAllowed do="putVariable" in={namespace}>
         <div class="row">
           <button type="submit" class="primary" disabled={busy || named.length === 0}>
             Save
           </button>
         </div>
-      </May>
+      </IfAllowed>
     </form>
   );
 }
@@ -115,7 +115,7 @@ function PathTaken({ path, namespace }: { path: string; namespace: string }) {
   );
 }
 
-function ChangedMeanwhile({ onTake, onKeep }: { onTake: () => void; onKeep: () => void }) {
+function ConflictNotice({ onTake, onKeep }: { onTake: () => void; onKeep: () => void }) {
   return (
     <div class="notice wait" role="alert">
       <strong>Somebody else has saved this variable</strong>

@@ -2,9 +2,9 @@ import { useMemo, useState } from "preact/hooks";
 
 import { ActionDialog } from "../components/dialog.js";
 import { Filters } from "../components/filters.js";
-import { May } from "../components/may.js";
+import { IfAllowed } from "../components/if-allowed.js";
 import { Page } from "../components/page.js";
-import { Empty, NoneYet, Problem, WhenKnown } from "../components/states.js";
+import { Empty, NoneYet, Problem, WhenLoaded } from "../components/states.js";
 import { type Column, Table } from "../components/table.js";
 import { Ago } from "../components/time.js";
 import { useLive } from "../data/live.js";
@@ -16,7 +16,7 @@ import { matchesQuery } from "../format.js";
 import { Link, navigate, paths, splitName, useQuery } from "../router.js";
 import { VariableForm } from "./variable-form.js";
 
-/** What is configured, by path; the values are shown only on a variable's own page. */
+/** The list of variables. Values appear only on a variable's own page. */
 export function Variables() {
   const { namespace } = useStore(session);
   const [text, setText] = useQuery("q");
@@ -29,15 +29,15 @@ export function Variables() {
     [variables.value, text],
   );
   const create = (
-    <May do="putVariable" in={namespace}>
+    <IfAllowed do="putVariable" in={namespace}>
       <Link to="/variables/new" class="button primary">
         New variable
       </Link>
-    </May>
+    </IfAllowed>
   );
   return (
     <Page title="Variables" fill actions={create}>
-      <WhenKnown live={variables}>
+      <WhenLoaded live={variables}>
         {(rows) =>
           rows.length === 0 ? (
             <NoneYet title="There are no variables yet">
@@ -56,7 +56,7 @@ export function Variables() {
             </>
           )
         }
-      </WhenKnown>
+      </WhenLoaded>
     </Page>
   );
 }
@@ -92,11 +92,11 @@ const COLUMNS: readonly Column<VariableMeta>[] = [
 const variablePath = (path: string, namespace: string): string =>
   `/v1/var/${path.split("/").map(encodeURIComponent).join("/")}?namespace=${encodeURIComponent(namespace)}`;
 
-/** One variable: its values, hidden until somebody asks for them, and changing them. */
+/** The page of a variable, or the form for a new one. */
 export function VariablePage({ name: segment }: { name: string }) {
   if (segment === "new") return <NewVariable />;
   const { name: path, namespace } = splitName(segment);
-  return <KnownVariable key={segment} path={path} namespace={namespace} />;
+  return <ExistingVariable key={segment} path={path} namespace={namespace} />;
 }
 
 const save = (variable: Pick<Variable, "Path" | "Namespace" | "Items">, checkIndex: number): Promise<Variable> =>
@@ -122,7 +122,7 @@ function NewVariable() {
   );
 }
 
-function KnownVariable({ path, namespace }: { path: string; namespace: string }) {
+function ExistingVariable({ path, namespace }: { path: string; namespace: string }) {
   const variable = useLive<Variable>({ path: variablePath(path, namespace), topics: ["Variable"], about: path });
   const [deleting, setDeleting] = useState(false);
   const { value, failure } = variable;
@@ -132,11 +132,11 @@ function KnownVariable({ path, namespace }: { path: string; namespace: string })
       crumbs={[["Variables", "/variables"]]}
       aside={<span class="tag">{namespace}</span>}
       actions={
-        <May do="deleteVariable" in={namespace}>
+        <IfAllowed do="deleteVariable" in={namespace}>
           <button type="button" class="danger" onClick={() => setDeleting(true)}>
             Delete
           </button>
-        </May>
+        </IfAllowed>
       }
     >
       {value === undefined ? (

@@ -2,13 +2,13 @@ import type { Namespace } from "@steppe/structs";
 import { NAMESPACE_FIELDS } from "@steppe/structs/fields";
 import { useState } from "preact/hooks";
 
-import { May } from "../../components/may.js";
+import { IfAllowed } from "../../components/if-allowed.js";
 import { ActionDialog } from "../../components/dialog.js";
 import { editColumn } from "../../components/edit-column.js";
 import { FieldInputs, listColumns } from "../../components/fields.js";
 import { NameField } from "../../components/name-field.js";
 import { Page } from "../../components/page.js";
-import { Empty, WhenKnown } from "../../components/states.js";
+import { Empty, WhenLoaded } from "../../components/states.js";
 import { type Column, Table } from "../../components/table.js";
 import { useLive } from "../../data/live.js";
 import { request } from "../../data/request.js";
@@ -16,7 +16,7 @@ import { Link, paths } from "../../router.js";
 
 type NamespaceRow = Pick<Namespace, "Name" | "Description" | "Quota">;
 
-/** The namespaces that keep jobs, variables and services apart. */
+/** The list of namespaces. */
 export function Namespaces() {
   const namespaces = useLive<NamespaceRow[]>({ path: "/v1/namespaces", topics: ["Namespace"] });
   const [edited, setEdited] = useState<NamespaceRow>();
@@ -25,14 +25,14 @@ export function Namespaces() {
     <Page
       title="Namespaces"
       actions={
-        <May do="createNamespace">
+        <IfAllowed do="createNamespace">
           <button type="button" class="primary" onClick={() => setEdited({ Name: "", Description: "", Quota: "" })}>
             New namespace
           </button>
-        </May>
+        </IfAllowed>
       }
     >
-      <WhenKnown live={namespaces}>
+      <WhenLoaded live={namespaces}>
         {(rows) => (
           <Table
             label="Namespaces"
@@ -42,7 +42,7 @@ export function Namespaces() {
             empty={<Empty title="This token cannot see any namespace" />}
           />
         )}
-      </WhenKnown>
+      </WhenLoaded>
       {edited !== undefined && <EditDialog namespace={edited} onClose={() => setEdited(undefined)} />}
       {deleted !== undefined && (
         <ActionDialog
@@ -80,7 +80,7 @@ const columns = (edit: Choose, remove: Choose): readonly Column<NamespaceRow>[] 
     order: (row) => row.Quota,
     wideOnly: true,
   },
-  editColumn({ edit, remove, may: "putNamespace", isRemovable: (row) => row.Name !== "default" }),
+  editColumn({ edit, remove, operation: "putNamespace", isRemovable: (row) => row.Name !== "default" }),
 ];
 
 function EditDialog({ namespace, onClose }: { namespace: NamespaceRow; onClose: () => void }) {

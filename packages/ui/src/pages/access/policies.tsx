@@ -1,4 +1,4 @@
-import { May } from "../../components/may.js";
+import { IfAllowed } from "../../components/if-allowed.js";
 import { Filters } from "../../components/filters.js";
 import { Page } from "../../components/page.js";
 import { Empty, NoneYet } from "../../components/states.js";
@@ -7,21 +7,21 @@ import { accessSpecs, type PolicyRow } from "../../data/access.js";
 import { useLive } from "../../data/live.js";
 import { matchesQuery } from "../../format.js";
 import { Link, paths, useQuery } from "../../router.js";
-import { isControlled, WhenControlled } from "./controlled.js";
+import { isAclEnabled, WhenAclEnabled } from "./acl-enabled.js";
 
-/** What may be allowed, by name. */
+/** The list of ACL policies. */
 export function Policies() {
   const policies = useLive<PolicyRow[]>(accessSpecs.policies);
   const create = (
-    <May do="putAclPolicy">
+    <IfAllowed do="putAclPolicy">
       <Link to={paths.newPolicy} class="button primary">
         New policy
       </Link>
-    </May>
+    </IfAllowed>
   );
   return (
-    <Page title="Policies" fill actions={isControlled(policies) && create}>
-      <WhenControlled live={policies}>
+    <Page title="Policies" fill actions={isAclEnabled(policies) && create}>
+      <WhenAclEnabled live={policies}>
         {(rows) =>
           rows.length === 0 ? (
             <NoneYet title="There are no policies yet">
@@ -35,7 +35,7 @@ export function Policies() {
             <List rows={rows} />
           )
         }
-      </WhenControlled>
+      </WhenAclEnabled>
     </Page>
   );
 }

@@ -2,7 +2,7 @@ import type { AclPolicy } from "@steppe/structs";
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 
-import { May } from "../../components/may.js";
+import { IfAllowed } from "../../components/if-allowed.js";
 import { CodeEditor } from "../../components/code-editor.js";
 import { ActionDialog, useAction } from "../../components/dialog.js";
 import { NameField } from "../../components/name-field.js";
@@ -13,8 +13,8 @@ import { useLive } from "../../data/live.js";
 import { request } from "../../data/request.js";
 import { shortId } from "../../format.js";
 import { navigate, paths } from "../../router.js";
-import { WhenControlled } from "./controlled.js";
-import { PolicyRights } from "./policy-rights.js";
+import { WhenAclEnabled } from "./acl-enabled.js";
+import { PolicyPermissions } from "./policy-permissions.js";
 
 const EXAMPLE = `# What holders may do in a namespace: "read", "write",
 # "scale" or "deny", and single capabilities beside it.
@@ -33,35 +33,35 @@ const pathOf = (name: string): string => `/v1/acl/policy/${encodeURIComponent(na
 const CRUMBS = [["Policies", paths.policies]] as const;
 
 export function PolicyPage({ name }: { name: string }) {
-  if (name !== "new") return <KnownPolicy name={name} />;
+  if (name !== "new") return <ExistingPolicy name={name} />;
   return (
     <Page title="New policy" crumbs={CRUMBS}>
-      <PolicyForm kept={undefined} onSaved={(saved) => navigate(paths.policy(saved))} />
+      <PolicyForm stored={undefined} onSaved={(saved) => navigate(paths.policy(saved))} />
     </Page>
   );
 }
 
-/** One policy: its rules, what they come to, and who has it. */
-function KnownPolicy({ name }: { name: string }) {
+/** An existing policy: its rules, the permissions they grant, and its holders. */
+function ExistingPolicy({ name }: { name: string }) {
   const policy = useLive<AclPolicy>({ path: pathOf(name), topics: ["ACLPolicy"], about: name });
   const [deleting, setDeleting] = useState(false);
   const remove = (
-    <May do="deleteAclPolicy">
+    <IfAllowed do="deleteAclPolicy">
       <button type="button" class="danger" onClick={() => setDeleting(true)}>
         Delete
       </button>
-    </May>
+    </IfAllowed>
   );
   return (
     <Page title={name} crumbs={CRUMBS} actions={policy.value && remove}>
-      <WhenControlled live={policy}>
+      <WhenAclEnabled live={policy}>
         {(value) => (
-          <PolicyForm kept={value} onSaved={policy.refresh}>
-            <PolicyRights rules={value.RulesJSON} />
+          <PolicyForm stored={value} onSaved={policy.refresh}>
+            <PolicyPermissions rules={value.RulesJSON} />
             <Holders name={name} />
           </PolicyForm>
         )}
-      </WhenControlled>
+      </WhenAclEnabled>
       {deleting && (
         <ActionDialog
           title={`Delete the policy ${name}?`}
@@ -81,8 +81,8 @@ function KnownPolicy({ name }: { name: string }) {
 }
 
 interface PolicyFormProps {
-  /** What the cluster has; undefined for a new one. */
-  readonly kept: AclPolicy | undefined;
+  /** The stored policy; undefined for a new one. */
+  readonly stored: AclPolicy | undefined;
   readonly onSaved: (name: string) => void;
   readonly children?: ComponentChildren;
 }
@@ -90,21 +90,21 @@ interface PolicyFormProps {
 interface Draft {
   readonly description: string;
   readonly rules: string;
-  /** What the policy was when this was begun. */
+  /** The policy's modify index when editing began. */
   readonly index: number;
 }
 
-/** Somebody else's change shows at once where nothing has been typed here; where something has, both are kept until one is chosen. */
-function PolicyForm({ kept, onSaved, children }: PolicyFormProps) {
+/** A concurrent change appears at once if the user has not edited anything. Otherwise the user chooses a version. */
+function PolicyForm({ stored, onSaved, children }: PolicyFormProps) {
   const [name, setName] = useState("");
   const [draft, setDraft] = useState<Draft>();
-  const index = kept?.ModifyIndex ?? 0;
-  const { description, rules } = draft ?? { description: kept?.Description ?? "", rules: kept?.Rules ?? EXAMPLE };
+  const index = stored?.ModifyIndex ?? 0;
+  const { description, rules } = draft ?? { description: stored?.Description ?? "", rules: stored?.Rules ?? EXAMPLE };
   const write = (change: Partial<Draft>): void => setDraft({ index, ...draft, description, rules, ...change });
-  const touched = kept === undefined || description !== kept.Description || rules !== kept.Rules;
+  const touched = stored === undefined || description !== stored.Description || rules !== stored.Rules;
   const { busy, failure, start } = useAction(async () => {
-    const target = kept?.Name ?? name;
-    const body = { Name: target, Description: description, Rules: rules, JobACL: kept?.JobACL ?? null };
+    const target = stored?.Name ?? name;
+    const body = { Name: target, Description: description, Rules: rules, JobACL: stored?.JobACL ?? null };
     await request(pathOf(target), { method: "PUT", body });
     onSaved(target);
   });
@@ -123,7 +123,7 @@ function PolicyForm({ kept, onSaved, children }: PolicyFormProps) {
         onSubmit={() => touched && start()}
       />
       <div class="stack">
-        {kept === undefined && (
+        {stored === undefined && (
           <NameField value={name} onChange={setName}>
             {" "}
             The one named anonymous holds for everybody without a token.
@@ -133,14 +133,16 @@ function PolicyForm({ kept, onSaved, children }: PolicyFormProps) {
           Description
           <input value={description} onInput={(event) => write({ description: event.currentTarget.value })} />
         </label>
-        {touched && draft !== undefined && draft.index !== index && <Meanwhile onTaken={() => setDraft(undefined)} />}
+        {touched && draft !== undefined && draft.index !== index && (
+          <ConflictNotice onTaken={() => setDraft(undefined)} />
+        )}
         {failure !== undefined && <Problem failure={failure} title="The policy was not saved" />}
         <div class="row">
-          <May do="putAclPolicy">
+          <IfAllowed do="putAclPolicy">
             <button type="submit" class="primary" disabled={busy || !touched}>
               Save
             </button>
-          </May>
+          </IfAllowed>
           <span class="muted">
             {touched ? "" : "Nothing has been changed. "}
             <kbd>Ctrl Enter</kbd>
@@ -152,7 +154,7 @@ function PolicyForm({ kept, onSaved, children }: PolicyFormProps) {
   );
 }
 
-function Meanwhile({ onTaken }: { onTaken: () => void }) {
+function ConflictNotice({ onTaken }: { onTaken: () => void }) {
   return (
     <div class="notice wait" role="status">
       <strong>Somebody else has changed this policy</strong>
@@ -166,7 +168,7 @@ function Meanwhile({ onTaken }: { onTaken: () => void }) {
   );
 }
 
-/** Which roles and tokens have the policy: whom a change concerns. */
+/** The roles and tokens that have the policy, and that a change would affect. */
 function Holders({ name }: { name: string }) {
   const roles = useLive<RoleRow[]>(accessSpecs.roles).value ?? [];
   const tokens = useLive<TokenRow[]>(accessSpecs.tokens).value ?? [];

@@ -5,31 +5,31 @@ import { Problem } from "../../components/states.js";
 import {
   type AuthMethod,
   browserMethods,
-  leaveForProvider,
-  returnedFrom,
-  takeBack,
+  redirectToProvider,
+  parseCallback,
+  takeReturnPath,
   tokenFor,
 } from "../../data/oidc.js";
 import { signIn } from "../../data/session.js";
-import { navigate, paths, usePlace } from "../../router.js";
+import { navigate, paths, useRoute } from "../../router.js";
 
-/** A button for each identity provider, and the end of a sign-in when the browser comes back from one. */
+/** Shows a button for each identity provider, and completes the sign-in after the provider's redirect. */
 export function ProviderSignIn() {
-  const { query } = usePlace();
+  const { query } = useRoute();
   const [methods, setMethods] = useState<readonly AuthMethod[]>([]);
   const chosen = useRef("");
-  const leaving = useAction(() => leaveForProvider(chosen.current, query.get("back") ?? ""));
+  const leaving = useAction(() => redirectToProvider(chosen.current, query.get("back") ?? ""));
   const arriving = useAction(async () => {
-    const returned = returnedFrom(query);
+    const returned = parseCallback(query);
     if (returned === undefined) return;
-    // The code does not stay in the address, nor in the history.
-    const back = takeBack();
+    // Remove the code from the URL and the history.
+    const back = takeReturnPath();
     navigate(back === "" ? paths.signIn : `${paths.signIn}?back=${encodeURIComponent(back)}`, { replace: true });
     signIn(await tokenFor(returned));
   });
   useEffect(() => {
     arriving.start();
-    // Where access is not controlled there is nobody to ask; the form says what it needs.
+    // The request fails if ACLs are disabled. Then no providers are shown.
     browserMethods().then(setMethods, () => setMethods([]));
   }, []);
   const leave = (method: string): void => {

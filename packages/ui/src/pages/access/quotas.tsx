@@ -2,13 +2,13 @@ import type { Namespace, QuotaLimit, QuotaResources, QuotaSpec } from "@steppe/s
 
 import { Meter } from "../../components/meter.js";
 import { Card, Page } from "../../components/page.js";
-import { NoneYet, WhenKnown } from "../../components/states.js";
+import { NoneYet, WhenLoaded } from "../../components/states.js";
 import { useLive } from "../../data/live.js";
 import { megabytes, megahertz, number } from "../../format.js";
 
 interface QuotaUsage {
   readonly Name: string;
-  /** By a hash of the limit, which belongs to one region. */
+  /** The usage by the hash of the limit. Each limit belongs to one region. */
   readonly Used: Readonly<Record<string, QuotaLimit>> | null;
 }
 
@@ -21,7 +21,7 @@ const AMOUNTS: readonly (readonly [key: Amount, label: string, format: (value: n
   ["MemoryMaxMB", "Memory limit", megabytes],
 ];
 
-/** What the namespaces may take together, and what of it is taken. */
+/** The quotas with their usage. */
 export function Quotas() {
   const quotas = useLive<QuotaSpec[]>({ path: "/v1/quotas", topics: ["Quota"] });
   const usages =
@@ -30,7 +30,7 @@ export function Quotas() {
     useLive<Pick<Namespace, "Name" | "Quota">[]>({ path: "/v1/namespaces", topics: ["Namespace"] }).value ?? [];
   return (
     <Page title="Quotas" aside={quotas.value && <span class="count">{number(quotas.value.length)}</span>}>
-      <WhenKnown live={quotas}>
+      <WhenLoaded live={quotas}>
         {(all) =>
           all.length === 0 ? (
             <NoQuotas />
@@ -47,7 +47,7 @@ export function Quotas() {
             </div>
           )
         }
-      </WhenKnown>
+      </WhenLoaded>
     </Page>
   );
 }
@@ -87,12 +87,12 @@ function QuotaCard({ quota, used, namespaces }: QuotaCardProps) {
 interface LimitProps {
   readonly region: string;
   readonly most: QuotaResources | null;
-  /** Known of the agent's region only. */
+  /** The usage, which is known only for the current region. */
   readonly taken: QuotaResources | null | undefined;
 }
 
 function Limit({ region, most, taken }: LimitProps) {
-  // 0 is no limit, and less than that allows nothing.
+  // 0 means unlimited, and a negative limit allows nothing.
   const limited = AMOUNTS.filter(([key]) => (most?.[key] ?? 0) !== 0);
   return (
     <section class="stack" aria-label={`In ${region}`}>

@@ -2,7 +2,7 @@ import { useMemo, useState } from "preact/hooks";
 
 import { ActionDialog } from "../../components/dialog.js";
 import { editColumn } from "../../components/edit-column.js";
-import { May } from "../../components/may.js";
+import { IfAllowed } from "../../components/if-allowed.js";
 import { NameField } from "../../components/name-field.js";
 import { Page } from "../../components/page.js";
 import { Empty } from "../../components/states.js";
@@ -11,28 +11,28 @@ import { accessSpecs, type PolicyRow, type RoleRow } from "../../data/access.js"
 import { useLive } from "../../data/live.js";
 import { request } from "../../data/request.js";
 import { Link, paths } from "../../router.js";
-import { isControlled, WhenControlled } from "./controlled.js";
-import { RightsChoice } from "./rights.js";
+import { isAclEnabled, WhenAclEnabled } from "./acl-enabled.js";
+import { CheckboxList } from "./checkbox-list.js";
 
 const NEW = { ID: "", Name: "", Description: "", Policies: [] };
 type Edited = Pick<RoleRow, "ID" | "Name" | "Description" | "Policies">;
 
-/** Names for several policies, which many tokens may have: who changes a role changes them all. */
+/** The list of ACL roles. A role groups policies, and changing it affects every token that has it. */
 export function Roles() {
   const roles = useLive<RoleRow[]>(accessSpecs.roles);
   const [edited, setEdited] = useState<Edited>();
   const [deleted, setDeleted] = useState<RoleRow>();
   const columns = useMemo(() => columnsOf(setEdited, setDeleted), []);
   const create = (
-    <May do="createAclRole">
+    <IfAllowed do="createAclRole">
       <button type="button" class="primary" onClick={() => setEdited(NEW)}>
         New role
       </button>
-    </May>
+    </IfAllowed>
   );
   return (
-    <Page title="Roles" fill actions={isControlled(roles) && create}>
-      <WhenControlled live={roles}>
+    <Page title="Roles" fill actions={isAclEnabled(roles) && create}>
+      <WhenAclEnabled live={roles}>
         {(rows) => (
           <Table
             {...{ label: "Roles", rows, columns, fill: true }}
@@ -44,7 +44,7 @@ export function Roles() {
             }
           />
         )}
-      </WhenControlled>
+      </WhenAclEnabled>
       {edited !== undefined && <RoleDialog role={edited} onClose={() => setEdited(undefined)} />}
       {deleted !== undefined && (
         <ActionDialog
@@ -82,7 +82,7 @@ const columnsOf = (edit: Choose, remove: Choose): readonly Column<RoleRow>[] => 
     render: (row) => <span class="muted">{row.Description}</span>,
     wideOnly: true,
   },
-  editColumn({ edit, remove, may: "updateAclRole" }),
+  editColumn({ edit, remove, operation: "updateAclRole" }),
 ];
 
 function RoleDialog({ role, onClose }: { role: Edited; onClose: () => void }) {
@@ -107,7 +107,7 @@ function RoleDialog({ role, onClose }: { role: Edited; onClose: () => void }) {
         Description
         <input value={description} onInput={(event) => setDescription(event.currentTarget.value)} />
       </label>
-      <RightsChoice
+      <CheckboxList
         legend="Policies"
         options={policies.map((policy) => ({ name: policy.Name, description: policy.Description }))}
         chosen={chosen}

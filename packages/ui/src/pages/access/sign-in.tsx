@@ -9,18 +9,20 @@ import { request } from "../../data/request.js";
 import { session, signIn } from "../../data/session.js";
 import { useStore } from "../../data/store.js";
 import { Ago } from "../../components/time.js";
-import { navigate, usePlace } from "../../router.js";
+import { navigate, useRoute } from "../../router.js";
 import { ProviderSignIn } from "./provider-sign-in.js";
 
-/** Who one is here; whoever came from a page that asked for it is led back there. */
+/** Shows the sign-in form or the current token. After signing in, the user returns to the page in `?back`. */
 export function SignIn() {
   const { token } = useStore(session);
-  const back = usePlace().query.get("back");
+  const back = useRoute().query.get("back");
   useEffect(() => {
     if (token !== "" && back !== null) navigate(back, { replace: true });
   }, [token, back]);
   return (
-    <Page title={token === "" ? "Sign in" : "Signed in"}>{token === "" ? <SignInForm /> : <Who token={token} />}</Page>
+    <Page title={token === "" ? "Sign in" : "Signed in"}>
+      {token === "" ? <SignInForm /> : <CurrentToken token={token} />}
+    </Page>
   );
 }
 
@@ -28,7 +30,7 @@ function SignInForm() {
   const [secret, setSecret] = useState("");
   const { busy, failure, start } = useAction(async () => {
     const token = secret.trim();
-    // Tried before it is kept: a wrong one is told at once.
+    // Verify the token before storing it, so that a wrong one is reported at once.
     await request<AclToken>("/v1/acl/token/self", { token }).catch((error: unknown) => {
       const { status } = failureOf(error);
       if (status !== 401 && status !== 403 && status !== 404) throw error;
@@ -71,7 +73,7 @@ function SignInForm() {
   );
 }
 
-function Who({ token }: { token: string }) {
+function CurrentToken({ token }: { token: string }) {
   const [self, setSelf] = useState<AclToken>();
   const [failure, setFailure] = useState<Failure>();
   useEffect(() => {

@@ -5,7 +5,7 @@ import { ActionDialog, Dialog } from "../../components/dialog.js";
 import { accessSpecs, type PolicyRow, type RoleRow, type TokenRow } from "../../data/access.js";
 import { useLive } from "../../data/live.js";
 import { request } from "../../data/request.js";
-import { RightsChoice } from "./rights.js";
+import { CheckboxList } from "./checkbox-list.js";
 
 const LIFETIMES = [
   ["", "it has no end"],
@@ -16,20 +16,20 @@ const LIFETIMES = [
 ] as const;
 
 interface TokenDialogProps {
-  /** The one that is changed; undefined makes one, and shows its secret once. */
+  /** The token to edit. If undefined, the dialog creates one and shows its secret once. */
   readonly token: TokenRow | undefined;
   readonly onClose: () => void;
 }
 
-/** Makes a token or changes one. What a token is, and when it ends, stays as it was made. */
+/** Creates or edits a token. Its type and expiry are fixed at creation. */
 export function TokenDialog({ token, onClose }: TokenDialogProps) {
   const [name, setName] = useState(token?.Name ?? "");
   const [type, setType] = useState(token?.Type ?? "client");
   const [lifetime, setLifetime] = useState("");
   const [policies, setPolicies] = useState<readonly string[]>(token?.Policies ?? []);
   const [roles, setRoles] = useState<readonly string[]>((token?.Roles ?? []).map((role) => role.Name));
-  const [made, setMade] = useState<AclToken>();
-  if (made !== undefined) return <Secret token={made} onClose={onClose} />;
+  const [created, setCreated] = useState<AclToken>();
+  if (created !== undefined) return <Secret token={created} onClose={onClose} />;
   const client = type === "client";
   const save = async (): Promise<void> => {
     const rights = client ? { Policies: policies, Roles: roles.map((role) => ({ Name: role })) } : {};
@@ -42,7 +42,7 @@ export function TokenDialog({ token, onClose }: TokenDialogProps) {
     };
     const path = token === undefined ? "/v1/acl/token" : `/v1/acl/token/${token.AccessorID}`;
     const saved = await request<AclToken>(path, { method: "PUT", body });
-    if (token === undefined) setMade(saved);
+    if (token === undefined) setCreated(saved);
     else onClose();
   };
   return (
@@ -83,31 +83,31 @@ export function TokenDialog({ token, onClose }: TokenDialogProps) {
           </label>
         </>
       )}
-      {client && <Rights {...{ policies, setPolicies, roles, setRoles }} />}
+      {client && <Grants {...{ policies, setPolicies, roles, setRoles }} />}
     </ActionDialog>
   );
 }
 
-interface RightsProps {
+interface GrantsProps {
   readonly policies: readonly string[];
   readonly setPolicies: (names: readonly string[]) => void;
   readonly roles: readonly string[];
   readonly setRoles: (names: readonly string[]) => void;
 }
 
-function Rights({ policies, setPolicies, roles, setRoles }: RightsProps) {
+function Grants({ policies, setPolicies, roles, setRoles }: GrantsProps) {
   const knownRoles = useLive<RoleRow[]>(accessSpecs.roles).value ?? [];
   const knownPolicies = useLive<PolicyRow[]>(accessSpecs.policies).value ?? [];
   return (
     <>
-      <RightsChoice
+      <CheckboxList
         legend="Roles"
         options={knownRoles.map((role) => ({ name: role.Name, description: role.Description }))}
         chosen={roles}
         onChange={setRoles}
         none="There are none yet. A role combines several policies."
       />
-      <RightsChoice
+      <CheckboxList
         legend="Policies"
         options={knownPolicies.map((policy) => ({ name: policy.Name, description: policy.Description }))}
         chosen={policies}

@@ -1,6 +1,6 @@
 import { useMemo, useState } from "preact/hooks";
 
-import { May } from "../../components/may.js";
+import { IfAllowed } from "../../components/if-allowed.js";
 import { ActionDialog } from "../../components/dialog.js";
 import { editColumn } from "../../components/edit-column.js";
 import { Filters } from "../../components/filters.js";
@@ -15,10 +15,10 @@ import { session } from "../../data/session.js";
 import { useStore } from "../../data/store.js";
 import { matchesQuery, shortId } from "../../format.js";
 import { Link, signInPath, useQuery } from "../../router.js";
-import { isControlled, WhenControlled } from "./controlled.js";
+import { isAclEnabled, WhenAclEnabled } from "./acl-enabled.js";
 import { TokenDialog } from "./token-dialog.js";
 
-/** Who may do what: the tokens, without their secrets. */
+/** The list of ACL tokens, without their secrets. */
 export function Tokens() {
   const { token } = useStore(session);
   const tokens = useLive<TokenRow[]>(accessSpecs.tokens);
@@ -29,22 +29,22 @@ export function Tokens() {
       fill
       actions={
         <>
-          {token === "" && isControlled(tokens) && (
+          {token === "" && isAclEnabled(tokens) && (
             <Link to={signInPath()} class="button">
               Sign in
             </Link>
           )}
-          {isControlled(tokens) && (
-            <May do="createAclToken">
+          {isAclEnabled(tokens) && (
+            <IfAllowed do="createAclToken">
               <button type="button" class="primary" onClick={() => setCreating(true)}>
                 New token
               </button>
-            </May>
+            </IfAllowed>
           )}
         </>
       }
     >
-      <WhenControlled live={tokens}>{(rows) => <List rows={rows} />}</WhenControlled>
+      <WhenAclEnabled live={tokens}>{(rows) => <List rows={rows} />}</WhenAclEnabled>
       {creating && <TokenDialog token={undefined} onClose={() => setCreating(false)} />}
     </Page>
   );
@@ -115,5 +115,5 @@ const columnsOf = (edit: Choose, remove: Choose): readonly Column<TokenRow>[] =>
     render: (row) => (row.ExpirationTime ? <Ago time={row.ExpirationTime} /> : <span class="muted">never</span>),
     wideOnly: true,
   },
-  editColumn({ edit, remove, may: "updateAclToken" }),
+  editColumn({ edit, remove, operation: "updateAclToken" }),
 ];

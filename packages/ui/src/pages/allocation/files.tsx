@@ -9,16 +9,16 @@ import { Ago } from "../../components/time.js";
 import { fileBlob, type FileEntry, listFiles, readFileStart } from "../../data/allocation-requests.js";
 import { type Failure, failureOf } from "../../data/failure.js";
 import { bytes } from "../../format.js";
-import { setQuery, usePlace } from "../../router.js";
+import { setQuery, useRoute } from "../../router.js";
 
 const SHOWN_BYTES_MAX = 256 * 1024;
 
-/** The allocation's directory: its folders, and the beginning of a file. */
+/** A browser for the allocation's directory. It shows the beginning of a selected file. */
 export function Files({ allocation }: { allocation: Allocation }) {
-  const path = usePlace().query.get("path") ?? "/";
+  const path = useRoute().query.get("path") ?? "/";
   const parts = path.split("/").filter((part) => part !== "");
   const isFile = !path.endsWith("/");
-  // Each folder is a place of its own: Back leads up again.
+  // Each folder gets a history entry, so that Back goes up again.
   const go = (to: string): void => setQuery("path", to === "/" ? "" : to, { replace: false });
   return (
     <Card
@@ -53,7 +53,7 @@ export function Files({ allocation }: { allocation: Allocation }) {
 }
 
 function Folder({ id, path, go }: { id: string; path: string; go: (path: string) => void }) {
-  const { value: entries, failure } = useAnswer((signal) => listFiles(id, path, signal), path);
+  const { value: entries, failure } = useLoaded((signal) => listFiles(id, path, signal), path);
   if (failure !== undefined) return <Problem failure={failure} title="The files cannot be listed" />;
   if (entries === undefined) return <Loading />;
   const sorted = [...entries].sort((a, b) => Number(b.IsDir) - Number(a.IsDir) || (a.Name < b.Name ? -1 : 1));
@@ -100,7 +100,7 @@ const COLUMNS: readonly Column<FileEntry>[] = [
 ];
 
 function FileText({ id, path }: { id: string; path: string }) {
-  const { value: text, failure } = useAnswer((signal) => readFileStart(id, path, SHOWN_BYTES_MAX, signal), path);
+  const { value: text, failure } = useLoaded((signal) => readFileStart(id, path, SHOWN_BYTES_MAX, signal), path);
   if (failure !== undefined) return <Problem failure={failure} title="The file cannot be read" />;
   if (text === undefined) return <Loading />;
   return (
@@ -115,8 +115,8 @@ function FileText({ id, path }: { id: string; path: string }) {
   );
 }
 
-/** An answer that is asked for once. */
-function useAnswer<T>(load: (signal: AbortSignal) => Promise<T>, key: string): { value?: T; failure?: Failure } {
+/** Loads a value once for each `key`, without live updates. */
+function useLoaded<T>(load: (signal: AbortSignal) => Promise<T>, key: string): { value?: T; failure?: Failure } {
   const [state, setState] = useState<{ value?: T; failure?: Failure }>({});
   useEffect(() => {
     const abort = new AbortController();

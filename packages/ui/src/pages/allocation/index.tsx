@@ -1,13 +1,13 @@
 import type { Allocation as AllocationData } from "@steppe/structs";
 import { useState } from "preact/hooks";
 
-import { May } from "../../components/may.js";
+import { IfAllowed } from "../../components/if-allowed.js";
 import { AllocationStatus } from "../../components/allocations.js";
 import { ActionDialog } from "../../components/dialog.js";
 import { Page, Tabs } from "../../components/page.js";
-import { WhenKnown } from "../../components/states.js";
+import { WhenLoaded } from "../../components/states.js";
 import { useLive } from "../../data/live.js";
-import { useRights } from "../../data/rights.js";
+import { usePermissions } from "../../data/permissions.js";
 import { request } from "../../data/request.js";
 import { shortId } from "../../format.js";
 import { lazy } from "../../lazy.js";
@@ -27,11 +27,11 @@ const TABS = [
 
 type AllocationRow = AllocationData & { readonly CrashingUntil?: number };
 
-/** One instance of a group on a node. */
+/** The page of an allocation. */
 export function Allocation({ name: id, tab }: { name: string; tab: string }) {
   const allocation = useLive<AllocationRow>({ path: `/v1/allocation/${id}`, topics: ["Allocation"], about: id });
   const { value } = allocation;
-  const { may } = useRights(value?.Namespace);
+  const { can } = usePermissions(value?.Namespace);
   return (
     <Page
       title={value?.Name ?? shortId(id)}
@@ -56,13 +56,13 @@ export function Allocation({ name: id, tab }: { name: string; tab: string }) {
       }
       actions={value?.ClientStatus === "running" && value.DesiredStatus === "run" && <Actions allocation={value} />}
     >
-      <WhenKnown live={allocation}>
+      <WhenLoaded live={allocation}>
         {(row) => (
           <>
             <Tabs
               label="Views of the allocation"
               current={tab}
-              tabs={TABS.filter(([name, , operation]) => name === tab || may(operation)).map(([name, title]) => [
+              tabs={TABS.filter(([name, , operation]) => name === tab || can(operation)).map(([name, title]) => [
                 name,
                 title,
                 paths.allocation(id, name),
@@ -74,7 +74,7 @@ export function Allocation({ name: id, tab }: { name: string; tab: string }) {
             {tab === "" && <AllocationOverview allocation={row} />}
           </>
         )}
-      </WhenKnown>
+      </WhenLoaded>
     </Page>
   );
 }
@@ -99,16 +99,16 @@ function Actions({ allocation: { ID: id, Namespace: namespace } }: { allocation:
   const action = chosen === undefined ? undefined : ACTIONS[chosen];
   return (
     <>
-      <May do="restartAllocation" in={namespace}>
+      <IfAllowed do="restartAllocation" in={namespace}>
         <button type="button" onClick={() => choose("restart")}>
           Restart
         </button>
-      </May>
-      <May do="stopAllocation" in={namespace}>
+      </IfAllowed>
+      <IfAllowed do="stopAllocation" in={namespace}>
         <button type="button" class="danger" onClick={() => choose("stop")}>
           Stop
         </button>
-      </May>
+      </IfAllowed>
       {action !== undefined && (
         <ActionDialog
           title={action.title}

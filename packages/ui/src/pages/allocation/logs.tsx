@@ -8,10 +8,10 @@ import { LogView } from "../logs/log-view.js";
 import { OUTPUTS, OutputChoice } from "../logs/output-choice.js";
 import { TaskChoice, tasksOf } from "./task-choice.js";
 
-/** What a task of the allocation writes. */
+/** The output of one of the allocation's tasks. */
 export function Logs({ allocation }: { allocation: Allocation }) {
   const tasks = tasksOf(allocation);
-  const [task, setTask] = useQuery("task", likeliest(allocation, tasks));
+  const [task, setTask] = useQuery("task", defaultTask(allocation, tasks));
   const [output, setOutput] = useQuery("output");
   const sources = OUTPUTS.filter((type) => output === "" || output === type).map((type): LogSource => ({
     allocation: allocation.ID,
@@ -40,8 +40,8 @@ export function Logs({ allocation }: { allocation: Allocation }) {
   );
 }
 
-/** The task that somebody wants to read who says nothing: the one that failed, or else one that runs. */
-function likeliest({ TaskStates: states }: Allocation, tasks: readonly string[]): string {
+/** The task to show by default: one that has failed or restarted, or else one that is running. */
+function defaultTask({ TaskStates: states }: Allocation, tasks: readonly string[]): string {
   const failed = tasks.find((name) => states?.[name]?.Failed === true);
   const crashing = tasks.find((name) => (states?.[name]?.Restarts ?? 0) > 0);
   const running = tasks.find((name) => states?.[name]?.State === "running");

@@ -10,7 +10,7 @@ import { Link, paths } from "../../router.js";
 
 const AllocationUsage = lazy(() => import("./usage.js").then((module) => module.AllocationUsage));
 
-/** States and events of the tasks, what they use, and where the allocation is. */
+/** The tasks' states, events and resource usage, and the allocation's placement. */
 export function AllocationOverview({ allocation }: { allocation: Allocation }) {
   const states = Object.entries(allocation.TaskStates ?? {});
   return (

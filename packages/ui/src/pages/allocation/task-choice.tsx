@@ -12,7 +12,7 @@ interface TaskChoiceProps {
   readonly onChange: (task: string) => void;
 }
 
-/** Which task is looked at; not there where there is only one. */
+/** A task selector, or just the name if there is only one task. */
 export function TaskChoice({ tasks, task, onChange }: TaskChoiceProps) {
   if (tasks.length < 2) return <b>{task}</b>;
   return (

@@ -21,7 +21,7 @@ export function TerminalTab({ allocation }: { allocation: Allocation }) {
   const [command, setCommand] = useState(SHELL);
   const [session, setSession] = useState<{ run: number; task: string; command: readonly string[]; action: string }>();
   const [ended, setEnded] = useState("");
-  // What a command wrote last is worth reading, above all where the task has ended with it.
+  // Keep an existing session on screen after the task has stopped: its last output may show why.
   if (tasks.length === 0 && session === undefined)
     return (
       <Empty title="No task is running here">
@@ -73,14 +73,14 @@ export function TerminalTab({ allocation }: { allocation: Allocation }) {
   );
 }
 
-/** The commands that the job has prepared for the task. */
+/** The names of the task's actions. */
 const actionsOf = ({ Job: job, TaskGroup }: Allocation, task: string): string[] =>
   (job?.TaskGroups ?? [])
     .filter(({ Name }) => Name === TaskGroup)
     .flatMap(({ Tasks }) => (Tasks ?? []).filter(({ Name }) => Name === task))
     .flatMap(({ Actions }) => (Actions ?? []).map(({ Name }) => Name));
 
-/** `sh -c "echo a"` as the words that a shell would make of it: blanks part them unless they are quoted. */
+/** Splits a command line such as `sh -c "echo a"` at spaces outside quotes. */
 export const words = (text: string): string[] =>
   [...text.matchAll(/"([^"]*)"|'([^']*)'|(\S+)/g)].map(([, double, single, plain]) => double ?? single ?? plain ?? "");
 
@@ -114,7 +114,7 @@ function Screen({ allocation, task, command, action, onEnd }: ScreenProps) {
     });
     const fit = new FitAddon();
     terminal.loadAddon(fit);
-    // A part of it takes the page's document whatever it was given.
+    // Part of xterm.js uses the global `document`, even when it is given another.
     withoutInlineStyles(() => terminal.open(element));
     fit.fit();
     const session = new ExecSession({
@@ -144,7 +144,7 @@ function Screen({ allocation, task, command, action, onEnd }: ScreenProps) {
       terminal.dispose();
     };
   }, []);
-  // The terminal takes all the room of the element it is in: the frame is another one.
+  // xterm.js fills its parent element completely, so the frame is a separate element.
   return (
     <div class="console">
       <div ref={box} />

@@ -5,7 +5,7 @@ import { readUsage, readUsageHistory } from "../../data/allocation-requests.js";
 import type { UsagePoint } from "../../data/usage.js";
 import { useQuery } from "../../router.js";
 
-/** What an allocation has used since it began, or one of its tasks. */
+/** Usage charts of an allocation or of one of its tasks. */
 export function AllocationUsage({
   allocation: { ID: id, ClientStatus, AllocatedResources },
 }: {

@@ -6,13 +6,13 @@ import { LogView } from "../logs/log-view.js";
 const LEVELS = ["trace", "debug", "info", "warn", "error"];
 
 interface AgentLogProps {
-  /** Which agent, in the words of the API. */
+  /** The query parameter that selects the agent. */
   readonly agent: { readonly node_id: string } | { readonly server_id: string };
   readonly name: string;
   readonly crumbs: readonly (readonly [label: string, to: string])[];
 }
 
-/** What an agent writes to its log from now on. */
+/** An agent's live log. */
 export function AgentLog({ agent, name, crumbs }: AgentLogProps) {
   const [level, setLevel] = useQuery("level", "info");
   return (

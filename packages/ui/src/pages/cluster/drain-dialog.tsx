@@ -2,7 +2,7 @@ import type { Node as NodeData } from "@steppe/structs";
 import { useState } from "preact/hooks";
 
 import { ActionDialog } from "../../components/dialog.js";
-import { drain } from "./node-requests.js";
+import { drain } from "../../data/node-requests.js";
 
 const DEADLINES = [
   ["1 hour", 3600e9],
@@ -13,7 +13,7 @@ const DEADLINES = [
   ["Stop everything now", -1],
 ] as const;
 
-/** Asks how a node is to be emptied. */
+/** The dialog that starts a node drain. */
 export function DrainDialog({ node, onClose }: { node: NodeData; onClose: () => void }) {
   const [deadline, setDeadline] = useState<number>(DEADLINES[0][1]);
   const [ignoreSystemJobs, setIgnore] = useState(false);

@@ -12,10 +12,10 @@ import { dateTime, matchesQuery, number, shortTime } from "../../format.js";
 import { useQuery } from "../../router.js";
 
 const SHOWN_MAX = 2000;
-/** Busy clusters have more events than a page can draw: they are shown in batches. */
+/** A busy cluster produces events faster than the page can render, so they are rendered in batches. */
 const DRAW_MS = 200;
 
-/** What happens in the cluster, as it happens. */
+/** The cluster's live event stream. */
 export function Events() {
   const [paused, setPaused] = useState(false);
   const [text, setText] = useQuery("q");
@@ -119,7 +119,7 @@ const named = ({ Subject: subject, FilterKeys: keys }: ClusterEvent): string[] =
   ...(keys ?? []),
 ];
 
-/** What happens while one looks on happens now, also where the event has no time of its own. */
+/** Gives the current time to a live event that has no time of its own. */
 const withTime = (event: ClusterEvent): ClusterEvent =>
   event.Subject?.time === 0 ? { ...event, Subject: { ...event.Subject, time: Date.now() * 1e6 } } : event;
 

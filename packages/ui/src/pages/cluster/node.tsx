@@ -1,12 +1,12 @@
 import type { Node as NodeData } from "@steppe/structs";
 import { useState } from "preact/hooks";
 
-import { useRights } from "../../data/rights.js";
+import { usePermissions } from "../../data/permissions.js";
 import { Allocations } from "../../components/allocations.js";
 import { ActionDialog, useAction } from "../../components/dialog.js";
 import { Meter } from "../../components/meter.js";
 import { Card, Facts, Page } from "../../components/page.js";
-import { Problem, WhenKnown } from "../../components/states.js";
+import { Problem, WhenLoaded } from "../../components/states.js";
 import { Status } from "../../components/status.js";
 import { Ago } from "../../components/time.js";
 import { useLive, useLiveList } from "../../data/live.js";
@@ -16,10 +16,10 @@ import { lazy } from "../../lazy.js";
 import { Link, paths } from "../../router.js";
 import { AgentLog } from "./agent-log.js";
 import { DrainDialog } from "./drain-dialog.js";
-import { endDrain, setEligibility } from "./node-requests.js";
+import { endDrain, setEligibility } from "../../data/node-requests.js";
 import { statusOf } from "./nodes.js";
 
-/** One machine: what it has, what runs on it, and whether it takes more. */
+/** The page of a node: its resources, allocations and eligibility. */
 export function NodePage({ name: id, tab }: { name: string; tab: string }) {
   const node = useLive<NodeData>({ path: `/v1/node/${id}`, topics: ["Node"], about: id });
   const { value } = node;
@@ -49,7 +49,7 @@ export function NodePage({ name: id, tab }: { name: string; tab: string }) {
       }
       actions={value && <Actions node={value} />}
     >
-      <WhenKnown live={node}>{(row) => <Details node={row} />}</WhenKnown>
+      <WhenLoaded live={node}>{(row) => <Details node={row} />}</WhenLoaded>
     </Page>
   );
 }
@@ -60,20 +60,20 @@ function Actions({ node }: { node: NodeData }) {
   const eligible = node.SchedulingEligibility === "eligible";
   const toggle = useAction(() => setEligibility(node.ID, !eligible));
   const drains = node.DrainStrategy !== null;
-  const { may } = useRights();
+  const { can } = usePermissions();
   return (
     <>
-      {may("streamLogs") && (
+      {can("streamLogs") && (
         <Link to={`${paths.node(node.ID)}/log`} class="button">
           Agent's log
         </Link>
       )}
-      {may("setNodeEligibility") && !drains && (
+      {can("setNodeEligibility") && !drains && (
         <button type="button" disabled={toggle.busy} onClick={toggle.start}>
           {eligible ? "Make ineligible" : "Make eligible"}
         </button>
       )}
-      {may("drainNode") && (
+      {can("drainNode") && (
         <button
           type="button"
           class={drains ? "" : "danger"}
@@ -100,7 +100,7 @@ function Actions({ node }: { node: NodeData }) {
 
 const NodeUsage = lazy(() => import("./usage.js").then((module) => module.NodeUsage));
 
-const ENDED = new Set(["complete", "failed", "lost"]);
+const TERMINAL = new Set(["complete", "failed", "lost"]);
 
 function Details({ node }: { node: NodeData }) {
   const rows = useLiveList<AllocationRow>({
@@ -108,13 +108,13 @@ function Details({ node }: { node: NodeData }) {
     list: "allocations",
     topics: ["Allocation"],
   }).value;
-  const active = (rows ?? []).filter((row) => !ENDED.has(row.ClientStatus));
+  const active = (rows ?? []).filter((row) => !TERMINAL.has(row.ClientStatus));
   const cpu = active.reduce((sum, row) => sum + row.cpu, 0);
   const memory = active.reduce((sum, row) => sum + row.memoryMB, 0);
   const { NodeResources: has, ReservedResources: kept } = node;
-  // What runs here now comes before what has run.
-  const hasEnded = (row: AllocationRow): number => Number(ENDED.has(row.ClientStatus));
-  const sorted = [...(rows ?? [])].sort((a, b) => hasEnded(a) - hasEnded(b) || b.CreateTime - a.CreateTime);
+  // Active allocations come before terminal ones.
+  const isTerminal = (row: AllocationRow): number => Number(TERMINAL.has(row.ClientStatus));
+  const sorted = [...(rows ?? [])].sort((a, b) => isTerminal(a) - isTerminal(b) || b.CreateTime - a.CreateTime);
   return (
     <div class="stack">
       {node.DrainStrategy === null && node.SchedulingEligibility !== "eligible" && <IdleNotice node={node} />}

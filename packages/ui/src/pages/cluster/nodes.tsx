@@ -2,20 +2,20 @@ import { useMemo } from "preact/hooks";
 
 import { Filters } from "../../components/filters.js";
 import { Page } from "../../components/page.js";
-import { Empty, NoneYet, WhenKnown } from "../../components/states.js";
+import { Empty, NoneYet, WhenLoaded } from "../../components/states.js";
 import { Status } from "../../components/status.js";
 import { type Column, Table } from "../../components/table.js";
 import { useLiveList } from "../../data/live.js";
 import type { NodeRow } from "../../data/rows.js";
 import { matchesQuery, megabytes, megahertz, number } from "../../format.js";
-import { Link, paths, setQuery, usePlace } from "../../router.js";
-import { nodesSpec } from "./node-requests.js";
+import { Link, paths, setQuery, useRoute } from "../../router.js";
+import { nodesSpec } from "../../data/node-requests.js";
 
 export function Nodes() {
   const nodes = useLiveList<NodeRow>(nodesSpec);
   return (
     <Page title="Nodes" fill aside={nodes.value && <span class="count">{number(nodes.value.length)}</span>}>
-      <WhenKnown live={nodes}>{(rows) => (rows.length === 0 ? <NoNodes /> : <NodeList rows={rows} />)}</WhenKnown>
+      <WhenLoaded live={nodes}>{(rows) => (rows.length === 0 ? <NoNodes /> : <NodeList rows={rows} />)}</WhenLoaded>
     </Page>
   );
 }
@@ -32,7 +32,7 @@ export function NoNodes() {
 }
 
 function NodeList({ rows }: { rows: readonly NodeRow[] }) {
-  const text = usePlace().query.get("q") ?? "";
+  const text = useRoute().query.get("q") ?? "";
   const shown = useMemo(
     () =>
       rows.filter((row) =>
@@ -53,7 +53,7 @@ function NodeList({ rows }: { rows: readonly NodeRow[] }) {
   );
 }
 
-/** One word for a node: what keeps it from taking allocations, if anything does. */
+/** A node's status in one word. It names the reason if the node accepts no allocations. */
 export const statusOf = (row: Pick<NodeRow, "Status" | "Drain" | "SchedulingEligibility" | "LastDrain">): string => {
   if (row.Status !== "ready") return row.Status;
   if (row.Drain) return "draining";

@@ -2,29 +2,29 @@ import type { NodePool } from "@steppe/structs";
 import { NODE_POOL_FIELDS } from "@steppe/structs/fields";
 import { useMemo, useState } from "preact/hooks";
 
-import { May } from "../../components/may.js";
+import { IfAllowed } from "../../components/if-allowed.js";
 import { ActionDialog } from "../../components/dialog.js";
 import { editColumn } from "../../components/edit-column.js";
 import { FieldInputs, listColumns } from "../../components/fields.js";
 import { NameField } from "../../components/name-field.js";
 import { Page } from "../../components/page.js";
-import { Empty, WhenKnown } from "../../components/states.js";
+import { Empty, WhenLoaded } from "../../components/states.js";
 import { type Column, Table } from "../../components/table.js";
 import { useLive, useLiveList } from "../../data/live.js";
 import { request } from "../../data/request.js";
 import type { NodeRow } from "../../data/rows.js";
 import { number } from "../../format.js";
 import { Link } from "../../router.js";
-import { nodesSpec } from "./node-requests.js";
+import { nodesSpec } from "../../data/node-requests.js";
 
 type Pool = Pick<NodePool, "Name" | "Description"> & Partial<NodePool>;
 type PoolRow = Pool & { readonly nodes: number };
 
-/** The pool that every node is in; with `default` it is there from the beginning, and stays. */
+/** The pool that contains every node. It and `default` are built in, and cannot be deleted. */
 const ALL = "all";
 const BUILT_IN = [ALL, "default"];
 
-/** The pools that nodes are in and that jobs choose. */
+/** The list of node pools. */
 export function NodePools() {
   const pools = useLive<NodePool[]>({ path: "/v1/node/pools", topics: ["NodePool"] });
   const nodes = useLiveList<NodeRow>(nodesSpec).value;
@@ -40,14 +40,14 @@ export function NodePools() {
     <Page
       title="Node pools"
       actions={
-        <May do="createNodePool">
+        <IfAllowed do="createNodePool">
           <button type="button" class="primary" onClick={() => setEdited({ Name: "", Description: "" })}>
             New pool
           </button>
-        </May>
+        </IfAllowed>
       }
     >
-      <WhenKnown live={pools}>
+      <WhenLoaded live={pools}>
         {(all) => (
           <Table
             {...{ label: "Node pools", rows: rows(all), columns }}
@@ -55,7 +55,7 @@ export function NodePools() {
             empty={<Empty title="This token cannot see any pool" />}
           />
         )}
-      </WhenKnown>
+      </WhenLoaded>
       {edited !== undefined && <EditDialog pool={edited} onClose={() => setEdited(undefined)} />}
       {deleted !== undefined && (
         <ActionDialog
@@ -95,7 +95,7 @@ const poolColumns = (edit: (row: Pool) => void, remove: (row: Pool) => void): re
     ),
     order: (row) => row.nodes,
   },
-  editColumn({ edit, remove, may: "putNodePool", isFixed: (row) => BUILT_IN.includes(row.Name) }),
+  editColumn({ edit, remove, operation: "putNodePool", isFixed: (row) => BUILT_IN.includes(row.Name) }),
 ];
 
 function EditDialog({ pool, onClose }: { pool: Pool; onClose: () => void }) {

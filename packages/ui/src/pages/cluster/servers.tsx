@@ -1,9 +1,9 @@
 import { useEffect, useState } from "preact/hooks";
 
-import { May } from "../../components/may.js";
+import { IfAllowed } from "../../components/if-allowed.js";
 import { ActionDialog } from "../../components/dialog.js";
 import { Card, Facts, Page } from "../../components/page.js";
-import { Empty, WhenKnown } from "../../components/states.js";
+import { Empty, WhenLoaded } from "../../components/states.js";
 import { Status } from "../../components/status.js";
 import { type Column, Table } from "../../components/table.js";
 import { Ago } from "../../components/time.js";
@@ -35,36 +35,36 @@ interface ClusterHealth {
   readonly Servers: readonly ServerHealth[];
 }
 
-/** Terms and indexes move on with every write, and have no index of their own to wait for: they are sampled while somebody looks. */
-const SAMPLE_MS = 2000;
+/** Raft indexes change with every write and do not support blocking queries, so they are polled. */
+const POLL_MS = 2000;
 
-/** The servers of the region: who leads, how far each has come, and how many may be lost. */
+/** The region's servers: the leader, each server's progress, and the failure tolerance. */
 export function Servers() {
   const health = useLive<ClusterHealth>({
     path: "/v1/operator/autopilot/health",
     topics: ["Node"],
-    // Not healthy: its body says who is ill.
-    answeredBy: 429,
+    // An unhealthy cluster responds with 429 and the normal body.
+    acceptStatus: 429,
   });
-  useSampling(health);
+  usePolling(health);
   return (
     <Page
       title="Servers"
       actions={
-        <May do="transferLeadership">
+        <IfAllowed do="transferLeadership">
           <Transfer />
-        </May>
+        </IfAllowed>
       }
     >
-      <WhenKnown live={health}>{(value) => <Health health={value} />}</WhenKnown>
+      <WhenLoaded live={health}>{(value) => <Health health={value} />}</WhenLoaded>
       <Regions />
     </Page>
   );
 }
 
-function useSampling(live: Live<unknown>): void {
+function usePolling(live: Live<unknown>): void {
   useEffect(() => {
-    const timer = setInterval(() => !document.hidden && live.refresh(), SAMPLE_MS);
+    const timer = setInterval(() => !document.hidden && live.refresh(), POLL_MS);
     return () => clearInterval(timer);
   }, []);
 }
@@ -135,18 +135,18 @@ const COLUMNS: readonly Column<ServerHealth>[] = [
 ];
 
 function Transfer() {
-  const [asking, setAsking] = useState(false);
+  const [confirming, setConfirming] = useState(false);
   return (
     <>
-      <button type="button" onClick={() => setAsking(true)}>
+      <button type="button" onClick={() => setConfirming(true)}>
         Hand over leadership
       </button>
-      {asking && (
+      {confirming && (
         <ActionDialog
           title="Hand leadership over?"
           action="Hand it over"
           run={() => request("/v1/operator/raft/transfer-leadership", { method: "PUT" })}
-          onClose={() => setAsking(false)}
+          onClose={() => setConfirming(false)}
         >
           <p>The most up-to-date server takes over within a fraction of a second. You need at least two servers.</p>
         </ActionDialog>

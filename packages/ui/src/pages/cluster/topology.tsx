@@ -2,14 +2,14 @@ import { useMemo } from "preact/hooks";
 
 import { Meter } from "../../components/meter.js";
 import { Card, Page } from "../../components/page.js";
-import { WhenKnown } from "../../components/states.js";
+import { WhenLoaded } from "../../components/states.js";
 import { toneOf } from "../../components/status.js";
 import { useLiveList } from "../../data/live.js";
 import type { AllocationRow, NodeRow } from "../../data/rows.js";
 import { megabytes, megahertz, number, plural } from "../../format.js";
 import { lazy } from "../../lazy.js";
 import { Link, paths, useQuery } from "../../router.js";
-import { nodesSpec } from "./node-requests.js";
+import { nodesSpec } from "../../data/node-requests.js";
 import { NoNodes, statusOf } from "./nodes.js";
 
 const ClusterUsage = lazy(() => import("./usage.js").then((module) => module.ClusterUsage));
@@ -35,7 +35,7 @@ interface Load {
   count: number;
 }
 
-/** Where everything is, and how full it is. */
+/** All nodes with their utilization, grouped by rack, class or pool. */
 export function Topology() {
   const nodes = useLiveList<NodeRow>(nodesSpec);
   const allocations = useLiveList<AllocationRow>({
@@ -45,14 +45,14 @@ export function Topology() {
   });
   return (
     <Page title="Topology">
-      <WhenKnown live={nodes}>
-        {(rows) => (rows.length === 0 ? <NoNodes /> : <Floor nodes={rows} allocations={allocations.value ?? []} />)}
-      </WhenKnown>
+      <WhenLoaded live={nodes}>
+        {(rows) => (rows.length === 0 ? <NoNodes /> : <NodeGrid nodes={rows} allocations={allocations.value ?? []} />)}
+      </WhenLoaded>
     </Page>
   );
 }
 
-function Floor({ nodes, allocations }: { nodes: readonly NodeRow[]; allocations: readonly AllocationRow[] }) {
+function NodeGrid({ nodes, allocations }: { nodes: readonly NodeRow[]; allocations: readonly AllocationRow[] }) {
   const [grouping, setBy] = useQuery("by", nodes.some((node) => node.Meta?.["rack"]) ? "rack" : "class");
   const by = grouping in GROUPINGS ? (grouping as Grouping) : "class";
   const loads = useMemo(() => loadsOf(allocations), [allocations]);
@@ -84,7 +84,7 @@ function Floor({ nodes, allocations }: { nodes: readonly NodeRow[]; allocations:
                 <h3 class="muted">{group === "" ? `No ${by}` : `${by} ${group}`}</h3>
                 <ul class="map">
                   {members.map((node) => (
-                    <Machine key={node.ID} node={node} load={loads.get(node.ID)} />
+                    <NodeTile key={node.ID} node={node} load={loads.get(node.ID)} />
                   ))}
                 </ul>
               </section>
@@ -96,7 +96,7 @@ function Floor({ nodes, allocations }: { nodes: readonly NodeRow[]; allocations:
   );
 }
 
-function Machine({ node, load = { cpu: 0, memoryMB: 0, count: 0 } }: { node: NodeRow; load?: Load | undefined }) {
+function NodeTile({ node, load = { cpu: 0, memoryMB: 0, count: 0 } }: { node: NodeRow; load?: Load | undefined }) {
   const cpu = share(load.cpu, node.NodeResources?.Cpu.CpuShares);
   const memory = share(load.memoryMB, node.NodeResources?.Memory.MemoryMB);
   const status = statusOf(node);

@@ -12,7 +12,7 @@ interface HostStatistics {
   readonly Timestamp: number;
 }
 
-/** What a machine has used in the last hours: all that runs on it, not only the cluster's tasks. */
+/** Usage charts of a node. They include all processes on the machine, not only tasks. */
 export function NodeUsage({ node: { ID: id, Status, NodeResources: has } }: { node: Node }) {
   const query = { node_id: id };
   const now = async (): Promise<UsagePoint> => {
@@ -32,7 +32,7 @@ export function NodeUsage({ node: { ID: id, Status, NodeResources: has } }: { no
   );
 }
 
-/** The same of all machines together. */
+/** Usage charts of all nodes together. */
 export function ClusterUsage({ cpuMaxMHz, memoryMaxMB }: { cpuMaxMHz: number; memoryMaxMB: number }) {
   const [silent, setSilent] = useState(0);
   const history = async (): Promise<UsageHistory> => {

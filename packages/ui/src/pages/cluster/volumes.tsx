@@ -2,7 +2,7 @@ import type { DynamicHostVolume } from "@steppe/structs";
 
 import { Filters } from "../../components/filters.js";
 import { Page } from "../../components/page.js";
-import { Empty, NoneYet, WhenKnown } from "../../components/states.js";
+import { Empty, NoneYet, WhenLoaded } from "../../components/states.js";
 import { type Column, Table } from "../../components/table.js";
 import { Ago } from "../../components/time.js";
 import { useLive } from "../../data/live.js";
@@ -16,7 +16,7 @@ type VolumeRow = Pick<
   "Namespace" | "ID" | "Name" | "PluginID" | "NodePool" | "NodeID" | "CapacityBytes" | "State" | "CreateTime"
 >;
 
-/** The volumes that were made on nodes for the tasks of jobs. */
+/** The list of dynamic host volumes. */
 export function Volumes() {
   const { namespace } = useStore(session);
   const [text, setText] = useQuery("q");
@@ -27,7 +27,7 @@ export function Volumes() {
   const { value } = volumes;
   return (
     <Page title="Volumes" fill aside={value && <span class="count">{number(value.length)}</span>}>
-      <WhenKnown live={volumes}>
+      <WhenLoaded live={volumes}>
         {(rows) =>
           rows.length === 0 ? (
             <NoVolumes />
@@ -45,7 +45,7 @@ export function Volumes() {
             </>
           )
         }
-      </WhenKnown>
+      </WhenLoaded>
     </Page>
   );
 }

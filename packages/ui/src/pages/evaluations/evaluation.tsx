@@ -4,7 +4,7 @@ import { Allocations } from "../../components/allocations.js";
 import { outcomeOf } from "../../components/evaluations.js";
 import { Card, Facts, Page } from "../../components/page.js";
 import { PlacementFailure } from "../../components/placement-failure.js";
-import { WhenKnown } from "../../components/states.js";
+import { WhenLoaded } from "../../components/states.js";
 import { Status } from "../../components/status.js";
 import { Ago } from "../../components/time.js";
 import { useLive, useLiveList } from "../../data/live.js";
@@ -12,7 +12,7 @@ import type { AllocationRow } from "../../data/rows.js";
 import { shortId } from "../../format.js";
 import { Link, paths } from "../../router.js";
 
-/** One look of the scheduler at a job: what made it look, what it found, and what follows. */
+/** The page of an evaluation: its trigger, its outcome and its follow-ups. */
 export function EvaluationPage({ name: id }: { name: string }) {
   const evaluation = useLive<Evaluation>({ path: `/v1/evaluation/${id}`, topics: ["Evaluation"], about: id });
   const { value } = evaluation;
@@ -36,7 +36,7 @@ export function EvaluationPage({ name: id }: { name: string }) {
         )
       }
     >
-      <WhenKnown live={evaluation}>{(row) => <Details evaluation={row} />}</WhenKnown>
+      <WhenLoaded live={evaluation}>{(row) => <Details evaluation={row} />}</WhenLoaded>
     </Page>
   );
 }
@@ -67,7 +67,7 @@ function Details({ evaluation }: { evaluation: Evaluation }) {
   );
 }
 
-/** That something is missing is of use only with what happens next, and what one can do. */
+/** After a placement failure, explains what the scheduler does next and what the user can do. */
 function WhatNext({ evaluation }: { evaluation: Evaluation }) {
   const { BlockedEval: blocked, Status: status } = evaluation;
   return (
@@ -143,7 +143,7 @@ function factsOf(evaluation: Evaluation): Parameters<typeof Facts>[0]["facts"] {
   ];
 }
 
-/** Those that it came from and that came from it. */
+/** The previous and follow-up evaluations. */
 function Related({ evaluation }: { evaluation: Evaluation }) {
   const related = useLive<{ RelatedEvals?: EvaluationStub[] | null }>({
     path: `/v1/evaluation/${evaluation.ID}?related=true`,

@@ -4,21 +4,21 @@ import { useMemo } from "preact/hooks";
 import { Evaluations as EvaluationTable } from "../../components/evaluations.js";
 import { Filters } from "../../components/filters.js";
 import { Page } from "../../components/page.js";
-import { Empty, NoneYet, WhenKnown } from "../../components/states.js";
+import { Empty, NoneYet, WhenLoaded } from "../../components/states.js";
 import { useLiveList } from "../../data/live.js";
 import { session } from "../../data/session.js";
 import { useStore } from "../../data/store.js";
 import { matchesQuery, number } from "../../format.js";
-import { setQuery, usePlace } from "../../router.js";
+import { setQuery, useRoute } from "../../router.js";
 
-/** A cluster keeps an hour of evaluations: of many the newest are shown, and a status is looked for by the server. */
+/** An hour of evaluations can be many. Only the newest are fetched, so the server must apply the status filter. */
 const SHOWN_MAX = 1000;
 const STATUSES = ["pending", "blocked", "complete", "failed", "canceled"];
 
-/** What the scheduler was asked to look at, and what came of it; the newest first. */
+/** The list of evaluations, newest first. */
 export function Evaluations() {
   const { namespace } = useStore(session);
-  const { query } = usePlace();
+  const { query } = useRoute();
   const status = query.get("status") ?? "";
   const parameters = new URLSearchParams({ namespace, reverse: "true", per_page: String(SHOWN_MAX) });
   if (status !== "") parameters.set("status", status);
@@ -29,13 +29,13 @@ export function Evaluations() {
   });
   return (
     <Page title="Evaluations" fill>
-      <WhenKnown live={evaluations}>{(rows) => <List rows={rows} status={status} />}</WhenKnown>
+      <WhenLoaded live={evaluations}>{(rows) => <List rows={rows} status={status} />}</WhenLoaded>
     </Page>
   );
 }
 
 function List({ rows, status }: { rows: readonly Evaluation[]; status: string }) {
-  const { query } = usePlace();
+  const { query } = useRoute();
   const text = query.get("q") ?? "";
   const shown = useMemo(
     () =>

@@ -44,7 +44,7 @@ export function LaunchDialog({ name, onClose }: Props) {
   );
 }
 
-/** Asks for what the job says that each dispatch needs. */
+/** The dialog for the metadata and payload of a dispatch. */
 export function DispatchDialog({ job, name, onClose }: Props & { job: Job }) {
   const { MetaRequired: required, MetaOptional: optional, Payload: payloadRule } = job.ParameterizedJob ?? {};
   const [meta, setMeta] = useState<Record<string, string>>({});

@@ -1,13 +1,13 @@
 import type { Job } from "@steppe/structs";
 import { useEffect, useState } from "preact/hooks";
 
-import { May } from "../../components/may.js";
+import { IfAllowed } from "../../components/if-allowed.js";
 import { Card } from "../../components/page.js";
 import type { JobName } from "../../data/job-requests.js";
-import { sayScaled, type WrittenJob, writtenJob } from "../../data/job-source.js";
+import { describeScaled, type WrittenJob, writtenJob } from "../../data/job-source.js";
 import { Link, paths } from "../../router.js";
 
-/** The job as it was written, where that is known, and as it is kept. */
+/** Shows the job's submitted source, if there is one, and its stored JSON. */
 export function Definition({ name, job }: { name: JobName; job: Job }) {
   const written = useWritten(name, job);
   const [json, setJson] = useState(false);
@@ -23,16 +23,16 @@ export function Definition({ name, job }: { name: JobName; job: Job }) {
               {json ? "Show the source" : "Show as JSON"}
             </button>
           )}
-          <May do="registerJob" in={name.namespace}>
+          <IfAllowed do="registerJob" in={name.namespace}>
             <Link to={paths.job(name.id, name.namespace, "edit")} class="button">
               Edit
             </Link>
-          </May>
+          </IfAllowed>
         </span>
       }
     >
       {!showJson && written !== undefined && written.scaled.length > 0 && (
-        <p class="inside">The job was scaled since it was written: {sayScaled(written.scaled)}.</p>
+        <p class="inside">The job was scaled since it was written: {describeScaled(written.scaled)}.</p>
       )}
       <pre class="code" tabIndex={0}>
         <code>{showJson ? JSON.stringify(job, null, 2) : source}</code>
@@ -41,7 +41,7 @@ export function Definition({ name, job }: { name: JobName; job: Job }) {
   );
 }
 
-/** What was handed in for a version; undefined where it is not kept, or not known yet. */
+/** The source of the current version; undefined while it loads, or if none was submitted. */
 function useWritten(name: JobName, job: Job): WrittenJob | undefined {
   const [written, setWritten] = useState<WrittenJob>();
   useEffect(() => {

@@ -1,7 +1,7 @@
 import type { DeploymentState } from "@steppe/structs";
 import { useState } from "preact/hooks";
 
-import { useRights } from "../../data/rights.js";
+import { usePermissions } from "../../data/permissions.js";
 import { ActionDialog, useAction } from "../../components/dialog.js";
 import { Card } from "../../components/page.js";
 import { Problem } from "../../components/states.js";
@@ -13,7 +13,7 @@ import { number, shortId, withLocalTimes } from "../../format.js";
 
 const ACTIVE = new Set(["running", "paused", "pending", "blocked", "unblocking"]);
 
-/** How far a roll-out is, and what can be done about it. */
+/** A deployment's progress and its controls. */
 export function DeploymentCard({ deployment }: { deployment: Deployment }) {
   const groups = Object.entries(deployment.TaskGroups);
   const canaries = groups.map(([, group]) => group).filter((group) => group.DesiredCanaries > 0 && !group.Promoted);
@@ -81,13 +81,13 @@ function DeploymentActions({ deployment, canaries }: DeploymentActionsProps) {
       body: { DeploymentID: id, Pause: deployment.Status !== "paused" },
     }),
   );
-  // Until then the cluster refuses: nothing but canaries is placed before they are promoted.
+  // The server rejects a promotion until all canaries are healthy.
   const healthy = canaries.every((group) => group.HealthyAllocs >= group.DesiredCanaries);
   const failure = promote.failure ?? pause.failure;
-  const { may } = useRights(deployment.Namespace);
+  const { can } = usePermissions(deployment.Namespace);
   return (
     <>
-      {may("promoteDeployment") && canaries.length > 0 && (
+      {can("promoteDeployment") && canaries.length > 0 && (
         <button
           type="button"
           class="primary"
@@ -98,12 +98,12 @@ function DeploymentActions({ deployment, canaries }: DeploymentActionsProps) {
           Promote
         </button>
       )}
-      {may("pauseDeployment") && (
+      {can("pauseDeployment") && (
         <button type="button" disabled={pause.busy} onClick={pause.start}>
           {deployment.Status === "paused" ? "Resume" : "Pause"}
         </button>
       )}
-      {may("failDeployment") && (
+      {can("failDeployment") && (
         <button type="button" class="danger" onClick={() => setFailing(true)}>
           Fail
         </button>

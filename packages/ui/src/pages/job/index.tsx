@@ -1,13 +1,13 @@
 import type { Job as JobData, JobHealth, JobSummary } from "@steppe/structs";
 import { useState } from "preact/hooks";
 
-import { useRights } from "../../data/rights.js";
+import { usePermissions } from "../../data/permissions.js";
 import { JobStatus, reasonOf } from "../../components/job-status.js";
 import { Page, Tabs } from "../../components/page.js";
-import { WhenKnown } from "../../components/states.js";
+import { WhenLoaded } from "../../components/states.js";
 import { type JobName, jobSpecs } from "../../data/job-requests.js";
 import { useLive } from "../../data/live.js";
-import { useAt } from "../../data/moment.js";
+import { useAt } from "../../data/timer-hooks.js";
 import type { BriefJob } from "../../data/rows.js";
 import { Link, paths, splitName } from "../../router.js";
 import { DispatchDialog, LaunchDialog, StartDialog, StopDialog } from "./actions.js";
@@ -27,7 +27,7 @@ const TABS = [
   ["definition", "Definition"],
 ] as const;
 
-/** Everything about one job. */
+/** The page of a job. */
 export function Job({ name: segment, tab }: { name: string; tab: string }) {
   const { name: id, namespace } = splitName(segment);
   const job = useLive<JobData>(jobSpecs.job({ id, namespace }));
@@ -35,7 +35,7 @@ export function Job({ name: segment, tab }: { name: string; tab: string }) {
   const status = statuses.value?.[0];
   useAt(status?.Health.ValidUntil, statuses.refresh);
   const [health, summary] = [status?.Health, status?.JobSummary ?? undefined];
-  const { may } = useRights(namespace);
+  const { can } = usePermissions(namespace);
   const name = { id, namespace };
   return (
     <Page
@@ -53,13 +53,13 @@ export function Job({ name: segment, tab }: { name: string; tab: string }) {
       note={health === undefined ? "" : reasonOf(health)}
       actions={job.value && <Actions job={job.value} name={name} />}
     >
-      <WhenKnown live={job}>
+      <WhenLoaded live={job}>
         {(value) => (
           <>
             <Tabs
               label="Views of the job"
               current={tab}
-              tabs={TABS.filter(([tabName]) => tabName !== "logs" || may("streamJobLogs")).map(([tabName, title]) => [
+              tabs={TABS.filter(([tabName]) => tabName !== "logs" || can("streamJobLogs")).map(([tabName, title]) => [
                 tabName,
                 title,
                 paths.job(id, namespace, tabName),
@@ -68,7 +68,7 @@ export function Job({ name: segment, tab }: { name: string; tab: string }) {
             <Tab {...{ tab, name, job: value, summary, health }} />
           </>
         )}
-      </WhenKnown>
+      </WhenLoaded>
     </Page>
   );
 }
@@ -104,25 +104,25 @@ function Aside({ job, health }: Pick<TabProps, "job" | "health">) {
 function Actions({ job, name }: { job: JobData; name: JobName }) {
   const [dialog, setDialog] = useState<"stop" | "start" | "dispatch" | "launch">();
   const close = (): void => setDialog(undefined);
-  const { may } = useRights(name.namespace);
+  const { can } = usePermissions(name.namespace);
   return (
     <>
-      {may("dispatchJob") && job.ParameterizedJob !== null && !job.Dispatched && (
+      {can("dispatchJob") && job.ParameterizedJob !== null && !job.Dispatched && (
         <button type="button" onClick={() => setDialog("dispatch")}>
           Dispatch
         </button>
       )}
-      {may("forcePeriodicJob") && job.Periodic !== null && !job.Stop && (
+      {can("forcePeriodicJob") && job.Periodic !== null && !job.Stop && (
         <button type="button" onClick={() => setDialog("launch")}>
           Launch now
         </button>
       )}
-      {may("registerJob") && (
+      {can("registerJob") && (
         <Link to={paths.job(name.id, name.namespace, "edit")} class="button">
           Edit
         </Link>
       )}
-      {may(job.Stop ? "registerJob" : "deregisterJob") && (
+      {can(job.Stop ? "registerJob" : "deregisterJob") && (
         <button type="button" class={job.Stop ? "" : "danger"} onClick={() => setDialog(job.Stop ? "start" : "stop")}>
           {job.Stop ? "Start" : "Stop"}
         </button>

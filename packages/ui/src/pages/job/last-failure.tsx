@@ -3,18 +3,18 @@ import { useEffect, useState } from "preact/hooks";
 
 import { Card } from "../../components/page.js";
 import { Ago } from "../../components/time.js";
-import { logEnd } from "../../data/allocation-requests.js";
+import { readLogTail } from "../../data/allocation-requests.js";
 import { megabytes, plural } from "../../format.js";
 import { Link, paths } from "../../router.js";
 
 const LINES_MAX = 10;
-/** What is well has nothing to explain, and what was stopped is meant to be. */
-const QUIET = new Set(["healthy", "complete", "stopped"]);
+/** States that are normal or intended, and need no explanation. */
+const NORMAL_STATES = new Set(["healthy", "complete", "stopped"]);
 
-/** Why a job is not well, with what its task has said last: what an operator would look for in five places. */
+/** Explains why a job is unhealthy, with the last output of the failed task. */
 export function LastFailure({ job, health }: { job: Job; health: JobHealth }) {
   const { LastFailure: failure } = health;
-  if (QUIET.has(health.State) || failure === null) return null;
+  if (NORMAL_STATES.has(health.State) || failure === null) return null;
   return (
     <Card
       title="The last failure"
@@ -36,7 +36,7 @@ export function LastFailure({ job, health }: { job: Job; health: JobHealth }) {
           <Ago time={failure.Time} /> in <Link to={paths.allocation(failure.AllocID)}>{failure.AllocName}</Link>
           {failure.Restarts > 0 && `, restarted ${plural(failure.Restarts, "time")}`}
         </p>
-        <LastWords failure={failure} />
+        <LogTail failure={failure} />
       </div>
     </Card>
   );
@@ -53,15 +53,15 @@ function OutOfMemory({ job, task }: { job: Job; task: string }) {
   );
 }
 
-/** The end of what the task wrote to its errors, or else to its output. */
-function LastWords({ failure: { AllocID: id, Task: task, Time: time } }: { failure: JobTaskFailure }) {
+/** The last lines of the task's stderr, or else of its stdout. */
+function LogTail({ failure: { AllocID: id, Task: task, Time: time } }: { failure: JobTaskFailure }) {
   const [text, setText] = useState<string>();
   useEffect(() => {
     const abort = new AbortController();
     const read = async (): Promise<string> =>
-      (await logEnd({ id, task, type: "stderr", signal: abort.signal })) ||
-      (await logEnd({ id, task, type: "stdout", signal: abort.signal }));
-    // The node may be gone, or the files: the page then says the rest.
+      (await readLogTail({ id, task, type: "stderr", signal: abort.signal })) ||
+      (await readLogTail({ id, task, type: "stdout", signal: abort.signal }));
+    // The node or the log files may be gone. The rest of the card is still shown.
     read().then(setText, () => abort.signal.aborted || setText(undefined));
     return () => abort.abort();
   }, [id, task, time]);

@@ -3,7 +3,7 @@ import { useMemo } from "preact/hooks";
 import { Allocations } from "../../components/allocations.js";
 import { Evaluations } from "../../components/evaluations.js";
 import { Filters } from "../../components/filters.js";
-import { Empty, WhenKnown } from "../../components/states.js";
+import { Empty, WhenLoaded } from "../../components/states.js";
 import { type Deployment, type Evaluation, type JobName, jobSpecs, newestFirst } from "../../data/job-requests.js";
 import { useLive, useLiveList } from "../../data/live.js";
 import type { AllocationRow } from "../../data/rows.js";
@@ -13,7 +13,7 @@ import { DeploymentCard } from "./deployment.js";
 
 export function JobAllocations({ name }: { name: JobName }) {
   const allocations = useLiveList<AllocationRow>(jobSpecs.allocations(name));
-  return <WhenKnown live={allocations}>{(rows) => <AllocationList rows={rows} />}</WhenKnown>;
+  return <WhenLoaded live={allocations}>{(rows) => <AllocationList rows={rows} />}</WhenLoaded>;
 }
 
 function AllocationList({ rows }: { rows: readonly AllocationRow[] }) {
@@ -58,7 +58,7 @@ function AllocationList({ rows }: { rows: readonly AllocationRow[] }) {
 export function JobDeployments({ name }: { name: JobName }) {
   const deployments = useLive<Deployment[]>(jobSpecs.deployments(name));
   return (
-    <WhenKnown live={deployments}>
+    <WhenLoaded live={deployments}>
       {(rows) =>
         rows.length === 0 ? (
           <Empty title="No deployment yet">
@@ -72,14 +72,14 @@ export function JobDeployments({ name }: { name: JobName }) {
           </div>
         )
       }
-    </WhenKnown>
+    </WhenLoaded>
   );
 }
 
 export function JobEvaluations({ name }: { name: JobName }) {
   const evaluations = useLive<Evaluation[]>(jobSpecs.evaluations(name));
   return (
-    <WhenKnown live={evaluations}>
+    <WhenLoaded live={evaluations}>
       {(rows) => (
         <Evaluations
           rows={[...rows].sort((a, b) => b.CreateIndex - a.CreateIndex)}
@@ -87,6 +87,6 @@ export function JobEvaluations({ name }: { name: JobName }) {
           empty={<Empty title="There are no evaluations" />}
         />
       )}
-    </WhenKnown>
+    </WhenLoaded>
   );
 }

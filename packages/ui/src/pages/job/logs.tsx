@@ -7,7 +7,7 @@ import { useQuery } from "../../router.js";
 import { LogView } from "../logs/log-view.js";
 import { OutputChoice } from "../logs/output-choice.js";
 
-/** What all tasks of the job write, together. */
+/** The combined output of all of the job's tasks. */
 export function JobLogs({ name, job }: { name: JobName; job: Job }) {
   const [group, setGroup] = useQuery("group");
   const [task, setTask] = useQuery("task");

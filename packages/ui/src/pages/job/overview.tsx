@@ -1,7 +1,7 @@
 import type { Job, JobHealth, JobSummary, TaskGroup } from "@steppe/structs";
 import { useRef, useState } from "preact/hooks";
 
-import { useRights } from "../../data/rights.js";
+import { usePermissions } from "../../data/permissions.js";
 import { plural } from "../../format.js";
 import { ActionDialog, useAction } from "../../components/dialog.js";
 import { Checks, hasChecks } from "../../components/checks.js";
@@ -17,7 +17,7 @@ import { Link, paths } from "../../router.js";
 import { DeploymentCard } from "./deployment.js";
 import { JobTable } from "../jobs.js";
 import { LastFailure } from "./last-failure.js";
-import { PreparedActions } from "./prepared-actions.js";
+import { TaskActions } from "./task-actions.js";
 import { Why } from "./why.js";
 
 const NEWEST_MAX = 8;
@@ -34,13 +34,13 @@ export function Overview({ name, job, summary, health }: OverviewProps) {
   const parent = job.Periodic !== null || (job.ParameterizedJob !== null && !job.Dispatched);
   const queued = Object.values(summary?.Summary ?? {}).reduce((sum, group) => sum + group.Queued, 0);
   const newest = useLiveList<AllocationRow>(parent ? undefined : jobSpecs.newestAllocations(name, NEWEST_MAX)).value;
-  const unwell = newest?.find((row) => row.healthy !== true && isThere(row) && hasChecks(job, row.TaskGroup));
+  const unwell = newest?.find((row) => row.healthy !== true && isActive(row) && hasChecks(job, row.TaskGroup));
   const waiting = !job.Stop && !parent && (queued > 0 || (job.Status === "pending" && summary !== undefined));
   const rolling =
     deployment !== undefined && deployment.JobVersion === job.Version && deployment.Status !== "successful";
   return (
     <div class="stack">
-      {job.UI !== null && <FromItsAuthors ui={job.UI} />}
+      {job.UI !== null && <UiBlock ui={job.UI} />}
       {health !== undefined && <LastFailure job={job} health={health} />}
       {unwell !== undefined && <Checks id={unwell.ID} title={`Health checks of ${unwell.Name}`} />}
       {waiting && <Why name={name} />}
@@ -53,7 +53,7 @@ export function Overview({ name, job, summary, health }: OverviewProps) {
           <Groups {...{ name, job, summary, health }} />
         </Card>
       )}
-      {newest !== undefined && <PreparedActions job={job} rows={newest} />}
+      {newest !== undefined && <TaskActions job={job} rows={newest} />}
       {parent ? <Children name={name} /> : <Newest name={name} rows={newest} />}
       <Card title="About">
         <div class="inside">
@@ -64,8 +64,8 @@ export function Overview({ name, job, summary, health }: OverviewProps) {
   );
 }
 
-/** What the job's `ui` block says. Other addresses than those of the web would run in this page. */
-function FromItsAuthors({ ui: { Description: description, Links: links } }: { ui: NonNullable<Job["UI"]> }) {
+/** Shows the job's `ui` block. Only http and https links are shown: a `javascript:` URL would run in this page. */
+function UiBlock({ ui: { Description: description, Links: links } }: { ui: NonNullable<Job["UI"]> }) {
   const shown = (links ?? []).filter(({ URL: url }) => /^https?:\/\//i.test(url));
   if (description === "" && shown.length === 0) return null;
   return (
@@ -132,7 +132,7 @@ interface ScaleProps {
   readonly disabled: boolean;
 }
 
-/** One more and one less at once, any other number after it was typed; to nothing only after a question. */
+/** Scales a group: by one with the buttons, or to a typed number. Scaling to zero needs a confirmation. */
 function Scale({ name, group, count, disabled }: ScaleProps) {
   const [typed, setTyped] = useState<string>();
   const [emptying, setEmptying] = useState(false);
@@ -146,7 +146,7 @@ function Scale({ name, group, count, disabled }: ScaleProps) {
     else start();
   };
   const off = disabled || busy;
-  if (!useRights(name.namespace).may("scaleJob"))
+  if (!usePermissions(name.namespace).can("scaleJob"))
     return <span class="figures">{plural(count, "allocation")} wanted</span>;
   return (
     <div class="scale">
@@ -181,7 +181,7 @@ function Scale({ name, group, count, disabled }: ScaleProps) {
   );
 }
 
-const isThere = ({ ClientStatus: status, DesiredStatus: desired }: AllocationRow): boolean =>
+const isActive = ({ ClientStatus: status, DesiredStatus: desired }: AllocationRow): boolean =>
   desired === "run" && (status === "running" || status === "pending");
 
 function Newest({ name, rows }: { name: JobName; rows: readonly AllocationRow[] | undefined }) {
@@ -196,7 +196,7 @@ function Newest({ name, rows }: { name: JobName; rows: readonly AllocationRow[] 
   );
 }
 
-/** The runs of a job that others are made of. */
+/** The child jobs of a periodic or parameterized job. */
 function Children({ name }: { name: JobName }) {
   const rows = useLiveList<JobRow>(jobSpecs.children(name)).value;
   if (rows === undefined) return null;

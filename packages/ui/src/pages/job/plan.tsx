@@ -5,7 +5,7 @@ import { JobDiffView } from "../../components/job-diff.js";
 import type { AllocationMetric, JobPlan } from "../../data/job-requests.js";
 import { plural } from "../../format.js";
 
-/** What the scheduler would do, and what differs. */
+/** A plan's allocation changes, placement failures and diff. */
 export function PlanSummary({ plan, job }: { plan: JobPlan; job: Job }) {
   const updates = Object.entries(plan.Annotations?.DesiredTGUpdates ?? {});
   const failed = Object.entries(plan.FailedTGAllocs ?? {});
@@ -34,7 +34,7 @@ export function PlanSummary({ plan, job }: { plan: JobPlan; job: Job }) {
         <ul class="plan-updates">
           {updates.map(([group, counts]) => (
             <li key={group}>
-              <b>{group}</b> {sayUpdates(counts)}
+              <b>{group}</b> {describeUpdates(counts)}
             </li>
           ))}
         </ul>
@@ -47,7 +47,7 @@ export function PlanSummary({ plan, job }: { plan: JobPlan; job: Job }) {
   );
 }
 
-/** All of a new job is new: what it comes to with the defaults is there for who wants it. */
+/** The diff of a new job lists every field with its default, so it starts collapsed. */
 function Differences({ diff }: { diff: JobDiff }) {
   if (diff.Type !== "Added") return <JobDiffView diff={diff} />;
   return (
@@ -58,7 +58,7 @@ function Differences({ diff }: { diff: JobDiff }) {
   );
 }
 
-const WORDS: Readonly<Record<string, string>> = {
+const LABELS: Readonly<Record<string, string>> = {
   Place: "to create",
   Stop: "to stop",
   Migrate: "to migrate",
@@ -69,10 +69,10 @@ const WORDS: Readonly<Record<string, string>> = {
   Preemptions: "that evict others",
 };
 
-function sayUpdates(counts: Readonly<Record<string, number>>): string {
+function describeUpdates(counts: Readonly<Record<string, number>>): string {
   const said = Object.entries(counts)
     .filter(([, count]) => count > 0)
-    .map(([kind, count]) => `${count} ${WORDS[kind] ?? kind}`);
+    .map(([kind, count]) => `${count} ${LABELS[kind] ?? kind}`);
   return said.length === 0 ? "nothing to do" : said.join(", ");
 }
 

@@ -1,11 +1,11 @@
 import type { Job, JobDiff } from "@steppe/structs";
 import { useEffect, useState } from "preact/hooks";
 
-import { May } from "../../components/may.js";
+import { IfAllowed } from "../../components/if-allowed.js";
 import { ActionDialog } from "../../components/dialog.js";
 import { JobDiffView } from "../../components/job-diff.js";
 import { Card } from "../../components/page.js";
-import { Loading, Problem, WhenKnown } from "../../components/states.js";
+import { Loading, Problem, WhenLoaded } from "../../components/states.js";
 import { Ago } from "../../components/time.js";
 import { type Failure, failureOf } from "../../data/failure.js";
 import {
@@ -21,7 +21,7 @@ import { useLive } from "../../data/live.js";
 import { useQuery } from "../../router.js";
 import { PlanSummary } from "./plan.js";
 
-/** What the job was, newest first, and the way back. */
+/** The job's versions, newest first, with controls to revert and tag. */
 export function Versions({ name, job }: { name: JobName; job: Job }) {
   const [against, setAgainst] = useQuery("against");
   const versions = useLive<JobVersions>(jobSpecs.versions(name, against));
@@ -29,11 +29,11 @@ export function Versions({ name, job }: { name: JobName; job: Job }) {
   const [tagged, setTagged] = useState<Job>();
   const closeTag = (): void => {
     setTagged(undefined);
-    // No event tells of earlier versions.
+    // Tagging an earlier version causes no event.
     versions.refresh();
   };
   return (
-    <WhenKnown live={versions}>
+    <WhenLoaded live={versions}>
       {({ Versions: list, Diffs: diffs }) => (
         <div class="stack">
           {list.length > 2 && (
@@ -68,7 +68,7 @@ export function Versions({ name, job }: { name: JobName; job: Job }) {
           )}
         </div>
       )}
-    </WhenKnown>
+    </WhenLoaded>
   );
 }
 
@@ -92,17 +92,17 @@ function Version({ version, diff, current, onRevert, onTag }: VersionProps) {
           <span class="muted">
             <Ago time={version.SubmitTime} />
           </span>
-          <May do="tagJobVersion" in={version.Namespace}>
+          <IfAllowed do="tagJobVersion" in={version.Namespace}>
             <button type="button" onClick={onTag}>
               {version.VersionTag?.Name ? "Change the tag" : "Tag"}
             </button>
-          </May>
+          </IfAllowed>
           {!current && (
-            <May do="revertJob" in={version.Namespace}>
+            <IfAllowed do="revertJob" in={version.Namespace}>
               <button type="button" onClick={onRevert}>
                 Revert to this
               </button>
-            </May>
+            </IfAllowed>
           )}
         </span>
       }
@@ -120,7 +120,7 @@ interface TagProps {
   readonly onClose: () => void;
 }
 
-/** Gives a version a name to find it by: it is kept as long as it has one. */
+/** Tags a version, which protects it from garbage collection. */
 function TagDialog({ name, version, onClose }: TagProps) {
   const before = version.VersionTag?.Name ?? "";
   const [tag, setTag] = useState(before);
@@ -147,7 +147,7 @@ interface RevertProps {
   readonly onClose: () => void;
 }
 
-/** Shows what differs from what runs before it goes back. */
+/** Shows the diff from the current version before reverting. */
 function RevertDialog({ name, target, current, onClose }: RevertProps) {
   const [plan, setPlan] = useState<JobPlan>();
   const [failure, setFailure] = useState<Failure>();

@@ -1,20 +1,20 @@
-import { useRights } from "../../data/rights.js";
+import { usePermissions } from "../../data/permissions.js";
 import { useAction } from "../../components/dialog.js";
 import { Card } from "../../components/page.js";
-import { Problem, WhenKnown } from "../../components/states.js";
+import { Problem, WhenLoaded } from "../../components/states.js";
 import { type JobName, jobSpecs, scaleGroup } from "../../data/job-requests.js";
 import { useLive } from "../../data/live.js";
 import type { Explanation, GroupExplanation } from "../../data/why.js";
 import { number, plural, withLocalTimes } from "../../format.js";
 import { Link, paths } from "../../router.js";
 
-/** Why allocations of the job have no place, and the smallest change that would give them one. */
+/** Explains why allocations cannot be placed, and suggests the smallest change that would help. */
 export function Why({ name }: { name: JobName }) {
   const why = useLive<Explanation>(jobSpecs.why(name));
   return (
     <Card title="Why it is pending">
       <div class="inside stack">
-        <WhenKnown live={why}>
+        <WhenLoaded live={why}>
           {({ Groups: groups, Notes: notes }) => {
             const missing = groups.filter((group) => group.Missing > 0);
             return (
@@ -31,7 +31,7 @@ export function Why({ name }: { name: JobName }) {
               </>
             );
           }}
-        </WhenKnown>
+        </WhenLoaded>
       </div>
     </Card>
   );
@@ -83,18 +83,18 @@ function Nearest({ group }: { group: GroupExplanation }) {
 function Change({ name, change }: { name: JobName; change: NonNullable<GroupExplanation["SmallestChange"]> }) {
   const { Group: group, Count: count } = change.WhatIf ?? {};
   const { busy, failure, start } = useAction(() => scaleGroup(name, group ?? "", count ?? 0));
-  const { may } = useRights(name.namespace);
+  const { can } = usePermissions(name.namespace);
   return (
     <div class="notice good">
       <strong>The smallest change that helps</strong>
       <p>{withLocalTimes(change.Description)}</p>
       <div class="row">
-        {may("scaleJob") && group !== undefined && count !== undefined && count > 0 && (
+        {can("scaleJob") && group !== undefined && count !== undefined && count > 0 && (
           <button type="button" disabled={busy} onClick={start}>
             Scale {group} to {plural(count, "allocation")}
           </button>
         )}
-        {may("registerJob") && change.WhatIf !== null && (
+        {can("registerJob") && change.WhatIf !== null && (
           <Link to={paths.job(name.id, name.namespace, "edit")} class="button">
             Edit the job
           </Link>

@@ -1,22 +1,22 @@
-import type { LogPiece, LogSource } from "../../data/log-lines.js";
+import type { LogChunk, LogSource } from "../../data/log-lines.js";
 import { clockTime } from "../../format.js";
 
-/** Lines that are kept on the page; what is older is in the files. */
+/** The most lines on the page. Older ones are dropped. */
 const LINES_MAX = 3000;
-/** A line without an end is cut here: a page cannot show it, and nobody can read it. */
+/** Longer lines are cut, because the browser could not lay them out in time. */
 const LINE_LETTERS_MAX = 16 * 1024;
 
-/** The lines of a log as elements: they are written into the page itself, which is not drawn anew for each. */
+/** Appends log lines directly to the DOM, so that a new line does not render the whole component again. */
 export class LogPage {
   readonly #element: HTMLElement;
   readonly #showsSource: boolean;
-  /** Lines that go on. */
+  /** Each source's last line, if it has no newline yet. */
   readonly #open = new Map<LogSource, { line: HTMLElement; text: Text }>();
-  /** Lines that are not on the page yet: they come together, and are laid out once. */
+  /** New lines are collected here and appended together, to cause only one layout. */
   readonly #fresh = document.createDocumentFragment();
   #count = 0;
   #wanted = "";
-  /** What was written before somebody looked has no time. */
+  /** False while past output arrives. Those lines get no timestamp. */
   #isLive = false;
 
   constructor(element: HTMLElement, showsSource: boolean) {
@@ -26,8 +26,8 @@ export class LogPage {
     setTimeout(() => (this.#isLive = true), 1000);
   }
 
-  add({ source, text }: LogPiece): void {
-    // What would be dropped at once is not even made.
+  add({ source, text }: LogChunk): void {
+    // Skip lines that would be dropped at once.
     const parts = text.split("\n").slice(-LINES_MAX);
     parts.forEach((part, at) => {
       const last = at === parts.length - 1;
@@ -46,7 +46,7 @@ export class LogPage {
     this.#count -= count;
   }
 
-  /** Shows the lines with this text only, and says how many they are. */
+  /** Hides the lines that do not contain the text. Returns the number of matches. */
   find(wanted: string): number {
     this.#wanted = wanted.toLowerCase();
     let found = 0;

@@ -2,31 +2,31 @@ import type { ComponentChildren } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import { Problem } from "../../components/states.js";
-import { type Failure, failureOf, isPassing } from "../../data/failure.js";
+import { type Failure, failureOf, isTransient } from "../../data/failure.js";
 import { pause } from "../../data/live-query.js";
 import type { ReadLog } from "../../data/log-lines.js";
 import { useStore } from "../../data/store.js";
-import { seen } from "../../data/visibility.js";
+import { tabVisible } from "../../data/visibility.js";
 import { plural } from "../../format.js";
 import { useQuery } from "../../router.js";
 import { LogPage } from "./log-page.js";
 
 const RETRY_MS = 1500;
-/** Some lines above the end is at the end for whoever scrolls down: more were written meanwhile. */
+/** Scrolling down to within this distance counts as reaching the end, because the log grows meanwhile. */
 const END_PX = 60;
 
 interface LogViewProps {
-  /** What is read, for those who cannot see it. */
+  /** The label for screen readers. */
   readonly label: string;
-  /** Tells one log from another: it is read anew when this changes. */
+  /** Identifies the log. A new name reopens it. */
   readonly name: string;
   readonly read: ReadLog;
-  /** Whether each line says where it is from. */
+  /** Whether each line is prefixed with its source. */
   readonly showsSource: boolean;
   readonly children: ComponentChildren;
 }
 
-/** What tasks write, as they write it: it stays at the end until somebody scrolls up. */
+/** A live log that stays scrolled to the end until the user scrolls up. */
 export function LogView({ label, name, read, showsSource, children }: LogViewProps) {
   const [text, setText] = useQuery("q");
   const [wrap, setWrap] = useState(true);
@@ -35,7 +35,7 @@ export function LogView({ label, name, read, showsSource, children }: LogViewPro
   const { page, failure, state } = useLog({ name, read, showsSource, box, following });
   const [found, setFound] = useState(0);
   useEffect(() => setFound(page.current?.find(text) ?? 0), [text, state]);
-  useStaying(box, following, setFollowing);
+  useAutoScroll(box, following, setFollowing);
   return (
     <>
       <div class="filters">
@@ -56,7 +56,7 @@ export function LogView({ label, name, read, showsSource, children }: LogViewPro
           Wrap lines
         </label>
         <span class="muted" role="status">
-          {text !== "" ? `${plural(found, "line")} with it` : WORDS[state]}
+          {text !== "" ? `${plural(found, "line")} with it` : LABELS[state]}
         </span>
       </div>
       {failure !== undefined && <Problem failure={failure} title="The log is not available" />}
@@ -74,7 +74,7 @@ export function LogView({ label, name, read, showsSource, children }: LogViewPro
 
 type State = "opening" | "empty" | "written" | "ended" | "nothing" | "paused";
 
-const WORDS: Readonly<Record<State, string>> = {
+const LABELS: Readonly<Record<State, string>> = {
   opening: "",
   empty: "Nothing has been written yet",
   written: "",
@@ -83,8 +83,8 @@ const WORDS: Readonly<Record<State, string>> = {
   paused: "Paused while the tab was hidden. Stay at the end to continue.",
 };
 
-/** Scrolling by any means says where one wants to be: up is away from the end, and down to it is back there. */
-function useStaying(
+/** Keeps the log scrolled to the end. Scrolling up stops that, and scrolling back to the end resumes it. */
+function useAutoScroll(
   box: { readonly current: HTMLElement | null },
   following: boolean,
   setFollowing: (following: boolean) => void,
@@ -102,7 +102,7 @@ function useStaying(
       if (isUp) setFollowing(false);
       else if (isAtEnd) setFollowing(true);
     };
-    // After all lines of a frame: measuring after each would lay the page out as often.
+    // Scroll once per batch of lines: measuring after each line would force a layout each time.
     const written = new MutationObserver(() => following && toEnd());
     const resized = new ResizeObserver(() => following && toEnd());
     element.addEventListener("scroll", scrolled, { passive: true });
@@ -125,13 +125,13 @@ function useLog({ name, read, showsSource, box, following }: LogOptions) {
   const page = useRef<LogPage | undefined>(undefined);
   const [failure, setFailure] = useState<Failure>();
   const [state, setState] = useState<State>("opening");
-  const isSeen = useStore(seen);
+  const isVisible = useStore(tabVisible);
   const [live, setLive] = useState(true);
   useEffect(() => {
-    // What somebody reads back in stays as it is until the end is wanted again.
-    if (!isSeen) setLive(false);
+    // Reopening would clear the text that the user has scrolled back to, so wait until they follow the end again.
+    if (!isVisible) setLive(false);
     else if (following) setLive(true);
-  }, [isSeen, following]);
+  }, [isVisible, following]);
   useEffect(() => {
     if (!live) return setState((before) => (before === "written" ? "paused" : before));
     const abort = new AbortController();
@@ -153,7 +153,7 @@ function useLog({ name, read, showsSource, box, following }: LogOptions) {
         } catch (error) {
           if (abort.signal.aborted) return;
           setFailure(failureOf(error));
-          if (!isPassing(failureOf(error))) return;
+          if (!isTransient(failureOf(error))) return;
           await pause(RETRY_MS, abort.signal);
         } finally {
           clearTimeout(quiet);

@@ -6,7 +6,7 @@ interface OutputChoiceProps {
   readonly onChange: (output: string) => void;
 }
 
-/** Which of a task's two outputs are read. */
+/** A selector for stdout and stderr. */
 export function OutputChoice({ output, onChange }: OutputChoiceProps) {
   return (
     <select aria-label="Output" value={output} onChange={(event) => onChange(event.currentTarget.value)}>

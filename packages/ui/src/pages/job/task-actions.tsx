@@ -1,40 +1,40 @@
 import type { Job } from "@steppe/structs";
 
-import { May } from "../../components/may.js";
+import { IfAllowed } from "../../components/if-allowed.js";
 import { Card } from "../../components/page.js";
 import type { AllocationRow } from "../../data/rows.js";
 import { Link, paths } from "../../router.js";
 
-/** The commands that the job's authors have prepared: each runs in the terminal of an allocation that runs. */
-export function PreparedActions({ job, rows }: { job: Job; rows: readonly AllocationRow[] }) {
+/** The `action` blocks of the job's tasks. Each opens in the terminal of a running allocation. */
+export function TaskActions({ job, rows }: { job: Job; rows: readonly AllocationRow[] }) {
   const actions = (job.TaskGroups ?? []).flatMap((group) =>
     (group.Tasks ?? []).flatMap((task) => (task.Actions ?? []).map((action) => ({ group, task, action }))),
   );
   if (actions.length === 0) return null;
-  // Only the newest are known here: others may run as well.
-  const placeOf = (group: string): AllocationRow | undefined =>
+  // `rows` has only the newest allocations, so others may be running too.
+  const runningAllocation = (group: string): AllocationRow | undefined =>
     rows.find((row) => row.TaskGroup === group && row.ClientStatus === "running" && row.DesiredStatus === "run");
   return (
-    <May do="runJobAction" in={job.Namespace}>
+    <IfAllowed do="runJobAction" in={job.Namespace}>
       <Card title="Actions">
         <ul class="items">
           {actions.map(({ group, task, action }) => {
-            const place = placeOf(group.Name);
+            const allocation = runningAllocation(group.Name);
             const query = new URLSearchParams({ task: task.Name, action: action.Name }).toString();
             return (
               <li key={`${group.Name} ${task.Name} ${action.Name}`}>
                 <b>{action.Name}</b>
                 <code class="muted">{[action.Command, ...(action.Args ?? [])].join(" ")}</code>
-                {place === undefined ? (
+                {allocation === undefined ? (
                   <Link to={paths.job(job.ID, job.Namespace, "allocations")}>Choose an allocation</Link>
                 ) : (
-                  <Link to={`${paths.allocation(place.ID, "exec")}?${query}`}>Run in {task.Name}</Link>
+                  <Link to={`${paths.allocation(allocation.ID, "exec")}?${query}`}>Run in {task.Name}</Link>
                 )}
               </li>
             );
           })}
         </ul>
       </Card>
-    </May>
+    </IfAllowed>
   );
 }

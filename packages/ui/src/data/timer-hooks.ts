@@ -1,11 +1,11 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 
-/** Further than a browser's timers reach: something else will happen before. */
+/** The longest delay that `setTimeout` accepts. */
 const TIMER_MAX_MS = 2 ** 31 - 1;
-/** The servers' clocks may be behind. */
-const AGAIN_MS = 10_000;
+/** The repeat interval. The first call may come too early if the servers' clocks are behind. */
+const REPEAT_MS = 10_000;
 
-/** Does something when a time, in nanoseconds, has come, and again until another one is given. */
+/** Calls `run` at the given time, and then repeatedly until `timeNs` changes. */
 export function useAt(timeNs: number | undefined, run: () => void): void {
   const latest = useRef(run);
   latest.current = run;
@@ -16,7 +16,7 @@ export function useAt(timeNs: number | undefined, run: () => void): void {
     const wait = (delayMs: number): void => {
       timer = setTimeout(() => {
         latest.current();
-        wait(AGAIN_MS);
+        wait(REPEAT_MS);
       }, delayMs);
     };
     wait(Math.max(0, leftMs) + 1);
@@ -24,7 +24,7 @@ export function useAt(timeNs: number | undefined, run: () => void): void {
   }, [timeNs]);
 }
 
-/** Whether a time is still to come; the component is drawn again when it has. */
+/** Whether a time is still in the future. The component renders again when it passes. */
 export function useIsBefore(timeNs = 0): boolean {
   const [, redraw] = useState(0);
   const isBefore = Date.now() * 1e6 < timeNs;

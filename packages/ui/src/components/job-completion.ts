@@ -1,9 +1,9 @@
 import { JOB_FILE_MANUAL } from "@steppe/hcl/job-manual";
 
-import { tokens } from "../components/code-tokens.js";
-import type { Completion, Word } from "../components/completion.js";
+import { tokens } from "./code-tokens.js";
+import type { Completion, Word } from "./completion.js";
 
-/** The blocks that a block may have, and the arguments; "" is the file. */
+/** The nested blocks and arguments that each block accepts. The key "" is the top level of the file. */
 const WORDS: ReadonlyMap<string, readonly Word[]> = wordsByBlock();
 
 function wordsByBlock(): Map<string, Word[]> {
@@ -22,32 +22,32 @@ function wordsByBlock(): Map<string, Word[]> {
   return words;
 }
 
-/** What a job file may have at this place; undefined where no name is written. */
-export function offerAt(text: string, caret: number): Completion | undefined {
+/** The completions at the caret; undefined if no name can be typed there. */
+export function completeAt(text: string, caret: number): Completion | undefined {
   const line = text.slice(text.lastIndexOf("\n", caret - 1) + 1, caret);
-  const [, begun = ""] = /^\s*([a-z_]*)$/.exec(line) ?? [];
-  const block = /^\s*[a-z_]*$/.test(line) ? blockAt(text, caret - begun.length) : undefined;
+  const [, prefix = ""] = /^\s*([a-z_]*)$/.exec(line) ?? [];
+  const block = /^\s*[a-z_]*$/.test(line) ? blockAt(text, caret - prefix.length) : undefined;
   const words = block === undefined ? [] : (WORDS.get(block) ?? []);
-  const fit = words.filter(({ name }) => name.startsWith(begun) && name !== begun);
-  return fit.length === 0 ? undefined : { start: caret - begun.length, words: fit };
+  const matches = words.filter(({ name }) => name.startsWith(prefix) && name !== prefix);
+  return matches.length === 0 ? undefined : { start: caret - prefix.length, words: matches };
 }
 
-/** The name of the innermost block around a place, "" for the file; undefined within texts and comments. */
-function blockAt(text: string, place: number): string | undefined {
+/** The name of the innermost block at an offset: "" at the top level, undefined inside a string or a comment. */
+function blockAt(text: string, offset: number): string | undefined {
   const open: string[] = [];
-  let named = "";
+  let lastName = "";
   let at = 0;
   for (const [kind, token] of tokens(text)) {
-    if (at + token.length > place && kind !== "")
+    if (at + token.length > offset && kind !== "")
       return kind === "string" || kind === "comment" ? undefined : (open.at(-1) ?? "");
-    if (kind === "block" || kind === "key") named = token;
+    if (kind === "block" || kind === "key") lastName = token;
     if (kind === "")
-      for (const letter of token.slice(0, Math.max(0, place - at))) {
-        if (letter === "{") open.push(named);
+      for (const letter of token.slice(0, Math.max(0, offset - at))) {
+        if (letter === "{") open.push(lastName);
         if (letter === "}") open.pop();
       }
     at += token.length;
-    if (at > place) break;
+    if (at > offset) break;
   }
   return open.at(-1) ?? "";
 }

@@ -1,15 +1,15 @@
 import type { ComponentChildren } from "preact";
 
-import { Empty, WhenKnown } from "../../components/states.js";
+import { Empty, WhenLoaded } from "../../components/states.js";
 import type { Live } from "../../data/live.js";
 
-/** Whether this cluster controls access at all; as long as nothing is known, it may. */
-export const isControlled = ({ failure }: Live<unknown>): boolean =>
+/** Whether ACLs are enabled. Assumed to be true unless a request has failed because they are not. */
+export const isAclEnabled = ({ failure }: Live<unknown>): boolean =>
   !/acl support disabled|acl.*(disabled|not enabled)/i.test(failure?.message ?? "");
 
-/** What is known, or how access control is switched on where it is off. */
-export function WhenControlled<T>({ live, children }: { live: Live<T>; children: (value: T) => ComponentChildren }) {
-  if (isControlled(live)) return <WhenKnown live={live}>{children}</WhenKnown>;
+/** Renders the live query, or instructions for enabling ACLs if they are disabled. */
+export function WhenAclEnabled<T>({ live, children }: { live: Live<T>; children: (value: T) => ComponentChildren }) {
+  if (isAclEnabled(live)) return <WhenLoaded live={live}>{children}</WhenLoaded>;
   return (
     <Empty title="This cluster has no access control">
       <p>

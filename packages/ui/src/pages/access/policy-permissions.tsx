@@ -2,8 +2,8 @@ import type { PolicyRules } from "@steppe/structs";
 
 import { Card } from "../../components/page.js";
 
-/** What the rules of a policy come to, in the server's own reading of them. */
-export function PolicyRights({ rules }: { rules: PolicyRules | null }) {
+/** The permissions that a policy grants, as the server has parsed them. */
+export function PolicyPermissions({ rules }: { rules: PolicyRules | null }) {
   const lines = rules === null ? [] : linesOf(rules);
   return (
     <Card title="What it allows">

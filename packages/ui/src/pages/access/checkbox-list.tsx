@@ -5,14 +5,14 @@ interface ChoiceProps {
   readonly options: readonly { readonly name: string; readonly description: string }[];
   readonly chosen: readonly string[];
   readonly onChange: (chosen: readonly string[]) => void;
-  /** What is said where there is nothing to choose. */
+  /** Shown if there are no options. */
   readonly none: ComponentChildren;
 }
 
-/** Some of what there is, by name. What was chosen and is gone meanwhile stays on show, so that it can be taken away. */
-export function RightsChoice({ legend, options, chosen, onChange, none }: ChoiceProps) {
-  const gone = chosen.filter((name) => options.every((option) => option.name !== name));
-  const all = [...options, ...gone.map((name) => ({ name, description: "does not exist" }))];
+/** Checkboxes for policies or roles. A selected name that no longer exists stays listed, so that it can be cleared. */
+export function CheckboxList({ legend, options, chosen, onChange, none }: ChoiceProps) {
+  const deleted = chosen.filter((name) => options.every((option) => option.name !== name));
+  const all = [...options, ...deleted.map((name) => ({ name, description: "does not exist" }))];
   return (
     <fieldset class="choice">
       <legend>{legend}</legend>

@@ -1,5 +1,5 @@
-import type { LiveSpec } from "../../data/live-messages.js";
-import { request } from "../../data/request.js";
+import type { LiveSpec } from "./live-messages.js";
+import { request } from "./request.js";
 
 export const nodesSpec: LiveSpec = { path: "/v1/nodes?resources=true&meta=true", list: "nodes", topics: ["Node"] };
 
@@ -10,7 +10,7 @@ export const setEligibility = (id: string, eligible: boolean): Promise<unknown> 
   });
 
 export interface DrainOptions {
-  /** Nanoseconds; 0 waits without end, -1 does not wait. */
+  /** In nanoseconds. 0 means no deadline, and -1 stops the allocations at once. */
   readonly deadline: number;
   readonly ignoreSystemJobs: boolean;
 }
