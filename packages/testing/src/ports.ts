@@ -9,10 +9,12 @@ import { errors } from "./errors.js";
 const FIRST_PORT = 10_000;
 const BLOCK_SIZE = 50;
 const BLOCKS = 196;
-/** A process owns a block while it listens on the block's lock port. The kernel releases the lock if the process dies. */
+/**
+ * A process owns a block while it listens on the block's lock port. The kernel releases the lock if the process dies.
+ */
 const FIRST_LOCK_PORT = FIRST_PORT + BLOCKS * BLOCK_SIZE;
 
-/** Each search begins behind the last reservation, so that a new cluster does not get the addresses of a stopped one. */
+/** Each search begins after the last reservation, so that a new cluster does not reuse a stopped one's addresses. */
 let nextBlock = process.pid % BLOCKS;
 
 export interface ReservedPorts {

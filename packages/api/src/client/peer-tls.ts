@@ -27,7 +27,10 @@ export const NO_RESUMPTION = { maxCachedSessions: 0 } as const;
 
 const KEEP_ALIVE_DELAY_MS = 5000;
 
-/** Turns Nagle's algorithm off, as Node does for plain HTTP. For HTTPS it passes `noDelay` to `tls.connect`, which ignores it. */
+/**
+ * Turns Nagle's algorithm off, as Node does for plain HTTP. For HTTPS, Node passes `noDelay` to `tls.connect`, which
+ * ignores it.
+ */
 export function withoutDelay(request: ClientRequest): ClientRequest {
   return request.once("socket", (socket) => {
     if (!request.reusedSocket) socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_DELAY_MS);

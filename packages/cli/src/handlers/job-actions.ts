@@ -9,7 +9,6 @@ import type { Invocation } from "../invocation.js";
 import { byId, type NamespacedId } from "../request.js";
 import { confirmed } from "./confirmation.js";
 import { followEvaluation, printDiff } from "./job-run.js";
-
 import { monitorDeployment } from "./monitor.js";
 import { resolveJob } from "./resolve.js";
 

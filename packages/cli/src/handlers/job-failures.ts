@@ -1,5 +1,4 @@
 import type { AllocListStub, TaskEvent } from "@steppe/structs";
-
 import { errorMessage } from "@steppe/shared";
 
 import { ageText, idText } from "../formatting.js";

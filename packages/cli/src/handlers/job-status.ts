@@ -6,7 +6,6 @@ import type { Invocation } from "../invocation.js";
 import { byId, type NamespacedId } from "../request.js";
 import { isParameterized, nextLaunchText, printLaunches } from "./job-launches.js";
 import { failureLines, waitLines } from "./monitor.js";
-
 import { resolveJob } from "./resolve.js";
 
 type JobStub = RowOf<"listJobs">;

@@ -1,8 +1,10 @@
+import { pause, systemClock } from "@steppe/shared/clock";
+
 import { type StreamedEvent, withSubjects } from "./event-subject.js";
 import { type Failure, failureOf, responseError } from "./failure.js";
 import { jsonLines } from "./json-lines.js";
 import type { ClusterEvent, LiveSession } from "./live-messages.js";
-import { pause } from "./live-query.js";
+import { createBackoff } from "./live-query.js";
 import { LivenessProbe } from "./liveness-probe.js";
 
 export interface EventFeedOptions {
@@ -21,8 +23,7 @@ export interface EventFeedOptions {
 
 /** Tried in order: all topics, which needs a management token, and then those that a read-only token may see. */
 const TOPICS = [["*"], ["Job", "Allocation", "Evaluation", "Deployment", "Node", "Service", "Namespace"]] as const;
-const RETRY_MIN_MS = 250;
-const RETRY_MAX_MS = 5000;
+
 /** An index beyond any real one, so that only future events are sent. */
 const FROM_NOW = 999_999_999_999_999;
 
@@ -31,7 +32,7 @@ export class EventFeed {
   readonly #options: EventFeedOptions;
   readonly #closed = new AbortController();
   #nextIndex: number;
-  #failures = 0;
+  readonly #backoff = createBackoff();
 
   constructor(options: EventFeedOptions) {
     this.#options = options;
@@ -58,7 +59,7 @@ export class EventFeed {
         return this.#options.onDenied();
       }
       this.#options.onFailure(failure);
-      await pause(Math.min(RETRY_MAX_MS, RETRY_MIN_MS * 2 ** this.#failures++) * (0.5 + Math.random() / 2), signal);
+      await pause(systemClock, this.#backoff.nextMs(), signal);
     }
   }
 
@@ -79,7 +80,7 @@ export class EventFeed {
         cache: "no-store",
       });
       if (!response.ok || response.body === null) throw responseError(response, await response.text());
-      this.#failures = 0;
+      this.#backoff.reset();
       onOpen(topics);
       for await (const line of jsonLines(response.body)) {
         probe.reset();

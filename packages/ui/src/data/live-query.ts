@@ -1,3 +1,6 @@
+import { Backoff } from "@steppe/shared/backoff";
+import { pause, systemClock } from "@steppe/shared/clock";
+
 import { type Failure, failureOf, isTransient, responseError } from "./failure.js";
 import type { LiveSession, LiveSpec } from "./live-messages.js";
 import type { ListChanges } from "./list-delta.js";
@@ -21,7 +24,6 @@ export interface LiveQueryOptions {
   readonly onFailure: (failure: Failure) => void;
   readonly fetch?: typeof fetch;
   readonly sleep?: ((durationMs: number, signal: AbortSignal) => Promise<void>) | undefined;
-  readonly random?: () => number;
 }
 
 /** The minimum pause between two requests. After a slow response it is PACE_FACTOR times as long as that took. */
@@ -55,7 +57,7 @@ export class LiveQuery {
   /** False after a failure. The next request then does not block, so that a recovery is noticed at once. */
   #lastSucceeded = true;
   #isIndexed = true;
-  #failures = 0;
+  readonly #backoff = createBackoff();
 
   constructor(options: LiveQueryOptions) {
     this.#options = options;
@@ -100,7 +102,7 @@ export class LiveQuery {
       const startedMs = performance.now();
       try {
         await this.#fetchOnce();
-        this.#failures = 0;
+        this.#backoff.reset();
         await this.#sleep(this.#pace(performance.now() - startedMs));
       } catch (error) {
         if (signal.aborted) return;
@@ -123,9 +125,7 @@ export class LiveQuery {
     if (this.#options.onChanges === undefined) this.#index = 0;
     this.#lastSucceeded = false;
     if (!isTransient(failure) && this.#options.hasEventStream()) return;
-    const random = this.#options.random ?? Math.random;
-    const delayMs = Math.min(RETRY_MAX_MS, RETRY_MIN_MS * 2 ** this.#failures++) * (0.5 + random() / 2);
-    await this.#sleep(isTransient(failure) ? delayMs : RETRY_MAX_MS);
+    await this.#sleep(isTransient(failure) ? this.#backoff.nextMs() : RETRY_MAX_MS);
     this.#dirty = true;
   }
 
@@ -220,20 +220,11 @@ export class LiveQuery {
   }
 
   #sleep(durationMs: number): Promise<void> {
-    return (this.#options.sleep ?? pause)(durationMs, this.#closed.signal);
+    const { signal } = this.#closed;
+    return this.#options.sleep?.(durationMs, signal) ?? pause(systemClock, durationMs, signal);
   }
 }
 
-/** Resolves after this time, or as soon as the signal says so. */
-export function pause(durationMs: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    if (signal.aborted) return resolve();
-    const end = (): void => {
-      clearTimeout(timer);
-      signal.removeEventListener("abort", end);
-      resolve();
-    };
-    const timer = setTimeout(end, durationMs);
-    signal.addEventListener("abort", end);
-  });
-}
+/** The back-off of everything that reconnects to the agent. */
+export const createBackoff = (): Backoff =>
+  new Backoff({ minMs: RETRY_MIN_MS, maxMs: RETRY_MAX_MS, random: { next: Math.random } });

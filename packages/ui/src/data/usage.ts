@@ -1,7 +1,6 @@
+import { pause, systemClock } from "@steppe/shared/clock";
 import type { UsageHistory } from "@steppe/structs";
 import { useEffect, useMemo, useState } from "preact/hooks";
-
-import { pause } from "./live-query.js";
 
 /** Resource usage at one time; null if there was no measurement. */
 export interface UsagePoint {
@@ -37,7 +36,7 @@ export function useUsage({ name, history, now }: UsageSource): readonly UsagePoi
       while (!abort.signal.aborted) {
         // Ignore a failed poll. The page's connection indicator already shows an unreachable agent.
         if (!document.hidden) await poll().catch(() => undefined);
-        await pause(intervalMs, abort.signal);
+        await pause(systemClock, intervalMs, abort.signal);
       }
     };
     void every(HISTORY_MS, async () => {

@@ -1,9 +1,9 @@
+import { pause, systemClock } from "@steppe/shared/clock";
 import type { ComponentChildren } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import { Problem } from "../../components/states.js";
 import { type Failure, failureOf, isTransient } from "../../data/failure.js";
-import { pause } from "../../data/live-query.js";
 import type { ReadLog } from "../../data/log-lines.js";
 import { useStore } from "../../data/store.js";
 import { tabVisible } from "../../data/visibility.js";
@@ -154,7 +154,7 @@ function useLog({ name, read, showsSource, box, following }: LogOptions) {
           if (abort.signal.aborted) return;
           setFailure(failureOf(error));
           if (!isTransient(failureOf(error))) return;
-          await pause(RETRY_MS, abort.signal);
+          await pause(systemClock, RETRY_MS, abort.signal);
         } finally {
           clearTimeout(quiet);
         }
