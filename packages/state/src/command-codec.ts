@@ -1,39 +1,44 @@
 import { assert } from "@steppe/shared";
 import { commandByName, type CommandName, type PayloadOf } from "./commands/index.js";
 
-/** Raised when entries change in a way that older servers cannot read. Entries of every earlier format are still read. */
+/**
+ * Raised when entries change in a way that older servers cannot read. Entries of every earlier format are still read.
+ */
 const FORMAT_VERSION = 2;
 
 const HEADER_BYTES = 3;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
-/** Entries are encoded one after the other into blocks that they share: memory of its own for each takes longer to make and to collect. */
+/** Entries are encoded into shared blocks, because a separate buffer for each is slower to allocate and collect. */
 const BLOCK_BYTES = 256 * 1024;
 let block = new Uint8Array(BLOCK_BYTES);
 let usedBytes = 0;
 
-/** An entry's data: one byte of format version, two of the command's id (big-endian), then the payload's JSON text in UTF-8. */
+/**
+ * An entry's data: one byte of format version, two of the command's id (big-endian), then the payload's JSON text in
+ * UTF-8.
+ */
 export function encodeCommand<N extends CommandName>(name: N, payload: PayloadOf<N>): Uint8Array {
   const { id, encode } = commandByName(name);
   const text = JSON.stringify(encode ? encode(payload) : payload);
   // A UTF-16 unit takes at most three bytes in UTF-8.
   const bytesMax = HEADER_BYTES + text.length * 3;
-  // What takes much of a block would leave much of the one before it empty.
-  const alone = bytesMax > BLOCK_BYTES / 4;
-  if (!alone && usedBytes + bytesMax > BLOCK_BYTES) {
+  // A large entry gets its own buffer: starting a new block for it would waste much of the current one.
+  const ownBuffer = bytesMax > BLOCK_BYTES / 4;
+  if (!ownBuffer && usedBytes + bytesMax > BLOCK_BYTES) {
     block = new Uint8Array(BLOCK_BYTES);
     usedBytes = 0;
   }
-  const room = alone ? new Uint8Array(bytesMax) : block.subarray(usedBytes, usedBytes + bytesMax);
-  room[0] = FORMAT_VERSION;
-  room[1] = id >>> 8;
-  room[2] = id & 0xff;
-  const { written } = encoder.encodeInto(text, room.subarray(HEADER_BYTES));
+  const target = ownBuffer ? new Uint8Array(bytesMax) : block.subarray(usedBytes, usedBytes + bytesMax);
+  target[0] = FORMAT_VERSION;
+  target[1] = id >>> 8;
+  target[2] = id & 0xff;
+  const { written } = encoder.encodeInto(text, target.subarray(HEADER_BYTES));
   const lengthBytes = HEADER_BYTES + written;
-  // A copy is only as long as it has to be.
-  if (alone) return room.slice(0, lengthBytes);
+  // Copy, to release the unused part of the buffer.
+  if (ownBuffer) return target.slice(0, lengthBytes);
   usedBytes += lengthBytes;
-  return room.subarray(0, lengthBytes);
+  return target.subarray(0, lengthBytes);
 }
 
 export interface DecodedCommand {
@@ -50,7 +55,7 @@ export function decodeCommand(data: Uint8Array): DecodedCommand {
   return { id: commandIdOf(data), payload: JSON.parse(decoder.decode(data.subarray(HEADER_BYTES))) };
 }
 
-/** The id alone, of an entry of this format. */
+/** Reads only the command ID of an encoded entry. */
 export function commandIdOf(data: Uint8Array): number {
   return ((data[1] as number) << 8) | (data[2] as number);
 }

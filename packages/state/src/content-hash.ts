@@ -5,8 +5,8 @@ import { tableNames } from "./tables.js";
 type Token = string;
 
 /**
- * A 64-bit hash (two 32-bit lanes) over JSON values that depends on content only: not on the order of an object's keys, and not on keys
- * whose value is undefined. For comparing servers, not against forgery.
+ * A 64-bit hash (two 32-bit lanes) over JSON values that depends on content only: not on the order of an object's keys,
+ * and not on keys whose value is undefined. For comparing servers, not against forgery.
  */
 class ContentHash {
   private low = 0x811c9dc5;
@@ -24,7 +24,9 @@ class ContentHash {
     this.high = Math.imul(high ^ value.length, 0x5bd1e995) ^ (high >>> 13);
   }
 
-  /** What is still to be hashed waits in a list, the next at its end, and not on the stack: values may be nested deeply. */
+  /**
+   * What is still to be hashed waits in a list, the next at its end, and not on the stack: values may be nested deeply.
+   */
   value(value: unknown): void {
     const waiting: (Token | { readonly value: unknown })[] = [{ value }];
     for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
@@ -62,7 +64,10 @@ export interface RowHash {
   readonly high: number;
 }
 
-/** Rows never change, so each is hashed once in its life: a second look at the same state costs only what changed in between. */
+/**
+ * Rows never change, so each is hashed once in its life: a second look at the same state costs only what changed in
+ * between.
+ */
 const rowHashes = new WeakMap<AnyRow, RowHash>();
 
 /** The hash of a row whose content is final; `tables` only says what is stored of it. */

@@ -2,7 +2,7 @@ import { type Allocation, type DeploymentState, ZERO_TIME } from "@steppe/struct
 import { formatTimestamp } from "./timestamp.js";
 import type { Txn } from "./txn.js";
 
-/** What a transaction's allocations mean for one group of a deployment. */
+/** How a transaction's allocation writes change the counters of one deployment group. */
 export interface DeploymentDelta {
   placed: number;
   healthy: number;
@@ -13,13 +13,13 @@ export interface DeploymentDelta {
   healthyNs: number;
 }
 
-/** Notes one allocation that belongs to a deployment after a write. */
+/** Accumulates the effect of one allocation write on its deployment. */
 export function addToDeployment(
   deployments: Map<string, Map<string, DeploymentDelta>>,
   before: Allocation | undefined,
   after: Allocation,
 ): void {
-  // An allocation that an in-place update hands from one deployment to the next is new to the next.
+  // An in-place update can move an allocation to the next deployment, where it counts as newly placed.
   const isNew = before?.DeploymentID !== after.DeploymentID;
   const was = isNew ? undefined : (before?.DeploymentStatus?.Healthy ?? undefined);
   const is = after.DeploymentStatus?.Healthy ?? undefined;
@@ -59,8 +59,8 @@ export function updateDeployments(txn: Txn, deployments: Map<string, Map<string,
 }
 
 /**
- * The deadline begins with the group's first allocation, and anew with each that becomes healthy. One that takes a failed one's place is no
- * progress: a version that always fails would never fail its deployment.
+ * The progress deadline starts with the group's first allocation, and restarts whenever one becomes healthy. Replacing
+ * a failed allocation is not progress; otherwise a version that always fails would never fail its deployment.
  */
 function addToGroup(group: DeploymentState, delta: DeploymentDelta): DeploymentState {
   const fromNs = delta.healthyNs || (group.RequireProgressBy === ZERO_TIME ? delta.placedNs : 0);

@@ -24,7 +24,7 @@ export class DerivedChanges {
   readonly deployments = new Map<string, Map<string, DeploymentDelta>>();
   readonly quotas: QuotaDeltas = new Map();
   private pending = new Set<string>();
-  /** Jobs kept for allocations (keys of `allocJobs`) that one allocation no longer refers to. */
+  /** Keys of `allocJobs` rows that have lost a reference from an allocation. */
   private readonly released = new Set<string>();
 
   release(job: Job): void {
@@ -53,7 +53,9 @@ export class DerivedChanges {
     return delta;
   }
 
-  /** Writes the derived rows. A job's new status changes its parent's summary, so this goes on until nothing is left. */
+  /**
+   * Writes the derived rows. A job's new status changes its parent's summary, so this loops until nothing is pending.
+   */
   finish(txn: Txn, tally: JobTally): void {
     updateDeployments(txn, this.deployments);
     updateQuotas(txn, this.quotas);
@@ -73,7 +75,7 @@ export class DerivedChanges {
     const status = jobStatus(job, tally, key, delta);
     if (status === job.Status) return;
     txn.put("jobs", { ...job, Status: status });
-    // The write above put the job in line again, for nothing.
+    // The write above marked the job as pending again, which is unnecessary.
     this.pending.delete(key);
   }
 }
@@ -88,14 +90,17 @@ function dropAllocJob(txn: Txn, key: string): void {
 
 const sameVersion = (a: Job, b: Job): boolean => a.Version === b.Version && a.CreateIndex === b.CreateIndex;
 
-/** Periodic, parameterized and system jobs run until they are stopped; for others it follows from allocations and evaluations. */
+/**
+ * Periodic, parameterized and system jobs run until they are stopped; for others it follows from allocations and
+ * evaluations.
+ */
 function jobStatus(job: Job, tally: JobTally, key: string, delta: JobDelta): string {
   if (job.Type === JobType.system || isPeriodic(job) || isParameterized(job))
     return job.Stop ? JobStatus.dead : JobStatus.running;
   const counts = tally.get(key);
   if (counts.liveAllocs + delta.liveAllocs > 0) return JobStatus.running;
   if (counts.liveEvals + delta.liveEvals > 0) return JobStatus.pending;
-  // With nothing left that tells (all was collected as garbage, or never existed), the job stays what it was.
+  // A job without allocations or evaluations (garbage-collected earlier, or never created) keeps its status.
   const known = counts.allocs + delta.allocs + counts.evals + delta.evals > 0;
   if (known || delta.shrunk || job.Stop) return JobStatus.dead;
   return job.Status || JobStatus.pending;
@@ -103,7 +108,7 @@ function jobStatus(job: Job, tally: JobTally, key: string, delta: JobDelta): str
 
 type Hook = (derived: DerivedChanges, before: AnyRow | undefined, after: AnyRow | undefined, txn: Txn) => void;
 
-/** Which tables' writes others follow from. Each hook notes differences only; it must cost the same however many rows there are. */
+/** The tables that derived rows depend on. A hook only records deltas, and its cost must not grow with table size. */
 export const hooks: Partial<Record<TableName, Hook>> = {
   jobs: (derived, before, after, txn) => jobChanged(derived, before as Job | undefined, after as Job | undefined, txn),
   allocations: (derived, before, after, txn) =>
@@ -154,7 +159,7 @@ function allocationChanged(
   allocationUsage(derived.quotas, before, after, txn);
   if (after?.DeploymentID) addToDeployment(derived.deployments, before, after);
   if (row.Job.CreateIndex !== delta.jobCreateIndex) return;
-  // A summary remembers what ran to its end: collecting finished allocations as garbage does not change it.
+  // The summary keeps counting finished allocations after they are garbage-collected.
   if (before?.ClientStatus === after?.ClientStatus || (!after && clientTerminal(row))) return;
   delta.groups ??= new Map();
   let group = delta.groups.get(row.TaskGroup);
@@ -177,7 +182,7 @@ function evaluationChanged(
   delta.evals += (after ? 1 : 0) - (before ? 1 : 0);
   delta.liveEvals += liveEval(after) - liveEval(before);
   if (!after) delta.shrunk = true;
-  // A canceled evaluation knows nothing newer than the one that made it needless.
+  // A canceled evaluation has no newer counts than the one that superseded it.
   if (after?.QueuedAllocations && after.Status !== EvalStatus.canceled)
     delta.queued = { ...delta.queued, ...after.QueuedAllocations };
 }

@@ -3,19 +3,22 @@ import { type EngineInstance, WorkStatus } from "@steppe/structs";
 import type { ReadView } from "./read-view.js";
 import { statusPrefix } from "./rows.js";
 
-/** What more than one API asks of engines and their work. */
+/** Queries on engines and their work that several APIs share. */
 
 type Rows = Pick<ReadView, "get">;
 
 export const namespaceOfEngine = (view: Rows, id: string): string | undefined => view.get("engines", id)?.Namespace;
 
-/** Where an instance runs: where it was launched, or else where its engine is. */
+/** An instance's namespace is that of its allocation, or else that of its engine. */
 export function namespaceOfInstance(view: Rows, { LaunchID, EngineID }: EngineInstance): string | undefined {
   const launch = LaunchID === "" ? undefined : view.get("allocations", LaunchID);
   return launch?.Namespace ?? namespaceOfEngine(view, EngineID);
 }
 
-/** How many items an engine has by status, and when the first of those that wait was submitted; 0 where none waits. It costs the same however many there are. */
+/**
+ * An engine's item counts by status, and the submit time of its oldest queued item (0 if none). The cost does not
+ * depend on the number of items.
+ */
 export interface QueueState {
   readonly counts: Readonly<Record<WorkStatus, number>>;
   readonly oldestQueuedAtMs: number;

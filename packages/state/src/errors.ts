@@ -1,6 +1,6 @@
 import { defineErrors } from "@steppe/shared";
 
-/** Why a command was refused. The proposer gets it thrown; nothing was written. */
+/** Why a command was rejected. The error is thrown to the proposer, and nothing was written. */
 export const errors = defineErrors({
   enforceIndexConflict: {
     message: "Enforcing job modify index {index}: job exists with conflicting job modify index: {actual}",

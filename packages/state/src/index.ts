@@ -52,7 +52,7 @@ export {
   queuesOf,
   waitsForResult,
   type WorkSettlement,
-  type WorkTurnPayload,
+  type WorkPollPayload,
 } from "./commands/controller/work-items.js";
 export { namespaceOfEngine, namespaceOfInstance, type QueueState, queueState } from "./engines.js";
 export { errors as stateErrors } from "./errors.js";

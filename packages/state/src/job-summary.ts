@@ -12,7 +12,7 @@ export const emptyGroup = (): TaskGroupSummary => ({
   Unknown: 0,
 });
 
-/** Brings a job's summary up to date by differences. Writes nothing if nothing changed. */
+/** Applies a delta to a job's summary. Writes nothing if nothing changed. */
 export function updateSummary(txn: Txn, key: string, delta: JobDelta): void {
   if (delta.removed) {
     txn.delete("jobSummaries", key);
@@ -27,14 +27,14 @@ export function updateSummary(txn: Txn, key: string, delta: JobDelta): void {
     delta.children && !isNew && nonZero(delta.children) ? addChildren(row.Children, delta.children) : row.Children;
   if (groups !== row.Summary || children !== row.Children || isNew)
     txn.put("jobSummaries", { ...row, Summary: groups, Children: children });
-  // What was added is done: the job may come by again when a child's status changes.
+  // Clear what was applied: the job is processed again if a child's status changes.
   delta.groups = undefined;
   delta.queued = undefined;
   delta.groupNames = undefined;
   delta.children = undefined;
 }
 
-/** A summary of a job that has none yet; undefined if the job was not written here (it was purged, or never existed). */
+/** The first summary of a job; undefined unless this transaction wrote the job. */
 function newSummary(txn: Txn, key: string, delta: JobDelta): JobSummary | undefined {
   if (!delta.groupNames) return undefined;
   const job = txn.get("jobs", key);
@@ -49,7 +49,7 @@ function newSummary(txn: Txn, key: string, delta: JobDelta): JobSummary | undefi
   };
 }
 
-/** Children by status. There are some before the parent when it was purged and is registered again. */
+/** Counts children by status. A parent that was purged and registered again can already have some. */
 export function countChildren(txn: Txn, key: string): JobSummary["Children"] {
   const children = { Pending: 0, Running: 0, Dead: 0 };
   for (const child of txn.byIndex("jobs", "byParent", key)) {
@@ -74,7 +74,7 @@ function changedGroups(row: JobSummary, delta: JobDelta): Record<string, TaskGro
   };
   for (const name of delta.groupNames ?? []) if (!groups[name]) change(name, emptyGroup());
   for (const [name, difference] of delta.groups ?? []) {
-    // Also for a group that the job does not have (any more, or yet): its allocations are counted as a recount would.
+    // Also count groups that the job does not currently have, as a full recount would.
     if (nonZero(difference)) change(name, addGroup(groups[name] ?? emptyGroup(), difference));
   }
   for (const name in delta.queued) {

@@ -8,8 +8,8 @@ export const liveAlloc = (row: Allocation | undefined): number => (row && !termi
 export const liveEval = (row: Evaluation | undefined): number => (row && !evalTerminal(row) ? 1 : 0);
 
 /**
- * The counts per job from which its status follows, kept by differences: a change of one allocation costs the same in a job of 1 and of
- * 10,000. It is derived from the rows, so it is counted anew after a restart or a restore, and never stored.
+ * The counts from which each job's status is derived. They are updated incrementally, so changing one allocation costs
+ * the same in a job of 1 and of 10,000. They are never stored, but recounted after a restart or a restore.
  */
 export class JobTally {
   private readonly counts = new Map<string, JobCounts>();

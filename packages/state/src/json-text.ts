@@ -1,6 +1,6 @@
 /**
- * What JSON.stringify writes of a JSON value, however deeply it is nested: JSON.stringify fails where its stack ends, and what earlier
- * versions have let in must be written to disk all the same.
+ * Like JSON.stringify, but for any nesting depth. JSON.stringify overflows the stack, and deeply nested values that
+ * earlier versions accepted must still be written to disk.
  */
 export function jsonText(value: unknown): string {
   try {
@@ -11,25 +11,25 @@ export function jsonText(value: unknown): string {
   }
 }
 
-/** The same without recursion, and slower: what is still to be written waits in a list, the next at its end. */
+/** The slower fallback, which uses an explicit stack instead of recursion. */
 export function deepJsonText(value: unknown): string {
   const parts: string[] = [];
-  const waiting: (string | { readonly value: unknown })[] = [{ value }];
-  for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
+  const stack: (string | { readonly value: unknown })[] = [{ value }];
+  for (let next = stack.pop(); next !== undefined; next = stack.pop()) {
     if (typeof next === "string") parts.push(next);
     else if (Array.isArray(next.value)) {
       parts.push("[");
-      waiting.push("]");
+      stack.push("]");
       for (let i = next.value.length - 1; i >= 0; i--) {
-        waiting.push({ value: next.value[i] as unknown });
-        if (i > 0) waiting.push(",");
+        stack.push({ value: next.value[i] as unknown });
+        if (i > 0) stack.push(",");
       }
     } else if (typeof next.value === "object" && next.value !== null) {
       parts.push("{");
-      waiting.push("}");
+      stack.push("}");
       const fields = Object.entries(next.value).filter(([, field]) => field !== undefined);
       for (const [i, [key, field]] of [...fields.entries()].reverse())
-        waiting.push({ value: field as unknown }, `${i > 0 ? "," : ""}${JSON.stringify(key)}:`);
+        stack.push({ value: field as unknown }, `${i > 0 ? "," : ""}${JSON.stringify(key)}:`);
     } else parts.push(JSON.stringify(next.value) ?? "null");
   }
   return parts.join("");

@@ -9,22 +9,23 @@ export interface RangeOptions {
   /** The first key to visit, inclusive: the lowest one, or with `reverse` the highest. */
   readonly from?: string | undefined;
   readonly reverse?: boolean | undefined;
-  /** How many entries to pass over before the first one. */
+  /** How many entries to skip before the first one. */
   readonly skip?: number | undefined;
 }
 
 // Relational operators compare UTF-16 code units: the same order on every server, whatever its locale.
 const compare = (a: string, b: string): number => (a < b ? -1 : a === b ? 0 : 1);
 
-/** The lowest text that is above all texts with this prefix. */
+/** The lowest string that sorts after all strings with this prefix. */
 function prefixEnd(prefix: string): string {
   const last = prefix.length - 1;
   return prefix.slice(0, last) + String.fromCharCode(prefix.charCodeAt(last) + 1);
 }
 
 /**
- * A map in key order whose `clone` is O(1): clones share nodes and copy a node only when one of them writes to it. A clone that nobody
- * writes to is therefore an immutable picture of the map at that moment. Do not write to a map while walking it; walk a clone.
+ * A map in key order whose `clone` is O(1): clones share nodes and copy a node only when one of them writes to it. A
+ * clone that nobody writes to is therefore an immutable snapshot of the map at that moment. Do not write to a map while
+ * walking it; walk a clone.
  */
 export class OrderedMap<V> {
   private readonly tree: Tree<V>;
@@ -62,7 +63,7 @@ export class OrderedMap<V> {
     return found;
   }
 
-  /** `[key, value]` pairs in key order. The pair is one array, used again for each step. */
+  /** `[key, value]` pairs in key order. The same array is reused for every pair. */
   entries(options: RangeOptions = {}): IterableIterator<[string, V]> {
     const walk = this.walk(options);
     for (let left = options.skip ?? 0; left > 0; left--) if (walk.next().done === true) break;
@@ -74,26 +75,27 @@ export class OrderedMap<V> {
     const pair: [string, V] = ["", undefined as V];
     if (!reverse) {
       const start = from !== undefined && from > prefix ? from : prefix;
-      return new PrefixWalk(this.tree.entries(start === "" ? undefined : start, pair), prefix);
+      return new PrefixIterator(this.tree.entries(start === "" ? undefined : start, pair), prefix);
     }
     const end = prefix === "" ? undefined : prefixEnd(prefix);
     const startsInside = from !== undefined && (end === undefined || from < end);
     const walk = startsInside
       ? this.tree.entriesReversed(from, pair, false)
       : this.tree.entriesReversed(end, pair, true);
-    return new PrefixWalk(walk, prefix);
+    return new PrefixIterator(walk, prefix);
   }
 
   /** The values alone. */
   values(options: RangeOptions = {}): IterableIterator<V> {
-    return new ValueWalk(this.entries(options));
+    return new ValueIterator(this.entries(options));
   }
 }
 
-// Iterators by hand: a list of ten thousand rows is walked for each new filter, and a generator costs several times as much a step.
+// The iterators are classes because generators cost several times as much per step, and each new filter scans lists of
+// ten thousand rows.
 
-/** An iterator that may be used in `for ... of`, and has nothing to give back when that ends early. */
-abstract class Walk<T> implements IterableIterator<T> {
+/** An iterator for `for ... of` that needs no cleanup on an early exit. */
+abstract class BaseIterator<T> implements IterableIterator<T> {
   [Symbol.iterator](): this {
     return this;
   }
@@ -101,8 +103,8 @@ abstract class Walk<T> implements IterableIterator<T> {
   abstract next(): IteratorResult<T, undefined>;
 }
 
-/** The steps of a walk as long as their keys start with the prefix. */
-class PrefixWalk<V> extends Walk<[string, V]> {
+/** Stops at the first key that does not start with the prefix. */
+class PrefixIterator<V> extends BaseIterator<[string, V]> {
   constructor(
     private readonly walk: Iterator<[string, V]>,
     private readonly prefix: string,
@@ -116,7 +118,7 @@ class PrefixWalk<V> extends Walk<[string, V]> {
   }
 }
 
-class ValueWalk<V> extends Walk<V> {
+class ValueIterator<V> extends BaseIterator<V> {
   constructor(private readonly entries: Iterator<[string, V]>) {
     super();
   }

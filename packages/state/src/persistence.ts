@@ -10,8 +10,8 @@ const SLICE_CHARACTERS = 256 * 1024;
 type DirtyKeys = Map<TableName, Set<string>>;
 
 /**
- * Brings rows to disk behind the state. Only the keys of changed rows are remembered; a row that changes ten times between two flushes is
- * written once, as it is when the flush begins. One flush runs at a time.
+ * Brings rows to disk behind the state. Only the keys of changed rows are remembered; a row that changes ten times
+ * between two flushes is written once, as it is when the flush begins. One flush runs at a time.
  */
 export class Persistence {
   durableIndex = 0;

@@ -12,16 +12,16 @@ import { errors } from "./errors.js";
 import type { Allocation, EncryptedVariable, Namespace } from "./rows.js";
 import type { Txn } from "./txn.js";
 
-/** What a transaction changes of the quotas' usage, by the quotas' names. */
+/** A transaction's changes to quota usage, by quota name. */
 export type QuotaDeltas = Map<string, QuotaAmounts>;
 
-/** The size of a variable: that of its ciphertext, of which base64 makes four thirds. */
+/** The size of a variable's ciphertext, computed from its base64 length. */
 const variableBytes = (row: EncryptedVariable): number => Math.floor((row.Data.length * 3) / 4);
 
 const amountsOf = (alloc: Allocation | undefined): QuotaAmounts | undefined =>
   alloc && !terminalStatus(alloc) ? allocationAmounts(alloc) : undefined;
 
-/** Notes an allocation's change. Where nobody has quotas it costs one look. */
+/** Records an allocation's effect on quota usage. Returns at once if there are no quotas. */
 export function allocationUsage(
   deltas: QuotaDeltas,
   before: Allocation | undefined,
@@ -33,7 +33,7 @@ export function allocationUsage(
   const holds = amountsOf(after);
   if (held === undefined && holds === undefined) return;
   if (held && holds && before?.AllocatedResources === after?.AllocatedResources) return;
-  note(deltas, (after ?? before)?.Namespace ?? "", txn, held, holds);
+  recordChange(deltas, (after ?? before)?.Namespace ?? "", txn, held, holds);
 }
 
 export function variableUsage(
@@ -44,10 +44,10 @@ export function variableUsage(
 ): void {
   if (txn.count("quotas") === 0) return;
   const amounts = (row: EncryptedVariable | undefined) => row && { ...noAmounts(), VariableBytes: variableBytes(row) };
-  note(deltas, (after ?? before)?.Namespace ?? "", txn, amounts(before), amounts(after));
+  recordChange(deltas, (after ?? before)?.Namespace ?? "", txn, amounts(before), amounts(after));
 }
 
-/** A namespace that changes its quota takes along what it uses: the one case in which rows are counted. */
+/** Moves a namespace's usage to its new quota. This is the only case that scans rows. */
 export function namespaceUsage(
   deltas: QuotaDeltas,
   before: Namespace | undefined,
@@ -72,7 +72,7 @@ function namespaceAmounts(txn: Txn, namespace: string): QuotaAmounts {
   return total;
 }
 
-function note(
+function recordChange(
   deltas: QuotaDeltas,
   namespace: string,
   txn: Txn,
@@ -89,7 +89,7 @@ function add(deltas: QuotaDeltas, quota: string, amounts: QuotaAmounts, times: n
   deltas.set(quota, addAmounts(deltas.get(quota) ?? noAmounts(), amounts, times));
 }
 
-/** Adds the differences to the quotas' rows, each written once. A quota that is gone is counted no more. */
+/** Adds the deltas to the usage rows, writing each once. Deleted quotas are skipped. */
 export function updateQuotas(txn: Txn, deltas: QuotaDeltas): void {
   for (const name of [...deltas.keys()].sort()) {
     const delta = deltas.get(name) as QuotaAmounts;
@@ -100,7 +100,7 @@ export function updateQuotas(txn: Txn, deltas: QuotaDeltas): void {
   }
 }
 
-/** @throws `quotaVariables` where a variable makes its namespace exceed its quota in the region. One that shrinks never does. */
+/** @throws `quotaVariables` if the write makes the namespace exceed its quota. A shrinking variable never does. */
 export function checkVariableQuota(
   txn: Txn,
   before: EncryptedVariable | undefined,

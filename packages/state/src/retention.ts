@@ -4,8 +4,8 @@ import type { Job } from "./rows.js";
 // Commands apply these rules, so a change to them needs a new version of the log.
 
 /**
- * Whether a job is over for good. A service is `dead` whenever none of its allocations runs, for example at a count of
- * 0, but it is wanted until it is stopped.
+ * Whether a job is finished for good. A service is `dead` whenever none of its allocations runs, for example at a count
+ * of 0, but is not finished until it is stopped.
  */
 export const jobFinished = (job: Job): boolean =>
   job.Status === JobStatus.dead && (job.Stop || job.Type !== JobType.service);

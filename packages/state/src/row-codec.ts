@@ -28,8 +28,8 @@ export interface LoadTarget {
 }
 
 /**
- * Builds tables from rows that come in any order. Allocations find the rows of their jobs in `finish`, when all are there, and nothing is
- * frozen before.
+ * Builds tables from rows that come in any order. Allocations find the rows of their jobs in `finish`, when all are
+ * there, and nothing is frozen before.
  */
 export class TableLoader {
   private readonly tables = new TableSet();

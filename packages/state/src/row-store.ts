@@ -17,7 +17,10 @@ export interface LoadedRows {
 
 /** Where rows are kept between restarts: LevelDB in `@steppe/storage`, a map in tests. */
 export interface RowStore {
-  /** Writes rows, index and tables' indexes as one atomic batch. It need not be synced: the Raft log is what makes entries durable. */
+  /**
+   * Writes rows, index and tables' indexes as one atomic batch. It need not be synced: the Raft log is what makes
+   * entries durable.
+   */
   write(batch: RowWrite[], appliedIndex: number, tableIndexes: Readonly<Record<string, number>>): Promise<void>;
   load(): LoadedRows;
   /** Replaces everything: a crash leaves the old rows or the new ones. No write runs meanwhile. */

@@ -43,7 +43,7 @@ export interface PeriodicLaunch {
   ModifyIndex: number;
 }
 
-/** A fact about the cluster that belongs to no other table. */
+/** A cluster-wide value that belongs in no other table. */
 export interface MetaRow {
   Key: string;
   Value: unknown;
@@ -67,21 +67,24 @@ export const jobKey = (namespace: string, jobID: string): string => `${namespace
 export const versionKey = (namespace: string, jobID: string, version: number): string =>
   `${namespace}\0${jobID}\0${padded(version, 10)}`;
 
-/** The key of a job kept only because allocations refer to it: a job that was purged and registered again starts over at version 0. */
+/**
+ * The key of a job kept only because allocations refer to it: a job that was purged and registered again starts over at
+ * version 0.
+ */
 export const allocJobKey = (job: Pick<Job, "Namespace" | "ID" | "CreateIndex" | "Version">): string =>
   `${jobKey(job.Namespace, job.ID)}\0${padded(job.CreateIndex, 20)}\0${padded(job.Version, 10)}`;
 
-/** A row's place in the order of creation: the value of the `byCreate` indexes, `<CreateIndex, 20 digits>.<ID>`. */
+/** A sort key for creation order: the value of the `byCreate` indexes, `<CreateIndex, 20 digits>.<ID>`. */
 export const createKey = (row: { CreateIndex: number; ID: string }): string =>
   `${padded(row.CreateIndex, 20)}.${row.ID}`;
 
-/** A job's place in the order of changes: the value of the index `byModify`, `<ModifyIndex, 20 digits>.<Namespace>NUL<ID>`. */
+/** A sort key for modification order: the value of `byModify`, `<ModifyIndex, 20 digits>.<Namespace>NUL<ID>`. */
 export const modifyKey = (row: { ModifyIndex: number; Namespace: string; ID: string }): string =>
   `${padded(row.ModifyIndex, 20)}.${jobKey(row.Namespace, row.ID)}`;
 
 export const restorePartKey = (restoreID: string, number: number): string => `${restoreID}\0${padded(number, 10)}`;
 
-/** What the catalog's names of nodes and services are found by: they keep their spelling, and anybody may write them otherwise. */
+/** The lookup key for catalog node and service names, which preserve their case but match case-insensitively. */
 export const caselessName = (name: string): string => name.toLowerCase();
 
 /** Keys of the catalog's services and checks: the node's name and the id on it. */
@@ -89,7 +92,7 @@ export const catalogServiceKey = (node: string, id: string): string => `${node}\
 export const checkKey = (node: string, id: string): string => `${node}\0${id}`;
 export const configEntryKey = (kind: string, name: string): string => `${kind}\0${name}`;
 
-/** In the order of firing. */
+/** Sorts events in the order in which they were fired. */
 export const userEventKey = (row: { LTime: number; ID: string }): string => `${padded(row.LTime, 20)}.${row.ID}`;
 
 /** Keys of `catalogIndexes`. */
@@ -99,20 +102,20 @@ export const nodeSubject = (name: string): string => `node\0${caselessName(name)
 /** The only key of table `schedulerConfig`. */
 export const SCHEDULER_CONFIG_KEY = "config";
 
-/** A place in the order of times, in milliseconds. */
+/** A sort key for a time in milliseconds. */
 export const timeKey = (atMs: number, id: string): string => `${padded(atMs, 16)}.${id}`;
 
 /**
- * A work item's place in the queue of its engine: higher priorities first, then the order of submission, which an item keeps when it is
- * tried again.
+ * A work item's sort key in its engine's queue: higher priority first, then submission order. A retried item keeps its
+ * key.
  */
 export const queueKey = (row: Pick<WorkItem, "EngineID" | "Priority" | "CreateIndex" | "Position" | "ID">): string =>
   `${queuePrefix(row.EngineID)}${padded(PRIORITY_MAX - row.Priority, 10)}.${padded(row.CreateIndex, 20)}.${padded(row.Position, 6)}.${row.ID}`;
 
-/** What the places of an engine's queue begin with. */
+/** The prefix of all keys in an engine's queue. */
 export const queuePrefix = (engineID: string): string => `${engineID}\0`;
 
-/** What the places of an engine's items with this status begin with; within it they are in the order of submission. */
+/** The prefix of the `byStatus` keys of an engine's items with this status, which sort in submission order. */
 export const statusPrefix = (engineID: string, status: string): string => `${queuePrefix(engineID)}${status}\0`;
 
 /** Priorities of work are whole numbers between this and its negative. */
@@ -120,7 +123,7 @@ export const PRIORITY_MAX = 1_000_000;
 
 const ZEROS = "00000000000000000000";
 
-/** The number in decimal with leading zeros, so that texts sort as the numbers do. */
+/** Zero-padded, so that the strings sort like the numbers. */
 function padded(value: number, digits: number): string {
   const text = String(value);
   return ZEROS.slice(0, digits - text.length) + text;

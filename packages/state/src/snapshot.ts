@@ -11,8 +11,9 @@ export const SNAPSHOT_CHUNK_BYTES = 256 * 1024;
 const FORMAT_VERSION = 1;
 
 /**
- * A snapshot is a stream of lines in UTF-8, cut into chunks anywhere: a header `{"format","version","appliedIndex","tableIndexes"}`, then
- * per table with rows `#name` and one line of JSON per row, and last `#end COUNT`, by which a stream that was cut short is known.
+ * A snapshot is a stream of lines in UTF-8, cut into chunks anywhere: a header
+ * `{"format","version","appliedIndex","tableIndexes"}`, then per table with rows `#name` and one line of JSON per row,
+ * and last `#end COUNT`, by which a stream that was cut short is known.
  */
 interface Header {
   format: "steppe-state";
@@ -21,7 +22,10 @@ interface Header {
   tableIndexes: Record<string, number>;
 }
 
-/** Encodes a picture of the tables. Each step does about one chunk of work (1 to 2 ms); let the event loop run between steps. */
+/**
+ * Encodes a picture of the tables. Each step does about one chunk of work (1 to 2 ms); let the event loop run between
+ * steps.
+ */
 export function* encodeSnapshot(picture: TableSet): Generator<Uint8Array> {
   let count = 0;
   let text = "";

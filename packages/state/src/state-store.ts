@@ -19,9 +19,15 @@ import { Watchers } from "./watchers.js";
 export interface StateStoreOptions {
   /** Where rows are kept between restarts; without one, state lives in memory only. */
   rowStore?: RowStore;
-  /** Lets the event loop run, as `setImmediate` in a promise does: called between slices of long work. Nothing unless told. */
+  /**
+   * Lets the event loop run, as `setImmediate` in a promise does: called between slices of long work. Nothing unless
+   * told.
+   */
   yieldNow?: () => Promise<void>;
-  /** `deep` freezes rows all the way down, for tests; `none` saves 2 us a row where every microsecond counts. `shallow` unless told. */
+  /**
+   * `deep` freezes rows all the way down, for tests; `none` saves 2 us a row where every microsecond counts. `shallow`
+   * unless told.
+   */
   freeze?: FreezeMode;
 }
 
@@ -36,13 +42,17 @@ export interface AppliedEntry {
 export type ChangeListener = (changes: readonly Change[], entryIndex: number, command: CommandName) => void;
 
 /**
- * The replicated state machine. Entries are applied in the order of the log, each in one transaction, synchronously and in memory; the same
- * entries give the same state on every server. Disk follows behind through `flush`: what is lost of it in a crash is replayed from the log.
+ * The replicated state machine. Entries are applied in the order of the log, each in one transaction, synchronously and
+ * in memory; the same entries give the same state on every server. Disk follows behind through `flush`: what is lost of
+ * it in a crash is replayed from the log.
  */
 export class StateStore implements ReadView {
   private live = new TableSet();
   private tally = new JobTally();
-  /** A picture of `live` that is handed out again until the next entry; making one costs a copied path per tree on the next write. */
+  /**
+   * A picture of `live` that is handed out again until the next entry; making one costs a copied path per tree on the
+   * next write.
+   */
   private picture: TableSet | undefined;
   /** Tables for an entry that is about to replace the state. */
   private prepared: Replacement | undefined;
@@ -75,9 +85,9 @@ export class StateStore implements ReadView {
   }
 
   /**
-   * Applies entries in order and returns one result per entry: what the command returns, or the `SteppeError` it was refused with (nothing
-   * was written then). Entries that are applied already are skipped. Throws `InvariantError` (or any other error) where going on could
-   * make this server differ from others: the process must end.
+   * Applies entries in order and returns one result per entry: what the command returns, or the `SteppeError` it was
+   * refused with (nothing was written then). Entries that are applied already are skipped. Throws `InvariantError` (or
+   * any other error) where going on could make this server differ from others: the process must end.
    */
   apply(entries: readonly AppliedEntry[]): unknown[] {
     return entries.map((entry) => this.applyEntry(entry));
@@ -126,7 +136,9 @@ export class StateStore implements ReadView {
     return data.length > 0 && commandById(commandIdOf(data)).replacement !== undefined;
   }
 
-  /** Does most of a long entry's work, in slices. Everything before it must be applied, and nothing more until it is. */
+  /**
+   * Does most of a long entry's work, in slices. Everything before it must be applied, and nothing more until it is.
+   */
   async prepare(entry: AppliedEntry): Promise<void> {
     if (entry.index <= this.live.appliedIndex) return;
     const { id, payload } = decodeCommand(entry.data);
@@ -158,16 +170,16 @@ export class StateStore implements ReadView {
   }
 
   /**
-   * Calls `wake` once: at the end of the first entry that changes anything the keys name (see `tracked`), or with `abandoned` true when the
-   * state is replaced. Returns a function that stops waiting.
+   * Calls `wake` once: at the end of the first entry that changes anything the keys name (see `tracked`), or with
+   * `abandoned` true when the state is replaced. Returns a function that stops waiting.
    */
   watch(keys: Iterable<string>, wake: (abandoned: boolean) => void): () => void {
     return this.watchers.add(keys, wake);
   }
 
   /**
-   * The changes of a table (one that keeps them: `changesKept`) by the entries after this index, in their order; undefined where not all of
-   * them are kept any more.
+   * The changes of a table (one that keeps them: `changesKept`) by the entries after this index, in their order;
+   * undefined where not all of them are kept any more.
    */
   changesSince(table: TableName, index: number): readonly Change[] | undefined {
     return this.recent.since(table, index);
@@ -187,7 +199,10 @@ export class StateStore implements ReadView {
     return (this.picture ??= this.live.clone());
   }
 
-  /** Writes what changed since the last flush, and the applied index, as one batch. Calls that come meanwhile share the next batch. */
+  /**
+   * Writes what changed since the last flush, and the applied index, as one batch. Calls that come meanwhile share the
+   * next batch.
+   */
   flush(): Promise<void> {
     return this.persistence.flush(() => this.freezePicture());
   }
@@ -224,8 +239,8 @@ export class StateStore implements ReadView {
   }
 
   /**
-   * Replaces the whole state, on disk and then at once in memory, by a snapshot's chunks. Watchers are abandoned, restore listeners called.
-   * No entries may be applied until it resolves. If it rejects, memory is as before.
+   * Replaces the whole state, on disk and then at once in memory, by a snapshot's chunks. Watchers are abandoned,
+   * restore listeners called. No entries may be applied until it resolves. If it rejects, memory is as before.
    */
   async restore(chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>): Promise<void> {
     const { appliedIndex } = this.live;
@@ -258,7 +273,10 @@ export class StateStore implements ReadView {
     }
   }
 
-  /** Equal on all servers that have applied the same entries, whichever way they came by them. For tests and simulations. */
+  /**
+   * Equal on all servers that have applied the same entries, whichever way they came by them. For tests and
+   * simulations.
+   */
   hash(): string {
     return allAtOnce(hashState(this.live));
   }

@@ -15,8 +15,9 @@ import {
 export type AnyRow = { CreateIndex?: number; ModifyIndex?: number };
 
 /**
- * One secondary index: from `value NUL key`, or the value alone where values are unique, to the row's key. It does not hold the rows, so a
- * row that keeps its values can be replaced without touching any index: that is what most writes do.
+ * One secondary index: from `value NUL key`, or the value alone where values are unique, to the row's key. It does not
+ * hold the rows, so a row that keeps its values can be replaced without touching any index: that is what most writes
+ * do.
  */
 class IndexData {
   /** The index of the last entry that took a row out of this index, or from one value to another. */
@@ -227,8 +228,9 @@ export class TableSet implements ReadView {
   }
 
   /**
-   * The numbers beside the rows that must survive a restart: `<table>` is the index of its last change, `<table>/<index>` that of the last
-   * entry that took a row out of the index, and `indexOffset` is the field of that name. Numbers of 0 are left out.
+   * The numbers beside the rows that must survive a restart: `<table>` is the index of its last change,
+   * `<table>/<index>` that of the last entry that took a row out of the index, and `indexOffset` is the field of that
+   * name. Numbers of 0 are left out.
    */
   tableIndexes(): Record<string, number> {
     const numbers: Record<string, number> = this.indexOffset > 0 ? { indexOffset: this.indexOffset } : {};

@@ -71,13 +71,13 @@ import {
 
 /** How rows are found by something other than their key. */
 export interface IndexSpec<Row> {
-  /** The value that the row is found by; undefined leaves the row out. Must not change with anything but the row. */
+  /** The row's value in this index; undefined leaves the row out. Must depend only on the row. */
   readonly value: (row: Row) => string | undefined;
   /** No two rows have the same value. */
   readonly unique?: boolean;
   /** A row keeps its value for as long as it exists. */
   readonly fixed?: boolean;
-  /** What of the value the rows are counted by: `countOf` then costs the same however many there are. */
+  /** The part of the value by which rows are counted, so that `countOf` needs no scan. */
   readonly countedBy?: (row: Row) => string;
 }
 
@@ -89,17 +89,17 @@ export interface TableSpec<Row, Indexes extends string = string> {
   readonly indexes: Readonly<Record<Indexes, IndexSpec<Row>>>;
   /** Whether a write sets the row's CreateIndex and ModifyIndex. */
   readonly stamped: boolean;
-  /** The row as it is written to disk, into snapshots and into the hash; the row itself unless told. */
+  /** The form of the row on disk, in snapshots and in the hash. By default, the row itself. */
   readonly persisted?: (row: Row) => unknown;
-  /** How many of its last changes are kept in memory, for `StateStore.changesSince`; none unless told. */
+  /** How many recent changes are kept in memory for `StateStore.changesSince`; none by default. */
   readonly changesKept?: number;
   /** Older servers lack the table. While it is empty it is no part of the state's hash, so that theirs is the same. */
   readonly addedLater?: true;
 }
 
-/** Of tables that people look at as lists. At forty changes a second these are three minutes. */
+/** For tables that the UI shows as live lists. At forty changes a second this covers three minutes. */
 const CHANGES_KEPT = 8192;
-/** Of those with rows of many kilobytes. */
+/** The same for tables whose rows can have many kilobytes. */
 const LONG_CHANGES_KEPT = 512;
 
 const table = <Row, Indexes extends string = never>(
@@ -113,15 +113,15 @@ const byJob = { value: (row: { Namespace: string; JobID: string }) => jobKey(row
 const byCreate = { value: createKey, unique: true, fixed: true };
 
 /**
- * An allocation's job is a reference to the row of its version in memory; on disk it is the two numbers that find that row again.
- * It takes the place of the job, so that the order of keys is the same after a restart.
+ * In memory, an allocation's `Job` references the row of that job version. On disk it is replaced by the two numbers
+ * that identify the row. They keep the field's position, so that key order is the same after a restart.
  */
 const allocationWithoutJob = (row: Allocation): unknown => ({
   ...row,
   Job: { CreateIndex: row.Job.CreateIndex, Version: row.Job.Version },
 });
 
-/** What is over, in the order of its end. */
+/** Indexes finished rows by the time at which they finished. */
 const endKey = (row: { EndedAtMs: number; ID: string }): string | undefined =>
   row.EndedAtMs > 0 ? timeKey(row.EndedAtMs, row.ID) : undefined;
 
@@ -132,7 +132,7 @@ export const tables = {
     {
       byParent: { value: (row: Job) => (row.ParentID ? jobKey(row.Namespace, row.ParentID) : undefined) },
       byModify: { value: modifyKey, unique: true },
-      /** Jobs that each new node may be a place for, by their type. */
+      /** System and sysbatch jobs by type, which must be evaluated for each new node. */
       onEveryNode: { value: ({ Type }: Job) => (Type === "system" || Type === "sysbatch" ? Type : undefined) },
     },
     { changesKept: CHANGES_KEPT },
@@ -156,7 +156,7 @@ export const tables = {
     {},
     { stamped: false },
   ),
-  /** Versions that are gone from `jobs` and `jobVersions` while allocations still refer to them. */
+  /** Versions that were deleted from `jobs` and `jobVersions` while allocations still refer to them. */
   allocJobs: table("allocJobs", (row: Job) => allocJobKey(row), {}, { stamped: false }),
   nodes: table(
     "nodes",
@@ -180,7 +180,7 @@ export const tables = {
   deployments: table("deployments", (row: Deployment) => row.ID, { byJob, byCreate }, { changesKept: CHANGES_KEPT }),
   namespaces: table("namespaces", (row: Namespace) => row.Name, {}),
   quotas: table("quotas", (row: QuotaSpec) => row.Name, {}),
-  /** What is taken of each quota: written with what takes it. */
+  /** The usage of each quota, updated in the same transaction as the rows that consume it. */
   quotaUsages: table("quotaUsages", (row: QuotaUsage) => row.Name, {}),
   nodePools: table("nodePools", (row: NodePool) => row.Name, {}, { changesKept: CHANGES_KEPT }),
   schedulerConfig: table("schedulerConfig", (_: SchedulerConfig) => SCHEDULER_CONFIG_KEY, {}),
@@ -237,7 +237,7 @@ export const tables = {
   bindingRules: table("bindingRules", (row: BindingRule) => row.ID, {
     byMethod: { value: (row: BindingRule) => row.AuthMethod },
   }),
-  /** Made or made known while the cluster runs. */
+  /** Dynamic host volumes, created or registered through the API. */
   hostVolumes: table(
     "hostVolumes",
     (row: DynamicHostVolume) => row.ID,
@@ -256,19 +256,19 @@ export const tables = {
   consulRoles: table("consulRoles", (row: ConsulRole) => row.ID, {
     byName: { value: (row: ConsulRole) => row.Name, unique: true },
   }),
-  /** What tokens may do in the Consul-compatible API; they go with their tokens. */
+  /** The Consul permissions of tokens; deleted together with the token. */
   consulTokenGrants: table("consulTokenGrants", (row: ConsulTokenGrants) => row.AccessorID, {
     byMethod: { value: (row: ConsulTokenGrants) => row.AuthMethod, fixed: true },
   }),
   consulBindingRules: table("consulBindingRules", (row: ConsulBindingRule) => row.ID, {
     byMethod: { value: (row: ConsulBindingRule) => row.AuthMethod },
   }),
-  /** By the token that they stand for: each has one at most. */
+  /** Keyed by the accessor of the underlying token, which has at most one. */
   oneTimeTokens: table("oneTimeTokens", (row: OneTimeToken) => row.AccessorID, {
     bySecret: { value: (row: OneTimeToken) => row.OneTimeSecretID, unique: true },
   }),
   rootKeys: table("rootKeys", (row: RootKey) => row.KeyID, {}),
-  /** Its commands set the indexes: to encrypt a variable anew is no change of it. */
+  /** Not stamped: the commands set the indexes, because re-encryption must not count as a change. */
   variables: table(
     "variables",
     (row: EncryptedVariable) => jobKey(row.Namespace, row.Path),
@@ -308,7 +308,7 @@ export const tables = {
     byEnd: { value: (row: EngineInstance) => endKey(row), unique: true },
   }),
   workItems: table("workItems", (row: WorkItem) => row.ID, {
-    /** Only what waits for an instance: to take the next one costs the same however long the queue is. */
+    /** Contains only queued items, so leasing the next one needs no scan. */
     queue: { value: (row: WorkItem) => (row.Status === "queued" ? queueKey(row) : undefined), unique: true },
     byInstance: { value: (row: WorkItem) => (row.Status === "leased" ? row.Lease?.InstanceID : undefined) },
     byDue: { value: (row: WorkItem) => (row.Status === "delayed" ? timeKey(row.DueAtMs, row.ID) : undefined) },

@@ -1,4 +1,7 @@
-/** The civil date of a day that is counted from 1970-01-01 (proleptic Gregorian calendar, by 400-year cycles that begin in March). */
+/**
+ * The civil date of a day that is counted from 1970-01-01 (proleptic Gregorian calendar, by 400-year cycles that begin
+ * in March).
+ */
 function civilDate(daysSinceEpoch: number): [year: number, month: number, day: number] {
   const days = daysSinceEpoch + 719_468;
   const cycle = Math.floor(days / 146_097);
@@ -17,8 +20,9 @@ function civilDate(daysSinceEpoch: number): [year: number, month: number, day: n
 const two = (value: number): string => String(value).padStart(2, "0");
 
 /**
- * RFC 3339 text in UTC of a time in milliseconds since the epoch, at most microseconds exact, without trailing zeros. Computed here rather
- * than with `Date`, of which this package must have none: applying a command may depend on nothing but the command.
+ * RFC 3339 text in UTC of a time in milliseconds since the epoch, with microsecond precision, without trailing zeros.
+ * Computed here rather than with `Date`, which this package must not use: applying a command may depend on nothing but
+ * the command.
  */
 export function formatTimestamp(timeMs: number): string {
   // Rounded first, so that a fraction close to 1 makes the next second.

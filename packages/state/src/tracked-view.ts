@@ -10,7 +10,8 @@ export interface TrackedView extends ReadView {
 
 /**
  * Records what a handler reads: scans, counts and `tableIndex` record the whole table; `get` and `rowIndex` one row;
- * `withPrefix` the rows with a prefix; `byIndex` and `valueIndex` one value. Once a whole table is recorded, its rows and values add nothing. `index` is not recorded.
+ * `withPrefix` the rows with a prefix; `byIndex` and `valueIndex` one value. Once a whole table is recorded, its rows
+ * and values add nothing. `index` is not recorded.
  */
 export function tracked(view: ReadView): TrackedView {
   return new RecordingView(view);

@@ -6,7 +6,10 @@ import type { AnyRow, TableSet } from "./table-data.js";
 import type { IndexOf, RowOf, TableName } from "./tables.js";
 import type { Txn } from "./txn.js";
 
-/** One row before and after an entry; at most one per row and entry. A new row has no `before`, a deleted one no `after`. */
+/**
+ * One row before and after an entry; at most one per row and entry. A new row has no `before`, a deleted one no
+ * `after`.
+ */
 export type Change<T extends TableName = TableName> = {
   [K in T]: {
     readonly table: K;
@@ -22,8 +25,9 @@ type MutableChange = { table: TableName; key: string; before: AnyRow | undefined
 export type FreezeMode = "none" | "shallow" | "deep";
 
 /**
- * The writes of one entry. They go straight into the live tables, so later reads of the same command see them; `rollback` takes all of
- * them back. Rows that follow from others (summaries, job status, counters of deployments) are brought up to date once, in `finish`.
+ * The writes of one entry. They go straight into the live tables, so later reads of the same command see them;
+ * `rollback` undoes them. Derived rows (summaries, job status, counters of deployments) are brought up to date once, in
+ * `finish`.
  */
 export class Transaction implements Txn {
   private readonly changes = new Map<TableName, Map<string, MutableChange>>();
@@ -92,7 +96,7 @@ export class Transaction implements Txn {
     return changes as Change[];
   }
 
-  /** Takes back everything, as if the entry had written nothing. */
+  /** Undoes all writes of the entry. */
   rollback(): void {
     for (const [table, byKey] of this.changes) {
       const data = this.live.tables[table];
@@ -116,19 +120,18 @@ export class Transaction implements Txn {
   }
 }
 
-/** Freezes a row as the mode asks for. */
 export function freeze(row: object, mode: FreezeMode): void {
   if (mode === "deep") deepFreeze(row);
   else if (mode === "shallow") Object.freeze(row);
 }
 
-/** Freezes a value of JSON all the way down; what is frozen already is taken to be so all the way down. */
+/** Freezes a JSON value recursively. An already frozen object is assumed to be deeply frozen. */
 function deepFreeze(value: object): void {
-  const waiting: unknown[] = [value];
-  while (waiting.length > 0) {
-    const next = waiting.pop();
+  const stack: unknown[] = [value];
+  while (stack.length > 0) {
+    const next = stack.pop();
     if (typeof next !== "object" || next === null || Object.isFrozen(next)) continue;
     Object.freeze(next);
-    for (const child of Object.values(next) as unknown[]) waiting.push(child);
+    for (const child of Object.values(next) as unknown[]) stack.push(child);
   }
 }

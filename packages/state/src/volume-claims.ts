@@ -17,8 +17,8 @@ function claimsVolumes({ Type, TaskGroups }: Job): boolean {
 /**
  * The claims of a job by slot, released ones included: the stored rows, brought up to date with the job's allocations.
  *
- * The newest allocation of a slot claims its volume even before a row says so. That protects allocations that were placed
- * before claims were stored, and those of a region that still has older servers.
+ * The newest allocation of a slot claims its volume even before a row says so. That protects allocations that were
+ * placed before claims were stored, and those of a region that still has older servers.
  */
 export function volumeClaimsOf(read: Pick<Txn, "get" | "byIndex">, job: Job): Map<string, VolumeClaim> {
   const claims = new Map<string, VolumeClaim>();
@@ -77,8 +77,8 @@ export function releaseVolumeClaim(txn: Txn, claim: VolumeClaim): void {
 }
 
 /**
- * A purge deletes the job's claims. Garbage collection keeps them, so that a job that was stopped over a weekend finds its
- * data again. Only children, whose IDs never return, lose them either way.
+ * A purge deletes the job's claims. Garbage collection keeps them, so that a job that was stopped over a weekend finds
+ * its data again. Only children, whose IDs never return, lose them either way.
  */
 export function deleteVolumeClaims(txn: Txn, job: Job, cause: "purge" | "collection"): void {
   const keeps = cause === "collection" && job.ParentID === "";

@@ -3,20 +3,21 @@ import type { TableName } from "./tables.js";
 import type { Change } from "./transaction.js";
 
 /**
- * A watch key names something that can be read: a whole table (`jobs`), one row by its key (`jobs NUL = NUL key`), the rows whose keys begin
- * alike (`keyValues NUL ^ NUL prefix`), or one value of an index (`allocations NUL byJob NUL value`).
+ * A watch key names something that can be read: a whole table (`jobs`), one row by its key (`jobs NUL = NUL key`), the
+ * rows whose keys begin alike (`keyValues NUL ^ NUL prefix`), or one value of an index (`allocations NUL byJob NUL
+ * value`).
  */
 export const tableWatch = (table: TableName): string => table;
 export const rowWatch = (table: TableName, key: string): string => `${table}\0=\0${key}`;
 export const prefixWatch = (table: TableName, prefix: string): string => `${table}\0^\0${prefix}`;
 export const indexWatch = (table: TableName, index: string, value: string): string => `${table}\0${index}\0${value}`;
 
-/** Those who wait for one key. */
+/** The watchers of one watch key. */
 class Slot {
   readonly watchers = new Set<Watcher>();
 
   constructor(
-    /** Where the slot goes from when nobody is left; a whole table's stays. */
+    /** The map from which the slot is removed when it becomes empty. A table's slot is never removed. */
     private readonly slots?: Map<string, Slot>,
     private readonly value = "",
   ) {}
@@ -33,7 +34,7 @@ interface Watcher {
   state: "waiting" | "woken" | "cancelled";
 }
 
-/** Those who wait for keys that begin alike. A changed key costs one look-up for each length that any prefix has. */
+/** Watchers of key prefixes. A changed key costs one lookup for each distinct prefix length. */
 class PrefixWatchers {
   readonly slots = new Map<string, Slot>();
   private readonly lengths: number[] = [];
@@ -55,7 +56,7 @@ class PrefixWatchers {
   }
 }
 
-/** Who waits for one table, by what they wait for: all of it, rows by key or by the beginning of keys, or values by index. */
+/** The watchers of one table: of the whole table, of rows, of key prefixes, and of index values. */
 class TableWatchers {
   readonly table = new Slot();
   readonly rows = new Map<string, Slot>();
@@ -81,8 +82,8 @@ class TableWatchers {
 }
 
 /**
- * Readers that wait for a change. Each watcher is woken once, at the end of the first entry that touches any of its keys. Matching starts
- * from the changed rows, so an entry costs what it changed and not how many wait; with nobody waiting it costs nothing.
+ * Readers that wait for a change. Each watcher is woken once, at the end of the first entry that touches any of its
+ * keys. Matching starts from the changed rows, so an entry costs what it changed regardless of the number of watchers.
  */
 export class Watchers {
   private readonly byTable = new Map<string, TableWatchers>();
@@ -103,7 +104,7 @@ export class Watchers {
     };
   }
 
-  /** Wakes those who wait for any of these changes. */
+  /** Wakes the watchers of any of these changes. */
   fire(changes: readonly Change[], tables: Readonly<Record<TableName, TableData>>): void {
     if (this.count === 0) return;
     const touched = new Set<Watcher>();
@@ -114,14 +115,16 @@ export class Watchers {
     this.wakeAll(touched, false);
   }
 
-  /** Wakes everybody: what they read is not what the state went on from. */
+  /** Wakes all watchers after the state was replaced, which invalidates what they read. */
   abandonAll(): void {
     const all = new Set<Watcher>();
     for (const waiting of this.byTable.values()) for (const slot of waiting.all()) addAll(all, slot);
     this.wakeAll(all, true);
   }
 
-  /** All are taken out before any is woken: a woken reader may watch again at once, and may cancel others that are about to be woken. */
+  /**
+   * All are removed before any is woken: a woken reader may watch again at once, or cancel other watchers in the set.
+   */
   private wakeAll(watchers: ReadonlySet<Watcher>, abandoned: boolean): void {
     for (const watcher of watchers) this.remove(watcher);
     for (const watcher of watchers) if (watcher.state === "woken") watcher.wake(abandoned);

@@ -3,18 +3,18 @@ import type { StagedSnapshot } from "../replacement.js";
 import type { Txn } from "../txn.js";
 
 /**
- * One kind of entry. `apply` must do the same on every server and at every replay: it reads the transaction and the payload, and nothing
- * else. It refuses by throwing a `SteppeError`, best before it writes; what it wrote is then taken back.
+ * One kind of log entry. `apply` must be deterministic: it reads only the transaction and the payload. It rejects the
+ * entry by throwing a `SteppeError`, preferably before writing; earlier writes are rolled back.
  */
 export interface Command<Payload, Result> {
   /**
-   * The version of the log that brought it: 1 unless told. A new command raises `LOG_VERSION` by its own number; it is not proposed before
-   * every server of the region knows that version, for one that does not would have to stop.
+   * The log version that introduced the command; 1 by default. `LOG_VERSION` is the highest such number. A command is
+   * not proposed until every server of the region supports its version, because an older server would have to stop.
    */
   readonly since?: number;
   /**
-   * Fields of the payload that came with a later version of the log, with its number. They are left out until every server of the region knows
-   * them: one that passed them over would have another state than the rest.
+   * Payload fields that a later log version added, with that version. They are omitted until every server of the region
+   * supports them: a server that ignored them would diverge from the others.
    */
   readonly later?: { readonly [Field in keyof Payload]?: number };
   readonly apply: (txn: Txn, payload: Payload) => Result;
@@ -23,7 +23,7 @@ export interface Command<Payload, Result> {
    * must write nothing. Undefined if `apply` would refuse.
    */
   readonly replacement?: (read: Pick<ReadView, "get">, payload: Payload) => StagedSnapshot | undefined;
-  /** What is put into the log of a payload; all of it unless told. */
+  /** Reduces the payload to what is written to the log. By default, all of it is written. */
   readonly encode?: (payload: Payload) => unknown;
 }
 

@@ -1,6 +1,6 @@
 /**
- * What stands for each command in the log. A new command takes the number after the last one; a number that is taken does not compile a second
- * time. Logs outlive commands: the row of one that is gone stays, and says "retired" in the place of its name.
+ * The number that identifies each command in the log. A new command takes the next number; a duplicate does not
+ * compile. Logs outlive commands, so a removed command keeps its row, with "retired" as its name.
  */
 export const COMMAND_IDS = {
   1: "jobRegister",

@@ -73,7 +73,7 @@ import { sessionCreate, sessionDestroy } from "./consul/sessions.js";
 import { transaction } from "./consul/transaction.js";
 import { workAbort, workAccept, workChange, workRelease, workSubmit, workTurn } from "./controller/work-items.js";
 
-/** Every command by its name. `ids.ts` says what stands for it in the log. */
+/** Every command by name. `ids.ts` has their numbers in the log. */
 export const commands = {
   jobRegister,
   jobDeregister,
@@ -202,11 +202,11 @@ for (const [id, name] of Object.entries(names)) {
 /** The version of the log from which servers can apply a command. */
 export const commandVersion = (name: CommandName): number => (commands[name] as Command<unknown, unknown>).since ?? 1;
 
-/** The fields of a command's payload that servers know from a later version of the log on. */
+/** The payload fields that were added after the command itself, each with its log version. */
 export const laterFields = (name: CommandName): [field: string, version: number][] =>
   Object.entries((commands[name] as Command<unknown, unknown>).later ?? {});
 
-/** What this server can apply: it tells the others. */
+/** The highest log version that this server can apply, which it advertises to the other servers. */
 export const LOG_VERSION = (Object.keys(commands) as CommandName[])
   .flatMap((name) => [commandVersion(name), ...laterFields(name).map(([, version]) => version)])
   .reduce((newest, version) => Math.max(newest, version));

@@ -9,21 +9,21 @@ export interface Written {
   index: number;
 }
 
-/** With the rows as this entry wrote them: whoever answers from the state would show what others wrote after it. */
+/** Includes the rows as this entry wrote them. A handler that read them from the state could see later writes. */
 export interface WrittenRows<Row> extends Written {
   rows: Row[];
 }
 
-/** The key of `meta` that says at which index the cluster got its first token. */
+/** The key of the `meta` row whose ModifyIndex is the index of the ACL bootstrap. */
 const ACL_BOOTSTRAP_KEY = "aclBootstrap";
 
 export interface AclBootstrapPayload {
   token: AclToken;
-  /** The index that the operator's reset file names; 0 where there is none. */
+  /** The index in the operator's reset file; 0 if there is no file. */
   resetIndex: number;
 }
 
-/** Makes the first management token. Refused when that was done, unless the reset index is the one at which it was. */
+/** Creates the first management token. Rejected after a bootstrap, unless `resetIndex` is that bootstrap's index. */
 export const aclBootstrap = command<AclBootstrapPayload, WrittenRows<AclToken>>({
   apply: (txn, { token, resetIndex }) => {
     const done = txn.get("meta", ACL_BOOTSTRAP_KEY)?.ModifyIndex ?? 0;
@@ -41,7 +41,7 @@ export const aclTokenUpsert = command<{ tokens: AclToken[]; checkIndex?: number 
   },
 });
 
-/** Two tokens never have one secret. With `checkIndex`, the row that is changed must still be the one of that index. */
+/** Secrets must be unique. With `checkIndex`, the write is a check-and-set on the token's ModifyIndex. */
 export function putTokens(txn: Txn, tokens: readonly AclToken[], checkIndex?: number): void {
   for (const token of tokens) {
     const existing = txn.get("aclTokens", token.AccessorID);
@@ -64,7 +64,7 @@ export const aclPolicyDelete = command<{ names: string[] }, Written>({
   apply: (txn, { names }) => deleteAll(txn, "aclPolicies", names),
 });
 
-/** Two roles never have one name. With `checkPolicies`, policies that do not exist are refused. */
+/** Role names must be unique. With `checkPolicies`, a role that names an unknown policy is rejected. */
 export const aclRoleUpsert = command<{ roles: AclRole[]; checkPolicies?: boolean }, WrittenRows<AclRole>>({
   apply: (txn, { roles, checkPolicies = true }) => {
     for (const role of roles) {
@@ -96,7 +96,7 @@ export const authMethodUpsert = command<{ methods: AuthMethod[] }, WrittenRows<A
   },
 });
 
-/** What the Consul-compatible API binds to a method goes with it: it must not come to count for another method of that name. */
+/** Also deletes the method's Consul binding rules, so that they cannot apply to a later method of the same name. */
 export const authMethodDelete = command<{ names: string[] }, Written>({
   apply: (txn, { names }) => {
     for (const name of names)
@@ -118,12 +118,12 @@ export const bindingRuleDelete = command<{ ids: string[] }, Written>({
   apply: (txn, { ids }) => deleteAll(txn, "bindingRules", ids),
 });
 
-/** A token has one one-time token at most: the new one takes the place of the one before. */
+/** A token has at most one one-time token: a new one replaces the previous one. */
 export const oneTimeTokenUpsert = command<{ token: OneTimeToken }, Written>({
   apply: (txn, { token }) => putAll(txn, "oneTimeTokens", [token]),
 });
 
-/** Takes a one-time token. Refuses one that is gone, so that of two who come with it only one succeeds. */
+/** Consumes a one-time token. It is rejected if already used, so only one of two concurrent exchanges succeeds. */
 export const oneTimeTokenExchange = command<{ accessorID: string; secretID: string }, Written>({
   apply: (txn, { accessorID, secretID }) => {
     if (txn.get("oneTimeTokens", accessorID)?.OneTimeSecretID !== secretID) throw errors.aclDenied();
@@ -132,7 +132,7 @@ export const oneTimeTokenExchange = command<{ accessorID: string; secretID: stri
   },
 });
 
-/** Forgets tokens that have expired: the leader, which has a clock, names them. */
+/** Deletes expired tokens. The leader lists them, because commands cannot read a clock. */
 export const aclExpire = command<{ accessorIDs: string[]; oneTimeAccessorIDs: string[] } & Decided, Written>({
   later: { decidedAt: 3 },
   apply: (txn, { accessorIDs, oneTimeAccessorIDs, decidedAt }) => {
@@ -143,7 +143,7 @@ export const aclExpire = command<{ accessorIDs: string[]; oneTimeAccessorIDs: st
   },
 });
 
-/** Tokens go with what they may do in the Consul-compatible API. */
+/** Deletes tokens together with their Consul grants. */
 export function deleteTokens(txn: Txn, accessorIDs: readonly string[]): Written {
   for (const id of accessorIDs) txn.delete("consulTokenGrants", id);
   return deleteAll(txn, "aclTokens", accessorIDs);

@@ -11,7 +11,7 @@ export interface HostVolumeUpsertPayload {
   enforceIndex?: number;
 }
 
-/** Writes a volume. A node has one volume of a name at most. */
+/** Writes a volume. Volume names are unique on each node. */
 export const hostVolumeUpsert = command<HostVolumeUpsertPayload, WrittenRows<DynamicHostVolume>>({
   later: { enforceIndex: 3 },
   apply: (txn, { volume, enforceIndex }) => {

@@ -16,7 +16,7 @@ export const namespaceUpsert = command<{ namespaces: Namespace[] }, { index: num
 
 export interface DeletePayload {
   names: string[];
-  /** Also refuse for what is idle but wanted, such as a service at a count of 0. */
+  /** Also reject if idle objects remain, such as a service scaled to 0. */
   keepWanted?: boolean;
 }
 
@@ -30,7 +30,7 @@ export const namespaceDelete = command<DeletePayload & { region?: string }, { in
       if (busy) throw errors.namespaceInUse({ name, region });
       if (txn.list("variables", { prefix: `${name}\0` }).length > 0)
         throw errors.namespaceHasVariables({ name, region });
-      const reason = keepWanted ? wantedIn(txn, name) : undefined;
+      const reason = keepWanted ? deletionBlocker(txn, name) : undefined;
       if (reason !== undefined) throw errors.namespaceNotEmpty({ name, reason });
     }
     for (const name of names) txn.delete("namespaces", name);
@@ -39,7 +39,7 @@ export const namespaceDelete = command<DeletePayload & { region?: string }, { in
 });
 
 /** The first thing that still needs the namespace, and how to remove it. */
-function wantedIn(txn: Txn, namespace: string): string | undefined {
+function deletionBlocker(txn: Txn, namespace: string): string | undefined {
   const engine = txn.list("engines").find((row) => row.Namespace === namespace);
   if (engine) return `engine ${engine.ID}: delete it first`;
   for (const job of txn.list("jobs", { prefix: `${namespace}\0` })) {

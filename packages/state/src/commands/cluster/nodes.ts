@@ -13,7 +13,7 @@ import { formatTimestamp } from "../../timestamp.js";
 import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
 import { putEvaluations } from "../jobs/evaluations.js";
-import { forgetServices } from "../jobs/services.js";
+import { deleteServices } from "../jobs/services.js";
 
 /** How many events a node keeps. */
 const NODE_EVENTS = 10;
@@ -32,7 +32,7 @@ const result = (txn: Txn, evaluations: readonly Evaluation[] | null | undefined)
 });
 
 function withEvent(node: Node, message: string, subsystem: string, nowMs: number, index: number): NodeEvent[] {
-  // To the second, as Nomad's.
+  // Truncated to seconds, as in Nomad.
   const timestamp = formatTimestamp(Math.floor(nowMs / 1000) * 1000);
   const event: NodeEvent = {
     Message: message,
@@ -56,7 +56,7 @@ export interface NodeRegisterPayload {
   evaluations: Evaluation[];
 }
 
-/** Adds a node, or takes its new attributes; what servers decided about it (eligibility, drain, events) stays. */
+/** Adds a node or updates its attributes. Fields that the servers own (eligibility, drain, events) are preserved. */
 export const nodeRegister = command<NodeRegisterPayload, NodeWriteResult>({
   apply: (txn, { node, nowMs, evaluations }) => {
     const existing = txn.get("nodes", node.ID);
@@ -84,7 +84,7 @@ export const nodeRegister = command<NodeRegisterPayload, NodeWriteResult>({
   },
 });
 
-/** A node that names a pool nobody has made yet makes it. */
+/** Creates the node's pool if it does not exist. */
 function ensurePool(txn: Txn, name: string): void {
   if (name === "" || txn.get("nodePools", name)) return;
   txn.put("nodePools", {
@@ -119,7 +119,7 @@ export const nodeStatusUpdate = command<NodeStatusUpdatePayload, NodeWriteResult
       Events: message ? withEvent(node, message, "Cluster", nowMs, txn.index) : node.Events,
       LastMissedHeartbeatIndex: missed ? txn.index : node.LastMissedHeartbeatIndex,
     });
-    if (status === NodeStatus.down) forgetServices(txn, "byNode", nodeID);
+    if (status === NodeStatus.down) deleteServices(txn, "byNode", nodeID);
     putEvaluations(txn, evaluations);
     return result(txn, evaluations);
   },
@@ -152,9 +152,9 @@ export interface NodeDrainPayload extends Decided {
   /** Let the node take allocations again when the drain ends. */
   markEligible: boolean;
   nowMs: number;
-  /** What the operator wants remembered with the drain. */
+  /** The operator's metadata for the drain. */
   meta?: Record<string, string> | null;
-  /** The drain ends because everything has moved away, not because somebody cancels it. */
+  /** The drain ends because the node is empty, not because an operator cancelled it. */
   complete?: boolean;
   accessorID?: string;
   evaluations?: Evaluation[];
@@ -193,13 +193,13 @@ function lastDrain(node: Node, payload: NodeDrainPayload): DrainMetadata | null 
   const { drainStrategy, nowMs, meta, complete = false, accessorID = "" } = payload;
   if (!drainStrategy && !node.DrainStrategy) return node.LastDrain;
   const now = formatTimestamp(nowMs);
-  const goesOn = node.DrainStrategy !== null && node.LastDrain !== null;
+  const continuesDrain = node.DrainStrategy !== null && node.LastDrain !== null;
   return {
-    StartedAt: goesOn ? (node.LastDrain?.StartedAt ?? now) : now,
+    StartedAt: continuesDrain ? (node.LastDrain?.StartedAt ?? now) : now,
     UpdatedAt: now,
     Status: drainStrategy ? DrainStatus.draining : complete ? DrainStatus.complete : DrainStatus.canceled,
     AccessorID: accessorID || (node.LastDrain?.AccessorID ?? ""),
-    Meta: meta ?? (goesOn ? (node.LastDrain?.Meta ?? null) : null),
+    Meta: meta ?? (continuesDrain ? (node.LastDrain?.Meta ?? null) : null),
   };
 }
 
@@ -215,7 +215,7 @@ export const nodeDelete = command<NodeDeletePayload, NodeWriteResult & { count: 
     for (const id of nodeIDs) {
       if (changedSince(txn.get("nodes", id), decidedAt)) continue;
       if (txn.delete("nodes", id)) count++;
-      forgetServices(txn, "byNode", id);
+      deleteServices(txn, "byNode", id);
     }
     putEvaluations(txn, evaluations);
     return { ...result(txn, evaluations), count };

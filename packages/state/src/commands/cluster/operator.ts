@@ -20,7 +20,7 @@ export const schedulerConfigSet = command<SchedulerConfigSetPayload, { index: nu
   },
 });
 
-/** Counts the allocations of every job anew into its summary. Queued is kept: only the scheduler knows it. */
+/** Recounts every job's summary from its allocations. Queued is preserved: only the scheduler knows it. */
 export const reconcileSummaries = command<Record<string, never>, { index: number }>({
   apply: (txn) => {
     for (const job of txn.list("jobs")) reconcileSummary(txn, job);
@@ -57,9 +57,9 @@ export const noop = command<Record<string, never>, { index: number }>({
 export interface MetaSetPayload {
   key: string;
   value: unknown;
-  /** Leave a value that is there already. */
+  /** Do not overwrite an existing value. */
   onlyIfMissing?: boolean;
-  /** Set only if the row's ModifyIndex is this; 0 for one that is not there. */
+  /** Set only if the row has this ModifyIndex; 0 if the row must not exist. */
   checkIndex?: number | null;
 }
 

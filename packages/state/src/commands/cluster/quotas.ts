@@ -2,7 +2,7 @@ import { noAmounts, type QuotaSpec } from "@steppe/structs";
 import { errors } from "../../errors.js";
 import { command } from "../command.js";
 
-/** Writes quotas, each with the row that keeps count of it. */
+/** Writes quotas, and creates the usage row of each new one. */
 export const quotaUpsert = command<{ quotas: QuotaSpec[] }, { index: number }>({
   apply: (txn, { quotas }) => {
     for (const quota of quotas) {
@@ -14,7 +14,7 @@ export const quotaUpsert = command<{ quotas: QuotaSpec[] }, { index: number }>({
   },
 });
 
-/** Refuses while a namespace has the quota. */
+/** Rejected while a namespace uses the quota. */
 export const quotaDelete = command<{ names: string[] }, { index: number }>({
   apply: (txn, { names }) => {
     for (const name of names) {

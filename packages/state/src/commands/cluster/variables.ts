@@ -7,8 +7,8 @@ import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
 
 /**
- * What a write to a variable came to: the row as this entry left it, which others may have changed since, or as `conflict` the one that
- * stood in its way, and nothing was written.
+ * The result of a variable write. `row` is the variable as this entry wrote it. If `conflict` is set, it is the stored
+ * variable that prevented the write, and nothing was written.
  */
 export interface VariableResult {
   index: number;
@@ -17,7 +17,7 @@ export interface VariableResult {
 }
 
 interface Condition {
-  /** Only if the row's ModifyIndex is this; 0 for one that is not there. */
+  /** Write only if the row has this ModifyIndex; 0 if the row must not exist. */
   checkIndex: number | null;
   /** The lock that the writer holds; "" for none. */
   lockID: string;
@@ -25,7 +25,7 @@ interface Condition {
 
 export interface VariableSetPayload extends Condition {
   variable: EncryptedVariable;
-  /** Whose quota limits count; none does where it is missing. */
+  /** The region whose quota limits apply. If omitted, no quota is checked. */
   region?: string;
 }
 
@@ -57,7 +57,7 @@ export const variableDelete = command<VariableDeletePayload, VariableResult>({
   },
 });
 
-/** Puts other ciphertext of the same items in place: for everybody but the disk the variable is what it was. */
+/** Replaces ciphertext after a key rotation. Clients see no change, and ModifyIndex stays the same. */
 export const variableRekey = command<
   { variables: Pick<EncryptedVariable, "Namespace" | "Path" | "ModifyIndex" | "KeyID" | "Data">[] },
   { index: number }
@@ -72,14 +72,17 @@ export const variableRekey = command<
 });
 
 export interface VariableLockPayload {
-  /** The variable as it is to be, with its lock; its items count only where there is no such variable, or `withItems`. */
+  /** The variable with its new lock. Its items are used only if the variable is new or `withItems` is set. */
   variable: EncryptedVariable;
   withItems: boolean;
   nowMs: number;
   region?: string;
 }
 
-/** Takes a lock, or takes it again for its holder. Refused while somebody else has it, and for the lock's delay after it was lost. */
+/**
+ * Acquires a lock, or reacquires it for its holder. Fails while another client holds it, and during the lock delay
+ * after it expired.
+ */
 export const variableLockAcquire = command<VariableLockPayload, VariableResult>({
   apply: (txn, { variable, withItems, nowMs, region }) => {
     if (!txn.get("namespaces", variable.Namespace)) throw errors.variableNamespace({ name: variable.Namespace });
@@ -93,7 +96,7 @@ export const variableLockAcquire = command<VariableLockPayload, VariableResult>(
   },
 });
 
-/** Gives a lock back: its holder (`freeAtMs` 0), or the leader when its time is over. */
+/** Releases a lock, either for its holder (`freeAtMs` is 0) or for the leader when the TTL has expired. */
 export const variableLockRelease = command<
   { namespace: string; path: string; lockID: string; freeAtMs: number } & Decided,
   VariableResult & { released: boolean }

@@ -4,8 +4,8 @@ import type { ReadView } from "../../read-view.js";
 import { catalogServiceKey, checkKey, nodeSubject, serviceSubject } from "../../rows.js";
 import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
-import { endSession } from "./key-values.js";
-import { endSessionsOfCheck } from "./sessions.js";
+import { invalidateSession } from "./key-values.js";
+import { invalidateSessionsOfCheck } from "./sessions.js";
 
 export interface CatalogRegistration {
   readonly node: CatalogNode;
@@ -101,7 +101,7 @@ export function putCheck(txn: Txn, given: CatalogCheck, nowMs: number): void {
   if (before && sameRow(before, check)) return;
   txn.put("catalogChecks", check);
   touchCheck(txn, check);
-  if (check.Status === CheckStatus.critical) endSessionsOfCheck(txn, check.Node, check.CheckID, nowMs);
+  if (check.Status === CheckStatus.critical) invalidateSessionsOfCheck(txn, check.Node, check.CheckID, nowMs);
 }
 
 export function removeNode(txn: Txn, name: string, nowMs: number): void {
@@ -109,7 +109,7 @@ export function removeNode(txn: Txn, name: string, nowMs: number): void {
   for (const { ServiceID } of txn.byIndex("catalogServices", "byNode", name))
     removeService(txn, name, ServiceID, nowMs);
   for (const { CheckID } of txn.byIndex("catalogChecks", "byNode", name)) removeCheck(txn, name, CheckID, nowMs);
-  for (const session of txn.byIndex("sessions", "byNode", name)) endSession(txn, session, nowMs);
+  for (const session of txn.byIndex("sessions", "byNode", name)) invalidateSession(txn, session, nowMs);
   txn.delete("nodeCoordinates", name);
   txn.delete("catalogNodes", name);
   touch(txn, nodeSubject(name));
@@ -130,7 +130,7 @@ export function removeCheck(txn: Txn, node: string, id: string, nowMs: number): 
   if (check === undefined) return;
   txn.delete("catalogChecks", checkKey(node, id));
   touchCheck(txn, check);
-  endSessionsOfCheck(txn, node, id, nowMs);
+  invalidateSessionsOfCheck(txn, node, id, nowMs);
 }
 
 function touchCheck(txn: Txn, check: CatalogCheck): void {

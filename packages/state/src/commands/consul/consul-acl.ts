@@ -4,7 +4,7 @@ import type { RowOf } from "../../tables.js";
 import { deleteTokens, type Written, type WrittenRows, putTokens } from "../cluster/acl.js";
 import { command } from "../command.js";
 
-/** Two policies never have one name. @throws `aclNameTaken` */
+/** Policy names must be unique. @throws `aclNameTaken` */
 export const consulPolicySet = command<{ policy: ConsulPolicy }, WrittenRows<ConsulPolicy>>({
   apply: (txn, { policy }) => {
     const [holder] = txn.byIndex("consulPolicies", "byName", policy.Name);
@@ -13,7 +13,7 @@ export const consulPolicySet = command<{ policy: ConsulPolicy }, WrittenRows<Con
   },
 });
 
-/** Tokens and roles that name it have it no more. */
+/** Tokens and roles that refer to the policy lose its permissions. */
 export const consulPolicyDelete = command<{ id: string }, Written>({
   apply: (txn, { id }) => {
     txn.delete("consulPolicies", id);
@@ -21,7 +21,7 @@ export const consulPolicyDelete = command<{ id: string }, Written>({
   },
 });
 
-/** Two roles never have one name. @throws `aclNameTaken` */
+/** Role names must be unique. @throws `aclNameTaken` */
 export const consulRoleSet = command<{ role: ConsulRole }, WrittenRows<ConsulRole>>({
   apply: (txn, { role }) => {
     const [holder] = txn.byIndex("consulRoles", "byName", role.Name);
@@ -41,11 +41,11 @@ export interface ConsulTokenSetPayload {
   /** Null for the anonymous token, which has grants only. */
   readonly token: AclToken | null;
   readonly grants: ConsulTokenGrants;
-  /** The token's ModifyIndex as the change was made out of it; 0 for a new one. */
+  /** The ModifyIndex of the token that the change is based on; 0 for a new token. */
   readonly checkIndex: number;
 }
 
-/** A token and what it may do there, in one step. @throws `aclChanged`, `aclSecretTaken` */
+/** Writes a token and its Consul grants atomically. @throws `aclChanged`, `aclSecretTaken` */
 export const consulTokenSet = command<ConsulTokenSetPayload, Written>({
   apply: (txn, { token, grants, checkIndex }) => {
     if (token) putTokens(txn, [token], checkIndex);
@@ -69,7 +69,7 @@ export const consulBindingRuleDelete = command<{ id: string }, Written>({
   },
 });
 
-/** Removes an auth method with the binding rules of both APIs, and with every token that somebody got by it. */
+/** Deletes an auth method, its binding rules of both APIs, and every Consul token that a login with it created. */
 export const consulAuthMethodDelete = command<{ name: string }, Written>({
   apply: (txn, { name }) => {
     for (const table of ["bindingRules", "consulBindingRules"] as const)
@@ -88,11 +88,11 @@ export type ConsulAclTable = "consulPolicies" | "consulRoles" | "consulTokenGran
 export interface ConsulAclCopyPayload<T extends ConsulAclTable = ConsulAclTable> {
   readonly table: T;
   readonly rows: readonly RowOf<T>[];
-  /** Of rows that are to go. */
+  /** The keys of the rows to delete. */
   readonly keys: readonly string[];
 }
 
-/** Makes rows of the authoritative region this region's. Two policies or roles never have one name. @throws `aclNameTaken` */
+/** Replicates rows from the authoritative region. Policy and role names must be unique. @throws `aclNameTaken` */
 export const consulAclCopy = command<ConsulAclCopyPayload, Written>({
   apply: (txn, { table, rows, keys }) => {
     for (const key of keys) txn.delete(table, key);

@@ -3,7 +3,7 @@ import { errors } from "../../errors.js";
 import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
 
-/** What a write of a key is on condition of. */
+/** The condition under which a key is written. */
 export type KeySetMode = "set" | "cas" | "lock" | "unlock";
 
 export interface KeySet {
@@ -15,7 +15,7 @@ export interface KeySet {
   readonly mode: KeySetMode;
   /** For `lock` and `unlock`. */
   readonly session?: string;
-  /** For `cas`: the ModifyIndex that the key must have; 0 for a key that must not be there. */
+  /** For `cas`: the ModifyIndex that the key must have; 0 if the key must not exist. */
   readonly index?: number;
 }
 
@@ -35,7 +35,7 @@ export const keyValueDelete = command<KeyDelete & { nowMs: number }, boolean>({
   apply: (txn, payload) => deleteKeys(txn, payload, payload.nowMs),
 });
 
-/** Forgets tombstones and lock-delays whose time is over. */
+/** Deletes old tombstones and expired lock delays. */
 export const keyValueCollect = command<{ deletedBeforeMs: number; nowMs: number }, { index: number }>({
   apply: (txn, { deletedBeforeMs, nowMs }) => {
     for (const { Key, DeletedAtMs } of txn.list("keyTombstones"))
@@ -46,8 +46,8 @@ export const keyValueCollect = command<{ deletedBeforeMs: number; nowMs: number 
 });
 
 /**
- * The row as it is after the write; undefined where the condition does not hold. A write that changes nothing leaves the row, and its
- * index, as they are: those who watch are not woken for nothing.
+ * Returns the row after the write, or undefined if the condition does not hold. A write that changes nothing keeps the
+ * row and its index, so that blocking queries are not woken.
  */
 export function setKey(txn: Txn, set: KeySet, nowMs: number): KeyValue | undefined {
   const { key, value, flags, mode, session = "", index = 0 } = set;
@@ -80,32 +80,32 @@ export function setKey(txn: Txn, set: KeySet, nowMs: number): KeyValue | undefin
   });
 }
 
-/** False where the condition does not hold; to delete what is not there is to have deleted it. */
+/** Returns false if the condition does not hold. Deleting a missing key succeeds. */
 export function deleteKeys(txn: Txn, { key, mode, index = 0 }: KeyDelete, nowMs: number): boolean {
   if (mode === "delete-tree") {
-    for (const row of txn.list("keyValues", { prefix: key })) bury(txn, row.Key, nowMs);
+    for (const row of txn.list("keyValues", { prefix: key })) deleteWithTombstone(txn, row.Key, nowMs);
     return true;
   }
   const before = txn.get("keyValues", key);
   if (before === undefined) return true;
   if (mode === "delete-cas" && before.ModifyIndex !== index) return false;
-  bury(txn, key, nowMs);
+  deleteWithTombstone(txn, key, nowMs);
   return true;
 }
 
-function bury(txn: Txn, key: string, nowMs: number): void {
+function deleteWithTombstone(txn: Txn, key: string, nowMs: number): void {
   txn.delete("keyValues", key);
   txn.put("keyTombstones", { Key: key, DeletedAtMs: nowMs, CreateIndex: 0, ModifyIndex: 0 });
 }
 
 /**
- * Ends a session: the keys that it holds are released or deleted, as it wished, and cannot be locked again before its lock-delay is over.
- * Prepared queries that live with it go, too.
+ * Invalidates a session. The keys that it holds are released or deleted, according to its `Behavior`, and cannot be
+ * locked again until its lock delay has passed. Prepared queries bound to it are deleted.
  */
-export function endSession(txn: Txn, session: Session, nowMs: number): void {
+export function invalidateSession(txn: Txn, session: Session, nowMs: number): void {
   txn.delete("sessions", session.ID);
   for (const row of txn.byIndex("keyValues", "bySession", session.ID)) {
-    if (session.Behavior === "delete") bury(txn, row.Key, nowMs);
+    if (session.Behavior === "delete") deleteWithTombstone(txn, row.Key, nowMs);
     else txn.put("keyValues", { ...row, Session: "" });
     if (session.LockDelay > 0) {
       const UntilMs = nowMs + session.LockDelay / 1e6;

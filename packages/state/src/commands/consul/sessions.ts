@@ -3,9 +3,13 @@ import { errors } from "../../errors.js";
 import { checkKey } from "../../rows.js";
 import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
-import { endSession } from "./key-values.js";
+import { invalidateSession } from "./key-values.js";
 
-/** Makes a session, bound to checks that must be there and not critical. @throws `sessionNodeMissing`, `sessionCheckMissing`, `sessionCheckCritical` */
+/**
+ * Creates a session. Its checks must exist and must not be critical.
+ *
+ * @throws `sessionNodeMissing`, `sessionCheckMissing`, `sessionCheckCritical`
+ */
 export const sessionCreate = command<{ session: Session }, { index: number }>({
   apply: (txn, { session }) => {
     if (txn.get("catalogNodes", session.Node) === undefined) throw errors.sessionNodeMissing();
@@ -19,12 +23,12 @@ export const sessionCreate = command<{ session: Session }, { index: number }>({
   },
 });
 
-/** Ends sessions; those that are no more are passed over. */
+/** Invalidates sessions. Unknown IDs are ignored. */
 export const sessionDestroy = command<{ ids: string[]; nowMs: number }, { index: number }>({
   apply: (txn, { ids, nowMs }) => {
     for (const id of ids) {
       const session = txn.get("sessions", id);
-      if (session) endSession(txn, session, nowMs);
+      if (session) invalidateSession(txn, session, nowMs);
     }
     return { index: txn.index };
   },
@@ -35,8 +39,8 @@ const boundChecks = (session: Session): string[] => [
   ...session.ServiceChecks.map((check) => check.ID),
 ];
 
-/** Ends the sessions of a node that are bound to this check: it has turned critical, or is no more. */
-export function endSessionsOfCheck(txn: Txn, node: string, checkID: string, nowMs: number): void {
+/** Invalidates the node's sessions that depend on a check that has become critical or was removed. */
+export function invalidateSessionsOfCheck(txn: Txn, node: string, checkID: string, nowMs: number): void {
   for (const session of txn.byIndex("sessions", "byNode", node))
-    if (boundChecks(session).includes(checkID)) endSession(txn, session, nowMs);
+    if (boundChecks(session).includes(checkID)) invalidateSession(txn, session, nowMs);
 }

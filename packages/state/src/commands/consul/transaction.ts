@@ -34,14 +34,15 @@ export type OperationResult =
   | { readonly Service: CatalogService }
   | { readonly Check: CatalogCheck };
 
-/** Why a step failed, with its place among the steps. */
+/** Why an operation failed, with its position in the transaction. */
 export interface OperationError {
   readonly OpIndex: number;
   readonly What: string;
 }
 
 /**
- * All steps or none, each seeing what those before it wrote.
+ * Runs operations atomically; each sees the writes of the earlier ones.
+ *
  * @throws `transactionRolledBack`, whose cause is the list of `OperationError`s
  */
 export const transaction = command<{ operations: Operation[]; nowMs: number }, OperationResult[]>({
@@ -52,11 +53,11 @@ export const transaction = command<{ operations: Operation[]; nowMs: number }, O
     }),
 });
 
-/** What only looks changes nothing: it is answered from the state, by `readOperations`, and never becomes an entry of the log. */
+/** Whether a transaction is read-only, so that `readOperations` can serve it without a log entry. */
 export const onlyReads = (operations: readonly Operation[]): boolean =>
   operations.every(({ type, verb }) => verb === "get" || (type === "KV" && READ_VERBS.has(verb)));
 
-/** What such operations find. @throws `transactionRolledBack`, as the command */
+/** Runs a read-only transaction. @throws `transactionRolledBack`, like the command */
 export function readOperations(view: ReadView, operations: readonly Operation[]): OperationResult[] {
   const reads: Reads = {
     get: (table, key) => view.get(table, key),
@@ -75,7 +76,7 @@ const READ_VERBS: ReadonlySet<string> = new Set<ReadVerb>([
   ...(["check-index", "check-session", "check-not-exists"] as const),
 ]);
 
-/** Each step gives its results, or why it fails. */
+/** `step` returns an operation's results, or an error message. */
 function runOperations(
   operations: readonly Operation[],
   step: (operation: Operation) => OperationResult[] | string,
@@ -160,7 +161,7 @@ const withoutValue = (row: KeyValue): OperationResult => ({ KV: { ...row, withVa
 
 type CatalogOperation = Exclude<Operation, { type: "KV" }>;
 
-/** How each kind of the catalog's rows is found, written and removed: what the five verbs are made of. */
+/** How each kind of catalog row is read, written and removed. The five verbs are built from these. */
 const KINDS = {
   Node: {
     get: (reads: Reads, row: CatalogNode) => reads.get("catalogNodes", row.Node),
@@ -202,13 +203,13 @@ function catalogStep(txn: Txn, operation: CatalogOperation, nowMs: number): Oper
     kind.remove(txn, row, nowMs);
     return [];
   }
-  const refused = refusal(() => kind.put(txn, row, nowMs));
+  const refused = errorOf(() => kind.put(txn, row, nowMs));
   if (refused !== undefined) return refused;
   return [{ [type]: kind.get(txn, row) } as unknown as OperationResult];
 }
 
-/** Why a row cannot be there: its node or its service is not. */
-function refusal(put: () => void): string | undefined {
+/** Runs a write and returns its error message, if any: the row's node or service does not exist. */
+function errorOf(put: () => void): string | undefined {
   try {
     put();
   } catch (error) {

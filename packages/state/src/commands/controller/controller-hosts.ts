@@ -7,13 +7,13 @@ import { nodeDelete, nodeDrain, nodeEligibility, nodeRegister } from "../cluster
 
 export interface HostRegisterPayload {
   host: ControllerHost;
-  /** What the scheduler sees of it; of the same ID. */
+  /** The host as the scheduler sees it; it has the same ID. */
   node: Node;
   nowMs: number;
   evaluations: Evaluation[];
 }
 
-/** Adds a host with its node, or takes what a known one says anew. What an operator has asked of it stays, whatever it says. */
+/** Adds a host with its node, or updates a known one. The mode and reasons that an operator set are preserved. */
 export const hostRegister = command<HostRegisterPayload, { index: number }>({
   apply: (txn, { host, node, nowMs, evaluations }) => {
     const existing = txn.get("controllerHosts", host.ID);
@@ -21,7 +21,7 @@ export const hostRegister = command<HostRegisterPayload, { index: number }>({
       host.Mode = existing.Mode;
       const { drainReason, drainDetail, terminationReason, terminationDetail } = existing.Info;
       host.Info = { ...host.Info, drainReason, drainDetail, terminationReason, terminationDetail };
-      // A new token takes the old one's place in both rows at once.
+      // A new token replaces the old one in both rows at once.
       const known = txn.get("nodes", host.ID);
       if (known && known.SecretID !== node.SecretID) txn.put("nodes", { ...known, SecretID: node.SecretID });
     }
@@ -34,19 +34,16 @@ export const hostRegister = command<HostRegisterPayload, { index: number }>({
 export interface HostModePayload {
   hostID: string;
   mode: HostMode;
-  /** Why, where it is drained or terminated; "" leaves what was there. */
+  /** Why the host is drained or terminated. */
   reason: string;
   detail: string;
-  /** How its node is drained; null where it is not. */
+  /** The drain strategy for the host's node; null for no drain. */
   drainStrategy: DrainStrategy | null;
   nowMs: number;
   evaluations: Evaluation[];
 }
 
-/**
- * Drains, pauses, resumes or terminates a host, and its node with it. A host that is to be terminated stays so: nothing but its removal
- * follows.
- */
+/** Drains, pauses, resumes or terminates a host together with its node. This command cannot undo `terminate`. */
 export const hostMode = command<HostModePayload, { index: number; mode: HostMode }>({
   apply: (txn, { hostID, mode, reason, detail, drainStrategy, nowMs, evaluations }) => {
     const host = txn.get("controllerHosts", hostID);
@@ -65,7 +62,7 @@ export const hostMode = command<HostModePayload, { index: number; mode: HostMode
   },
 });
 
-/** Takes the order to terminate a host back: it and its node are as new ones, whose machine has yet to be heard of. */
+/** Cancels a host's termination. The host and its node are reset as if new, awaiting the machine's first report. */
 export const hostReinstate = command<{ hostID: string; nowMs: number; evaluations: Evaluation[] }, { index: number }>({
   since: 2,
   apply: (txn, { hostID, nowMs, evaluations }) => {
@@ -97,21 +94,21 @@ export interface HostRemovePayload {
   evaluations: Evaluation[];
 }
 
-/** Forgets hosts with their nodes, and ends what ran on them. One that has come back since the leader looked stays. */
+/** Deletes hosts with their nodes and terminates their instances. Skips hosts that have reconnected meanwhile. */
 export const hostRemove = command<HostRemovePayload, { index: number; count: number }>({
   apply: (txn, { hostIDs, nowMs, evaluations }) => {
-    const gone = hostIDs.filter((id) => {
+    const removable = hostIDs.filter((id) => {
       const host = txn.get("controllerHosts", id);
       return (
         host !== undefined && (host.Mode === HostMode.terminate || txn.get("nodes", id)?.Status === NodeStatus.down)
       );
     });
-    for (const id of gone) {
+    for (const id of removable) {
       for (const instance of txn.byIndex("engineInstances", "byHost", id))
         endInstance(txn, instance, "its host was removed", nowMs);
       txn.delete("controllerHosts", id);
     }
-    nodeDelete.apply(txn, { nodeIDs: gone, evaluations });
-    return { index: txn.index, count: gone.length };
+    nodeDelete.apply(txn, { nodeIDs: removable, evaluations });
+    return { index: txn.index, count: removable.length };
   },
 });

@@ -4,9 +4,9 @@ import type { EngineInstance, Evaluation } from "../../rows.js";
 import type { Txn } from "../../txn.js";
 import { allocClientUpdate } from "../jobs/allocations.js";
 import { command } from "../command.js";
-import { giveBack } from "./work-items.js";
+import { failAttempt } from "./work-items.js";
 
-/** Takes an instance's registration. A launch has one active instance: another one is refused. */
+/** Registers an instance. A launch has at most one active instance; a second one is rejected. */
 export const instanceRegister = command<{ instance: EngineInstance }, { index: number }>({
   apply: (txn, { instance }) => {
     if (instance.LaunchID !== "")
@@ -21,13 +21,13 @@ export const instanceRegister = command<{ instance: EngineInstance }, { index: n
 
 export interface InstancesEndPayload {
   instances: { id: string; reason: string }[];
-  /** What becomes of their allocations, as a node agent would report it. */
+  /** Status updates for their allocations, as a node agent would send them. */
   allocs: AllocClientUpdate[];
   evaluations: Evaluation[];
   nowMs: number;
 }
 
-/** Ends instances: what they work on goes back into its queue. Those that have ended are passed over. */
+/** Terminates instances and requeues their leased work. Instances that are already terminated are skipped. */
 export const instancesEnd = command<InstancesEndPayload, { index: number }>({
   apply: (txn, { instances, allocs, evaluations, nowMs }) => {
     for (const { id, reason } of instances) {
@@ -41,7 +41,7 @@ export const instancesEnd = command<InstancesEndPayload, { index: number }>({
 
 export function endInstance(txn: Txn, instance: EngineInstance, reason: string, nowMs: number): void {
   for (const item of txn.byIndex("workItems", "byInstance", instance.ID))
-    giveBack(txn, item, { reason: "lease_ended", detail: reason, nowMs });
+    failAttempt(txn, item, { reason: "lease_ended", detail: reason, nowMs });
   if (instance.Status === "active")
     txn.put("engineInstances", { ...instance, Status: "terminated", EndedAtMs: nowMs, EndReason: reason });
 }
@@ -51,7 +51,7 @@ export interface ControllerCollectPayload {
   itemIDs: string[];
 }
 
-/** Forgets instances and work that are over, and work of engines that are gone. */
+/** Deletes terminated instances, finished work items, and the work items of deleted engines. */
 export const controllerCollect = command<ControllerCollectPayload, { index: number }>({
   apply: (txn, { instanceIDs, itemIDs }) => {
     for (const id of instanceIDs)

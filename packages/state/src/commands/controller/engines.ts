@@ -5,11 +5,11 @@ import { jobDeregister, jobRegister } from "../jobs/jobs.js";
 
 export interface EngineWritePayload {
   engine: Engine;
-  /** The engine's ModifyIndex that the rest was made from; 0 where there must be none. */
+  /** The engine's ModifyIndex that this write is based on; 0 if the engine must not exist. */
   expectedIndex: number;
   builds: EngineBuild[];
   deletedBuildIDs: string[];
-  /** The job that runs the active build; null where nothing is to run. */
+  /** The job that runs the active build; null if nothing should run. */
   job: Job | null;
   evaluation: Evaluation | null;
   /** Keep the number of instances that the job has been scaled to. */
@@ -17,7 +17,7 @@ export interface EngineWritePayload {
   nowMs: number;
 }
 
-/** Writes an engine, its builds, and the job that runs them, all or none. */
+/** Atomically writes an engine, its builds, and the job that runs them. */
 export const engineWrite = command<EngineWritePayload, { index: number }>({
   apply: (txn, { engine, expectedIndex, builds, deletedBuildIDs, job, evaluation, preserveCounts, nowMs }) => {
     const existing = txn.get("engines", engine.ID);

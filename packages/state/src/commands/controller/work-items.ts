@@ -16,7 +16,7 @@ export function checkWorkIDs(read: Pick<Txn, "get">, items: readonly WorkItem[])
   }
 }
 
-/** Puts work into the queues of its engines. Items that are there already are passed over: a client may repeat itself. */
+/** Adds work items to their engines' queues. Existing items are skipped, so a client can safely retry. */
 export const workSubmit = command<{ items: WorkItem[]; nowMs: number; checkIDs?: boolean }, { index: number }>({
   later: { checkIDs: 3 },
   apply: (txn, { items, nowMs, checkIDs }) => {
@@ -34,9 +34,9 @@ export const workSubmit = command<{ items: WorkItem[]; nowMs: number; checkIDs?:
   },
 });
 
-/** What an instance says of work that it has been given. */
+/** An instance's report of the outcome of leased work. */
 export interface WorkSettlement {
-  /** One item, or all of a work request. */
+  /** The item to settle; "" for all items of `workRequestID`. */
   itemID: string;
   workRequestID: string;
   outcome: "complete" | "failed" | "aborted";
@@ -45,19 +45,21 @@ export interface WorkSettlement {
   output: unknown;
 }
 
-export interface WorkTurnPayload {
+export interface WorkPollPayload {
   instanceID: string;
   settlements: WorkSettlement[];
-  /** What is asked for, if anything: the engines in whose queues there may be work. */
+  /** The request for more work, if any, with the engines whose queues are searched. */
   request: { workRequestID: string; engineIDs: string[] } | null;
   nowMs: number;
 }
 
 /**
- * One turn of an instance: it settles what it has done, and is leased the next item. An instance has one work request at a time: who asks
- * again without having settled it (the answer was lost) gets the same one.
+ * One work poll of an instance: settles its finished work and leases it the next item. An instance has one work request
+ * at a time. If it polls again without settling, because the response was lost, it gets the same one.
+ *
+ * "Turn" in the command's name stands for this poll.
  */
-export const workTurn = command<WorkTurnPayload, { index: number; items: WorkItem[] }>({
+export const workTurn = command<WorkPollPayload, { index: number; items: WorkItem[] }>({
   apply: (txn, { instanceID, settlements, request, nowMs }) => {
     for (const settlement of settlements)
       for (const item of settledItems(txn, instanceID, settlement)) settle(txn, instanceID, item, settlement, nowMs);
@@ -82,8 +84,8 @@ function settledItems(txn: Txn, instanceID: string, { itemID, workRequestID }: W
 }
 
 /**
- * Only whoever holds the lease settles an item. One exception: work that is complete counts also where the lease was taken back for silence
- * meanwhile, as long as nobody else has begun; done is done.
+ * Only the lease holder can settle an item. A completion is also accepted after the lease has expired, as long as no
+ * other instance has leased the item since.
  */
 function settle(txn: Txn, instanceID: string, item: WorkItem, settlement: WorkSettlement, nowMs: number): void {
   const { outcome, reason, detail, output, workRequestID } = settlement;
@@ -92,7 +94,7 @@ function settle(txn: Txn, instanceID: string, item: WorkItem, settlement: WorkSe
   if (workRequestID !== "" && workRequestID !== lease.WorkRequestID) return;
   const waits = status === WorkStatus.queued || status === WorkStatus.delayed;
   if (status !== WorkStatus.leased && !(waits && outcome === "complete")) return;
-  if (outcome === "failed") giveBack(txn, item, { reason, detail, nowMs });
+  if (outcome === "failed") failAttempt(txn, item, { reason, detail, nowMs });
   else {
     const end = { Status: outcome, EndedAtMs: nowMs, FailureReason: reason, FailureDetail: detail, Output: output };
     txn.put("workItems", { ...item, ...end });
@@ -104,16 +106,16 @@ function nextItem(txn: Txn, engineIDs: readonly string[]): WorkItem | undefined 
   let best: WorkItem | undefined;
   for (const id of engineIDs) {
     const first = txn.first("workItems", "queue", queuePrefix(id));
-    if (first && (!best || placeOf(first) < placeOf(best))) best = first;
+    if (first && (!best || sortKey(first) < sortKey(best))) best = first;
   }
   return best;
 }
 
-/** The place in the order over all queues. */
-const placeOf = (item: WorkItem): string => queueKey(item).slice(queuePrefix(item.EngineID).length);
+/** An item's sort key across all queues. */
+const sortKey = (item: WorkItem): string => queueKey(item).slice(queuePrefix(item.EngineID).length);
 
-/** An attempt has failed: the item waits for the next one, or has failed for good. */
-export function giveBack(
+/** Records a failed attempt. The item is queued for a retry, or fails permanently if it has no attempts left. */
+export function failAttempt(
   txn: Txn,
   item: WorkItem,
   { reason, detail, nowMs }: { reason: string; detail: string; nowMs: number },
@@ -128,9 +130,9 @@ export function giveBack(
 }
 
 export interface WorkReleasePayload {
-  /** Leases whose holders have been silent; one that was settled since, or leased anew, stays. */
+  /** Expired leases. An item that was settled or leased again in the meantime is left alone. */
   expired: { itemID: string; workRequestID: string }[];
-  /** Delayed items whose time has come. */
+  /** Delayed items whose retry delay has passed. */
   dueIDs: string[];
   nowMs: number;
 }
@@ -140,7 +142,7 @@ export const workRelease = command<WorkReleasePayload, { index: number }>({
     for (const { itemID, workRequestID } of expired) {
       const item = txn.get("workItems", itemID);
       if (item?.Status === WorkStatus.leased && item.Lease?.WorkRequestID === workRequestID)
-        giveBack(txn, item, { reason: "lease_expired", detail: "its instance was silent for too long", nowMs });
+        failAttempt(txn, item, { reason: "lease_expired", detail: "its instance was silent for too long", nowMs });
     }
     for (const id of dueIDs) {
       const item = txn.get("workItems", id);
@@ -150,7 +152,7 @@ export const workRelease = command<WorkReleasePayload, { index: number }>({
   },
 });
 
-/** Ends work that nobody wants any more. What is leased is left to be found out by its instance. */
+/** Aborts an unfinished item. If it is leased, its instance is not notified. */
 export const workAbort = command<{ itemID: string; nowMs: number }, { index: number; item: WorkItem | undefined }>({
   apply: (txn, { itemID, nowMs }) => {
     const item = txn.get("workItems", itemID);
@@ -160,16 +162,16 @@ export const workAbort = command<{ itemID: string; nowMs: number }, { index: num
   },
 });
 
-/** Why an item has failed whose last holder was not heard of in time. */
-const SILENT_ENDS: readonly string[] = ["lease_expired", "lease_ended"];
+/** The failure reasons which mean that the last lease holder did not report in time. */
+const LEASE_LOSS_REASONS: readonly string[] = ["lease_expired", "lease_ended"];
 
-/** Whether an item has failed for nothing but its holder's silence, so that what this one has done can still count. */
+/** Whether an item failed only because this instance did not report in time, so that its result can still count. */
 export const waitsForResult = (item: WorkItem, instanceID: string): boolean =>
   item.Status === WorkStatus.failed &&
-  SILENT_ENDS.includes(item.FailureReason) &&
+  LEASE_LOSS_REASONS.includes(item.FailureReason) &&
   item.Lease?.InstanceID === instanceID;
 
-/** Takes results that came after their items had failed by silence: nobody else has begun, and done is done. */
+/** Accepts late results for items that failed by lease expiry and that no other instance has leased since. */
 export const workAccept = command<
   { instanceID: string; results: { itemID: string; output: unknown }[]; nowMs: number },
   { index: number }
@@ -188,31 +190,34 @@ export const workAccept = command<
 
 export interface WorkChangePayload {
   itemIDs: string[];
-  /** `queued` gives what has failed or was aborted all its attempts anew; `aborted` ends what is not over yet. */
+  /** `queued` retries failed or aborted items with their attempts reset; `aborted` aborts unfinished items. */
   to: "queued" | "aborted";
   nowMs: number;
 }
 
-/** Changes many items at once. Those that it does not fit are passed over; the result says how many it did. */
+/** Changes many items at once. Items in an unsuitable status are skipped; the result counts the changed ones. */
 export const workChange = command<WorkChangePayload, { index: number; count: number }>({
   since: 2,
   apply: (txn, { itemIDs, to, nowMs }) => {
     let count = 0;
     for (const id of itemIDs) {
       const item = txn.get("workItems", id);
-      if (!item || (to === "queued" ? !canRepeat(item) : item.EndedAtMs > 0)) continue;
-      const anew = { Attempts: 0, EndedAtMs: 0, DueAtMs: 0, Lease: null, FailureReason: "", FailureDetail: "" };
-      txn.put("workItems", { ...item, ...(to === "queued" ? anew : { EndedAtMs: nowMs }), Status: to });
+      if (!item || (to === "queued" ? !canRetry(item) : item.EndedAtMs > 0)) continue;
+      const reset = { Attempts: 0, EndedAtMs: 0, DueAtMs: 0, Lease: null, FailureReason: "", FailureDetail: "" };
+      txn.put("workItems", { ...item, ...(to === "queued" ? reset : { EndedAtMs: nowMs }), Status: to });
       count++;
     }
     return { index: txn.index, count };
   },
 });
 
-const canRepeat = ({ Status: status }: WorkItem): boolean =>
+const canRetry = ({ Status: status }: WorkItem): boolean =>
   status === WorkStatus.failed || status === WorkStatus.aborted;
 
-/** The engines whose work an instance of this one may do: its own, and that of those which it replaces. Paused ones have none to give. */
+/**
+ * The queues that an instance of these engines can lease from: their own, and those of the engines that they replace.
+ * Paused engines are excluded.
+ */
 export function queuesOf(read: Pick<Txn, "get" | "byIndex">, engineIDs: readonly string[]): string[] {
   const queues = new Set<string>();
   for (const id of engineIDs) {

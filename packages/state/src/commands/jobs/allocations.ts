@@ -2,7 +2,7 @@ import { type AllocClientUpdate, clientTerminal, type DesiredTransition, serverT
 import type { Allocation, Evaluation } from "../../rows.js";
 import { command } from "../command.js";
 import { putEvaluations } from "./evaluations.js";
-import { forgetServices } from "./services.js";
+import { deleteServices } from "./services.js";
 
 export interface AllocClientUpdatePayload {
   allocs: AllocClientUpdate[];
@@ -11,8 +11,8 @@ export interface AllocClientUpdatePayload {
 }
 
 /**
- * Takes what node agents report. Only ModifyIndex moves, not AllocModifyIndex, which tells the agent that the server changed something.
- * Updates of allocations that are gone are passed over.
+ * Applies status updates from node agents. Only ModifyIndex advances; AllocModifyIndex is reserved for changes by the
+ * server, which agents watch for. Updates of deleted allocations are ignored.
  */
 export const allocClientUpdate = command<AllocClientUpdatePayload, { index: number }>({
   apply: (txn, { allocs, evaluations, nowNs }) => {
@@ -20,7 +20,7 @@ export const allocClientUpdate = command<AllocClientUpdatePayload, { index: numb
       const existing = txn.get("allocations", update.ID);
       if (!existing) continue;
       const row = txn.put("allocations", merged(existing, update, nowNs, txn.index));
-      if (clientTerminal(row)) forgetServices(txn, "byAlloc", row.ID);
+      if (clientTerminal(row)) deleteServices(txn, "byAlloc", row.ID);
     }
     putEvaluations(txn, evaluations);
     return { index: txn.index };
@@ -39,14 +39,14 @@ function merged(existing: Allocation, update: AllocClientUpdate, nowNs: number, 
   const health = update.DeploymentStatus;
   const known = existing.DeploymentStatus;
   if (health && health.Healthy !== (known?.Healthy ?? null)) {
-    // Whether it is a canary is the scheduler's to say.
+    // Only the scheduler sets the canary flag.
     row.DeploymentStatus = { ...health, Canary: known?.Canary ?? false, ModifyIndex: index };
   }
   return row;
 }
 
 export interface AllocDesiredTransitionPayload {
-  /** By allocation ID; what is null in a transition stays as it was. */
+  /** By allocation ID. Null fields of a transition stay unchanged. */
   allocs: Record<string, Partial<DesiredTransition>>;
   evaluations: Evaluation[];
 }
@@ -65,11 +65,12 @@ export const allocDesiredTransition = command<AllocDesiredTransitionPayload, { i
     for (const id of Object.keys(allocs).sort()) {
       const existing = txn.get("allocations", id);
       if (!existing) continue;
-      const asked = Object.entries(allocs[id] ?? {}).filter(([, value]) => value !== null);
-      const transition = { ...NO_TRANSITION, ...existing.DesiredTransition, ...Object.fromEntries(asked) };
-      // The agent hears of a transition with the stop that follows from it. One that is stopping already has no other to come.
-      const hurried = transition.NoShutdownDelay && !existing.DesiredTransition?.NoShutdownDelay;
-      const AllocModifyIndex = hurried && serverTerminal(existing) ? txn.index : existing.AllocModifyIndex;
+      const requested = Object.entries(allocs[id] ?? {}).filter(([, value]) => value !== null);
+      const transition = { ...NO_TRANSITION, ...existing.DesiredTransition, ...Object.fromEntries(requested) };
+      // The agent normally learns of a transition through the stop that follows it. An allocation that is already
+      // stopping gets no further stop, so its AllocModifyIndex must advance now.
+      const skipsShutdownDelay = transition.NoShutdownDelay && !existing.DesiredTransition?.NoShutdownDelay;
+      const AllocModifyIndex = skipsShutdownDelay && serverTerminal(existing) ? txn.index : existing.AllocModifyIndex;
       txn.put("allocations", { ...existing, DesiredTransition: transition, AllocModifyIndex });
     }
     putEvaluations(txn, evaluations);

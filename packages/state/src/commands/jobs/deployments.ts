@@ -23,14 +23,14 @@ function activeDeployment(txn: Txn, id: string): Deployment {
   return deployment;
 }
 
-/** Sets a deployment's status; the version that it rolled out with success is stable from then on. Unknown deployments are passed over. */
+/** Sets a deployment's status. Success marks its job version as stable. Unknown deployments are ignored. */
 export function updateDeploymentStatus(txn: Txn, update: DeploymentStatusUpdate, nowNs?: number): void {
   const deployment = txn.get("deployments", update.DeploymentID);
   if (!deployment) return;
   const resumes = deployment.Status !== update.Status && update.Status === DeploymentStatus.running;
   txn.put("deployments", {
     ...deployment,
-    // While it rested it could not make progress: its deadlines begin anew.
+    // A resumed deployment gets fresh deadlines, because it could not progress while it was halted.
     TaskGroups: resumes && nowNs ? withDeadlines(deployment.TaskGroups, nowNs) : deployment.TaskGroups,
     Status: update.Status,
     StatusDescription: update.StatusDescription,
@@ -46,7 +46,7 @@ function withDeadlines(groups: Deployment["TaskGroups"], nowNs: number): Deploym
 }
 
 function withDeadline(group: DeploymentState, nowNs: number): DeploymentState {
-  // It begins with the group's first allocation.
+  // The deadline starts only with the group's first allocation.
   if (group.ProgressDeadline <= 0 || group.RequireProgressBy === ZERO_TIME) return group;
   return { ...group, RequireProgressBy: formatTimestamp((nowNs + group.ProgressDeadline) / 1e6) };
 }
@@ -73,7 +73,7 @@ function putJobAndEvaluation(
 
 export interface DeploymentStatusUpdatePayload extends VersionRetention, Decided {
   update: DeploymentStatusUpdate;
-  /** The job to go back to, when the deployment has failed. */
+  /** The job version to revert to if the deployment has failed. */
   job?: Job | null;
   evaluation?: Evaluation | null;
   nowNs?: number;
@@ -101,7 +101,7 @@ export interface DeploymentAllocHealthPayload extends VersionRetention, Decided 
   evaluation?: Evaluation | null;
 }
 
-/** Sets the health of a deployment's allocations by hand. Allocations of other deployments are passed over. */
+/** Sets the health of a deployment's allocations manually. Allocations of other deployments are ignored. */
 export const deploymentAllocHealth = command<DeploymentAllocHealthPayload, { index: number }>({
   later: { keepStable: 3, decidedAt: 3 },
   apply: (
@@ -148,7 +148,7 @@ export interface DeploymentPromotePayload {
   nowNs: number;
 }
 
-/** Lets the canaries of groups be ordinary allocations of the new version. Whether they are healthy enough is checked before it is proposed. */
+/** Promotes canaries to ordinary allocations of the new version. The proposer checks their health beforehand. */
 export const deploymentPromote = command<DeploymentPromotePayload, { index: number }>({
   apply: (txn, { deploymentID, groups: names, update, evaluation, nowNs }) => {
     const deployment = activeDeployment(txn, deploymentID);

@@ -12,7 +12,7 @@ export interface EvalDeletePayload extends Decided {
   allocIDs: string[];
 }
 
-/** Writes evaluations. They belong to the state from then on. */
+/** Writes evaluations. The state takes ownership of the objects. */
 export function putEvaluations(txn: Txn, evaluations: readonly Evaluation[] | null | undefined): void {
   for (const evaluation of evaluations ?? []) txn.put("evaluations", evaluation);
 }
@@ -24,7 +24,7 @@ export const evalUpsert = command<EvalUpsertPayload, { index: number }>({
   },
 });
 
-/** Deletes evaluations and allocations, for garbage collection. Those that are gone already are passed over. */
+/** Deletes evaluations and allocations for the garbage collector. Missing rows are ignored. */
 export const evalDelete = command<EvalDeletePayload, { index: number; count: number }>({
   later: { decidedAt: 3 },
   apply: (txn, { evalIDs, allocIDs, decidedAt }) => {

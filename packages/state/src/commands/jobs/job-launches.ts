@@ -17,13 +17,13 @@ export interface JobLaunchResult {
   index: number;
   jobID: string;
   jobCreateIndex: number;
-  /** False: the same launch was there already, and nothing was made. */
+  /** False if the launch already existed, so that nothing was created. */
   created: boolean;
 }
 
 /**
- * Makes the child of a periodic or parameterized job. A launch that is there already (the same idempotency token, or the same time of
- * a periodic job, tried again by a new leader) is answered as it is: it happens once.
+ * Creates the child of a periodic or parameterized job. Idempotent: if the launch exists (the same idempotency token,
+ * or the same periodic launch time retried by a new leader), the existing child is returned.
  */
 export const jobLaunch = command<JobLaunchPayload, JobLaunchResult>({
   apply: (txn, { job, evaluation, launchNs }) => {
@@ -52,7 +52,7 @@ function sameLaunch(txn: Txn, job: Job): Job | undefined {
     .find((child) => child.DispatchIdempotencyToken === job.DispatchIdempotencyToken);
 }
 
-/** Remembers the last launch: a leader that comes later catches up from there. */
+/** Records the latest launch time, from which a new leader catches up. */
 function putLaunch(txn: Txn, parent: Job, launchNs: number): void {
   const key = jobKey(parent.Namespace, parent.ID);
   const known = txn.get("periodicLaunches", key)?.Launch ?? 0;
@@ -66,7 +66,7 @@ function putLaunch(txn: Txn, parent: Job, launchNs: number): void {
     });
 }
 
-/** Notes a time at which nothing was launched (the last launch still ran), so that no later leader catches up on it. */
+/** Records a launch that `prohibit_overlap` skipped, so that a new leader does not make up for it. */
 export const periodicSkip = command<{ namespace: string; jobID: string; launchNs: number }, { index: number }>({
   apply: (txn, { namespace, jobID, launchNs }) => {
     const parent = txn.get("jobs", jobKey(namespace, jobID));

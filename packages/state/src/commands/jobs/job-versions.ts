@@ -3,7 +3,7 @@ import { allocJobKey, type Job, jobKey, versionKey } from "../../rows.js";
 import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
 
-/** How many superseded versions of a job are kept; versions with a tag are kept besides. */
+/** How many superseded versions of a job are kept, not counting tagged ones. */
 const SUPERSEDED_VERSIONS = 6;
 
 /** Part of a payload that can write a new version of a job. */
@@ -12,7 +12,7 @@ export interface VersionRetention {
   keepStable?: boolean;
 }
 
-/** Keeps a version that a new one takes the place of, and drops the oldest when there are too many. */
+/** Stores a superseded version, and deletes the oldest ones if there are too many. */
 export function supersedeVersion(txn: Txn, job: Job, keepStable: boolean): void {
   txn.put("jobVersions", job);
   const versions = txn.list("jobVersions", { prefix: `${jobKey(job.Namespace, job.ID)}\0` });
@@ -29,7 +29,7 @@ function deleteVersion(txn: Txn, version: Job): void {
   txn.delete("jobSubmissions", key);
 }
 
-/** Deletes all superseded versions, and sees to it that allocations keep the job that they refer to. */
+/** Deletes all superseded versions. Those that allocations still refer to move to `allocJobs`. */
 export function deleteVersions(txn: Txn, job: Job): void {
   keepForAllocations(txn, job);
   for (const version of txn.list("jobVersions", { prefix: `${jobKey(job.Namespace, job.ID)}\0` }))
@@ -44,7 +44,7 @@ function keepForAllocations(txn: Txn, version: Job): void {
   if (referred && !txn.get("allocJobs", allocJobKey(version))) txn.put("allocJobs", version);
 }
 
-/** Writes a changed row of any version of a job. Superseded ones are not stamped by their table. */
+/** Updates any version of a job. The `jobVersions` table does not set ModifyIndex itself. */
 function putVersion(txn: Txn, version: Job, change: Partial<Job>): void {
   if (txn.get("jobs", jobKey(version.Namespace, version.ID)) === version) txn.put("jobs", { ...version, ...change });
   else txn.put("jobVersions", { ...version, ...change, ModifyIndex: txn.index });
@@ -55,7 +55,7 @@ function version(txn: Txn, namespace: string, jobID: string, number: number): Jo
   return current?.Version === number ? current : txn.get("jobVersions", versionKey(namespace, jobID, number));
 }
 
-/** Marks a version as known to be good or not. Only its ModifyIndex moves. False if there is no such version. */
+/** Marks a version as stable or unstable, without creating a new version. False if there is no such version. */
 export function setStability(
   txn: Txn,
   namespace: string,
@@ -88,11 +88,11 @@ export interface JobVersionTagPayload {
   jobID: string;
   /** The tag's name. */
   name: string;
-  /** Which version to tag; null takes the tag away. */
+  /** The version to tag; null removes the tag. */
   tag: { version: number; description: string; taggedTimeNs: number } | null;
 }
 
-/** Names a version, which is then kept, or takes the name away. */
+/** Tags a version, which protects it from deletion, or removes a tag. */
 export const jobVersionTag = command<JobVersionTagPayload, { index: number }>({
   apply: (txn, { namespace, jobID, name, tag }) => {
     const current = txn.get("jobs", jobKey(namespace, jobID));

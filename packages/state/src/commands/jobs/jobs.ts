@@ -65,8 +65,8 @@ export const jobRegister = command<JobRegisterPayload, JobWriteResult>({
 });
 
 /**
- * Writes a job as its next version, and the version it follows into `jobVersions`. A job whose specification is what it was stays as it is,
- * unless it had been stopped. Returns the job's row.
+ * Writes a job as its next version and moves the current one to `jobVersions`. A job with an unchanged specification is
+ * left as it is, unless it was stopped. Returns the job's row.
  */
 export function upsertJob(txn: Txn, job: Job, submission?: JobSubmission | null, keepStable = false): Job {
   const existing = txn.get("jobs", jobKey(job.Namespace, job.ID));
@@ -80,7 +80,7 @@ export function upsertJob(txn: Txn, job: Job, submission?: JobSubmission | null,
     job.Status = existing.Status;
   } else {
     job.Version = 0;
-    // What `finish` would come to anyway in most cases; a right guess saves a second write of the row.
+    // Guess the status that `Transaction.finish` will derive; a correct guess saves a second write of the row.
     job.Status =
       job.Type === JobType.system || isPeriodic(job) || isParameterized(job) ? JobStatus.running : JobStatus.pending;
   }
@@ -99,7 +99,7 @@ export function upsertJob(txn: Txn, job: Job, submission?: JobSubmission | null,
   return written;
 }
 
-/** @throws where the job is not the one that the caller has seen. */
+/** @throws if the job's JobModifyIndex is not `enforceIndex`. */
 export function checkEnforceIndex(existing: Job | undefined, enforceIndex: number | null | undefined): void {
   if (enforceIndex === null || enforceIndex === undefined) return;
   if (enforceIndex === 0) {
@@ -111,7 +111,7 @@ export function checkEnforceIndex(existing: Job | undefined, enforceIndex: numbe
   }
 }
 
-/** Groups that exist already go on with the counts that they have. */
+/** Copies the counts of existing groups into the new job. */
 export function keepCounts(job: Job, existing: Job): void {
   for (const group of job.TaskGroups) {
     const old = findGroup(existing, group.Name);
@@ -119,7 +119,7 @@ export function keepCounts(job: Job, existing: Job): void {
   }
 }
 
-/** Scaling policies have indexes of their own: that of their first version, and that of the last change of the job. */
+/** Sets the indexes of the scaling blocks: CreateIndex is carried over, and ModifyIndex is this entry's. */
 function stampScaling(index: number, job: Job, existing: Job | undefined): void {
   job.TaskGroups = job.TaskGroups.map((group) => {
     if (!group.Scaling) return group;
@@ -131,7 +131,7 @@ function stampScaling(index: number, job: Job, existing: Job | undefined): void 
 export const jobDeregister = command<JobDeregisterPayload, JobWriteResult>({
   apply: (txn, { namespace, jobID, purge, evaluation, submitTimeNs }) => {
     const existing = txn.get("jobs", jobKey(namespace, jobID));
-    // Deleting what is not there has succeeded.
+    // Deleting a missing job succeeds.
     if (!existing) return { index: txn.index, jobModifyIndex: 0, evalCreateIndex: 0 };
     if (purge) deleteJob(txn, existing, "purge");
     else syncScalingPolicies(txn, existing, txn.put("jobs", stoppedJob(existing, txn.index, submitTimeNs)));
@@ -152,7 +152,7 @@ function stoppedJob(job: Job, index: number, submitTimeNs: number): Job {
   return { ...job, TaskGroups: groups, Stop: true, SubmitTime: submitTimeNs, JobModifyIndex: index };
 }
 
-/** Deletes a job and what is only about it; its allocations and evaluations remain until they are collected. */
+/** Deletes a job and its dependent rows. Its allocations and evaluations remain until they are garbage-collected. */
 function deleteJob(txn: Txn, job: Job, cause: "purge" | "collection"): void {
   deleteVolumeClaims(txn, job, cause);
   deleteVersions(txn, job);
@@ -166,7 +166,7 @@ export interface JobsGarbageCollectPayload extends Decided {
   jobs: { namespace: string; jobID: string }[];
 }
 
-/** Deletes jobs that are dead still: one that was registered again since the leader looked stays. */
+/** Deletes jobs that are still dead. A job that was registered again after the leader's decision is kept. */
 export const jobsGarbageCollect = command<JobsGarbageCollectPayload, { index: number; count: number }>({
   later: { decidedAt: 3 },
   apply: (txn, { jobs, decidedAt }) => {

@@ -13,7 +13,7 @@ import { command } from "../command.js";
 import { updateDeploymentStatus } from "./deployments.js";
 import { putEvaluations } from "./evaluations.js";
 
-/** Which version of a job an allocation is of. A whole job will do; only this of it goes into the log. */
+/** Identifies an allocation's job version. A whole job can be passed; only these fields are written to the log. */
 export interface JobReference {
   Version: number;
   CreateIndex: number;
@@ -22,13 +22,16 @@ export interface JobReference {
 /** An allocation in a plan: `Job` may be the whole job, the reference, or missing for the job's current version. */
 export type PlacedAllocation = Omit<Allocation, "Job"> & { Job?: JobReference | null };
 
-/** What of a plan is applied, with the new status of its evaluation and the evaluations that follow from it. */
+/** The accepted part of a plan, with its updated evaluation and any follow-up evaluations. */
 export interface PlanPayload {
   evalID: string;
   snapshotIndex: number;
   /** New allocations, and whole rows of those that are updated in place. */
   allocsPlaced: PlacedAllocation[];
-  /** What all of `allocsPlaced` have alike and do not repeat: in the log a group's resources stand once, and in memory they are one object. */
+  /**
+   * Fields that all of `allocsPlaced` share and omit. A group's resources then appear once in the log, and are one
+   * object in memory.
+   */
   common?: Partial<Omit<PlacedAllocation, "ID">>;
   /** Stops, evictions and other changes by the server: only ID and what changes. */
   allocsUpdated: AllocationChange[];
@@ -39,7 +42,7 @@ export interface PlanPayload {
 
 export interface PlanApplyPayload {
   plans: PlanPayload[];
-  /** When deployments got their new status. */
+  /** The time of the deployment status updates. */
   nowNs?: number;
   /** Whether the claims on sticky volumes are stored. */
   claimVolumes?: boolean;
@@ -49,14 +52,17 @@ export interface PlanApplyPayload {
 
 export interface PlanApplyResult {
   index: number;
-  /** Allocations that were not placed because their job's version is gone. */
+  /** Allocations that were not placed because their job version no longer exists. */
   skippedAllocIDs: string[];
 }
 
 const reference = (job: JobReference | null | undefined): JobReference | null =>
   job ? { CreateIndex: job.CreateIndex, Version: job.Version } : null;
 
-/** Puts what is the very same value in all of them aside: the scheduler gives the allocations of a group the same objects. */
+/**
+ * Moves fields that are identical (`===`) in all allocations into `common`. The scheduler gives the allocations of a
+ * group the same objects.
+ */
 function withoutRepetition(allocs: readonly PlacedAllocation[]): object {
   const inAll = ([field, value]: [string, unknown]) =>
     allocs.length > 1 && allocs.every((alloc) => alloc[field as "ID"] === value);
@@ -128,7 +134,10 @@ function place(txn: Txn, placed: PlacedAllocation, keepNewerWrites: boolean): bo
   return true;
 }
 
-/** What the node agent reports outlives an in-place update; health does not outlive the deployment that it was measured for. */
+/**
+ * An in-place update preserves the fields that the node agent reports. Health is preserved only within the same
+ * deployment.
+ */
 function keepClientFields(row: Allocation, existing: Allocation): void {
   row.ClientStatus = existing.ClientStatus;
   row.ClientDescription = existing.ClientDescription;

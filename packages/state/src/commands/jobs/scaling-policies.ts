@@ -2,7 +2,7 @@ import { deepEqual } from "@steppe/structs";
 import type { Job } from "../../rows.js";
 import type { Txn } from "../../txn.js";
 
-/** Brings the table of scaling policies into step with the groups of a job; undefined: the job is gone. */
+/** Synchronizes the scaling policies table with a job's groups. `after` is undefined for a deleted job. */
 export function syncScalingPolicies(txn: Txn, before: Job | undefined, after: Job | undefined): void {
   const kept = new Set<string>();
   for (const { Scaling } of after?.TaskGroups ?? []) {
@@ -10,7 +10,7 @@ export function syncScalingPolicies(txn: Txn, before: Job | undefined, after: Jo
     kept.add(Scaling.ID);
     const known = txn.get("scalingPolicies", Scaling.ID);
     const CreateIndex = known?.CreateIndex ?? txn.index;
-    // A new version of the job with the same policy is no change of the policy.
+    // An unchanged policy keeps its ModifyIndex across job versions.
     if (known && deepEqual({ ...Scaling, CreateIndex, ModifyIndex: known.ModifyIndex }, known)) continue;
     txn.put("scalingPolicies", { ...Scaling, CreateIndex, ModifyIndex: txn.index });
   }

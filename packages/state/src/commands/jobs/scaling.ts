@@ -27,7 +27,7 @@ export interface JobScaleResult {
   jobModifyIndex: number;
 }
 
-/** Changes the count of one group, which is a new version of the job, and remembers why. */
+/** Changes the count of one group, which creates a new job version, and records a scaling event. */
 export const jobScale = command<JobScalePayload, JobScaleResult>({
   later: { keepStable: 3 },
   apply: (txn, payload) => {
@@ -41,9 +41,9 @@ export const jobScale = command<JobScalePayload, JobScaleResult>({
     if (count !== null) {
       if (txn.byIndex("deployments", "byJob", key).some(deploymentActive)) throw errors.scalingBlocked();
       const TaskGroups = job.TaskGroups.map((other) => (other === group ? { ...group, Count: count } : other));
-      // The text that the job was written as is still the one to change: only a count differs.
+      // Carry the submitted source text over to the new version: only a count differs.
       const submission = txn.get("jobSubmissions", versionKey(namespace, jobID, job.Version));
-      const scaled = { ...structuredJob(job), TaskGroups, SubmitTime: submitTimeNs };
+      const scaled = { ...copyJob(job), TaskGroups, SubmitTime: submitTimeNs };
       written = upsertJob(txn, scaled, submission, payload.keepStable);
     }
     putEvent(txn, job, name, { ...event, PreviousCount: group.Count, CreateIndex: txn.index });
@@ -55,8 +55,8 @@ export const jobScale = command<JobScalePayload, JobScaleResult>({
   },
 });
 
-/** A copy whose groups may be changed: the row's are frozen. */
-const structuredJob = (job: Job): Job => ({ ...job });
+/** A shallow copy, because the stored row is frozen. */
+const copyJob = (job: Job): Job => ({ ...job });
 
 function putEvent(txn: Txn, { Namespace, ID }: Job, group: string, event: ScalingEvent): void {
   const row = txn.get("scalingEvents", jobKey(Namespace, ID));

@@ -9,7 +9,10 @@ export interface ServicesUpdatePayload {
   deletes: ServiceKey[];
 }
 
-/** What a node agent registers and takes back. A repeated registration changes nothing, and an agent speaks for its own node only. */
+/**
+ * Registers and deregisters a node agent's services. Repeating a registration changes nothing, and an agent can change
+ * only the registrations of its own node.
+ */
 export const servicesUpdate = command<ServicesUpdatePayload, { index: number }>({
   apply: (txn, { nodeID, upserts, deletes }) => {
     for (const { Namespace, ServiceName, ID } of deletes) {
@@ -24,7 +27,7 @@ export const servicesUpdate = command<ServicesUpdatePayload, { index: number }>(
   },
 });
 
-/** A person takes a registration away; the number of rows says whether there was one. */
+/** Deletes a registration at an operator's request. `count` is 0 if it did not exist. */
 export const serviceDelete = command<ServiceKey, { index: number; count: number }>({
   apply: (txn, key) => ({
     index: txn.index,
@@ -32,14 +35,14 @@ export const serviceDelete = command<ServiceKey, { index: number; count: number 
   }),
 });
 
-/** What ran on a node that is gone, or in an allocation that has ended, is nowhere to be reached. */
-export function forgetServices(txn: Txn, index: "byNode" | "byAlloc", value: string): void {
+/** Deletes the registrations of a down or deleted node, or of a finished allocation. */
+export function deleteServices(txn: Txn, index: "byNode" | "byAlloc", value: string): void {
   if (txn.count("serviceRegistrations") === 0) return;
   for (const row of txn.byIndex("serviceRegistrations", index, value))
     txn.delete("serviceRegistrations", serviceKey(row));
 }
 
-/** Every field but the indexes; rows are plain data whose fields come in one order. */
+/** Compares all fields except the indexes. Rows are plain data with a fixed field order. */
 function sameRegistration(a: ServiceRegistration, b: ServiceRegistration): boolean {
   const plain = (row: ServiceRegistration): string => JSON.stringify({ ...row, CreateIndex: 0, ModifyIndex: 0 });
   return plain(a) === plain(b);
