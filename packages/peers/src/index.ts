@@ -8,7 +8,7 @@ export {
 export { CLUSTER_KEY, clusterOf, ORIGIN_KEY, originOf } from "./membership/cluster-identity.js";
 export { gossipErrors, type GossipKeys, type GossipOperation, openGossipKeys } from "./membership/gossip-keys.js";
 export { type Member, type Members, regionsOf } from "./membership/member.js";
-export { type GossipAnswer, Membership } from "./membership/membership.js";
+export { type GossipKeysResponse, Membership } from "./membership/membership.js";
 export { RememberedPeers } from "./membership/remembered-peers.js";
 export { decrypt, encrypt, exportKey, fingerprintOf, importKey, seal, unseal } from "./membership/sealed-box.js";
 export { failureTolerance, type ServerHealth } from "./membership/server-health.js";

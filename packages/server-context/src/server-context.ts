@@ -5,7 +5,7 @@ import type { Node } from "@steppe/structs";
 
 import type { ApiRequest, ApiResponse, Metrics, PipelineContext, RegionCalls } from "@steppe/pipeline";
 import type { SERVER_SETTINGS } from "./server-settings.js";
-import type { GossipAnswer, GossipOperation, Members, ServerHealth, StateComparison } from "@steppe/peers";
+import type { GossipKeysResponse, GossipOperation, Members, ServerHealth, StateComparison } from "@steppe/peers";
 
 /** Whether a new node needs an introduction token, and how long such tokens are good for. */
 export interface IntroductionSettings {
@@ -106,7 +106,7 @@ export interface AgentOperations {
   /** Whether members are exchanged under gossip keys. */
   readonly gossipSealed: boolean;
   /** Has all servers tell or change their gossip keys. Rejects where there are none, and where this server refuses. */
-  gossipKeys(operation: GossipOperation, key: string): Promise<GossipAnswer>;
+  gossipKeys(operation: GossipOperation, key: string): Promise<GossipKeysResponse>;
   /** Passes a request on to another agent, `host:port` of its HTTP API. */
   forwardTo(request: ApiRequest, address: string): Promise<ApiResponse>;
 }

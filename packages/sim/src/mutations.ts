@@ -140,7 +140,7 @@ export const mutations: readonly Mutation[] = [
     file: `${DRIVER}/read-requests.ts`,
     before: "return new Promise((resolve, reject) => this.#waiting.push({ sinceMs: nowMs, resolve, reject }));",
     after:
-      "return new Promise((resolve, reject) => (this.#asked?.waiters ?? this.#waiting).push({ sinceMs: nowMs, resolve, reject }));",
+      "return new Promise((resolve, reject) => (this.#inFlight?.waiters ?? this.#waiting).push({ sinceMs: nowMs, resolve, reject }));",
   },
   {
     name: "a confirmed read does not wait until its index is applied",
@@ -395,7 +395,7 @@ export const mutations: readonly Mutation[] = [
     else proposal.reject(raftErrors.noLeader());
   }
 
-  /** This server leads no more: what is in the log may or may not be committed by others. */
+  /** Leadership was lost: another leader may or may not commit the pending entries. */
   abandon(): void {
     for (const proposal of this.#pending.values()) proposal.reject(raftErrors.unknownOutcome());
     this.#pending.clear();
@@ -412,6 +412,6 @@ export const mutations: readonly Mutation[] = [
     file: `${DRIVER}/read-requests.ts`,
     before: "if (all[0] === undefined || nowMs - all[0].sinceMs < TIMEOUT_MS) return;",
     after:
-      "if (this.#waiting.length === 0 && this.#asked === undefined) return;\n    if (nowMs - all[0]!.sinceMs < TIMEOUT_MS) return;",
+      "if (this.#waiting.length === 0 && this.#inFlight === undefined) return;\n    if (nowMs - all[0]!.sinceMs < TIMEOUT_MS) return;",
   },
 ];

@@ -3,7 +3,7 @@ import { decode, GossipKeyRequestSchema } from "@steppe/structs";
 import type { ServerContext } from "@steppe/server-context";
 import type { LocalResult } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
-import { type GossipAnswer, gossipErrors, type GossipOperation } from "@steppe/peers";
+import { type GossipKeysResponse, gossipErrors, type GossipOperation } from "@steppe/peers";
 
 /** The keys of the exchange of members, on all servers at once. */
 export const gossipKeyHandlers = {
@@ -23,4 +23,8 @@ async function change({ agent }: ServerContext, operation: GossipOperation, body
   throw gossipErrors.gossipFailed({ failed: failed.length, count: answer.count, reasons });
 }
 
-const shown = ({ messages: Messages, keys: Keys, count: NumNodes }: GossipAnswer) => ({ Messages, Keys, NumNodes });
+const shown = ({ messages: Messages, keys: Keys, count: NumNodes }: GossipKeysResponse) => ({
+  Messages,
+  Keys,
+  NumNodes,
+});

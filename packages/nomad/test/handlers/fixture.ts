@@ -15,7 +15,7 @@ import { checkContract } from "../../../api/test/contract.js";
 import {
   exportKey,
   fingerprintOf,
-  type GossipAnswer,
+  type GossipKeysResponse,
   gossipErrors,
   type GossipOperation,
   type Member,
@@ -93,7 +93,7 @@ export class TestServer {
   readonly transferred: string[] = [];
   kinds: readonly string[] = ["batch", "service", "sysbatch", "system"];
   /** What the servers say of their gossip keys, and what they were asked; undefined where there are none. */
-  gossip: { readonly answer: GossipAnswer; readonly asked: [GossipOperation, string][] } | undefined;
+  gossip: { readonly answer: GossipKeysResponse; readonly asked: [GossipOperation, string][] } | undefined;
 
   readonly context: NomadContext;
 

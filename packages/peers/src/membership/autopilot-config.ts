@@ -1,16 +1,16 @@
 import { formatDuration, parseDuration } from "@steppe/shared";
 import type { ReadView } from "@steppe/state";
 
-/** How the leader looks after the servers, as `/v1/operator/autopilot/configuration` has it: durations are Go's texts. */
+/** The settings of `/v1/operator/autopilot/configuration`. Durations are Go duration strings. */
 export interface AutopilotConfig {
   /** A server that was silent for longer than this is not healthy. */
   readonly LastContactThreshold: string;
-  /** For how long a server must be healthy before it gets a vote, and must have failed before it is removed. */
+  /** How long a server must be healthy before it becomes a voter, or failed before it is removed. */
   readonly ServerStabilizationTime: string;
   readonly CleanupDeadServers: boolean;
   /** A server whose log is further behind the leader's is not healthy. */
   readonly MaxTrailingLogs: number;
-  /** Dead servers are not removed where fewer voters than this would be left. */
+  /** Dead servers are not removed if fewer voters than this would remain. */
   readonly MinQuorum: number;
   readonly EnableRedundancyZones: boolean;
   readonly DisableUpgradeMigration: boolean;
@@ -31,7 +31,7 @@ export const DEFAULT_AUTOPILOT_CONFIG: AutopilotConfig = Object.freeze({
 /** The key of the configuration in table `meta`. */
 export const AUTOPILOT_KEY = "autopilot";
 
-/** The configuration in force, with the indexes of its row; these are 0 where it was never set. */
+/** The current configuration with the indexes of its row, which are 0 if it was never set. */
 export function autopilotConfig(
   view: Pick<ReadView, "get">,
 ): AutopilotConfig & { readonly CreateIndex: number; readonly ModifyIndex: number } {
@@ -45,8 +45,8 @@ export function autopilotConfig(
 }
 
 /**
- * Reads what a client sent; keys in any case, what is absent stays as it is, unknown keys are ignored. A duration may be a number of
- * nanoseconds. Throws RangeError that says which field is wrong.
+ * Merges a client's update into the configuration. Keys are case-insensitive, absent fields stay unchanged, and unknown
+ * keys are ignored. A duration may be a number of nanoseconds. Throws a RangeError that names an invalid field.
  */
 export function changedAutopilotConfig(current: AutopilotConfig, input: unknown): AutopilotConfig {
   if (typeof input !== "object" || input === null || Array.isArray(input)) throw new RangeError("it must be an object");
@@ -76,7 +76,7 @@ function checked(field: keyof AutopilotConfig, value: unknown): unknown {
   return value;
 }
 
-/** A duration of a configuration, in milliseconds. */
+/** Converts a duration string of the configuration to milliseconds. */
 export function durationMs(text: string): number {
   return (parseDuration(text) ?? 0) / 1e6;
 }

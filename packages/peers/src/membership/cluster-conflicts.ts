@@ -1,4 +1,6 @@
-/** How long a conflict must last before it makes a server unhealthy: an operator who merges clusters passes through one. */
+/**
+ * How long a conflict must last before it makes a server unhealthy: an operator who merges clusters passes through one.
+ */
 const UNHEALTHY_AFTER_MS = 10_000;
 /** A server that has not refused for this long has stopped, and is no longer reported. */
 const SILENT_AFTER_MS = 3000;

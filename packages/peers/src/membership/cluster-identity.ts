@@ -2,10 +2,10 @@ import type { ReadView } from "@steppe/state";
 
 import type { Member, MemberRecord } from "./member.js";
 
-/** The key of the cluster's identity in table `meta`: a UUID that its first leader has made. */
+/** The key of the cluster ID in table `meta`: a UUID that the first leader generates. */
 export const CLUSTER_KEY = "cluster";
 
-/** Which cluster this state is of; "" until a leader has said so. */
+/** The ID of the cluster that this state belongs to; "" until a leader has written it. */
 export function clusterOf(state: Pick<ReadView, "get">): string {
   const id = state.get("meta", CLUSTER_KEY)?.Value;
   return typeof id === "string" ? id : "";
@@ -23,17 +23,17 @@ export function originOf(state: Pick<ReadView, "get">): string {
   return typeof id === "string" ? id : clusterOf(state);
 }
 
-/** What is known of the clusters here. */
+/** What this server knows about its own cluster and those of other regions. */
 export interface KnownClusters {
   readonly self: MemberRecord;
   readonly members: readonly Member[];
-  /** Whether this server's Raft configuration names that one. */
+  /** Whether a server is in this server's Raft configuration. */
   readonly isPeer: (id: string) => boolean;
 }
 
 /**
- * Whether that server is of another cluster that has the name of a region which is known here. Two such clusters would follow each other's
- * leaders, and one of them would lose its data. A server without data is of none yet.
+ * Whether a server belongs to a different cluster that uses the name of a known region. Two such clusters would follow
+ * each other's leaders, and one would lose its data. A server without data belongs to no cluster yet.
  */
 export function isOfAnotherCluster(record: MemberRecord, { self, members, isPeer }: KnownClusters): boolean {
   const { cluster = "", region } = record;
@@ -48,6 +48,6 @@ export function isOfAnotherCluster(record: MemberRecord, { self, members, isPeer
   }
   if (record.id === self.id || !record.bootstrapped || !self.bootstrapped) return false;
   if (cluster !== "" && self.cluster !== undefined) return cluster !== self.cluster;
-  // One of them has not heard yet which cluster it is of, or cannot say it: then the log knows.
+  // One of the two does not know its cluster ID yet, or is too old to send it, so the Raft configuration decides.
   return !isPeer(record.id);
 }

@@ -6,7 +6,7 @@ import { dial, listen, parseAddress } from "../rpc/sockets.js";
 import type { PeerConnections } from "../tls/agent-tls.js";
 import type { GossipKeys } from "./gossip-keys.js";
 
-/** The longest line that is read: a full list of some hundred members. */
+/** The longest accepted line: enough for a full list of several hundred members. */
 const LINE_BYTES_MAX = 256 * 1024;
 
 const errors = defineErrors({
@@ -17,21 +17,21 @@ const errors = defineErrors({
   memberNotSealed: { message: "This line is not sealed with any of the gossip keys" },
 });
 
-/** What a line is sealed for: a request that somebody sends back is no reply. */
+/** Encryption contexts. They differ so that a request that is reflected back cannot pass as a reply. */
 const REQUEST = "steppe members request";
 const REPLY = "steppe members reply";
 
-const print = (value: unknown, context: string, keys: GossipKeys | undefined): string =>
+const encodeLine = (value: unknown, context: string, keys: GossipKeys | undefined): string =>
   `${keys?.seal(JSON.stringify(value), context) ?? JSON.stringify(value)}\n`;
 
-/** @throws for a line that is no JSON, or is sealed with none of the keys */
-function parse(line: string, context: string, keys: GossipKeys | undefined): unknown {
+/** @throws if the line is not JSON, or none of the keys decrypts it */
+function decodeLine(line: string, context: string, keys: GossipKeys | undefined): unknown {
   const text = keys === undefined ? line : keys.open(line, context);
   if (text === undefined) throw errors.memberNotSealed();
   return JSON.parse(text);
 }
 
-/** Reads newline-terminated values; a line that is too long or not to be understood ends the connection. */
+/** Reads newline-terminated values. A line that is too long or invalid closes the connection. */
 function readLines(socket: Socket, parseLine: (line: string) => unknown, onValue: (value: unknown) => void): void {
   let rest = "";
   socket.setEncoding("utf8");
@@ -45,7 +45,7 @@ function readLines(socket: Socket, parseLine: (line: string) => unknown, onValue
       try {
         onValue(parseLine(line));
       } catch {
-        // A stranger's bytes: this connection ends, and nothing else happens.
+        // Invalid input from the network only closes its own connection.
         socket.destroy();
         return;
       }
@@ -53,67 +53,67 @@ function readLines(socket: Socket, parseLine: (line: string) => unknown, onValue
   });
 }
 
-/** A listener, and how to end it together with the connections that others keep to it. */
+/** A listening socket. `close` also closes the accepted connections. */
 export interface MemberListener {
   readonly port: number;
   close(): Promise<void>;
 }
 
-/** How members are kept from those who are none; plain where nothing is given. */
+/** The TLS settings and gossip keys that keep out non-members. Without either, traffic is plaintext. */
 export interface Protection {
   readonly peers?: PeerConnections | undefined;
   readonly keys?: GossipKeys | undefined;
 }
 
-/** Whether whoever is at the other end shows no certificate for servers of that region. */
-export type RefusesRegion = (region: string) => boolean;
+/** Whether the peer lacks a valid certificate for a server of that region. */
+export type RejectsRegion = (region: string) => boolean;
 
-/** Listens for other servers; `answer` gives the reply to one request or a promise of it, or undefined to hang up. */
+/** Listens for other servers. `handle` returns the reply to a request (or a promise of it), or undefined to hang up. */
 export async function listenForMembers(
   host: string,
   port: number,
-  answer: (request: unknown, refuses: RefusesRegion) => unknown,
+  handle: (request: unknown, refuses: RejectsRegion) => unknown,
   { peers, keys }: Protection = {},
 ): Promise<MemberListener> {
   const listening = { host, port, purpose: "the exchange of members", setting: "ports.serf", peers };
   const { server, close } = await listen(listening, (socket) => {
-    // Not everybody with a certificate of the CA is a server, and what a member says is believed.
-    if (peers?.refuse(socket) !== undefined) return void socket.destroy();
+    // Members are trusted, and not every holder of a certificate from the CA is a server.
+    if (peers?.verifyServer(socket) !== undefined) return void socket.destroy();
     socket.setTimeout(60_000, () => socket.destroy());
     socket.on("error", () => socket.destroy());
     const send = (reply: unknown): void => {
       if (reply === undefined) socket.destroy();
-      else socket.write(print(reply, REPLY, keys));
+      else socket.write(encodeLine(reply, REPLY, keys));
     };
-    // Whoever asks tells replies apart by their order.
+    // Replies must be sent in request order, which is how the client matches them.
     let sent: Promise<void> = Promise.resolve();
     readLines(
       socket,
-      (line) => parse(line, REQUEST, keys),
+      (line) => decodeLine(line, REQUEST, keys),
       (request) => {
-        const reply = answer(request, (region) => peers?.refuse(socket, region) !== undefined);
+        const reply = handle(request, (region) => peers?.verifyServer(socket, region) !== undefined);
         sent = sent.then(async () => send(await reply)).catch(() => void socket.destroy());
       },
     );
   });
-  // A stranger who cannot show a certificate is no news.
+  // Failed handshakes from unknown clients are not worth logging.
   server.on("tlsClientError", () => undefined);
   return { port: (server.address() as AddressInfo).port, close };
 }
 
-interface Waiting {
+interface PendingRequest {
   resolve: (reply: unknown) => void;
   reject: (error: Error) => void;
 }
 
-/** One connection to another server, kept while it lasts: requests are answered in order. */
+/** A persistent connection to another server. Replies arrive in request order. */
 export class MemberConnection {
   readonly #address: string;
   readonly #clock: Clock;
   readonly #protection: Protection;
   #socket: Socket | undefined;
-  #waiting: Waiting[] = [];
-  /** Connections in a row that never came to an answer. */
+  #waiting: PendingRequest[] = [];
+  /** Consecutive connection attempts that got no reply. */
   #failures = 0;
 
   constructor(address: string, clock: Clock, protection: Protection = {}) {
@@ -138,13 +138,13 @@ export class MemberConnection {
       };
       const socket = this.#open();
       this.#waiting.push({ resolve: settle(resolve), reject: settle(reject) });
-      socket.write(print(message, REQUEST, this.#protection.keys));
+      socket.write(encodeLine(message, REQUEST, this.#protection.keys));
     });
   }
 
-  /** Of whoever has answered last. */
+  /** Whether the connected peer lacks a valid certificate for a server of the region. */
   refuses(region: string): boolean {
-    return this.#socket !== undefined && this.#protection.peers?.refuse(this.#socket, region) !== undefined;
+    return this.#socket !== undefined && this.#protection.peers?.verifyServer(this.#socket, region) !== undefined;
   }
 
   close(): void {
@@ -167,7 +167,7 @@ export class MemberConnection {
     });
     readLines(
       socket,
-      (line) => parse(line, REPLY, keys),
+      (line) => decodeLine(line, REPLY, keys),
       (reply) => {
         this.#failures = 0;
         this.#waiting.shift()?.resolve(reply);

@@ -4,7 +4,7 @@ import { readIfExists, writeDurably } from "@steppe/shared/small-file";
 import { decrypt, encrypt } from "./sealed-box.js";
 
 const KEY_BYTES: ReadonlySet<number> = new Set([16, 24, 32]);
-/** More than one is there only while people change over from one to the next. */
+/** There is more than one key only during a key rotation. */
 const KEYS_MAX = 16;
 
 export const gossipErrors = defineErrors({
@@ -24,7 +24,7 @@ export const gossipErrors = defineErrors({
   gossipKeyFile: { message: "The gossip keys in {path} cannot be read: {reason}" },
 });
 
-/** What can be done with the keys of one server. */
+/** An operation on one server's gossip keyring. */
 export type GossipOperation = (typeof OPERATIONS)[number];
 const OPERATIONS = ["list", "install", "use", "remove"] as const;
 
@@ -37,7 +37,7 @@ interface GossipKey {
   readonly bytes: Buffer;
 }
 
-/** Which key a text is. @throws `gossipKeyForm` */
+/** Decodes a key. @throws `gossipKeyForm` */
 function bytesOf(key: string): Buffer {
   const bytes = Buffer.from(key, "base64");
   if (!KEY_BYTES.has(bytes.length) || bytes.toString("base64") !== key) throw gossipErrors.gossipKeyForm();
@@ -45,8 +45,8 @@ function bytesOf(key: string): Buffer {
 }
 
 /**
- * The keys that protect the exchange of members: lines are sealed with the first, and opened with any, so that servers go over to another
- * key one after the other. Each change is on disk before it counts.
+ * The gossip keyring. Messages are encrypted with the first key and decrypted with any, so that servers can switch to a
+ * new key one by one. Each change is written to disk before it takes effect.
  */
 export class GossipKeys {
   #keys: readonly GossipKey[];
@@ -59,7 +59,7 @@ export class GossipKeys {
     this.#save = save;
   }
 
-  /** In base64, the one that is in use first. */
+  /** The keys in base64, the primary key first. */
   list(): string[] {
     return this.#keys.map(({ text }) => text);
   }
@@ -68,7 +68,7 @@ export class GossipKeys {
     return encrypt(must(this.#keys[0], "a keyring has a key").bytes, Buffer.from(line), context);
   }
 
-  /** Undefined for what was sealed with none of the keys, or in another context. */
+  /** Decrypts a message. Undefined if no key fits, or if it was encrypted in another context. */
   open(box: string, context: string): string | undefined {
     for (const { bytes } of this.#keys) {
       try {
@@ -80,7 +80,9 @@ export class GossipKeys {
     return undefined;
   }
 
-  /** Changes the keys of this server; what has been done already is done again without harm. @throws where the key is none, or is not to be changed so */
+  /**
+   * Changes this server's keyring. Idempotent. @throws if the key is malformed, or the operation is not allowed for it
+   */
   async change(operation: GossipOperation, key: string): Promise<void> {
     if (operation === "list") return;
     const entry = { text: key, bytes: bytesOf(key) };
@@ -89,25 +91,25 @@ export class GossipKeys {
     if (operation === "install") {
       if (known) return;
       if (others.length >= KEYS_MAX) throw gossipErrors.tooManyGossipKeys({ max: KEYS_MAX });
-      return this.#keep([...others, entry]);
+      return this.#store([...others, entry]);
     }
     if (operation === "use") {
       if (!known) throw gossipErrors.gossipKeyUnknown();
-      return this.#keep([entry, ...others]);
+      return this.#store([entry, ...others]);
     }
     if (this.#keys[0]?.text === key) throw gossipErrors.gossipKeyInUse();
-    if (known) return this.#keep(others);
+    if (known) return this.#store(others);
   }
 
-  async #keep(keys: readonly GossipKey[]): Promise<void> {
+  async #store(keys: readonly GossipKey[]): Promise<void> {
     await this.#save(keys.map(({ text }) => text));
     this.#keys = keys;
   }
 }
 
 /**
- * The keys of a server: what is in its file, or else what the configuration says. Without either there are none, and members are
- * exchanged in plain: the file has to go for that. `warn` is told where the configuration's key does not count.
+ * Loads a server's keyring from its file, or else from the configured key. Without either, gossip is plaintext, so
+ * turning encryption off requires deleting the file. Calls `warn` if the file overrides the configured key.
  */
 export async function openGossipKeys(
   path: string,
@@ -115,17 +117,17 @@ export async function openGossipKeys(
   warn: (text: string) => void,
 ): Promise<GossipKeys | undefined> {
   const save = (keys: readonly string[]): Promise<void> => writeDurably(path, `${JSON.stringify(keys)}\n`);
-  const kept = await readKeys(path);
+  const stored = await readKeys(path);
   const isConfigured = configured !== undefined && configured !== "";
-  if (kept === undefined) {
+  if (stored === undefined) {
     if (!isConfigured) return undefined;
     const keys = new GossipKeys([configured], save);
     await save([configured]);
     return keys;
   }
-  if (isConfigured && !kept.includes(configured))
+  if (isConfigured && !stored.includes(configured))
     warn(`server.encrypt is not among the gossip keys in ${path}, which are used in its place`);
-  return new GossipKeys(kept, save);
+  return new GossipKeys(stored, save);
 }
 
 async function readKeys(path: string): Promise<readonly string[] | undefined> {
@@ -137,7 +139,7 @@ async function readKeys(path: string): Promise<readonly string[] | undefined> {
     const keys = JSON.parse(text) as unknown;
     if (Array.isArray(keys) && keys.length > 0 && keys.every((key) => typeof key === "string")) return keys;
   } catch {
-    // What is no JSON is no list of keys either.
+    // Invalid JSON is reported below.
   }
   throw gossipErrors.gossipKeyFile({ path, reason: "it is no list of keys" });
 }

@@ -24,32 +24,34 @@ export class MemberList {
     return [...this.#members.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
-  /** Changes this server's own record; every change is a new incarnation. */
+  /** Changes this server's own record. Every change raises its incarnation. */
   updateSelf(change: Partial<Pick<MemberRecord, "bootstrapped" | "cluster" | "left">>): void {
     const self = this.self();
     this.#put({ ...self, ...change, incarnation: self.incarnation + 1 });
   }
 
   /**
-   * Takes over records that are newer than ours; returns the names of members that changed. A record of this server
-   * itself with a higher incarnation (an operator's force-leave, or an earlier life) is overruled by a higher one; so
-   * is one of another identity with the same: nobody else can tell which of the two lives. Of a server's names the newest counts.
+   * Adopts the records that are newer than the local ones, and returns the names of the changed members.
+   *
+   * A newer record about this server itself (from a force-leave or a previous run) is refuted by raising the own
+   * incarnation above it. So is a record with the same name and incarnation but another ID, because no other server can
+   * tell which of the two is alive. If a server ID appears under several names, the newest wins.
    */
   merge(records: readonly MemberRecord[], nowMs: number): string[] {
     const changed: string[] = [];
     for (const record of records) {
       const known = this.#members.get(record.name);
       const isSelf = record.name === this.#self;
-      const rivals = isSelf && known?.incarnation === record.incarnation && known.id !== record.id;
-      if (known !== undefined && record.incarnation <= known.incarnation && !rivals) continue;
+      const sameNameOtherId = isSelf && known?.incarnation === record.incarnation && known.id !== record.id;
+      if (known !== undefined && record.incarnation <= known.incarnation && !sameNameOtherId) continue;
       if (isSelf) {
         this.#put({ ...this.self(), incarnation: record.incarnation + 1 });
       } else {
-        // A server that was started again under another name, or in another region, is that one now.
+        // A server that restarted under another name or in another region replaces its old record.
         const others = this.all().filter((member) => member.id === record.id && member.name !== record.name);
         if (others.some((member) => member.incarnation > record.incarnation)) continue;
         for (const { name } of others) if (name !== this.#self) this.remove(name);
-        // Only a living owner raises its incarnation (or a forced leave does): the news is a sign of life.
+        // Only a running server raises its incarnation (apart from force-leave), so a newer record is a sign of life.
         this.#put({ ...record, status: record.left ? "left" : "alive", lastSeenMs: nowMs });
       }
       changed.push(record.name);
@@ -57,8 +59,8 @@ export class MemberList {
     return changed;
   }
 
-  /** A probe was answered: the member is alive, whatever was thought of it. Returns true where that is news. */
-  answered(name: string, nowMs: number): boolean {
+  /** Marks a member as alive after contact with it. Returns true if its status changed. */
+  markAlive(name: string, nowMs: number): boolean {
     const member = this.#members.get(name);
     if (member === undefined || member.left) return false;
     this.#members.set(name, { ...member, status: "alive", lastSeenMs: nowMs });
@@ -76,7 +78,7 @@ export class MemberList {
     return failed;
   }
 
-  /** An operator says that a failed member is gone for good. Returns false where there is no such member, or it lives. */
+  /** Marks a failed member as left, at an operator's request. Returns false if it is unknown or alive. */
   forceLeave(name: string): boolean {
     const member = this.#members.get(name);
     if (member === undefined || member.status === "alive") return false;
@@ -84,20 +86,20 @@ export class MemberList {
     return true;
   }
 
-  /** Forgets a member that has left, or failed, for good. */
+  /** Deletes a member's record. */
   remove(name: string): void {
     this.#members.delete(name);
     this.#digest = undefined;
   }
 
-  /** What is sent to others. */
+  /** The records as they are sent to other servers, without the local status. */
   records(): MemberRecord[] {
     return this.all().map(({ status: _status, lastSeenMs: _lastSeenMs, ...record }) => record);
   }
 
   /**
-   * Equal digests mean equal records: the probe's cheap test of whether there is anything to exchange. The identity is
-   * in it, for a server that lost its data is another one, and may have begun with the incarnation of the first.
+   * Equal digests mean equal records, so a probe can cheaply tell whether an exchange is needed. It includes the server
+   * IDs: a server that lost its data has a new ID, but may have the same incarnation as before.
    */
   digest(): string {
     this.#digest ??= this.all()

@@ -1,8 +1,8 @@
 import type { ClusterConflict } from "./cluster-conflicts.js";
 
 /**
- * What one server says of itself to all others. Only the owner raises its incarnation, so of two records the one with
- * the higher incarnation is true, whoever it came from.
+ * The record that a server gossips about itself. Only that server raises the incarnation, so of two records the one
+ * with the higher incarnation wins, regardless of which server relayed it.
  */
 export interface MemberRecord {
   /** `NAME.REGION`, as Nomad's members are called; unique in the federation. */
@@ -11,33 +11,33 @@ export interface MemberRecord {
   readonly id: string;
   readonly region: string;
   readonly datacenter: string;
-  /** `host:port` of the member exchange. */
+  /** `host:port` for gossip. */
   readonly serfAddress: string;
   /** `host:port` of the servers' RPC. */
   readonly rpcAddress: string;
   /** `host:port` of the HTTP API. */
   readonly httpAddress: string;
   readonly build: string;
-  /** How many servers its region waits for before the first election; 0 where it only joins. */
+  /** Its `bootstrap_expect`: how many servers must be known before the first election; 0 if it only joins. */
   readonly expect: number;
-  /** It holds Raft state: its region has been bootstrapped, and must not be a second time. */
+  /** The server has Raft state, so its region must not be bootstrapped again. */
   readonly bootstrapped: boolean;
-  /** Which cluster its Raft state is of; absent where it has none, or is of a version that knows none. See `CLUSTER_KEY`. */
+  /** The cluster ID of its Raft state (see `CLUSTER_KEY`); absent without state, and on older versions. */
   readonly cluster?: string;
-  /** The public key that root keys are sealed with for this server; "" where it has none. */
+  /** The public key with which root keys are wrapped for this server; "" if it has none. */
   readonly sealingKey?: string;
-  /** Raised by the owner at every change of its record, and at every start. */
+  /** Raised by the server at every start and every change of its record. */
   readonly incarnation: number;
-  /** The owner has left on purpose, or an operator has said so in its place. */
+  /** The server has left gracefully, or an operator has forced it to leave. */
   readonly left: boolean;
 }
 
 export type MemberStatus = "alive" | "failed" | "left";
 
-/** A record with this server's own opinion of its owner: probes are not passed on, so opinions never conflict. */
+/** A record with this server's own view of its status. Statuses are never gossiped, so they cannot conflict. */
 export interface Member extends MemberRecord {
   readonly status: MemberStatus;
-  /** Monotonic time of the last answer. */
+  /** Monotonic time of the last contact. */
   readonly lastSeenMs: number;
 }
 
@@ -49,7 +49,7 @@ export interface Members {
   conflict(): ClusterConflict | undefined;
 }
 
-/** The regions that there are servers of, by name: those whose servers have all left are none any more. */
+/** The sorted names of the regions that have at least one server which has not left. */
 export function regionsOf(members: Pick<Members, "members">): string[] {
   const present = members.members().filter((member) => member.status !== "left");
   return [...new Set(present.map((member) => member.region))].sort();
@@ -67,7 +67,7 @@ const TEXT_FIELDS = [
 ] as const;
 const TEXT_MAX = 256;
 
-/** Checks a record that came from the network; undefined where it is none. */
+/** Validates a record from the network; undefined if it is invalid. */
 export function parseRecord(value: unknown): MemberRecord | undefined {
   if (typeof value !== "object" || value === null) return undefined;
   const record = value as Record<string, unknown>;

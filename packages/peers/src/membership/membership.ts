@@ -6,7 +6,7 @@ import {
   MemberConnection,
   type MemberListener,
   type Protection,
-  type RefusesRegion,
+  type RejectsRegion,
 } from "./exchange.js";
 import { type ClusterConflict, ClusterConflicts } from "./cluster-conflicts.js";
 import { isOfAnotherCluster } from "./cluster-identity.js";
@@ -33,49 +33,49 @@ export interface MembershipOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: { info(text: string): void; warn(text: string): void };
-  /** `host:port` of servers to find the others through; tried again until one answers. */
+  /** `host:port` of the servers to join; retried until one responds. */
   readonly retryJoin: readonly string[];
   readonly retryIntervalMs: number;
-  /** The servers that this one knew before it was started again: joined as those of `retryJoin` are. */
+  /** The servers known before the last restart, which are joined like those in `retryJoin`. */
   readonly remembered?: RememberedPeers;
   readonly probeIntervalMs?: number;
   readonly failAfterMs?: number;
-  /** Plain without it. */
+  /** TLS settings; plaintext if omitted. */
   readonly peers?: PeerConnections | undefined;
   /** The newest version of the Raft log that this server can apply. */
   readonly logVersion?: number;
-  /** Which cluster this server's state is of; "" while it does not know. */
+  /** The cluster ID of this server's state; "" while it is unknown. */
   readonly cluster?: () => string;
-  /** Whether this server's Raft configuration names that one. */
+  /** Whether a server is in this server's Raft configuration. */
   readonly isPeer?: (id: string) => boolean;
-  /** The keys that the exchange is sealed with; not sealed without. */
+  /** The keyring that encrypts gossip; unencrypted if omitted. */
   readonly keys?: GossipKeys | undefined;
 }
 
-/** What the servers said when they were asked about their gossip keys. */
-export interface GossipAnswer {
-  /** What went wrong, by the server's name. */
+/** The combined replies of all servers to a keyring operation. */
+export interface GossipKeysResponse {
+  /** Error messages by server name. */
   readonly messages: Readonly<Record<string, string>>;
-  /** How many servers have a key, by the key. */
+  /** For each key, how many servers have it installed. */
   readonly keys: Readonly<Record<string, number>>;
-  /** How many servers were asked. */
+  /** How many servers were contacted. */
   readonly count: number;
 }
 
 const FOREIGN_SERVER =
   "cannot join: it belongs to another cluster of the same region. To make one cluster, stop the server whose data you do not need, move its data_dir away, and start it again";
 
-/** Of strangers, who may call themselves anything. */
+/** Bounds the set of logged warnings, because unknown peers can send arbitrary names. */
 const WARNINGS_MAX = 1000;
-/** How long a server may take to put a key on its disk. */
+/** How long a server may take to write a key to its disk. */
 const KEYS_TIMEOUT_MS = 10_000;
 
 interface PushPull {
   readonly type: "push-pull" | "ping";
   readonly from: string;
-  /** The sender's own `logVersion`. It is no part of the records, which older servers pass on without what they do not know. */
+  /** The sender's `logVersion`. It is not in the records, because older servers drop unknown fields when relaying. */
   readonly log?: number;
-  /** The sender's own record; older servers do not say it. */
+  /** The sender's own record; older servers omit it. */
   readonly sender?: MemberRecord;
   readonly digest: string;
   readonly members?: readonly MemberRecord[];
@@ -89,14 +89,14 @@ interface KeyRequest {
 
 interface KeyReply {
   readonly keys: readonly string[];
-  /** "" where it is done. */
+  /** "" on success. */
   readonly error: string;
 }
 
 /**
- * Who is there: all servers of all regions, known to each. Every server probes every other over one kept connection; a
- * probe carries a digest, and where digests differ the full lists are exchanged (push-pull anti-entropy). There are
- * dozens of servers, so a full mesh is cheap, and a change reaches everybody in one round.
+ * Gossip membership: every server knows all servers of all regions. Each probes every other over one persistent
+ * connection. A probe carries a digest, and if digests differ the full lists are exchanged (push-pull anti-entropy).
+ * With only dozens of servers a full mesh is cheap, and a change reaches all of them in one round.
  */
 export class Membership {
   readonly #options: MembershipOptions;
@@ -104,13 +104,13 @@ export class Membership {
   readonly #connections = new Map<string, MemberConnection>();
   readonly #listeners = new Set<() => void>();
   readonly #protection: Protection;
-  /** Where the others may be found at the start. */
+  /** The addresses to join at startup. */
   readonly #joinAddresses: readonly string[];
   readonly #conflicts = new ClusterConflicts();
   readonly #probing = new Set<string>();
-  /** What others said of the log when they were heard last, by their names. */
+  /** The log version that each server last reported, by name. */
   readonly #logVersions = new Map<string, number>();
-  /** Said once each. */
+  /** Warnings that have been logged, so that each appears once. */
   readonly #warnings = new Set<string>();
   #listener: MemberListener | undefined;
   #timers: Timer[] = [];
@@ -122,7 +122,8 @@ export class Membership {
     const addresses = new Set([...options.retryJoin, ...(options.remembered?.addresses ?? [])]);
     addresses.delete(options.self.serfAddress);
     this.#joinAddresses = [...addresses];
-    // The time of its start, in milliseconds: an earlier life of this server never looks newer, even one that ended within the second.
+    // The start time in milliseconds, so that the record of a previous run never looks newer, even after a fast
+    // restart.
     const incarnation = Math.floor(options.clock.nowMs());
     this.#list = new MemberList({ ...options.self, incarnation, left: false }, options.clock.monotonicMs());
   }
@@ -132,22 +133,22 @@ export class Membership {
     this.#listener = await listenForMembers(
       bindHost,
       bindPort,
-      (request, refuses) => this.#answer(request, refuses),
+      (request, refuses) => this.#handleRequest(request, refuses),
       this.#protection,
     );
     this.#timers.push(clock.every(probeIntervalMs, () => this.#probeAll(), true));
-    this.#joinUntilAnswered(0);
+    this.#retryJoin(0);
   }
 
-  /** Stops; with `leave`, the others are told first that this server will not be back. */
+  /** Stops gossip. With `leave`, first announces that this server is leaving permanently. */
   async stop(leave: boolean): Promise<void> {
     if (leave && !this.#stopped) {
       this.#list.updateSelf({ left: true });
-      // Those that it has asked to join may know it already, though their answer has not come yet.
+      // Include the join addresses: those servers may already know this one, though their reply has not arrived.
       const addresses = new Set([...this.#others().map((member) => member.serfAddress), ...this.#joinAddresses]);
       await Promise.allSettled([...addresses].map((address) => this.#exchange(address)));
-      // Who has left comes back only when it is told whom to join.
-      this.#options.remembered?.keep([]);
+      // A server that has left rejoins only if it is explicitly configured to.
+      this.#options.remembered?.save([]);
     }
     this.#stopped = true;
     for (const timer of this.#timers) timer.clear();
@@ -170,13 +171,13 @@ export class Membership {
     return this.#conflicts.report(self.region, own.length, clock.monotonicMs());
   }
 
-  /** Calls `fn` after every change of who is there or what they say. Returns how to end that. */
+  /** Calls `fn` after every change to the members or their records. Returns an unsubscribe function. */
   onChange(fn: () => void): () => void {
     this.#listeners.add(fn);
     return () => this.#listeners.delete(fn);
   }
 
-  /** Says of this server that its region has been bootstrapped. */
+  /** Announces that this server has Raft state. */
   markBootstrapped(): void {
     if (this.#list.self().bootstrapped) return;
     this.#list.updateSelf({ bootstrapped: true });
@@ -184,7 +185,7 @@ export class Membership {
     this.#probeAll();
   }
 
-  /** Contacts other servers now; returns how many answered, with the errors of those that did not. */
+  /** Contacts other servers now. Returns how many responded, and the errors of the others. */
   async join(addresses: readonly string[]): Promise<{ joined: number; errors: string[] }> {
     const results = await Promise.allSettled(addresses.map((address) => this.#exchange(address)));
     const failures = results.filter((result) => result.status === "rejected");
@@ -194,7 +195,7 @@ export class Membership {
     };
   }
 
-  /** Marks a failed member as gone; with `prune` it is forgotten altogether. */
+  /** Marks a failed member as left. With `prune`, its record is also deleted. */
   forceLeave(name: string, prune: boolean): boolean {
     const left = this.#list.forceLeave(name);
     if (left && prune) this.#list.remove(name);
@@ -202,7 +203,7 @@ export class Membership {
     return left;
   }
 
-  /** The first of these servers that cannot apply entries of this version of the log, as far as is known; undefined where all can. */
+  /** The first of these servers that is not known to support this log version; undefined if all do. */
   olderThan(
     version: number,
     serverIDs: readonly string[],
@@ -218,28 +219,29 @@ export class Membership {
     return this.#logVersions.get(this.#list.all().find((one) => one.id === id)?.name ?? "");
   }
 
-  /** Notes what a server said of itself; one that says nothing is of the first version. */
-  #heard({ from, log }: Partial<PushPull>): void {
+  /** Records the sender's log version. A server that sends none has version 1. */
+  #recordLogVersion({ from, log }: Partial<PushPull>): void {
     if (typeof from !== "string" || this.#list.get(from) === undefined) return;
     this.#logVersions.set(from, typeof log === "number" ? log : 1);
   }
 
-  /** What each message says of its sender. */
+  /** The sender fields of every message. */
   get #sender(): { from: string; log: number; sender: MemberRecord } {
     const { status: _status, lastSeenMs: _lastSeenMs, ...sender } = this.#list.self();
     return { from: sender.name, log: this.#options.logVersion ?? 1, sender };
   }
 
-  /** Whether members are exchanged under gossip keys. */
+  /** Whether gossip is encrypted. */
   get sealed(): boolean {
     return this.#options.keys !== undefined;
   }
 
   /**
-   * Has all servers of all regions, this one included, tell or change their gossip keys.
-   * @throws `noGossipKeys`, and where this server refuses: the others are not asked then
+   * Lists or changes the gossip keys on all servers of all regions, starting with this one.
+   *
+   * @throws `noGossipKeys`, or this server's own error, in which case the others are not contacted
    */
-  async gossipKeys(operation: GossipOperation, key: string): Promise<GossipAnswer> {
+  async gossipKeys(operation: GossipOperation, key: string): Promise<GossipKeysResponse> {
     const { keys, self } = this.#options;
     if (keys === undefined) throw gossipErrors.noGossipKeys();
     await keys.change(operation, key);
@@ -250,24 +252,25 @@ export class Membership {
         async ({ serfAddress }) => (await this.#connection(serfAddress).request(request, KEYS_TIMEOUT_MS)) as KeyReply,
       ),
     );
-    const answers = new Map<string, KeyReply>([[self.name, { keys: keys.list(), error: "" }]]);
+    const repliesByName = new Map<string, KeyReply>([[self.name, { keys: keys.list(), error: "" }]]);
     for (const [nth, reply] of replies.entries())
-      answers.set(
+      repliesByName.set(
         others[nth]?.name ?? "",
         reply.status === "fulfilled" ? reply.value : { keys: [], error: errorMessage(reply.reason) },
       );
     const counts: Record<string, number> = {};
-    for (const { keys: known } of answers.values()) for (const text of known) counts[text] = (counts[text] ?? 0) + 1;
-    const failed = [...answers].filter(([, { error }]) => error !== "");
+    for (const { keys: known } of repliesByName.values())
+      for (const text of known) counts[text] = (counts[text] ?? 0) + 1;
+    const failed = [...repliesByName].filter(([, { error }]) => error !== "");
     return {
       messages: Object.fromEntries(failed.map(([name, { error }]) => [name, error])),
       keys: counts,
-      count: answers.size,
+      count: repliesByName.size,
     };
   }
 
-  /** What another server asks of this one's keys. It knows one of them, or its question would not have been understood. */
-  async #answerKeys(request: object): Promise<KeyReply | undefined> {
+  /** Handles another server's keyring operation. Decrypting the request has proved that the sender holds a key. */
+  async #handleKeyRequest(request: object): Promise<KeyReply | undefined> {
     const { keys } = this.#options;
     const { operation, key } = request as Partial<KeyRequest>;
     if (keys === undefined || typeof key !== "string" || !isGossipOperation(operation)) return undefined;
@@ -275,18 +278,18 @@ export class Membership {
     return { keys: keys.list(), error };
   }
 
-  #joinUntilAnswered(attempt: number): void {
+  #retryJoin(attempt: number): void {
     const { clock, random, retryIntervalMs, logger } = this.#options;
     const addresses = this.#joinAddresses;
     if (addresses.length === 0 || this.#stopped) return;
     void this.join(addresses).then(({ joined, errors }) => {
       if (this.#stopped) return;
-      // At start-up the others may be a few milliseconds behind: quick first tries save a second of waiting.
+      // At startup the others may be only milliseconds behind, so quick first retries save a second of waiting.
       const complete = joined === addresses.length || attempt > 20;
       if (joined > 0 && complete) return;
       if (joined === 0 && attempt === 20) logger.warn(`No server could be joined yet: ${errors.join("; ")}`);
       const delayMs = attempt < 20 ? 50 + random.next() * 50 : retryIntervalMs * (0.75 + random.next() / 2);
-      this.#timers.push(clock.after(delayMs, () => this.#joinUntilAnswered(attempt + 1), true));
+      this.#timers.push(clock.after(delayMs, () => this.#retryJoin(attempt + 1), true));
     });
   }
 
@@ -296,7 +299,7 @@ export class Membership {
 
   #probeAll(): void {
     const { clock, failAfterMs = 3000, logger } = this.#options;
-    this.#belongTo(this.#options.cluster?.() ?? "");
+    this.#setCluster(this.#options.cluster?.() ?? "");
     for (const member of this.#others()) {
       if (this.#probing.has(member.name)) continue;
       this.#probing.add(member.name);
@@ -317,21 +320,21 @@ export class Membership {
     try {
       const reply = (await this.#connection(member.serfAddress).request(message, 2000)) as Partial<PushPull>;
       if (this.#isForeign(reply)) return this.#noteConflict(reply, member.serfAddress);
-      // An address that leads elsewhere, to this server itself for one, says nothing of who is said to be there.
-      if (reply.from !== member.name) return this.#replaced(member, reply.from);
-      this.#heard(reply);
+      // A reply from a different server, or from this one itself, says nothing about the probed member.
+      if (reply.from !== member.name) return this.#leaveIfReplaced(member, reply.from);
+      this.#recordLogVersion(reply);
       if (reply.digest !== this.#list.digest()) await this.#exchange(member.serfAddress);
-      if (this.#list.answered(member.name, this.#options.clock.monotonicMs())) {
+      if (this.#list.markAlive(member.name, this.#options.clock.monotonicMs())) {
         this.#options.logger.info(`Server ${member.name} answers again`);
         this.#changed();
       }
     } catch {
-      // Silence is what `expire` counts; nothing else is to be done about one probe.
+      // A single failed probe needs no action: `expire` detects prolonged silence.
     }
   }
 
   async #exchange(address: string): Promise<void> {
-    // Who is not known yet is heard first: another cluster must not learn who is in this one.
+    // Send an unknown server an empty list first, so that another cluster does not learn this one's members.
     if (!this.#list.all().some((member) => member.serfAddress === address)) await this.#pushPull(address, []);
     await this.#pushPull(address, this.#list.records());
   }
@@ -347,40 +350,42 @@ export class Membership {
     }
     this.#conflicts.joined(address);
     if (reply.from === self.name) throw gossipErrors.leadsHere({ address });
-    // Who does not say whom it knows has refused.
+    // A reply without members is a rejection.
     if (reply.members === undefined) throw membershipErrors.regionTaken({ address, region: self.region });
     if (this.#isImpostor(reply.from, (region) => connection.refuses(region)))
       throw membershipErrors.impostor({ address });
     this.#merge(reply.members);
-    this.#heard(reply);
+    this.#recordLogVersion(reply);
   }
 
-  /** Which cluster this server is of, as soon as that is known, and for good. Members that turn out to be of another one are none. */
-  #belongTo(cluster: string): void {
+  /** Sets this server's cluster ID, once, and drops the members that turn out to belong to another cluster. */
+  #setCluster(cluster: string): void {
     if (cluster === "" || this.#list.self().cluster !== undefined) return;
     this.#list.updateSelf({ cluster });
-    for (const member of this.#others()) if (this.#isOfAnother(member)) this.#list.remove(member.name);
+    for (const member of this.#others()) if (this.#isOfAnotherCluster(member)) this.#list.remove(member.name);
     this.#changed();
   }
 
-  #isOfAnother(record: MemberRecord): boolean {
+  #isOfAnotherCluster(record: MemberRecord): boolean {
     const { isPeer = () => true } = this.#options;
     return isOfAnotherCluster(record, { self: this.#list.self(), members: this.#list.all(), isPeer });
   }
 
-  /** Whether whoever sent this is of another cluster that has the name of a region which is known here. */
+  /** Whether the sender belongs to a different cluster that uses the name of a known region. */
   #isForeign({ from, sender, members }: Partial<PushPull>): boolean {
-    const said = [sender, ...(Array.isArray(members) ? (members as unknown[]) : [])].map(parseRecord);
-    const record = said.find((one) => one?.name === from);
+    const records = [sender, ...(Array.isArray(members) ? (members as unknown[]) : [])].map(parseRecord);
+    const record = records.find((one) => one?.name === from);
     if (record === undefined) return false;
     const self = this.#list.self();
-    // A server that was upgraded and has not got the log since is of the cluster of those whom its log names.
+    // An upgraded server that has not received the cluster ID through the log yet adopts that of its Raft peers.
     if (record.region === self.region && self.cluster === undefined && this.#options.isPeer?.(record.id) === true)
-      this.#belongTo(record.cluster ?? "");
-    return this.#isOfAnother(record);
+      this.#setCluster(record.cluster ?? "");
+    return this.#isOfAnotherCluster(record);
   }
 
-  /** Only servers in `retry_join` count: any other server could otherwise change this server's health by contacting it. */
+  /**
+   * Only servers in `retry_join` count: any other server could otherwise change this server's health by contacting it.
+   */
   #noteConflict({ sender }: Partial<PushPull>, address: string): void {
     const { self, retryJoin, clock } = this.#options;
     const record = parseRecord(sender);
@@ -389,8 +394,8 @@ export class Membership {
     this.#conflicts.refused(address, record.name, clock.monotonicMs());
   }
 
-  /** Another server answers where that one was: as soon as it counts as failed, it has left. */
-  #replaced({ name, serfAddress, status }: Member, by: unknown): void {
+  /** Another server responds at the member's address. Once the member counts as failed, it is marked as left. */
+  #leaveIfReplaced({ name, serfAddress, status }: Member, by: unknown): void {
     const successor = typeof by === "string" && by !== this.#options.self.name ? this.#list.get(by) : undefined;
     if (status !== "failed" || successor?.status !== "alive" || successor.serfAddress !== serfAddress) return;
     this.#options.logger.info(`Server ${name} has left: ${successor.name} is at its address now`);
@@ -405,8 +410,8 @@ export class Membership {
     return connection;
   }
 
-  /** A server's certificate is for its own region: one of another region is no member of this one, whatever it calls itself. */
-  #isImpostor(name: unknown, refuses: RefusesRegion): boolean {
+  /** A server's certificate names its region. A peer that claims to be in a different region is rejected. */
+  #isImpostor(name: unknown, refuses: RejectsRegion): boolean {
     if (typeof name !== "string" || !refuses(regionOf(name))) return false;
     this.#warnOnce(name, "is not let in: its certificate is not for a server of its region");
     return true;
@@ -419,14 +424,15 @@ export class Membership {
     this.#options.logger.warn(warning);
   }
 
-  #answer(request: unknown, refuses: RefusesRegion): unknown {
+  #handleRequest(request: unknown, refuses: RejectsRegion): unknown {
     if (this.#stopped || typeof request !== "object" || request === null) return undefined;
-    if ((request as Partial<KeyRequest>).type === "keys") return this.#answerKeys(request);
+    if ((request as Partial<KeyRequest>).type === "keys") return this.#handleKeyRequest(request);
     const { type, members, from } = request as Partial<PushPull>;
     if (type !== "ping" && type !== "push-pull") return undefined;
     if (this.#isImpostor(from, refuses)) return undefined;
     if (this.#isForeign(request)) {
-      // One that was upgraded, and was removed meanwhile, cannot say yet whose it is: that is no news.
+      // No warning without a cluster ID: the sender may be an upgraded server that was removed before it learned its
+      // own.
       const sender = parseRecord((request as Partial<PushPull>).sender);
       if (sender?.cluster !== undefined) {
         this.#warnOnce(from, FOREIGN_SERVER);
@@ -435,9 +441,9 @@ export class Membership {
       return { type, ...this.#sender, digest: "" } satisfies PushPull;
     }
     if (type === "push-pull") this.#merge(members);
-    this.#heard(request);
+    this.#recordLogVersion(request);
     const others = typeof from === "string" && from !== this.#options.self.name;
-    const known = others && this.#list.answered(from, this.#options.clock.monotonicMs());
+    const known = others && this.#list.markAlive(from, this.#options.clock.monotonicMs());
     if (known) this.#changed();
     const reply: PushPull = { type, ...this.#sender, digest: this.#list.digest() };
     return type === "ping" ? reply : { ...reply, members: this.#list.records() };
@@ -448,20 +454,20 @@ export class Membership {
     const records = members
       .map(parseRecord)
       .filter((record) => record !== undefined)
-      .filter((record) => !this.#isOfAnother(record));
+      .filter((record) => !this.#isOfAnotherCluster(record));
     if (this.#list.merge(records, this.#options.clock.monotonicMs()).length === 0) return;
     this.#changed();
-    // Pass the news on at once rather than at the next round: a new server is known everywhere in milliseconds.
+    // Propagate the change now, not in the next round, so that a new server is known everywhere in milliseconds.
     if (!this.#stopped) this.#probeAll();
   }
 
   #changed(): void {
-    // Alone, this server has not found the others yet, and must not forget them.
+    // A server that knows only itself has not found the others yet, and must keep their stored addresses.
     if (!this.#stopped && this.#list.all().length > 1)
-      this.#options.remembered?.keep(this.#others().map((member) => member.serfAddress));
+      this.#options.remembered?.save(this.#others().map((member) => member.serfAddress));
     for (const listener of this.#listeners) listener();
   }
 }
 
-/** Of a server's full name, `NAME.REGION`. */
+/** The region part of a full server name, `NAME.REGION`. */
 const regionOf = (name: unknown): string => (typeof name === "string" ? name.slice(name.lastIndexOf(".") + 1) : "");

@@ -2,8 +2,8 @@ import { errorMessage } from "@steppe/shared";
 import { readIfExists, writeDurably } from "@steppe/shared/small-file";
 
 /**
- * Where the other servers were last, in a small file. They do not look for a server that they have removed: after its own restart it has to
- * find them, whoever its configuration names.
+ * Stores the other servers' last known addresses in a small file. They do not contact a server that they have removed,
+ * so after a restart it has to find them itself, even if its `retry_join` is out of date.
  */
 export class RememberedPeers {
   /** The addresses that were known when this server started. */
@@ -20,7 +20,7 @@ export class RememberedPeers {
     this.#warn = warn;
   }
 
-  /** Reads the file. One that cannot be read is no reason not to start: `warn` is told, and nobody is remembered. */
+  /** Reads the file. An unreadable file does not prevent startup: it causes a warning and an empty list. */
   static async open(path: string, warn: (text: string) => void): Promise<RememberedPeers> {
     try {
       return new RememberedPeers(path, parse((await readIfExists(path)) ?? "[]"), warn);
@@ -30,8 +30,8 @@ export class RememberedPeers {
     }
   }
 
-  /** Writes the addresses down if they have changed, one time after the other. */
-  keep(addresses: readonly string[]): void {
+  /** Saves the addresses if they have changed. Writes are serialized. */
+  save(addresses: readonly string[]): void {
     const content = contentOf(addresses);
     if (content === this.#content) return;
     this.#content = content;

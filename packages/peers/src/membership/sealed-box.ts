@@ -17,7 +17,7 @@ const SEALING = "steppe sealed box v1";
 /** AES of the key's length (32 bytes: AES-256) in GCM mode. */
 const cipherOf = (key: Uint8Array) => `aes-${key.length * 8}-gcm` as "aes-256-gcm";
 
-/** Nonce, ciphertext and tag, in base64. `context` is authenticated with it: the box opens in its place only. */
+/** Returns nonce, ciphertext and tag in base64. `context` is authenticated data: decryption needs the same one. */
 export function encrypt(key: Uint8Array, plaintext: Uint8Array, context: string): string {
   const nonce = randomBytes(NONCE_BYTES);
   const cipher = createCipheriv(cipherOf(key), key, nonce);
@@ -25,7 +25,7 @@ export function encrypt(key: Uint8Array, plaintext: Uint8Array, context: string)
   return Buffer.concat([nonce, cipher.update(plaintext), cipher.final(), cipher.getAuthTag()]).toString("base64");
 }
 
-/** Throws where the key or the context is another, or a byte was changed. */
+/** Throws if the key or the context is wrong, or the data was modified. */
 export function decrypt(key: Uint8Array, box: string, context: string): Buffer {
   const bytes = Buffer.from(box, "base64");
   const decipher = createDecipheriv(cipherOf(key), key, bytes.subarray(0, NONCE_BYTES));
@@ -34,7 +34,7 @@ export function decrypt(key: Uint8Array, box: string, context: string): Buffer {
   return Buffer.concat([decipher.update(bytes.subarray(NONCE_BYTES, -TAG_BYTES)), decipher.final()]);
 }
 
-/** Encrypts for the owner of an X25519 key: a fresh key pair agrees with it on a key that is used once. */
+/** Encrypts for the owner of an X25519 key, with a one-time key derived from an ephemeral key pair. */
 export function seal(recipient: KeyObject, plaintext: Uint8Array, context: string): string {
   const { publicKey, privateKey } = generateKeyPairSync("x25519");
   const key = sharedKey(privateKey, recipient, context);
@@ -55,10 +55,10 @@ function sharedKey(privateKey: KeyObject, publicKey: KeyObject, context: string)
 /** A public key as base64 text. */
 export const exportKey = (key: KeyObject): string => key.export({ type: "spki", format: "der" }).toString("base64");
 
-/** Throws for a text that is none. */
+/** Throws if the text is not a public key. */
 export const importKey = (text: string): KeyObject =>
   createPublicKey({ key: Buffer.from(text, "base64"), type: "spki", format: "der" });
 
-/** What a public key is called. */
+/** A short identifier for a public key. */
 export const fingerprintOf = (publicKey: string): string =>
   createHash("sha256").update(publicKey).digest("hex").slice(0, 32);

@@ -17,51 +17,53 @@ export interface ServerHealth {
   readonly leader: boolean;
   readonly voter: boolean;
   readonly healthy: boolean;
-  /** Milliseconds since it was heard; undefined where it never was. */
+  /** Milliseconds since the last message from it; undefined if there has been none. */
   readonly lastContactMs: number | undefined;
   readonly lastTerm: number;
   readonly lastIndex: number;
-  /** Since when `healthy` is what it is: by the wall clock, and for how long. */
+  /** When `healthy` last changed, by the wall clock. `stableMs` is the time since then. */
   readonly stableSinceMs: number;
   readonly stableMs: number;
 }
 
-/** What the health of servers follows from. `RaftDriver` and `Membership` are the real ones. */
+/** The inputs of the health check, supplied by `RaftDriver` and `Membership`. */
 export interface HealthSources {
   readonly raft: Pick<RaftDriver, "configuration" | "status" | "silenceOf" | "leader" | "term">;
   readonly members: () => readonly Member[];
   readonly clock: Clock;
 }
 
-interface Record {
+interface HealthHistory {
   healthy: boolean;
-  /** Wall clock, for people. */
+  /** Wall clock, for display. */
   sinceMs: number;
   /** Monotonic, for decisions. */
   stableFromMs: number;
 }
 
-/** Remembers since when each server of the configuration is healthy, or is not. Counts from when this server began to lead. */
+/**
+ * Tracks the health of each server in the Raft configuration, and for how long it has been stable under this leader.
+ */
 export class ServersHealth {
   readonly #sources: HealthSources;
-  #records = new Map<string, Record>();
+  #records = new Map<string, HealthHistory>();
 
   constructor(sources: HealthSources) {
     this.#sources = sources;
   }
 
-  /** Forgets everything: what another leader saw is not known here. */
+  /** Clears the history when leadership is lost. */
   reset(): void {
     this.#records = new Map();
   }
 
-  /** Looks at all servers now; on the leader. */
-  look(config: AutopilotConfig): readonly ServerHealth[] {
+  /** Evaluates the health of all servers now. Only meaningful on the leader. */
+  evaluate(config: AutopilotConfig): readonly ServerHealth[] {
     const { raft, clock } = this.#sources;
     const status = raft.status();
     const leader = raft.leader()?.id;
     const members = new Map(this.#sources.members().map((member) => [member.id, member]));
-    const records = new Map<string, Record>();
+    const records = new Map<string, HealthHistory>();
     const servers = raft.configuration().map((peer): ServerHealth => {
       const member = members.get(peer.id);
       const leads = peer.id === leader;
@@ -74,7 +76,7 @@ export class ServersHealth {
           lastContactMs !== undefined &&
           lastContactMs <= durationMs(config.LastContactThreshold) &&
           (status?.lastIndex ?? 0) - lastIndex <= config.MaxTrailingLogs &&
-          follows(progress));
+          isReplicating(progress));
       const before = this.#records.get(peer.id);
       const record =
         before?.healthy === healthy ? before : { healthy, sinceMs: clock.nowMs(), stableFromMs: clock.monotonicMs() };
@@ -89,8 +91,8 @@ export class ServersHealth {
         voter: peer.voter,
         healthy,
         lastContactMs,
-        // Terms are compared when entries are matched: a log that follows is the leader's.
-        lastTerm: leads || follows(progress) ? raft.term() : 0,
+        // Raft compares terms when it matches entries, so a replicating follower is in the leader's term.
+        lastTerm: leads || isReplicating(progress) ? raft.term() : 0,
         lastIndex,
         stableSinceMs: record.sinceMs,
         stableMs: clock.monotonicMs() - record.stableFromMs,
@@ -101,8 +103,8 @@ export class ServersHealth {
   }
 }
 
-/** The server's log is known to be the leader's up to some entry, and gets what is new. */
-function follows(progress: ProgressStatus | undefined): boolean {
+/** Whether the server's log matches the leader's up to some entry, and it is receiving new entries. */
+function isReplicating(progress: ProgressStatus | undefined): boolean {
   return progress?.state === ProgressState.replicate;
 }
 

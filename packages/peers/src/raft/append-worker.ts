@@ -3,25 +3,25 @@ import type { Entry, HardState, Message } from "raft-ts";
 
 export interface AppendWorkerOptions {
   readonly log: LogStore;
-  /** Sends or steps the answers to a write, in order. */
+  /** Delivers the responses to a write, in order, to the local node or to peers. */
   readonly deliver: (responses: readonly Message[]) => void;
   /** Installs the snapshot of a message, before its entries are written. */
   readonly install: (message: Message, hardState: HardState | undefined) => Promise<void>;
   readonly fail: (error: unknown) => void;
-  /** Nothing is being written any more. */
+  /** Called when the queue has drained. */
   readonly settled: () => void;
 }
 
 /**
- * Raft's append thread: makes durable what msgStorageAppend says, in order, and only then delivers the answers. All messages that came
- * while one write ran share the next one: that is the group commit.
+ * Raft's append thread: persists msgStorageAppend messages in order, and only then delivers their responses. All
+ * messages that arrive during one write share the next one (group commit).
  */
 export class AppendWorker {
   readonly #options: AppendWorkerOptions;
   #queue: Message[] = [];
   #running: Promise<void> | undefined;
   #writing: Promise<unknown> | undefined;
-  /** The hard state as of the last message, if one had any; a changed commit index alone waits for the next write. */
+  /** The latest hard state received. A change of only the commit index is not stored until the next write. */
   #hardState: HardState | undefined;
 
   constructor(options: AppendWorkerOptions) {
@@ -33,12 +33,12 @@ export class AppendWorker {
     this.#running ??= this.#run();
   }
 
-  /** A write is under way: what is proposed now shares the next one. */
+  /** Whether a write is in progress, so that new proposals will share the next one. */
   get busy(): boolean {
     return this.#running !== undefined;
   }
 
-  /** The write to the log that is in progress. The installation of a snapshot, which may take long, is none. */
+  /** Identifies the log write in progress. Snapshot installation, which can take long, does not count. */
   get writing(): object | undefined {
     return this.#writing;
   }
@@ -56,7 +56,7 @@ export class AppendWorker {
   async #run(): Promise<void> {
     try {
       while (this.#queue.length > 0) {
-        const messages = this.#takeRun();
+        const messages = this.#takeBatch();
         const message = messages[0]!;
         if (message.snapshot === undefined) await this.#write(messages);
         else await this.#options.install(message, this.#adoptHardState(message) ? this.hardState : undefined);
@@ -71,8 +71,8 @@ export class AppendWorker {
     }
   }
 
-  /** The messages that can be written together: all up to a snapshot, or one with a snapshot. */
-  #takeRun(): Message[] {
+  /** The next batch: all messages before a snapshot, or the one message with the snapshot. */
+  #takeBatch(): Message[] {
     const end = this.#queue.findIndex(({ snapshot }) => snapshot !== undefined);
     return this.#queue.splice(0, end === 0 ? 1 : end < 0 ? this.#queue.length : end);
   }
@@ -86,7 +86,7 @@ export class AppendWorker {
     }
     const hardState = this.hardState;
     const { term, vote } = hardState;
-    // A commit index alone is a convenience: it rides along with the next entries.
+    // The commit index need not be durable, so it is stored with the next entries.
     if (entries.length === 0 && term === before.term && vote === before.vote) return;
     await (this.#writing = this.#options.log.append({ hardState, entries }));
     this.#writing = undefined;
@@ -99,7 +99,7 @@ export class AppendWorker {
   }
 }
 
-/** `next` behind `entries`, replacing what it overlaps. */
+/** Appends `next` to `entries`, replacing the entries that it overlaps. */
 function joinEntries(entries: readonly Entry[], next: readonly Entry[]): readonly Entry[] {
   if (next.length === 0) return entries;
   if (entries.length === 0) return next;

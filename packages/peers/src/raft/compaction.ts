@@ -9,7 +9,9 @@ export interface CompactionLimits {
   readonly entries: number;
   /** or more bytes. */
   readonly bytes: number;
-  /** How many entries stay for followers that lag; no more than half of them where it is their bytes that are too many. */
+  /**
+   * How many entries stay for followers that lag; no more than half of them where it is their bytes that are too many.
+   */
   readonly keepEntries: number;
   /** How often is looked; default: whenever the state has been brought to disk. */
   readonly intervalMs?: number;
@@ -33,8 +35,8 @@ export interface CompactionOptions {
 }
 
 /**
- * Cuts the front off the log when it has become long. Invariant: the log never begins behind what the state has on disk, really on
- * disk, or a loss of power would leave a gap between the two.
+ * Cuts the front off the log when it has become long. Invariant: the log never begins behind what the state has on
+ * disk, really on disk, or a loss of power would leave a gap between the two.
  */
 export class Compaction {
   readonly #options: CompactionOptions;

@@ -1,11 +1,11 @@
 import { defineErrors, errorMessage, SteppeError } from "@steppe/shared";
 import { REFUSAL_ADVICE } from "@steppe/storage";
 
-/** What a proposal or a read can end in. The codes `noLeader` and `unknownOutcome` are the pipeline's. */
+/** Errors of proposals and reads. The HTTP pipeline recognizes the codes `noLeader` and `unknownOutcome`. */
 export const raftErrors = defineErrors({
-  /** Nothing was appended: it may be tried again, at the leader. */
+  /** Nothing was appended, so the proposal can safely be retried on the leader. */
   noLeader: { message: "No cluster leader" },
-  /** The entry was appended on a leader that is none any more: it may or may not be committed. */
+  /** The entry was appended by a leader that has since lost leadership. It may or may not be committed. */
   unknownOutcome: { message: "leadership lost while committing log" },
   overloaded: { message: "Too many writes are waiting to be committed: try again later", status: 429 },
   confChangeRefused: {
@@ -32,6 +32,6 @@ export const raftErrors = defineErrors({
   },
 });
 
-/** What only a bug can cause is called one: nobody then looks for it in the configuration. */
+/** Labels unexpected errors as bugs, so that the operator does not search the configuration for the cause. */
 export const explain = (error: unknown): string =>
   error instanceof SteppeError ? error.message : `${errorMessage(error)} (a bug in Steppe)`;

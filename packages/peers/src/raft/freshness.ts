@@ -2,75 +2,75 @@ import { type Message, MessageType } from "raft-ts";
 
 import type { Clock } from "@steppe/shared";
 
-/** After a silence this long something may have been committed that this server does not hear of at once. */
+/** After this long without a message from the leader, this server may have missed commits. */
 const SILENCE_MS = 300;
 
 export interface FreshnessOptions {
   readonly clock: Clock;
   appliedIndex(): number;
-  /** Resolves once all is applied that was committed when it was called. */
+  /** Resolves once everything that was committed at the time of the call is applied. */
   readIndex(): Promise<void>;
 }
 
 /**
- * Since when a follower's state may lack something. A leader's heartbeat says that the leader is there, not that all of its entries have come:
- * after a start, a pause or a partition the state may be much older than the last heartbeat. There the leader is asked once for its index;
- * from then on each of its messages says how far this server must have applied.
+ * Measures how stale a follower's state is. A heartbeat shows that the leader is alive, not that all its entries have
+ * arrived: after a start, a pause or a partition, the state can be much older than the last heartbeat. In those cases
+ * the follower issues one ReadIndex. From then on, the commit index in each of the leader's messages shows how far it
+ * must have applied.
  */
 export class Freshness {
   readonly #options: FreshnessOptions;
-  #heardMs: number | undefined;
-  /** At this time nothing was missing. */
-  #completeMs: number | undefined;
-  /** What the leader had committed when it was heard then. */
-  #mark: { readonly index: number; readonly heardMs: number } | undefined;
+  #lastMessageMs: number | undefined;
+  /** The latest time at which the state was known to be up to date. */
+  #upToDateMs: number | undefined;
+  /** A commit index from the leader that may not be applied yet, and when it was received. */
+  #mark: { readonly index: number; readonly receivedMs: number } | undefined;
   #confirmed = false;
-  #asking = false;
+  #confirming = false;
 
   constructor(options: FreshnessOptions) {
     this.#options = options;
   }
 
-  /** Milliseconds since the state was complete; undefined where it never was since the start. */
+  /** Milliseconds since the state was last up to date; undefined if it has not been since startup. */
   get behindMs(): number | undefined {
     this.#settle();
-    return this.#completeMs === undefined ? undefined : this.#options.clock.monotonicMs() - this.#completeMs;
+    return this.#upToDateMs === undefined ? undefined : this.#options.clock.monotonicMs() - this.#upToDateMs;
   }
 
-  /** This server led until now. */
-  led(): void {
-    this.#completeMs = this.#options.clock.monotonicMs();
+  /** Called when this server loses leadership: its state was up to date until now. */
+  onLeadershipLost(): void {
+    this.#upToDateMs = this.#options.clock.monotonicMs();
     this.#confirmed = false;
   }
 
-  /** A message of the leader came. */
-  heard({ type, commit }: Message): void {
+  onLeaderMessage({ type, commit }: Message): void {
     const nowMs = this.#options.clock.monotonicMs();
-    if (this.#heardMs === undefined || nowMs - this.#heardMs > SILENCE_MS) this.#confirmed = false;
-    this.#heardMs = nowMs;
+    if (this.#lastMessageMs === undefined || nowMs - this.#lastMessageMs > SILENCE_MS) this.#confirmed = false;
+    this.#lastMessageMs = nowMs;
     if (!this.#confirmed) return void this.#confirm(nowMs);
     this.#settle();
-    if (type !== MessageType.msgSnap) this.#mark ??= { index: commit, heardMs: nowMs };
+    if (type !== MessageType.msgSnap) this.#mark ??= { index: commit, receivedMs: nowMs };
   }
 
   async #confirm(nowMs: number): Promise<void> {
-    if (this.#asking) return;
-    this.#asking = true;
+    if (this.#confirming) return;
+    this.#confirming = true;
     this.#mark = undefined;
     try {
       await this.#options.readIndex();
-      this.#completeMs = nowMs;
+      this.#upToDateMs = nowMs;
       this.#confirmed = true;
     } catch {
-      // Nobody leads any more, or this server stops. The next message of a leader asks again.
+      // There is no leader, or this server is stopping. The next message from a leader triggers a retry.
     } finally {
-      this.#asking = false;
+      this.#confirming = false;
     }
   }
 
   #settle(): void {
     if (this.#mark === undefined || this.#mark.index > this.#options.appliedIndex()) return;
-    this.#completeMs = this.#mark.heardMs;
+    this.#upToDateMs = this.#mark.receivedMs;
     this.#mark = undefined;
   }
 }

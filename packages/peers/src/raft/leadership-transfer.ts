@@ -5,17 +5,17 @@ import { raftErrors } from "./errors.js";
 
 export interface LeadershipTransfer {
   readonly node: RawNode;
-  /** Raft's id of the voter that is to lead; undefined: the one whose log is longest. */
+  /** The Raft ID of the new leader; undefined chooses the voter with the longest log. */
   readonly target: number | undefined;
   readonly isLeader: () => boolean;
   readonly isVoter: (id: number) => boolean;
   readonly wake: () => void;
   readonly clock: Clock;
-  /** Raft gives up after an election timeout; so does this, a little later. */
+  /** A little longer than the election timeout, after which Raft aborts the transfer. */
   readonly timeoutMs: number;
 }
 
-/** Hands leadership over; resolves when this server leads no more. Rejects with `noTransferTarget` or `transferFailed`. */
+/** Resolves when this server has stepped down. Rejects with `noTransferTarget` or `transferFailed`. */
 export async function transferLeadership(transfer: LeadershipTransfer): Promise<void> {
   const { node, isLeader, isVoter, wake, clock, timeoutMs } = transfer;
   const self = node.status().id;

@@ -6,14 +6,16 @@ import { Freshness, type FreshnessOptions } from "./freshness.js";
 
 export type LeadershipListener = (leading: boolean, term: number) => void;
 
-/** Who leads, as far as this server knows, and who wants to be told when it is this server. */
+/**
+ * Tracks the current leader as this server sees it, and notifies listeners when this server gains or loses leadership.
+ */
 export class Leadership {
   readonly #clock: Clock;
   readonly #freshness: Freshness;
   readonly #listeners = new Set<LeadershipListener>();
   #state: RaftState = RaftState.follower;
   #lead = 0;
-  /** The term in which the listeners were told that this server leads, or 0. */
+  /** The term for which the listeners were notified of leadership, or 0. */
   #announcedTerm = 0;
   #lastContactMs: number | undefined;
   readonly #contactMs = new Map<number, number>();
@@ -33,13 +35,13 @@ export class Leadership {
     return this.#lead;
   }
 
-  /** Milliseconds since the leader was heard; 0 on the leader itself, undefined where none was heard since the start. */
+  /** Milliseconds since the leader's last message; 0 on the leader, undefined if there has been none since startup. */
   get silentMs(): number | undefined {
     if (this.leading) return 0;
     return this.#lastContactMs === undefined ? undefined : this.#clock.monotonicMs() - this.#lastContactMs;
   }
 
-  /** Milliseconds since this server had all that was committed; 0 on the leader, undefined where it never had since the start. */
+  /** Milliseconds since the state was last up to date; 0 on the leader, undefined if it has not been since startup. */
   get behindMs(): number | undefined {
     return this.leading ? 0 : this.#freshness.behindMs;
   }
@@ -49,7 +51,7 @@ export class Leadership {
     return () => this.#listeners.delete(listener);
   }
 
-  /** A message came. */
+  /** Records the arrival of a message. */
   heard(message: Message): void {
     const { type, from, term } = message;
     const nowMs = this.#clock.monotonicMs();
@@ -57,43 +59,45 @@ export class Leadership {
     const byLeader = type === MessageType.msgApp || type === MessageType.msgHeartbeat || type === MessageType.msgSnap;
     if (!byLeader || term < this.term) return;
     this.#lastContactMs = nowMs;
-    this.#freshness.heard(message);
+    this.#freshness.onLeaderMessage(message);
   }
 
-  /** Milliseconds since anything came from this server; undefined where nothing ever did. */
+  /** Milliseconds since the last message from that server; undefined if there has been none. */
   silenceOf(id: number): number | undefined {
-    const heardMs = this.#contactMs.get(id);
-    return heardMs === undefined ? undefined : this.#clock.monotonicMs() - heardMs;
+    const contactMs = this.#contactMs.get(id);
+    return contactMs === undefined ? undefined : this.#clock.monotonicMs() - contactMs;
   }
 
-  /** What Raft says. True if this server led and leads no more; call `resign` then. */
+  /**
+   * Records Raft's soft state. Returns true if this server just lost leadership; the caller must then call `resign`.
+   */
   update(lead: number, state: RaftState): boolean {
     const led = this.leading;
     this.#lead = lead;
     this.#state = state;
     const lost = led && !this.leading;
-    if (lost) this.#freshness.led();
+    if (lost) this.#freshness.onLeadershipLost();
     return lost;
   }
 
   /**
-   * An entry of `term` was applied. The first one of this leader's own term means that all of its predecessors' are applied, too: only now the
-   * listeners may act on the state.
+   * Called for each applied entry. The first entry of this leader's own term means that all earlier leaders' entries
+   * are applied too, so only then are the listeners notified.
    */
   applied(term: number): void {
     if (!this.leading || term !== this.term || this.#announcedTerm === term) return;
     this.#announcedTerm = term;
-    this.#tell(true);
+    this.#notify(true);
   }
 
-  /** Tells the listeners that this server leads no more, if they believe that it does. */
+  /** Notifies the listeners that leadership was lost, if they were notified that it was gained. */
   resign(): void {
     if (this.#announcedTerm === 0) return;
     this.#announcedTerm = 0;
-    this.#tell(false);
+    this.#notify(false);
   }
 
-  #tell(leading: boolean): void {
+  #notify(leading: boolean): void {
     for (const listener of this.#listeners) listener(leading, this.term);
   }
 }

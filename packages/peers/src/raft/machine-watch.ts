@@ -7,7 +7,7 @@ import type { RaftTiming } from "./options.js";
 /** Far beyond a slow sync, and well within the time that a client waits for a write. */
 const STALL_MS = 5000;
 
-/** Notices the faults of this machine that Raft cannot see: a disk that does not answer, and a suspend. */
+/** Notices the faults of this machine that Raft cannot see: a stalled disk, and a suspend. */
 export class MachineWatch {
   readonly #clock: Clock;
   readonly #logger: Logger;

@@ -5,7 +5,7 @@ import type { ConfState } from "raft-ts";
 import type { RaftPeer } from "./raft.js";
 import { raftIdOf } from "./raft-id.js";
 
-/** A server as the log's configuration changes name it. */
+/** A server as it is recorded in the log's configuration changes. */
 export interface ServerAddress {
   /** The server's UUID. */
   readonly id: string;
@@ -24,8 +24,8 @@ function decodeServer(context: Uint8Array | undefined): ServerAddress | undefine
 }
 
 /**
- * Who is in the cluster, as of the last applied configuration change, and where they are reached. Addresses come with
- * the changes; the members' exchange corrects them when a server moves.
+ * The servers in the cluster as of the last applied configuration change, and their addresses. Addresses come from the
+ * log; gossip overrides them when a server moves.
  */
 export class Members {
   #configuration: LogConfiguration;
@@ -37,12 +37,12 @@ export class Members {
     this.replace(configuration);
   }
 
-  /** As it is to be stored. */
+  /** The configuration in its stored form. */
   get configuration(): LogConfiguration {
     return this.#configuration;
   }
 
-  /** Takes over a configuration out of the log or a snapshot. */
+  /** Adopts a configuration from the log or a snapshot. */
   replace(configuration: LogConfiguration): void {
     this.#configuration = configuration;
     this.#servers.clear();
@@ -50,12 +50,14 @@ export class Members {
       this.#servers.set(raftIdOf(server.id), server);
   }
 
-  /** The members of a new cluster: Raft has all of them in its configuration before it hands out the entries that add them. */
+  /**
+   * Sets the bootstrap servers. Raft has all of them in its configuration before the entries that add them are applied.
+   */
   seed(servers: readonly ServerAddress[]): void {
     for (const server of servers) this.#servers.set(raftIdOf(server.id), server);
   }
 
-  /** The change of entry `index` was applied, with this result. Returns what is to be stored. */
+  /** Records the result of the configuration change at `index`. Returns the configuration to store. */
   change(index: number, confState: ConfState, raftId: number, context: Uint8Array | undefined): LogConfiguration {
     const server = decodeServer(context);
     if (server !== undefined) this.#servers.set(raftId, server);
@@ -66,7 +68,7 @@ export class Members {
     return this.#configuration;
   }
 
-  /** A server says where it is now. True if that is news. */
+  /** Records a server's gossiped name and address. Returns true if either changed. */
   move(uuid: string, name: string, address: string): boolean {
     const raftId = raftIdOf(uuid);
     const before = this.#moved.get(raftId) ?? this.#servers.get(raftId);
@@ -75,7 +77,7 @@ export class Members {
     return true;
   }
 
-  /** Nobody says any more where a server is: what the configuration has must do. */
+  /** Drops a server's gossiped address, leaving the one in the configuration, if any. */
   forget(uuid: string): void {
     this.#moved.delete(raftIdOf(uuid));
   }
@@ -91,7 +93,10 @@ export class Members {
     return peer.address === server.address ? peer : { ...peer, movedFrom: server.address };
   }
 
-  /** Where to reach a node, in the configuration or not: one that is about to join answers before it knows who is in. */
+  /**
+   * All known addresses, also outside the configuration: a joining server must respond before it knows the
+   * configuration.
+   */
   addresses(): Map<number, string> {
     const found = new Map<number, string>();
     for (const [raftId, { address }] of this.#servers) found.set(raftId, address);

@@ -10,11 +10,11 @@ export interface MembershipChangesOptions {
   readonly proposals: Proposals;
   /** The node, if it leads. */
   readonly leader: () => RawNode | undefined;
-  /** Something was proposed. */
+  /** Wakes the driver after a proposal. */
   readonly wake: () => void;
 }
 
-/** Changes of the configuration, one after another: Raft takes one at a time, and refuses the next before it is applied. */
+/** Serializes configuration changes: Raft rejects a new one until the previous one is applied. */
 export class MembershipChanges {
   readonly #options: MembershipChangesOptions;
   #last: Promise<void> = Promise.resolve();
@@ -35,7 +35,7 @@ export class MembershipChanges {
   #enqueue(change: ConfChange & { version: 1 }): Promise<void> {
     const result = this.#last.then(() => this.#propose(change));
     this.#last = result.catch(() => {
-      // The caller has the error; the next change only waits for this one's end.
+      // The caller gets the error; the next change only waits for this one to settle.
     });
     return result;
   }
@@ -48,7 +48,7 @@ export class MembershipChanges {
       throw raftErrors.unknownServer({ id: change.nodeId });
     }
     const { voters } = members.configuration.confState;
-    // Committed, it could be applied by nobody.
+    // No server could apply a change that leaves no voters.
     if (change.type === ConfChangeType.removeNode && voters.length === 1 && voters[0] === change.nodeId) {
       throw raftErrors.lastVoter();
     }
@@ -62,7 +62,7 @@ export class MembershipChanges {
       }
     });
     wake();
-    // In the place of a change that it refuses Raft puts an empty entry, which has no result.
+    // Raft replaces a rejected change with an empty entry, which has no result.
     if ((await applied).result !== true) throw raftErrors.confChangeRefused();
   }
 }

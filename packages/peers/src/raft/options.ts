@@ -18,9 +18,9 @@ export interface RaftTiming {
 }
 
 /**
- * Elections are slow to start, for a leader that is merely busy is not to be replaced: one and a half to three seconds of
- * silence. With half a million jobs on a machine without a core to spare, V8's garbage collection has kept one from speaking for 1.35 s.
- * A leader whose process is dead is replaced as soon as its lease has run out; see Succession.
+ * Elections are slow to start, for a leader that is merely busy is not to be replaced: one and a half to three seconds
+ * of silence. With half a million jobs on a machine without a core to spare, V8's garbage collection has kept one from
+ * speaking for 1.35 s. A leader whose process is dead is replaced as soon as its lease has run out; see Succession.
  */
 export const DEFAULT_TIMING: RaftTiming = { tickMs: 50, heartbeatTicks: 1, electionTicks: 30, leaseTicks: 6 };
 
@@ -38,8 +38,8 @@ export interface RaftDriverOptions {
   readonly onRequest: RpcHandlers["onRequest"];
   readonly clock: Clock;
   /**
-   * When the data directory was locked, by `clock`: whoever ran with it before had ended by then, and what it promised last is as old.
-   * Without it, it may have ended just now.
+   * When the data directory was locked, by `clock`: whoever ran with it before had ended by then, and what it promised
+   * last is as old. Without it, it may have ended just now.
    */
   readonly lockedAtMs?: number;
   readonly random: Random;

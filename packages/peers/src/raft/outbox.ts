@@ -6,30 +6,28 @@ import type { RaftTransport } from "./transport.js";
 
 type OnRequest = RpcHandlers["onRequest"];
 
-/**
- * How long a follower may be left without word that what it has stored is committed. Followers show it to readers of stale data that
- * much later; nobody else waits for it.
- */
+/** How long a message that only announces a commit index is delayed. Only stale reads on followers lag by this much. */
 const NOTICE_DELAY_MS = 10;
 
 export interface OutboxOptions {
   readonly transport: Pick<RaftTransport, "send">;
-  /** Takes the messages that stand for a snapshot. */
+  /** Receives the msgSnap messages. */
   readonly snapshots: { send(message: Message): void };
   readonly clock: Clock;
 }
 
 /**
- * Messages on their way to other servers. One that has nothing to tell but a commit index is held back for a moment: mostly the next
- * entries come soon, and tell it as well. That saves two of four messages for each round of writes, with the wake-ups they cost.
+ * Sends Raft messages to other servers. A commit notice (a message that only carries a new commit index) is delayed
+ * briefly, because the next entries usually follow soon and carry it too. That saves two of four messages for each
+ * round of writes, and their wake-ups.
  *
- * A held notice goes before anything else to its peer (an answer to a ReadIndex means a commit index that the peer must get to know), and at
- * the latest when its time is up. Raft would bear its loss: every later message tells it again.
+ * A delayed notice is sent before any other message to its peer (a ReadIndex response refers to a commit index that the
+ * peer must learn), and at the latest after the delay. Losing one is safe: every later message repeats the index.
  */
 export class Outbox {
   readonly #options: OutboxOptions;
   readonly #held = new Map<number, Message>();
-  /** What was last sent to each peer, up to which index: an empty append behind it probes nothing. */
+  /** The last entry sent to each peer. An empty append at that position is a commit notice, not a probe. */
   readonly #sent = new Map<number, { readonly term: number; readonly index: number }>();
   #timer: Timer | undefined;
 
@@ -44,23 +42,23 @@ export class Outbox {
     else if (entries.length > 0) {
       this.#held.delete(to);
       this.#sent.set(to, { term: message.term, index: message.index + entries.length });
-    } else if (this.#tellsCommitOnly(message)) return this.#hold(message);
+    } else if (this.#isCommitNotice(message)) return this.#hold(message);
     else this.#held.delete(to);
     this.#options.transport.send(message);
   }
 
   /**
-   * The same requests, with the notices sent before the answers: whoever wrote through a follower, and then reads there, is to find it
-   * no later than without the delay.
+   * Wraps a request handler to flush commit notices before each response, so that the delay never hides a write from a
+   * client that wrote through a follower and then reads there.
    */
   beforeAnswers(onRequest: OnRequest): OnRequest {
-    const noticed = <T>(answer: T): T => {
+    const flushNotices = <T>(response: T): T => {
       this.#flush();
-      return answer;
+      return response;
     };
     return (request, call) => {
-      const answer = onRequest(request, call);
-      return answer instanceof Promise ? answer.then(noticed) : noticed(answer);
+      const response = onRequest(request, call);
+      return response instanceof Promise ? response.then(flushNotices) : flushNotices(response);
     };
   }
 
@@ -70,7 +68,7 @@ export class Outbox {
     this.#held.clear();
   }
 
-  #tellsCommitOnly({ to, term, index }: Message): boolean {
+  #isCommitNotice({ to, term, index }: Message): boolean {
     const sent = this.#sent.get(to);
     return sent?.index === index && sent.term === term;
   }

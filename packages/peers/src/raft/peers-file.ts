@@ -14,7 +14,7 @@ import type { RaftStateMachine } from "./state-machine.js";
 
 const PEERS_FILE = "peers.json";
 
-/** A line of the file: `[{"id": UUID, "address": "host:port", "name"?: text, "non_voter"?: bool}]`. */
+/** An element of the file's array: `[{"id": UUID, "address": "host:port", "name"?: text, "non_voter"?: bool}]`. */
 interface Peer {
   readonly id: string;
   readonly address: string;
@@ -37,14 +37,15 @@ const NO_BYTES = new Uint8Array(0);
 const READ_BYTES = 4 * 1024 * 1024;
 
 /**
- * For the loss of a quorum that will not come back: if there is a peers file, the servers in it are the cluster's from now on, whatever
- * the log says. The same file must be given to every server that is left, while all are stopped; servers that were left out must never
- * be started again with their old data. To be called before Raft starts. Throws `peersFile` for a file that cannot be used.
+ * Recovers from a permanent loss of quorum: if a peers file exists, its servers replace the Raft configuration. Every
+ * surviving server must get the same file while all are stopped, and servers that were left out must never restart with
+ * their old data. Call this before Raft starts. Throws `peersFile` if the file is unusable.
  *
- * No acknowledged write is lost that any of the servers has: their logs stay, and the one with the newest log wins the election. But no
- * change of the membership that is in a log may take effect after the file's, here or on whoever is sent that log. So what is
- * committed is applied and cut off (others get it as a snapshot, which has the new membership), and in what is not known to be
- * committed such changes are made empty entries. A crash in between is harmless: the file is there until all of it is done.
+ * No acknowledged write that any surviving server has is lost: their logs are kept, and the newest log wins the
+ * election. But no configuration change in a log may take effect after the file's, here or on a follower that receives
+ * the log. So committed entries are applied and compacted away (followers get a snapshot with the new configuration),
+ * and configuration changes among the remaining entries become empty entries. A crash in between is harmless, because
+ * the file is renamed only at the end.
  */
 export async function recoverFromPeersFile(recovery: PeersRecovery): Promise<void> {
   const file = join(recovery.directory, PEERS_FILE);
@@ -60,7 +61,7 @@ export async function recoverFromPeersFile(recovery: PeersRecovery): Promise<voi
   if (log.lastIndex() === 0) throw raftErrors.peersFile({ file, reason: "this server has no log to go on with" });
   const committed = await applyCommitted(recovery);
   const configuration = configurationOf(peers, log.configuration, committed);
-  await log.append({ entries: withoutChanges(tailBehind(log, committed)), configuration });
+  await log.append({ entries: withoutChanges(entriesAfter(log, committed)), configuration });
   await log.compact(committed);
   await rename(file, `${file}.applied`);
   logger.warn(
@@ -94,7 +95,7 @@ function parsePeers(file: string, bytes: Uint8Array): Peer[] {
   return peers;
 }
 
-/** Brings the state to the last entry that is known to be committed, on disk; returns that entry's index. */
+/** Applies and syncs all entries that are known to be committed. Returns the last one's index. */
 async function applyCommitted({ log, stateMachine, syncState }: PeersRecovery): Promise<number> {
   await replayCommitted(log, stateMachine, { skipMembershipChanges: true });
   await stateMachine.flush();
@@ -102,14 +103,16 @@ async function applyCommitted({ log, stateMachine, syncState }: PeersRecovery): 
   return stateMachine.appliedIndex;
 }
 
-function tailBehind(log: LogStore, index: number): Entry[] {
+function entriesAfter(log: LogStore, index: number): Entry[] {
   const tail: Entry[] = [];
   while (index + tail.length < log.lastIndex())
     for (const each of log.entries(index + tail.length + 1, log.lastIndex() + 1, READ_BYTES)) tail.push(each);
   return tail;
 }
 
-/** The entries from the first change of the membership on, with nothing in the place of changes; none where there is no change. */
+/**
+ * The entries from the first configuration change on, with each change made an empty entry; none if there is no change.
+ */
 function withoutChanges(entries: readonly Entry[]): Entry[] {
   const first = entries.findIndex((entry) => entry.type !== EntryType.normal);
   if (first < 0) return [];

@@ -24,34 +24,34 @@ interface PendingProposal extends Waiting {
 }
 
 /**
- * How long a patient proposal waits for another that it may go with: longer than one writer takes from one registration to the next, or each
- * registration would find the log at work on the plan of the one before.
+ * How long a deferrable proposal waits to be batched with another. It exceeds the gap between one client's successive
+ * job registrations; otherwise each registration would find the log busy with the plan of the previous one.
  */
-const PATIENCE_MS = 10;
+const DEFER_MS = 10;
 
 /**
- * The proposals of this server: those that wait for their turn, and those in the log that wait for their commit. A round through the
- * log costs the same for one proposal as for ten. So the patient ones wait for the next that is not, for a few milliseconds.
+ * This server's proposals: those queued for the next batch, and those in the log awaiting commit. A commit costs the
+ * same for one proposal as for ten, so deferrable proposals wait a few milliseconds for an urgent one.
  */
 export class Proposals {
   readonly #clock: Clock;
   readonly #onDue: () => void;
   #queue: QueuedProposal[] = [];
-  /** Somebody in the queue must not wait. */
+  /** The queue holds a proposal that must not wait. */
   #due = false;
   #timer: Timer | undefined;
   readonly #pending = new Map<number, PendingProposal>();
 
-  /** `onDue` is called when patient ones have waited long enough. */
+  /** `onDue` is called when deferrable proposals have waited long enough. */
   constructor(clock: Clock, onDue: () => void) {
     this.#clock = clock;
     this.#onDue = onDue;
   }
 
-  enqueue(data: Uint8Array, patient = false): Promise<ProposalResult> {
-    if (!patient) this.#due = true;
+  enqueue(data: Uint8Array, deferrable = false): Promise<ProposalResult> {
+    if (!deferrable) this.#due = true;
     else
-      this.#timer ??= this.#clock.after(PATIENCE_MS, () => {
+      this.#timer ??= this.#clock.after(DEFER_MS, () => {
         this.#timer = undefined;
         if (this.#queue.length === 0) return;
         this.#due = true;
@@ -60,7 +60,7 @@ export class Proposals {
     return new Promise((resolve, reject) => this.#queue.push({ data, resolve, reject }));
   }
 
-  /** Gives the whole queue to the node, as one batch, if it is time. */
+  /** Submits the whole queue to the node as one batch, if it is due. */
   submit(node: RawNode, leading: boolean): void {
     if (!this.#due) return;
     const queue = this.#takeQueue();
@@ -71,9 +71,9 @@ export class Proposals {
       if (first === undefined) for (const { reject } of queue) reject(raftErrors.noLeader());
       else queue.forEach((proposal, i) => this.track(first.index + i, first.term, proposal));
     } catch (error) {
-      // A leader that hands over takes nothing more: whoever asked is to try the next one, and not later.
-      const handingOver = node.status().leadTransferee !== NONE;
-      const overloaded = leading && !handingOver && isRaftError(error, "proposalDropped");
+      // A leader drops proposals during a leadership transfer. The caller should try the next leader, not back off.
+      const transferring = node.status().leadTransferee !== NONE;
+      const overloaded = leading && !transferring && isRaftError(error, "proposalDropped");
       for (const { reject } of queue)
         reject(overloaded ? raftErrors.overloaded({}, error) : raftErrors.noLeader({}, error));
       if (!(error instanceof RaftError)) throw error;
@@ -89,12 +89,14 @@ export class Proposals {
     return queue;
   }
 
-  /** The proposal is entry `index` of `term` in this leader's log. */
+  /** Waits for the proposal that was appended at `index` in `term`. */
   track(index: number, term: number, { resolve, reject }: Waiting): void {
     this.#pending.set(index, { term, resolve, reject });
   }
 
-  /** An entry was applied. If it is not the one that was proposed at this index, that one is gone for good. */
+  /**
+   * Settles the proposal at an applied index. If the term differs, the proposal was overwritten and never committed.
+   */
   settle(index: number, term: number, result: unknown): void {
     const proposal = this.#pending.get(index);
     if (proposal === undefined) return;
@@ -103,13 +105,13 @@ export class Proposals {
     else proposal.reject(raftErrors.noLeader());
   }
 
-  /** This server leads no more: what is in the log may or may not be committed by others. */
+  /** Leadership was lost: another leader may or may not commit the pending entries. */
   abandon(): void {
     for (const proposal of this.#pending.values()) proposal.reject(raftErrors.unknownOutcome());
     this.#pending.clear();
   }
 
-  /** Nothing in the queue was appended. */
+  /** Rejects the queued proposals, none of which was appended. */
   rejectQueue(error: SteppeError): void {
     for (const proposal of this.#takeQueue()) proposal.reject(error);
   }

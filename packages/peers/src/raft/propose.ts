@@ -9,7 +9,6 @@ import {
   type StateStore,
 } from "@steppe/state";
 
-import type { Membership } from "../membership/membership.js";
 import type { ProposeOptions, Raft } from "./raft.js";
 
 const errors = defineErrors({
@@ -20,8 +19,8 @@ const errors = defineErrors({
 });
 
 /**
- * Puts a command into the log; resolves when it is applied here, with the entry's index and what `apply` returned. An error that `apply` returned is
- * thrown.
+ * Proposes a command. Resolves once it is applied on this server, with its index and the command's result. Rejects with
+ * the command's error if the state machine rejected it.
  */
 export type Propose = <N extends CommandName>(
   name: N,
@@ -32,7 +31,7 @@ export type Propose = <N extends CommandName>(
 /** `propose` for the commands of the state machine. */
 export function makePropose(
   raft: Pick<Raft, "propose" | "configuration">,
-  membership: Pick<Membership, "olderThan">,
+  membership: { olderThan(logVersion: number, serverIDs: readonly string[]): string | undefined },
   state: Pick<StateStore, "index" | "appliedIndex">,
 ): Propose {
   return async (name, payload, options) => {
@@ -43,7 +42,7 @@ export function makePropose(
     return { index: index + state.index - state.appliedIndex, result: result as never };
   };
 
-  /** Holds a command back for as long as a server would have to stop at it, because it runs an older version. */
+  /** Rejects a command that a server on an older version could not apply. */
   function requireKnown(name: CommandName): void {
     const version = commandVersion(name);
     if (version === 1) return;
@@ -51,7 +50,7 @@ export function makePropose(
     if (id !== undefined) throw errors.olderServer({ id, name });
   }
 
-  /** The payload without the fields that a server of an older version would pass over. */
+  /** Omits the payload fields that a server on an older version would ignore. */
   function withKnownFields<P>(name: CommandName, payload: P): P {
     const unknown = laterFields(name).filter(([, version]) => olderThan(version) !== undefined);
     if (unknown.length === 0) return payload;

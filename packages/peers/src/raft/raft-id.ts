@@ -1,6 +1,6 @@
 /**
- * The number that Raft knows a server by: the first 13 hexadecimal digits (52 bits) of its UUID, which fit a safe integer. Of these 48 are
- * random in a version 4 UUID; two servers of one cluster that share them are refused when the second one is added.
+ * A server's Raft ID: the first 13 hexadecimal digits (52 bits) of its UUID, which fit a safe integer. In a version 4
+ * UUID, 48 of them are random. If two servers of a cluster collide, adding the second one is rejected.
  */
 export function raftIdOf(uuid: string): number {
   const id = Number.parseInt(uuid.replaceAll("-", "").slice(0, 13), 16);

@@ -12,20 +12,20 @@ interface AppliedWaiter extends Waiter {
   readonly index: number;
 }
 
-/** A read that got no answer is asked again after this: the request, the leader or the answer was lost. */
+/** A ReadIndex without a response is retried after this: the request, the leader or the response was lost. */
 const RETRY_MS = 300;
-/** A read that nobody confirmed within this fails. */
+/** A read that is not confirmed within this time fails. */
 const TIMEOUT_MS = 5_000;
 
 /**
- * Linearizable reads. All that wait when a ReadIndex goes out share it; those that come while it is under way share the next one, since
- * its index could miss what was committed before they came.
+ * Batches linearizable reads. All reads that are waiting when a ReadIndex is sent share it. Those that arrive while it
+ * is in flight share the next one, because its index could miss entries committed before they arrived.
  */
 export class ReadRequests {
   readonly #prefix: string;
   #counter = 0;
   #waiting: Waiter[] = [];
-  #asked: { context: string; sinceMs: number; waiters: Waiter[] } | undefined;
+  #inFlight: { context: string; sinceMs: number; waiters: Waiter[] } | undefined;
   #applied: AppliedWaiter[] = [];
 
   /** `prefix` makes contexts unique in the cluster, also across this server's restarts. */
@@ -33,7 +33,7 @@ export class ReadRequests {
     this.#prefix = prefix;
   }
 
-  /** Resolves once what was committed when it was called is applied. */
+  /** Resolves once everything that was committed at the time of the call is applied. */
   wait(nowMs: number): Promise<void> {
     return new Promise((resolve, reject) => this.#waiting.push({ sinceMs: nowMs, resolve, reject }));
   }
@@ -43,26 +43,26 @@ export class ReadRequests {
     return new Promise((resolve, reject) => this.#applied.push({ index, sinceMs: nowMs, resolve, reject }));
   }
 
-  /** The context to ask Raft with, if it is time to ask. */
+  /** The context for the next ReadIndex request, if one is due. */
   next(nowMs: number): string | undefined {
-    if (this.#asked !== undefined) {
-      if (nowMs - this.#asked.sinceMs < RETRY_MS) return undefined;
-      // A lost request's readers may share a new one: it only comes later.
-      this.#waiting = this.#asked.waiters.concat(this.#waiting);
-      this.#asked = undefined;
+    if (this.#inFlight !== undefined) {
+      if (nowMs - this.#inFlight.sinceMs < RETRY_MS) return undefined;
+      // The readers of a lost request can safely share a later one.
+      this.#waiting = this.#inFlight.waiters.concat(this.#waiting);
+      this.#inFlight = undefined;
     }
     if (this.#waiting.length === 0) return undefined;
     const context = `${this.#prefix}.${++this.#counter}`;
-    this.#asked = { context, sinceMs: nowMs, waiters: this.#waiting };
+    this.#inFlight = { context, sinceMs: nowMs, waiters: this.#waiting };
     this.#waiting = [];
     return context;
   }
 
-  /** Raft's answer. */
+  /** Handles the result of a ReadIndex request. */
   confirmed(context: string, index: number, appliedIndex: number): void {
-    if (this.#asked?.context !== context) return;
-    const { waiters } = this.#asked;
-    this.#asked = undefined;
+    if (this.#inFlight?.context !== context) return;
+    const { waiters } = this.#inFlight;
+    this.#inFlight = undefined;
     if (index <= appliedIndex) for (const waiter of waiters) waiter.resolve();
     else for (const waiter of waiters) this.#applied.push({ ...waiter, index });
   }
@@ -76,21 +76,21 @@ export class ReadRequests {
     for (const waiter of ready) waiter.resolve();
   }
 
-  /** Fails the reads that nobody confirmed in time. Those that only wait for an entry wait on. */
+  /** Fails the reads that were not confirmed in time. Confirmed reads keep waiting for their entry. */
   expire(nowMs: number): void {
-    const all = [...(this.#asked?.waiters ?? []), ...this.#waiting];
-    // The oldest is first. A request under way may have nobody left who waits for it.
+    const all = [...(this.#inFlight?.waiters ?? []), ...this.#waiting];
+    // The oldest is first. An in-flight request may have no waiters left.
     if (all[0] === undefined || nowMs - all[0].sinceMs < TIMEOUT_MS) return;
     const late = (waiter: Waiter): boolean => nowMs - waiter.sinceMs >= TIMEOUT_MS;
     for (const waiter of all) if (late(waiter)) waiter.reject(raftErrors.noLeader());
     this.#waiting = this.#waiting.filter((waiter) => !late(waiter));
-    if (this.#asked !== undefined) this.#asked.waiters = this.#asked.waiters.filter((waiter) => !late(waiter));
+    if (this.#inFlight !== undefined) this.#inFlight.waiters = this.#inFlight.waiters.filter((waiter) => !late(waiter));
   }
 
   rejectAll(error: SteppeError): void {
-    for (const waiter of [...this.#waiting, ...(this.#asked?.waiters ?? []), ...this.#applied]) waiter.reject(error);
+    for (const waiter of [...this.#waiting, ...(this.#inFlight?.waiters ?? []), ...this.#applied]) waiter.reject(error);
     this.#waiting = [];
-    this.#asked = undefined;
+    this.#inFlight = undefined;
     this.#applied = [];
   }
 }

@@ -6,7 +6,7 @@ import { join } from "node:path";
 export interface SnapshotFiles {
   /** Removes everything that is there. */
   clear(): Promise<void>;
-  /** Writes a new file; resolves when `chunks` have ended and all of it is written. What a failure leaves is for `remove`. */
+  /** Writes a new file, and resolves when all chunks are written. After a failure, the caller must `remove` it. */
   write(name: string, chunks: AsyncIterable<Uint8Array>): Promise<void>;
   read(name: string): AsyncIterable<Uint8Array>;
   /** No error if it is not there. */
@@ -15,7 +15,7 @@ export interface SnapshotFiles {
 
 const READ_BYTES = 256 * 1024;
 
-/** Snapshots as files of the directory `path`, which nobody else uses. */
+/** Stores snapshots as files in the directory `path`, which must not be used for anything else. */
 export function snapshotDirectory(path: string): SnapshotFiles {
   return {
     async clear() {

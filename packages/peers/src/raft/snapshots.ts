@@ -28,7 +28,10 @@ export interface SnapshotsOptions {
   readonly step: (message: Message) => void;
 }
 
-/** Snapshots between servers: the state is streamed as it is when Raft asks for it, and received into a file before Raft hears of it. */
+/**
+ * Snapshots between servers: the state is streamed as it is when Raft asks for it, and received into a file before Raft
+ * hears of it.
+ */
 export class Snapshots {
   readonly #options: SnapshotsOptions;
   readonly #sending = new Map<number, number>();
@@ -52,8 +55,8 @@ export class Snapshots {
   }
 
   /**
-   * Carries out a msgSnap. What is sent is the state of now: newer than what Raft asked for, which is safe, since all of it is
-   * committed, and saves keeping an old one.
+   * Carries out a msgSnap. What is sent is the state of now: newer than what Raft asked for, which is safe, since all
+   * of it is committed, and saves keeping an old one.
    */
   send(message: Message): void {
     const { log, stateMachine, members, transport, report, logger } = this.#options;
@@ -107,8 +110,8 @@ export class Snapshots {
   }
 
   /**
-   * Replaces the state machine and the log. The order makes a crash harmless: what is about to happen is noted in the log, the state
-   * is replaced, the log is; see `recoverRestore`.
+   * Replaces the state machine and the log. The order makes a crash harmless: what is about to happen is noted in the
+   * log, the state is replaced, the log is; see `recoverRestore`.
    */
   async install(message: Message, hardState: HardState | undefined): Promise<void> {
     const { log, stateMachine, members, logger, files } = this.#options;

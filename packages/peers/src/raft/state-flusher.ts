@@ -3,7 +3,10 @@ import type { Clock, Timer } from "@steppe/shared";
 import type { Compaction } from "./compaction.js";
 import type { RaftStateMachine } from "./state-machine.js";
 
-/** How often what was applied is handed to the state machine's disk. Only the length of a restart's replay depends on it. */
+/**
+ * How often what was applied is handed to the state machine's disk. Only the length of a restart's replay depends on
+ * it.
+ */
 const FLUSH_MS = 2000;
 
 export interface StateFlusherOptions {

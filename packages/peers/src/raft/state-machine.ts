@@ -1,4 +1,6 @@
-/** One entry as the state machine gets it. Its data is empty where the entry is Raft's own: only the index counts then. */
+/**
+ * One entry as the state machine gets it. Its data is empty where the entry is Raft's own: only the index counts then.
+ */
 export interface AppliedEntry {
   readonly index: number;
   readonly term: number;
@@ -13,7 +15,9 @@ export interface RaftStateMachine {
   readonly durableIndex: number;
   /** Applies entries in order; one result for each. Throws only where the process must end. */
   apply(entries: readonly AppliedEntry[]): unknown[];
-  /** Whether applying the entry would hold the event loop for long: then `prepare` is called right before it is applied. */
+  /**
+   * Whether applying the entry would hold the event loop for long: then `prepare` is called right before it is applied.
+   */
   isLong?(entry: AppliedEntry): boolean;
   prepare?(entry: AppliedEntry): Promise<void>;
   /** Brings `durableIndex` to what was applied when it was called. */

@@ -1,6 +1,6 @@
 export interface SuccessionOptions {
   readonly self: number;
-  /** Ticks that a follower's promise to its leader lasts. */
+  /** For how many ticks after a heartbeat a follower has promised not to vote; see the lease in raft-ts. */
   readonly promiseTicks: number;
   /** Forgets the leader, so that this server may vote for another. */
   readonly forgetLeader: () => void;
@@ -12,10 +12,10 @@ const SPACING_TICKS = 3;
 const ATTEMPTS_MAX = 6;
 
 /**
- * Who campaigns, and when, where an election is known to be needed: at the start, and when the leader's process is known to be gone
- * (its connection was lost and its port refuses a new one). Nobody waits for the election timeout then, but for the end of
- * the promise that a leader's lease rests on; the servers try in the order of their ids, so that they do not split the vote. A
- * campaign that was not needed does no harm: it begins with a pre-vote, which nobody grants who hears a leader.
+ * Starts an election early when one is known to be needed: at startup, and when the leader's process has exited (its
+ * connection was lost and its port refuses new ones). Servers then wait only for their lease promise to expire, not for
+ * the election timeout, and campaign in the order of their IDs to avoid a split vote. An unnecessary campaign is
+ * harmless: it starts with a pre-vote, which servers that hear from a leader do not grant.
  */
 export class Succession {
   readonly #options: SuccessionOptions;
@@ -29,19 +29,19 @@ export class Succession {
     this.#options = options;
   }
 
-  /** This server has just started. One with a past may have promised something, but before its last `restedTicks`. */
-  atStart(voters: readonly number[], hasPast: boolean, restedTicks: number): void {
-    this.#begin(0, voters, hasPast ? Math.max(0, this.#options.promiseTicks - restedTicks) + 1 : 1);
+  /** Called at startup. A server with Raft state may have made a lease promise, but at least `restedTicks` ago. */
+  atStart(voters: readonly number[], hasState: boolean, restedTicks: number): void {
+    this.#begin(0, voters, hasState ? Math.max(0, this.#options.promiseTicks - restedTicks) + 1 : 1);
   }
 
-  /** The leader's process is gone; it was last heard `silentTicks` ago. */
+  /** Called when the leader's process has exited. Its last message arrived `silentTicks` ago. */
   begin(leader: number, voters: readonly number[], silentTicks: number): void {
     this.#begin(leader, voters, Math.max(0, this.#options.promiseTicks - silentTicks) + 1);
   }
 
   #begin(leader: number, voters: readonly number[], forgetTicks: number): void {
-    const heirs = voters.filter((id) => id !== leader).sort((a, b) => a - b);
-    const rank = heirs.indexOf(this.#options.self);
+    const candidates = voters.filter((id) => id !== leader).sort((a, b) => a - b);
+    const rank = candidates.indexOf(this.#options.self);
     if (rank < 0) return;
     this.#active = true;
     this.#leader = leader;
@@ -50,10 +50,10 @@ export class Succession {
     this.#waitTicks = forgetTicks + rank * SPACING_TICKS;
   }
 
-  /** `leader` is whom this server follows now. */
+  /** `leader` is the current leader's Raft ID, or 0. */
   tick(leader: number): void {
     if (!this.#active) return;
-    // A candidate follows nobody while it campaigns; a new leader ends the matter.
+    // A candidate has leader 0 while it campaigns. Stop once there is a new leader.
     if ((leader !== this.#leader && leader !== 0) || this.#attempts >= ATTEMPTS_MAX) {
       this.#active = false;
       return;

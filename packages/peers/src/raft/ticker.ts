@@ -3,14 +3,14 @@ import type { Clock, Timer } from "@steppe/shared";
 export interface TickerOptions {
   readonly clock: Clock;
   readonly tickMs: number;
-  /** How many ticks may be made up for at once; asked when the process stood still for several. */
+  /** The most ticks to catch up on at once, after the process was stalled. */
   readonly limit: () => number;
   readonly onTick: () => void;
 }
 
 /**
- * Ticks in equal intervals of the monotonic clock. After a stall only some of the missed ticks are made up for: a follower that counted
- * them all would campaign against a leader whose heartbeats merely wait to be read.
+ * Ticks at equal intervals of the monotonic clock. After a stall it catches up on only some of the missed ticks: a
+ * follower that counted them all would campaign against a leader whose heartbeats are merely waiting to be read.
  */
 export class Ticker {
   readonly #options: TickerOptions;

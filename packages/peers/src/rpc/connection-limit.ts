@@ -5,12 +5,12 @@ export class ConnectionLimit {
   readonly #max: number;
   readonly #counts = new Map<string, number>();
 
-  /** `max` connections at the same time from one address; 0 for any number. */
+  /** Allows `max` concurrent connections from one address; 0 means no limit. */
   constructor(max: number) {
     this.#max = max;
   }
 
-  /** Counts a connection until it closes; false where it is one too many. */
+  /** Counts a connection until it closes. Returns false if it exceeds the limit. */
   admit(socket: Socket): boolean {
     if (this.#max === 0) return true;
     const address = socket.remoteAddress ?? "";

@@ -1,10 +1,10 @@
 import { defineErrors } from "@steppe/shared";
 
-/** What can happen to a request between servers. Codes agree with the pipeline's, which tells them apart. */
+/** Errors of requests between servers. The HTTP pipeline distinguishes them by their codes. */
 export const rpcErrors = defineErrors({
   /** The request never left this server: it may be sent again. */
   notSent: { message: "No connection to server {peer} at {address}: {reason}" },
-  /** The request was sent and no answer came: it may have been done. */
+  /** The request was sent but no response arrived: it may have been executed. */
   unknownOutcome: {
     message: "The connection to server {peer} at {address} was lost before it answered: the request may have been done",
   },

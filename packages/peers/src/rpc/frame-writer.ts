@@ -3,10 +3,7 @@ import type { Socket } from "node:net";
 /** Frames up to this total are joined into one write; larger ones go as they are. */
 const JOIN_BYTES_MAX = 128 * 1024;
 
-/**
- * Gathers the frames that are made during one turn of the event loop and hands them to the socket together: one system call
- * instead of hundreds.
- */
+/** Collects the frames of one event-loop iteration and writes them together: one system call instead of hundreds. */
 export class FrameWriter {
   readonly #socket: Socket;
   #queue: Buffer[] = [];
@@ -17,12 +14,12 @@ export class FrameWriter {
     this.#socket = socket;
   }
 
-  /** What has not been handed to the kernel yet. */
+  /** The bytes that have not been passed to the kernel yet. */
   get bufferedBytes(): number {
     return this.#queuedBytes + this.#socket.writableLength;
   }
 
-  /** Sends a frame before the event loop waits again; `rest` continues it. */
+  /** Queues a frame until the end of this event-loop iteration. `rest` is the remainder of the same frame. */
   send(frame: Buffer, rest?: Buffer): void {
     this.#queue.push(frame);
     this.#queuedBytes += frame.byteLength;
@@ -38,7 +35,7 @@ export class FrameWriter {
     });
   }
 
-  /** Sends what is there now. */
+  /** Writes the queued frames now. */
   flush(): void {
     const queue = this.#queue;
     if (queue.length === 0) return;

@@ -1,18 +1,21 @@
 import { Packr, RESERVE_START_SPACE, Unpackr } from "msgpackr";
 
-// The wire between the servers of a region. A connection begins with a hello from each side; then frames follow:
+// The wire protocol between the servers of a region. A connection begins with a hello from each side. Each frame is:
 //
-// frame: length u32 (of what follows it), kind u8, payload
+// length u32 (of the rest), kind u8, payload
 //
-// Payloads are MessagePack, except where noted. A stream (the chunks of an answer or of a snapshot) is named by the id of the
-// frame that opened it; its receiver grants the sender bytes with `window` frames, so that one slow reader neither fills
-// memory nor holds up what shares the connection.
+// Payloads are MessagePack unless noted. A stream (the chunks of a response or a snapshot) has the ID of the frame that
+// opened it. For flow control, its receiver grants the sender bytes with `window` frames, so that a slow reader neither
+// fills memory nor blocks the rest of the connection.
 
-/** Raise it when an older server could not understand the frames. A hello with another version is answered and closed. */
+/** Raise this when an older server could not parse the frames. A hello with another version is rejected. */
 export const PROTOCOL_VERSION = 1;
 
 export const FrameKind = {
-  /** {protocol, region, from, to}: from and to are Raft ids, so that a reused address is noticed. The first frame each way. */
+  /**
+   * {protocol, region, from, to}: from and to are Raft ids, so that a reused address is noticed. The first frame each
+   * way.
+   */
   hello: 1,
   /** See message-codec.ts. Dialer to acceptor only. */
   raftMessage: 2,
@@ -24,28 +27,28 @@ export const FrameKind = {
   chunk: 5,
   /** [id, reason]; reason undefined: complete. */
   end: 6,
-  /** [id]: the sender of the request does not want the answer any more. */
+  /** [id]: the sender of the request no longer wants the response. */
   cancel: 7,
   /** [id, bytes] */
   window: 8,
   /** [id, header]: chunks follow, then end. */
   snapshot: 9,
-  /** [id, reason]; reason undefined: taken. */
+  /** [id, reason]; reason undefined: accepted. */
   snapshotResult: 10,
   ping: 11,
   pong: 12,
 } as const;
 export type FrameKind = (typeof FrameKind)[keyof typeof FrameKind];
 
-/** A frame above this closes the connection. Above the largest body that the API accepts. */
+/** A larger frame closes the connection. This exceeds the largest body that the API accepts. */
 export const FRAME_BYTES_MAX = 64 * 1024 * 1024;
-/** A longer answer is sent as a stream: one frame would hold up all else on its connection. */
-export const ANSWER_FRAME_BYTES_MAX = 4 * 1024 * 1024;
+/** A longer response is streamed, because a single frame would block everything else on its connection. */
+export const RESPONSE_FRAME_BYTES_MAX = 4 * 1024 * 1024;
 /** Before its hello a connection may send no more than this. */
 export const HELLO_BYTES_MAX = 1024;
-/** How many bytes of a stream may be under way. */
+/** How many bytes of a stream can be in flight. */
 export const STREAM_WINDOW_BYTES = 1024 * 1024;
-/** How large the chunks of a stream are cut: small enough that heartbeats slip in between. */
+/** Small enough that heartbeats can be sent between chunks. */
 export const STREAM_CHUNK_BYTES = 64 * 1024;
 
 const HEADER_BYTES = 5;
@@ -74,12 +77,12 @@ export function chunkHeader(id: number, bytes: number): Buffer {
   return header;
 }
 
-/** A value as it is inside a frame. */
+/** Encodes a value as MessagePack. */
 export function pack(value: unknown): Buffer {
   return packr.pack(value);
 }
 
-/** The value of a payload. Throws on nonsense. */
+/** Decodes a MessagePack payload. Throws if it is malformed. */
 export function unpack(payload: Buffer): unknown {
   return unpackr.unpack(payload);
 }
@@ -90,20 +93,21 @@ function sealFrame(frame: Buffer, kind: FrameKind): Buffer {
   return frame;
 }
 
-/** Thrown by `FrameReader` on a length that no honest peer sends. */
+/** Thrown by `FrameReader` for an invalid frame length. */
 class FrameError extends Error {
   override readonly name = "FrameError";
 }
 
 /**
- * Cuts a stream of bytes into frames. Payloads are views into what was received. Bytes that do not complete a frame wait in
- * a list and are joined once, when the frame is complete: a large frame costs one copy however many pieces it came in.
+ * Cuts a stream of bytes into frames. Payloads are views into what was received. Bytes that do not complete a frame
+ * wait in a list and are joined once, when the frame is complete: a large frame costs one copy however many pieces it
+ * came in.
  */
 export class FrameReader {
   #maxBytes: number;
   #pending: Buffer[] = [];
   #pendingBytes = 0;
-  /** How many bytes must be there before anything can be done. */
+  /** How many bytes must be buffered before parsing can continue. */
   #neededBytes = 4;
 
   constructor(maxBytes: number) {

@@ -8,7 +8,7 @@ import { serveRpcConnection } from "./serve-connection.js";
 import type { PeerConnections } from "../tls/agent-tls.js";
 import { rpcErrors } from "./errors.js";
 import {
-  ANSWER_FRAME_BYTES_MAX,
+  RESPONSE_FRAME_BYTES_MAX,
   encodeFrame,
   FRAME_BYTES_MAX,
   FrameKind,
@@ -25,7 +25,7 @@ import type { RpcCall, RpcHandlers, RpcIdentity, RpcRequest } from "./types.js";
 const HELLO_TIMEOUT_MS = 5_000;
 /** A dialer pings each second. */
 const IDLE_TIMEOUT_MS = 60_000;
-/** Answers that the dialer does not read: until it does, nothing more is read from it. */
+/** Back-pressure: above this many unsent response bytes, stop reading from the dialer. */
 const UNREAD_BYTES_MAX = 16 * 1024 * 1024;
 const HTTP_METHODS = ["GET ", "PUT ", "POST ", "HEAD ", "DELETE ", "PATCH ", "OPTIONS ", "CONNECT ", "TRACE "];
 
@@ -39,8 +39,8 @@ export interface InboundOptions {
 }
 
 /**
- * A connection that somebody made to the RPC port. Whatever it sends can close it, and do nothing else to this server.
- * HTTP is handed to the HTTP server; a peer says hello, then sends messages, requests and snapshots.
+ * An accepted connection on the RPC port. Invalid input can only close this connection. HTTP traffic is passed to the
+ * HTTP server; a peer sends a hello, then messages, requests and snapshots.
  */
 export class InboundConnection {
   readonly #socket: Socket;
@@ -52,7 +52,7 @@ export class InboundConnection {
   readonly #onData = (bytes: Buffer): void => this.#receive(bytes);
   #sniffed: Buffer | undefined = Buffer.alloc(0);
   #helloTimer: Timer;
-  /** The dialer's Raft id, once it has said hello. */
+  /** The dialer's Raft ID, once its hello has arrived. */
   #from = 0;
 
   constructor(socket: Socket, options: InboundOptions) {
@@ -88,7 +88,7 @@ export class InboundConnection {
         return;
       }
       this.#sniffed = undefined;
-      if (guess === "yes") return this.#handToHttp(input);
+      if (guess === "yes") return this.#passToHttp(input);
     }
     try {
       this.#reader.push(input, (kind, payload) => {
@@ -109,7 +109,7 @@ export class InboundConnection {
     }
   }
 
-  #handToHttp(bytes: Buffer): void {
+  #passToHttp(bytes: Buffer): void {
     const { httpServer } = this.#options;
     this.#helloTimer.clear();
     if (httpServer === undefined) return void this.#socket.destroy();
@@ -122,7 +122,7 @@ export class InboundConnection {
     this.#socket.resume();
   }
 
-  /** Checks the hello. Answers with this server's own, or with the reason why not. */
+  /** Validates the dialer's hello and replies with this server's own, which includes the reason for a rejection. */
   #admit(kind: number, payload: Buffer): boolean {
     const { identity, peers } = this.#options;
     const hello = kind === FrameKind.hello ? (unpack(payload) as Record<string, unknown> | null) : null;
@@ -142,10 +142,10 @@ export class InboundConnection {
             ? "another server lives at this address now"
             : own !== "" && cluster !== "" && cluster !== own
               ? `it is of another cluster of region ${identity.region}`
-              : peers?.refuse(this.#socket, identity.region)?.message;
+              : peers?.verifyServer(this.#socket, identity.region)?.message;
     this.#helloTimer.clear();
-    const answer = { protocol: PROTOCOL_VERSION, region: identity.region, from: identity.id, to: from, refusal };
-    this.#writer.send(encodeFrame(FrameKind.hello, answer));
+    const reply = { protocol: PROTOCOL_VERSION, region: identity.region, from: identity.id, to: from, refusal };
+    this.#writer.send(encodeFrame(FrameKind.hello, reply));
     if (refusal !== undefined) {
       this.#writer.flush();
       this.#socket.end();
@@ -162,7 +162,7 @@ export class InboundConnection {
     switch (kind) {
       case FrameKind.raftMessage: {
         const message = decodeMessage(payload);
-        // A peer speaks for itself only.
+        // A peer can send messages only under its own ID.
         if (message.from === this.#from && message.to === this.#options.identity.id) {
           this.#options.handlers.onMessage(message);
         }
@@ -215,10 +215,10 @@ export class InboundConnection {
     const call = new PendingCall();
     this.#calls.set(id, call);
     const request: RpcRequest = { method, url, headers, body: body ?? undefined, remoteAddress };
-    void this.#answer(id, call, request);
+    void this.#respond(id, call, request);
   }
 
-  async #answer(id: number, call: PendingCall, request: RpcRequest): Promise<void> {
+  async #respond(id: number, call: PendingCall, request: RpcRequest): Promise<void> {
     try {
       const pending = this.#options.handlers.onRequest(request, call);
       const { status, headers, body } = pending instanceof Promise ? await pending : pending;
@@ -226,7 +226,7 @@ export class InboundConnection {
         if (body instanceof Readable) body.destroy();
         return;
       }
-      if (!(body instanceof Readable) && body.length <= ANSWER_FRAME_BYTES_MAX) {
+      if (!(body instanceof Readable) && body.length <= RESPONSE_FRAME_BYTES_MAX) {
         this.#writer.send(encodeFrame(FrameKind.response, [id, status, headers, body]));
       } else {
         this.#writer.send(encodeFrame(FrameKind.response, [id, status, headers, null]));
@@ -234,7 +234,7 @@ export class InboundConnection {
         await call.sender.pipe(body instanceof Readable ? body : [body]);
       }
     } catch (error) {
-      // Handlers answer errors themselves; this is one that did not. The caller learns that, and no details.
+      // Handlers normally turn errors into responses. For one that escaped, the caller gets no details.
       if (!call.aborted) this.#options.logger.error(`rpc: ${request.method} failed: ${errorMessage(error)}`);
       if (!this.#socket.destroyed) this.#writer.send(encodeFrame(FrameKind.end, [id, "internal error"]));
     } finally {
@@ -258,7 +258,7 @@ export class InboundConnection {
   }
 }
 
-/** A request that is being answered. */
+/** A request that is being handled. */
 class PendingCall implements RpcCall {
   sender: StreamSender | undefined;
   #controller: AbortController | undefined;

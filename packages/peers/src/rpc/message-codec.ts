@@ -3,9 +3,9 @@ import { isLocalMessage, type Message, MessageType, newMessage } from "raft-ts";
 
 import { allocateFrame, FRAME_PAYLOAD, FrameKind, pack, unpack } from "./frames.js";
 
-// payload: length u16 of the head, head (MessagePack), the entries as storage encodes them
-// head:    [type, to, from, term, logTerm, index, commit, reject, rejectHint, leaseTick, context, first entry's index, entries,
-//           the committed entry's term and index]
+// payload: length u16 of the head, head (MessagePack), the entries as storage encodes them head:    [type, to, from,
+// term, logTerm, index, commit, reject, rejectHint, leaseTick, context, first entry's index, entries, the committed
+// entry's term and index]
 
 type Head = [
   type: MessageType,

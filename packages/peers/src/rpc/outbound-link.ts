@@ -24,9 +24,9 @@ const CONNECT_TIMEOUT_MS = 2_000;
 const RECONNECT_MS_MIN = 50;
 const RECONNECT_MS_MAX = 1_000;
 const PING_MS = 1_000;
-/** Counted in pings rather than in time: a process that stood still must not blame its peers. */
+/** Counted in pings, not in time, so that a process that was paused does not blame its peers. */
 const UNANSWERED_PINGS_MAX = 5;
-/** Raft messages are dropped above this: they are sent again, and a queue that cannot drain only makes them late. */
+/** Raft messages are dropped above this. Raft resends them, and a longer queue would only delay them. */
 const QUEUED_MESSAGE_BYTES_MAX = 32 * 1024 * 1024;
 const QUEUED_CALL_BYTES_MAX = 128 * 1024 * 1024;
 const CALLS_MAX = 16_384;
@@ -46,7 +46,7 @@ interface Call {
   resolve(response: RpcResponse): void;
   readonly reject: (error: SteppeError) => void;
   stream: StreamReceiver | undefined;
-  /** Takes the listener off the caller's signal. */
+  /** Removes the abort listener from the caller's signal. */
   release: () => void;
 }
 
@@ -57,8 +57,8 @@ interface SnapshotTransfer {
 }
 
 /**
- * The connection to one peer, made again whenever it is lost. Over it go this server's messages, requests and snapshots, and
- * the answers to them; the peer's own requests come over the connection that the peer makes.
+ * The outgoing connection to one peer, with automatic reconnection. It carries this server's messages, requests and
+ * snapshots, and their responses. The peer's own requests arrive on the connection that the peer opens.
  */
 export class OutboundLink {
   readonly #options: LinkOptions;
@@ -67,10 +67,10 @@ export class OutboundLink {
   #address: string;
   #socket: Socket | undefined;
   #writer: FrameWriter | undefined;
-  /** The peer's hello has come: frames may be sent. */
+  /** The peer's hello has arrived, so frames can be sent. */
   #ready = false;
   #closed = false;
-  /** Whether the last connection had been ready, so that a refusal now means that the peer's process ended. */
+  /** Whether a connection was established before, so that ECONNREFUSED now means that the peer's process has exited. */
   #wasReady = false;
   readonly #backoff: Backoff;
   #timer: Timer | undefined;
@@ -111,14 +111,14 @@ export class OutboundLink {
     return true;
   }
 
-  /** Sends what is queued without waiting for the end of the turn. */
+  /** Sends queued frames now instead of at the end of the event-loop iteration. */
   flush(): void {
     this.#writer?.flush();
   }
 
   /**
-   * Hands a request to the peer. Rejects with `notSent` if it never left this server, with `unknownOutcome` if the connection
-   * was lost before an answer, with `canceled` when the signal is aborted.
+   * Sends a request to the peer. Rejects with `notSent` if it never left this server, with `unknownOutcome` if the
+   * connection was lost before the response, and with `canceled` if the signal is aborted.
    */
   call(request: RpcRequest, signal?: AbortSignal): Promise<RpcResponse> {
     if (signal?.aborted === true) return Promise.reject(rpcErrors.canceled());
@@ -135,7 +135,10 @@ export class OutboundLink {
     });
   }
 
-  /** Streams a snapshot; resolves when the peer has taken it. Rejects with `notSent`, `unknownOutcome` or `snapshotFailed`. */
+  /**
+   * Streams a snapshot, and resolves when the peer has received it. Rejects with `notSent`, `unknownOutcome` or
+   * `snapshotFailed`.
+   */
   sendSnapshot(header: unknown, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     if (!this.#ready || this.#writer === undefined) return Promise.reject(this.#error("notSent", "not connected"));
     const id = this.#takeId();
@@ -185,7 +188,7 @@ export class OutboundLink {
     const target = parseAddress(this.#address);
     if (target === undefined) return this.#retryLater(`the address ${JSON.stringify(this.#address)} is not host:port`);
     const { peers, identity } = this.#options;
-    const onReady = (): void => this.#sayHello(writer);
+    const onReady = (): void => this.#sendHello(writer);
     const socket = dial({ ...target, peers, region: identity.region, failures: this.#backoff.failures, onReady });
     const writer = new FrameWriter(socket);
     const reader = new FrameReader(FRAME_BYTES_MAX);
@@ -213,11 +216,11 @@ export class OutboundLink {
     });
     socket.once("close", () => {
       timeout.clear();
-      this.#lost(reason, refused);
+      this.#onDisconnect(reason, refused);
     });
   }
 
-  #sayHello(writer: FrameWriter): void {
+  #sendHello(writer: FrameWriter): void {
     const { identity, peer } = this.#options;
     const { region, id: from, cluster } = identity;
     const hello = { protocol: PROTOCOL_VERSION, region, from, to: peer, cluster: cluster?.() ?? "" };
@@ -225,7 +228,7 @@ export class OutboundLink {
     writer.flush();
   }
 
-  #welcome(payload: Buffer): void {
+  #onHello(payload: Buffer): void {
     const hello = unpack(payload) as { from?: unknown; refusal?: unknown } | null;
     if (typeof hello?.refusal === "string") throw new Error(hello.refusal);
     if (hello?.from !== this.#options.peer) throw new Error("another server lives at this address now");
@@ -248,23 +251,23 @@ export class OutboundLink {
   #dispatch(kind: number, payload: Buffer): void {
     if (!this.#ready) {
       if (kind !== FrameKind.hello) throw new RangeError("the first frame is no hello");
-      return this.#welcome(payload);
+      return this.#onHello(payload);
     }
     switch (kind) {
       case FrameKind.response:
-        return this.#takeResponse(unpack(payload) as [number, number, Record<string, string>, Buffer | string | null]);
+        return this.#onResponse(unpack(payload) as [number, number, Record<string, string>, Buffer | string | null]);
       case FrameKind.chunk:
         this.#calls.get(payload.readUInt32BE(0))?.stream?.receive(payload.subarray(4));
         return;
       case FrameKind.end:
-        return this.#takeEnd(...(unpack(payload) as [number, string | null]));
+        return this.#onEnd(...(unpack(payload) as [number, string | null]));
       case FrameKind.window: {
         const [id, bytes] = unpack(payload) as [number, number];
         this.#snapshots.get(id)?.sender.grant(bytes);
         return;
       }
       case FrameKind.snapshotResult:
-        return this.#takeSnapshotResult(...(unpack(payload) as [number, string | null]));
+        return this.#onSnapshotResult(...(unpack(payload) as [number, string | null]));
       case FrameKind.pong:
         return;
       default:
@@ -272,7 +275,7 @@ export class OutboundLink {
     }
   }
 
-  #takeResponse([id, status, headers, body]: [number, number, Record<string, string>, Buffer | string | null]): void {
+  #onResponse([id, status, headers, body]: [number, number, Record<string, string>, Buffer | string | null]): void {
     const call = this.#calls.get(id);
     if (call === undefined) return;
     if (body !== null) {
@@ -290,7 +293,7 @@ export class OutboundLink {
     call.resolve({ status, headers, body: call.stream });
   }
 
-  #takeEnd(id: number, reason: string | null): void {
+  #onEnd(id: number, reason: string | null): void {
     const call = this.#calls.get(id);
     if (call === undefined) return;
     this.#calls.delete(id);
@@ -300,7 +303,7 @@ export class OutboundLink {
     else call.stream.destroy(this.#error("streamLost", reason));
   }
 
-  #takeSnapshotResult(id: number, reason: string | null): void {
+  #onSnapshotResult(id: number, reason: string | null): void {
     const transfer = this.#snapshots.get(id);
     if (transfer === undefined) return;
     this.#snapshots.delete(id);
@@ -310,7 +313,7 @@ export class OutboundLink {
     transfer.reject(error);
   }
 
-  #lost(reason: string, refused: boolean): void {
+  #onDisconnect(reason: string, refused: boolean): void {
     const hadBeenReady = this.#ready;
     this.#socket = undefined;
     this.#writer = undefined;
@@ -331,7 +334,7 @@ export class OutboundLink {
     if (this.#closed) return;
     this.#report(reason);
     if (hadBeenReady) {
-      // At once: whether the port still answers tells a broken connection from a dead process.
+      // Redial at once: the result distinguishes a broken connection from a dead process.
       this.#backoff.reset();
       this.#dial();
       return;

@@ -3,7 +3,7 @@ import { Server as HttpsServer } from "node:https";
 import type { Duplex } from "node:stream";
 import { TLSSocket } from "node:tls";
 
-/** Lets an HTTP server serve a connection that somebody else has accepted. One by TLS has been decrypted: it needs no second handshake. */
+/** Passes a connection that another listener accepted to an HTTP server. A TLS socket needs no second handshake. */
 export function serveConnection(server: Server, socket: Duplex): void {
   const decrypted = socket instanceof TLSSocket && server instanceof HttpsServer;
   server.emit(decrypted ? "secureConnection" : "connection", socket);

@@ -6,10 +6,13 @@ import { errorMessage } from "@steppe/shared";
 import type { PeerConnections } from "../tls/agent-tls.js";
 import { rpcErrors } from "./errors.js";
 
-// The only place where the servers' connections are made, plain or by TLS.
+// Socket options for all connections between servers. Only this file opens such connections, with or without TLS.
 
-const KEPT_ALIVE = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 10_000 };
-/** The first byte of a TLS handshake. No frame begins with it: their lengths have a zero or small byte there, and HTTP a letter. */
+const SOCKET_OPTIONS = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 10_000 };
+/**
+ * The first byte of a TLS handshake. No frame begins with it: their lengths have a zero or small byte there, and HTTP a
+ * letter.
+ */
 const TLS_HANDSHAKE = 0x16;
 const SNIFF_TIMEOUT_MS = 5000;
 
@@ -21,58 +24,64 @@ export function parseAddress(address: string): { host: string; port: number } | 
   return { host: match[1] ?? match[2]!, port };
 }
 
-export interface Dialing {
+export interface DialOptions {
   readonly host: string;
   readonly port: number;
-  /** Plain without it. */
+  /** TLS settings; plaintext if omitted. */
   readonly peers?: PeerConnections | undefined;
-  /** The region of the server that must be there; any server will do without it. */
+  /** The region that the server's certificate must name; any region if omitted. */
   readonly region?: string;
-  /** How many attempts have failed before. While a cluster changes over to TLS, every other one is plain. */
+  /** How many attempts have failed so far. With `rpc_upgrade_mode`, attempts alternate between TLS and plaintext. */
   readonly failures: number;
-  /** Called when the peer may be talked to: it has proved who it is. */
+  /** Called once the connection is established and, with TLS, the peer is authenticated. */
   readonly onReady: () => void;
 }
 
 /** Begins to connect. The caller handles `error` and `close`. */
-export function dial({ host, port, peers, region, failures, onReady }: Dialing): Socket {
+export function dial({ host, port, peers, region, failures, onReady }: DialOptions): Socket {
   const plain = peers === undefined || (peers.acceptPlain && failures % 2 === 1);
   const socket = plain
     ? connect({ host, port }, onReady)
     : peers.dial(host, port, region).once("secureConnect", onReady);
   return socket.prependOnceListener("connect", () => {
     // Set on the socket, because `tls.connect` ignores these options.
-    socket.setNoDelay(KEPT_ALIVE.noDelay).setKeepAlive(KEPT_ALIVE.keepAlive, KEPT_ALIVE.keepAliveInitialDelay);
-    if (isOwnEcho(socket)) socket.destroy(new Error(`nobody listens at ${host}:${port}`));
+    socket
+      .setNoDelay(SOCKET_OPTIONS.noDelay)
+      .setKeepAlive(SOCKET_OPTIONS.keepAlive, SOCKET_OPTIONS.keepAliveInitialDelay);
+    if (isSelfConnection(socket)) socket.destroy(new Error(`nobody listens at ${host}:${port}`));
   });
 }
 
 /**
- * Where nobody listens at a port that systems give to outgoing connections, one may get that very port and lead to itself: what is sent
- * comes back, as if the server lived, and the server finds its port in use when it starts again.
+ * Detects a TCP self-connection. When dialing a closed local port in the ephemeral range, the kernel can pick that same
+ * port as the source. The socket then echoes its own data as if the server were alive, and the server finds its port in
+ * use when it restarts.
  */
-const isOwnEcho = ({ localAddress, localPort, remoteAddress, remotePort }: Socket): boolean =>
+const isSelfConnection = ({ localAddress, localPort, remoteAddress, remotePort }: Socket): boolean =>
   localPort === remotePort && localAddress === remoteAddress;
 
-/** What listens, and how to end it together with everything that is connected. */
+/** A listening server. `close` also closes the accepted connections. */
 export interface PeerListener {
   readonly server: Server;
   readonly close: () => Promise<void>;
 }
 
-export interface Listening {
+export interface ListenOptions {
   readonly host: string;
   /** 0 takes any free port. */
   readonly port: number;
-  /** What errors call it, and where the port is set. */
+  /** For error messages: what the port is for, and the `setting` that configures it. */
   readonly purpose: string;
   readonly setting: string;
   readonly peers?: PeerConnections | undefined;
 }
 
-/** Accepts connections; those by TLS once the other end has shown a certificate. Rejects with `portInUse` or `listenFailed`. */
+/**
+ * Listens for connections. With TLS, `onConnection` is called after the peer has presented a certificate. Rejects with
+ * `portInUse` or `listenFailed`.
+ */
 export function listen(
-  { host, port, purpose, setting, peers }: Listening,
+  { host, port, purpose, setting, peers }: ListenOptions,
   onConnection: (socket: Socket) => void,
 ): Promise<PeerListener> {
   const sockets = new Set<Socket>();
@@ -99,11 +108,11 @@ export function listen(
 }
 
 function createListener(onConnection: (socket: Socket) => void, peers: PeerConnections | undefined): Server {
-  if (peers === undefined) return createServer(KEPT_ALIVE, onConnection);
-  const secure = createTlsServer({ ...KEPT_ALIVE, ...peers.server.options }, onConnection);
+  if (peers === undefined) return createServer(SOCKET_OPTIONS, onConnection);
+  const secure = createTlsServer({ ...SOCKET_OPTIONS, ...peers.server.options }, onConnection);
   peers.server.attach(secure);
   if (!peers.acceptPlain) return secure;
-  return createServer(KEPT_ALIVE, (socket) => sniff(socket, () => secure.emit("connection", socket), onConnection));
+  return createServer(SOCKET_OPTIONS, (socket) => sniff(socket, () => secure.emit("connection", socket), onConnection));
 }
 
 /** Waits for the first byte, which tells TLS from everything else. */
@@ -117,7 +126,7 @@ function sniff(socket: Socket, onTls: () => void, onPlain: (socket: Socket) => v
     socket.off("timeout", fail);
     socket.off("error", fail);
     socket.unshift(bytes);
-    // TLS takes what has come out of the paused socket by itself: resumed, it would lose the beginning of the handshake.
+    // TLS reads the buffered bytes from the paused socket itself. Resuming would lose the start of the handshake.
     if (bytes[0] === TLS_HANDSHAKE) return onTls();
     onPlain(socket);
     socket.resume();

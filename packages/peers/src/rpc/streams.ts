@@ -16,7 +16,7 @@ export class StreamSender {
     this.#id = id;
   }
 
-  /** Sends everything that `source` gives, and the end. Rejects when the source fails or the stream is lost. */
+  /** Sends all of `source`, then an `end` frame. Rejects if the source fails or the stream is lost. */
   async pipe(source: AsyncIterable<Uint8Array | string> | Iterable<Uint8Array | string>): Promise<void> {
     try {
       for await (const piece of source) {
@@ -32,13 +32,13 @@ export class StreamSender {
     this.#writer.send(encodeFrame(FrameKind.end, [this.#id, null]));
   }
 
-  /** The receiver can take this many more. */
+  /** Adds flow-control credit from the receiver. */
   grant(bytes: number): void {
     this.#creditBytes += bytes;
     this.#wake?.();
   }
 
-  /** Nobody will read the rest. */
+  /** Aborts the stream, because the receiver is no longer reading. */
   fail(error: Error): void {
     this.#lost ??= error;
     this.#wake?.();
@@ -54,12 +54,12 @@ export class StreamSender {
   }
 }
 
-/** The receiving side of a stream: a Readable that grants the sender what its reader has taken. */
+/** The receiving side of a stream: a Readable that grants the sender new credit as data is consumed. */
 export class StreamReceiver extends Readable {
   readonly #grant: (bytes: number) => void;
   #ungrantedBytes = 0;
 
-  /** `onClose` is called once nobody reads any more, whether or not the end was reached. */
+  /** `onClose` is called when the stream closes, whether or not it was read to the end. */
   constructor(grant: (bytes: number) => void, onClose: () => void) {
     super({ highWaterMark: STREAM_WINDOW_BYTES });
     this.#grant = grant;
@@ -68,7 +68,7 @@ export class StreamReceiver extends Readable {
     this.on("error", () => undefined);
   }
 
-  /** A chunk came in. */
+  /** Buffers an incoming chunk. */
   receive(bytes: Buffer): void {
     this.#ungrantedBytes += bytes.byteLength;
     this.push(bytes);

@@ -20,11 +20,11 @@ export interface RpcTransportOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** Who gets the connections on this port that speak HTTP. */
+  /** Receives the connections on this port that speak HTTP. */
   readonly httpServer?: HttpServer | undefined;
-  /** Plain without it. */
+  /** TLS settings; plaintext if omitted. */
   readonly peers?: PeerConnections | undefined;
-  /** Connections at the same time from one address; 0, the default, for any number. */
+  /** The limit on concurrent connections from one address; 0, the default, means no limit. */
   readonly connectionsPerClientMax?: number;
 }
 
@@ -83,7 +83,7 @@ export class RpcTransport {
     this.#links.delete(peer);
   }
 
-  /** The peers that there is a connection (or an attempt at one) to. */
+  /** The peers that have a link, connected or not. */
   peers(): number[] {
     return [...this.#links.keys()];
   }
@@ -92,12 +92,12 @@ export class RpcTransport {
     return this.#links.get(peer)?.ready === true;
   }
 
-  /** Sends a Raft message, or drops it and says so by `onUnreachable`. */
+  /** Sends a Raft message, or drops it and calls `onUnreachable`. */
   send(message: Message): void {
     if (this.#links.get(message.to)?.send(message) !== true) this.#handlers?.onUnreachable(message.to);
   }
 
-  /** Sends what is queued now instead of at the end of the event loop's turn. */
+  /** Sends queued frames now instead of at the end of the event-loop iteration. */
   flush(): void {
     for (const link of this.#links.values()) link.flush();
   }

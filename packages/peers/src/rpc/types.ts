@@ -2,7 +2,7 @@ import type { Readable } from "node:stream";
 
 import type { Message } from "raft-ts";
 
-/** A request that one server hands to another: the shape of the API's `WireRequest`. */
+/** A request that one server forwards to another. It has the shape of the API's `WireRequest`. */
 export interface RpcRequest {
   readonly method: string;
   /** Path and query. */
@@ -12,36 +12,36 @@ export interface RpcRequest {
   readonly remoteAddress: string;
 }
 
-/** Its answer. A stream is passed on as it comes. */
+/** The response to an `RpcRequest`. A stream body is forwarded as it arrives. */
 export interface RpcResponse {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Buffer | string | Readable;
 }
 
-/** What a handler knows of the call besides the request. */
+/** The context of a request, for its handler. */
 export interface RpcCall {
-  /** Aborted when the caller cancels or goes away. Made when first asked for: most requests never wait. */
+  /** Aborted when the caller cancels or disconnects. Created lazily, because most requests never wait. */
   readonly signal: AbortSignal;
 }
 
-/** What the transport tells the server. All are called from the event loop's turn that read the frame. */
+/** The transport's callbacks. They are called synchronously when a frame is read. */
 export interface RpcHandlers {
   onMessage(message: Message): void;
-  /** Takes a snapshot; resolves when it has been received, rejects to refuse it. `header` is what the sender gave, unchecked. */
+  /** Receives a snapshot: resolves once it is complete, and rejects to refuse it. `header` is not validated. */
   onSnapshot(from: number, header: unknown, chunks: AsyncIterable<Uint8Array>): Promise<void>;
   onRequest(request: RpcRequest, call: RpcCall): RpcResponse | Promise<RpcResponse>;
   /** A message to this peer was dropped. */
   onUnreachable(peer: number): void;
-  /** An established connection to this peer was lost, and its port refuses a new one: its process is gone. */
+  /** An established connection to this peer was lost, and its port refuses a new one: its process has exited. */
   onRefused(peer: number): void;
 }
 
-/** Who this server is towards its peers. */
+/** How this server identifies itself to its peers. */
 export interface RpcIdentity {
   readonly region: string;
   /** Its Raft id. */
   readonly id: number;
-  /** Which cluster it is of; "" while it does not know. */
+  /** Its cluster ID; "" while that is unknown. */
   readonly cluster?: () => string;
 }

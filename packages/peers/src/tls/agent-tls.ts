@@ -14,7 +14,7 @@ import { tlsErrors } from "./errors.js";
 import { type KeyMaterial, readKeyMaterial } from "./key-material.js";
 import type { TlsSettings } from "./settings.js";
 
-/** How long a connection may take to prove who it is; both in milliseconds. */
+/** TLS handshake timeouts, in milliseconds. */
 export interface HandshakeTimeouts {
   readonly httpsMs: number;
   readonly rpcMs: number;
@@ -23,33 +23,33 @@ export interface HandshakeTimeouts {
 export interface AgentTlsOptions {
   readonly settings: TlsSettings;
   readonly timeouts: HandshakeTimeouts;
-  /** The servers' RPC port: an address with it speaks TLS as RPC does, any other as the HTTP API does. */
+  /** The servers' RPC port. Addresses with this port follow `tls.rpc`; all others follow `tls.http`. */
   readonly rpcPort: number;
-  /** The region that the agent is a server of; undefined where it is none. */
+  /** The agent's region if it is a server; otherwise undefined. */
   readonly serverOf: string | undefined;
   readonly nowMs: () => number;
 }
 
-/** What makes a server speak TLS: its options, and a hand on it for when certificates are renewed. */
+/** The TLS options for a listener. `attach` registers the listener for certificate reloads. */
 export interface ServerTls {
   readonly options: TlsOptions;
   attach(server: TlsServer): void;
 }
 
-/** How servers talk to each other on the RPC and the member port. */
+/** TLS for the RPC and gossip ports. */
 export interface PeerConnections {
   readonly server: ServerTls;
-  /** Plain connections are let in as well. */
+  /** Plaintext connections are accepted too. */
   readonly acceptPlain: boolean;
-  /** Begins a TLS connection to a server of the region; of any region where that is not known. */
+  /** Opens a TLS connection to a server of the region, or of any region if none is given. */
   dial(host: string, port: number, region?: string): TLSSocket;
-  /** Why whoever is at the other end is no server (of the region); undefined where it is one. */
-  refuse(socket: Socket, region?: string): Error | undefined;
+  /** An error if the peer's certificate is not that of a server (of the region); otherwise undefined. */
+  verifyServer(socket: Socket, region?: string): Error | undefined;
 }
 
 /**
- * The agent's certificates and everything that is done with them. `reload` puts new files into force for connections that are made from
- * then on; those that exist go on as they are.
+ * The agent's certificates and their uses. After `reload`, new connections use the new files, and existing connections
+ * are unaffected.
  */
 export class AgentTls implements OutboundTls {
   readonly #options: AgentTlsOptions;
@@ -57,7 +57,7 @@ export class AgentTls implements OutboundTls {
   #settings: TlsSettings;
   #material: KeyMaterial;
 
-  /** @throws what `readKeyMaterial` does, `wrongServer` */
+  /** @throws the errors of `readKeyMaterial`, or `wrongServer` */
   constructor(options: AgentTlsOptions) {
     this.#options = options;
     this.#settings = options.settings;
@@ -72,14 +72,15 @@ export class AgentTls implements OutboundTls {
     return this.#material.validUntil;
   }
 
-  /** Whether the agent's own certificate ends soon. */
+  /** Whether the agent's own certificate expires soon. */
   get renewalDue(): boolean {
     return this.#options.nowMs() >= this.#material.renewFromMs;
   }
 
   /**
-   * Reads the files again. Whether TLS is on, and which way, stays as it was at the start.
-   * @throws what the constructor does; then nothing has changed
+   * Reads the files again. The settings that enable TLS and client verification keep their startup values.
+   *
+   * @throws like the constructor, in which case nothing has changed
    */
   reload(settings: TlsSettings): void {
     this.#material = this.#read(settings);
@@ -88,13 +89,13 @@ export class AgentTls implements OutboundTls {
     for (const server of this.#servers) server.setSecureContext(this.#material.options);
   }
 
-  /** For listeners of the HTTP API; undefined where that is plain. */
+  /** For the HTTP API's listeners; undefined if they are plaintext. */
   httpsServer(): ServerTls | undefined {
     const { http, verifyHttpsClient } = this.#settings;
     return http ? this.#server(verifyHttpsClient, this.#options.timeouts.httpsMs) : undefined;
   }
 
-  /** For the RPC and the member port; undefined where these are plain. */
+  /** For the RPC and gossip ports; undefined if they are plaintext. */
   peerConnections(): PeerConnections | undefined {
     const { rpc, rpcUpgradeMode } = this.#settings;
     if (!rpc) return undefined;
@@ -102,7 +103,7 @@ export class AgentTls implements OutboundTls {
       server: this.#server(true, this.#options.timeouts.rpcMs),
       acceptPlain: rpcUpgradeMode,
       dial: (host, port, region) => this.#dial(host, port, region),
-      refuse: (socket, region) => this.#refuse(socket, region),
+      verifyServer: (socket, region) => this.#verifyServer(socket, region),
     };
   }
 
@@ -113,7 +114,7 @@ export class AgentTls implements OutboundTls {
     return this.#peerTls(peer);
   }
 
-  /** Reads the files. Others ask a server for its name: without it, it is better not begun. */
+  /** Reads the files. A server whose certificate lacks the name that its peers verify fails here, at startup. */
   #read(settings: TlsSettings): KeyMaterial {
     const { nowMs, serverOf: region } = this.#options;
     const material = readKeyMaterial(settings, nowMs());
@@ -123,7 +124,7 @@ export class AgentTls implements OutboundTls {
     return material;
   }
 
-  /** Callers are always asked for a certificate: node agents are known by theirs. `rejectUnauthorized`: nobody gets in without. */
+  /** Always requests a client certificate, which identifies node agents. `rejectUnauthorized` makes it mandatory. */
   #server(rejectUnauthorized: boolean, handshakeTimeout: number): ServerTls {
     const options: TlsOptions = { ...this.#material.options, requestCert: true, rejectUnauthorized };
     // Node takes zero for "at once"; in the configuration it means "no limit".
@@ -132,7 +133,7 @@ export class AgentTls implements OutboundTls {
       options,
       attach: (server) => {
         this.#servers.add(server);
-        // Certificates may have been renewed between the options and now.
+        // The certificates may have been reloaded since the options were created.
         server.setSecureContext(this.#material.options);
         server.once("close", () => this.#servers.delete(server));
       },
@@ -151,12 +152,12 @@ export class AgentTls implements OutboundTls {
     });
   }
 
-  #refuse(socket: Socket, region: string | undefined): Error | undefined {
+  #verifyServer(socket: Socket, region: string | undefined): Error | undefined {
     if (!(socket instanceof TLSSocket)) return undefined;
     return this.#wrongServer(socket.remoteAddress ?? "?", socket.getPeerCertificate(), region);
   }
 
-  /** A server's certificate is for `server.REGION.nomad`: a node agent's, which the same CA has signed, is none. */
+  /** A server's certificate must name `server.REGION.nomad`. A node agent's certificate from the same CA does not. */
   #wrongServer(address: string, certificate: PeerCertificate, region: string | undefined): Error | undefined {
     if (!this.#settings.verifyServerHostname) return undefined;
     if (region !== undefined) return checkServerIdentity(serverName("server", region), certificate);
@@ -180,14 +181,14 @@ export class AgentTls implements OutboundTls {
   }
 }
 
-/** The name that is asked for where the region of a server is not known yet. */
+/** The SNI name for a server whose region is not known yet. */
 const ANY_SERVER = "server.nomad";
 
 function serverName(role: "server" | "client", region: string): string {
   return `${role}.${region}.nomad`;
 }
 
-/** The DNS names of the certificate that the other end has shown; none where the agent's authority has not signed it. */
+/** The DNS names in the peer's certificate; empty unless the agent's CA has signed it. */
 export function certifiedNames(socket: Socket): readonly string[] {
   return socket instanceof TLSSocket && socket.authorized ? dnsNames(socket.getPeerCertificate()) : [];
 }

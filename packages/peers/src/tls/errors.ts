@@ -1,6 +1,6 @@
 import { defineErrors } from "@steppe/shared";
 
-/** What can be wrong with an agent's key material. */
+/** Errors in an agent's certificates and key. */
 export const tlsErrors = defineErrors({
   fileMissing: { message: 'TLS is on (tls.http or tls.rpc): set "{key}" in the "tls" block' },
   unreadable: { message: "Cannot read {path} (tls.{key}): {reason}" },

@@ -10,21 +10,23 @@ import type { TlsSettings } from "./settings.js";
 
 const RENEWAL_MS_MAX = 30 * 86_400_000;
 
-/** Certificates that belong together, read and checked: a server or a client can be made of them. */
+/** A validated CA, certificate and key, for use by a TLS server or client. */
 export interface KeyMaterial {
   /** For servers, which are given options rather than contexts. */
   readonly options: SecureContextOptions;
   readonly context: SecureContext;
-  /** RFC 3339: when the agent's own certificate ends. */
+  /** When the agent's own certificate expires, in RFC 3339. */
   readonly validUntil: string;
-  /** From when on there should be a new one: for the last tenth of its life, at most for 30 days. */
+  /** When renewal becomes due: a tenth of the certificate's lifetime before it expires, but at most 30 days. */
   readonly renewFromMs: number;
   /** Whether the agent's own certificate is for that host. */
   isFor(name: string): boolean;
 }
 
 /**
- * Reads the files of the configuration. Reading is synchronous: it happens at the start and at SIGHUP, and three small files are one state.
+ * Reads the configured files. It is synchronous because it runs only at startup and on SIGHUP, and the three small
+ * files should be read together.
+ *
  * @throws `fileMissing`, `unreadable`, `invalid`, `expired`
  */
 export function readKeyMaterial(settings: TlsSettings, nowMs: number): KeyMaterial {
@@ -56,7 +58,7 @@ export function readKeyMaterial(settings: TlsSettings, nowMs: number): KeyMateri
   };
 }
 
-/** OpenSSL says only that two values differ. */
+/** Replaces OpenSSL's unhelpful "key values mismatch". */
 const NO_PAIR =
   "the key is not that of the certificate; where the file has several certificates, the agent's own stands first";
 

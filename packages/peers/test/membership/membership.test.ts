@@ -163,7 +163,7 @@ describe("remembered peers", () => {
     const warnings: string[] = [];
     const peers = await open((text) => warnings.push(text));
     expect([peers.addresses, warnings]).toEqual([[], [expect.stringContaining(file)]]);
-    peers.keep(["b:1", "a:1"]);
+    peers.save(["b:1", "a:1"]);
     await peers.written();
     expect(await readFile(file, "utf8")).toBe('["a:1","b:1"]\n');
   });

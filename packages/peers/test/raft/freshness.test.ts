@@ -15,7 +15,7 @@ let asked: { resolve: () => void; reject: (error: Error) => void }[];
 let freshness: Freshness;
 
 const heartbeat = (commit: number): void =>
-  freshness.heard(newMessage(MessageType.msgHeartbeat, 1, { from: 2, term: 1, commit }));
+  freshness.onLeaderMessage(newMessage(MessageType.msgHeartbeat, 1, { from: 2, term: 1, commit }));
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 /** The leader's answer has come, and all up to it is applied. */
