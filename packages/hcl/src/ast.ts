@@ -1,6 +1,6 @@
 import type { Range } from "./source.js";
 
-/** A file or the inside of a block: attributes by name, blocks in the order of the file. */
+/** The contents of a file or a block: attributes by name, and blocks in source order. */
 export interface Body {
   readonly range: Range;
   readonly attributes: ReadonlyMap<string, Attribute>;
@@ -20,7 +20,7 @@ export interface Block {
   readonly labels: readonly string[];
   readonly labelRanges: readonly Range[];
   readonly body: Body;
-  /** Type and labels, without the body: what an error about the block points at. */
+  /** The type and labels, without the body. Errors about the block point at this range. */
   readonly headRange: Range;
 }
 
@@ -38,7 +38,7 @@ export type Expression =
   | ConditionalExpression
   | CallExpression
   | ForExpression
-  /** In parentheses: as the key of an object this is a reference where a bare word is a name. */
+  /** Kept in the tree because the object key `(name)` is a reference, while the bare key `name` is a literal. */
   | { readonly kind: "parentheses"; readonly inner: Expression; readonly range: Range };
 
 export interface ObjectItem {
@@ -46,7 +46,7 @@ export interface ObjectItem {
   readonly value: Expression;
 }
 
-/** `list[*].name` and `list.*.name`: `each` is the rest, with `item` where one element stands. */
+/** `list[*].name` or `list.*.name`. `each` is evaluated once per element, with `item` bound to that element. */
 export interface SplatExpression {
   readonly kind: "splat";
   readonly object: Expression;
@@ -88,11 +88,11 @@ export interface ForExpression {
   readonly keyName: string | undefined;
   readonly valueName: string;
   readonly collection: Expression;
-  /** Present where the result is an object. */
+  /** Set only if the expression builds an object. */
   readonly resultKey: Expression | undefined;
   readonly resultValue: Expression;
   readonly condition: Expression | undefined;
-  /** `=> value...`: values of one key come together in a list. */
+  /** `=> value...`: values with the same key are grouped into a list. */
   readonly grouping: boolean;
   readonly range: Range;
 }

@@ -12,7 +12,7 @@ interface Argument {
   readonly range: Range;
 }
 
-/** How an argument becomes what a parameter wants; undefined where it cannot. */
+/** Converts an argument to a parameter's type. Each conversion returns undefined if the value does not fit. */
 const CONVERSIONS: Record<ParameterType, (value: Value) => Value | undefined> = {
   any: (value) => value,
   string: toText,
@@ -33,7 +33,7 @@ const TYPE_NAMES: Record<ParameterType, string> = {
   object: "object",
 };
 
-/** Checks number and types of the arguments, and calls. */
+/** Checks the number and types of the arguments, then calls the function. */
 export function callFunction(
   call: CallExpression,
   values: readonly Argument[],
@@ -55,19 +55,19 @@ export function callFunction(
   } catch (error) {
     const reason = isTooDeep(error) ? "a value is nested too deeply" : errorMessage(error).replace(/\.$/, "");
     const detail = `Call to function "${call.name}" failed: ${reason}.`;
-    // The arguments may be long: the name and its parenthesis are the place.
+    // The arguments may be long, so the error points only at the name and the opening parenthesis.
     const head = { ...call.nameRange, end: call.nameRange.end + 1 };
     return fail(head, "Error in function call", detail, error);
   }
 }
 
 function checkCount(call: CallExpression, values: readonly Argument[], entry: HclFunction): void {
-  const most = entry.parameters.length;
-  const least = most - (entry.optional ?? 0);
+  const maxCount = entry.parameters.length;
+  const minCount = maxCount - (entry.optional ?? 0);
   const names = [...entry.parameters.map((one) => one.name), ...(entry.rest ? [`${entry.rest.name}...`] : [])];
-  if (values.length < least)
+  if (values.length < minCount)
     fail(call.range, "Not enough function arguments", `Expected ${call.name}(${names.join(", ")}).`);
-  if (values.length > most && entry.rest === undefined)
+  if (values.length > maxCount && entry.rest === undefined)
     fail(call.range, "Too many function arguments", `Expected ${call.name}(${names.join(", ")}).`);
 }
 

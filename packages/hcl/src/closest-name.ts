@@ -1,4 +1,4 @@
-/** The name that was probably meant: the nearest by edits, if it is near; undefined otherwise. */
+/** For "did you mean" hints: the name with the smallest edit distance, or undefined if none is close. */
 export function closestName(given: string, names: Iterable<string>): string | undefined {
   let best: string | undefined;
   let least = Math.max(1, Math.floor(given.length / 3)) + 1;
@@ -13,7 +13,7 @@ export function closestName(given: string, names: Iterable<string>): string | un
   return best;
 }
 
-/** Insertions, deletions, replacements and swaps of neighbours that turn one word into the other. */
+/** Counts the insertions, deletions, substitutions and adjacent transpositions between two words. */
 function editDistance(left: string, right: string): number {
   let beforeLast: number[] = [];
   let last = Array.from({ length: right.length + 1 }, (_, index) => index);

@@ -1,17 +1,17 @@
 import type { Block, Body } from "./ast.js";
 import { fail } from "./errors.js";
-import { Budget, evaluate, rootOf, type Scope } from "./evaluate.js";
+import { EvaluationBudget, evaluate, rootOf, type Scope } from "./evaluate.js";
 import { isJson, parseJson } from "./json.js";
 import { parseHcl } from "./parser.js";
 import { plainValue } from "./values.js";
 
-/** The largest text that is decoded: policies and agent configurations are small. */
+/** The size limit for the input. Policies and agent configurations are far smaller. */
 const DECODE_CHARACTERS_MAX = 4 * 1024 * 1024;
 
 /**
- * A policy or agent configuration as plain JSON. Attributes are evaluated as literals (no functions, no variables); a block
- * becomes `{type: body}`, with labels `{type: {label: body}}`; a block that stands several times under the same type and
- * labels becomes a list of bodies. A text that starts with a bracket is read as JSON. Throws HclError (status 400).
+ * Decodes a policy or an agent configuration into plain JSON. Attributes are evaluated without functions or variables.
+ * A block becomes `{type: body}`, or `{type: {label: body}}` if it has labels. Blocks that repeat with the same type
+ * and labels become a list of bodies. Input that starts with a bracket is parsed as JSON. Throws HclError (status 400).
  */
 export function decodeHcl(text: string, filename: string): unknown {
   if (text.length > DECODE_CHARACTERS_MAX)
@@ -25,14 +25,14 @@ function literalScope(): Scope {
     lookup: () => undefined,
     functions: {},
     context: { nowMs: () => 0, renderTemplate: () => "" },
-    budget: new Budget(),
+    budget: new EvaluationBudget(),
   };
 }
 
 function decodeBody(body: Body, scope: Scope): Record<string, unknown> {
   const result = new Map<string, unknown>();
   for (const [name, { value }] of body.attributes) {
-    // In a string the text of a reference may be meant for somebody else; a bare word is a forgotten quote.
+    // A reference inside a string is kept as text for later interpolation. A bare word means missing quotes.
     if (rootOf(value).kind === "reference")
       fail(value.range, "Variables not allowed", "Expected a value; text must stand between double quotes.");
     result.set(name, plainValue(evaluate(value, scope)));
@@ -47,13 +47,17 @@ function decodeBody(body: Body, scope: Scope): Record<string, unknown> {
   return Object.fromEntries(result);
 }
 
-/** Blocks of one type whose first `depth` labels agree. */
+/** Decodes blocks that share their type and their first `depth` labels. */
 function decodeBlocks(blocks: readonly Block[], depth: number, scope: Scope): unknown {
   const [first] = blocks;
   const labelled = blocks.filter((block) => block.labels.length > depth);
-  const odd = blocks.find((block) => block.labels.length > depth !== (first?.labels.length ?? 0) > depth);
-  if (odd !== undefined)
-    fail(odd.headRange, "Labels differ", `Blocks of the type "${odd.type}" must all have the same number of labels.`);
+  const mismatched = blocks.find((block) => block.labels.length > depth !== (first?.labels.length ?? 0) > depth);
+  if (mismatched !== undefined)
+    fail(
+      mismatched.headRange,
+      "Labels differ",
+      `Blocks of the type "${mismatched.type}" must all have the same number of labels.`,
+    );
   if (labelled.length === 0) {
     const bodies = blocks.map((block) => decodeBody(block.body, scope));
     return bodies.length === 1 ? bodies[0] : bodies;

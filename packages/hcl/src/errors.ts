@@ -2,20 +2,20 @@ import { SteppeError } from "@steppe/shared";
 
 import { describeRange, excerpt, type Range } from "./source.js";
 
-/** One thing that is wrong in a file: `summary` names it, `detail` says what was expected. */
+/** One error in a file. `summary` names it, and `detail` says what was expected. */
 export interface Diagnostic {
   readonly summary: string;
   readonly detail: string;
-  /** Absent where no line of a file is at fault, as for a variable that nobody set. */
+  /** Absent if no line of a file is at fault, as for an unset variable. */
   readonly range?: Range | undefined;
 }
 
-/** `job.hcl:3,5-12: Summary; Detail`, the form that Nomad's clients know. */
+/** Formats a diagnostic as Nomad's clients expect it: `job.hcl:3,5-12: Summary; Detail`. */
 export function describeDiagnostic({ summary, detail, range }: Diagnostic): string {
   return `${range === undefined ? "<nil>" : describeRange(range)}: ${summary}; ${detail}`;
 }
 
-/** What is wrong in a file, with each line and a caret below the place. */
+/** One or more errors in a file. The message shows each offending line with carets below the error. */
 export class HclError extends SteppeError {
   readonly diagnostics: readonly Diagnostic[];
 
@@ -29,7 +29,10 @@ export class HclError extends SteppeError {
   }
 }
 
-/** A value was nested deeper than the stack takes. Each one in a file is bounded, but not what they are put together to. */
+/**
+ * Whether the error is a stack overflow. The parser limits the nesting of each expression, but values that are combined
+ * during evaluation can nest deeper.
+ */
 export const isTooDeep = (error: unknown): boolean =>
   error instanceof RangeError && error.message.includes("call stack");
 

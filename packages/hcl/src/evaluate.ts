@@ -13,19 +13,22 @@ import { applyBinary, applyUnary } from "./operators.js";
 import type { Range } from "./source.js";
 import { elementsOf, HclSet, isObject, jsonOf, makeObject, toNumber, toText, typeName, type Value } from "./values.js";
 
-/** What names mean while an expression is evaluated. */
+/** The names and functions that are visible while an expression is evaluated. */
 export interface Scope {
-  /** The value of a root name; undefined where the name is none of this file's, and is left for the node to fill in. */
+  /**
+   * Returns the value of a root name, or undefined if the file does not define it. The node agent interpolates such
+   * names at run time.
+   */
   readonly lookup: (name: string, range: Range) => Value | undefined;
   readonly functions: FunctionTable;
   readonly context: FunctionContext;
-  readonly budget: Budget;
+  readonly budget: EvaluationBudget;
 }
 
 const VALUES_MAX = 4_000_000;
 
-/** Bounds what a file may make the evaluator do: loops in loops, texts that double. */
-export class Budget {
+/** Limits the work that a file can cause, for example through nested loops or strings that keep doubling. */
+export class EvaluationBudget {
   #steps = 2_000_000;
   #characters = 64 * 1024 * 1024;
   readonly #sizes = new WeakMap<object, number>();
@@ -42,8 +45,11 @@ export class Budget {
     return text;
   }
 
-  /** Refuses a value that is too large to be written out. `[local.a, local.a]` takes three steps, and doubles that size. */
-  bound(value: Value, range: Range): Value {
+  /**
+   * Rejects a value that is too large to serialize. Counting steps is not enough: `[local.a, local.a]` takes three
+   * steps but doubles the size.
+   */
+  checkSize(value: Value, range: Range): Value {
     if (this.#measure(value) > VALUES_MAX)
       fail(range, "Value too large", `A list or object may hold ${VALUES_MAX} values in all; make it smaller.`);
     return value;
@@ -61,14 +67,14 @@ export class Budget {
   }
 }
 
-/** The scope with names added that shadow the others: those of a `for`, a dynamic block or a template's variables. */
+/** Returns a child scope whose names shadow the parent's. Used by `for`, dynamic blocks and `templatefile`. */
 export function withNames(scope: Scope, names: Readonly<Record<string, Value>>): Scope {
   const lookup: Scope["lookup"] = (name, range) =>
     Object.hasOwn(names, name) ? names[name] : scope.lookup(name, range);
   return { ...scope, lookup };
 }
 
-/** The value of an expression. References to what only the node knows (`${attr.cpu.arch}`) become their own text. */
+/** Evaluates an expression. Runtime references such as `${attr.cpu.arch}` are kept as text for the node agent. */
 export function evaluate(expression: Expression, scope: Scope): Value {
   scope.budget.step(expression.range);
   switch (expression.kind) {
@@ -77,12 +83,12 @@ export function evaluate(expression: Expression, scope: Scope): Value {
     case "template":
       return evaluateTemplate(expression.parts, expression.range, scope);
     case "tuple":
-      return scope.budget.bound(
+      return scope.budget.checkSize(
         expression.items.map((item) => evaluate(item, scope)),
         expression.range,
       );
     case "object":
-      return scope.budget.bound(
+      return scope.budget.checkSize(
         makeObject(
           expression.items.map(({ key, value }) => [keyText(evaluate(key, scope), key.range), evaluate(value, scope)]),
         ),
@@ -104,13 +110,13 @@ export function evaluate(expression: Expression, scope: Scope): Value {
     case "call":
       return evaluateCall(expression, scope);
     case "for":
-      return scope.budget.bound(evaluateFor(expression, scope), expression.range);
+      return scope.budget.checkSize(evaluateFor(expression, scope), expression.range);
     case "parentheses":
       return evaluate(expression.inner, scope);
   }
 }
 
-/** `null` is a value that a scope may give; only a name that nobody knows is left to the node. */
+/** `null` is a valid value. Only an undefined name is left for the node agent to interpolate. */
 function evaluateReference(name: string, expression: Expression, scope: Scope): Value {
   const value = scope.lookup(name, expression.range);
   return value === undefined ? runtimeReference(expression) : value;
@@ -121,7 +127,7 @@ function runtimeReference(expression: Expression): Value {
   return `\${${source.text.slice(start, end)}}`;
 }
 
-/** What a chain of attributes and indexes starts with. */
+/** Returns the first expression in a chain of attribute and index accesses. */
 export function rootOf(expression: Expression): Expression {
   return expression.kind === "attribute" || expression.kind === "index" || expression.kind === "splat"
     ? rootOf(expression.object)
@@ -215,7 +221,7 @@ function evaluateFor(expression: ForExpression, scope: Scope): Value {
   return expression.resultKey === undefined ? list : makeObject(entries);
 }
 
-/** Key and value of each element: a list counts from 0, a set's elements are their own keys. */
+/** Yields each element's key and value. A list's keys are its indexes, and a set's elements are their own keys. */
 export function* iterate(collection: Value, range: Range): Generator<[Value, Value]> {
   if (collection instanceof HclSet) for (const value of collection.values) yield [value, value];
   else if (Array.isArray(collection))
@@ -231,7 +237,7 @@ export function* iterate(collection: Value, range: Range): Generator<[Value, Val
 
 function evaluateTemplate(parts: readonly TemplatePart[], range: Range, scope: Scope): Value {
   const [only] = parts;
-  // `"${list}"` is the list itself.
+  // A lone interpolation keeps its type: `"${list}"` evaluates to the list.
   if (parts.length === 1 && only?.kind === "interpolation") return evaluate(only.value, scope);
   return templateText(parts, range, scope);
 }
@@ -268,11 +274,11 @@ function templateText(parts: readonly TemplatePart[], range: Range, scope: Scope
 
 function evaluateCall(expression: CallExpression, scope: Scope): Value {
   const { name, arguments: list } = expression;
-  // These two look at failures of their arguments, so they cannot take values.
-  if (name === "can") return list.every((argument) => attempt(argument, scope) !== undefined);
+  // `can` and `try` catch errors in their arguments, so the arguments cannot be evaluated in advance.
+  if (name === "can") return list.every((argument) => tryEvaluate(argument, scope) !== undefined);
   if (name === "try") {
     for (const argument of list) {
-      const result = attempt(argument, scope);
+      const result = tryEvaluate(argument, scope);
       if (result !== undefined) return result.value;
     }
     fail(expression.range, "Error in function call", "None of the arguments of try() could be evaluated.");
@@ -290,7 +296,7 @@ function evaluateCall(expression: CallExpression, scope: Scope): Value {
   return typeof result === "string" ? scope.budget.text(result, expression.range) : result;
 }
 
-function attempt(expression: Expression, scope: Scope): { value: Value } | undefined {
+function tryEvaluate(expression: Expression, scope: Scope): { value: Value } | undefined {
   try {
     return { value: evaluate(expression, scope) };
   } catch (error) {

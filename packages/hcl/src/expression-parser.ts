@@ -7,7 +7,7 @@ import type { TemplateForm } from "./template-pieces.js";
 import type { TokenStream } from "./token-stream.js";
 import { numberOf } from "./values.js";
 
-/** Binary operators from the weakest to the strongest. */
+/** Binary operators, from lowest to highest precedence. */
 const PRECEDENCE: readonly (readonly BinaryOperator[])[] = [
   ["||"],
   ["&&"],
@@ -27,7 +27,7 @@ const KEYWORDS = new Map<string, boolean | null>([
 export class ExpressionParser {
   constructor(readonly stream: TokenStream) {}
 
-  /** One expression and nothing after it; line ends do not count. */
+  /** Parses one expression that must span the whole input. Newlines are ignored. */
   whole(): Expression {
     return this.stream.nested(false, () => {
       const expression = this.expression();
@@ -193,7 +193,7 @@ export class ExpressionParser {
     if (this.stream.accept("=") === undefined && this.stream.accept(":") === undefined)
       this.stream.unexpected('Expected "=" after the key of an object');
     const value = this.expression();
-    // A bare word is a name, be it `null`.
+    // A bare word as a key is a literal name, even `null`.
     const isWord = word.kind === "identifier" && (key.kind === "reference" || key.kind === "literal");
     return { key: isWord ? { kind: "literal", value: word.text, range: key.range } : key, value };
   }
@@ -202,7 +202,7 @@ export class ExpressionParser {
     return this.stream.is("for") && this.stream.peek(1).kind === "identifier";
   }
 
-  /** `for KEY, VALUE in COLLECTION`, the word `for` being taken. */
+  /** Parses `KEY, VALUE in COLLECTION`. The caller has already consumed `for`. */
   forIntroduction(): { keyName: string | undefined; valueName: string; collection: Expression } {
     const first = this.stream.expectKind("identifier", "Expected a name after for").text;
     const second = this.stream.accept(",") && this.stream.expectKind("identifier", "Expected a name after the comma");
@@ -229,7 +229,7 @@ export class ExpressionParser {
     return { kind: "for", ...introduction, resultKey, resultValue, condition, grouping, range };
   }
 
-  /** What follows a term: `.name`, `.0`, `[key]`, `[*]` and `.*`. */
+  /** Parses the accessors after a term: `.name`, `.0`, `[key]`, `[*]` and `.*`. */
   #traversals(start: Expression): Expression {
     let value = start;
     for (;;) {
@@ -261,7 +261,7 @@ export class ExpressionParser {
     }
     if (token.kind === "number") {
       this.stream.take();
-      // `list.0.1` reads as the number 0.1.
+      // In `list.0.1` the scanner reads `0.1` as one number. Split it into two indexes.
       return token.text.split(".").reduce<Expression>((value, digits) => {
         return { kind: "index", object: value, key: { kind: "literal", value: Number(digits), range }, range };
       }, object);
@@ -270,7 +270,7 @@ export class ExpressionParser {
     return this.stream.unexpected("Expected the name of an attribute after the dot");
   }
 
-  /** `[*]` takes all traversals that follow along to each element, `.*` only the attributes. */
+  /** `[*]` applies all following accessors to each element. `.*` applies only the attribute accesses. */
   #splat(object: Expression, range: Range, full: boolean): Expression {
     const item = { kind: "reference", name: "[*]", range } as const;
     let each: Expression = item;
@@ -283,13 +283,13 @@ export class ExpressionParser {
   }
 }
 
-/** A whole text as a template, as a file of `templatefile` is. */
+/** Parses a whole string as a template, as `templatefile` needs. */
 export function parseTemplateText(text: string, filename: string): Expression {
   const range = { source: new Source(text, filename), start: 0, end: text.length };
   return parseTemplateIn(range, range);
 }
 
-/** A piece of a text as a template; `whole` is what errors point at. */
+/** Parses part of a source as a template. Errors point at `whole`. */
 export function parseTemplateIn(range: Range, whole: Range): Expression {
   return parseTemplate({ range, whole, form: "heredoc", depth: 0 }, (stream) => new ExpressionParser(stream));
 }

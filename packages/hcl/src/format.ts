@@ -3,9 +3,9 @@ import { Scanner, type Token } from "./scanner.js";
 import { Source } from "./source.js";
 
 /**
- * The canonical form of a file, which is that of `nomad fmt` and `terraform fmt`, so that neither changes what the other wrote: two spaces
- * for each level, one around operators, equals signs of neighbouring lines and the comments after them aligned. What stands in strings and
- * heredocs is not touched. Throws HclError where the text is no HCL.
+ * Formats a file as `nomad fmt` and `terraform fmt` do, so that the tools never undo each other's changes. It indents
+ * by two spaces, puts one space around operators, and aligns the equals signs and trailing comments of adjacent lines.
+ * Strings and heredocs are left unchanged. Throws HclError if the input is not valid HCL.
  */
 export function formatHcl(text: string, filename: string): string {
   parseHcl(text, filename, { hcl1: true });
@@ -31,16 +31,19 @@ export function formatHcl(text: string, filename: string): string {
 const OPEN = new Set(["{", "[", "("]);
 const CLOSE = new Set(["}", "]", ")"]);
 
-/** A line in parts: an attribute up to its equals sign, the rest, and a comment at its end. */
+/** A line split for alignment: an attribute's name (`head`), the remaining code (`tail`) and a trailing comment. */
 interface FormattedLine {
   head: string;
-  /** Where the equals sign would stand; undefined where it is not aligned: no attribute, or one whose brackets close in a later line. */
+  /**
+   * The column of the equals sign before alignment. Undefined if the line is not aligned, because it is not an
+   * attribute or its brackets close on a later line.
+   */
   readonly equals: number | undefined;
   readonly tail: string;
   readonly comment: string | undefined;
 }
 
-/** Tokens by line; a string or heredoc of several lines belongs to the line where it starts. */
+/** Groups tokens by line. A multi-line string or heredoc belongs to the line where it starts. */
 function splitLines(source: Source): Token[][] {
   const scanner = new Scanner(source);
   const lines: Token[][] = [[]];
@@ -51,12 +54,15 @@ function splitLines(source: Source): Token[][] {
   return lines;
 }
 
-/** How many brackets a line opens more than it closes. */
+/** Returns the number of brackets that a line opens, minus the number that it closes. */
 function openedBy(tokens: readonly Token[]): number {
   return tokens.reduce((sum, { text }) => sum + Number(OPEN.has(text)) - Number(CLOSE.has(text)), 0);
 }
 
-/** A line is one level, however many brackets it opens (`object({`): the level ends with the last of them. */
+/**
+ * Closes `count` brackets. A line indents by one level however many brackets it opens (`object({`), and that level ends
+ * when the last of them is closed.
+ */
 function close(levels: number[], count: number): void {
   for (let left = count; left > 0;) {
     const brackets = levels.pop();
@@ -82,12 +88,12 @@ function formatLine(tokens: readonly Token[], indent: string, open: boolean): Fo
   };
 }
 
-/** A comment of the kind that only the end of the line ends. */
+/** Whether the token is a `#` or `//` comment. */
 function isLineComment(token: Token | undefined): token is Token {
   return token?.kind === "comment" && !token.text.startsWith("/*");
 }
 
-/** The tokens with the spaces that belong between them. */
+/** Joins tokens with canonical spacing. */
 function spaced(tokens: readonly Token[]): string {
   let text = "";
   tokens.forEach((token, index) => {
@@ -115,7 +121,7 @@ function needsSpace(before: Token, token: Token, earlier: Token | undefined): bo
   return true;
 }
 
-/** Brings a column of neighbouring lines to the same place. A line without it ends a group. */
+/** Aligns a column across adjacent lines. A line without that column ends the group. */
 function align(
   lines: readonly FormattedLine[],
   columnOf: (line: FormattedLine) => number | undefined,
@@ -139,7 +145,7 @@ function codeOf(line: FormattedLine): string {
 }
 
 function join(lines: readonly FormattedLine[]): string {
-  // Comments behind code stand in one column as long as lines follow each other.
+  // Trailing comments on consecutive lines are aligned.
   const columns = new Map<FormattedLine, number>();
   align(
     lines,

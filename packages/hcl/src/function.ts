@@ -8,21 +8,21 @@ export interface Parameter {
   readonly nullable?: boolean;
 }
 
-/** What a function may use of the world around the file. */
+/** A function's access to the file system and the clock. */
 export interface FunctionContext {
-  /** Directory of the job file, for functions of the file system; absent where those are refused. */
+  /** The job file's directory. If it is absent, file system functions are disabled. */
   readonly directory?: string;
   readonly nowMs: () => number;
-  /** Evaluates a template out of a file with variables (`templatefile`). */
+  /** Renders a template file with the given variables (`templatefile`). */
   readonly renderTemplate: (text: string, filename: string, variables: Readonly<Record<string, Value>>) => Value;
 }
 
-/** A function; `call` throws an Error whose message says what is wrong with its arguments. */
+/** A built-in function. For bad arguments, `call` throws an Error that says what is wrong. */
 export interface HclFunction {
   readonly parameters: readonly Parameter[];
-  /** Any number of further arguments of this kind. */
+  /** The variadic parameter, which takes any number of further arguments. */
   readonly rest?: Parameter;
-  /** How many of the parameters may be left out. */
+  /** The number of trailing parameters that are optional. */
   readonly optional?: number;
   readonly call: (values: readonly Value[], context: FunctionContext) => Value;
 }

@@ -5,14 +5,17 @@ import { describeCharacter } from "@steppe/shared/characters";
 import { fail } from "./errors.js";
 import { Source } from "./source.js";
 
-/** Whether a text is meant as JSON: no HCL begins with a bracket. Comments before it are for the parser to refuse. */
+/**
+ * Whether the text is intended as JSON: HCL never starts with a bracket. Leading comments are skipped here, so that the
+ * JSON parser reports them.
+ */
 export function isJson(text: string): boolean {
   return /^\uFEFF?(?:\s|(?:#|\/\/)[^\n]*\n)*[[{]/.test(text);
 }
 
-/** The value of a text in JSON. @throws HclError with file, line and column */
+/** Like `JSON.parse`, but throws an HclError with file, line and column. */
 export function parseJson(text: string, filename: string): unknown {
-  const json = withoutMarks(text);
+  const json = stripMarkers(text);
   try {
     return JSON.parse(json);
   } catch (error) {
@@ -20,29 +23,29 @@ export function parseJson(text: string, filename: string): unknown {
   }
 }
 
-/** The tree of a text in JSON, with the place of each value. @throws HclError with file, line and column */
+/** Parses JSON into a syntax tree with source positions. Throws an HclError with file, line and column. */
 export function parseJsonTree(text: string, filename: string): { source: Source; document: DocumentNode } {
   parseJson(text, filename);
-  const source = new Source(withoutMarks(text), filename);
+  const source = new Source(stripMarkers(text), filename);
   return { source, document: parse(source.text, { mode: "json", ranges: true }) };
 }
 
-/** A byte-order mark in front says nothing once there is a text; neither does the Ctrl-Z with which DOS ends one. */
-const withoutMarks = (text: string): string => text.replace(/^\uFEFF/, "").replace(/\x1a\s*$/, "");
+/** Strips a leading byte order mark and a trailing Ctrl-Z, the DOS end-of-file marker. */
+const stripMarkers = (text: string): string => text.replace(/^\uFEFF/, "").replace(/\x1a\s*$/, "");
 
 function failAt(text: string, filename: string, error: unknown): never {
   const reason = errorMessage(error);
-  const offset = /Unexpected end/.test(reason) ? text.length : placeOf(text, reason);
+  const offset = /Unexpected end/.test(reason) ? text.length : errorOffset(text, reason);
   const source = new Source(text, filename);
   const character = String.fromCodePoint(text.codePointAt(offset) ?? 0);
   const found = offset >= text.length ? "the end of the text" : describeCharacter(character);
   return fail({ source, start: offset, end: offset + 1 }, "Invalid JSON", detailOf(reason, found), error);
 }
 
-/** V8 tells the place of most errors; the other parser that of the rest. */
-function placeOf(text: string, reason: string): number {
-  const told = /position (\d+)/.exec(reason)?.[1];
-  if (told !== undefined) return Number(told);
+/** Finds the offset of a syntax error. V8's message has it for most errors, and the tree parser finds the rest. */
+function errorOffset(text: string, reason: string): number {
+  const reported = /position (\d+)/.exec(reason)?.[1];
+  if (reported !== undefined) return Number(reported);
   try {
     parse(text, { mode: "json" });
   } catch (error) {

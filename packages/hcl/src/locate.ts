@@ -6,8 +6,9 @@ import { parseHcl } from "./parser.js";
 import { describeRange, type Range } from "./source.js";
 
 /**
- * Where a key of a decoded text stands, as `agent.hcl:3,5-12`: for whoever finds out later that its value is wrong. The path has types of
- * blocks, labels and names; of what is not there, the place of the block around it. The text must have been decoded before.
+ * Returns a key's source position, such as `agent.hcl:3,5-12`, for a caller that finds an invalid value after decoding.
+ * `path` consists of block types, labels and attribute names. For a missing key, the position is that of the enclosing
+ * block. The text must already have been decoded successfully.
  */
 export function placeOfKey(text: string, filename: string, path: readonly string[]): string {
   if (!isJson(text)) return describeRange(inBody(parseHcl(text, filename, { hcl1: true }), path));
@@ -22,7 +23,7 @@ function inBody(body: Body, path: readonly string[]): Range {
   const [name, ...rest] = path;
   const attribute = [...body.attributes.values()].find((one) => isSame(one.name, name));
   if (attribute !== undefined) return inExpression(attribute.value, rest) ?? attribute.nameRange;
-  // Of blocks that stand several times the last one counts.
+  // If a block repeats, the last one wins.
   const block = body.blocks.findLast((one) => isSame(one.type, name) && hasLabels(one, rest));
   if (block === undefined) return { ...body.range, end: body.range.start };
   const inside = rest.slice(block.labels.length);

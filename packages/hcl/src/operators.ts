@@ -32,11 +32,11 @@ export function applyBinary(expression: BinaryExpression, evaluate: (operand: Ex
   if ((operator === "/" || operator === "%") && divisor === 0)
     fail(range, "Division by zero", "The right side of this operation is zero.");
   const result = ARITHMETIC[operator](number(first, left.range), divisor);
-  return typeof result === "number" ? inDecimals(result) : result;
+  return typeof result === "number" ? roundToDecimal(result) : result;
 }
 
-/** People count in decimals: 100 * 1.1 is 110, which a memory can be, and not the 110.00000000000001 of doubles. */
-function inDecimals(number: number): number {
+/** Rounds off binary floating-point error, so that 100 * 1.1 is 110, a valid memory size, not 110.00000000000001. */
+function roundToDecimal(number: number): number {
   return Number.isInteger(number) ? number : Number(number.toPrecision(15));
 }
 

@@ -5,15 +5,15 @@ import { descendantsOf } from "./references.js";
 import { type Range, rangeBetween, Source } from "./source.js";
 import { describeToken, TokenStream } from "./token-stream.js";
 
-/** `1 + 1 + 1` is one operation in another, and evaluated so. */
+/** Limits the depth of an expression tree. A chain such as `1 + 1 + 1` nests, and is evaluated recursively. */
 const OPERATIONS_MAX = 1000;
 
 export interface ParseOptions {
-  /** Agent configurations and policies may be written as HCL 1 allowed: `"name" = value`, and several settings on one line. */
+  /** Accepts HCL 1 syntax, for agent configurations and policies: `"name" = value`, and several settings per line. */
   readonly hcl1?: boolean;
 }
 
-/** Parses a file; throws HclError with the place of the first thing that is no HCL. */
+/** Parses a file. Throws an HclError at the first syntax error. */
 export function parseHcl(text: string, filename: string, options: ParseOptions = {}): Body {
   const source = new Source(text, filename);
   const stream = new TokenStream(source, 0, text.length, 0);
@@ -30,7 +30,7 @@ class BodyParser {
     this.#expressions = new ExpressionParser(stream);
   }
 
-  /** The inside of a block, up to its closing brace, which stays; a whole file where there is no block. */
+  /** Parses a block's body without consuming its closing brace, or a whole file if `opening` is undefined. */
   body(opening: Range | undefined): Body {
     const attributes = new Map<string, Attribute>();
     const blocks: Block[] = [];
@@ -127,7 +127,7 @@ class BodyParser {
     );
   }
 
-  /** A name in quotes or bare; there is nothing to interpolate in one. */
+  /** Parses a bare or quoted label. Labels cannot contain interpolations. */
   #label(): { text: string; range: Range } {
     const token = this.stream.peek();
     const range = this.stream.range(token);
@@ -143,7 +143,7 @@ class BodyParser {
   #lineEnd(what: string): void {
     const token = this.stream.peek();
     if (token.kind === "newline" || token.kind === "end" || token.text === "}") return;
-    // HCL 1 lets a comma stand between the entries of a block, or nothing.
+    // HCL 1 allows a comma, or no separator at all, between the entries of a block.
     if (this.options.hcl1 === true) {
       if (this.stream.accept(",") !== undefined || token.kind === "identifier" || token.kind === "quoted") return;
     }

@@ -1,6 +1,6 @@
 import type { Expression, TemplatePart } from "./ast.js";
 
-/** `var.name` somewhere in an expression. */
+/** A reference such as `var.name` in an expression. */
 export interface Reference {
   readonly root: string;
   /** The attribute directly below the root; undefined for the bare root. */
@@ -15,12 +15,12 @@ export function* referencesOf(expression: Expression): Generator<Reference> {
   else for (const child of childrenOf(expression)) yield* referencesOf(child);
 }
 
-/** Each expression in this one, with how far it is from it: for limits, without a call for each level. */
+/** Yields every subexpression with its depth. It does not recurse, so it is safe before the depth has been checked. */
 export function* descendantsOf(expression: Expression): Generator<{ expression: Expression; depth: number }> {
-  const waiting = [{ expression, depth: 0 }];
-  for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
+  const stack = [{ expression, depth: 0 }];
+  for (let next = stack.pop(); next !== undefined; next = stack.pop()) {
     yield next;
-    for (const child of childrenOf(next.expression)) waiting.push({ expression: child, depth: next.depth + 1 });
+    for (const child of childrenOf(next.expression)) stack.push({ expression: child, depth: next.depth + 1 });
   }
 }
 

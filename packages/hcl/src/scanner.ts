@@ -23,12 +23,12 @@ export interface Token {
 
 const IDENTIFIER = /[\p{ID_Start}_][\p{ID_Continue}-]*/uy;
 const NUMBER = /\d+(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
-/** `\r\n` ends a line wherever it stands. With a Ctrl-Z DOS ended a text. */
+/** Whitespace includes the `\r` of `\r\n` and a trailing Ctrl-Z, the DOS end-of-file marker. */
 const SPACE = /(?:[ \t]|\r+(?=\n)|\x1a(?=\s*$))+/y;
 const COMMENT = /(?:#|\/\/)[^\r\n]*|\/\*[^]*?\*\//y;
 const PUNCTUATION = /\.\.\.|=>|==|!=|<=|>=|&&|\|\||[=<>!?:+\-*/%.,()[\]{}~]/y;
 const HEREDOC = /<<-?([\p{ID_Start}_][\p{ID_Continue}-]*)[ \t]*\r?\n/uy;
-/** How deep templates may stand in templates: each level is scanned once more. */
+/** Limits the nesting of templates, because each level is scanned again. */
 const TEMPLATE_DEPTH_MAX = 32;
 
 /** Reads tokens of a source between two offsets, one at a time. */
@@ -42,7 +42,7 @@ export class Scanner {
     readonly depth = 0,
   ) {
     this.at = start;
-    // A byte order mark says nothing in UTF-8.
+    // Skip a byte order mark.
     if (start === 0 && source.text.startsWith("\uFEFF")) this.at = 1;
     if (depth > TEMPLATE_DEPTH_MAX)
       fail(this.#range(start, start + 1), "Too deep", `Templates may be nested ${TEMPLATE_DEPTH_MAX} levels deep.`);
@@ -69,7 +69,7 @@ export class Scanner {
     return fail(this.#range(start, start + 1), "Invalid character", unexpectedCharacter(character));
   }
 
-  /** The offset after the `}` that closes an interpolation whose inside starts at `start`. */
+  /** Returns the offset after the `}` that closes the interpolation whose contents begin at `start`. */
   interpolationEnd(start: number, opening: Range): number {
     const inside = new Scanner(this.source, start, this.end, this.depth + 1);
     let braces = 0;
@@ -101,7 +101,7 @@ export class Scanner {
     return { source: this.source, start, end };
   }
 
-  /** Strings end on their line, except inside an interpolation, which may hold anything. */
+  /** Finds the end of a quoted string. The string may contain newlines only inside an interpolation. */
   #quotedEnd(start: number): number {
     const { text } = this.source;
     for (let at = start; at < this.end; at++) {
@@ -110,7 +110,7 @@ export class Scanner {
       if (character === "\n") break;
       if (character === "\\") at++;
       else if ((character === "$" || character === "%") && text[at + 1] === "{") {
-        // `$${` and `%%{` stand for themselves.
+        // `$${` and `%%{` are escapes and do not open an interpolation.
         if (text[at - 1] === character && at > start) continue;
         at = this.interpolationEnd(at + 2, this.#range(at, at + 2)) - 1;
       }

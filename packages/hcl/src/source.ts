@@ -1,4 +1,4 @@
-/** A text with the name that errors give it. Positions are offsets; lines and columns are worked out when somebody asks. */
+/** Source text with its file name. Positions are offsets. Lines and columns are computed on demand. */
 export class Source {
   #lineStarts: number[] | undefined;
 
@@ -7,7 +7,7 @@ export class Source {
     readonly filename: string,
   ) {}
 
-  /** Line and column of an offset, both from 1; a column counts characters, not UTF-16 units. */
+  /** Returns the 1-based line and column of an offset. Columns count code points, not UTF-16 units. */
   position(offset: number): { line: number; column: number } {
     const starts = (this.#lineStarts ??= lineStarts(this.text));
     let low = 0;
@@ -21,7 +21,7 @@ export class Source {
     return { line: low + 1, column: [...this.text.slice(start, offset)].length + 1 };
   }
 
-  /** The text of a line (from 1), without its end. */
+  /** Returns a line by its 1-based number, without the newline. */
   line(number: number): string {
     const starts = (this.#lineStarts ??= lineStarts(this.text));
     const start = starts[number - 1] ?? this.text.length;
@@ -61,7 +61,7 @@ export function excerpt(range: Range): string {
   const from = range.source.position(range.start);
   const to = range.source.position(range.end);
   const whole = [...range.source.line(from.line).replace(/[\t\r]/g, " ")];
-  // A minified line is cut around the place: nobody reads a megabyte for one caret.
+  // Show only the part of a very long line, such as minified JSON, that surrounds the error.
   const cut = Math.max(0, from.column - 1 - EXCERPT_COLUMNS_MAX / 2);
   const line = whole.slice(cut, cut + EXCERPT_COLUMNS_MAX);
   const column = from.column - 1 - cut;

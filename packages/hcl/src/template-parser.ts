@@ -1,30 +1,30 @@
 import type { Expression, TemplatePart } from "./ast.js";
 import { fail } from "./errors.js";
 import type { Range, Source } from "./source.js";
-import { cutTemplate, type SequencePiece, type TemplateForm, type TemplatePiece } from "./template-pieces.js";
+import { splitTemplate, type SequencePiece, type TemplateForm, type TemplatePiece } from "./template-pieces.js";
 import { TokenStream } from "./token-stream.js";
 
-/** What a template needs of the parser of expressions, which in turn needs templates. */
+/** The part of the expression parser that templates need. It is passed in to avoid an import cycle. */
 export interface SequenceParser {
-  /** One expression and nothing after it. */
+  /** Parses one expression that must span the whole input. */
   whole(): Expression;
   forIntroduction(): { keyName: string | undefined; valueName: string; collection: Expression };
   end(): void;
 }
 
 export interface TemplateText {
-  /** The inside of the string or heredoc. */
+  /** The contents of the string or heredoc. */
   readonly range: Range;
-  /** All of it, with quotes or markers. */
+  /** The string or heredoc including its quotes or markers. */
   readonly whole: Range;
   readonly form: TemplateForm;
   readonly depth: number;
 }
 
-/** Parses the inside of a string or heredoc. */
+/** Parses the contents of a string or heredoc. */
 export function parseTemplate(text: TemplateText, parser: (stream: TokenStream) => SequenceParser): Expression {
   const { range, whole, form, depth } = text;
-  const pieces = cutTemplate(range.source, range.start, range.end, form, depth);
+  const pieces = splitTemplate(range.source, range.start, range.end, form, depth);
   const parts = new TemplateBuilder(range.source, pieces, depth + 1, parser).parts([]);
   const [first] = parts;
   if (parts.length === 0) return { kind: "literal", value: "", range: whole };
@@ -35,7 +35,7 @@ export function parseTemplate(text: TemplateText, parser: (stream: TokenStream) 
 /** Builds the tree of `%{ if }` and `%{ for }` out of the flat pieces. */
 class TemplateBuilder {
   #next = 0;
-  /** The directives that are open, for errors. */
+  /** The directives that are still open, for error messages. */
   readonly #open: Range[] = [];
 
   constructor(
@@ -45,7 +45,7 @@ class TemplateBuilder {
     readonly parser: (stream: TokenStream) => SequenceParser,
   ) {}
 
-  /** Parts up to one of the directives in `until`, which stays to be taken; up to the end where there are none. */
+  /** Parses parts up to a directive in `until`, which is not consumed, or to the end if `until` is empty. */
   parts(until: readonly string[]): TemplatePart[] {
     const parts: TemplatePart[] = [];
     for (let piece = this.pieces[this.#next]; piece !== undefined; piece = this.pieces[this.#next]) {

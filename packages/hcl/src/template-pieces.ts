@@ -2,13 +2,13 @@ import { fail } from "./errors.js";
 import { Scanner } from "./scanner.js";
 import type { Range, Source } from "./source.js";
 
-/** A template cut into text and sequences (`${...}`, `%{...}`), before the sequences are parsed. */
+/** A piece of a template: literal text, or a sequence (`${...}`, `%{...}`) that has not been parsed yet. */
 export type TemplatePiece =
   { readonly kind: "text"; text: string; readonly start: number; readonly lineStart: boolean } | SequencePiece;
 
 export interface SequencePiece {
   readonly kind: "interpolation" | "directive";
-  /** The inside, without braces and strip markers. */
+  /** The offsets of the contents, without braces and strip markers. */
   readonly start: number;
   readonly end: number;
   readonly range: Range;
@@ -16,8 +16,8 @@ export interface SequencePiece {
 
 export type TemplateForm = "quoted" | "heredoc" | "indentedHeredoc";
 
-/** Cuts a template into pieces; escapes are resolved, strip markers (`~`) and the indentation of `<<-` applied. */
-export function cutTemplate(source: Source, start: number, end: number, form: TemplateForm, depth: number) {
+/** Splits a template into pieces. It resolves escapes, applies strip markers (`~`) and unindents `<<-` heredocs. */
+export function splitTemplate(source: Source, start: number, end: number, form: TemplateForm, depth: number) {
   const pieces: TemplatePiece[] = [];
   const strips: { after: number; before: boolean }[] = [];
   let text = "";
@@ -25,7 +25,8 @@ export function cutTemplate(source: Source, start: number, end: number, form: Te
   const flush = (next: number): void => {
     if (text !== "") {
       const lineStart = textStart === start || source.text[textStart - 1] === "\n";
-      // As HCL has it: an accent of its own (macOS writes them so) and the letter with it are one text.
+      // HCL normalizes strings to NFC, so a letter with a combining accent, as macOS writes it, equals the composed
+      // letter.
       pieces.push({ kind: "text", text: text.normalize(), start: textStart, lineStart });
     }
     text = "";
@@ -38,7 +39,7 @@ export function cutTemplate(source: Source, start: number, end: number, form: Te
       at += 3;
     } else if (two === "${" || two === "%{") {
       flush(at);
-      const { piece, next, stripBefore, stripAfter } = cutSequence(source, at, end, depth);
+      const { piece, next, stripBefore, stripAfter } = scanSequence(source, at, end, depth);
       if (stripBefore) strips.push({ after: pieces.length, before: true });
       pieces.push(piece);
       if (stripAfter) strips.push({ after: pieces.length - 1, before: false });
@@ -62,7 +63,7 @@ export function cutTemplate(source: Source, start: number, end: number, form: Te
   return pieces;
 }
 
-function cutSequence(source: Source, at: number, end: number, depth: number) {
+function scanSequence(source: Source, at: number, end: number, depth: number) {
   const opening = { source, start: at, end: at + 2 };
   const next = new Scanner(source, at, end, depth).interpolationEnd(at + 2, opening);
   const stripBefore = source.text[at + 2] === "~";
@@ -94,10 +95,10 @@ function unescape(source: Source, at: number, end: number): { value: string; len
   );
 }
 
-/** Any space but that of a line end. */
+/** Leading whitespace other than newlines. */
 const INDENTATION = /^[^\S\r\n]*/;
 
-/** Takes the smallest indentation of any line that has something on it off every line. */
+/** Removes the smallest indentation of any non-blank line from every line. */
 function removeIndentation(pieces: TemplatePiece[]): void {
   let smallest = Infinity;
   forEachLine(pieces, (line, blank) => {
@@ -108,7 +109,7 @@ function removeIndentation(pieces: TemplatePiece[]): void {
   forEachLine(pieces, (line) => line.slice(Math.min(smallest, INDENTATION.exec(line)?.[0].length ?? 0)));
 }
 
-/** Replaces what stands at the start of each line; a line that goes on with a sequence is not blank. */
+/** Calls `replace` for the text at the start of each line. A line that continues with a sequence is not blank. */
 function forEachLine(pieces: TemplatePiece[], replace: (line: string, blank: boolean) => string): void {
   pieces.forEach((piece, index) => {
     if (piece.kind !== "text") {

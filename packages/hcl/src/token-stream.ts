@@ -4,14 +4,14 @@ import { fail } from "./errors.js";
 import { Scanner, type Token, type TokenKind } from "./scanner.js";
 import type { Range, Source } from "./source.js";
 
-/** How deep expressions and blocks may be nested: the parser calls itself, and a file must not exhaust the stack. */
+/** Limits the nesting of expressions and blocks, so that a file cannot overflow the recursive parser's stack. */
 const NESTING_MAX = 256;
 
-/** The tokens of a piece of a source, without comments. Line ends count or not, as the parser says. */
+/** The tokens of part of a source, without comments. The parser chooses whether newlines are significant. */
 export class TokenStream {
   readonly #tokens: Token[] = [];
   #next = 0;
-  #newlinesCount = true;
+  #newlinesSignificant = true;
   #nesting = 0;
 
   constructor(
@@ -32,7 +32,7 @@ export class TokenStream {
     let index = this.#next;
     for (let left = ahead; ; index++) {
       const token = must(this.#tokens[Math.min(index, this.#tokens.length - 1)], "a stream ends with an end token");
-      if (token.kind === "newline" && !this.#newlinesCount) continue;
+      if (token.kind === "newline" && !this.#newlinesSignificant) continue;
       if (left-- === 0 || token.kind === "end") return token;
     }
   }
@@ -44,7 +44,7 @@ export class TokenStream {
     return token;
   }
 
-  /** Takes the token if it is this punctuation or this word. */
+  /** Consumes the next token if it is the given punctuation or word. */
   accept(text: string): Token | undefined {
     const token = this.peek();
     return token.text === text && (token.kind === "punctuation" || token.kind === "identifier")
@@ -69,16 +69,16 @@ export class TokenStream {
     while (this.#tokens[this.#next]?.kind === "newline") this.#next++;
   }
 
-  /** Runs a part of the parser with line ends counting or not, and bounds how deep it may nest. */
-  nested<T>(newlinesCount: boolean, parse: () => T): T {
-    const before = this.#newlinesCount;
+  /** Runs `parse` with newlines significant or ignored, and enforces the nesting limit. */
+  nested<T>(newlinesSignificant: boolean, parse: () => T): T {
+    const before = this.#newlinesSignificant;
     if (++this.#nesting > NESTING_MAX)
       fail(this.range(this.peek()), "Too deep", `Expressions and blocks may be nested ${NESTING_MAX} levels deep.`);
-    this.#newlinesCount = newlinesCount;
+    this.#newlinesSignificant = newlinesSignificant;
     try {
       return parse();
     } finally {
-      this.#newlinesCount = before;
+      this.#newlinesSignificant = before;
       this.#nesting--;
     }
   }

@@ -13,17 +13,20 @@ import {
   type Value,
 } from "./values.js";
 
-/** The type of a variable: how a value becomes one of it, and what it is called. */
+/** A variable's type: its name, and the conversion of a value to it. */
 export interface TypeConstraint {
   readonly name: string;
   /** Throws an Error that says what is wrong. */
   readonly convert: (value: Value) => Value;
-  /** A text given on the command line is the value itself, rather than an expression that gives it. */
+  /** If true, text from a flag or the environment is taken literally instead of being parsed as an expression. */
   readonly plainText: boolean;
 }
 
 export const ANY_TYPE: TypeConstraint = { name: "any", convert: (value) => value, plainText: false };
-/** Of a variable that says nothing: it takes any value, and texts as they are. As expressions, 1.10 would be 1.1 and 2024-01-02 2021. */
+/**
+ * The type of a variable without a type or default. It accepts any value and takes text literally, because as
+ * expressions 1.10 would become 1.1 and 2024-01-02 would become 2021.
+ */
 export const NO_TYPE: TypeConstraint = { ...ANY_TYPE, plainText: true };
 
 function scalar(name: string, convert: (value: Value) => Value | undefined): TypeConstraint {
@@ -78,7 +81,7 @@ function within<T>(place: string, convert: () => T): T {
   }
 }
 
-/** The type that an untyped variable has by its default. */
+/** Infers an untyped variable's type from its default. */
 export function typeOfValue(value: Value): TypeConstraint {
   return SIMPLE[typeName(value)] ?? ANY_TYPE;
 }
@@ -88,11 +91,11 @@ export function parseType(expression: Expression, scope: Scope): TypeConstraint 
   if (expression.kind === "reference") {
     const simple = SIMPLE[expression.name];
     if (simple !== undefined) return simple;
-    // Older files leave out the element's type.
+    // Older files omit the element type.
     const open = COLLECTIONS[expression.name];
     if (open !== undefined) return open(ANY_TYPE);
   }
-  // Older still: types in quotes.
+  // Even older files quote the type.
   if (expression.kind === "literal" && typeof expression.value === "string") {
     const simple = SIMPLE[expression.value];
     if (simple !== undefined) return simple;
@@ -113,7 +116,7 @@ export function parseType(expression: Expression, scope: Scope): TypeConstraint 
 
 interface ObjectField {
   readonly type: TypeConstraint;
-  /** Present where the attribute may be left out. */
+  /** Set only if the attribute is optional. */
   readonly fallback: { readonly value: Value } | undefined;
 }
 

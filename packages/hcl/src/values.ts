@@ -1,6 +1,6 @@
 /**
- * A value of HCL. Numbers are doubles, but for whole ones that no double holds: an ID of 18 digits keeps them all. A set has its own class
- * because `for_each` tells it from a list.
+ * An HCL value. Numbers are doubles, except that integers too large for a double are bigints, so an 18-digit ID keeps
+ * every digit. Sets have their own class because `for_each` treats them differently from lists.
  */
 export type Value = null | boolean | number | bigint | string | readonly Value[] | HclSet | HclObject;
 
@@ -8,7 +8,7 @@ export interface HclObject {
   readonly [key: string]: Value;
 }
 
-/** Distinct values in a stable order: by their JSON text. */
+/** Distinct values, sorted by their JSON encoding for a stable order. */
 export class HclSet {
   readonly values: readonly Value[];
 
@@ -32,7 +32,7 @@ export function elementsOf(value: Value): readonly Value[] | undefined {
   return isList(value) ? value : value instanceof HclSet ? value.values : undefined;
 }
 
-/** What an error calls a value's type. */
+/** The name of a value's type in error messages. */
 export function typeName(value: Value): string {
   if (value === null) return "null";
   if (typeof value === "boolean") return "bool";
@@ -41,7 +41,7 @@ export function typeName(value: Value): string {
   return isList(value) ? "list" : value instanceof HclSet ? "set" : "object";
 }
 
-/** Text of a string, number or bool; undefined where there is no conversion. */
+/** Converts a string, number or bool to a string. Returns undefined for other types. */
 export function toText(value: Value): string | undefined {
   if (typeof value === "string") return value;
   if (typeof value === "boolean" || typeof value === "bigint") return String(value);
@@ -55,20 +55,20 @@ function numberText(value: number): string {
   return Number.isInteger(value) ? BigInt(value).toString() : value.toFixed(20).replace(/0+$/, "");
 }
 
-/** A number to count with. */
+/** Converts a value to a double for arithmetic. Large integers lose precision. */
 export function toNumber(value: Value): number | undefined {
   const exact = toExactNumber(value);
   return exact === undefined ? undefined : Number(exact);
 }
 
-/** A number to keep. */
+/** Converts a value to a number, keeping every digit of large integers. */
 export function toExactNumber(value: Value): number | bigint | undefined {
   if (typeof value === "number" || typeof value === "bigint") return value;
   if (typeof value !== "string" || !/^[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?$/.test(value)) return undefined;
   return numberOf(value);
 }
 
-/** What the text of a number means. */
+/** Parses a numeric literal. An integer beyond the safe range becomes a bigint. */
 export function numberOf(text: string): number | bigint {
   const number = Number(text);
   return Number.isInteger(number) && !Number.isSafeInteger(number) && /^[+-]?\d+$/.test(text) ? BigInt(text) : number;
@@ -79,7 +79,7 @@ export function toBool(value: Value): boolean | undefined {
   return value === "true" ? true : value === "false" ? false : undefined;
 }
 
-/** The value as JSON has it: sets become lists, and numbers that its readers would round become texts. */
+/** Converts a value to plain JSON. Sets become lists, and integers that a JSON parser would round become strings. */
 export function plainValue(value: Value): unknown {
   if (typeof value === "bigint") return String(value);
   const elements = elementsOf(value);
@@ -88,7 +88,7 @@ export function plainValue(value: Value): unknown {
   return Object.fromEntries(Object.entries(value).map(([key, child]) => [key, plainValue(child)]));
 }
 
-/** The value's JSON, all digits of its numbers included. */
+/** Encodes a value as JSON, keeping every digit of large integers. */
 export function jsonOf(value: Value): string {
   const elements = elementsOf(value);
   if (elements !== undefined) return `[${elements.map(jsonOf).join(",")}]`;
@@ -99,7 +99,7 @@ export function jsonOf(value: Value): string {
     .join(",")}}`;
 }
 
-/** A JSON value as one of HCL. */
+/** Converts a plain JSON value to an HCL value. */
 export function fromPlain(value: unknown): Value {
   if (Array.isArray(value)) return value.map(fromPlain);
   if (typeof value === "object" && value !== null)
@@ -107,7 +107,7 @@ export function fromPlain(value: unknown): Value {
   return value === undefined ? null : (value as Value);
 }
 
-/** An object of HCL has its keys in order. `__proto__` is a key like any other. */
+/** Builds an HCL object, whose keys are sorted. `__proto__` is an ordinary key. */
 export function makeObject(entries: Iterable<readonly [string, Value]>): HclObject {
   const sorted = [...new Map(entries)].sort(([left], [right]) => (left < right ? -1 : left > right ? 1 : 0));
   return Object.fromEntries(sorted);

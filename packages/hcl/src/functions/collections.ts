@@ -13,7 +13,7 @@ import {
 } from "../values.js";
 import { define, defineRest } from "./parameters.js";
 
-/** The longest list that a function makes. */
+/** The maximum length of a list that a function builds. */
 const ELEMENTS_MAX = 100_000;
 
 function bounded<T>(list: T[]): T[] {
@@ -39,7 +39,7 @@ function contains(list: readonly Value[], value: Value): boolean {
   return list.some((element) => equalValues(element, value));
 }
 
-function truths(list: readonly Value[]): boolean[] {
+function toBools(list: readonly Value[]): boolean[] {
   return list.map((value) => {
     const truth = toBool(value);
     if (truth === undefined) throw new Error("the list must hold true and false only");
@@ -98,8 +98,8 @@ function lookup(map: Readonly<Record<string, Value>>, key: string, fallback: Val
 }
 
 export const collectionFunctions: FunctionTable = {
-  alltrue: define({ list: "list" }, ({ list }) => truths(list).every(Boolean)),
-  anytrue: define({ list: "list" }, ({ list }) => truths(list).some(Boolean)),
+  alltrue: define({ list: "list" }, ({ list }) => toBools(list).every(Boolean)),
+  anytrue: define({ list: "list" }, ({ list }) => toBools(list).some(Boolean)),
   chunklist: define({ list: "list", size: "number" }, ({ list, size }) => chunk(list, size)),
   coalesce: defineRest("values", "any", (values) => {
     const found = values.find((value) => value !== null && value !== "");

@@ -11,7 +11,7 @@ function conversion(name: string, convert: (value: Value) => Value | undefined):
   });
 }
 
-/** `can` and `try` are the evaluator's: they look at arguments that fail. */
+/** `can` and `try` are implemented in the evaluator, because they catch errors in their arguments. */
 export const conversionFunctions: FunctionTable = {
   tobool: conversion("a bool", toBool),
   tolist: conversion("a list", elementsOf),

@@ -8,7 +8,7 @@ import { define } from "./parameters.js";
 const hash = (algorithm: string, encoding: "hex" | "base64"): FunctionTable[string] =>
   define({ text: "string" }, ({ text }) => createHash(algorithm).update(text).digest(encoding));
 
-/** Name spaces of RFC 4122, appendix C. */
+/** The namespace IDs of RFC 4122, appendix C. */
 const NAMESPACES: Readonly<Record<string, string>> = {
   dns: "6ba7b810-9dad-11d1-80b4-00c04fd430c8",
   url: "6ba7b811-9dad-11d1-80b4-00c04fd430c8",
@@ -26,7 +26,7 @@ function uuidV5(namespace: string, name: string): string {
 }
 
 const COST = 10;
-/** More than this holds up whoever parses the file for longer than anybody waits. */
+/** A higher bcrypt cost would block the parser for too long. */
 const COST_MAX = 14;
 
 function bcrypt(text: string, cost: number): string {

@@ -5,7 +5,7 @@ import type { FunctionTable } from "../function.js";
 import { elementsOf, fromPlain, isObject, jsonOf, makeObject, type Value } from "../values.js";
 import { define } from "./parameters.js";
 
-/** RFC 4180: fields between quotes may hold separators, line ends and doubled quotes. */
+/** Parses CSV (RFC 4180). Quoted fields may contain separators, newlines and doubled quotes. */
 function parseCsv(text: string): string[][] {
   const rows: string[][] = [];
   let row: string[] = [];
@@ -30,7 +30,7 @@ function csvDecode(text: string): Value {
   });
 }
 
-/** Block style, as people write YAML; texts that could be read as something else stand in quotes. */
+/** Encodes a value as block-style YAML. Strings are quoted, so that they cannot be read as another type. */
 function yamlLines(value: Value): string[] {
   const elements = elementsOf(value);
   if (elements !== undefined && elements.length > 0)
@@ -51,7 +51,7 @@ function nested(marker: string, lines: readonly string[]): string[] {
   return lines.map((line, index) => (index === 0 ? `${marker} ${line}` : `  ${line}`));
 }
 
-/** One document of YAML 1.2. Its keys are texts; there is no infinity and no number that is none in HCL. */
+/** Decodes one YAML 1.2 document. Keys become strings. Infinity and NaN are rejected, because HCL has neither. */
 function yamlDecode(text: string): Value {
   const documents = parseAllDocuments(text, { prettyErrors: false, logLevel: "error" });
   const [document, ...others] = "empty" in documents ? [] : documents;
@@ -67,7 +67,7 @@ function yamlDecode(text: string): Value {
       if (typeof value === "number" && !Number.isFinite(value)) throw new Error(`${value} is no number of HCL`);
     },
   });
-  // The library bounds what aliases may grow to.
+  // The `yaml` library limits alias expansion.
   return fromPlain(document.toJS());
 }
 
@@ -76,7 +76,7 @@ function decodeBase64(text: string): string {
   return Buffer.from(text, "base64").toString("utf8");
 }
 
-/** Go's encoder keeps HTML out of JSON. */
+/** Escapes HTML characters as Go's JSON encoder does. */
 function jsonText(value: Value): string {
   return jsonOf(value).replace(
     /[<>&\u2028\u2029]/g,

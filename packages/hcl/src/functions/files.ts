@@ -11,8 +11,11 @@ import { define } from "./parameters.js";
 const FILE_BYTES_MAX = 4 * 1024 * 1024;
 const FILES_MAX = 10_000;
 
-/** Absolute path below the job file's directory. Refused where no directory is given: a server reads no files for its callers. */
-function located(path: string, { directory }: FunctionContext): string {
+/**
+ * Resolves a path against the job file's directory. Throws if there is no directory, because a server must not read
+ * files for its clients.
+ */
+function resolvePath(path: string, { directory }: FunctionContext): string {
   if (directory === undefined) throw new Error("filesystem function disabled");
   return resolve(directory, expandHome(path));
 }
@@ -22,12 +25,12 @@ function expandHome(path: string): string {
 }
 
 function read(path: string, context: FunctionContext): Buffer {
-  const file = located(path, context);
+  const file = resolvePath(path, context);
   if (statSync(file).size > FILE_BYTES_MAX) throw new Error(`${path} is larger than ${FILE_BYTES_MAX} bytes`);
   return readFileSync(file);
 }
 
-/** `*` and `?` stay within a name, `**` goes through directories, `{a,b}` is either. */
+/** `*` and `?` match within a path segment, `**` matches across directories, and `{a,b}` matches either. */
 function globPattern(glob: string): RegExp {
   const source = glob.replace(/\*\*\/?|[*?{},]|[.+^$()|[\]\\]/g, (part) => {
     if (part.startsWith("**")) return part.endsWith("/") ? "(?:[^/]+/)*" : ".*";
@@ -53,14 +56,14 @@ function fileSet(directory: string, glob: string): HclSet {
 }
 
 export const fileFunctions: FunctionTable = {
-  abspath: define({ path: "string" }, ({ path }, context) => located(path, context)),
+  abspath: define({ path: "string" }, ({ path }, context) => resolvePath(path, context)),
   basename: define({ path: "string" }, ({ path }) => basename(path)),
   dirname: define({ path: "string" }, ({ path }) => dirname(path)),
   file: define({ path: "string" }, ({ path }, context) => decodeText(read(path, context), path)),
   filebase64: define({ path: "string" }, ({ path }, context) => read(path, context).toString("base64")),
-  fileexists: define({ path: "string" }, ({ path }, context) => existsSync(located(path, context))),
+  fileexists: define({ path: "string" }, ({ path }, context) => existsSync(resolvePath(path, context))),
   fileset: define({ path: "string", pattern: "string" }, ({ path, pattern }, context) =>
-    fileSet(located(path, context), pattern),
+    fileSet(resolvePath(path, context), pattern),
   ),
   pathexpand: define({ path: "string" }, ({ path }, { directory }) => {
     if (directory === undefined) throw new Error("filesystem function disabled");

@@ -2,7 +2,7 @@ import { jsonOf, toBool, toNumber, toText, type Value } from "../values.js";
 
 const VERB = /%(?:\[(\d+)\])?([#+\- 0]*)(\d+)?(?:\.(\d+))?([a-zA-Z%])/g;
 
-/** Fills in Go's verbs: %s %q %v %#v %d %b %o %x %X %f %e %g %t %%. */
+/** Formats values with Go's printf verbs: %s %q %v %#v %d %b %o %x %X %f %e %g %t %%. */
 export function formatText(template: string, values: readonly Value[]): string {
   let next = 0;
   const text = template.replace(VERB, (whole, position, flags: string, width, precision, verb: string) => {
@@ -19,18 +19,18 @@ export function formatText(template: string, values: readonly Value[]): string {
   return text;
 }
 
-interface Form {
+interface VerbOptions {
   readonly flags: string;
   readonly precision: number | undefined;
 }
 
-function formatVerb(verb: string, value: Value, form: Form): string {
+function formatVerb(verb: string, value: Value, options: VerbOptions): string {
   switch (verb) {
     case "v":
-      if (form.flags.includes("#") || typeof value === "object") return jsonOf(value);
+      if (options.flags.includes("#") || typeof value === "object") return jsonOf(value);
       return toText(value) ?? "null";
     case "s":
-      return text(value).slice(0, form.precision);
+      return text(value).slice(0, options.precision);
     case "q":
       return JSON.stringify(text(value));
     case "t":
@@ -40,19 +40,19 @@ function formatVerb(verb: string, value: Value, form: Form): string {
     case "o":
     case "x":
     case "X":
-      return integer(verb, value, form);
+      return integer(verb, value, options);
     case "f":
     case "e":
     case "E":
     case "g":
     case "G":
-      return float(verb, required(toNumber(value), "a number"), form);
+      return float(verb, required(toNumber(value), "a number"), options);
     default:
       throw new Error(`the verb %${verb} is unknown`);
   }
 }
 
-function integer(verb: string, value: Value, { flags }: Form): string {
+function integer(verb: string, value: Value, { flags }: VerbOptions): string {
   if ((verb === "x" || verb === "X") && typeof value === "string" && toNumber(value) === undefined) {
     const hex = Buffer.from(value).toString("hex");
     return verb === "X" ? hex.toUpperCase() : hex;
@@ -63,7 +63,7 @@ function integer(verb: string, value: Value, { flags }: Form): string {
   return sign(verb === "X" ? digits.toUpperCase() : digits, flags);
 }
 
-function float(verb: string, number: number, { flags, precision }: Form): string {
+function float(verb: string, number: number, { flags, precision }: VerbOptions): string {
   if (verb === "f") return sign(number.toFixed(precision ?? 6), flags);
   if (verb === "g" || verb === "G")
     return sign(precision === undefined ? String(number) : String(Number(number.toPrecision(precision))), flags);

@@ -9,7 +9,7 @@ import { networkFunctions } from "./networks.js";
 import { numberFunctions } from "./numbers.js";
 import { stringFunctions } from "./strings.js";
 
-/** The functions of job files. */
+/** The functions that job files can call. */
 export const jobFunctions: FunctionTable = {
   ...collectionFunctions,
   ...conversionFunctions,

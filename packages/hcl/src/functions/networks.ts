@@ -71,7 +71,7 @@ function subnet(network: Network, newBits: number, number: bigint): string {
   return `${addressText(network.address | (number << BigInt(network.bits - prefixBits)), network.bits)}/${prefixBits}`;
 }
 
-/** One network after the other, each at the next place where it may start. */
+/** Allocates consecutive subnets, each at the next address that is aligned to its size. */
 function subnets(network: Network, allBits: readonly number[]): string[] {
   let next = network.address;
   const end = network.address + (1n << BigInt(network.bits - network.prefixBits));

@@ -1,7 +1,7 @@
 import type { FunctionContext, HclFunction, Parameter, ParameterType } from "../function.js";
 import type { Value } from "../values.js";
 
-/** What an argument of each type is in TypeScript. */
+/** Maps each parameter type to its TypeScript type. */
 interface ArgumentTypes {
   readonly any: Value;
   readonly string: string;
@@ -14,7 +14,7 @@ interface ArgumentTypes {
 
 type Arguments<T extends Readonly<Record<string, ParameterType>>> = { [K in keyof T]: ArgumentTypes[T[K]] };
 
-/** A function with named parameters: `define({ text: "string" }, ({ text }) => text.trim())`. */
+/** Defines a function with named parameters: `define({ text: "string" }, ({ text }) => text.trim())`. */
 export function define<const T extends Readonly<Record<string, ParameterType>>>(
   parameters: T,
   call: (values: Arguments<T>, context: FunctionContext) => Value,
@@ -30,7 +30,7 @@ export function define<const T extends Readonly<Record<string, ParameterType>>>(
   };
 }
 
-/** A function of any number of arguments of one type. */
+/** Defines a variadic function whose arguments all have one type. */
 export function defineRest<const T extends ParameterType>(
   name: string,
   type: T,

@@ -15,7 +15,7 @@ function texts(list: readonly Value[]): string[] {
   });
 }
 
-/** Takes characters of a set off both ends, or off one. */
+/** Trims the characters in `set` from both ends. */
 function trimSet(text: string, set: string): string {
   const all = [...text];
   const inSet = new Set(set);
@@ -26,7 +26,7 @@ function trimSet(text: string, set: string): string {
   return all.slice(start, end).join("");
 }
 
-/** RE2's syntax, in time that grows with the text and no more. */
+/** Compiles a pattern with RE2, which matches in linear time. */
 function compile(pattern: string): RE2JS {
   try {
     return RE2JS.compile(pattern);
@@ -37,7 +37,7 @@ function compile(pattern: string): RE2JS {
 
 type Matcher = ReturnType<RE2JS["matcher"]>;
 
-/** The whole match without groups; a list of the groups, or an object of the named ones. */
+/** Returns an object of the named groups, or else a list of the groups, or else the whole match. */
 function matchValue(pattern: RE2JS, matcher: Matcher): Value {
   const names = Object.keys(pattern.namedGroups());
   if (names.length > 0) return makeObject(names.map((name) => [name, matcher.group(name) ?? null]));

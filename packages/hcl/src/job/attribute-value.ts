@@ -5,7 +5,7 @@ import type { Range } from "../source.js";
 import { elementsOf, isObject, jsonOf, plainValue, toBool, toNumber, toText, typeName, type Value } from "../values.js";
 import type { FieldType } from "./block.js";
 
-/** How each type of attribute is read, and what an error says was expected. */
+/** The reader for each attribute type, and the description of that type for error messages. */
 const READERS: Record<FieldType, { expected: string; read: (value: Value) => unknown }> = {
   text: { expected: "text", read: toText },
   int: { expected: "a whole number", read: wholeNumber },
@@ -18,20 +18,20 @@ const READERS: Record<FieldType, { expected: string; read: (value: Value) => unk
   freeform: { expected: "a map", read: (value) => (isObject(value) ? plainValue(value) : undefined) },
 };
 
-/** The value of an attribute as the job has it. */
+/** Converts an attribute's HCL value to its form in the API's job. */
 export function attributeValue(type: FieldType, name: string, value: Value, range: Range): unknown {
   const { expected, read } = READERS[type];
   const result = read(value);
   if (result !== undefined) return result;
   const refuse = (what: string, wanted: string, given: Value): never =>
-    fail(range, "Incorrect attribute value type", `${what} must be ${wanted}, not ${described(given)}.`);
+    fail(range, "Incorrect attribute value type", `${what} must be ${wanted}, not ${describeValue(given)}.`);
   if (type === "textMap" && isObject(value))
     for (const [key, element] of Object.entries(value))
       if (toText(element) === undefined) refuse(`"${key}" in "${name}"`, "text", element);
   return refuse(`"${name}"`, expected, value);
 }
 
-function described(value: Value): string {
+function describeValue(value: Value): string {
   if (value === null || typeof value !== "object") return jsonOf(value);
   return isObject(value) ? "an object" : `a ${typeName(value)}`;
 }

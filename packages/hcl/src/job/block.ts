@@ -1,46 +1,52 @@
-/** How an attribute of a job file is read. Durations are nanoseconds in the result; `15s` or a number of nanoseconds in the file. */
+/**
+ * The type of an attribute in a job file. A duration is written as `15s` or as a number of nanoseconds, and is decoded
+ * to nanoseconds.
+ */
 export type FieldType = "text" | "int" | "bool" | "duration" | "texts" | "ints" | "textMap" | "textsMap" | "freeform";
 
-/** An attribute of these may be written as a block: `meta { a = "b" }`. */
+/** Attributes of these types may also be written as a block: `meta { a = "b" }`. */
 export const MAP_TYPES: ReadonlySet<string> = new Set<FieldType>(["textMap", "textsMap", "freeform"]);
 
-/** One attribute: where its value goes, and what stands there when nobody sets it. */
+/** The spec of one attribute: its key in the API's job, its type and its defaults. */
 export interface Field {
   readonly name: string;
   readonly type: FieldType;
-  /** The value in a job that was only parsed. */
+  /** The value of an unset attribute before canonicalization. */
   readonly initial: unknown;
-  /** The value once the job is canonical, where it was null, empty or 0; undefined where it stays. */
+  /** The value that canonicalization substitutes for `initial`. Undefined keeps `initial`. */
   readonly canonical?: unknown;
 }
 
-/** A block inside of another. */
+/** The spec of a nested block. */
 export interface Child {
   readonly name: string;
   readonly block: BlockSpec;
-  /** `one`: an object or null; `list`: each adds one; `map`: by its label. */
-  readonly how: "one" | "list" | "map";
-  /** The key is absent, rather than null, in a job without the block. */
+  /** How the block is stored. `one`: an object or null. `list`: one element per block. `map`: keyed by its label. */
+  readonly cardinality: "one" | "list" | "map";
+  /** If true, a missing block leaves the key absent instead of null. */
   readonly omitted?: boolean;
-  /** What canonicalization puts where the block is absent: an empty block with its canonical values. */
+  /** If true, canonicalization replaces a missing block with an empty one that has the canonical values. */
   readonly canonical?: boolean;
 }
 
 export type Values = Record<string, unknown>;
 
-/** One kind of block. */
+/** The schema of one block type. */
 export interface BlockSpec {
-  /** Where the labels go. */
+  /** The keys under which the block's labels are stored. */
   readonly labels?: readonly string[];
   readonly attributes?: Readonly<Record<string, Field>>;
   readonly blocks?: Readonly<Record<string, Child>>;
-  /** Attributes that are names or types rather than values: in a file in JSON they are texts. */
-  readonly code?: readonly string[];
-  /** Keys that no file sets, and what they hold. */
+  /** Attributes that hold a name or a type instead of a value. HCL's JSON syntax writes them as strings. */
+  readonly rawExpressions?: readonly string[];
+  /** Keys that a job file cannot set, with their fixed values. */
   readonly constants?: Readonly<Values>;
-  /** Their canonical values, where they differ. */
+  /** The values of `constants` after canonicalization, if they differ. */
   readonly canonicalConstants?: Readonly<Values>;
-  /** Rewrites what the table alone cannot say; `labels` are those of the block. Throws an Error that says what is wrong. */
+  /**
+   * Post-processes the decoded values for rules that the spec cannot express. It receives the block's labels, and
+   * throws an Error that says what is wrong.
+   */
   readonly finish?: (values: Values, labels: readonly string[]) => Values;
 }
 
@@ -62,16 +68,16 @@ export const textMap = field("textMap", null);
 export const textsMap = field("textsMap", null);
 export const freeform = field("freeform", null);
 
-/** An attribute that holds something else than its type's usual value when nobody sets it. */
-export function startingWith(attribute: Field, initial: unknown): Field {
+/** Overrides the value that an attribute has when it is unset. */
+export function withInitial(attribute: Field, initial: unknown): Field {
   return { ...attribute, initial };
 }
 
 export const one = (name: string, block: BlockSpec, extra: Partial<Child> = {}): Child => ({
   name,
   block,
-  how: "one",
+  cardinality: "one",
   ...extra,
 });
-export const list = (name: string, block: BlockSpec): Child => ({ name, block, how: "list" });
-export const mapped = (name: string, block: BlockSpec): Child => ({ name, block, how: "map" });
+export const list = (name: string, block: BlockSpec): Child => ({ name, block, cardinality: "list" });
+export const mapped = (name: string, block: BlockSpec): Child => ({ name, block, cardinality: "map" });

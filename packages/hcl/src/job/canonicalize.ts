@@ -11,19 +11,19 @@ import type { BlockSpec, Values } from "./block.js";
 import { emptyBlock } from "./empty.js";
 import { JOB } from "./job-blocks.js";
 
-/** Fills in what the table says of each block that is there. */
+/** Fills in the canonical values from the spec, in this block and its nested blocks. */
 function fillBlock(spec: BlockSpec, before: Values): Values {
   const values = { ...before, ...spec.canonicalConstants };
   for (const { name, initial, canonical } of Object.values(spec.attributes ?? {})) {
     if (canonical !== undefined && values[name] === initial) values[name] = canonical;
   }
-  for (const { name, block, how, canonical } of Object.values(spec.blocks ?? {})) {
+  for (const { name, block, cardinality, canonical } of Object.values(spec.blocks ?? {})) {
     const value = values[name];
     if (value === undefined) continue;
     if (value === null) {
       if (canonical === true) values[name] = fillBlock(block, emptyBlock(block));
-    } else if (how === "one") values[name] = fillBlock(block, value as Values);
-    else if (how === "list") values[name] = (value as Values[]).map((one) => fillBlock(block, one));
+    } else if (cardinality === "one") values[name] = fillBlock(block, value as Values);
+    else if (cardinality === "list") values[name] = (value as Values[]).map((one) => fillBlock(block, one));
     else
       values[name] = Object.fromEntries(
         Object.entries(value as Record<string, Values>).map(([label, one]) => [label, fillBlock(block, one)]),
@@ -32,20 +32,20 @@ function fillBlock(spec: BlockSpec, before: Values): Values {
   return values;
 }
 
-/** The base with what the block sets. */
+/** Returns `base`, overridden by the block's non-null values. */
 function merge(base: object, block: unknown): Values {
   return { ...base, ...Object.fromEntries(Object.entries(block ?? {}).filter(([, value]) => value !== null)) };
 }
 
 /**
- * A parsed job with its defaults, as a client makes it before it sends it. The server goes further when the job is registered:
- * it adds implied constraints and drops what it does not store.
+ * Fills in a parsed job's defaults, as a client does before it submits the job. On registration the server also adds
+ * implied constraints and drops the fields that it does not store.
  */
 export function canonicalizeParsedJob(parsed: Values): Values {
   const job = fillBlock(JOB, parsed);
   const type = job["Type"] as string;
-  const rolls = type === "service" || type === "system";
-  const update = rolls || job["Update"] !== null ? merge(DEFAULT_UPDATE, job["Update"]) : null;
+  const hasRollingUpdates = type === "service" || type === "system";
+  const update = hasRollingUpdates || job["Update"] !== null ? merge(DEFAULT_UPDATE, job["Update"]) : null;
   const defaults = {
     update,
     migrate: type === "service" || job["Migrate"] !== null ? merge(DEFAULT_MIGRATE, job["Migrate"]) : null,
@@ -98,7 +98,7 @@ function canonicalTask(task: Values, restart: Values, groupName: string): Values
   };
 }
 
-/** Checks take from their service what they do not say; a service without a name is called after where it stands. */
+/** Checks inherit unset fields from their service. An unnamed service is named after its job, group and task. */
 function services(parent: Values, name: string): Values[] | null {
   const all = parent["Services"] as Values[] | null;
   return (

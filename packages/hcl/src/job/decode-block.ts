@@ -10,7 +10,7 @@ import { type BlockSpec, type Child, type Field, MAP_TYPES, type Values } from "
 import { expandedBlocks, type ScopedBlock } from "./dynamic-blocks.js";
 import { emptyValues } from "./empty.js";
 
-/** The values of a block, read as its kind's table says. */
+/** Decodes a block according to its spec. */
 export function decodeBlock(spec: BlockSpec, { block, scope }: ScopedBlock): Values {
   const values = emptyValues(spec);
   readLabels(spec, block, values);
@@ -18,13 +18,13 @@ export function decodeBlock(spec: BlockSpec, { block, scope }: ScopedBlock): Val
     const field = spec.attributes?.[attribute.name];
     if (field === undefined) unknownAttribute(spec, block, attribute);
     const value = evaluate(attribute.value, scope);
-    // Null is as good as leaving the attribute out.
+    // Null is the same as omitting the attribute.
     if (value !== null) values[field.name] = attributeValue(field.type, attribute.name, value, attribute.value.range);
   }
   const seen = new Map<string, Block>();
   for (const scoped of expandedBlocks(block.body, scope)) {
     const child = spec.blocks?.[scoped.block.type];
-    if (child === undefined || child.how === "one") refuseSecond(scoped.block, seen);
+    if (child === undefined || child.cardinality === "one") rejectDuplicate(scoped.block, seen);
     if (child !== undefined) addChild(child, scoped, values);
     else readMapBlock(spec, block, scoped, values);
   }
@@ -51,7 +51,7 @@ function readLabels(spec: BlockSpec, block: Block, values: Values): void {
   );
 }
 
-function refuseSecond(block: Block, seen: Map<string, Block>): void {
+function rejectDuplicate(block: Block, seen: Map<string, Block>): void {
   const before = seen.get(block.type);
   seen.set(block.type, block);
   if (before === undefined) return;
@@ -66,8 +66,9 @@ function refuseSecond(block: Block, seen: Map<string, Block>): void {
 
 function addChild(child: Child, scoped: ScopedBlock, values: Values): void {
   const decoded = decodeBlock(child.block, scoped);
-  if (child.how === "one") values[child.name] = decoded;
-  else if (child.how === "list") values[child.name] = [...((values[child.name] as Values[] | null) ?? []), decoded];
+  if (child.cardinality === "one") values[child.name] = decoded;
+  else if (child.cardinality === "list")
+    values[child.name] = [...((values[child.name] as Values[] | null) ?? []), decoded];
   else {
     const map = { ...(values[child.name] as Values | null) };
     const [label = ""] = scoped.block.labels;
@@ -78,7 +79,7 @@ function addChild(child: Child, scoped: ScopedBlock, values: Values): void {
   }
 }
 
-/** `meta { a = "b" }` and `config { ... }`: an attribute that holds a map, written as a block. */
+/** Decodes a map attribute that is written as a block, such as `meta { a = "b" }` or `config { ... }`. */
 function readMapBlock(spec: BlockSpec, parent: Block, { block, scope }: ScopedBlock, values: Values): void {
   const field = spec.attributes?.[block.type];
   if (field === undefined || !MAP_TYPES.has(field.type)) unknownBlock(spec, parent, block, field);
@@ -99,7 +100,10 @@ function bodyValue(body: Body, scope: Scope): Value {
   return makeObject([...body.attributes].map(([name, attribute]) => [name, evaluate(attribute.value, scope)]));
 }
 
-/** A driver's configuration: nested blocks become lists, whose readers know whether one or many may stand there. */
+/**
+ * Decodes a body without a schema, such as a driver's configuration. Nested blocks always become lists, because only
+ * the consumer knows whether a block may repeat.
+ */
 function freeformBody(body: Body, scope: Scope): Values {
   const result = new Map<string, unknown>(Object.entries(plainValue(bodyValue(body, scope)) as Values));
   for (const { block, scope: inner } of expandedBlocks(body, scope)) {

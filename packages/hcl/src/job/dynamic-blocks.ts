@@ -12,7 +12,7 @@ export interface ScopedBlock {
 const DYNAMIC_ATTRIBUTES = new Set(["for_each", "iterator", "labels"]);
 const DYNAMIC_BLOCKS_MAX = 10_000;
 
-/** The blocks of a body; `dynamic "x"` gives one "x" for each element of its `for_each`. */
+/** Yields the blocks of a body. `dynamic "x"` expands to one `x` block per element of its `for_each`. */
 export function* expandedBlocks(body: Body, scope: Scope): Generator<ScopedBlock> {
   for (const block of body.blocks) {
     if (block.type === "dynamic") yield* expand(block, scope);

@@ -1,6 +1,6 @@
 import type { BlockSpec, Values } from "./block.js";
 
-/** The values of a block in which nothing is set. */
+/** Returns the values of a block in which nothing is set. */
 export function emptyValues(spec: BlockSpec): Values {
   const values: Values = {};
   for (const attribute of Object.values(spec.attributes ?? {})) values[attribute.name] = attribute.initial;
@@ -9,7 +9,7 @@ export function emptyValues(spec: BlockSpec): Values {
   return { ...values, ...spec.constants };
 }
 
-/** The empty block as it looks in a job: after the rewriting that its kind does. */
+/** Like `emptyValues`, but with the spec's `finish` step applied, as the block appears in a job. */
 export function emptyBlock(spec: BlockSpec): Values {
   const values = emptyValues(spec);
   return spec.finish === undefined ? values : spec.finish(values, []);

@@ -54,8 +54,8 @@ import {
   VOLUME_MOUNT,
 } from "./task-blocks.js";
 
-/** The identity that every task has may be written without a name; those with other names are further ones. */
-function sortIdentities({ identities, ...values }: Values): Values {
+/** Separates a task's default identity, whose name may be omitted, from its additional named identities. */
+function splitIdentities({ identities, ...values }: Values): Values {
   if (identities === null) return { ...values, Identity: null, Identities: null };
   const all = identities as { Name: string }[];
   const isDefault = ({ Name }: { Name: string }): boolean => Name === "" || Name === "default";
@@ -99,7 +99,7 @@ export const TASK: BlockSpec = {
     vault: one("Vault", VAULT),
     volume_mount: list("VolumeMounts", VOLUME_MOUNT),
   },
-  finish: sortIdentities,
+  finish: splitIdentities,
 };
 
 export const GROUP: BlockSpec = {
@@ -136,7 +136,10 @@ export const GROUP: BlockSpec = {
   finish: inheritSecrets,
 };
 
-/** A vault block above tasks stands for one in each task that has none, and a secret block for one in each that has none of its name. */
+/**
+ * Copies the `vault` and `secret` blocks of a job or group into its tasks. A task's own `vault` block, or its own
+ * secret of the same name, takes precedence.
+ */
 function inheritSecrets({ vault, secrets, ...group }: Values): Values {
   const tasks = group["Tasks"] as Values[] | null;
   if (tasks === null) return group;
@@ -155,13 +158,13 @@ function inheritSecrets({ vault, secrets, ...group }: Values): Values {
   };
 }
 
-/** The label is name and ID unless attributes say otherwise; a task that stands in the job is a group of its own. */
+/** The label is the default for the job's name and ID. A task directly under the job gets a group of its own. */
 function finishJob({ vault, secrets, tasks, ...job }: Values, [label = ""]: readonly string[]): Values {
   const groups = ((job["TaskGroups"] ?? []) as Values[]).map((group) => inheritSecrets({ ...group, vault, secrets }));
-  const lone = ((tasks ?? []) as Values[]).map((task) =>
+  const implicitGroups = ((tasks ?? []) as Values[]).map((task) =>
     inheritSecrets({ ...emptyBlock(GROUP), Name: task["Name"], Tasks: [task], vault, secrets }),
   );
-  const all = [...groups, ...lone];
+  const all = [...groups, ...implicitGroups];
   return { ...job, ID: job["ID"] ?? label, Name: job["Name"] || label, TaskGroups: all.length === 0 ? null : all };
 }
 

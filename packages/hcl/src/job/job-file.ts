@@ -1,6 +1,6 @@
 import type { Block, Body } from "../ast.js";
 import { fail, isTooDeep } from "../errors.js";
-import { Budget, evaluate, type Scope, withNames } from "../evaluate.js";
+import { EvaluationBudget, evaluate, type Scope, withNames } from "../evaluate.js";
 import { parseTemplateText } from "../expression-parser.js";
 import { jobFunctions } from "../functions/index.js";
 import type { FunctionContext } from "../function.js";
@@ -14,21 +14,24 @@ import { parseJsonBody } from "./json-body.js";
 import { resolveLocals } from "./locals.js";
 import { resolveVariables, type VariableSources } from "./variables.js";
 
-/** The largest job file: a job with thousands of groups is smaller. */
+/** The size limit for a job file. Even a job with thousands of groups is smaller. */
 export const JOB_FILE_CHARACTERS_MAX = 4 * 1024 * 1024;
 
 export interface JobFileOptions {
-  /** What errors call the file. */
+  /** The file's name in error messages. */
   readonly filename: string;
   readonly variables?: VariableSources;
   /** Fills in the defaults, as the command line does before it sends a job. */
   readonly canonicalize?: boolean;
-  /** Where relative paths of `file()` and the like start; without it those functions are refused, as on a server. */
+  /** The base directory for `file()` and similar functions. If it is absent, as on a server, they are disabled. */
   readonly directory?: string;
   readonly nowMs: () => number;
 }
 
-/** A job file, in HCL or in HCL's JSON form, as a job in the API's JSON shape: every key present, null where the file says nothing. Throws HclError (status 400). */
+/**
+ * Parses a job file, in HCL's native or JSON syntax, into the API's JSON form of a job. Every key is present, and is
+ * null if the file does not set it. Throws HclError (status 400).
+ */
 export function parseJobFile(text: string, options: JobFileOptions): Values {
   try {
     return parseWhole(text, options);
@@ -42,7 +45,7 @@ function parseWhole(text: string, options: JobFileOptions): Values {
   if (text.length > JOB_FILE_CHARACTERS_MAX)
     fail(undefined, "Too large", `A job file has at most ${JOB_FILE_CHARACTERS_MAX} characters.`);
   const body = isJson(text) ? parseJsonBody(text, options.filename, FILE) : parseHcl(text, options.filename);
-  const blocks = sortBlocks(body);
+  const blocks = groupBlocksByType(body);
   const base = baseScope(options);
   const variables = resolveVariables(blocks.variable, options.variables ?? {}, base);
   const withVariables = withNames(base, { var: variables });
@@ -55,19 +58,23 @@ function parseWhole(text: string, options: JobFileOptions): Values {
   return options.canonicalize === true ? canonicalizeParsedJob(job) : job;
 }
 
-/** What stands in a file, for those in JSON. */
+/** The top-level blocks of a job file. Only the parser for the JSON syntax needs this spec. */
 const FILE: BlockSpec = {
   blocks: {
     job: list("job", JOB),
     locals: list("locals", {}),
-    variable: list("variable", { labels: ["Name"], code: ["type"], blocks: { validation: list("validation", {}) } }),
+    variable: list("variable", {
+      labels: ["Name"],
+      rawExpressions: ["type"],
+      blocks: { validation: list("validation", {}) },
+    }),
     variables: list("variables", {}),
   },
 };
 
 const TOP_LEVEL = ["variable", "variables", "locals", "job"] as const;
 
-function sortBlocks(body: Body): Record<(typeof TOP_LEVEL)[number], Block[]> {
+function groupBlocksByType(body: Body): Record<(typeof TOP_LEVEL)[number], Block[]> {
   for (const attribute of body.attributes.values())
     fail(
       attribute.nameRange,
@@ -81,11 +88,11 @@ function sortBlocks(body: Body): Record<(typeof TOP_LEVEL)[number], Block[]> {
       fail(block.headRange, "Unsupported block type", `Expected a job, variable or locals block, not "${block.type}".`);
     sorted[type].push(block);
   }
-  return { ...sorted, variable: [...sorted.variable, ...sorted.variables.flatMap(singleVariables)] };
+  return { ...sorted, variable: [...sorted.variable, ...sorted.variables.flatMap(expandVariablesBlock)] };
 }
 
-/** `variables { name = value }` is a `variable` block with a default for each of its lines. */
-function singleVariables({ typeRange, headRange, labels, body }: Block): Block[] {
+/** Expands `variables { name = value }` into one `variable` block per attribute, with that value as its default. */
+function expandVariablesBlock({ typeRange, headRange, labels, body }: Block): Block[] {
   const [inner] = body.blocks;
   if (labels.length > 0 || inner !== undefined)
     fail(inner?.headRange ?? headRange, "Invalid variables block", "It has only lines of NAME = VALUE.");
@@ -100,7 +107,7 @@ function singleVariables({ typeRange, headRange, labels, body }: Block): Block[]
 }
 
 function baseScope(options: JobFileOptions): Scope {
-  const budget = new Budget();
+  const budget = new EvaluationBudget();
   const functions = jobFunctions;
   const context: FunctionContext = {
     nowMs: options.nowMs,

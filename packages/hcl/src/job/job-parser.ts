@@ -18,9 +18,9 @@ const parserErrors = defineErrors({
 export interface ParseRequest {
   readonly text: string;
   readonly filename: string;
-  /** Values of the file's variables, as lines of `name = value`; "" where there are none. */
+  /** Values for the file's variables, as lines of `name = value`, or "" if there are none. */
   readonly variables: string;
-  /** Texts of `-var name=text`; they stand above `variables`. */
+  /** Values from `-var name=text` flags. They override `variables`. */
   readonly variableFlags?: Readonly<Record<string, string>>;
   readonly canonicalize: boolean;
 }
@@ -29,42 +29,48 @@ export interface ParseTask extends ParseRequest {
   readonly id: number;
 }
 
-/** The thread says when it begins with a task, and what came of it. */
+/** The worker thread sends one message when it starts a task, and one with the job or the error. */
 export type ParseReply = { readonly id: number } & (
   { readonly begun: true } | { readonly job: Values } | { readonly message: string }
 );
 
-interface Waiting {
+interface PendingParse {
   readonly task: ParseTask;
   readonly resolve: (job: Values) => void;
   readonly reject: (error: Error) => void;
 }
 
-const WAITING_MAX = 64;
+const QUEUE_LENGTH_MAX = 64;
 const PARSE_MAX_MS = 10_000;
-/** How long a file waits for a thread that gets no processor; the thread stays, so that the next one has better luck. */
+/**
+ * How long a file may wait for a worker that gets no CPU time. A worker that has not yet started on the file is kept,
+ * so that the next file does not have to wait for a new one.
+ */
 const STARVED_MAX_MS = 60_000;
-/** The thread goes when nobody has needed it for so long: it costs memory. */
+/** An idle worker is terminated after this time, to free its memory. */
 const IDLE_MS = 30_000;
 
 /**
- * Parses job files in a thread of its own, so that no file holds up the caller's event loop. One file is parsed at a time, with a
- * bound on how long it may take; files that wait are bounded too.
+ * Parses job files in a worker thread, so that no file can block the caller's event loop. It parses one file at a time
+ * under a time limit, and its queue is bounded.
  */
 export class JobParser {
   #worker: Worker | undefined;
-  #current: Waiting | undefined;
-  readonly #queue: Waiting[] = [];
+  #current: PendingParse | undefined;
+  readonly #queue: PendingParse[] = [];
   #timer: NodeJS.Timeout | undefined;
   #nextId = 1;
   #closed = false;
 
-  /** The job in the API's shape. Rejects with status 400 where the file is at fault, 413 or 429 where there is too much. */
+  /**
+   * Resolves to the job in the API's form. Rejects with status 400 if the file is invalid, 413 if it is too large, and
+   * 429 if the queue is full.
+   */
   parse(request: ParseRequest): Promise<Values> {
     if (this.#closed) return Promise.reject(parserErrors.closed());
     if (request.text.length + request.variables.length > JOB_FILE_CHARACTERS_MAX)
       return Promise.reject(parserErrors.tooLarge({ max: JOB_FILE_CHARACTERS_MAX }));
-    if (this.#queue.length >= WAITING_MAX) return Promise.reject(parserErrors.busy());
+    if (this.#queue.length >= QUEUE_LENGTH_MAX) return Promise.reject(parserErrors.busy());
     return new Promise((resolve, reject) => {
       this.#queue.push({ task: { ...request, id: this.#nextId++ }, resolve, reject });
       this.#next();
@@ -74,7 +80,7 @@ export class JobParser {
   async close(): Promise<void> {
     this.#closed = true;
     clearTimeout(this.#timer);
-    for (const waiting of this.#queue.splice(0)) waiting.reject(parserErrors.closed());
+    for (const pending of this.#queue.splice(0)) pending.reject(parserErrors.closed());
     this.#current?.reject(parserErrors.closed());
     this.#current = undefined;
     await this.#worker?.terminate();
@@ -85,7 +91,7 @@ export class JobParser {
     clearTimeout(this.#timer);
     this.#current = this.#queue.shift();
     if (this.#current === undefined) {
-      this.#timer = setTimeout(() => this.#drop(), IDLE_MS).unref();
+      this.#timer = setTimeout(() => this.#stopWorker(), IDLE_MS).unref();
       return;
     }
     this.#worker ??= this.#start();
@@ -97,24 +103,24 @@ export class JobParser {
   }
 
   /**
-   * Bounds the work on a file, which has begun now: in time, and in what the whole process has used of processors since, for on a busy
-   * machine a thread may stand still for long.
+   * Starts the time limit for the file that the worker has just begun. The file counts as too slow only if the process
+   * has also used that much CPU time, because on a busy machine a thread may not be scheduled for a long time.
    */
-  #bound(): void {
+  #startTimeLimit(): void {
     clearTimeout(this.#timer);
     const before = process.cpuUsage();
-    const [beginMs, waiting] = [performance.now(), this.#current];
-    const look = (): void => {
-      if (this.#current !== waiting) return;
+    const [beginMs, pending] = [performance.now(), this.#current];
+    const check = (): void => {
+      if (this.#current !== pending) return;
       const { user, system } = process.cpuUsage(before);
-      const worked = (user + system) / 1000 >= PARSE_MAX_MS;
+      const overCpuLimit = (user + system) / 1000 >= PARSE_MAX_MS;
       const starved = performance.now() - beginMs >= STARVED_MAX_MS;
-      if (!worked && !starved) return void (this.#timer = setTimeout(look, PARSE_MAX_MS / 10).unref());
-      this.#drop();
-      const error = worked ? parserErrors.tooSlow({ seconds: PARSE_MAX_MS / 1000 }) : parserErrors.starved();
+      if (!overCpuLimit && !starved) return void (this.#timer = setTimeout(check, PARSE_MAX_MS / 10).unref());
+      this.#stopWorker();
+      const error = overCpuLimit ? parserErrors.tooSlow({ seconds: PARSE_MAX_MS / 1000 }) : parserErrors.starved();
       this.#settle(({ reject }) => reject(error));
     };
-    this.#timer = setTimeout(look, PARSE_MAX_MS).unref();
+    this.#timer = setTimeout(check, PARSE_MAX_MS).unref();
   }
 
   #start(): Worker {
@@ -122,7 +128,7 @@ export class JobParser {
     const worker = new Worker(path, { resourceLimits: { maxOldGenerationSizeMb: 256 } });
     worker.on("message", (reply: ParseReply) => {
       if (reply.id !== this.#current?.task.id) return;
-      if ("begun" in reply) return this.#bound();
+      if ("begun" in reply) return this.#startTimeLimit();
       this.#settle(({ resolve, reject }) =>
         "job" in reply ? resolve(reply.job) : reject(parserErrors.invalid({ text: reply.message })),
       );
@@ -130,22 +136,22 @@ export class JobParser {
     worker.on("error", (error) => {
       if (this.#worker !== worker) return;
       this.#worker = undefined;
-      this.#settle((waiting) => waiting.reject(error));
+      this.#settle((pending) => pending.reject(error));
     });
-    // Listening refers to the thread; an idle one must not keep the process.
+    // Adding a listener refs the worker, and an idle worker must not keep the process alive.
     worker.unref();
     return worker;
   }
 
-  #settle(answer: (waiting: Waiting) => void): void {
-    const waiting = this.#current;
+  #settle(complete: (pending: PendingParse) => void): void {
+    const pending = this.#current;
     this.#current = undefined;
-    if (waiting !== undefined) answer(waiting);
+    if (pending !== undefined) complete(pending);
     this.#next();
   }
 
-  /** Stops the thread; the next file gets a new one. */
-  #drop(): void {
+  /** Terminates the worker. The next file starts a new one. */
+  #stopWorker(): void {
     const worker = this.#worker;
     this.#worker = undefined;
     void worker?.terminate();

@@ -9,15 +9,18 @@ import { TokenStream } from "../token-stream.js";
 import { type BlockSpec, MAP_TYPES } from "./block.js";
 
 /**
- * A file in HCL's JSON form as the tree that its usual form gives. JSON does not say which of its objects are blocks, and which of their
- * keys are labels: the tables of blocks do.
+ * Parses a file in HCL's JSON syntax into the same tree as the native syntax. JSON does not show which objects are
+ * blocks or which keys are labels, so `spec` decides that.
  */
 export function parseJsonBody(text: string, filename: string, spec: BlockSpec): Body {
   const { source, document } = parseJsonTree(text, filename);
   return new BodyReader(source).body(document.body, spec);
 }
 
-/** A string with escapes: its characters have other places than in the file, so that all of them have that of the string. */
+/**
+ * The contents of a JSON string with escapes. Its offsets do not match the file's, so every position is reported as the
+ * start of the string.
+ */
 class EscapedText extends Source {
   constructor(
     text: string,
@@ -39,13 +42,13 @@ class EscapedText extends Source {
 class BodyReader {
   constructor(readonly source: Source) {}
 
-  /** An object, or a list of objects that are one body. */
+  /** Reads an object as a body, or merges a list of objects into one body. */
   body(node: ValueNode, spec: BlockSpec): Body {
     const attributes = new Map<string, Attribute>();
     const blocks: Block[] = [];
     for (const { name, value } of this.#objects(node).flatMap((object) => object.members)) {
       const key = textOf(name);
-      // HCL's JSON form has comments of this kind.
+      // In HCL's JSON syntax, the key "//" is a comment.
       if (key === "//") continue;
       const nameRange = this.#range(name);
       const child = spec.blocks?.[key]?.block;
@@ -54,14 +57,16 @@ class BodyReader {
       else if (attributes.has(key)) fail(nameRange, "Attribute redefined", `"${key}" is already set; set it once.`);
       else {
         const read =
-          spec.code?.includes(key) === true ? this.#code(value) : this.#expression(unwrapped(value, key, spec));
+          spec.rawExpressions?.includes(key) === true
+            ? this.#rawExpression(value)
+            : this.#expression(unwrapMap(value, key, spec));
         attributes.set(key, { name: key, nameRange, value: read, range: this.#range(value) });
       }
     }
     return { range: this.#range(node), attributes, blocks };
   }
 
-  /** Objects within objects, one for each label; a list wherever there are several. */
+  /** Reads blocks from nested objects, with one level per label. Any level may be a list of several objects. */
   *#blocks(type: string, node: ValueNode, typeRange: Range, spec: BlockSpec): Generator<Block> {
     if (node.type === "Null") return;
     for (const { labels, value } of this.#labelled(node, spec.labels?.length ?? 0)) {
@@ -82,8 +87,8 @@ class BodyReader {
     for (const { labels, value } of this.#labelled(node, 1)) {
       const type = labels.map(textOf).join();
       const content = { ...(spec.blocks?.[type]?.block ?? {}), labels: [] };
-      const blocks = { content: { name: "content", block: content, how: "one" } } as const;
-      const body = this.body(value, { blocks, code: ["iterator"] });
+      const blocks = { content: { name: "content", block: content, cardinality: "one" } } as const;
+      const body = this.body(value, { blocks, rawExpressions: ["iterator"] });
       const labelRanges = labels.map((label) => this.#range(label));
       yield { type: "dynamic", typeRange, labels: [type], labelRanges, body, headRange: labelRanges[0] ?? typeRange };
     }
@@ -110,7 +115,7 @@ class BodyReader {
     const range = this.#range(node);
     switch (node.type) {
       case "String":
-        return parseTemplateIn(this.#inside(node), range);
+        return parseTemplateIn(this.#stringContents(node), range);
       case "Object":
         return {
           kind: "object",
@@ -129,20 +134,20 @@ class BodyReader {
       case "Number":
       case "NaN":
       case "Infinity":
-        // By the reader of HCL's numbers, which keeps all digits.
+        // Use the HCL number parser, which keeps all digits of large integers.
         return new ExpressionParser(new TokenStream(this.source, range.start, range.end, 0)).whole();
     }
   }
 
-  /** What is a name or a type in HCL, not a text: `"type": "list(string)"`. */
-  #code(node: ValueNode): Expression {
+  /** Parses a string that holds a bare name or type, such as `"type": "list(string)"`. */
+  #rawExpression(node: ValueNode): Expression {
     if (node.type !== "String") return this.#expression(node);
-    const { source, start, end } = this.#inside(node);
+    const { source, start, end } = this.#stringContents(node);
     return new ExpressionParser(new TokenStream(source, start, end, 0)).whole();
   }
 
-  /** The text of a string: in the file itself where nothing is escaped, so that errors know their place. */
-  #inside(node: StringNode): Range {
+  /** Returns the range of a string's contents. Without escapes it lies in the file, so error positions are exact. */
+  #stringContents(node: StringNode): Range {
     const { source, start, end } = this.#range(node);
     if (!source.text.slice(start, end).includes("\\")) return { source, start: start + 1, end: end - 1 };
     return { source: new EscapedText(node.value, source, start), start: 0, end: node.value.length };
@@ -155,8 +160,8 @@ class BodyReader {
 
 const textOf = (name: MemberNode["name"]): string => (name.type === "String" ? name.value : name.name);
 
-/** A map that may be written as a block is in a list here, if a program wrote the file. */
-function unwrapped(value: ValueNode, key: string, spec: BlockSpec): ValueNode {
+/** Unwraps `[{...}]` for a map attribute. Generated files use that form for maps that can be written as a block. */
+function unwrapMap(value: ValueNode, key: string, spec: BlockSpec): ValueNode {
   const [only, second] = value.type === "Array" ? elementsOf(value) : [];
   const isMap = MAP_TYPES.has(spec.attributes?.[key]?.type ?? "");
   return isMap && only?.type === "Object" && second === undefined ? only : value;

@@ -4,7 +4,7 @@ import { evaluate, type Scope, withNames } from "../evaluate.js";
 import { referencesOf } from "../references.js";
 import { makeObject, type HclObject, type Value } from "../values.js";
 
-/** The values of all `locals`, each evaluated after those that it refers to. */
+/** Evaluates all `locals` in dependency order. */
 export function resolveLocals(blocks: readonly Block[], scope: Scope): HclObject {
   const attributes = new Map<string, Attribute>();
   for (const block of blocks) {
@@ -16,17 +16,18 @@ export function resolveLocals(blocks: readonly Block[], scope: Scope): HclObject
     }
   }
   const values = new Map<string, Value>();
-  const open = new Set<string>();
+  const inProgress = new Set<string>();
   const resolve = (name: string, attribute: Attribute): void => {
     if (values.has(name)) return;
-    if (open.has(name)) fail(attribute.range, "Circular reference", `The local "${name}" refers to itself in the end.`);
-    open.add(name);
+    if (inProgress.has(name))
+      fail(attribute.range, "Circular reference", `The local "${name}" refers to itself in the end.`);
+    inProgress.add(name);
     for (const { root, attribute: below } of referencesOf(attribute.value)) {
       const needed = root === "local" && below !== undefined ? attributes.get(below) : undefined;
       if (needed !== undefined) resolve(needed.name, needed);
     }
     values.set(name, evaluate(attribute.value, withNames(scope, { local: makeObject(values) })));
-    open.delete(name);
+    inProgress.delete(name);
   };
   for (const [name, attribute] of attributes) resolve(name, attribute);
   return makeObject(values);

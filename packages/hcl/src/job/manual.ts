@@ -1,9 +1,9 @@
-/** What a job file's blocks and arguments do, for people: the reference page is written from it. */
+/** The documentation of one block and its arguments. The job file reference page is generated from it. */
 export interface BlockManual {
-  /** The blocks that it stands in. */
+  /** The blocks that can contain this one. */
   readonly stands: string;
   readonly about: string;
-  /** By the argument's name: what holds without it ("" for nothing), and what it does. */
+  /** For each argument: its default ("" if it has none) and its description. */
   readonly fields: Readonly<Record<string, readonly [byDefault: string, about: string]>>;
 }
 
@@ -18,7 +18,7 @@ const CONDITION = {
 
 const RESTART_TIMES = "for services and system jobs";
 
-/** In the order in which a reader meets them. */
+/** The blocks, in the order of the reference page. */
 export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
   job: {
     stands: "the file",
@@ -484,7 +484,10 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
   },
 };
 
-/** Accepted in files that people have, and without effect or refused with the reason when the job is registered. */
+/**
+ * Blocks that parse because existing job files use them, but that have no effect or are rejected with a reason when the
+ * job is registered.
+ */
 export const JOB_FILE_WITHOUT: Readonly<Record<string, string>> = {
   connect: "There is no service mesh.",
   csi_plugin: "There are no CSI plugins; `volume` takes host volumes.",

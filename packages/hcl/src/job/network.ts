@@ -10,8 +10,8 @@ const PORT: BlockSpec = {
   },
 };
 
-/** Ports with a number are reserved, the others are given one by the scheduler. */
-function sortPorts({ ports, ...values }: Values): Values {
+/** Splits the ports into reserved ones, which have a static number, and dynamic ones, which the scheduler assigns. */
+function splitPorts({ ports, ...values }: Values): Values {
   const all = (ports ?? []) as { Value: number }[];
   const part = (ports: readonly unknown[]): readonly unknown[] | null => (ports.length === 0 ? null : ports);
   return {
@@ -37,5 +37,5 @@ export const NETWORK: BlockSpec = {
     }),
     cni: one("CNI", { attributes: { args: textMap("Args") } }),
   },
-  finish: sortPorts,
+  finish: splitPorts,
 };

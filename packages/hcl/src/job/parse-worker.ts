@@ -4,7 +4,7 @@ import { HclError } from "../errors.js";
 import { parseJobFile } from "./job-file.js";
 import type { ParseReply, ParseTask } from "./job-parser.js";
 
-/** The thread that parses job files for a server, one after the other. */
+/** The worker thread of `JobParser`. It parses one job file at a time. */
 parentPort?.on("message", ({ id, text, filename, variables, variableFlags = {}, canonicalize }: ParseTask) => {
   parentPort?.postMessage({ id, begun: true } satisfies ParseReply);
   parentPort?.postMessage(reply());

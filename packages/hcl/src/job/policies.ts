@@ -7,15 +7,15 @@ import {
   int,
   intOrNull,
   list,
-  startingWith,
+  withInitial,
   text,
   textOrNull,
   type Values,
 } from "./block.js";
 
-/** Blocks about where, when and how often something runs, which stand in jobs, groups and tasks. */
+/** Specs of the placement, update, restart, scaling and identity blocks that jobs, groups and tasks share. */
 
-/** Shorthands of the operator: `regexp = "x"` is `operator = "regexp"` with `value = "x"`. */
+/** Operators with a shorthand: `regexp = "x"` means `operator = "regexp"` with `value = "x"`. */
 const OPERATORS = ["version", "semver", "regexp", "set_contains", "set_contains_any", "set_contains_all"] as const;
 
 const CONDITION = {
@@ -53,7 +53,9 @@ export const SPREAD: BlockSpec = {
   },
 };
 
-/** Canonical values of these four depend on the job's type and on the blocks above: see canonicalize.ts. */
+/**
+ * The canonical values of the next four blocks depend on the job's type and on enclosing blocks: see canonicalize.ts.
+ */
 export const UPDATE: BlockSpec = {
   attributes: {
     stagger: durationOrNull("Stagger"),
@@ -109,7 +111,7 @@ export const DISCONNECT: BlockSpec = {
 
 const SCALING_CONSTANTS = { ID: "", Namespace: "", Target: null, CreateIndex: 0, ModifyIndex: 0 };
 const SCALING_ATTRIBUTES = {
-  enabled: startingWith(boolOrNull("Enabled"), true),
+  enabled: withInitial(boolOrNull("Enabled"), true),
   min: intOrNull("Min"),
   max: intOrNull("Max"),
   type: text("Type"),
@@ -117,7 +119,7 @@ const SCALING_ATTRIBUTES = {
 };
 
 export const GROUP_SCALING: BlockSpec = {
-  attributes: { ...SCALING_ATTRIBUTES, type: startingWith(text("Type"), "horizontal") },
+  attributes: { ...SCALING_ATTRIBUTES, type: withInitial(text("Type"), "horizontal") },
   constants: SCALING_CONSTANTS,
 };
 
@@ -140,9 +142,9 @@ export const VAULT: BlockSpec = {
     policies: { name: "Policies", type: "texts", initial: null },
     namespace: textOrNull("Namespace", ""),
     cluster: text("Cluster", "default"),
-    env: startingWith(boolOrNull("Env"), true),
-    disable_file: startingWith(boolOrNull("DisableFile"), false),
-    change_mode: startingWith(textOrNull("ChangeMode"), "restart"),
+    env: withInitial(boolOrNull("Env"), true),
+    disable_file: withInitial(boolOrNull("DisableFile"), false),
+    change_mode: withInitial(textOrNull("ChangeMode"), "restart"),
     change_signal: textOrNull("ChangeSignal", "SIGHUP"),
     allow_token_expiration: boolOrNull("AllowTokenExpiration", false),
   },

@@ -7,7 +7,7 @@ import {
   intOrNull,
   list,
   one,
-  startingWith,
+  withInitial,
   text,
   textMap,
   textOrNull,
@@ -16,7 +16,7 @@ import {
 import { NETWORK } from "./network.js";
 import { AFFINITY, CONSTRAINT } from "./policies.js";
 
-/** Blocks that stand in tasks. */
+/** Specs of the blocks inside tasks, and of the smaller blocks of groups and jobs. */
 
 const DEVICE: BlockSpec = {
   labels: ["Name"],
@@ -67,10 +67,10 @@ export const TEMPLATE: BlockSpec = {
     source: textOrNull("SourcePath", ""),
     destination: textOrNull("DestPath", ""),
     data: textOrNull("EmbeddedTmpl", ""),
-    change_mode: startingWith(textOrNull("ChangeMode"), "restart"),
+    change_mode: withInitial(textOrNull("ChangeMode"), "restart"),
     change_signal: textOrNull("ChangeSignal", ""),
-    splay: startingWith(durationOrNull("Splay"), 5e9),
-    perms: startingWith(textOrNull("Perms"), "0644"),
+    splay: withInitial(durationOrNull("Splay"), 5e9),
+    perms: withInitial(textOrNull("Perms"), "0644"),
     uid: intOrNull("Uid"),
     gid: intOrNull("Gid"),
     left_delimiter: textOrNull("LeftDelim", "{{"),
@@ -196,13 +196,13 @@ export const UI: BlockSpec = {
   blocks: { link: list("Links", { attributes: { label: text("Label"), url: text("URL") } }) },
 };
 
-/** Steppe's own: what a job or a group waits for before it starts. */
+/** A Steppe extension: another job or group that must reach a condition before this one starts. */
 export const DEPENDENCY: BlockSpec = {
   attributes: {
     job: text("Job"),
     group: text("Group"),
     namespace: text("Namespace"),
-    condition: startingWith(text("Condition"), "healthy"),
+    condition: withInitial(text("Condition"), "healthy"),
   },
 };
 

@@ -10,15 +10,15 @@ import type { Range } from "../source.js";
 import { ANY_TYPE, NO_TYPE, parseType, type TypeConstraint, typeOfValue } from "../type-constraint.js";
 import { fromPlain, type HclObject, makeObject, toText, type Value } from "../values.js";
 
-/** Where the values of a job file's variables come from: later ones stand above earlier ones. */
+/** The sources of a job file's variable values. Later fields override earlier ones. */
 export interface VariableSources {
-  /** The environment's `NOMAD_VAR_name`; names that the file does not declare are ignored. */
+  /** Supplies `NOMAD_VAR_name` values. Names that the file does not declare are ignored. */
   readonly environment?: Readonly<Record<string, string | undefined>>;
-  /** Files of `name = value`. */
+  /** Variable files, with lines of `name = value`. */
   readonly files?: readonly { readonly filename: string; readonly text: string }[];
-  /** Texts of flags: `-var name=text`. */
+  /** Values from `-var name=text` flags. */
   readonly flags?: Readonly<Record<string, string>>;
-  /** False lets files and flags set what the job file does not declare. */
+  /** If false, files and flags may set variables that the job file does not declare. */
   readonly strict?: boolean;
 }
 
@@ -32,7 +32,7 @@ const VARIABLE_ATTRIBUTES = new Set(["type", "default", "description", "sensitiv
 const ENVIRONMENT_PREFIX = "NOMAD_VAR_";
 const DOCUMENTATION = "https://developer.hashicorp.com/nomad/docs/reference/hcl2/variables";
 
-/** The values of all variables that a file declares. */
+/** Resolves and validates every variable that a file declares. */
 export function resolveVariables(blocks: readonly Block[], sources: VariableSources, scope: Scope): HclObject {
   const variables = new Map<string, Variable>();
   for (const block of blocks) declare(block, variables, scope);
@@ -84,7 +84,10 @@ function convert(type: TypeConstraint, value: Value, range: Range | undefined, w
   }
 }
 
-/** Texts are the values themselves, or expressions for lists, maps and the like. For the type `any`, what is no expression is a string. */
+/**
+ * Converts a value from a flag or the environment. A scalar is taken literally, and a list or map is parsed as an
+ * expression. For the type `any`, text that is not a valid expression is taken as a string.
+ */
 function fromText(variable: Variable, text: string, what: string, scope: Scope): Value {
   const { type } = variable;
   if (type.plainText) return convert(type, text, undefined, what);
