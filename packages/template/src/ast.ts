@@ -1,4 +1,4 @@
-/** A value in an action, or what leads to one. `path`: fields that are read from it, one after the other. */
+/** An operand in an action. `path` is the chain of fields read from it, such as `.A.B`. */
 export type Operand =
   | { readonly kind: "literal"; readonly value: unknown }
   | { readonly kind: "dot"; readonly path: readonly string[] }
@@ -6,14 +6,14 @@ export type Operand =
   | { readonly kind: "function"; readonly name: string; readonly path: readonly string[] }
   | { readonly kind: "pipe"; readonly pipe: Pipe; readonly path: readonly string[] };
 
-/** The first is a function or a field where there are more than one: the others are its arguments. */
+/** One stage of a pipeline. With several operands, the first is a function or method and the rest are its arguments. */
 export type Command = readonly Operand[];
 
 export interface Pipe {
   readonly line: number;
-  /** Variables that take the result; two for a range's index and element. */
+  /** The variables that receive the result. A range can have two: the index and the element. */
   readonly variables: readonly string[];
-  /** True for `:=`, which makes them; false for `=`, which changes them. */
+  /** True for a declaration (`:=`), false for an assignment (`=`). */
   readonly declares: boolean;
   readonly commands: readonly Command[];
 }
@@ -32,8 +32,8 @@ export type Node =
 
 export interface Template {
   readonly nodes: readonly Node[];
-  /** By name, from `define` and `block`. */
+  /** The named templates from `define` and `block`. */
   readonly definitions: ReadonlyMap<string, readonly Node[]>;
-  /** The functions that it names, with the line of the first time; `scratch.Set` and the like by their whole name. */
+  /** The functions that the template uses, each with the line of its first use. `scratch.Set` counts as one name. */
   readonly functions: ReadonlyMap<string, number>;
 }

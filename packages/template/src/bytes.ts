@@ -1,13 +1,14 @@
 /**
- * Go's texts are bytes, and JavaScript's are not. Each byte that belongs to no character of UTF-8 is kept as a lone surrogate, U+DC80 to
- * U+DCFF, which no text that was read from UTF-8 has: so a key store or a certificate goes through all functions unharmed.
+ * A Go string can hold any bytes, but a JavaScript string cannot. Each byte that is not valid UTF-8 is therefore stored
+ * as a lone surrogate, U+DC80 to U+DCFF, which valid UTF-8 never decodes to. Binary data such as a key store thus
+ * passes through all functions unchanged.
  */
 const LONE = /[\uDC80-\uDCFF]/u;
 const LONE_RUNS = /[\uDC80-\uDCFF]+/gu;
 
 const strict = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** The text of any bytes; `bytesOf` gives them back. */
+/** Decodes arbitrary bytes without loss. `bytesOf` is the inverse. */
 export function textOfBytes(bytes: Uint8Array): string {
   try {
     return strict.decode(bytes);
@@ -27,8 +28,8 @@ export function bytesOf(text: string): Buffer {
   return Buffer.concat([...parts, Buffer.from(text.slice(at))]);
 }
 
-/** Whether the character stands for a byte that is no text. */
-export const isByte = (char: string): boolean => LONE.test(char);
+/** Whether the character represents a byte that is not valid UTF-8. */
+export const isRawByte = (char: string): boolean => LONE.test(char);
 
 function decodeMixed(bytes: Uint8Array): string {
   const parts: string[] = [];
@@ -45,7 +46,7 @@ function decodeMixed(bytes: Uint8Array): string {
   return parts.join("") + strict.decode(bytes.subarray(from));
 }
 
-/** The length of the character that begins here; 0 where none does (The Unicode Standard, table 3-7). */
+/** The length of the UTF-8 sequence at `at`, or 0 if it is invalid (The Unicode Standard, table 3-7). */
 function sequenceLength(bytes: Uint8Array, at: number): number {
   const first = bytes[at] as number;
   if (first < 0x80) return 1;

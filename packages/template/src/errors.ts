@@ -1,6 +1,6 @@
 import { defineErrors } from "@steppe/shared";
 
-/** What can be wrong with a template. The texts reach users: as events of a task, or on the command line. */
+/** Template errors. Users see these messages in task events or on the command line. */
 export const templateErrors = defineErrors({
   syntax: { message: "template: line {line}: {reason}" },
   evaluation: { message: "template: line {line}: {reason}" },

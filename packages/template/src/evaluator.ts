@@ -4,20 +4,20 @@ import type { Command, Node, Operand, Pipe, Template } from "./ast.js";
 import { templateErrors } from "./errors.js";
 import { entriesOf, fieldOf, isTrue, Mapping, MISSING, textOf } from "./values.js";
 
-/** A function of a template. Short-circuiting ones take their arguments one by one, as they need them. */
+/** A function that templates can call. Its arguments are evaluated before the call. */
 export type TemplateFunction = (...args: unknown[]) => unknown;
 
 export interface EvaluationOptions {
   readonly functions: Readonly<Record<string, TemplateFunction>>;
-  /** A key that a map lacks is an error instead of `<no value>`. */
+  /** If true, a missing map key is an error instead of `<no value>`. */
   readonly missingKeyFails: boolean;
-  /** The dot of the template; nothing for one that gets all that it shows from functions. */
+  /** The initial value of dot. Omit it if the template gets all its data from functions. */
   readonly data?: unknown;
 }
 
 const STEPS_MAX = 1_000_000;
 const BYTES_MAX = 16 * 1024 * 1024;
-const CALLS_MAX = 100;
+const CALL_DEPTH_MAX = 100;
 
 type Flow = "next" | "break" | "continue";
 
@@ -26,7 +26,7 @@ export function evaluate(template: Template, options: EvaluationOptions): string
   return new Evaluation(template, options).run();
 }
 
-/** Variables of a block and those around it. */
+/** The variables of a block, linked to those of the enclosing blocks. */
 class Scope {
   readonly #values = new Map<string, unknown>();
   readonly #outer: Scope | undefined;
@@ -55,7 +55,7 @@ class Evaluation {
   #output: string[] = [];
   #bytes = 0;
   #steps = 0;
-  #calls = 0;
+  #callDepth = 0;
 
   constructor(template: Template, options: EvaluationOptions) {
     this.#template = template;
@@ -71,8 +71,9 @@ class Evaluation {
 
   run(): string {
     const { data = null } = this.#options;
-    // A function that is not known is a mistake also where it would not be called.
-    const isKnown = (name: string): boolean => LAZY.has(name) || Object.hasOwn(this.#functions, name);
+    // An unknown function is an error even in a branch that is never executed.
+    const isKnown = (name: string): boolean =>
+      SHORT_CIRCUIT_FUNCTIONS.has(name) || Object.hasOwn(this.#functions, name);
     for (const [name, line] of this.#template.functions)
       if (!isKnown(name)) throw templateErrors.unknownFunction({ line, name: name.split(".")[0] ?? name });
     this.#list(this.#template.nodes, data, rootScope(data));
@@ -88,14 +89,14 @@ class Evaluation {
   }
 
   #node(node: Node, dot: unknown, scope: Scope): Flow {
-    this.#count();
+    this.#countStep();
     switch (node.kind) {
       case "text":
         this.#write(node.text);
         return "next";
       case "action": {
         const value = this.#pipe(node.pipe, dot, scope);
-        // An assignment shows nothing.
+        // An assignment produces no output.
         if (node.pipe.variables.length === 0) this.#write(textOf(value));
         return "next";
       }
@@ -130,7 +131,7 @@ class Evaluation {
     for (const [key, item] of entries) {
       const inner = new Scope(scope);
       const [first, second] = pipe.variables;
-      // With one variable it is the element, with two the index comes first.
+      // A single variable receives the element. With two, the first receives the index.
       const assign = (name: string, what: unknown): void =>
         pipe.declares ? inner.set(name, what) : this.#assign(name, what, scope, pipe.line);
       if (first !== undefined) assign(first, second === undefined ? item : key);
@@ -148,13 +149,13 @@ class Evaluation {
   #runDefined(name: string, argument: unknown, line: number): void {
     const nodes = this.#template.definitions.get(name);
     if (!nodes) throw templateErrors.evaluation({ line, reason: `template ${JSON.stringify(name)} not defined` });
-    if (++this.#calls > CALLS_MAX)
+    if (++this.#callDepth > CALL_DEPTH_MAX)
       throw templateErrors.evaluation({ line, reason: "templates call each other too deeply" });
     this.#list(nodes, argument, rootScope(argument));
-    this.#calls--;
+    this.#callDepth--;
   }
 
-  /** The same as a function: what it makes can be piped on. */
+  /** Implements `executeTemplate`: renders a named template to a string, so that the result can be piped. */
   #execute(name: string, argument: unknown): string {
     const before = this.#output;
     this.#output = [];
@@ -182,23 +183,23 @@ class Evaluation {
   }
 
   #value(pipe: Pipe, dot: unknown, scope: Scope): unknown {
-    let value: unknown = NOTHING;
+    let value: unknown = NO_PIPED_VALUE;
     for (const command of pipe.commands) value = this.#command(command, value, dot, scope, pipe.line);
     return value;
   }
 
-  /** `last`: the result of the command before it in the pipe, which becomes the last argument. */
+  /** `last` is the result of the previous pipeline stage. It becomes the last argument. */
   #command(command: Command, last: unknown, dot: unknown, scope: Scope, line: number): unknown {
-    this.#count();
+    this.#countStep();
     const [first, ...rest] = command as [Operand, ...Operand[]];
-    const piped = last === NOTHING ? [] : [last];
+    const piped = last === NO_PIPED_VALUE ? [] : [last];
     if (first.kind === "function") {
       const functions = this.#functions;
-      // What is called with a dot in its name, as `scratch.Set` is, stands so in the table.
+      // A dotted function such as `scratch.Set` is listed in the table under its full name.
       const method = `${first.name}.${first.path[0]}`;
       const [name, path] = Object.hasOwn(functions, method) ? [method, first.path.slice(1)] : [first.name, first.path];
       const found = Object.hasOwn(functions, name) ? functions[name] : undefined;
-      const lazy = LAZY.has(first.name);
+      const lazy = SHORT_CIRCUIT_FUNCTIONS.has(first.name);
       if (!found && !lazy) throw templateErrors.unknownFunction({ line, name: first.name });
       const value = lazy
         ? this.#shortCircuit(first.name === "and", rest, piped, dot, scope, line)
@@ -210,8 +211,8 @@ class Evaluation {
       return this.#fields(value, path, line);
     }
     if (first.kind !== "literal") {
-      const found = this.#reach(first, dot, scope, line);
-      // A method of a value, as that which formats a time is.
+      const found = this.#resolve(first, dot, scope, line);
+      // The operand is a method of a value, such as a time's `Format`.
       if (typeof found === "function") {
         const args = [...rest.map((operand) => this.#operand(operand, dot, scope, line)), ...piped];
         return this.#apply(found as TemplateFunction, args, line);
@@ -257,12 +258,12 @@ class Evaluation {
   }
 
   #operand(operand: Operand, dot: unknown, scope: Scope, line: number): unknown {
-    const found = this.#reach(operand, dot, scope, line);
+    const found = this.#resolve(operand, dot, scope, line);
     return typeof found === "function" ? this.#apply(found as TemplateFunction, [], line) : found;
   }
 
-  /** What an operand leads to: a value, or a method of one. */
-  #reach(operand: Operand, dot: unknown, scope: Scope, line: number): unknown {
+  /** Resolves an operand to a value, or to a method that has not been called yet. */
+  #resolve(operand: Operand, dot: unknown, scope: Scope, line: number): unknown {
     switch (operand.kind) {
       case "literal":
         return operand.value;
@@ -274,7 +275,7 @@ class Evaluation {
         return this.#fields(found.get(operand.name), operand.path, line);
       }
       case "function":
-        return this.#command([operand], NOTHING, dot, scope, line);
+        return this.#command([operand], NO_PIPED_VALUE, dot, scope, line);
       case "pipe":
         return this.#fields(this.#pipe(operand.pipe, dot, scope), operand.path, line);
     }
@@ -287,7 +288,7 @@ class Evaluation {
       if (typeof value === "function") value = this.#apply(value as TemplateFunction, [], line);
       if (value === MISSING || value === null) {
         if (this.#options.missingKeyFails) throw templateErrors.missingKey({ line, key: name });
-        // A template that was given nothing may ask it for anything; what a map has as nothing has no fields.
+        // As in Go, any field of nil template data is `<no value>`, but a field of a nil map entry is an error.
         if (container instanceof Mapping)
           throw templateErrors.evaluation({ line, reason: `nil pointer evaluating interface {}.${name}` });
         value = MISSING;
@@ -308,16 +309,16 @@ class Evaluation {
     this.#output.push(text);
   }
 
-  #count(): void {
+  #countStep(): void {
     if (++this.#steps > STEPS_MAX) throw templateErrors.tooMuch({ limit: STEPS_MAX, bytes: BYTES_MAX });
   }
 }
 
-/** They take their arguments one by one, as they need them. */
-const LAZY = new Set(["and", "or"]);
-const NOTHING = Symbol("nothing is piped");
+/** These functions evaluate their arguments lazily. */
+const SHORT_CIRCUIT_FUNCTIONS = new Set(["and", "or"]);
+const NO_PIPED_VALUE = Symbol("nothing is piped");
 
-/** `$` is what the template was called with. */
+/** Creates a template's outermost scope, in which `$` is the template's argument. */
 function rootScope(value: unknown): Scope {
   const scope = new Scope();
   scope.set("", value);

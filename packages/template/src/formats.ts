@@ -1,42 +1,42 @@
 import { parse, type Tags } from "yaml";
 
-import { isByte } from "./bytes.js";
-import { floatOf, formatFloat, integerOf, numberIn } from "./numbers.js";
+import { isRawByte } from "./bytes.js";
+import { floatOf, formatFloat, integerOf, asNumber } from "./numbers.js";
 import { quoted } from "./printf.js";
-import { dataEntries, isNothing, Mapping, plainText } from "./values.js";
+import { dataEntries, isNil, Mapping, plainText } from "./values.js";
 
-/** What is read from JSON: maps that tell their keys from their methods, and numbers that are all float64. */
+/** Parses JSON as Go does: objects become `Mapping`s, and every number is a float64. */
 export function parseJson(text: string): unknown {
-  return text === "" ? new Mapping(new Map()) : mapped(JSON.parse(text), (number) => floatOf(Number(number)));
+  return text === "" ? new Mapping(new Map()) : toTemplateValue(JSON.parse(text), (number) => floatOf(Number(number)));
 }
 
 export function parseYaml(text: string): unknown {
   if (text === "") return new Mapping(new Map());
-  // Dates stay texts.
+  // Keep dates as strings.
   const customTags = (tags: Tags): Tags =>
     tags.filter((tag) => typeof tag === "string" || tag.tag !== "tag:yaml.org,2002:timestamp");
   const data: unknown = parse(text, { version: "1.1", intAsBigInt: true, merge: true, customTags });
-  return mapped(data, (number) => (typeof number === "bigint" ? integerOf(number) : floatOf(number)));
+  return toTemplateValue(data, (number) => (typeof number === "bigint" ? integerOf(number) : floatOf(number)));
 }
 
-function mapped(value: unknown, numberOf: (number: number | bigint) => unknown): unknown {
+function toTemplateValue(value: unknown, numberOf: (number: number | bigint) => unknown): unknown {
   if (typeof value === "number" || typeof value === "bigint") return numberOf(value);
-  if (Array.isArray(value)) return value.map((item) => mapped(item, numberOf));
+  if (Array.isArray(value)) return value.map((item) => toTemplateValue(item, numberOf));
   if (typeof value !== "object" || value === null) return value;
-  return new Mapping(new Map(Object.entries(value).map(([key, item]) => [key, mapped(item, numberOf)])));
+  return new Mapping(new Map(Object.entries(value).map(([key, item]) => [key, toTemplateValue(item, numberOf)])));
 }
 
 export interface JsonStyle {
-  /** Go writes `<`, `>` and `&` as numbers, so that JSON can stand in a page. */
+  /** Go escapes `<`, `>` and `&` by default, so that JSON can be embedded in HTML. */
   readonly escapesHtml: boolean;
   readonly indent?: string;
 }
 
-/** As encoding/json writes it: keys in order, no unnecessary spaces. */
+/** Encodes a value as Go's encoding/json does: sorted map keys and no extra whitespace. */
 export function writeJson(value: unknown, style: JsonStyle, margin = ""): string {
-  if (isNothing(value)) return "null";
+  if (isNil(value)) return "null";
   if (typeof value === "boolean") return String(value);
-  const number = numberIn(value);
+  const number = asNumber(value);
   if (number) return String(number.value);
   const list = Array.isArray(value) ? value.map((item: unknown) => ["", item] as const) : undefined;
   const items = list ?? dataEntries(value);
@@ -53,14 +53,14 @@ export function writeJson(value: unknown, style: JsonStyle, margin = ""): string
 }
 
 function jsonText(text: string, escapesHtml: boolean): string {
-  const shown = JSON.stringify([...text].map((char) => (isByte(char) ? "\ufffd" : char)).join(""));
+  const shown = JSON.stringify([...text].map((char) => (isRawByte(char) ? "\ufffd" : char)).join(""));
   return shown.replace(
     escapesHtml ? /[<>&\u2028\u2029]/g : /[\u2028\u2029]/g,
     (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}`,
   );
 }
 
-/** As the TOML library of consul-template writes it: what is simple first, then tables, each two spaces further in. */
+/** Encodes TOML as consul-template does: simple values first, then tables, indented by two spaces per level. */
 export function writeToml(value: unknown): string {
   const entries = dataEntries(value);
   return entries ? tomlTable(entries, []).trim() : tomlValue(value);
@@ -68,7 +68,7 @@ export function writeToml(value: unknown): string {
 
 function tomlTable(entries: readonly (readonly [string, unknown])[], path: readonly string[]): string {
   const margin = "  ".repeat(path.length);
-  const known = entries.filter(([, item]) => !isNothing(item));
+  const known = entries.filter(([, item]) => !isNil(item));
   const isTable = (item: unknown): boolean => dataEntries(item) !== undefined;
   const isTables = (item: unknown): item is unknown[] => Array.isArray(item) && item.length > 0 && item.every(isTable);
   const simple = known.filter(([, item]) => !isTable(item) && !isTables(item));
@@ -87,7 +87,7 @@ function tomlTable(entries: readonly (readonly [string, unknown])[], path: reado
 
 const tomlKey = (key: string): string => (/^[A-Za-z0-9_-]+$/.test(key) ? key : tomlText(key));
 
-/** It has no `\\x`. */
+/** TOML has no `\x` escape, so this uses `\u00` instead. */
 const tomlText = (text: string): string => quoted(text).replace(/(?<!\\)((?:\\\\)*)\\x/g, "$1\\u00");
 
 function tomlFloat(value: number): string {
@@ -96,7 +96,7 @@ function tomlFloat(value: number): string {
 }
 
 function tomlValue(value: unknown): string {
-  const number = numberIn(value);
+  const number = asNumber(value);
   if (number?.kind === "float64") return tomlFloat(number.value);
   if (number) return String(number.value);
   if (typeof value === "boolean") return String(value);

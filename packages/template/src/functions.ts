@@ -5,12 +5,12 @@ import type { TemplateFunction } from "./evaluator.js";
 import { parseJson, parseYaml, writeJson, writeToml } from "./formats.js";
 import { GO_FUNCTIONS } from "./go-functions.js";
 import { GROUPING_FUNCTIONS } from "./groupings.js";
-import { floatOf, type GoNumber, integerOf, numberIn, wrapped } from "./numbers.js";
+import { floatOf, type GoNumber, integerOf, asNumber, wrapInt64 } from "./numbers.js";
 import { printf } from "./printf.js";
-import { spewed } from "./spew.js";
+import { spewDump } from "./spew.js";
 import { SPRIG_FUNCTIONS } from "./sprig/index.js";
 import * as texts from "./texts.js";
-import { isNothing, isTrue, mapEntries, Mapping, Named, stringIn, textOf, typeOf } from "./values.js";
+import { isNil, isTrue, mapEntries, Mapping, Named, stringIn, textOf, typeOf } from "./values.js";
 import { writeYaml } from "./yaml-writer.js";
 
 const LOOPS_MAX = 100_000;
@@ -19,14 +19,14 @@ const listOf = (value: unknown): unknown[] => {
   if (!Array.isArray(value)) throw new Error(`${textOf(value)} is no list`);
   return value;
 };
-/** Nothing at all is an empty list, where Go's functions take it. */
-const givenIn = (value: unknown): unknown[] => (isNothing(value) ? [] : listOf(value));
+/** Like `listOf`, but nil counts as an empty list, as it does in Go. */
+const listOrEmpty = (value: unknown): unknown[] => (isNil(value) ? [] : listOf(value));
 const digest = (type: string) => (value: unknown) =>
   createHash(type)
     .update(bytesOf(stringIn(value)))
     .digest("hex");
 
-/** In a text, a part of it; in a list, an item of the same type. */
+/** Whether `item` is a substring of a string, or an element of the same type in a list. */
 function isIn(list: unknown, item: unknown): boolean {
   const text = textOf(item);
   if (typeof list === "string" || list instanceof Named)
@@ -35,7 +35,7 @@ function isIn(list: unknown, item: unknown): boolean {
 }
 
 function integerIn(value: unknown): bigint {
-  const number = numberIn(value);
+  const number = asNumber(value);
   if (number?.kind === "int") return number.value;
   if (typeOf(value) !== "string") throw new Error(`${stringIn(value)} is no integer`);
   return parseInteger(stringIn(value), -(2n ** 63n), 2n ** 63n - 1n, "ParseInt");
@@ -69,19 +69,22 @@ function loop(...bounds: unknown[]): (number | bigint)[] {
   return Array.from({ length: Math.max(0, Number(to - from)) }, (_, i) => integerOf(from + BigInt(i)));
 }
 
-/** `10 | subtract 3` is 7: the piped number comes last. Two integers give one, anything else a float. */
-function calculation(
+/**
+ * Builds an arithmetic function. The piped number is the left operand: `10 | subtract 3` is 7. Two integers give an
+ * integer, and any other pair gives a float.
+ */
+function arithmetic(
   ofIntegers: (a: bigint, b: bigint) => bigint,
   ofFloats: ((a: number, b: number) => number) | undefined,
 ): TemplateFunction {
   const known = (value: unknown): GoNumber => {
-    const number = numberIn(value);
+    const number = asNumber(value);
     if (!number) throw new Error(`unknown type for ${JSON.stringify(stringIn(value))} (${typeOf(value)})`);
     return number;
   };
   return (second, first) => {
     const [a, b] = [known(first), known(second)];
-    if (a.kind === "int" && b.kind === "int") return wrapped(ofIntegers(a.value, b.value));
+    if (a.kind === "int" && b.kind === "int") return wrapInt64(ofIntegers(a.value, b.value));
     if (!ofFloats) throw new Error(`unknown type ${a.kind === "int" ? b.kind : a.kind}`);
     return floatOf(ofFloats(Number(a.value), Number(b.value)));
   };
@@ -92,18 +95,18 @@ const nonZero = (value: bigint): bigint => {
   return value;
 };
 
-/** The one that is wanted, with the type that it has. */
-const chosen =
+/** Builds `minimum` or `maximum`. The selected argument keeps its type. */
+const selectNumber =
   (isFirst: (a: bigint | number, b: bigint | number) => boolean): TemplateFunction =>
   (second, first) => {
-    const [a, b] = [numberIn(first), numberIn(second)];
+    const [a, b] = [asNumber(first), asNumber(second)];
     if (!a || !b) throw new Error(`unknown type for ${JSON.stringify(stringIn(a ? second : first))}`);
     return isFirst(a.value, b.value) ? first : second;
   };
 
-/** The second fills what the first lacks, or takes its place. */
+/** Deep-merges two maps. Values of `from` fill missing or empty keys, and replace the others if `overrides` is set. */
 export function merged(into: unknown, from: unknown, overrides: boolean): Mapping {
-  const [target, source] = [mapEntries(into), isNothing(from) ? [] : mapEntries(from)];
+  const [target, source] = [mapEntries(into), isNil(from) ? [] : mapEntries(from)];
   if (!target || !source) throw new Error("only maps can be merged");
   const result = new Map(target);
   for (const [key, value] of source) {
@@ -125,15 +128,15 @@ function splitToMap(items: unknown, pairs: unknown, value: unknown): Mapping {
   return new Mapping(new Map(parts.map(cut)));
 }
 
-const refusal = (reason: string) => (): never => {
+const alwaysThrows = (reason: string) => (): never => {
   throw new Error(reason);
 };
 
-/** consul-template's helpers (its documentation, "Helper Functions"). The text comes last, so that it can be piped. */
+/** consul-template's helpers (its documentation, "Helper Functions"). The input comes last, so that it can be piped. */
 const HELPERS: Readonly<Record<string, TemplateFunction>> = {
-  toLower: (value) => texts.lowered(stringIn(value)),
-  toUpper: (value) => texts.raised(stringIn(value)),
-  toTitle: (value) => texts.titled(stringIn(value)),
+  toLower: (value) => texts.toLower(stringIn(value)),
+  toUpper: (value) => texts.toUpper(stringIn(value)),
+  toTitle: (value) => texts.toTitle(stringIn(value)),
   trimSpace: (value) => texts.trimSpace(stringIn(value)),
   trim: (cut, value) => texts.trimmed(stringIn(value), stringIn(cut)),
   trimPrefix: (prefix, value) => {
@@ -155,12 +158,12 @@ const HELPERS: Readonly<Record<string, TemplateFunction>> = {
   regexReplaceAll: (pattern, to, value) => texts.replaceMatches(stringIn(pattern), stringIn(value), stringIn(to)),
   contains: (item, list) => isIn(list, item),
   in: isIn,
-  containsAll: (items, list) => givenIn(items).every((item) => isIn(list, item)),
-  containsAny: (items, list) => givenIn(items).some((item) => isIn(list, item)),
-  containsNone: (items, list) => !givenIn(items).some((item) => isIn(list, item)),
-  containsNotAll: (items, list) => !givenIn(items).every((item) => isIn(list, item)),
+  containsAll: (items, list) => listOrEmpty(items).every((item) => isIn(list, item)),
+  containsAny: (items, list) => listOrEmpty(items).some((item) => isIn(list, item)),
+  containsNone: (items, list) => !listOrEmpty(items).some((item) => isIn(list, item)),
+  containsNotAll: (items, list) => !listOrEmpty(items).every((item) => isIn(list, item)),
   indent: (count, value) => {
-    const size = numberIn(count);
+    const size = asNumber(count);
     if (!size || !Number.isInteger(Number(size.value))) throw new Error(`expected integer; found ${textOf(count)}`);
     if (size.value < 0) throw new Error("indent value must be a positive integer");
     return texts.indented(stringIn(value), Number(size.value));
@@ -195,38 +198,40 @@ const HELPERS: Readonly<Record<string, TemplateFunction>> = {
       .update(bytesOf(stringIn(value)))
       .digest("hex"),
   loop,
-  spew_sdump: (...values) => values.map((value) => `${spewed(value)}\n`).join(""),
+  spew_sdump: (...values) => values.map((value) => `${spewDump(value)}\n`).join(""),
   spew_sprintf: (format, ...values) => printf(stringIn(format), values),
-  // They write to the output of consul-template, which no task has.
+  // These write to consul-template's own standard output, which does not exist here.
   spew_dump: () => "",
   spew_printf: () => "",
-  plugin: refusal("function is disabled"),
-  writeToFile: refusal("function is disabled"),
+  plugin: alwaysThrows("function is disabled"),
+  writeToFile: alwaysThrows("function is disabled"),
 };
 
 const MATH: Readonly<Record<string, TemplateFunction>> = {
-  add: calculation(
+  add: arithmetic(
     (a, b) => a + b,
     (a, b) => a + b,
   ),
-  subtract: calculation(
+  subtract: arithmetic(
     (a, b) => a - b,
     (a, b) => a - b,
   ),
-  multiply: calculation(
+  multiply: arithmetic(
     (a, b) => a * b,
     (a, b) => a * b,
   ),
-  divide: calculation(
+  divide: arithmetic(
     (a, b) => a / nonZero(b),
     (a, b) => a / b,
   ),
-  modulo: calculation((a, b) => a % nonZero(b), undefined),
-  minimum: chosen((a, b) => a < b),
-  maximum: chosen((a, b) => a > b),
+  modulo: arithmetic((a, b) => a % nonZero(b), undefined),
+  minimum: selectNumber((a, b) => a < b),
+  maximum: selectNumber((a, b) => a > b),
 };
 
-/** Functions that need nothing but their arguments: Go's own, consul-template's helpers, and those of sprig. */
+/**
+ * The functions that need no access to the task or the cluster: Go's built-ins, consul-template's helpers and sprig.
+ */
 export const PURE_FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
   ...GO_FUNCTIONS,
   ...HELPERS,

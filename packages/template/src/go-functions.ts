@@ -1,21 +1,10 @@
 import { bytesOf, textOfBytes } from "./bytes.js";
 import type { TemplateFunction } from "./evaluator.js";
-import { numberIn } from "./numbers.js";
+import { asNumber } from "./numbers.js";
 import { print, printf } from "./printf.js";
-import {
-  entriesOf,
-  fieldOf,
-  isNothing,
-  isTrue,
-  mapEntries,
-  MISSING,
-  Named,
-  printed,
-  textOf,
-  typeOf,
-} from "./values.js";
+import { entriesOf, fieldOf, isNil, isTrue, mapEntries, MISSING, Named, printed, textOf, typeOf } from "./values.js";
 
-/** A value that Go compares: by its kind, so that texts and numbers are never the same. */
+/** A value that Go can compare. Its kind is part of the comparison, so a string never equals a number. */
 type Basic = {
   readonly kind: "int" | "float64" | "string" | "bool";
   readonly value: bigint | number | string | boolean;
@@ -24,13 +13,13 @@ type Basic = {
 function basicOf(value: unknown): Basic | undefined {
   if (typeof value === "string" || value instanceof Named) return { kind: "string", value: textOf(value) };
   if (typeof value === "boolean") return { kind: "bool", value };
-  return numberIn(value);
+  return asNumber(value);
 }
 
 function equal(first: unknown, others: readonly unknown[]): boolean {
   if (others.length === 0) throw new Error("missing argument for comparison");
   return others.some((other) => {
-    if (isNothing(first) || isNothing(other)) return isNothing(first) && isNothing(other);
+    if (isNil(first) || isNil(other)) return isNil(first) && isNil(other);
     const [a, b] = [basicOf(first), basicOf(other)];
     if (a?.kind !== b?.kind) throw incompatible(first, other);
     if (!a || !b) throw new Error(`non-comparable type ${printed(first)}: ${typeOf(first)}`);
@@ -49,9 +38,9 @@ function compare(first: unknown, second: unknown): number {
   return a.value < b.value ? -1 : a.value > b.value ? 1 : 0;
 }
 
-/** A place in something that is so long. */
-function placeIn(key: unknown, length: number, isEnd = false): number {
-  const number = numberIn(key);
+/** Validates an index against a length. A slice bound (`isEnd`) may equal the length. */
+function checkIndex(key: unknown, length: number, isEnd = false): number {
+  const number = asNumber(key);
   if (number?.kind !== "int") throw new Error(`cannot index slice/array with type ${typeOf(key)}`);
   const at = Number(number.value);
   if (at < 0 || at > length || (at === length && !isEnd)) throw new Error(`index out of range: ${at}`);
@@ -60,17 +49,17 @@ function placeIn(key: unknown, length: number, isEnd = false): number {
 
 function index(value: unknown, ...keys: unknown[]): unknown {
   return keys.reduce<unknown>((current, key) => {
-    if (isNothing(current)) throw new Error("index of untyped nil");
-    if (Array.isArray(current)) return current[placeIn(key, current.length)] as unknown;
+    if (isNil(current)) throw new Error("index of untyped nil");
+    if (Array.isArray(current)) return current[checkIndex(key, current.length)] as unknown;
     if (typeof current === "string") {
       const bytes = bytesOf(current);
-      return bytes[placeIn(key, bytes.length)];
+      return bytes[checkIndex(key, bytes.length)];
     }
     const isKey = typeof key === "string" || key instanceof Named;
     const found = isKey || !mapEntries(current) ? fieldOf(current, textOf(key)) : undefined;
     if (found !== undefined) return found;
-    // A map by numbers, as that of ports is.
-    const numbered = numberIn(key) && mapEntries(current) ? fieldOf(current, textOf(key)) : MISSING;
+    // A map with numeric keys, such as the result of `byPort`.
+    const numbered = asNumber(key) && mapEntries(current) ? fieldOf(current, textOf(key)) : MISSING;
     if (numbered !== MISSING) return numbered;
     throw new Error(
       mapEntries(current)
@@ -80,14 +69,14 @@ function index(value: unknown, ...keys: unknown[]): unknown {
   }, value);
 }
 
-function slice(value: unknown, ...places: unknown[]): unknown {
-  if (isNothing(value)) throw new Error("slice of untyped nil");
-  if (places.length > 3) throw new Error(`too many slice indexes: ${places.length}`);
+function slice(value: unknown, ...bounds: unknown[]): unknown {
+  if (isNil(value)) throw new Error("slice of untyped nil");
+  if (bounds.length > 3) throw new Error(`too many slice indexes: ${bounds.length}`);
   const isText = typeof value === "string" || value instanceof Named;
-  if (isText && places.length === 3) throw new Error("cannot 3-index slice a string");
+  if (isText && bounds.length === 3) throw new Error("cannot 3-index slice a string");
   const whole = isText ? bytesOf(textOf(value)) : value;
   if (!Array.isArray(whole) && !Buffer.isBuffer(whole)) throw new Error(`can't slice item of type ${typeOf(value)}`);
-  const [from = 0, to = whole.length, limit = to] = places.map((place) => placeIn(place, whole.length, true));
+  const [from = 0, to = whole.length, limit = to] = bounds.map((bound) => checkIndex(bound, whole.length, true));
   if (from > to || to > limit)
     throw new Error(`invalid slice index: ${from > to ? `${from} > ${to}` : `${to} > ${limit}`}`);
   return Buffer.isBuffer(whole) ? textOfBytes(whole.subarray(from, to)) : whole.slice(from, to);
@@ -95,8 +84,8 @@ function slice(value: unknown, ...places: unknown[]): unknown {
 
 function length(value: unknown): number {
   if (typeof value === "string" || value instanceof Named) return bytesOf(textOf(value)).length;
-  const entries = numberIn(value) ? undefined : entriesOf(value);
-  if (entries === undefined) throw new Error(isNothing(value) ? "len of nil pointer" : `len of type ${typeOf(value)}`);
+  const entries = asNumber(value) ? undefined : entriesOf(value);
+  if (entries === undefined) throw new Error(isNil(value) ? "len of nil pointer" : `len of type ${typeOf(value)}`);
   return entries.length;
 }
 
@@ -118,9 +107,9 @@ const SCRIPT: Readonly<Record<string, string>> = {
   "=": "\\u003D",
 };
 
-/** Several arguments become one text, as `print` makes it. */
-const whole = (values: readonly unknown[]): string =>
-  print(values.map((value) => (isNothing(value) ? textOf(value) : value)));
+/** Joins several arguments into one string, as `print` does. */
+const joinArguments = (values: readonly unknown[]): string =>
+  print(values.map((value) => (isNil(value) ? textOf(value) : value)));
 
 const escapedForScript = (text: string): string =>
   [...text]
@@ -140,7 +129,10 @@ export function escapedForQuery(text: string): string {
   return shown.join("").replaceAll("%20", "+");
 }
 
-/** Go's own functions (pkg.go.dev/text/template, "Functions"); `and` and `or` are the evaluator's, since they need not look at all. */
+/**
+ * Go's built-in functions (pkg.go.dev/text/template, "Functions"). The evaluator implements `and` and `or`, because
+ * they short-circuit.
+ */
 export const GO_FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
   not: (value) => !isTrue(value),
   eq: (first, ...others) => equal(first, others),
@@ -158,11 +150,11 @@ export const GO_FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
     if (typeOf(format) !== "string") throw new Error(`wrong type for value; expected string; got ${typeOf(format)}`);
     return printf(textOf(format), values);
   },
-  html: (...values) => whole(values).replace(/["'&<>\0]/g, (char) => HTML[char] ?? char),
-  js: (...values) => escapedForScript(whole(values)),
-  urlquery: (...values) => escapedForQuery(whole(values)),
-  // Nothing that a template can reach is a function.
+  html: (...values) => joinArguments(values).replace(/["'&<>\0]/g, (char) => HTML[char] ?? char),
+  js: (...values) => escapedForScript(joinArguments(values)),
+  urlquery: (...values) => escapedForQuery(joinArguments(values)),
+  // `call` always fails, because templates cannot obtain function values.
   call: (value) => {
-    throw new Error(isNothing(value) || value === MISSING ? "call of nil" : `non-function of type ${typeOf(value)}`);
+    throw new Error(isNil(value) || value === MISSING ? "call of nil" : `non-function of type ${typeOf(value)}`);
   },
 };

@@ -3,9 +3,9 @@ import { entriesOf, fieldOf, Mapping, MISSING, textOf } from "./values.js";
 
 const FOLDERS_MAX = 100;
 
-/** Lists of keys and services as maps (consul-template, "Helper Functions"). */
+/** Functions that group lists of keys or services into maps (consul-template, "Helper Functions"). */
 export const GROUPING_FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
-  /** Keys by their topmost folder; those in none are left out. */
+  /** Groups keys by their top-level folder. Keys outside any folder are dropped. */
   byKey: (pairs) => {
     const groups = new Map<string, Map<string, unknown>>();
     for (const pair of itemsOf(pairs)) {
@@ -19,7 +19,10 @@ export const GROUPING_FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
   },
   byPort: (services) => grouped(services, (service) => [textOf(fieldOf(service, "Port"))]),
   byTag: (services) => grouped(services, (service) => listField(service, "Tags").map(textOf)),
-  /** `"a,b|int"`: by the values of both, put together with `_`; numbers get zeros in front, so that they are in order. */
+  /**
+   * Groups by service metadata. For `"a,b|int"` the group's name is both values joined by `_`. `|int` pads a value with
+   * zeros, so that numbers sort correctly.
+   */
   byMeta: (keys, services) => {
     const wanted = textOf(keys).split(",");
     return grouped(services, (service) => {
@@ -68,7 +71,10 @@ function grouped(items: unknown, groupsOf: (item: unknown) => readonly string[])
   return new Mapping(groups);
 }
 
-/** `a/b` becomes `b` within `a`, one after the other: a value takes the place of a folder, and a folder that of none. */
+/**
+ * Builds nested maps from keys such as `a/b`, in order. A later value replaces a folder of the same name, but a later
+ * folder over a value is an error.
+ */
 function nested(pairs: readonly (readonly [string, unknown])[]): Mapping {
   const whole = new Map<string, unknown>();
   for (const [key, value] of pairs) {
@@ -81,7 +87,7 @@ function nested(pairs: readonly (readonly [string, unknown])[]): Mapping {
       folder.set(part, inner);
       return inner.entries as Map<string, unknown>;
     }, whole);
-    // `a/` is how an empty folder is kept.
+    // A key that ends in `/` marks an empty folder.
     if (name !== "" || folders.length === 0) place.set(name, value);
   }
   return new Mapping(whole);

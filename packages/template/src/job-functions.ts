@@ -5,7 +5,10 @@ import { PURE_FUNCTIONS } from "./functions.js";
 import { parseTemplate } from "./parser.js";
 import { scratchFunctions } from "./scratch.js";
 
-/** What the node agent adds for the templates of jobs: what reads the task's surroundings and the cluster. Its tests hold the two against each other. */
+/**
+ * The functions that the node agent adds for job templates, which read the task's environment or the cluster. The node
+ * agent's tests check that its functions match this list.
+ */
 export const CLUSTER_FUNCTIONS: readonly string[] = [
   "env",
   "mustEnv",
@@ -48,13 +51,13 @@ export const CLUSTER_FUNCTIONS: readonly string[] = [
 
 const KNOWN = new Set([...Object.keys(PURE_FUNCTIONS), ...CLUSTER_FUNCTIONS, "and", "or", "executeTemplate"]);
 
-/** Whether the template of a job can be rendered, as far as its text tells. @throws `syntax`, `unknownFunction` */
+/** Checks a template's syntax and function names without rendering it. @throws `syntax`, `unknownFunction` */
 function assertFunctionsKnown(source: string, delimiters: { left: string; right: string }): void {
   for (const [name, line] of parseTemplate(source, delimiters).functions)
     if (!KNOWN.has(name)) throw templateErrors.unknownFunction({ line, name });
 }
 
-/** As much of a job as is looked at. */
+/** The fields of a job that `templateProblems` reads. */
 interface JobOfTemplates {
   readonly TaskGroups: readonly {
     readonly Name: string;
@@ -66,7 +69,7 @@ interface JobOfTemplates {
   }[];
 }
 
-/** What is wrong with the templates that are in a job's text; those in files are read on the node. */
+/** Returns the errors in a job's embedded templates. Template files can only be checked on the node. */
 export function templateProblems(job: JobOfTemplates): string[] {
   const problems: string[] = [];
   for (const group of job.TaskGroups)

@@ -3,13 +3,13 @@ import { templateErrors } from "./errors.js";
 
 export type TokenKind = "string" | "number" | "identifier" | "field" | "variable" | "dot" | "symbol";
 
-/** A piece of an action. */
+/** A token inside an action. */
 export interface Token {
   readonly kind: TokenKind;
-  /** The value of a string; the name of a field or a variable without its sign; else as it stands. */
+  /** A string's value, a field's or variable's name without `.` or `$`, or else the source text. */
   readonly text: string;
   readonly line: number;
-  /** White space stands before it: `.a .b` are two operands, `.a.b` is one. */
+  /** Whether whitespace precedes the token: `.a .b` is two operands, and `.a.b` is one. */
   readonly spaced: boolean;
 }
 
@@ -21,7 +21,9 @@ const TOKENS =
   /(\s+)|"((?:[^"\\\n]|\\.)*)"|`([^`]*)`|'((?:[^'\\]|\\.)+)'|([+-]?(?:0[xX][\da-fA-F_]*\.?[\da-fA-F_]*[pP][+-]?[\d_]+|0[xX][\da-fA-F_]+|0[bB][01_]+|0[oO][0-7_]+|(?:\d[\d_]*\.?[\d_]*|\.\d[\d_]*)(?:[eE][+-]?[\d_]+)?)(?!\w))|\$([A-Za-z0-9_]*)|\.([A-Za-z_][A-Za-z0-9_]*)|([A-Za-z_][A-Za-z0-9_]*)|(:=|[=|(),.])/y;
 const SPACE = " \t\r\n";
 
-/** Splits a template into its text and its actions (pkg.go.dev/text/template, "Text and spaces" and "Actions"). @throws `syntax` */
+/**
+ * Splits a template into text and actions (pkg.go.dev/text/template, "Text and spaces" and "Actions"). @throws `syntax`
+ */
 export function lex(source: string, left: string, right: string): Part[] {
   const parts: Part[] = [];
   let at = 0;
@@ -88,7 +90,7 @@ function lexAction(source: string, begin: number, right: string, firstLine: numb
 function tokenOf(match: RegExpExecArray, line: number, spaced: boolean): Token {
   const [whole, , string, raw, char, number, variable, field, identifier] = match;
   const token = (kind: TokenKind, text: string): Token => ({ kind, text, line, spaced });
-  // Escaped bytes may make characters together.
+  // Consecutive byte escapes may form a UTF-8 character, so decode the string again.
   if (string !== undefined) return token("string", textOfBytes(bytesOf(unescape(string, line))));
   if (raw !== undefined) return token("string", raw);
   if (char !== undefined) return token("number", String(unescape(char, line).codePointAt(0)));
@@ -101,18 +103,18 @@ function tokenOf(match: RegExpExecArray, line: number, spaced: boolean): Token {
 
 const ESCAPES: Readonly<Record<string, string>> = { a: "\x07", b: "\b", f: "\f", n: "\n", r: "\r", t: "\t", v: "\v" };
 
-/** A byte as `bytes.ts` keeps it. */
+/** Returns the code unit that represents a byte (see `bytes.ts`). */
 function byteCode(digits: string, base: number): number {
   const code = Number.parseInt(digits, base) & 0xff;
   return code < 0x80 ? code : 0xdc00 + code;
 }
 
-/** Go's escapes in interpreted strings. */
+/** Resolves the escapes of a Go interpreted string literal. */
 function unescape(text: string, line: number): string {
   const pattern = /\\(?:x([0-9a-fA-F]{2})|u([0-9a-fA-F]{4})|U([0-9a-fA-F]{8})|([0-7]{3})|(.))/gs;
   return text.replace(pattern, (_, byte?: string, short?: string, long?: string, octal?: string, letter?: string) => {
     const hex = short ?? long;
-    // These two are bytes, the others characters.
+    // `\x` and octal escapes denote bytes. The others denote characters.
     if (byte !== undefined || octal !== undefined)
       return String.fromCharCode(byteCode(byte ?? octal ?? "", byte ? 16 : 8));
     if (hex !== undefined) return String.fromCodePoint(Number.parseInt(hex, 16));

@@ -1,4 +1,7 @@
-/** A float64 that JavaScript cannot tell from an integer, such as 1.0 or 1e6. All other numbers are what they look like. */
+/**
+ * Wraps a float64 that JavaScript cannot distinguish from an integer, such as 1.0 or 1e6. Other numbers are not
+ * wrapped.
+ */
 export class Float {
   readonly value: number;
 
@@ -7,12 +10,12 @@ export class Float {
   }
 }
 
-/** A number as Go has it: integers have 64 bits, so that those beyond 2^53 are a `bigint` here. */
+/** A Go number. Integers have 64 bits, so they need a `bigint`. */
 export type GoNumber =
   { readonly kind: "int"; readonly value: bigint } | { readonly kind: "float64"; readonly value: number };
 
-/** Undefined for what is no number. */
-export function numberIn(value: unknown): GoNumber | undefined {
+/** Returns undefined if the value is not a number. */
+export function asNumber(value: unknown): GoNumber | undefined {
   if (typeof value === "bigint") return { kind: "int", value };
   if (value instanceof Float) return { kind: "float64", value: value.value };
   if (typeof value !== "number") return undefined;
@@ -26,8 +29,8 @@ export function integerOf(value: bigint): number | bigint {
   return small ? Number(value) : value;
 }
 
-/** A sum or product that does not fit begins again at the other end, as int64 does. */
-export const wrapped = (value: bigint): number | bigint => integerOf(BigInt.asIntN(64, value));
+/** Wraps around on overflow, as Go's int64 does. */
+export const wrapInt64 = (value: bigint): number | bigint => integerOf(BigInt.asIntN(64, value));
 
 /** `0.DIGITS` times ten to the power of `point`. */
 interface Digits {
@@ -35,7 +38,7 @@ interface Digits {
   readonly point: number;
 }
 
-/** As strconv.FormatFloat has it; without a precision, the fewest digits that mean this very number. */
+/** Go's strconv.FormatFloat. Without a precision, it uses the fewest digits that identify the number exactly. */
 export function formatFloat(value: number, verb: "e" | "f" | "g", precision?: number): string {
   if (Number.isNaN(value)) return "NaN";
   if (!Number.isFinite(value)) return value > 0 ? "+Inf" : "-Inf";
@@ -70,7 +73,7 @@ function withoutZeros({ digits, point }: Digits): Digits {
   return { digits: digits.replace(/0+$/, "") || "0", point };
 }
 
-/** So many digits, a half to the even neighbour. */
+/** Rounds to `count` significant digits, with ties to even. */
 function rounded(value: number, count: number): Digits {
   const { digits, point } = split(Math.abs(value).toExponential(100));
   if (count < 0 || value === 0) return { digits: value === 0 ? "0".repeat(Math.max(1, count)) : "", point };

@@ -4,7 +4,7 @@ import { lex, type Part, type Token } from "./lexer.js";
 import { floatOf, integerOf } from "./numbers.js";
 
 const NESTING_MAX = 100;
-/** What ends a list of nodes. */
+/** The terminator of a list of nodes. */
 type End = "else" | "end" | "eof";
 
 /** Parses a template in Go's language (pkg.go.dev/text/template). @throws `syntax` */
@@ -31,7 +31,7 @@ class Parser {
     return { nodes, definitions: this.#definitions, functions: this.#functions };
   }
 
-  /** Nodes up to the action that ends them, which is consumed. */
+  /** Parses nodes up to and including the action that terminates the list. */
   #list(): { nodes: Node[]; end: End; action: Action | undefined } {
     const nodes: Node[] = [];
     for (;;) {
@@ -90,7 +90,7 @@ class Parser {
     if (body.end === "else") {
       const following = body.action as Action;
       const chained = following.keyword();
-      // {{else if}} and {{else with}} share the {{end}} of the action that they belong to.
+      // {{else if}} and {{else with}} share the {{end}} of the enclosing action.
       if (chained === "if" || chained === "with") otherwise = [this.#control(chained, following)];
       else {
         following.finish();
@@ -138,7 +138,7 @@ class Action {
     if (token) throw unexpected(token.line, JSON.stringify(token.text));
   }
 
-  /** Consumes the keyword that stands here. */
+  /** Consumes the next token if it is a keyword. */
   keyword(): string | undefined {
     const token = this.#tokens[this.#at];
     if (token?.kind !== "identifier" || !KEYWORDS.has(token.text)) return undefined;
@@ -146,14 +146,14 @@ class Action {
     return token.text;
   }
 
-  /** The quoted name of a template. */
+  /** Consumes the quoted name of a template. */
   name(): string {
     const token = this.#tokens[this.#at++];
     if (token?.kind !== "string") throw unexpected(this.line, "no quoted name of a template");
     return token.text;
   }
 
-  /** A pipeline that fills the rest of the action. */
+  /** Parses the rest of the action as a pipeline. */
   pipe(): Pipe {
     const pipe = this.#pipe(0);
     this.finish();
@@ -162,7 +162,7 @@ class Action {
 
   #pipe(depth: number): Pipe {
     if (depth > NESTING_MAX) throw templateErrors.syntax({ line: this.line, reason: "it is nested too deeply" });
-    const { variables, declares } = this.#assigned();
+    const { variables, declares } = this.#assignment();
     const commands = [this.#command(depth)];
     while (this.#is("|")) {
       this.#at++;
@@ -177,8 +177,8 @@ class Action {
     return { line: this.line, variables, declares, commands };
   }
 
-  /** `$x :=`, `$x =` or `$i, $x :=`; nothing is consumed where a variable is only read. */
-  #assigned(): Pick<Pipe, "variables" | "declares"> {
+  /** Parses `$x :=`, `$x =` or `$i, $x :=`. Consumes nothing if the variable is only read. */
+  #assignment(): Pick<Pipe, "variables" | "declares"> {
     const start = this.#at;
     const variables: string[] = [];
     while (this.#tokens[this.#at]?.kind === "variable" && variables.length < 2) {
@@ -239,7 +239,7 @@ class Action {
     return { kind: "pipe", pipe, path: this.#path() };
   }
 
-  /** Fields that follow without a space. */
+  /** Parses the fields that follow without whitespace. */
   #path(): string[] {
     const path: string[] = [];
     for (let next = this.#tokens[this.#at]; next?.kind === "field" && !next.spaced; next = this.#tokens[this.#at]) {
@@ -255,7 +255,7 @@ class Action {
   }
 }
 
-/** As Go's source has it: `0777` is octal, and what has a point or an exponent is no integer. */
+/** Parses a Go number literal: `0777` is octal, and a decimal point or an exponent makes a float. */
 function numberOf({ text, line }: Token): unknown {
   const [, sign = "", digits = ""] = /^([+-]?)(.*)$/.exec(text) ?? [];
   const [, whole, fraction = "", power] = /^0x([\da-f]*)\.?([\da-f]*)p([+-]?\d+)$/i.exec(digits) ?? [];

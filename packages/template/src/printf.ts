@@ -1,6 +1,6 @@
-import { bytesOf, isByte } from "./bytes.js";
-import { formatFloat, type GoNumber, numberIn } from "./numbers.js";
-import { isNothing, mapEntries, printed, textOf, typeOf } from "./values.js";
+import { bytesOf, isRawByte } from "./bytes.js";
+import { formatFloat, type GoNumber, asNumber } from "./numbers.js";
+import { isNil, mapEntries, printed, textOf, typeOf } from "./values.js";
 
 const WIDTH_MAX = 1_000;
 
@@ -18,12 +18,12 @@ const FLAGS = /[#0+\- ]*/y;
 const INDEX = /\[(\d+)\]/y;
 const NUMBER = /\d+/y;
 
-/** Go's fmt.Sprintf (pkg.go.dev/fmt, "Printing"), its way to tell of mistakes in the format included. */
+/** Go's fmt.Sprintf (pkg.go.dev/fmt, "Printing"), including its `%!` markers for errors in the format. */
 export function printf(format: string, values: readonly unknown[]): string {
   return new Format(format, values).toString();
 }
 
-/** Go's fmt.Sprint: a space between two neighbours of which none is a text. */
+/** Go's fmt.Sprint: it adds a space between two operands if neither is a string. */
 export function print(values: readonly unknown[]): string {
   const isText = (value: unknown): boolean => typeOf(value) === "string";
   return values
@@ -55,7 +55,7 @@ class Format {
     }
     if (this.#reordered || this.#next >= this.#values.length) return text;
     const extra = this.#values.slice(this.#next);
-    return `${text}%!(EXTRA ${extra.map((value) => (isNothing(value) ? "<nil>" : `${typeOf(value)}=${printed(value)}`)).join(", ")})`;
+    return `${text}%!(EXTRA ${extra.map((value) => (isNil(value) ? "<nil>" : `${typeOf(value)}=${printed(value)}`)).join(", ")})`;
   }
 
   #verb(): string {
@@ -63,25 +63,25 @@ class Format {
     let minus = given.includes("-");
     this.#isIndexGood = true;
     this.#index();
-    let complaint = "";
+    let errorMarker = "";
     let width = this.#size();
-    if (width === "bad") [width, complaint] = [undefined, "%!(BADWIDTH)"];
+    if (width === "bad") [width, errorMarker] = [undefined, "%!(BADWIDTH)"];
     if (width !== undefined && width < 0) [width, minus] = [-width, true];
     let precision: number | undefined;
     if (this.#format[this.#at] === ".") {
       this.#at++;
       this.#index();
       const size = this.#size() ?? 0;
-      if (size === "bad" || size < 0) complaint += "%!(BADPREC)";
+      if (size === "bad" || size < 0) errorMarker += "%!(BADPREC)";
       else precision = size;
     }
     this.#index();
     const verb = String.fromCodePoint(this.#format.codePointAt(this.#at) ?? 0);
-    if (this.#at >= this.#format.length) return `${complaint}%!(NOVERB)`;
+    if (this.#at >= this.#format.length) return `${errorMarker}%!(NOVERB)`;
     this.#at += verb.length;
-    if (verb === "%") return `${complaint}%`;
-    if (!this.#isIndexGood) return `${complaint}%!${verb}(BADINDEX)`;
-    if (this.#next >= this.#values.length) return `${complaint}%!${verb}(MISSING)`;
+    if (verb === "%") return `${errorMarker}%`;
+    if (!this.#isIndexGood) return `${errorMarker}%!${verb}(BADINDEX)`;
+    if (this.#next >= this.#values.length) return `${errorMarker}%!${verb}(MISSING)`;
     const flags = {
       plus: given.includes("+"),
       sharp: given.includes("#"),
@@ -91,10 +91,10 @@ class Format {
       width,
       precision,
     };
-    return complaint + show(verb, this.#values[this.#next++], flags);
+    return errorMarker + formatValue(verb, this.#values[this.#next++], flags);
   }
 
-  /** `[n]`: which argument comes next. */
+  /** Parses `[n]`, which selects the next argument. */
   #index(): void {
     if (this.#format[this.#at] !== "[") return;
     this.#reordered = true;
@@ -105,14 +105,14 @@ class Format {
     if (!found) this.#at = Math.max(this.#at + 1, this.#format.indexOf("]", this.#at) + 1);
   }
 
-  /** A width or precision: digits, or `*` for one that is an argument. */
+  /** Parses a width or precision: digits, or `*` to take it from an argument. */
   #size(): number | "bad" | undefined {
     if (this.#format[this.#at] !== "*") {
       const digits = this.#take(NUMBER)?.[0];
       return digits === undefined ? undefined : Math.min(WIDTH_MAX, Number(digits));
     }
     this.#at++;
-    const number = numberIn(this.#values[this.#next++]);
+    const number = asNumber(this.#values[this.#next++]);
     if (number?.kind !== "int" || Math.abs(Number(number.value)) > 1e6) return "bad";
     return Math.max(-WIDTH_MAX, Math.min(WIDTH_MAX, Number(number.value)));
   }
@@ -125,28 +125,28 @@ class Format {
   }
 }
 
-function show(verb: string, value: unknown, flags: Flags): string {
+function formatValue(verb: string, value: unknown, flags: Flags): string {
   if (verb === "T") return padded(typeOf(value), flags);
-  if (isNothing(value)) return verb === "v" ? padded("<nil>", flags) : `%!${verb}(<nil>)`;
-  if (verb === "v" && flags.sharp) return sourceOf(value);
-  // It means the names of fields here, and no sign.
-  if (verb === "v" && flags.plus) return show(verb, value, { ...flags, plus: false });
-  const number = numberIn(value);
+  if (isNil(value)) return verb === "v" ? padded("<nil>", flags) : `%!${verb}(<nil>)`;
+  if (verb === "v" && flags.sharp) return goSyntaxOf(value);
+  // In `%+v` the plus requests field names, not a sign.
+  if (verb === "v" && flags.plus) return formatValue(verb, value, { ...flags, plus: false });
+  const number = asNumber(value);
   if (number)
     return (
       (number.kind === "int" ? integer(verb, number.value, flags) : float(verb, number.value, flags)) ??
-      wrong(verb, value)
+      badVerb(verb, value)
     );
   if (typeof value === "boolean")
-    return verb === "t" || verb === "v" ? padded(String(value), flags) : wrong(verb, value);
-  if (Array.isArray(value)) return `[${value.map((item) => show(verb, item, flags)).join(" ")}]`;
+    return verb === "t" || verb === "v" ? padded(String(value), flags) : badVerb(verb, value);
+  if (Array.isArray(value)) return `[${value.map((item) => formatValue(verb, item, flags)).join(" ")}]`;
   const entries = mapEntries(value);
   if (entries)
-    return `map[${entries.map(([key, item]) => `${show(verb, key, flags)}:${show(verb, item, flags)}`).join(" ")}]`;
-  return text(verb, textOf(value), flags) ?? wrong(verb, value);
+    return `map[${entries.map(([key, item]) => `${formatValue(verb, key, flags)}:${formatValue(verb, item, flags)}`).join(" ")}]`;
+  return text(verb, textOf(value), flags) ?? badVerb(verb, value);
 }
 
-const wrong = (verb: string, value: unknown): string => `%!${verb}(${typeOf(value)}=${printed(value)})`;
+const badVerb = (verb: string, value: unknown): string => `%!${verb}(${typeOf(value)}=${printed(value)})`;
 
 const BASES: Readonly<Record<string, readonly [number, string]>> = {
   d: [10, ""],
@@ -241,31 +241,31 @@ const ESCAPES: Readonly<Record<string, string>> = {
 };
 const PRINTABLE = /^[\p{L}\p{M}\p{N}\p{P}\p{S} ]$/u;
 
-/** As strconv.Quote writes it. */
-export function quoted(value: string, mark = '"', isPlain = false): string {
+/** Go's strconv.Quote. */
+export function quoted(value: string, mark = '"', asciiOnly = false): string {
   const hex = (code: number, digits: number): string => code.toString(16).padStart(digits, "0");
   const shown = [...value].map((char) => {
     const code = char.codePointAt(0) ?? 0;
     if (char === mark) return `\\${mark}`;
-    if (isByte(char)) return `\\x${hex(code - 0xdc00, 2)}`;
+    if (isRawByte(char)) return `\\x${hex(code - 0xdc00, 2)}`;
     const escape = ESCAPES[char];
     if (escape !== undefined) return escape;
-    if (PRINTABLE.test(char) && (!isPlain || code < 0x80)) return char;
+    if (PRINTABLE.test(char) && (!asciiOnly || code < 0x80)) return char;
     if (code < 0x20 || code === 0x7f) return `\\x${hex(code, 2)}`;
     return code > 0xffff ? `\\U${hex(code, 8)}` : `\\u${hex(code, 4)}`;
   });
   return mark + shown.join("") + mark;
 }
 
-/** `%#v`: as Go's source has it. */
-function sourceOf(value: unknown): string {
-  if (isNothing(value)) return "interface {}(nil)";
-  const number: GoNumber | undefined = numberIn(value);
+/** Formats a value in Go syntax, for `%#v`. */
+function goSyntaxOf(value: unknown): string {
+  if (isNil(value)) return "interface {}(nil)";
+  const number: GoNumber | undefined = asNumber(value);
   if (number) return printed(value);
   if (typeof value === "boolean") return String(value);
-  if (Array.isArray(value)) return `[]interface {}{${value.map(sourceOf).join(", ")}}`;
+  if (Array.isArray(value)) return `[]interface {}{${value.map(goSyntaxOf).join(", ")}}`;
   const entries = mapEntries(value);
   if (entries)
-    return `map[string]interface {}{${entries.map(([key, item]) => `${quoted(key)}:${sourceOf(item)}`).join(", ")}}`;
+    return `map[string]interface {}{${entries.map(([key, item]) => `${quoted(key)}:${goSyntaxOf(item)}`).join(", ")}}`;
   return quoted(textOf(value));
 }

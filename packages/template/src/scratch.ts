@@ -1,7 +1,7 @@
 import type { TemplateFunction } from "./evaluator.js";
 import { Mapping, textOf } from "./values.js";
 
-/** A place for a template's own values while it is rendered; each rendering needs a new one (consul-template, "Scratch"). */
+/** consul-template's `scratch` functions, a key-value store for one render. Each render needs a new set. */
 export function scratchFunctions(): Record<string, TemplateFunction> {
   const values = new Map<string, unknown>();
   const mapAt = (name: unknown): Map<string, unknown> => {

@@ -5,7 +5,7 @@ import { bytesOf, textOfBytes } from "./bytes.js";
 const SPACE = "\\s\\u0085";
 const SPACE_AT_ENDS = new RegExp(`^[${SPACE}]+|[${SPACE}]+$`, "g");
 
-/** White space as Go has it: a byte-order mark is none. */
+/** Go's strings.TrimSpace. Unlike JavaScript's `trim`, it keeps a byte order mark. */
 export const trimSpace = (text: string): string =>
   text.replace(SPACE_AT_ENDS, (space) => (space.includes("\uFEFF") ? trimAroundMark(space) : ""));
 
@@ -19,23 +19,23 @@ export function trimmed(text: string, cut: string): string {
   return chars.slice(from, to).join("");
 }
 
-/** Letter by letter: one stays one, so that ß has no capital. */
-export const raised = (text: string): string =>
+/** Converts to upper case one letter at a time, as Go does, so ß does not become SS. */
+export const toUpper = (text: string): string =>
   text.replace(/\p{L}/gu, (letter) => ([...letter.toUpperCase()].length === 1 ? letter.toUpperCase() : letter));
-export const lowered = (text: string): string =>
+export const toLower = (text: string): string =>
   text.replace(/\p{L}/gu, (letter) => [...letter.toLowerCase()][0] ?? letter);
 
-/** A word has the signs that stand between two of its letters or digits (Unicode Standard Annex 29, "Word Boundaries"). */
+/** A word includes punctuation between two letters or two digits (Unicode Standard Annex 29, "Word Boundaries"). */
 const WORD = /(?:[\p{L}\p{M}\p{N}_]|(?<=\p{L}\p{M}*)[.:·'’](?=\p{L})|(?<=\p{N})[.,;'](?=\p{N}))+/gu;
 
-/** The first letter of each word; the others stay. */
-export const titled = (text: string): string => text.replace(WORD, (word) => word.replace(/\p{L}/u, raised));
+/** Capitalizes the first letter of each word and leaves the other letters unchanged. */
+export const toTitle = (text: string): string => text.replace(WORD, (word) => word.replace(/\p{L}/u, toUpper));
 
 export function indented(text: string, spaces: number): string {
   return text.replace(/^(?=[^\n])/gm, " ".repeat(Math.min(1_000, spaces)));
 }
 
-/** Base64 as Go reads it: all of it, with its padding. */
+/** Decodes base64 strictly, as Go does: padding is required and invalid characters are an error. */
 export function fromBase64(text: string, isUrl = false): string {
   const compact = text.replace(/[\r\n]/g, "");
   const pattern = isUrl ? /^[A-Za-z0-9_-]*={0,2}$/ : /^[A-Za-z0-9+/]*={0,2}$/;
@@ -64,11 +64,11 @@ export function regexOf(pattern: string): RE2JS {
 export interface Match {
   readonly start: number;
   readonly end: number;
-  /** The whole, then its groups; undefined for one that took no part. */
+  /** The whole match, then its groups. A group that did not participate is undefined. */
   readonly groups: readonly (string | undefined)[];
 }
 
-/** All matches from left to right. Nothing is matched right behind another match, as in Go. */
+/** Returns all matches from left to right. As in Go, an empty match directly after another match is skipped. */
 export function matchesOf(pattern: string, text: string, limit = Infinity): Match[] {
   const matcher = regexOf(pattern).matcher(text);
   const found: Match[] = [];
@@ -81,7 +81,10 @@ export function matchesOf(pattern: string, text: string, limit = Infinity): Matc
   return found;
 }
 
-/** `replacement` may name groups: `$1`, `${1}`, `$name`; a name is as long as it can be (pkg.go.dev/regexp, "Expand"). */
+/**
+ * Replaces all matches. `replacement` may refer to groups as `$1`, `${1}` or `$name`, where the longest possible name
+ * is taken (pkg.go.dev/regexp, "Expand").
+ */
 export function replaceMatches(pattern: string, text: string, replacement: string, isLiteral = false): string {
   const names = regexOf(pattern).namedGroups();
   const expand = ({ groups }: Match): string =>

@@ -1,5 +1,5 @@
-/** The moment as the clocks of a place show it. */
-interface Shown {
+/** A time as shown on the wall clock of a time zone. */
+interface ZonedTime {
   readonly date: Date;
   readonly offsetMinutes: number;
   readonly zone: string;
@@ -24,13 +24,13 @@ const MONTHS = [
 ];
 const DAYS = ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
 
-/** Go's time.Format: the layout shows how it would write 2 January 2006, 15:04:05 (pkg.go.dev/time, "Layout"). */
+/** Go's time.Format. The layout is the reference time, 2 January 2006, 15:04:05 (pkg.go.dev/time, "Layout"). */
 export function formatTime(timeMs: number, layout: string, timeZone = "UTC"): string {
-  const shown = shownIn(timeMs, timeZone);
-  return layout.replace(LAYOUT, (part) => partOf(part, shown));
+  const zoned = toZonedTime(timeMs, timeZone);
+  return layout.replace(LAYOUT, (part) => partOf(part, zoned));
 }
 
-function shownIn(timeMs: number, timeZone: string): Shown {
+function toZonedTime(timeMs: number, timeZone: string): ZonedTime {
   if (timeZone === "UTC" || timeZone === "") return { date: new Date(timeMs), offsetMinutes: 0, zone: "UTC" };
   const options = { timeZone: timeZone === "Local" ? undefined : timeZone, timeZoneName: "longOffset" } as const;
   const partIn = (type: "longOffset" | "short"): string =>
@@ -44,9 +44,9 @@ function shownIn(timeMs: number, timeZone: string): Shown {
   return { date: new Date(timeMs + offsetMinutes * 60_000), offsetMinutes, zone };
 }
 
-const two = (value: number): string => String(value).padStart(2, "0");
+const twoDigits = (value: number): string => String(value).padStart(2, "0");
 
-function partOf(part: string, { date, offsetMinutes, zone }: Shown): string {
+function partOf(part: string, { date, offsetMinutes, zone }: ZonedTime): string {
   const [day, month, hour] = [date.getUTCDate(), date.getUTCMonth(), date.getUTCHours()];
   const dayOfYear = Math.floor((date.getTime() - Date.UTC(date.getUTCFullYear(), 0, 1)) / 86_400_000) + 1;
   const parts: Readonly<Record<string, () => string>> = {
@@ -56,20 +56,20 @@ function partOf(part: string, { date, offsetMinutes, zone }: Shown): string {
     Mon: () => (DAYS[date.getUTCDay()] ?? "").slice(0, 3),
     MST: () => zone,
     "2006": () => String(date.getUTCFullYear()).padStart(4, "0"),
-    "06": () => two(date.getUTCFullYear() % 100),
-    "01": () => two(month + 1),
+    "06": () => twoDigits(date.getUTCFullYear() % 100),
+    "01": () => twoDigits(month + 1),
     "1": () => String(month + 1),
-    "02": () => two(day),
+    "02": () => twoDigits(day),
     _2: () => String(day).padStart(2),
     "2": () => String(day),
     "002": () => String(dayOfYear).padStart(3, "0"),
     __2: () => String(dayOfYear).padStart(3),
-    "15": () => two(hour),
-    "03": () => two(hour % 12 || 12),
+    "15": () => twoDigits(hour),
+    "03": () => twoDigits(hour % 12 || 12),
     "3": () => String(hour % 12 || 12),
-    "04": () => two(date.getUTCMinutes()),
+    "04": () => twoDigits(date.getUTCMinutes()),
     "4": () => String(date.getUTCMinutes()),
-    "05": () => two(date.getUTCSeconds()),
+    "05": () => twoDigits(date.getUTCSeconds()),
     "5": () => String(date.getUTCSeconds()),
     PM: () => (hour < 12 ? "AM" : "PM"),
     pm: () => (hour < 12 ? "am" : "pm"),
@@ -80,11 +80,11 @@ function partOf(part: string, { date, offsetMinutes, zone }: Shown): string {
   if (part.startsWith("Z") && offsetMinutes === 0) return "Z";
   const [sign, minutes] = [offsetMinutes < 0 ? "-" : "+", Math.abs(offsetMinutes)];
   const colon = part.includes(":") ? ":" : "";
-  const pieces = [two(Math.floor(minutes / 60)), two(minutes % 60), "00"];
+  const pieces = [twoDigits(Math.floor(minutes / 60)), twoDigits(minutes % 60), "00"];
   return sign + pieces.slice(0, part.replace(/\D/g, "").length / 2).join(colon);
 }
 
-/** Nines stand for digits that are left out where they are noughts at the end. */
+/** Formats fractional seconds. A layout of nines (`.999`) drops trailing zeros. */
 function fraction(part: string, milliseconds: number): string {
   const digits = String(milliseconds)
     .padStart(3, "0")
@@ -95,7 +95,9 @@ function fraction(part: string, milliseconds: number): string {
   return short === "" ? "" : `${part[0]}${short}`;
 }
 
-const READ: Readonly<Record<string, readonly [pattern: string, set: (text: string, into: Read) => void]>> = {
+const LAYOUT_PARSERS: Readonly<
+  Record<string, readonly [pattern: string, set: (text: string, into: ParsedTime) => void]>
+> = {
   "2006": ["\\d{4}", (text, into) => (into.year = Number(text))],
   "06": ["\\d\\d", (text, into) => (into.year = Number(text) + (Number(text) >= 69 ? 1900 : 2000))],
   "01": ["\\d\\d", (text, into) => (into.month = Number(text))],
@@ -112,7 +114,7 @@ const READ: Readonly<Record<string, readonly [pattern: string, set: (text: strin
   "04": ["\\d\\d", (text, into) => (into.minute = Number(text))],
   "05": ["\\d\\d(?:\\.\\d+)?", (text, into) => (into.second = Number(text))],
 };
-interface Read {
+interface ParsedTime {
   year: number;
   month: number;
   day: number;
@@ -125,26 +127,29 @@ interface Read {
 const monthOf = (short: string): number => MONTHS.findIndex((name) => name.startsWith(short)) + 1;
 const ZONE = "Z|[+-]\\d\\d:?\\d\\d|[A-Z]{3,4}";
 
-/** Go's time.ParseInLocation, with this machine's time where the text names no offset; undefined for what is not as the layout says. */
+/**
+ * Go's time.ParseInLocation, in the local time zone unless the text has an offset. Returns undefined if the text does
+ * not match the layout.
+ */
 export function parseTime(text: string, layout: string): number | undefined {
   const parts = [...layout.matchAll(LAYOUT)].map(([part]) => part);
   const between = layout.split(LAYOUT).map((literal) => literal.replace(/[\\.+*?()|[\]{}^$]/g, "\\$&"));
   const pattern = between.map(
-    (literal, i) => literal + (i < parts.length ? `(${READ[parts[i] ?? ""]?.[0] ?? ZONE})` : ""),
+    (literal, i) => literal + (i < parts.length ? `(${LAYOUT_PARSERS[parts[i] ?? ""]?.[0] ?? ZONE})` : ""),
   );
   const found = new RegExp(`^${pattern.join("")}$`).exec(text);
   if (!found) return undefined;
-  const into: Read = { year: 0, month: 1, day: 1, hour: 0, minute: 0, second: 0 };
+  const into: ParsedTime = { year: 0, month: 1, day: 1, hour: 0, minute: 0, second: 0 };
   for (const [i, part] of parts.entries()) {
     const value = found[i + 1] ?? "";
     const [, sign, hours, minutes] = /^([+-])(\d\d):?(\d\d)$/.exec(value) ?? [];
     if (sign !== undefined) into.offsetMinutes = (sign === "-" ? -1 : 1) * (Number(hours) * 60 + Number(minutes));
     else if (/^(Z|UTC|GMT)$/.test(value)) into.offsetMinutes = 0;
-    else READ[part]?.[1](value, into);
+    else LAYOUT_PARSERS[part]?.[1](value, into);
   }
   const hour = into.isAfternoon === undefined ? into.hour : (into.hour % 12) + (into.isAfternoon ? 12 : 0);
   const { year, month, day, minute, second, offsetMinutes } = into;
-  // Constructors take years below 100 for those of the last century.
+  // Use the setters, because the Date constructor maps years below 100 to the 1900s.
   const date = new Date(0);
   if (offsetMinutes === undefined) {
     date.setFullYear(year, month - 1, day);

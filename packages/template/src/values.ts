@@ -1,9 +1,9 @@
-import { Float, formatFloat, numberIn } from "./numbers.js";
+import { Float, formatFloat, asNumber } from "./numbers.js";
 
-/** What prints as one of its own texts, and has fields: an item of a variable, for example. */
+/** A value that prints as a string and also has fields, like a Go Stringer. An item of a Nomad variable is one. */
 export class Named {
   readonly fields: Readonly<Record<string, unknown>>;
-  /** What JSON, YAML and TOML have of it: its text, unless it is more to them. */
+  /** The value that the JSON, YAML and TOML encoders see. It defaults to the text. */
   readonly data: unknown;
   readonly #text: string;
 
@@ -18,7 +18,7 @@ export class Named {
   }
 }
 
-/** A map whose own methods are told from its keys: `.Keys` works, unless a key has that name. */
+/** A Go map with methods, which are stored apart from its keys: `.Keys` works unless a key has that name. */
 export class Mapping {
   readonly entries: ReadonlyMap<string, unknown>;
   readonly methods: Readonly<Record<string, unknown>>;
@@ -31,9 +31,9 @@ export class Mapping {
 
 export const MISSING = Symbol("no value");
 
-export const isNothing = (value: unknown): boolean => value === null || value === undefined || value === MISSING;
+export const isNil = (value: unknown): boolean => value === null || value === undefined || value === MISSING;
 
-/** A field of a value, or `MISSING`. Undefined where the value can have no fields. */
+/** Returns a field, `MISSING` if a map lacks the key, or undefined if the value cannot have that field. */
 export function fieldOf(value: unknown, name: string): unknown {
   if (value instanceof Named) return name in value.fields ? value.fields[name] : undefined;
   if (value instanceof Mapping) {
@@ -48,40 +48,40 @@ export function isPlainObject(value: unknown): value is Record<string, unknown> 
   return typeof value === "object" && value !== null && Object.getPrototypeOf(value) === Object.prototype;
 }
 
-/** A template that counts further than this does too much anyway. */
+/** Ranging over a larger integer would exceed the evaluator's step limit anyway. */
 const RANGE_MAX = 1_000_001;
 
-/** Keys and values in the order in which Go ranges over them: that of the keys. Undefined for what is no collection. */
+/** Returns keys and values in Go's range order, which is sorted by key. Undefined if the value is not iterable. */
 export function entriesOf(value: unknown): [unknown, unknown][] | undefined {
   if (Array.isArray(value)) return value.map((item, i) => [i, item as unknown]);
-  const number = numberIn(value);
+  const number = asNumber(value);
   if (number?.kind === "int")
     return Array.from({ length: Math.min(RANGE_MAX, Math.max(0, Number(number.value))) }, (_, i) => [i, i]);
   return mapEntries(value);
 }
 
-/** The same for maps alone. */
+/** Returns a map's entries sorted by key, or undefined if the value is not a map. */
 export function mapEntries(value: unknown): [string, unknown][] | undefined {
   const pairs =
     value instanceof Mapping ? [...value.entries] : isPlainObject(value) ? Object.entries(value) : undefined;
   return pairs?.sort(([a], [b]) => (a < b ? -1 : 1));
 }
 
-/** What comes from the cluster is a struct to Go, with an order of fields; its maps are `Mapping`s here. */
+/** Plain objects, such as the cluster's data, represent Go structs with ordered fields. Maps are `Mapping`s. */
 export const isStruct = (value: unknown): boolean => isPlainObject(value instanceof Named ? value.data : value);
 
-/** What JSON, YAML and TOML have of a map or struct. */
+/** The entries of a map or struct, as the JSON, YAML and TOML encoders see them. */
 export function dataEntries(value: unknown): [string, unknown][] | undefined {
   const data = value instanceof Named ? value.data : value;
   return isPlainObject(data) ? Object.entries(data) : mapEntries(data);
 }
 
-/** What is neither a list nor a map to them. */
+/** The text of a scalar, as those encoders see it. */
 export const plainText = (value: unknown): string => textOf(value instanceof Named ? value.data : value);
 
-/** Go's truth: false, 0, nothing, and what is empty are false. */
+/** Go's template truth: false, 0, nil and empty values are false. */
 export function isTrue(value: unknown): boolean {
-  if (isNothing(value)) return false;
+  if (isNil(value)) return false;
   if (typeof value === "string" || Array.isArray(value)) return value.length > 0;
   if (value instanceof Float) return value.value !== 0;
   if (value instanceof Mapping) return value.entries.size > 0;
@@ -89,21 +89,21 @@ export function isTrue(value: unknown): boolean {
   return Boolean(value);
 }
 
-/** As an action shows it. */
-export const textOf = (value: unknown): string => (isNothing(value) ? "<no value>" : printed(value));
+/** Formats a value as an action prints it. */
+export const textOf = (value: unknown): string => (isNil(value) ? "<no value>" : printed(value));
 
-/** An argument that has to be a text. */
+/** Returns an argument that must be a string, or throws Go's type error. */
 export function stringIn(value: unknown): string {
   if (typeOf(value) !== "string") throw new Error(`wrong type for value; expected string; got ${typeOf(value)}`);
   return textOf(value);
 }
 
-/** As Go's fmt prints it with %v. */
+/** Formats a value as Go's `%v` does. */
 export function printed(value: unknown): string {
-  if (isNothing(value)) return "<nil>";
+  if (isNil(value)) return "<nil>";
   if (typeof value === "string") return value;
   if (value instanceof Named) return value.toString();
-  const number = numberIn(value);
+  const number = asNumber(value);
   if (number) return number.kind === "int" ? String(number.value) : formatFloat(number.value, "g");
   if (Array.isArray(value)) return `[${value.map(printed).join(" ")}]`;
   const entries = mapEntries(value);
@@ -111,12 +111,12 @@ export function printed(value: unknown): string {
   return JSON.stringify(value);
 }
 
-/** Its type by the name that Go has for it. */
+/** Returns Go's name for the value's type. */
 export function typeOf(value: unknown): string {
-  if (isNothing(value)) return "<nil>";
+  if (isNil(value)) return "<nil>";
   if (typeof value === "string" || value instanceof Named) return "string";
   if (typeof value === "boolean") return "bool";
-  const number = numberIn(value);
+  const number = asNumber(value);
   if (number) return number.kind;
   return Array.isArray(value) ? "[]interface {}" : "map[string]interface {}";
 }

@@ -1,6 +1,6 @@
 import type { TemplateFunction } from "../evaluator.js";
 import { parseJson, writeJson } from "../formats.js";
-import { isNothing, isTrue, mapEntries, MISSING, printed, typeOf } from "../values.js";
+import { isNil, isTrue, mapEntries, MISSING, printed, typeOf } from "../values.js";
 import { dictOf, entriesFrom, identityOf, listFrom, sizeFrom } from "./conversions.js";
 
 const text = printed;
@@ -49,8 +49,8 @@ const isSame = (a: unknown, b: unknown): boolean => identityOf(a) === identityOf
 const without = (list: unknown, ...items: unknown[]): unknown[] =>
   listFrom(list).filter((item) => !items.some((other) => isSame(item, other)));
 
-/** Each has a twin with `must` before its name, which fails where this one gives nothing. */
-const PAIRED: Readonly<Record<string, TemplateFunction>> = {
+/** Each of these also has a `must` variant. In sprig that variant fails where the plain one returns nil. */
+const WITH_MUST_VARIANT: Readonly<Record<string, TemplateFunction>> = {
   append: (list, item) => [...listFrom(list), item],
   push: (list, item) => [...listFrom(list), item],
   prepend: (list, item) => [item, ...listFrom(list)],
@@ -61,7 +61,7 @@ const PAIRED: Readonly<Record<string, TemplateFunction>> = {
   reverse: (list) => [...listFrom(list)].reverse(),
   uniq: unique,
   without,
-  has: (item, list) => !isNothing(list) && listFrom(list).some((other) => isSame(item, other)),
+  has: (item, list) => !isNil(list) && listFrom(list).some((other) => isSame(item, other)),
   slice: (list, from = 0, to = undefined) =>
     listFrom(list).slice(sizeFrom(from), to === undefined ? undefined : sizeFrom(to)),
   chunk,
@@ -76,16 +76,16 @@ const PAIRED: Readonly<Record<string, TemplateFunction>> = {
 };
 
 function kindOf(value: unknown): string {
-  if (isNothing(value)) return "invalid";
+  if (isNil(value)) return "invalid";
   if (Array.isArray(value)) return "slice";
   return mapEntries(value) ? "map" : typeOf(value);
 }
 
 /** sprig's functions for lists, dicts, defaults and types. */
 export const COLLECTION_FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
-  ...PAIRED,
+  ...WITH_MUST_VARIANT,
   ...Object.fromEntries(
-    Object.entries(PAIRED).map(([name, call]) => [`must${name[0]?.toUpperCase()}${name.slice(1)}`, call]),
+    Object.entries(WITH_MUST_VARIANT).map(([name, call]) => [`must${name[0]?.toUpperCase()}${name.slice(1)}`, call]),
   ),
   fromJson: (value) => {
     try {
@@ -116,7 +116,7 @@ export const COLLECTION_FUNCTIONS: Readonly<Record<string, TemplateFunction>> = 
   hasKey: (dict, key) => entriesFrom(dict).has(text(key)),
   pluck: (key, ...dicts) =>
     dicts.filter((dict) => entriesFrom(dict).has(text(key))).map((dict) => entriesFrom(dict).get(text(key))),
-  // Go's order is by chance: this one is always the same.
+  // Go returns keys in random order. Sorting them keeps the output stable.
   keys: (...dicts) => dicts.flatMap((dict) => [...entriesFrom(dict).keys()].sort()),
   values: (dict) => (mapEntries(dict) ?? []).map(([, value]) => value),
   pick: (dict, ...keys) => dictOf([...entriesFrom(dict)].filter(([key]) => keys.some((name) => text(name) === key))),

@@ -1,9 +1,9 @@
-import { numberIn } from "../numbers.js";
-import { isNothing, mapEntries, Mapping, printed, textOf, typeOf } from "../values.js";
+import { asNumber } from "../numbers.js";
+import { isNil, mapEntries, Mapping, printed, textOf, typeOf } from "../values.js";
 
-/** sprig takes what it is given for what it needs, and what cannot be that for nothing of it. */
+/** Coerces a value to an integer. As in sprig, a value that cannot be converted becomes 0. */
 export function integerFrom(value: unknown): bigint {
-  const number = numberIn(value);
+  const number = asNumber(value);
   if (number?.kind === "int") return number.value;
   if (number) return Number.isFinite(number.value) ? BigInt(Math.trunc(number.value)) : 0n;
   if (typeof value === "boolean") return value ? 1n : 0n;
@@ -17,7 +17,7 @@ export function integerFrom(value: unknown): bigint {
 }
 
 export function floatFrom(value: unknown): number {
-  const number = numberIn(value);
+  const number = asNumber(value);
   if (number) return Number(number.value);
   if (typeof value === "boolean") return value ? 1 : 0;
   const text = printed(value);
@@ -31,13 +31,13 @@ export function listFrom(value: unknown): unknown[] {
   return value;
 }
 
-/** The texts of a list; of anything else, its own. Nothing gives none. */
+/** Converts a list to strings, without its nil items. A scalar gives one string, and nil gives none. */
 export function textsFrom(value: unknown): string[] {
-  if (isNothing(value)) return [];
-  return Array.isArray(value) ? value.filter((item) => !isNothing(item)).map(printed) : [printed(value)];
+  if (isNil(value)) return [];
+  return Array.isArray(value) ? value.filter((item) => !isNil(item)).map(printed) : [printed(value)];
 }
 
-/** The entries of a map, to be changed in place as sprig does. */
+/** Returns a map's entries. Those of a `Mapping` are not copied, because sprig changes dicts in place. */
 export function entriesFrom(value: unknown): Map<string, unknown> {
   if (value instanceof Mapping) return value.entries as Map<string, unknown>;
   const entries = mapEntries(value);
@@ -47,7 +47,7 @@ export function entriesFrom(value: unknown): Map<string, unknown> {
 
 export const dictOf = (entries: Iterable<readonly [string, unknown]>): Mapping => new Mapping(new Map(entries));
 
-/** The same for two values that are the same in all their parts. */
+/** Returns a key that is equal for two values if they are deeply equal. */
 export const identityOf = (value: unknown): string =>
   Array.isArray(value)
     ? `[${value.map(identityOf).join()}]`

@@ -10,26 +10,26 @@ const NS_PER_MS = 1e6;
 /** Go's zero time. */
 const ZERO_MS = -62_135_596_800_000;
 
-/** A moment as Go prints it, with those of its methods that need no more than a layout. */
-function momentOf(timeMs: number, zone = "Local"): Named {
+/** A Go time.Time value that prints as Go prints it, with its most common methods. */
+function goTime(timeMs: number, zone = "Local"): Named {
   const shown = (layout: string): string => formatTime(timeMs, layout, zone);
-  const numberIn = (layout: string) => (): number => Number(shown(layout));
+  const numericPart = (layout: string) => (): number => Number(shown(layout));
   return new Named(shown("2006-01-02 15:04:05.999 -0700 MST"), {
     Unix: Math.floor(timeMs / 1000),
     UnixMilli: timeMs,
     UnixNano: BigInt(timeMs) * 1_000_000n,
-    Year: numberIn("2006"),
+    Year: numericPart("2006"),
     Month: () => shown("January"),
-    Day: numberIn("2"),
-    Hour: numberIn("15"),
-    Minute: numberIn("4"),
-    Second: numberIn("5"),
+    Day: numericPart("2"),
+    Hour: numericPart("15"),
+    Minute: numericPart("4"),
+    Second: numericPart("5"),
     Format: (layout: unknown) => shown(textOf(layout)),
-    UTC: () => momentOf(timeMs, "UTC"),
+    UTC: () => goTime(timeMs, "UTC"),
   });
 }
 
-/** A moment, or seconds since 1970; anything else is now. */
+/** Converts a time value or Unix seconds to milliseconds. Any other value means the current time. */
 function timeOf(value: unknown): number {
   const known = value instanceof Named ? value.fields["UnixMilli"] : undefined;
   if (typeof known === "number") return known;
@@ -55,7 +55,7 @@ const dateModify =
   (change, date) => {
     const ns = parseDuration(textOf(change));
     if (ns === undefined && fails) throw new Error(`time: invalid duration ${JSON.stringify(textOf(change))}`);
-    return momentOf(timeOf(date) + (ns ?? 0) / NS_PER_MS);
+    return goTime(timeOf(date) + (ns ?? 0) / NS_PER_MS);
   };
 
 const toDate =
@@ -63,7 +63,7 @@ const toDate =
   (layout, value) => {
     const timeMs = parseTime(textOf(value), textOf(layout));
     if (timeMs === undefined && fails) throw new Error(`parsing time ${JSON.stringify(textOf(value))}`);
-    return momentOf(timeMs ?? ZERO_MS);
+    return goTime(timeMs ?? ZERO_MS);
   };
 
 const UNITS: readonly (readonly [string, number])[] = [
@@ -78,8 +78,8 @@ const UNITS: readonly (readonly [string, number])[] = [
 ];
 
 function durationRound(value: unknown): string {
-  const isMoment = value instanceof Named;
-  const ns = isMoment
+  const isTime = value instanceof Named;
+  const ns = isTime
     ? (Date.now() - timeOf(value)) * NS_PER_MS
     : (parseDuration(printed(value)) ?? Number(integerFrom(value)));
   const seconds = Math.abs(ns) / 1e9;
@@ -89,7 +89,7 @@ function durationRound(value: unknown): string {
 
 /** sprig's "Date Functions". */
 export const DATE_FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
-  now: () => momentOf(Date.now()),
+  now: () => goTime(Date.now()),
   date: (layout, date) => dateInZone(layout, date, "Local"),
   dateInZone,
   date_in_zone: dateInZone,

@@ -6,8 +6,8 @@ import { OTHER_FUNCTIONS } from "./others.js";
 import { STRING_FUNCTIONS } from "./strings.js";
 
 /**
- * The functions of sprig (masterminds.github.io/sprig), which consul-template has under `sprig_`. `env` and `expandenv` are not here: what
- * the environment is, who renders must say.
+ * The functions of sprig (masterminds.github.io/sprig), which consul-template exposes with the prefix `sprig_`. The
+ * caller supplies `env` and `expandenv`, because only it knows the environment.
  */
 export const SPRIG_FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
   ...STRING_FUNCTIONS,

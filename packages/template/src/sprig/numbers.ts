@@ -1,7 +1,7 @@
 import { randomInt } from "node:crypto";
 
 import type { TemplateFunction } from "../evaluator.js";
-import { floatOf, wrapped } from "../numbers.js";
+import { floatOf, wrapInt64 } from "../numbers.js";
 import { floatFrom, integerFrom, sizeFrom } from "./conversions.js";
 
 const STEPS_MAX = 100_000;
@@ -10,10 +10,10 @@ function steps(from: bigint, to: bigint, step: bigint): (number | bigint)[] {
   if (step === 0n || (step > 0n ? from >= to : from <= to)) return [];
   const count = (step > 0n ? to - from - 1n : from - to - 1n) / (step > 0n ? step : -step) + 1n;
   if (count > STEPS_MAX) throw new Error(`it would have more than ${STEPS_MAX} numbers`);
-  return Array.from({ length: Number(count) }, (_, i) => wrapped(from + step * BigInt(i)));
+  return Array.from({ length: Number(count) }, (_, i) => wrapInt64(from + step * BigInt(i)));
 }
 
-/** `seq 5`, `seq 2 5`, `seq 1 2 9`: the shell's, the last number included. */
+/** `seq 5`, `seq 2 5` or `seq 1 2 9`. As with the shell command, the last number is included. */
 function sequence(...args: unknown[]): string {
   const values = args.length > 3 ? [] : args.map(integerFrom);
   const [from, step, to] =
@@ -26,18 +26,18 @@ function sequence(...args: unknown[]): string {
 const integers =
   (reduce: (a: bigint, b: bigint) => bigint): TemplateFunction =>
   (...values) =>
-    wrapped(values.map(integerFrom).reduce(reduce));
+    wrapInt64(values.map(integerFrom).reduce(reduce));
 const floats =
   (reduce: (a: number, b: number) => number): TemplateFunction =>
   (...values) =>
-    floatOf(exactly(values.map(floatFrom), reduce));
+    floatOf(reduceAsDecimals(values.map(floatFrom), reduce));
 
-/** sprig counts in decimals here: 0.1 and 0.2 are 0.3. */
-function exactly(values: readonly number[], reduce: (a: number, b: number) => number): number {
+/** Approximates sprig's decimal arithmetic, in which 0.1 + 0.2 is exactly 0.3. */
+function reduceAsDecimals(values: readonly number[], reduce: (a: number, b: number) => number): number {
   return values.reduce((a, b) => Number(reduce(a, b).toPrecision(15)));
 }
 
-const division = (a: bigint, b: bigint): void => {
+const checkDivisor = (a: bigint, b: bigint): void => {
   if (b === 0n) throw new Error(`${a} divided by zero`);
 };
 
@@ -48,26 +48,26 @@ function round(value: unknown, places: unknown, up: unknown = 0.5): unknown {
   return floatOf((scaled - whole >= floatFrom(up) ? Math.ceil(scaled) : Math.floor(scaled)) / power);
 }
 
-const most = integers((a, b) => (a > b ? a : b));
+const maximum = integers((a, b) => (a > b ? a : b));
 
 /** sprig's "Math Functions" and "Integer Slice Functions". */
 export const NUMBER_FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
-  atoi: (value) => wrapped(/^[+-]?\d+$/.test(String(value)) ? BigInt(String(value).replace(/^\+/, "")) : 0n),
-  int: (value) => wrapped(integerFrom(value)),
-  int64: (value) => wrapped(integerFrom(value)),
+  atoi: (value) => wrapInt64(/^[+-]?\d+$/.test(String(value)) ? BigInt(String(value).replace(/^\+/, "")) : 0n),
+  int: (value) => wrapInt64(integerFrom(value)),
+  int64: (value) => wrapInt64(integerFrom(value)),
   float64: (value) => floatOf(floatFrom(value)),
-  toDecimal: (value) => (/^[0-7]+$/.test(String(value)) ? wrapped(BigInt(`0o${String(value)}`)) : 0),
-  add: (...values) => wrapped(values.reduce<bigint>((sum, value) => sum + integerFrom(value), 0n)),
-  add1: (value) => wrapped(integerFrom(value) + 1n),
+  toDecimal: (value) => (/^[0-7]+$/.test(String(value)) ? wrapInt64(BigInt(`0o${String(value)}`)) : 0),
+  add: (...values) => wrapInt64(values.reduce<bigint>((sum, value) => sum + integerFrom(value), 0n)),
+  add1: (value) => wrapInt64(integerFrom(value) + 1n),
   sub: integers((a, b) => a - b),
   mul: integers((a, b) => a * b),
-  div: integers((a, b) => (division(a, b), a / b)),
-  mod: integers((a, b) => (division(a, b), a % b)),
-  max: most,
-  biggest: most,
+  div: integers((a, b) => (checkDivisor(a, b), a / b)),
+  mod: integers((a, b) => (checkDivisor(a, b), a % b)),
+  max: maximum,
+  biggest: maximum,
   min: integers((a, b) => (a < b ? a : b)),
   addf: floats((a, b) => a + b),
-  add1f: (value) => floatOf(exactly([floatFrom(value), 1], (a, b) => a + b)),
+  add1f: (value) => floatOf(reduceAsDecimals([floatFrom(value), 1], (a, b) => a + b)),
   subf: floats((a, b) => a - b),
   mulf: floats((a, b) => a * b),
   divf: floats((a, b) => {

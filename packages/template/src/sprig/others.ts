@@ -41,7 +41,7 @@ function adler32(value: string): string {
   return String(b * 65536 + a);
 }
 
-/** The password fills the key as far as it reaches. */
+/** The AES key is the password, truncated or zero-padded to 32 bytes. */
 const keyOf = (password: unknown): Buffer => Buffer.concat([bytesOf(text(password)), Buffer.alloc(32)]).subarray(0, 32);
 
 const URL_PARTS = /^(?:([A-Za-z][A-Za-z0-9+.-]*):)?(?:\/\/(?:([^/?#@]*)@)?([^/?#]*))?([^?#]*)(?:\?([^#]*))?(?:#(.*))?$/;
@@ -106,14 +106,15 @@ function version(value: unknown): Named {
   });
 }
 
-const refused =
+const alwaysThrows =
   (reason: string): TemplateFunction =>
   () => {
     throw new Error(reason);
   };
-const MADE_ANEW = "it would make another secret at each rendering: make it once, and keep it in a variable";
+const NEW_SECRET_EACH_RENDER =
+  "it would make another secret at each rendering: make it once, and keep it in a variable";
 
-/** sprig's functions for codes, paths, versions, addresses and secrets. */
+/** sprig's functions for encodings, paths, versions, URLs and cryptography. */
 export const OTHER_FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
   hello: () => "Hello!",
   fail: (message) => {
@@ -136,9 +137,9 @@ export const OTHER_FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
   randBytes: (count) => randomBytes(Math.min(1024 * 1024, sizeFrom(count))).toString("base64"),
   uuidv4: () => randomUUID(),
   encryptAES: (password, value) => {
-    const start = randomBytes(16);
-    const cipher = createCipheriv("aes-256-cbc", keyOf(password), start);
-    return Buffer.concat([start, cipher.update(bytesOf(text(value))), cipher.final()]).toString("base64");
+    const iv = randomBytes(16);
+    const cipher = createCipheriv("aes-256-cbc", keyOf(password), iv);
+    return Buffer.concat([iv, cipher.update(bytesOf(text(value))), cipher.final()]).toString("base64");
   },
   decryptAES: (password, value) => {
     const data = Buffer.from(text(value), "base64");
@@ -162,11 +163,11 @@ export const OTHER_FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
   urlJoin,
   semver: version,
   semverCompare: (range, value) =>
-    // Versions before a release count where the range has one.
+    // Pre-release versions match only if the range contains one.
     semver.satisfies(versionOf(value), text(range).replaceAll(",", " "), {
       includePrerelease: /\d-\w/.test(text(range)),
     }),
-  getHostByName: refused("templates do not wait for DNS"),
+  getHostByName: alwaysThrows("templates do not wait for DNS"),
   ...Object.fromEntries(
     [
       "bcrypt",
@@ -179,6 +180,6 @@ export const OTHER_FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
       "genSelfSignedCertWithKey",
       "genSignedCert",
       "genSignedCertWithKey",
-    ].map((name) => [name, refused(MADE_ANEW)] as const),
+    ].map((name) => [name, alwaysThrows(NEW_SECRET_EACH_RENDER)] as const),
   ),
 };

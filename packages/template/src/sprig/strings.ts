@@ -6,13 +6,13 @@ import { bytesOf, textOfBytes } from "../bytes.js";
 import type { TemplateFunction } from "../evaluator.js";
 import { quoted } from "../printf.js";
 import { matchesOf, regexOf, replaceMatches, trimmed, trimSpace } from "../texts.js";
-import { isNothing, printed, stringIn } from "../values.js";
+import { isNil, printed, stringIn } from "../values.js";
 import { dictOf, integerFrom, sizeFrom, textsFrom } from "./conversions.js";
 
 const text = stringIn;
 const REPEATED_MAX = 1024 * 1024;
 
-/** Go counts bytes. */
+/** Slices by byte offsets, as Go does. */
 function bytesBetween(value: string, from: number, to?: number): string {
   return textOfBytes(bytesOf(value).subarray(from, to));
 }
@@ -28,7 +28,7 @@ function abbreviated(value: string, offset: number, width: number): string {
   return `...${bytesBetween(value, length - kept)}`;
 }
 
-/** Breaks lines at spaces; a word that is too long stays whole, or is cut. */
+/** Wraps lines at spaces. A word longer than `width` is split only if `cutsWords` is set. */
 function wrap(value: string, width: number, newLine: string, cutsWords: boolean): string {
   const lines: string[] = [];
   let rest = value;
@@ -47,20 +47,20 @@ function wrap(value: string, width: number, newLine: string, cutsWords: boolean)
   return [...lines, rest].join(newLine);
 }
 
-/** Words as they begin with capitals, digits or after a sign between them. */
+/** Splits an identifier into words at capitals, digits and separators. */
 const wordsOf = (value: string): string[] =>
   value.match(/[\p{Lu}]+(?![\p{Ll}])\d*|[\p{Lu}]?[\p{Ll}]+\d*(?![\p{Ll}])|\d+[\p{Ll}\d]*|[^\s_\-.\p{L}\d]+|\p{L}+/gu) ??
   [];
 
-/** Punctuation stays as it is: `a.example.com` is one name. */
-const joinedBy = (sign: string, value: string): string =>
+/** Converts to snake case or kebab case. Other punctuation is kept, so `a.example.com` is unchanged. */
+const joinedBy = (separator: string, value: string): string =>
   value
     .split(/([\s\p{P}]+)/u)
-    .map((part, i) => (i % 2 === 0 ? wordsOf(part).join(sign) : part.replace(/[\s_-]/g, sign)))
+    .map((part, i) => (i % 2 === 0 ? wordsOf(part).join(separator) : part.replace(/[\s_-]/g, separator)))
     .join("")
     .toLowerCase();
 
-const swapped = (value: string): string =>
+const swapCase = (value: string): string =>
   value.replace(/(^|\s)?(\p{L})/gu, (_, space: string | undefined, letter: string) => {
     const lower = letter.toLowerCase();
     return (space ?? "") + (letter === lower ? letter.toUpperCase() : lower);
@@ -90,7 +90,7 @@ const indent = (spaces: unknown, value: unknown): string => {
 
 const numbered = (parts: readonly string[]) => dictOf(parts.map((part, i) => [`_${i}`, part] as const));
 
-/** At most so many parts; the last has the rest. */
+/** Splits into at most `count` parts. The last part holds the remainder. */
 function splitAt(value: string, separator: string, count: number): string[] {
   const parts = value.split(separator);
   return count < 0 || parts.length <= count
@@ -123,7 +123,7 @@ const REGEX: Readonly<Record<string, TemplateFunction>> = {
   regexSplit,
 };
 
-/** sprig's functions for texts (its documentation, "String Functions" and "String List Functions"). */
+/** sprig's string functions (its documentation, "String Functions" and "String List Functions"). */
 export const STRING_FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
   ...REGEX,
   ...Object.fromEntries(Object.entries(REGEX).map(([name, call]) => [`mustR${name.slice(1)}`, call])),
@@ -156,7 +156,7 @@ export const STRING_FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
   repeat: repeated,
   nospace: (value) => text(value).replace(/\s/g, ""),
   initials: (value) => (text(value).match(/(?<!\S)\S/gu) ?? []).join(""),
-  swapcase: (value) => swapped(text(value)),
+  swapcase: (value) => swapCase(text(value)),
   shuffle: (value) => shuffle([...text(value)], systemRandom).join(""),
   snakecase: (value) => joinedBy("_", text(value)),
   kebabcase: (value) => joinedBy("-", text(value)),
@@ -171,17 +171,17 @@ export const STRING_FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
   hasSuffix: (part, value) => text(value).endsWith(text(part)),
   quote: (...values) =>
     values
-      .filter((value) => !isNothing(value))
+      .filter((value) => !isNil(value))
       .map((value) => quoted(printed(value)))
       .join(" "),
   squote: (...values) =>
     values
-      .filter((value) => !isNothing(value))
+      .filter((value) => !isNil(value))
       .map((value) => `'${printed(value)}'`)
       .join(" "),
   cat: (...values) =>
     values
-      .filter((value) => !isNothing(value))
+      .filter((value) => !isNil(value))
       .map(printed)
       .join(" "),
   indent,
