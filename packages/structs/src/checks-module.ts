@@ -4,7 +4,7 @@ import { checkedSchemas } from "./decode/request-checks.js";
 import { nodeOf } from "./schema/schema-node.js";
 import { StructCompiler } from "./schema/struct-compiler.js";
 
-/** The source of an ES module that exports `compiledChecks`: what the build puts in the place of the module of that name. */
+/** Generates an ES module that exports `compiledChecks`. The bundler substitutes it for compiled-checks.ts. */
 export function checksModule(schemas: readonly TSchema[] = checkedSchemas): string {
   const compiler = new StructCompiler({ source: true, esm: true });
   const names = schemas.map((schema) => compiler.structName(nodeOf(schema)));

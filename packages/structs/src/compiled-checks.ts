@@ -1,7 +1,7 @@
 import type { ValidateFunction } from "ajv";
 
 /**
- * The checks of `checkedSchemas`, in their order, where they have been compiled already: in the bundle of the program, which has what
- * `checksModule` writes in the place of this file. Elsewhere there are none, and ajv compiles them when they are needed.
+ * The precompiled validators of `checkedSchemas`, in the same order. The bundler replaces this file with the output of
+ * `checksModule`. Outside the bundle the list is empty, and ajv compiles each validator on first use.
  */
 export const compiledChecks: readonly ValidateFunction[] = [];

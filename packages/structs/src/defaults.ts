@@ -1,6 +1,6 @@
 import type { MigrateStrategy, ReschedulePolicy, RestartPolicy, UpdateStrategy } from "./objects/policies.js";
 
-/** What applies where a job says nothing, by type of job. Durations in nanoseconds. */
+/** Defaults for job fields, some of them by job type. Durations are in nanoseconds. */
 const SECOND = 1e9;
 const MINUTE = 60 * SECOND;
 const HOUR = 60 * MINUTE;
@@ -76,6 +76,6 @@ export const NO_UPDATE: UpdateStrategy = {
 export const DEFAULT_CPU_MHZ = 100;
 export const DEFAULT_MEMORY_MB = 300;
 
-/** Who the identity that every task gets is for. */
+/** The name and audience of the default identity that every task gets. */
 export const IDENTITY_NAME = "default";
 export const IDENTITY_AUDIENCE = "nomadproject.io";

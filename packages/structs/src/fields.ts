@@ -1,5 +1,5 @@
-// How people write and see the fields of stored objects. Files, flags, lists, forms and limits loop over these tables.
-// The command line and the web interface load this file, so it imports only types.
+// Describes how users write and see the fields of stored objects. Files, flags, lists, forms and limits are all derived
+// from these tables. The command line and the web interface load this file, so it imports only types.
 import type { DynamicHostVolume } from "./objects/host-volume.js";
 import type { Namespace, NodePool } from "./objects/namespace.js";
 import type { QuotaSpec } from "./objects/quota.js";
@@ -9,9 +9,9 @@ export interface Field {
   readonly key: string;
   /** The heading of its column in lists. Without one, only `status` shows the field. */
   readonly heading?: string;
-  /** The help text of its flag. It makes a text editable in forms, and by `apply` where that takes flags. */
+  /** The help text of its flag. A string field with one is editable in forms, and by the flags of `apply`. */
   readonly help?: string;
-  /** Servers refuse a longer text. */
+  /** Servers reject a longer string. */
   readonly charactersMax?: number;
   /** Lists shorten it, as they do all UUIDs. */
   readonly isId?: true;
@@ -19,7 +19,7 @@ export interface Field {
   readonly unit?: "bytes" | "megabytes";
   /** The fields of a block. */
   readonly block?: Fields;
-  /** The block may be repeated: the API has a list. */
+  /** The block can be repeated, so the API has a list. */
   readonly many?: true;
   /** The block has a label, which is the value of this key. */
   readonly label?: string;
@@ -28,7 +28,7 @@ export interface Field {
 /** Fields by their names in the API. */
 export type Fields = Readonly<Record<string, Field>>;
 
-/** The fields that servers set. A file that was saved from an answer has them. */
+/** The fields that servers set. A file that was saved from a response contains them. */
 export const SERVER_FIELDS = [
   "Hash",
   "CreateIndex",
@@ -42,11 +42,11 @@ export const SERVER_FIELDS = [
 /** A field of the schema without a row here does not compile. */
 type RowForEachField<Row> = Readonly<Record<Exclude<keyof Row, (typeof SERVER_FIELDS)[number]>, Field>>;
 
-/** Makes fields that have nothing but a key, from `{ key: name }`. */
+/** Builds fields that have only a key, from `{ key: name }`. */
 export const nameFields = (names: Readonly<Record<string, string>>): Fields =>
   Object.fromEntries(Object.entries(names).map(([key, name]) => [name, { key }]));
 
-/** How long the descriptions of policies, namespaces and the like may be. */
+/** The length limit for the descriptions of policies, namespaces and similar objects. */
 export const DESCRIPTION_CHARACTERS_MAX = 256;
 
 const Name = { key: "name", heading: "Name" };
@@ -119,7 +119,7 @@ export const QUOTA_FIELDS: RowForEachField<QuotaSpec> = {
   },
 };
 
-/** `Type` is only in files, where it tells host volumes from CSI volumes. */
+/** `Type` exists only in files, where it distinguishes host volumes from CSI volumes. */
 export const HOST_VOLUME_FIELDS: RowForEachField<DynamicHostVolume & { Type: string }> = {
   ID: { key: "id", heading: "ID", isId: true },
   Name,
@@ -153,10 +153,10 @@ export function selectFields<Property extends keyof Field>(fields: Fields, prope
     .map(([name, field]) => ({ ...field, name }) as Selected);
 }
 
-/** Reads a field that holds a text. A row that is older than the field has "". */
+/** Reads a string field. Returns "" for a row that was stored before the field existed. */
 export const readText = (row: object, name: string): string => (row as Record<string, string | undefined>)[name] ?? "";
 
-/** @throws the error that `refuse` makes, for the first text that is too long */
+/** @throws the error that `refuse` builds, for the first string that is too long */
 export function checkLengths(fields: Fields, row: object, refuse: (reason: string) => Error): void {
   for (const { name, key, charactersMax } of selectFields(fields, "charactersMax"))
     if (readText(row, name).length > charactersMax) throw refuse(`${key} longer than ${charactersMax}`);

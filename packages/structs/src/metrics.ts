@@ -1,4 +1,4 @@
-/** What is published under one name: its kind, in which unit, by whom, and with which labels beside `host`. */
+/** The declaration of one metric: its kind, unit, publisher, and labels other than `host`. */
 export interface MetricDeclaration {
   readonly kind: "gauge" | "counter";
   readonly unit: string;
@@ -7,24 +7,27 @@ export interface MetricDeclaration {
   readonly help: string;
 }
 
-const of =
+const declareFor =
   (from: MetricDeclaration["from"], kind: MetricDeclaration["kind"] = "gauge", labels: readonly string[] = []) =>
   (unit: string, help: string): MetricDeclaration => ({ kind, unit, from, labels, help });
 
-const agent = of("agent");
-const agentCounter = of("agent", "counter");
-const server = of("server");
-const leader = of("leader");
-const group = of("leader", "gauge", ["job", "namespace", "task_group"]);
-const queue = of("leader", "gauge", ["engine_id", "engine", "namespace"]);
-const leaderCounter = of("leader", "counter");
+const agent = declareFor("agent");
+const agentCounter = declareFor("agent", "counter");
+const server = declareFor("server");
+const leader = declareFor("leader");
+const group = declareFor("leader", "gauge", ["job", "namespace", "task_group"]);
+const queue = declareFor("leader", "gauge", ["engine_id", "engine", "namespace"]);
+const leaderCounter = declareFor("leader", "counter");
 const NODE = ["node_id", "datacenter", "node_class", "node_pool", "node_status", "node_scheduling_eligibility"];
-const client = of("client", "gauge", NODE);
-const processor = of("client", "gauge", [...NODE, "cpu"]);
-const disk = of("client", "gauge", [...NODE, "disk"]);
-const task = of("client, for each task", "gauge", ["job", "namespace", "task_group", "alloc_id", "task"]);
+const client = declareFor("client", "gauge", NODE);
+const processor = declareFor("client", "gauge", [...NODE, "cpu"]);
+const disk = declareFor("client", "gauge", [...NODE, "disk"]);
+const task = declareFor("client, for each task", "gauge", ["job", "namespace", "task_group", "alloc_id", "task"]);
 
-/** Every metric of `/v1/metrics`, by its name there; Prometheus' names have underscores instead of dots. Nomad's names where it has them. */
+/**
+ * Every metric of `/v1/metrics`, under Nomad's name if it has one. The Prometheus format replaces dots with
+ * underscores.
+ */
 export const METRICS = {
   "nomad.runtime.alloc_bytes": agent("bytes", "heap in use"),
   "nomad.runtime.sys_bytes": agent("bytes", "memory of the process"),
@@ -118,12 +121,12 @@ export const METRICS = {
 
 export type MetricName = keyof typeof METRICS;
 
-/** What a metric is, with its unit unless the words have it. */
+/** Returns a metric's help text, with its unit appended unless the text already contains it. */
 export function describeMetric({ help, unit }: MetricDeclaration): string {
   return help.includes(unit) || unit === "0 or 1" ? help : `${help} (${unit})`;
 }
 
-/** What is meant by the names of one branch: `nomad.client.`. */
+/** The remainders of the metric names that start with a prefix such as `nomad.client.`. */
 export type MetricSuffix<Prefix extends string> = MetricName extends infer Name
   ? Name extends `${Prefix}${infer Suffix}`
     ? Suffix

@@ -1,36 +1,39 @@
 import { type Static, type TSchema, Type } from "@sinclair/typebox";
 import { must, parseDuration } from "@steppe/shared";
 
-/** What a row of a table of settings says beside the type. */
+/** The metadata of a setting, besides its type. */
 export interface SettingNotes {
-  /** What it does; for the reference page. */
+  /** The description on the reference page. */
   readonly about: string;
-  /** Its value where nobody sets it. */
+  /** The value if the setting is unset. */
   readonly byDefault?: unknown;
-  /** The same for people, where it follows from something else. */
+  /** Describes the default in words, if it is derived from something else. */
   readonly otherwise?: string;
-  /** A reload of the agent puts it into force. */
+  /** The setting takes effect when the agent reloads its configuration. */
   readonly reloads?: true;
-  /** No answer and no log shows it. */
+  /** The value never appears in responses or logs. */
   readonly secret?: true;
-  /** It may be a template that gives addresses of this machine. */
+  /** The value may be a go-sockaddr template that expands to this machine's addresses. */
   readonly addresses?: true;
-  /** It is accepted and does nothing: what there is instead. */
+  /** Marks a setting that is accepted but has no effect, and describes the alternative. */
   readonly instead?: string;
-  /** The value of such a setting that says what the agent does anyway, and gives no warning; off, empty or 0 unless told. */
+  /**
+   * For a setting without effect: the value that matches the agent's fixed behaviour and so causes no warning. It
+   * defaults to off, empty or 0.
+   */
   readonly always?: unknown;
 }
 
-/** One setting: how it is written in a file, and what the agent reads in its place. */
+/** One setting. `Written` is its type in a configuration file, and `Value` is the type that the agent uses. */
 export interface Setting<Written = unknown, Value = unknown> extends TSchema, SettingNotes {
   static: Written;
-  /** The value in force: the default for what is not set, durations in milliseconds. */
+  /** Returns the effective value: the default if the setting is unset, and durations in milliseconds. */
   settle(written: Written | undefined): Value;
 }
 
 type Rows = Readonly<Record<string, Setting>>;
 
-/** Settings in a block of their own; each may be left out, and a name that is not among them is an error. */
+/** A block of settings. Each is optional, and an unknown name is an error. */
 export interface Block<R extends Rows> extends Setting<
   { readonly [Name in keyof R]?: Static<R[Name]> | undefined },
   { readonly [Name in keyof R]: ReturnType<R[Name]["settle"]> }
@@ -40,8 +43,8 @@ export interface Block<R extends Rows> extends Setting<
 
 type Notes = Partial<Omit<SettingNotes, "about" | "byDefault">>;
 type Bounds = Notes & { readonly minimum?: number; readonly maximum?: number; readonly exclusiveMinimum?: number };
-/** The default's type, unless it is one particular text or number. */
-type Or<Value, Default> = Default extends undefined ? Value | undefined : Value;
+/** `Value`, which can also be undefined if the setting has no default. */
+type ValueOrUnset<Value, Default> = Default extends undefined ? Value | undefined : Value;
 
 export function block<R extends Rows>(rows: R, about = "", required: readonly (keyof R)[] = []): Block<R> {
   const settle = (written: Readonly<Record<string, unknown>> = {}) =>
@@ -54,21 +57,21 @@ function setting<Written, Default extends Written | undefined>(
   schema: TSchema,
   byDefault: Default,
   notes: SettingNotes,
-): Setting<Written, Or<Written, Default>> {
+): Setting<Written, ValueOrUnset<Written, Default>> {
   const settle = (written: Written | undefined) => written ?? byDefault;
-  return { ...schema, ...notes, byDefault, settle } as Setting<Written, Or<Written, Default>>;
+  return { ...schema, ...notes, byDefault, settle } as Setting<Written, ValueOrUnset<Written, Default>>;
 }
 
 const TEXT_MAX = 4096;
 const Text = Type.String({ maxLength: TEXT_MAX });
 const Duration = Type.String({ format: "duration" });
 
-/** An empty text says as little as none. */
+/** A string setting. An empty string counts as unset. */
 export function text<Default extends string | undefined>(
   byDefault: Default,
   about: string,
   notes: Notes & { readonly pattern?: string; readonly maxLength?: number; readonly format?: string } = {},
-): Setting<string, Or<string, Default>> {
+): Setting<string, ValueOrUnset<string, Default>> {
   const row = setting<string, Default>(Type.String({ maxLength: TEXT_MAX }), byDefault, { about, ...notes });
   return { ...row, settle: (written) => row.settle(written === "" ? undefined : written) };
 }
@@ -97,7 +100,7 @@ export function port<Default extends number | undefined>(byDefault: Default, abo
   return integer(byDefault, about, { minimum: 0, maximum: 65535, ...notes });
 }
 
-/** One of several words. */
+/** A string enum setting. */
 export function choice<const Word extends string, Default extends Word | undefined>(
   words: readonly Word[],
   byDefault: Default,
@@ -108,7 +111,7 @@ export function choice<const Word extends string, Default extends Word | undefin
   return setting<Word, Default>(schema, byDefault, { about, ...notes });
 }
 
-/** Written as Go writes durations, `1h30m`; in force as milliseconds. */
+/** A Go duration such as `1h30m`. Its effective value is in milliseconds. */
 export function duration<Default extends string | undefined>(byDefault: Default, about: string, notes: Notes = {}) {
   return measured(Duration, byDefault, { about, ...notes }, (written) => {
     return must(parseDuration(written), "durations are checked when the file is read") / 1e6;
@@ -119,7 +122,7 @@ const SIZE_UNITS: Readonly<Record<string, number>> = { "": 1, K: 1e3, M: 1e6, G:
 const BINARY_UNITS: Readonly<Record<string, number>> = { "": 1, K: 2 ** 10, M: 2 ** 20, G: 2 ** 30, T: 2 ** 40 };
 const SIZE = /^\s*(\d+(?:\.\d+)?)\s*([KMGT]?)(i?)B?\s*$/i;
 
-/** Written as `100GB` or `1GiB`; in force as bytes. What is no size is as good as nothing. */
+/** A size such as `100GB` or `1GiB`. Its effective value is in bytes. An invalid size falls back to the default. */
 export function size<Default extends string>(byDefault: Default, about: string, notes: Notes = {}) {
   return measured(Text, byDefault, { about, ...notes }, (written) => {
     const [, digits, unit = "", binary] = SIZE.exec(written) ?? must(SIZE.exec(byDefault), "defaults are sizes");
@@ -132,17 +135,17 @@ function measured<Default extends string | undefined>(
   byDefault: Default,
   notes: SettingNotes,
   measure: (written: string) => number,
-): Setting<string, Or<number, Default>> {
+): Setting<string, ValueOrUnset<number, Default>> {
   const settle = (written: string | undefined) => {
     const effective = written ?? byDefault;
     return effective === undefined ? undefined : measure(effective);
   };
-  return { ...schema, ...notes, byDefault, settle } as Setting<string, Or<number, Default>>;
+  return { ...schema, ...notes, byDefault, settle } as Setting<string, ValueOrUnset<number, Default>>;
 }
 
 const Scalar = Type.Union([Text, Type.Number(), Type.Boolean()]);
 
-/** Texts by name; numbers and booleans are read as texts. */
+/** A map of strings. Numbers and booleans are converted to strings. */
 export function textMap(
   about: string,
   notes: Notes = {},
@@ -152,7 +155,7 @@ export function textMap(
   return { ...Type.Record(Type.String(), Scalar), about, ...notes, settle };
 }
 
-/** Blocks of one kind with a name each: `host_volume "data" { … }`. */
+/** Labelled blocks of one type: `host_volume "data" { … }`. */
 export function named<Written, Value>(
   row: Setting<Written, Value>,
   about: string,
@@ -163,7 +166,7 @@ export function named<Written, Value>(
   return { ...Type.Record(Type.String(), row), about, ...notes, settle };
 }
 
-/** What another part of the program, or nobody, looks into. */
+/** A free-form value that is validated elsewhere, or not at all. */
 export function anything(about: string, notes: Notes = {}): Setting<unknown, unknown> {
   return setting<unknown, undefined>(Type.Unknown(), undefined, { about, ...notes });
 }
@@ -178,7 +181,7 @@ const UNUSED = {
   toggle: Type.Boolean(),
 };
 
-/** A setting of Nomad's that does nothing here. The log tells what there is instead. */
+/** A Nomad setting that has no effect here. The agent logs `instead` as the alternative. */
 export function unused<Kind extends keyof typeof UNUSED>(
   kind: Kind,
   instead: string,

@@ -1,6 +1,6 @@
 import type { AgentMember } from "./cluster-responses.js";
 
-/** The answer of GET /v1/agent/self. */
+/** The response of GET /v1/agent/self. */
 export interface AgentSelf {
   config: Record<string, unknown>;
   member: AgentMember | Record<string, unknown>;

@@ -1,6 +1,6 @@
 import { always, any, bool, float, int, list, map, nanos, str, struct, time, uint } from "../schema/builders.js";
 
-/** What a node's agent answers. Sizes in bytes, times in nanoseconds. */
+/** Schemas of a node agent's responses. Sizes are in bytes and times in nanoseconds. */
 
 export const AllocFileSchema = struct("AllocFileInfo", {
   Name: str(),
@@ -100,7 +100,7 @@ export const NodeMetadataSchema = struct("NodeMetaResponse", {
   Dynamic: always(map(any()), {}),
   Static: always(map(str()), {}),
 });
-/** Body of POST /v1/client/metadata: a null takes a key away. */
+/** Body of POST /v1/client/metadata. A null value deletes the key. */
 export const NodeMetadataRequestSchema = struct("NodeMetaApplyRequest", { NodeID: str(), Meta: map(any()) });
 
 /** Body of PUT /v1/client/allocation/:id/restart. */

@@ -25,9 +25,9 @@ import {
 import { RootKeyMetaSchema } from "../objects/acl.js";
 import { ServiceRegistrationSchema } from "../objects/service-registration.js";
 
-/** What answers about nodes, servers, volumes, services and the keyring hold, beside the stored shapes. */
+/** Schemas of the responses about nodes, servers, volumes, services and the keyring that are not stored objects. */
 
-/** What many writes answer. */
+/** The response of many write endpoints. */
 export const IndexResponseSchema = struct("GenericResponse", { Index: uint() });
 
 export const NodeWriteResponseSchema = struct("NodeDrainUpdateResponse", {
@@ -62,19 +62,22 @@ export const NodeContactResponseSchema = struct("NodeContactResponse", {
   HeartbeatTTL: duration(),
   Servers: always(list(str()), []),
   Index: uint(),
-  /** What only the servers decide. */
+  /** The servers own this field, so the node agent learns it from here. */
   SchedulingEligibility: str(),
-  /** The node's identity, where it asked for one. */
+  /** The node's signed identity, if the node requested one. */
   SignedIdentity: omit(str()),
-  /** The cluster that the node now belongs to; empty in a new cluster's first moment, absent from older servers. */
+  /** The cluster that the node now belongs to. Empty until a new cluster has an ID, and absent from older servers. */
   ClusterID: omit(ptr(str())),
 });
-/** A node agent's registration and heartbeat: when to beat next (ns), and where the servers are (`host:httpport`). */
+/**
+ * The response to a node agent's registration or heartbeat: the time until the next heartbeat (ns), and the servers'
+ * addresses (`host:httpport`).
+ */
 export interface NodeContactResponse extends Static<typeof NodeContactResponseSchema> {}
 
 export const IntroductionTokenSchema = struct("ACLCreateClientIntroductionTokenResponse", { JWT: str() });
 
-/** What a node's identity says of it. */
+/** The claims of a node's identity. */
 export const NodeIdentitySchema = struct("NodeIdentityGetResponse", { Claims: map(any()) });
 
 export const SignedIdentitiesSchema = struct("SignedIdentitiesResponse", {
@@ -83,7 +86,7 @@ export const SignedIdentitiesSchema = struct("SignedIdentitiesResponse", {
   ),
 });
 
-/** A server as the members routes answer it. `Port` is that of the exchange of members; `Status` is alive, leaving, left or failed. */
+/** A server in the members endpoints. `Port` is the gossip port. `Status` is alive, leaving, left or failed. */
 const AgentMemberSchema = struct("AgentMember", {
   Name: str(),
   Addr: str(),
@@ -98,7 +101,7 @@ const AgentMemberSchema = struct("AgentMember", {
   DelegateCur: int(),
 });
 export interface AgentMember extends Static<typeof AgentMemberSchema> {}
-/** The answer of GET /v1/agent/members. */
+/** The response of GET /v1/agent/members. */
 export const ServerMembersSchema = struct("ServerMembers", {
   ServerName: str(),
   ServerRegion: str(),
@@ -112,8 +115,8 @@ export const AgentSelfSchema = struct("AgentSelf", {
   member: any(),
   stats: always(map(map(str())), {}),
 });
-const healthy = omit(struct("AgentHealth", { message: str(), ok: bool() }));
-export const AgentHealthSchema = struct("AgentHealthResponse", { client: healthy, server: healthy });
+const componentHealth = omit(struct("AgentHealth", { message: str(), ok: bool() }));
+export const AgentHealthSchema = struct("AgentHealthResponse", { client: componentHealth, server: componentHealth });
 
 export const StateHashSchema = struct("StateHash", { Index: uint(), Hash: str() });
 
@@ -159,7 +162,7 @@ export const SchedulerSetResponseSchema = struct("SchedulerSetConfigurationRespo
   Index: uint(),
 });
 
-/** Durations are texts, as `200ms`. */
+/** Durations are strings here, such as `200ms`. */
 export const AutopilotConfigSchema = struct("AutopilotConfiguration", {
   LastContactThreshold: str(),
   ServerStabilizationTime: str(),
@@ -210,7 +213,7 @@ export const ServiceListSchema = struct("ServiceRegistrationListStub", {
   Namespace: str(),
   Services: list(struct("ServiceRegistrationStub", { ServiceName: str(), Tags: list(str()) })),
 });
-/** An instance as Nomad's API shows it. */
+/** A service instance in the Nomad API. */
 export const ServiceInstanceSchema = struct("ServiceRegistration", {
   ...fieldsOf(ServiceRegistrationSchema, "ID", "ServiceName", "Namespace", "NodeID", "Datacenter", "JobID"),
   ...fieldsOf(ServiceRegistrationSchema, "AllocID", "Tags", "Address", "Port", "CreateIndex", "ModifyIndex"),
@@ -261,7 +264,7 @@ export const SchedulerWorkersSchema = struct("AgentSchedulerWorkerConfig", {
   enabled_schedulers: list(str()),
 });
 
-/** What the servers say of their gossip keys: failures by server, and how many servers have a key. */
+/** The result of a gossip keyring operation: errors by server, and the number of servers that have each key. */
 export const GossipKeysSchema = struct("KeyringResponse", { Messages: map(str()), Keys: map(int()), NumNodes: int() });
 
 export const OidcAuthUrlResponseSchema = struct("ACLOIDCAuthURLResponse", { AuthURL: str() });

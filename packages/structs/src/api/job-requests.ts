@@ -24,7 +24,7 @@ export const JobStabilityRequestSchema = struct("JobStabilityRequest", {
   Stable: bool(),
 });
 
-/** Body of PUT /v1/job/:id/versions/:name/tag; without a version the current one is meant. */
+/** Body of PUT /v1/job/:id/versions/:name/tag. `Version` defaults to the current version. */
 export const JobTagRequestSchema = struct("JobTagRequest", {
   Version: ptr(uint()),
   Description: str(),
@@ -43,7 +43,7 @@ export const JobScaleRequestSchema = struct("JobScaleRequest", {
 });
 export interface JobScaleRequest extends Static<typeof JobScaleRequestSchema> {}
 
-/** Body of the writes about deployments: each reads its own of these fields. */
+/** Body of the deployment write endpoints. Each endpoint reads only some of these fields. */
 export const DeploymentRequestSchema = struct("DeploymentRequest", {
   DeploymentID: str(),
   All: bool(),

@@ -22,16 +22,16 @@ import {
   uint,
 } from "../schema/builders.js";
 
-/** What answers about jobs hold, beside the stored shapes. */
+/** Schemas of the responses about jobs that are not stored objects. */
 
-/** What a body repeats of the answer's headers. `LastContact` in nanoseconds. */
+/** The response headers that some bodies repeat. `LastContact` is in nanoseconds. */
 export const queryMeta = { Index: uint(), LastContact: int(), KnownLeader: bool(), NextToken: str() };
 export interface QueryMeta extends Static<TObject<typeof queryMeta>> {}
 
-const evaluated = { EvalID: str(), EvalCreateIndex: uint() };
+const evalFields = { EvalID: str(), EvalCreateIndex: uint() };
 
 export const JobRegisterResponseSchema = struct("JobRegisterResponse", {
-  ...evaluated,
+  ...evalFields,
   JobModifyIndex: uint(),
   Warnings: str(),
   ...queryMeta,
@@ -39,7 +39,7 @@ export const JobRegisterResponseSchema = struct("JobRegisterResponse", {
 export interface JobRegisterResponse extends Static<typeof JobRegisterResponseSchema> {}
 
 export const JobDeregisterResponseSchema = struct("JobDeregisterResponse", {
-  ...evaluated,
+  ...evalFields,
   JobModifyIndex: uint(),
   VolumeEvalID: str(),
   VolumeEvalIndex: uint(),
@@ -55,11 +55,11 @@ export const JobValidateResponseSchema = struct("JobValidateResponse", {
 });
 export interface JobValidateResponse extends Static<typeof JobValidateResponseSchema> {}
 
-export const PeriodicForceResponseSchema = struct("PeriodicForceResponse", { ...evaluated, Index: uint() });
+export const PeriodicForceResponseSchema = struct("PeriodicForceResponse", { ...evalFields, Index: uint() });
 
 export const JobDispatchResponseSchema = struct("JobDispatchResponse", {
   DispatchedJobID: str(),
-  ...evaluated,
+  ...evalFields,
   JobCreateIndex: uint(),
   Index: uint(),
 });
@@ -93,7 +93,7 @@ export interface NestedDiff {
   Fields: Static<typeof FieldDiffSchema>[] | null;
   Objects: NestedDiff[] | null;
 }
-const difference = {
+const diffFields = {
   Type: str(),
   Fields: list(FieldDiffSchema),
   // Blocks within blocks, to any depth.
@@ -108,12 +108,12 @@ const difference = {
 };
 export const JobDiffSchema = struct("JobDiff", {
   ID: str(),
-  ...difference,
+  ...diffFields,
   TaskGroups: list(
     struct("TaskGroupDiff", {
       Name: str(),
-      ...difference,
-      Tasks: list(struct("TaskDiff", { Name: str(), ...difference, Annotations: list(str()) })),
+      ...diffFields,
+      Tasks: list(struct("TaskDiff", { Name: str(), ...diffFields, Annotations: list(str()) })),
       Updates: map(uint()),
     }),
   ),
@@ -137,7 +137,7 @@ export const JobPlanResponseSchema = struct("JobPlanResponse", {
   Index: uint(),
 });
 
-/** How a job is, the worst first: lists are sorted by it. */
+/** A job's health states, worst first. Job lists are sorted in this order. */
 export const JobHealthState = {
   failed: "failed",
   crashing: "crashing",
@@ -151,7 +151,7 @@ export const JobHealthState = {
 } as const;
 export type JobHealthState = (typeof JobHealthState)[keyof typeof JobHealthState];
 
-/** How a task failed last. */
+/** The most recent failure of a task. */
 const JobTaskFailureSchema = struct("JobTaskFailure", {
   AllocID: str(),
   AllocName: str(),
@@ -165,15 +165,15 @@ const JobTaskFailureSchema = struct("JobTaskFailure", {
 });
 export interface JobTaskFailure extends Static<typeof JobTaskFailureSchema> {}
 
-/** One of `JobHealthState` with its reason. Steppe's own. */
+/** A job's `JobHealthState` and the reason for it. A Steppe extension. */
 export const JobHealthSchema = struct("JobHealth", {
   State: str(),
   Description: str(),
   Restarts: uint(),
-  /** By group: allocations that are there, but crash or fail their checks. Only groups that have some. */
+  /** The number of allocations that crash or fail their checks, by group. Groups with none are omitted. */
   Unhealthy: map(uint()),
   LastFailure: ptr(JobTaskFailureSchema),
-  /** When it may be another one without anything happening; left out where it cannot. */
+  /** The time at which the state can change just because time has passed. Omitted if it cannot. */
   ValidUntil: omit(nanos()),
 });
 export interface JobHealth extends Omit<Static<typeof JobHealthSchema>, "State"> {
@@ -236,7 +236,7 @@ export const ScalingPolicyStubSchema = struct("ScalingPolicyListStub", {
 });
 
 export const DeploymentUpdateResponseSchema = struct("DeploymentUpdateResponse", {
-  ...evaluated,
+  ...evalFields,
   DeploymentModifyIndex: uint(),
   RevertedJobVersion: ptr(uint()),
   Index: uint(),
@@ -314,7 +314,7 @@ export const ExplanationSchema = struct("Explanation", {
   Groups: always(list(GroupExplanationSchema), []),
 });
 
-/** The same of an evaluation, with what it noted itself. */
+/** The same explanation for an evaluation, with the results that the evaluation recorded. */
 export const EvaluationExplanationSchema = struct("EvaluationExplanation", {
   ...ExplanationSchema.properties,
   EvalID: str(),

@@ -11,7 +11,7 @@ import { AllocatedResourcesSchema } from "../objects/resources.js";
 import { bool, fieldsOf, int, list, map, nanos, omit, ptr, str, struct, uint } from "../schema/builders.js";
 import { TaskStateSchema } from "../objects/task-state.js";
 
-/** The shapes of what lists show, beside the functions of stubs.ts which make them. */
+/** Schemas of the entries of list responses. The functions that build them are in stubs.ts. */
 
 export const JobListStubSchema = struct("JobListStub", {
   ...fieldsOf(JobSchema, "ID", "ParentID", "Name", "Namespace", "Datacenters", "NodePool", "Multiregion", "Type"),
@@ -52,6 +52,6 @@ export const AllocListStubSchema = struct("AllocListStub", {
   RescheduleTracker: ptr(RescheduleTrackerSchema),
   PreemptedAllocations: list(str()),
   PreemptedByAllocation: str(),
-  /** Until when it counts as crashing; only where it has crashed. Steppe's own. */
+  /** The allocation counts as crashing until this time. Set only after a crash. A Steppe extension. */
   CrashingUntil: omit(nanos()),
 });

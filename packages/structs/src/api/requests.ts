@@ -4,7 +4,7 @@ import { type Job, JobSchema, JobSubmissionSchema } from "../objects/job.js";
 import { NodeSchema } from "../objects/node.js";
 import { any, bool, duration, int, list, map, ptr, str, struct, uint } from "../schema/builders.js";
 
-/** Body of PUT /v1/jobs and PUT /v1/job/:id. The query's region and namespace beat the body's. */
+/** Body of PUT /v1/jobs and PUT /v1/job/:id. The query's region and namespace override the body's. */
 export const JobRegisterRequestSchema = struct("JobRegisterRequest", {
   Job: ptr(JobSchema),
   Submission: ptr(JobSubmissionSchema),
@@ -64,7 +64,7 @@ export const NodeEligibilityRequestSchema = struct("NodeUpdateEligibilityRequest
   Eligibility: str(),
 });
 
-/** How long a node's allocations have to move; in nanoseconds, and below 0 no time at all. */
+/** `Deadline` is the time that allocations have to migrate, in nanoseconds. A negative value stops them at once. */
 const DrainSpecSchema = struct("DrainSpec", { Deadline: duration(), IgnoreSystemJobs: bool() });
 
 /** Body of PUT /v1/node/:id/drain. `Deadline` in nanoseconds. */
@@ -78,10 +78,10 @@ export const NodeDrainRequestSchema = struct("NodeUpdateDrainRequest", {
 /** Body of PUT /v1/node/:id/register, from a node agent. */
 export const NodeRegisterRequestSchema = struct("NodeRegisterRequest", {
   Node: ptr(NodeSchema),
-  /** By which a new node is let in: an introduction, or the identity that it has had. */
+  /** A new node authenticates with an introduction token, or with an identity that it was issued earlier. */
   IntroductionToken: str(),
   Identity: str(),
-  /** Asks for a node identity. */
+  /** Requests a signed node identity. */
   WantsIdentity: bool(),
 });
 
@@ -89,21 +89,21 @@ export const NodeRegisterRequestSchema = struct("NodeRegisterRequest", {
 export const NodeHeartbeatRequestSchema = struct("NodeHeartbeatRequest", {
   Status: str(),
   WantsIdentity: bool(),
-  /** The agent goes away: its allocations are to move first. */
+  /** Set when the agent is shutting down and wants its allocations drained first. */
   Drain: ptr(DrainSpecSchema),
 });
 
 /** Body of PUT /v1/nodes/adopt: the cluster that the nodes' allocations came from. */
 export const NodeAdoptionRequestSchema = struct("NodeAdoptionRequest", { ClusterID: str() });
 
-/** Body of PUT /v1/acl/identity/client-introduction-token. `TTL` is a duration as text, or nanoseconds. */
+/** Body of PUT /v1/acl/identity/client-introduction-token. `TTL` is a duration string or nanoseconds. */
 export const IntroductionTokenRequestSchema = struct("ACLCreateClientIntroductionTokenRequest", {
   NodeName: str(),
   NodePool: str(),
   TTL: any<string | number | null>(),
 });
 
-/** Body of PUT /v1/client/identity/renew: which node, where it is not the one of the agent that is asked. */
+/** Body of PUT /v1/client/identity/renew. `NodeID` defaults to the node of the agent that receives the request. */
 export const NodeIdentityRenewRequestSchema = struct("NodeIdentityRenewRequest", { NodeID: str() });
 
 /** Body of PUT /v1/agent/keyring/install, use and remove: the key in base64. */

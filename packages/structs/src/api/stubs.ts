@@ -14,7 +14,7 @@ export interface JobListStub extends Omit<Static<typeof JobListStubSchema>, "Job
   JobSummary: JobSummary | null;
 }
 
-/** The list entry of a job: `meta` adds its metadata, `counts` how many allocations its groups want in all. */
+/** Builds a job's list entry. `meta` adds its metadata, and `counts` adds the sum of its groups' counts. */
 export function jobListStub(
   job: Job,
   summary: JobSummary | undefined,
@@ -31,7 +31,7 @@ export function jobListStub(
     Type: job.Type,
     Priority: job.Priority,
     Periodic: job.Periodic !== null,
-    // What was dispatched is a run, though it keeps its parent's parameters.
+    // A dispatched job is not parameterized, although it keeps its parent's `parameterized` block.
     ParameterizedJob: isParameterized(job),
     Stop: job.Stop,
     Status: job.Status,
@@ -48,12 +48,12 @@ export function jobListStub(
 
 const countSum = (job: Job): number => (job.TaskGroups ?? []).reduce((sum, group) => sum + group.Count, 0);
 
-/** A node in GET /v1/nodes. Key order is the API's; `Meta` is there only where it was asked for. */
+/** A node in GET /v1/nodes. Key order is the API's. `Meta` is present only if it was requested. */
 export interface NodeListStub extends Static<typeof NodeListStubSchema> {}
 
 /**
- * The list entry of a node: `resources` adds what it has, `os` the attributes that name its operating system, `meta` what its
- * operator says of it, such as the rack it is in.
+ * Builds a node's list entry. `resources` adds its resources, `os` adds the name of its operating system, and `meta`
+ * adds its metadata, such as its rack.
  */
 export function nodeListStub(
   node: Node,
@@ -99,7 +99,7 @@ const NO_TRANSITION: DesiredTransition = Object.freeze({
 /** An allocation in a list. Key order is the API's; nothing is left out. */
 export interface AllocListStub extends Static<typeof AllocListStubSchema> {}
 
-/** The list entry of an allocation. Task states are in unless told otherwise, resources only when asked for. */
+/** Builds an allocation's list entry. Task states are included by default, and resources only on request. */
 export function allocListStub(
   alloc: Allocation,
   options: { resources?: boolean; taskStates?: boolean } = {},

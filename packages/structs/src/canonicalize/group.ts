@@ -13,16 +13,16 @@ import type { TaskGroup } from "../objects/task-group.js";
 
 /** What canonicalization needs besides the job. Without `uuid`, new scaling policies keep an empty ID. */
 export interface CanonicalizeContext {
-  /** When the job was submitted, in nanoseconds; 0 keeps the input's `SubmitTime`. */
+  /** The submission time in nanoseconds. 0 keeps the input's `SubmitTime`. */
   nowNs?: number;
   region?: string;
   namespace?: string;
-  /** The job that is registered under the same ID: scaling policies keep their IDs. */
+  /** The job that is currently registered under this ID, so that scaling policies keep their IDs. */
   existing?: Job | undefined;
   uuid?: () => string;
 }
 
-/** What a group's canonicalization takes from its job. */
+/** The defaults that a group inherits from its job. */
 export interface JobDefaults {
   job: Job;
   update: UpdateStrategy | null;
@@ -47,7 +47,7 @@ const VAULT: Readonly<Constraint> = Object.freeze({
   Operand: "semver",
 });
 
-/** Completes a group in place; `input` is what was sent for it. */
+/** Fills in a group's defaults in place. `input` is the group as the client sent it. */
 export function canonicalGroup(input: Input<TaskGroup>, group: TaskGroup, defaults: JobDefaults): void {
   const { job } = defaults;
   if (input.Count === null || input.Count === undefined) group.Count = input.Scaling?.Min ?? 1;
@@ -72,7 +72,7 @@ function canonicalPolicies(input: Input<TaskGroup>, group: TaskGroup, defaults: 
   group.RestartPolicy.Mode ||= base.Mode;
   group.Update = defaults.update || input.Update ? mergeUpdate(defaults.update ?? DEFAULT_UPDATE, input.Update) : null;
   group.Migrate = defaults.migrate ? merge(defaults.migrate, input.Migrate) : group.Migrate;
-  // System and sysbatch jobs have no default: what was sent stays, for validation to refuse.
+  // System and sysbatch jobs have no default. Keep any policy that the client sent, so that validation rejects it.
   if (defaults.reschedule) group.ReschedulePolicy = merge(defaults.reschedule, input.ReschedulePolicy);
 }
 
@@ -85,7 +85,7 @@ function canonicalScaling(input: Input<TaskGroup>, group: TaskGroup, { job, cont
   policy.ID = before?.ID || policy.ID || (context.uuid?.() ?? "");
 }
 
-/** What the group's services and secrets need of a node, as constraints that the job did not have to write. */
+/** Adds the node constraints that the group's services and Vault blocks imply. */
 function addImplicitConstraints(group: TaskGroup): void {
   const services = [...(group.Services ?? []), ...group.Tasks.flatMap((task) => task.Services ?? [])];
   const needed: Readonly<Constraint>[] = [];

@@ -7,8 +7,9 @@ import { fill } from "../decode/normalize.js";
 import { JOB_DEFAULT_PRIORITY, JobType, NAMESPACE_DEFAULT, NODE_POOL_DEFAULT } from "../objects/status.js";
 
 /**
- * The stored shape of a job: every key present, every default of its type filled in. The input is what `decodeJob` gave (or
- * written by hand, with exact key names) and is not changed. Never throws: `validateJob` judges the result.
+ * Returns a job in its stored form, with every key present and the defaults of its type filled in. The input comes from
+ * `decodeJob`, or is a literal with exact key names, and is not modified. This never throws: `validateJob` checks the
+ * result.
  */
 export function canonicalizeJob(input: JobInput, context: CanonicalizeContext = {}): Job {
   const job = fill(JobSchema, input) as Job;
@@ -20,7 +21,7 @@ export function canonicalizeJob(input: JobInput, context: CanonicalizeContext = 
   job.Datacenters ??= ["*"];
   if (context.nowNs) job.SubmitTime = context.nowNs;
   const defaults = jobDefaults(input, job, context);
-  // Only these two of the job's own block are stored: the rest lives in the groups.
+  // The job stores only these two fields of its update block. The others are stored in the groups.
   job.Update = defaults.update
     ? { ...NO_UPDATE, Stagger: defaults.update.Stagger, MaxParallel: defaults.update.MaxParallel }
     : { ...NO_UPDATE };
@@ -36,15 +37,15 @@ export function canonicalizeJob(input: JobInput, context: CanonicalizeContext = 
 }
 
 function jobDefaults(input: JobInput, job: Job, context: CanonicalizeContext): JobDefaults {
-  const rolls = job.Type === JobType.service || job.Type === JobType.system;
+  const hasRollingUpdates = job.Type === JobType.service || job.Type === JobType.system;
   const given = isNoUpdate(input.Update) ? null : input.Update;
-  const update = given || rolls ? mergeUpdate(DEFAULT_UPDATE, given) : null;
+  const update = given || hasRollingUpdates ? mergeUpdate(DEFAULT_UPDATE, given) : null;
   const migrate = input.Migrate || job.Type === JobType.service ? merge(DEFAULT_MIGRATE, input.Migrate) : null;
   const reschedule = DEFAULT_RESCHEDULE[job.Type];
   return { job, update, migrate, reschedule: reschedule ? merge(reschedule, input.Reschedule) : null, context };
 }
 
-/** Whoever registers a job as it was read sends the block that stands for none. */
+/** A client that reads a job and registers it again sends `NO_UPDATE`, which means that there is no update block. */
 function isNoUpdate(update: JobInput["Update"]): boolean {
   return Object.entries(NO_UPDATE).every(([key, value]) => update?.[key as keyof typeof NO_UPDATE] === value);
 }

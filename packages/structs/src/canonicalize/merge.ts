@@ -1,7 +1,7 @@
 import type { UpdateStrategy } from "../objects/policies.js";
 import type { Input } from "../schema/builders.js";
 
-/** `base` with what `input` says. */
+/** Returns `base`, overridden by the non-null values of `input`. */
 export function merge<T extends object>(base: T, input: Input<T> | null | undefined): T {
   const out = { ...base };
   if (!input) return out;
@@ -12,7 +12,7 @@ export function merge<T extends object>(base: T, input: Input<T> | null | undefi
   return out;
 }
 
-/** As `merge`, but an empty health check says nothing. */
+/** Like `merge`, but an empty `HealthCheck` counts as unset. */
 export function mergeUpdate(base: UpdateStrategy, input: Input<UpdateStrategy> | null | undefined): UpdateStrategy {
   const out = merge(base, input);
   out.HealthCheck ||= base.HealthCheck;

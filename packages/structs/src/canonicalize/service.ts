@@ -4,7 +4,7 @@ import type { Service } from "../objects/service.js";
 import type { TaskGroup } from "../objects/task-group.js";
 import type { Task } from "../objects/task.js";
 
-/** Completes a service of a group, or of a task, in place. */
+/** Fills in the defaults of a group's or task's service in place. */
 export function canonicalService(
   input: Input<Service>,
   service: Service,
@@ -33,7 +33,7 @@ export function canonicalService(
   if (proxy) proxy.ConnectTimeout ??= 5e9;
 }
 
-/** A service without a name is called after its job, group and task; names may contain those as `${JOB}` and so on. */
+/** Expands `${JOB}`, `${TASKGROUP}`, `${TASK}` and `${BASE}`. An empty name defaults to `job-group-task`. */
 function interpolateName(name: string, { job, group, task }: { job: Job; group: TaskGroup; task?: Task }): string {
   const base = task ? `${job.Name}-${group.Name}-${task.Name}` : `${job.Name}-${group.Name}`;
   if (name === "") return base;

@@ -21,7 +21,7 @@ const DEFAULT_IDENTITY: Readonly<WorkloadIdentity> = Object.freeze({
   ExtraClaims: null,
 });
 
-/** Completes a task in place; `input` is what was sent for it. */
+/** Fills in a task's defaults in place. `input` is the task as the client sent it. */
 export function canonicalTask(input: Input<Task>, task: Task, parent: { job: Job; group: TaskGroup }): void {
   if (task.Config && Object.keys(task.Config).length === 0) task.Config = null;
   canonicalResources(input, task);
@@ -44,9 +44,9 @@ export function canonicalTask(input: Input<Task>, task: Task, parent: { job: Job
 
 function canonicalResources(input: Input<Task>, task: Task): void {
   const resources = task.Resources;
-  const asked = input.Resources ?? {};
-  if (asked.CPU === null || asked.CPU === undefined) resources.CPU = asked.Cores ? 0 : DEFAULT_CPU_MHZ;
-  if (asked.MemoryMB === null || asked.MemoryMB === undefined) resources.MemoryMB = DEFAULT_MEMORY_MB;
+  const requested = input.Resources ?? {};
+  if (requested.CPU === null || requested.CPU === undefined) resources.CPU = requested.Cores ? 0 : DEFAULT_CPU_MHZ;
+  if (requested.MemoryMB === null || requested.MemoryMB === undefined) resources.MemoryMB = DEFAULT_MEMORY_MB;
   resources.Networks?.forEach(canonicalNetwork);
 }
 

@@ -18,8 +18,8 @@ const errors = defineErrors({
 });
 
 /**
- * @param listCopied what the catalog repeats in a check's row
- * @throws 400 as soon as the limit is passed, so the work here is bounded too
+ * @param listCopied returns the values that the catalog copies into a check's row
+ * @throws 400 as soon as the limit is exceeded, so the work here is bounded too
  */
 export function limitCheckCopies<Check>(checks: Iterable<Check>, listCopied: (check: Check) => unknown[]): void {
   let characters = 0;

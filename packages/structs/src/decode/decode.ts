@@ -6,8 +6,8 @@ import type { Input } from "../schema/builders.js";
 import { checkTypes } from "../schema/type-check.js";
 
 /**
- * Reads a value as a client sent it: keys in any case, unknown keys dropped, null as if not sent.
- * Throws SteppeError 400 with Go's text, which names the field, where a type is wrong or a list too long.
+ * Decodes a value from a client: keys match in any case, unknown keys are dropped, and null counts as absent. Throws a
+ * SteppeError (400) that names the field if a type is wrong or a list is too long. Type errors use Go's wording.
  */
 export function decodeInput<S extends TSchema>(schema: S, value: unknown): Input<Static<S>> {
   const input = normalize(schema, value);
@@ -16,10 +16,10 @@ export function decodeInput<S extends TSchema>(schema: S, value: unknown): Input
   return input as Input<Static<S>>;
 }
 
-/** As `decodeInput`, with all keys present: zero values where nothing was sent. */
+/** Like `decodeInput`, but fills in zero values, so that all keys are present. */
 export function decode<S extends TSchema>(schema: S, value: unknown): Static<S> {
   return fill(schema, decodeInput(schema, value));
 }
 
-/** A job as a client sent it; `canonicalizeJob` makes the stored shape of it. */
+/** Decodes a job from a client. `canonicalizeJob` turns the result into the stored form. */
 export const decodeJob = (value: unknown): JobInput => decodeInput<typeof JobSchema>(JobSchema, value);

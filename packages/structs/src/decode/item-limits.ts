@@ -6,11 +6,11 @@ import { formatPlace } from "./json-limits.js";
 import { type Shape, shapeOf } from "../schema/shape.js";
 
 // A body's size does not bound the work that it causes: two bytes, `{}`, become a task with a hundred fields, which is
-// validated, compared and applied in one turn of the event loop. So the items are counted before they are filled in.
+// validated, compared and applied without yielding to the event loop. So items are counted before they are filled in.
 
-/** The items of one list or map of a request. Free-form values are only stored, and may have more. */
+/** The item limit for one list or map in a request. Free-form values are only stored, so they are exempt. */
 export const ITEMS_MAX = 10_000;
-/** The totals of a job. */
+/** The limits for a whole job. */
 const JOB_MAX = { groups: 2500, tasks: 2500, "items in lists and maps": 50_000 };
 
 type Totals = Record<keyof typeof JOB_MAX, number>;
@@ -24,12 +24,12 @@ const errors = defineErrors({
   },
 });
 
-/** Checks a value whose keys and types fit the schema. @throws 400 that names the place */
+/** Enforces the item limits on a value that already fits the schema. @throws 400 that names the path */
 export function checkItems(schema: TSchema, value: unknown): void {
   walk(shapeOf(schema), value, [], undefined);
 }
 
-/** Recurses as deeply as the schema is nested, whatever the value. `job` has the totals of the job that it is in. */
+/** The schema bounds the recursion depth, whatever the value. `job` holds the running totals of the enclosing job. */
 function walk(shape: Shape, value: unknown, place: Place, job: Totals | undefined): void {
   if (shape.kind === "scalar" || typeof value !== "object" || value === null) return;
   const keys = Array.isArray(value) ? [...value.keys()] : Object.keys(value);

@@ -3,8 +3,8 @@ import type { TSchema } from "@sinclair/typebox";
 import { isEmpty, type Shape, shapeOf, type StructShape } from "../schema/shape.js";
 
 /**
- * Renames keys to their exact case, drops unknown keys and nulls, and takes a duration's text for its nanoseconds. Values of a wrong type stay where they are: telling is the
- * validator's work. Free-form values are handed through by reference.
+ * Corrects the case of keys, drops unknown keys and nulls, and converts duration strings to nanoseconds. Values of the
+ * wrong type are left for the validator to report. Free-form values are passed through by reference.
  */
 export function normalize(schema: TSchema, value: unknown): unknown {
   return normalizeShape(shapeOf(schema), value);
@@ -47,8 +47,8 @@ function normalizeStruct(shape: StructShape, value: Record<string, unknown>): Re
 }
 
 /**
- * Gives a normalized value all keys of its shape in their order: zero values where nothing was sent, null for empty lists and
- * maps, and no `omit` key that is empty. The result shares only free-form values with the input.
+ * Gives a normalized value all keys of its schema, in order. Missing values become zero values, empty lists and maps
+ * become null, and empty `omit` keys are left out. The result shares only free-form values with the input.
  */
 export function fill(schema: TSchema, value: unknown): unknown {
   return fillShape(shapeOf(schema), value);
@@ -85,7 +85,7 @@ function fillStruct(shape: StructShape, value: Record<string, unknown>): Record<
     if (item === null || item === undefined) continue;
     const field = shape.byName.get(key);
     if (!field || (field.optional && isEmpty(item))) continue;
-    // An empty text says nothing where the default is not empty: `restart`, `consul`, `default`.
+    // An empty string counts as unset, so that a default such as `restart`, `consul` or `default` applies.
     if (item === "" && field.shape.zero !== null) continue;
     out[key] = field.shape.kind === "scalar" ? item : fillShape(field.shape, item);
   }
@@ -93,12 +93,12 @@ function fillStruct(shape: StructShape, value: Record<string, unknown>): Record<
   return out;
 }
 
-/** Nothing in the list can need renaming or replacing. */
+/** Whether the items are all non-null scalars, which need no normalization. */
 function isFlat(items: Shape, values: unknown[]): boolean {
   return items.kind === "scalar" && !values.includes(null);
 }
 
-/** What Go leaves in a list where null was sent. */
+/** The value that Go's decoder substitutes for a null item. */
 function zeroOf(shape: Shape): unknown {
   return shape.kind === "struct" ? {} : shape.zero;
 }

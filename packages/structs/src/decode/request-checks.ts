@@ -15,7 +15,7 @@ import {
 import { ServiceUpdateRequestSchema } from "../objects/service-registration.js";
 import { useCheck } from "../schema/type-check.js";
 
-/** The schemas whose checks are big or often asked for. */
+/** The schemas whose validators are large or frequently used. */
 export const checkedSchemas = [
   JobSchema,
   NodeSchema,
@@ -32,8 +32,8 @@ export const checkedSchemas = [
 ];
 
 /**
- * Makes the checks of request bodies ready: to be called before a server takes part in Raft, so that no request holds up heartbeats.
- * Where they were not compiled with the program, that takes about 0.1 s.
+ * Prepares the validators of request bodies. A server calls this before it joins Raft, so that compiling one cannot
+ * delay heartbeats. It takes about 0.1 s unless the validators were precompiled in the bundle.
  */
 export function warmRequestChecks(): void {
   for (const [i, schema] of checkedSchemas.entries()) useCheck(schema, compiledChecks[i]);

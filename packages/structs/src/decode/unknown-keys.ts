@@ -3,14 +3,14 @@ import type { TSchema } from "@sinclair/typebox";
 import { nodeOf, type SchemaNode } from "../schema/schema-node.js";
 
 export interface UnknownKey {
-  /** Where it is, such as `TaskGroups[0].Cuont`. */
+  /** The key's path, such as `TaskGroups[0].Cuont`. */
   readonly path: string;
   readonly key: string;
-  /** The keys that there are in its place. */
+  /** The valid keys at that path. */
   readonly known: readonly string[];
 }
 
-/** The keys of a value that its schema does not have: the API would pass over them without a word. Case does not count, as for the API. */
+/** Finds the keys that the schema lacks, which the API would silently ignore. Like the API, it ignores case. */
 export function unknownKeys(schema: TSchema, value: unknown): UnknownKey[] {
   const found: UnknownKey[] = [];
   walk(nodeOf(schema), value, "", found);

@@ -1,6 +1,6 @@
 import type { Job } from "../objects/job.js";
 
-/** What changes of a job without anyone changing its specification. */
+/** The fields of a job that can change without a change to its specification. */
 const NOT_SPEC: ReadonlySet<string> = new Set([
   "Status",
   "StatusDescription",
@@ -14,49 +14,49 @@ const NOT_SPEC: ReadonlySet<string> = new Set([
   "VersionTag",
 ]);
 
-/** Both canonical jobs ask for the same. Indexes of scaling policies count, as in Nomad. */
+/** Whether two canonical jobs have the same specification. As in Nomad, scaling policies' indexes are compared too. */
 export function jobSpecEqual(a: Job, b: Job): boolean {
   for (const key in a) {
     if (NOT_SPEC.has(key)) continue;
     if (!deepEqual(a[key as keyof Job], b[key as keyof Job])) return false;
   }
-  // A key that may be left out is not among those of a job without it.
+  // The first loop misses optional keys that only `b` has.
   for (const key in b) if (!(key in a) && b[key as keyof Job] !== undefined && !NOT_SPEC.has(key)) return false;
   return true;
 }
 
 /**
- * Same JSON values, whatever the order of keys; a missing key equals undefined. Entries of the log are applied with it: what is still to be
- * compared waits in a list and not on the stack, whose size differs between processes.
+ * Compares JSON values. Key order is ignored, and a missing key equals undefined. It does not recurse, because it runs
+ * while log entries are applied and must not depend on the stack size, which differs between processes.
  */
 export function deepEqual(a: unknown, b: unknown): boolean {
-  const waiting: unknown[] = [a, b];
-  while (waiting.length > 0) {
-    const [right, left] = [waiting.pop(), waiting.pop()];
+  const pending: unknown[] = [a, b];
+  while (pending.length > 0) {
+    const [right, left] = [pending.pop(), pending.pop()];
     if (left === right) continue;
     if (typeof left !== "object" || typeof right !== "object" || left === null || right === null) return false;
     if (Array.isArray(left) !== Array.isArray(right)) return false;
-    const alike = Array.isArray(left)
-      ? compareItems(left, right as unknown[], waiting)
-      : compareFields(left as Record<string, unknown>, right as Record<string, unknown>, waiting);
-    if (!alike) return false;
+    const mayBeEqual = Array.isArray(left)
+      ? compareItems(left, right as unknown[], pending)
+      : compareFields(left as Record<string, unknown>, right as Record<string, unknown>, pending);
+    if (!mayBeEqual) return false;
   }
   return true;
 }
 
-/** Whether both may be equal: pairs that have to be looked into are added to `waiting`. */
-function compareItems(left: readonly unknown[], right: readonly unknown[], waiting: unknown[]): boolean {
+/** Returns false if the lengths differ. Otherwise adds the pairs that need a deeper comparison to `pending`. */
+function compareItems(left: readonly unknown[], right: readonly unknown[], pending: unknown[]): boolean {
   if (left.length !== right.length) return false;
-  for (let i = 0; i < left.length; i++) if (left[i] !== right[i]) waiting.push(left[i], right[i]);
+  for (let i = 0; i < left.length; i++) if (left[i] !== right[i]) pending.push(left[i], right[i]);
   return true;
 }
 
-function compareFields(left: Record<string, unknown>, right: Record<string, unknown>, waiting: unknown[]): boolean {
+function compareFields(left: Record<string, unknown>, right: Record<string, unknown>, pending: unknown[]): boolean {
   let keys = 0;
   for (const key in left) {
     if (left[key] === undefined) continue;
     keys++;
-    if (left[key] !== right[key]) waiting.push(left[key], right[key]);
+    if (left[key] !== right[key]) pending.push(left[key], right[key]);
   }
   for (const key in right) if (right[key] !== undefined) keys--;
   return keys === 0;

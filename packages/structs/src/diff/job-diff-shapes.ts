@@ -6,27 +6,27 @@ import { TaskSchema } from "../objects/task.js";
 /** How a block within a job is compared. */
 export interface ObjectRule {
   readonly key: string;
-  /** What the difference is called. */
+  /** The name shown in the diff. */
   readonly name: string;
-  /** One block, a list or map of blocks, a list of texts, or whatever is there. */
+  /** A single block, a list or map of blocks, a list of strings, or a free-form value. */
   readonly kind: "struct" | "list" | "map" | "texts" | "free";
   readonly shape?: DiffShape;
-  /** The field that says which blocks of two lists are the same one. */
+  /** The field by which blocks in the old and new lists are matched. */
   readonly identity?: string;
-  /** Of something that is new or gone as a whole it would only repeat what is said elsewhere. */
+  /** Omits the block if its parent is added or deleted as a whole, because it would repeat the group's values. */
   readonly onlyEdited?: boolean;
-  /** Fields that stayed are left out. */
+  /** Omits unchanged fields. */
   readonly withoutContext?: boolean;
 }
 
-/** What of a block is compared: its plain fields, the maps that are listed among them, the blocks within it. */
+/** The compared parts of a block: scalar fields, maps that are shown as fields, and nested blocks. */
 export interface DiffShape {
   readonly fields: readonly (readonly [string, SchemaNode])[];
   readonly maps: readonly string[];
   readonly objects: readonly ObjectRule[];
 }
 
-/** What is no part of a job's specification, or says nothing to people; by the name of the type. */
+/** Fields that a diff omits, by type name. They are not part of the specification, or are of no use to a reader. */
 const HIDDEN: Readonly<Record<string, readonly string[]>> = {
   Job: [
     "ID",
@@ -57,7 +57,7 @@ const HIDDEN: Readonly<Record<string, readonly string[]>> = {
   Multiregion: ["Hash"],
 };
 
-/** The order in which people know the blocks; what is not here comes after, in the order of its declaration. */
+/** The familiar order of blocks in a diff. Blocks that are not listed follow in declaration order. */
 const ORDER: Readonly<Record<string, readonly string[]>> = {
   TaskGroup: [
     "Constraints",
@@ -87,7 +87,7 @@ const ORDER: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-/** What one of a list is called, by the list's key. */
+/** The display name of one list element, by the list's key. */
 const SINGULAR: Readonly<Record<string, string>> = {
   Constraints: "Constraint",
   Affinities: "Affinity",
@@ -122,13 +122,13 @@ const IDENTITY: Readonly<Record<string, string>> = {
 };
 const RENAMED: Readonly<Record<string, string>> = { Connect: "ConsulConnect" };
 
-/** Of a port that is yet to be chosen the number says nothing. */
+/** Fields that are omitted under one key only. A dynamic port, for example, has no number until it is assigned. */
 const HIDDEN_BY_KEY: Readonly<Record<string, readonly string[]>> = {
   DynamicPorts: ["Value", "IgnoreCollision"],
   ReservedPorts: ["IgnoreCollision"],
 };
 
-/** Jobs, groups and tasks list their maps among their fields. */
+/** The types whose string maps are shown as fields, such as `Meta[owner]`. */
 const LEVELS: ReadonlySet<string> = new Set(["Job", "TaskGroup", "Task"]);
 
 function shapeOf(node: SchemaNode, hiddenHere: readonly string[] = []): DiffShape {
@@ -149,7 +149,7 @@ function shapeOf(node: SchemaNode, hiddenHere: readonly string[] = []): DiffShap
   return { fields, maps, objects: objects.sort((a, b) => rank(a) - rank(b)) };
 }
 
-/** A task's restart policy is its group's unless told: it is shown where it changes. */
+/** A task inherits its group's restart policy, so the diff shows it only when it is edited. */
 function markInherited(rules: ObjectRule[]): void {
   for (const [i, rule] of rules.entries()) if (rule.key === "RestartPolicy") rules[i] = { ...rule, onlyEdited: true };
 }

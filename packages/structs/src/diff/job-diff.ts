@@ -7,7 +7,7 @@ import type { Task } from "../objects/task.js";
 
 export type DiffType = "None" | "Added" | "Deleted" | "Edited";
 
-/** One value that differs, as texts; `""` is no value. */
+/** The old and new value of one field, as strings. `""` means no value. */
 export interface FieldDiff {
   Type: DiffType;
   Name: string;
@@ -16,7 +16,7 @@ export interface FieldDiff {
   Annotations: string[] | null;
 }
 
-/** A block of a job that differs. Of an edited one the fields that stayed are there too, as `None`, for context. */
+/** A block that differs. An edited block also lists its unchanged fields, as `None`, for context. */
 export interface ObjectDiff {
   Type: DiffType;
   Name: string;
@@ -29,9 +29,9 @@ export interface TaskDiff extends ObjectDiff {
 }
 
 export interface TaskGroupDiff extends ObjectDiff {
-  /** Every task, also those that stayed as they were. */
+  /** Every task, including unchanged ones. */
   Tasks: TaskDiff[] | null;
-  /** What a plan will do with the group's allocations, by kind; set by who plans. */
+  /** The planned updates to the group's allocations, counted by kind. Only job plans set it. */
   Updates: Record<string, number> | null;
 }
 
@@ -40,15 +40,15 @@ export interface JobDiff {
   ID: string;
   Fields: FieldDiff[] | null;
   Objects: ObjectDiff[] | null;
-  /** Every group, also those that stayed as they were. */
+  /** Every group, including unchanged ones. */
   TaskGroups: TaskGroupDiff[] | null;
 }
 
 type Values = Readonly<Record<string, unknown>>;
 
 /**
- * What differs between two canonical jobs (undefined: the job does not exist), in the shape of Nomad's plan and versions. Annotations and
- * `Updates` are null: they belong to who plans.
+ * Compares two canonical jobs, in the format of Nomad's plan and versions endpoints. Undefined means that the job does
+ * not exist. `Annotations` and `Updates` are left null for the planner to fill in.
  */
 export function diffJobs(before: Job | undefined, after: Job | undefined): JobDiff {
   const { Fields, Objects } = levelDiff(jobShape, before, after);
@@ -75,7 +75,7 @@ function diffTasks(before: Task | undefined, after: Task | undefined): TaskDiff 
   return { Type, Name: (after ?? before)?.Name ?? "", Fields, Objects, Annotations: null };
 }
 
-/** A job, group or task itself: without the fields that stayed, or a plan's answer would be as long as the job. */
+/** Compares a job, group or task. It omits unchanged fields, or a plan's response would be as long as the job. */
 function levelDiff(
   shape: DiffShape,
   before: object | undefined,
@@ -91,12 +91,12 @@ function levelDiff(
 function diffRule(rule: ObjectRule, before: unknown, after: unknown): ObjectDiff[] {
   if (deepEqual(before ?? null, after ?? null)) return [];
   const kind = rule.kind;
-  if (kind === "texts") return kept(textsDiff(rule.name, texts(before), texts(after)));
-  if (kind === "free") return kept(freeDiff(rule.name, before, after));
-  if (kind === "struct") return kept(structDiff(rule, before as Values | null, after as Values | null));
+  if (kind === "texts") return asList(textsDiff(rule.name, texts(before), texts(after)));
+  if (kind === "free") return asList(freeDiff(rule.name, before, after));
+  if (kind === "struct") return asList(structDiff(rule, before as Values | null, after as Values | null));
   const pairs =
     kind === "map" ? mapPairs(before, after) : listPairs(rule.identity, valuesList(before), valuesList(after));
-  return pairs.flatMap(([old, now]) => kept(structDiff(rule, old, now)));
+  return pairs.flatMap(([old, now]) => asList(structDiff(rule, old, now)));
 }
 
 function structDiff(
@@ -114,7 +114,7 @@ function structDiff(
   return { Type: sideType(before, after), Name: rule.name, Fields: orNull(fields), Objects: orNull(objects) };
 }
 
-/** Whatever is below: `args[0]`, `port_map[0][db]`. */
+/** Compares free-form values by their flattened paths, such as `args[0]` and `port_map[0][db]`. */
 function freeDiff(name: string, before: unknown, after: unknown): ObjectDiff {
   const [old, now] = [new Map<string, string>(), new Map<string, string>()];
   flatten(before, old);
@@ -123,8 +123,8 @@ function freeDiff(name: string, before: unknown, after: unknown): ObjectDiff {
 }
 
 function flatten(value: unknown, into: Map<string, string>): void {
-  const waiting = [{ path: "", value }];
-  for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
+  const stack = [{ path: "", value }];
+  for (let next = stack.pop(); next !== undefined; next = stack.pop()) {
     const { path, value } = next;
     if (value === null || value === undefined) continue;
     if (typeof value !== "object") {
@@ -132,11 +132,11 @@ function flatten(value: unknown, into: Map<string, string>): void {
       continue;
     }
     for (const [key, inner] of Object.entries(value))
-      waiting.push({ path: path === "" && !Array.isArray(value) ? key : `${path}[${key}]`, value: inner });
+      stack.push({ path: path === "" && !Array.isArray(value) ? key : `${path}[${key}]`, value: inner });
   }
 }
 
-/** A list of texts whose order says nothing. */
+/** Compares two lists of strings as sets. */
 function textsDiff(name: string, before: readonly string[], after: readonly string[]): ObjectDiff | undefined {
   const [old, now] = [new Set(before), new Set(after)];
   const fields = [...new Set([...before, ...after])].sort().map((value) => {
@@ -147,7 +147,7 @@ function textsDiff(name: string, before: readonly string[], after: readonly stri
   return { Type, Name: name, Fields: fields, Objects: null };
 }
 
-/** All plain fields, and the maps that count as such (`Meta[owner]`), in the order of their names. */
+/** Compares all scalar fields and the maps that are shown as fields (`Meta[owner]`), sorted by name. */
 function plainFields(
   shape: DiffShape,
   before: Values | null | undefined,
@@ -178,7 +178,7 @@ function fieldDiff(Name: string, Old: string, New: string): FieldDiff {
   return { Type, Name, Old, New, Annotations: null };
 }
 
-/** A field that JSON leaves out while it is empty still has its zero value where its block exists. */
+/** Formats a field. An omitted empty field shows its zero value if its block exists. */
 function fieldText(node: SchemaNode, values: Values | null | undefined, name: string): string {
   if (!values) return "";
   const value = values[name];
@@ -187,7 +187,7 @@ function fieldText(node: SchemaNode, values: Values | null | undefined, name: st
   return node.type === "boolean" ? "false" : "0";
 }
 
-/** Partners in lists: by identity where the block has one, else only equals are partners, which do not differ. */
+/** Pairs old and new blocks by their identity field. Blocks without one are paired only if they are equal. */
 function listPairs(
   identity: string | undefined,
   before: readonly Values[],
@@ -235,7 +235,7 @@ function sideType(before: unknown, after: unknown): DiffType {
 
 const changedFields = (fields: readonly FieldDiff[]): FieldDiff[] => fields.filter(({ Type }) => Type !== "None");
 const orNull = <T>(rows: T[]): T[] | null => (rows.length > 0 ? rows : null);
-const kept = (diff: ObjectDiff | undefined): ObjectDiff[] => (diff ? [diff] : []);
+const asList = (diff: ObjectDiff | undefined): ObjectDiff[] => (diff ? [diff] : []);
 const texts = (value: unknown): readonly string[] => (value ?? []) as readonly string[];
 const valuesList = (value: unknown): readonly Values[] => (value ?? []) as readonly Values[];
 type Plain = string | number | boolean;

@@ -1,10 +1,13 @@
 import type { Static } from "@sinclair/typebox";
 import { always, any, bool, list, map, nanos, omit, ptr, str, struct, time, uint } from "../schema/builders.js";
 
-/** The rules of one policy, as they are written: the answer's `RulesJSON`. Capabilities are those that `Policy` stands for, and its own. */
+/**
+ * A policy's parsed rules, returned as `RulesJSON`. `Capabilities` has both those that `Policy` implies and those that
+ * are listed explicitly.
+ */
 export interface PolicyRules {
   Agent: { Policy: string } | null;
-  /** Keys that no rule has; always null: they are refused. */
+  /** Always null, because a policy with unknown keys is rejected. */
   ExtraKeysHCL: null;
   HostVolumes: NamedRule[] | null;
   Namespaces: NamespaceRule[] | null;
@@ -17,7 +20,7 @@ export interface PolicyRules {
   Sentinel: null;
 }
 
-/** A rule for everything whose name the pattern matches. */
+/** A rule for every object whose name matches the pattern in `Name`. */
 export interface NamedRule {
   Capabilities: string[] | null;
   Name: string;
@@ -28,7 +31,7 @@ export interface NamespaceRule extends NamedRule {
   Variables: { Paths: { PathSpec: string; Capabilities: string[] }[] } | null;
 }
 
-/** The workload whose identity a policy is attached to; each narrows the one before. */
+/** The workload to whose identity a policy is attached. Each field narrows the previous one. */
 export const JobAclSchema = struct("JobACL", { Namespace: str(), JobID: str(), Group: str(), Task: str() });
 
 /** Body of PUT /v1/acl/policy/:name. */
@@ -62,7 +65,7 @@ export const AclPolicyStubSchema = struct("ACLPolicyListStub", {
 const RoleLinkSchema = struct("ACLTokenRoleLink", { ID: str(), Name: str() });
 export interface RoleLink extends Static<typeof RoleLinkSchema> {}
 
-/** Body of PUT /v1/acl/token: `ExpirationTTL` is a duration's text or a number of nanoseconds. */
+/** Body of PUT /v1/acl/token. `ExpirationTTL` is a duration string or a number of nanoseconds. */
 export const AclTokenRequestSchema = struct("ACLToken", {
   AccessorID: str(),
   SecretID: str(),
@@ -76,7 +79,7 @@ export const AclTokenRequestSchema = struct("ACLToken", {
 });
 export interface AclTokenRequest extends Static<typeof AclTokenRequestSchema> {}
 
-const tokenRights = {
+const tokenFields = {
   Name: str(),
   Type: str(),
   Policies: list(str()),
@@ -87,16 +90,16 @@ const tokenRights = {
   ExpirationTime: ptr(str()),
   ...indexes,
 };
-/** A token as it is stored, and read one by one; lists leave the secret out. */
+/** A token as it is stored and read individually. Lists omit the secret. */
 export const AclTokenSchema = struct("ACLToken", {
   ExpirationTTL: str(),
   AccessorID: str(),
   SecretID: str(),
-  ...tokenRights,
+  ...tokenFields,
 });
 export interface AclToken extends Static<typeof AclTokenSchema> {}
 
-export const AclTokenStubSchema = struct("ACLTokenListStub", { AccessorID: str(), ...tokenRights });
+export const AclTokenStubSchema = struct("ACLTokenListStub", { AccessorID: str(), ...tokenFields });
 
 export const TokenType = { client: "client", management: "management" } as const;
 
@@ -119,7 +122,7 @@ export const AclRoleSchema = struct("ACLRole", {
 });
 export interface AclRole extends Static<typeof AclRoleSchema> {}
 
-/** A token that is exchanged once for the token that made it. `ExpiresAt` is RFC 3339. */
+/** A token that can be exchanged once for the token that created it. `ExpiresAt` is RFC 3339. */
 export const OneTimeTokenSchema = struct("OneTimeToken", {
   OneTimeSecretID: str(),
   AccessorID: str(),
@@ -182,7 +185,7 @@ export const AuthMethodRequestSchema = struct("ACLAuthMethod", {
 });
 export interface AuthMethodRequest extends Static<typeof AuthMethodRequestSchema> {}
 
-/** A way to get a token for a proof of identity that somebody else gave. Durations are texts. */
+/** A login method that exchanges a credential from an external identity provider for a token. Durations are strings. */
 export const AuthMethodSchema = struct("ACLAuthMethod", {
   MaxTokenTTL: str(),
   Name: str(),
@@ -190,7 +193,7 @@ export const AuthMethodSchema = struct("ACLAuthMethod", {
   TokenLocality: str(),
   TokenNameFormat: str(),
   Default: bool(),
-  // Given through the Consul-compatible API only.
+  // Only the Consul-compatible API sets these.
   DisplayName: omit(str()),
   Description: omit(str()),
   Config: AuthMethodConfigSchema,
@@ -221,7 +224,7 @@ export const BindingRuleRequestSchema = struct("ACLBindingRule", {
 
 export interface BindingRuleRequest extends Static<typeof BindingRuleRequestSchema> {}
 
-/** Which rights somebody gets who logs in by a method and whom the selector matches. */
+/** Grants permissions to users who log in through the auth method and match the selector. */
 export const BindingRuleSchema = struct("ACLBindingRule", {
   ID: str(),
   Description: str(),
@@ -261,8 +264,9 @@ export const OidcCompleteAuthRequestSchema = struct("ACLOIDCCompleteAuthRequest"
 });
 
 /**
- * What is no secret of a root key. `State` is `active`, `inactive`, `prepublished`, or `rekeying` while variables are encrypted anew;
- * `PublishTime` is when a prepublished key becomes active, 0 for others. Times in nanoseconds.
+ * A root key's non-secret metadata. `State` is `active`, `inactive`, `prepublished`, or `rekeying` while variables are
+ * being re-encrypted. `PublishTime` is when a prepublished key becomes active, and 0 for other keys. Times are in
+ * nanoseconds.
  */
 export const RootKeyMetaSchema = struct("RootKeyMeta", {
   KeyID: str(),
@@ -273,11 +277,11 @@ export const RootKeyMetaSchema = struct("RootKeyMeta", {
   PublishTime: nanos(),
 });
 
-/** A key of the cluster: it encrypts variables and signs identities. What is secret of it is wrapped for each server's own key. */
+/** A cluster key that encrypts variables and signs identities. Its secret parts are wrapped with each server's key. */
 export interface RootKey extends Static<typeof RootKeyMetaSchema> {
   /** The public half of the signing key, as a JWK. */
   PublicKey: Record<string, unknown>;
-  /** The secret half and the encryption key, sealed for servers: by the fingerprint of the server's public key. */
+  /** The private signing key and the encryption key, sealed for each server, by its public key's fingerprint. */
   Wrapped: Record<string, string>;
 }
 
@@ -287,7 +291,7 @@ export const VariableLockSchema = struct("VariableLock", {
   ID: str(),
 });
 
-/** Body of PUT /v1/var/:path. The path's and the query's names count, not the body's. */
+/** Body of PUT /v1/var/:path. The path and namespace come from the URL, not from the body. */
 export const VariableRequestSchema = struct("Variable", {
   Namespace: str(),
   Path: str(),
@@ -297,7 +301,7 @@ export const VariableRequestSchema = struct("Variable", {
   ModifyIndex: uint(),
 });
 
-/** Durations as texts. */
+/** A lock that is held. Its durations are strings. */
 const HeldLockSchema = struct("VariableLock", { TTL: str(), LockDelay: str(), ID: str() });
 export interface VariableLock extends Static<typeof HeldLockSchema> {}
 
@@ -310,14 +314,14 @@ const metadata = {
   ModifyIndex: uint(),
   ModifyTime: nanos(),
 };
-/** What lists show of a variable. Times in nanoseconds. */
+/** A variable in list responses. Times are in nanoseconds. */
 export const VariableMetadataSchema = struct("VariableMetadata", metadata);
 export interface VariableMetadata extends Static<typeof VariableMetadataSchema> {}
 
-/** A variable as it is read and written; `Items` are there for who may read them. */
+/** A decrypted variable. `Items` is present only if the caller has permission to read it. */
 export const DecryptedVariableSchema = struct("VariableDecrypted", { ...metadata, Items: omit(map(str())) });
 
-/** What filters see of a variable. */
+/** The fields of a variable that filter expressions can use. */
 export const VariableFilterSchema = struct("VariableEncrypted", { VariableMetadata: VariableMetadataSchema });
 
 /** A variable as it is stored: its items are ciphertext. */
@@ -325,6 +329,8 @@ export interface EncryptedVariable extends VariableMetadata {
   KeyID: string;
   /** Base64: nonce, ciphertext and tag of AES-256-GCM; namespace and path are authenticated with it. */
   Data: string;
-  /** Nobody may take the lock before this time (milliseconds): the holder before may not know yet that it has lost it. */
+  /**
+   * The lock cannot be acquired before this time (ms), because its previous holder may not yet know that it lost it.
+   */
   FreeAtMs: number;
 }

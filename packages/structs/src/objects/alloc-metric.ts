@@ -4,7 +4,10 @@ import { float, int, list, map, duration, str, struct } from "../schema/builders
 export const NodeScoreSchema = struct("NodeScoreMeta", { NodeID: str(), Scores: map(float()), NormScore: float() });
 export interface NodeScore extends Static<typeof NodeScoreSchema> {}
 
-/** Why an allocation was or was not placed: nodes seen, filtered and exhausted, by reason. `AllocationTime` in nanoseconds. */
+/**
+ * Why an allocation was or was not placed: the nodes evaluated, filtered and exhausted, by reason. `AllocationTime` is
+ * in nanoseconds.
+ */
 export const AllocMetricSchema = struct("AllocMetric", {
   NodesEvaluated: int(),
   NodesFiltered: int(),

@@ -6,7 +6,7 @@ import { AllocatedResourcesSchema, ResourcesSchema } from "./resources.js";
 import { bool, duration, list, map, nanos, omit, ptr, str, struct, time, uint } from "../schema/builders.js";
 import { TaskStateSchema } from "./task-state.js";
 
-/** What the server wants of an allocation besides its desired status; null means not asked for. */
+/** Transitions that the servers request for an allocation, beyond its desired status. Null means not requested. */
 export const DesiredTransitionSchema = struct("DesiredTransition", {
   Migrate: ptr(bool()),
   Reschedule: ptr(bool()),
@@ -48,7 +48,7 @@ export const AllocNetworkStatusSchema = struct("AllocNetworkStatus", {
 });
 export interface AllocNetworkStatus extends Static<typeof AllocNetworkStatusSchema> {}
 
-/** A change of an allocation's state worth keeping (such as unknown): field, value and RFC 3339 time. */
+/** A recorded change of an allocation's state, such as to `unknown`: field, value and RFC 3339 time. */
 export const AllocStateSchema = struct("AllocState", { Field: str(), Value: str(), Time: time() });
 export interface AllocState extends Static<typeof AllocStateSchema> {}
 
@@ -92,7 +92,7 @@ export const AllocationSchema = struct("Allocation", {
   ModifyTime: nanos(),
 });
 export interface Allocation extends Omit<Static<typeof AllocationSchema>, "Job"> {
-  /** The version of the job that was placed. In state a reference to the job's row. */
+  /** The version of the job that was placed. In the state store this is a reference to the job's row. */
   Job: Job;
 }
 

@@ -1,4 +1,4 @@
-/** The rows of the service catalog. Source: the catalog of the Consul-compatible API. */
+/** The rows of the Consul-compatible API's service catalog. */
 
 export interface TaggedAddress {
   Address: string;
@@ -16,7 +16,7 @@ export interface CatalogNode {
   ModifyIndex: number;
 }
 
-/** A service as an agent or the catalog's own route registered it, on one node. */
+/** A service on one node, registered through an agent or through the catalog endpoint. */
 export interface CatalogService {
   Node: string;
   ServiceID: string;
@@ -57,8 +57,9 @@ export interface CatalogCheck {
 }
 
 /**
- * When something of the catalog was last touched, by what it is: `service NUL name`, `node NUL name`. A row of its own, so that those who
- * watch one service are woken by that service, its checks and its nodes only, and see when it goes.
+ * The index of the last change to one catalog subject: `service NUL name` or `node NUL name`. It is a separate row so
+ * that a blocking query on a service is woken only by changes to that service, its checks and its nodes, including its
+ * deletion.
  */
 export interface CatalogIndex {
   Subject: string;
@@ -78,7 +79,7 @@ export interface PreparedQuery {
   ModifyIndex: number;
 }
 
-/** A configuration entry: stored as it was given, by kind and name. */
+/** A configuration entry, stored unchanged by kind and name. */
 export interface ConfigEntry {
   Kind: string;
   Name: string;
@@ -87,7 +88,7 @@ export interface ConfigEntry {
   ModifyIndex: number;
 }
 
-/** Where a node is in the network's space of round-trip times. */
+/** A node's network coordinate, from which round-trip times are estimated. */
 export interface NodeCoordinate {
   Node: string;
   Segment: string;
@@ -96,7 +97,7 @@ export interface NodeCoordinate {
   ModifyIndex: number;
 }
 
-/** A user's event, for whoever listens. */
+/** A custom event that a user fired. */
 export interface UserEvent {
   ID: string;
   Name: string;

@@ -1,30 +1,30 @@
-/** Policies, roles and grants of the Consul-compatible API. The tokens themselves are the ones of all APIs: see `AclToken`. */
+/** Policies, roles and grants of the Consul-compatible API. Tokens are shared by all APIs: see `AclToken`. */
 
-/** Lets a service be registered under its name, and find others. */
+/** Grants permission to register the named service and to discover other services. */
 export interface ServiceIdentity {
   ServiceName: string;
   Datacenters: string[] | null;
 }
 
-/** Lets an agent register itself as its node, and find services. */
+/** Grants an agent permission to register the named node and to discover services. */
 export interface NodeIdentity {
   NodeName: string;
   Datacenter: string;
 }
 
-/** The same as one of these identities, under the name of the template that Consul makes them of. */
+/** A service or node identity, expressed as the built-in Consul policy template that it corresponds to. */
 export interface TemplatedPolicy {
   TemplateName: "builtin/service" | "builtin/node";
   TemplateVariables: { Name: string };
   Datacenters: string[] | null;
 }
 
-/** What a token or a role has; policies and roles by their IDs, of which those count that exist. */
+/** The grants of a token or role. Policies and roles are listed by ID, and deleted ones are ignored. */
 export interface ConsulGrants {
   Policies: string[];
   ServiceIdentities: ServiceIdentity[];
   NodeIdentities: NodeIdentity[];
-  /** Left out where there are none. */
+  /** Omitted if there are none. */
   TemplatedPolicies?: TemplatedPolicy[];
 }
 
@@ -34,7 +34,7 @@ export interface ConsulPolicy {
   Description: string;
   /** HCL or JSON, as it was written. */
   Rules: string;
-  /** Where it counts; null: everywhere. */
+  /** The datacenters in which the policy applies. Null means all. */
   Datacenters: string[] | null;
   Hash: string;
   CreateIndex: number;
@@ -50,17 +50,17 @@ export interface ConsulRole extends ConsulGrants {
   ModifyIndex: number;
 }
 
-/** What a token may do in the Consul-compatible API; beside the token, by its accessor. */
+/** A token's permissions in the Consul-compatible API. They are stored apart from the token, by its accessor ID. */
 export interface ConsulTokenGrants extends ConsulGrants {
   AccessorID: string;
   Roles: string[];
-  /** The auth method by which somebody got the token; absent where an operator made it. */
+  /** The auth method that issued the token. Absent if an operator created it. */
   AuthMethod?: string;
   CreateIndex: number;
   ModifyIndex: number;
 }
 
-/** What a login by a method gives in the Consul-compatible API, to those whom the selector matches. */
+/** Grants permissions in the Consul-compatible API to users who log in through the method and match the selector. */
 export interface ConsulBindingRule {
   ID: string;
   Description: string;
@@ -68,16 +68,16 @@ export interface ConsulBindingRule {
   Selector: string;
   /** `service` and `node` (identities), `role`, `policy`. */
   BindType: string;
-  /** May have `${value.NAME}` in it. */
+  /** May contain `${value.NAME}`. */
   BindName: string;
   CreateIndex: number;
   ModifyIndex: number;
 }
 
-/** The policy that grants everything there: whoever has it is a management token, in every API. */
+/** Consul's built-in policy that grants everything. A token with this policy is a management token in every API. */
 export const CONSUL_MANAGEMENT_POLICY = {
   ID: "00000000-0000-0000-0000-000000000001",
   Name: "global-management",
 } as const;
-/** The accessor of the token that those have there who show none. */
+/** The accessor ID of the token that the Consul-compatible API uses for requests without one. */
 export const CONSUL_ANONYMOUS_ACCESSOR = "00000000-0000-0000-0000-000000000002";

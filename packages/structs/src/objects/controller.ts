@@ -1,13 +1,14 @@
-/*
- * Rows of the Controller API. A host is a node, an engine a job and a launch an allocation: those rows are in their own tables, and these
- * hold what only this API knows. Times are milliseconds since the Unix epoch, by the leader's clock; 0 is never.
+/**
+ * Rows of the Controller API. A host is a node, an engine is a job and a launch is an allocation. Those have their own
+ * tables, so the rows here hold only what is specific to this API. Times are Unix milliseconds on the leader's clock,
+ * and 0 means never.
  */
 
-/** What a host is told to do: its own mode, in the API's words. */
+/** The mode that the Controller sets for a host, with the API's names. */
 export const HostMode = { continue: "continue", drain: "drain", pause: "pause", terminate: "terminate" } as const;
 export type HostMode = (typeof HostMode)[keyof typeof HostMode];
 
-/** What a host says of itself when it registers (`HostDetail` of the API), as it is shown again. */
+/** The details that a host reports when it registers (the API's `HostDetail`). */
 export interface HostInfo {
   agentCommitID: string;
   agentLabel: string;
@@ -26,17 +27,17 @@ export interface HostInfo {
   terminationReason: string;
 }
 
-/** A host; the node of the same ID is what the scheduler sees of it. */
+/** A Controller host. The scheduler sees it as the node with the same ID. */
 export interface ControllerHost {
   ID: string;
-  /** SHA-256 of the token that the host shows, in hexadecimal: also the secret of its node. */
+  /** The SHA-256 of the host's token, in hexadecimal. It is also the secret ID of the host's node. */
   TokenHash: string;
   Info: HostInfo;
   Mode: HostMode;
-  /** Containers of the host's own (registry, database, ...), which nobody is told to terminate. */
+  /** The host's own containers (registry, database, ...). The Controller never orders their termination. */
   OwnContainerIDs: string[];
   RegisteredAtMs: number;
-  /** When the host is to end; it is drained some time before. */
+  /** When the host expires. It is drained some time before. */
   ExpiresAtMs: number;
   CreateIndex: number;
   ModifyIndex: number;
@@ -45,25 +46,25 @@ export interface ControllerHost {
 export const EngineState = { active: "active", paused: "paused", replace: "replace" } as const;
 export type EngineState = (typeof EngineState)[keyof typeof EngineState];
 
-/** An engine: what its builds are versions of. Its instances run as the job of the same ID. */
+/** An engine, whose builds are its versions. Its instances run as the job with the same ID. */
 export interface Engine {
   ID: string;
   Name: string;
   State: EngineState;
-  /** Takes this engine's work while `State` is `replace`; "" otherwise. */
+  /** The engine that takes this one's work while `State` is `replace`, and "" otherwise. */
   ReplacementEngineID: string;
-  /** Work is complete as soon as it is submitted. */
+  /** If true, work is marked complete as soon as it is submitted. */
   SkipsWork: boolean;
   /** Added to the priority of new work. */
   PriorityAdjustment: number;
   /** `chunk`, `stream`, `batch` or `any`. */
   Type: string;
   Namespace: string;
-  /** How many instances are to run. */
+  /** The desired number of instances. */
   Instances: number;
-  /** The build that its job runs; "" where none may. */
+  /** The build that its job runs, or "" if no build is eligible. */
   ActiveBuildID: string;
-  /** The other fields of `EngineDetail`, as the client gave them. */
+  /** The other fields of `EngineDetail`, as the client sent them. */
   Detail: Record<string, unknown>;
   CreatedAtMs: number;
   ModifiedAtMs: number;
@@ -81,16 +82,16 @@ export interface EngineBuild {
   Version: number;
   State: BuildState;
   DockerImage: string;
-  /** Seconds that an instance lives at most. */
+  /** The maximum lifetime of an instance, in seconds. */
   DefaultTTLSeconds: number;
-  /** By the processor's 1024ths, bytes and pieces; 0 where it does not say. */
+  /** Resource limits, in 1/1024 of a CPU, bytes and number of GPUs. 0 means unspecified. */
   SoftVCPULimit: number;
   SoftMemoryBytesLimit: number;
   SoftGPULimit: number;
   DiskFreeBytes: number;
   LicenseExpirationSeconds: number;
   Environment: Record<string, string>;
-  /** Handed to hosts as it is: command, args and the like. */
+  /** Passed to hosts unchanged: the command, arguments and similar settings. */
   ContainerConfig: Record<string, unknown>;
   Detail: Record<string, unknown>;
   CreatedAtMs: number;
@@ -99,14 +100,14 @@ export interface EngineBuild {
   ModifyIndex: number;
 }
 
-/** A running engine that has made itself known: the identity of an allocation, where it was launched as one. */
+/** A running engine that has registered itself. If Steppe launched it, it corresponds to an allocation. */
 export interface EngineInstance {
   ID: string;
   EngineID: string;
   AdditionalEngineIDs: string[];
   BuildID: string;
   HostID: string;
-  /** The allocation; "" for one that nobody launched. */
+  /** The allocation's ID, or "" for an instance that was started outside Steppe. */
   LaunchID: string;
   TokenHash: string;
   /** `active` or `terminated`. */
@@ -114,7 +115,7 @@ export interface EngineInstance {
   /** `EngineInstanceInfo` as the instance sent it. */
   Info: Record<string, unknown>;
   RegisteredAtMs: number;
-  /** When it should end by itself; it is ended some time after. */
+  /** When the instance should exit by itself. It is terminated some time later. */
   ExpiresAtMs: number;
   EndedAtMs: number;
   EndReason: string;
@@ -134,37 +135,37 @@ export const WorkStatus = {
 } as const;
 export type WorkStatus = (typeof WorkStatus)[keyof typeof WorkStatus];
 
-/** Who works on an item, or did last. */
+/** The current or most recent lease on a work item. */
 export interface WorkLease {
   InstanceID: string;
   WorkRequestID: string;
   LeasedAtMs: number;
 }
 
-/** A piece of work for an engine. It is leased to one instance at a time, and complete once. */
+/** A unit of work for an engine. It is leased to one instance at a time, and completes only once. */
 export interface WorkItem {
   /** `internalTaskID` of the API. */
   ID: string;
   EngineID: string;
   /** Higher ones come first. */
   Priority: number;
-  /** Its place among those that were submitted together. */
+  /** The item's position among those that were submitted together. */
   Position: number;
   /** One of `WorkStatus`. */
   Status: string;
-  /** What the instance gets beside the ids: payload, inputs and outputs, and whose it is. */
+  /** The data that the instance receives besides the IDs: payload, inputs, outputs and owner. */
   Item: Record<string, unknown>;
   /** How often it has been leased. */
   Attempts: number;
   AttemptsMax: number;
   RetryDelayMs: number;
   Lease: WorkLease | null;
-  /** When it was put into the queue; missing in rows of earlier versions. */
+  /** When the item was queued. Missing in rows from earlier versions. */
   SubmittedAtMs?: number;
-  /** When a delayed one may be leased again. */
+  /** When a delayed item can be leased again. */
   DueAtMs: number;
   EndedAtMs: number;
-  /** Why the last attempt failed; "" where none did. */
+  /** Why the last attempt failed, or "" if none did. */
   FailureReason: string;
   FailureDetail: string;
   Output: unknown;

@@ -5,8 +5,9 @@ import { str, struct } from "../schema/builders.js";
 export const DependencyCondition = { started: "started", healthy: "healthy", complete: "complete" } as const;
 
 /**
- * What must be so before a group starts: `started`, all allocations of the other job or group run or have run; `healthy`, they run
- * and are healthy; `complete`, they have run to their end. Without `Job` a group means another one of its own job.
+ * A condition that must hold before a group starts. `started`: all allocations of the other job or group are running or
+ * have run. `healthy`: they are running and healthy. `complete`: they have finished. Without `Job`, `Group` names
+ * another group of the same job.
  */
 export const DependencySchema = struct("JobDependency", {
   Job: str(),
@@ -16,7 +17,7 @@ export const DependencySchema = struct("JobDependency", {
 });
 export interface Dependency extends Static<typeof DependencySchema> {}
 
-/** A condition that was not met when an evaluation looked, and how far it is from that. */
+/** A dependency that was unmet during an evaluation, with the reason. */
 export const AwaitedJobSchema = struct("AwaitedJob", {
   TaskGroup: str(),
   Namespace: str(),
@@ -27,7 +28,7 @@ export const AwaitedJobSchema = struct("AwaitedJob", {
 });
 export interface AwaitedJob extends Static<typeof AwaitedJobSchema> {}
 
-/** What of a canonical job its dependencies are read from. */
+/** The fields of a canonical job that determine its dependencies. */
 interface Dependent {
   readonly Namespace: string;
   readonly ID: string;
@@ -35,7 +36,7 @@ interface Dependent {
   readonly TaskGroups: readonly { readonly Name: string; readonly DependsOn?: Dependency[] | null | undefined }[];
 }
 
-/** Fills in, in place, what a dependency leaves to its job. */
+/** Defaults each dependency's job and namespace to those of the job itself, in place. */
 export function canonicalDependencies(job: Dependent): void {
   for (const dependency of [job, ...job.TaskGroups].flatMap(({ DependsOn }) => DependsOn ?? [])) {
     dependency.Job ||= job.ID;
@@ -43,7 +44,7 @@ export function canonicalDependencies(job: Dependent): void {
   }
 }
 
-/** What a group waits for: its job's dependencies and its own. */
+/** Returns a group's dependencies: its job's and its own. */
 export function dependenciesOf(job: Dependent, groupName: string): readonly Dependency[] {
   const own = findGroup(job, groupName)?.DependsOn;
   if (!own) return job.DependsOn ?? [];
@@ -54,7 +55,7 @@ export function hasDependencies(job: Dependent): boolean {
   return Boolean(job.DependsOn?.length) || job.TaskGroups.some(({ DependsOn }) => Boolean(DependsOn?.length));
 }
 
-/** What is wrong with a canonical job's dependencies by themselves; circles are found by `dependencyCycle`. */
+/** Validates a canonical job's dependencies without looking at other jobs. `dependencyCycle` finds cycles. */
 export function validateDependencies(job: Dependent): string[] {
   const errors: string[] = [];
   const check = (where: string, dependency: Dependency, group: string | undefined): void => {
@@ -81,27 +82,28 @@ interface Step {
 }
 
 /**
- * A circle of dependencies that a canonical job would close, as the groups on it (`web/app -> db/store -> web/app`); undefined where
- * there is none. Jobs that are not registered wait for nothing yet: the last one to be registered closes the circle.
+ * Returns the dependency cycle that registering a canonical job would create, as a path of groups (`web/app -> db/store
+ * -> web/app`), or undefined if there is none. Unregistered jobs have no dependencies yet, so the cycle is found when
+ * the last of its jobs is registered.
  */
 export function dependencyCycle(job: Dependent, find: FindJob): string | undefined {
   if (!hasDependencies(job)) return undefined;
   const lookUp: FindJob = (namespace, id) => (namespace === job.Namespace && id === job.ID ? job : find(namespace, id));
-  const cleared = new Set<string>();
+  const acyclic = new Set<string>();
   for (const { Name } of job.TaskGroups) {
-    const found = cycleFrom({ job, group: Name }, lookUp, cleared);
+    const found = cycleFrom({ job, group: Name }, lookUp, acyclic);
     if (found !== undefined) return found;
   }
   return undefined;
 }
 
-/** Follows all ways from a step. The way is a list of its own: a chain of jobs may be longer than the stack is deep. */
-function cycleFrom(start: Step, find: FindJob, cleared: Set<string>): string | undefined {
+/** A depth-first search with an explicit stack, because a chain of jobs could overflow the call stack. */
+function cycleFrom(start: Step, find: FindJob, acyclic: Set<string>): string | undefined {
   const namespace = start.job.Namespace;
-  /** The steps from the start to where we are, by name, each with what is still to be followed from it. */
+  /** The groups on the current path, by name, each with its unvisited dependencies. */
   const path = new Map<string, Step[]>();
   let name = stepName(start, namespace);
-  if (cleared.has(name)) return undefined;
+  if (acyclic.has(name)) return undefined;
   path.set(name, nextSteps(start, find).reverse());
   const names = [name];
   while (names.length > 0) {
@@ -110,12 +112,12 @@ function cycleFrom(start: Step, find: FindJob, cleared: Set<string>): string | u
     if (next === undefined) {
       names.pop();
       path.delete(name);
-      cleared.add(name);
+      acyclic.add(name);
       continue;
     }
     const nextName = stepName(next, namespace);
     if (path.has(nextName)) return [...names.slice(names.indexOf(nextName)), nextName].join(" -> ");
-    if (cleared.has(nextName)) continue;
+    if (acyclic.has(nextName)) continue;
     path.set(nextName, nextSteps(next, find).reverse());
     names.push(nextName);
   }

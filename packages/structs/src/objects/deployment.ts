@@ -52,7 +52,7 @@ export const DeploymentSchema = struct("Deployment", {
 });
 export interface Deployment extends Static<typeof DeploymentSchema> {}
 
-/** The roll-out of one version of a job, as answers show it: a group without an allocation has no deadline yet. */
+/** The rollout of one job version in API responses. A group without allocations has a null progress deadline. */
 export const DeploymentAnswerSchema = struct("Deployment", {
   ...DeploymentSchema.properties,
   TaskGroups: always(

@@ -3,7 +3,7 @@ import { AllocMetricSchema } from "./alloc-metric.js";
 import { AwaitedJobSchema } from "./dependency.js";
 import { any, bool, duration, int, list, map, nanos, omit, ptr, str, struct, time, uint } from "../schema/builders.js";
 
-/** What a plan does to a group, in numbers. */
+/** The number of updates of each kind that a plan makes to a group. */
 export const DesiredUpdatesSchema = struct("DesiredUpdates", {
   Ignore: uint(),
   Place: uint(),
@@ -49,7 +49,10 @@ export const EvaluationStubSchema = struct("EvaluationStub", {
 });
 export interface EvaluationStub extends Static<typeof EvaluationStubSchema> {}
 
-/** Work for the scheduler: look at this job. Times in nanoseconds; `WaitUntil` is RFC 3339. Empty values are left out. */
+/**
+ * A request for the scheduler to reconcile one job. Times are in nanoseconds, except `WaitUntil` (RFC 3339). Empty
+ * values are omitted.
+ */
 export const EvaluationSchema = struct("Evaluation", {
   ID: str(),
   Namespace: str(),

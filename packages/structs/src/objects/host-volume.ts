@@ -3,7 +3,10 @@ import type { Static } from "@sinclair/typebox";
 import { ConstraintSchema } from "./constraint.js";
 import { bool, int, list, map, nanos, omit, str, struct, uint } from "../schema/builders.js";
 
-/** A volume on one node that was made (or made known) while the cluster runs; tasks mount it by its name. Times in nanoseconds. */
+/**
+ * A volume on one node that was created or registered through the API. Tasks mount it by name. Times are in
+ * nanoseconds.
+ */
 export const DynamicHostVolumeSchema = struct("HostVolume", {
   Namespace: str(),
   ID: str(),
@@ -43,7 +46,7 @@ export const VolumeClaimSchema = struct("TaskGroupHostVolumeClaim", {
   /** Empty for a volume from the node's configuration. */
   VolumeID: str(),
   VolumeName: str(),
-  /** An operator deleted the claim. The row remains so that the allocation `AllocID` does not claim the volume again. */
+  /** An operator deleted the claim. The row remains so that the allocation `AllocID` does not claim it again. */
   Released: omit(bool()),
   CreateIndex: uint(),
   ModifyIndex: uint(),
@@ -53,13 +56,13 @@ export interface VolumeClaim extends Static<typeof VolumeClaimSchema> {}
 /** Body of PUT /v1/volume/host/create and /v1/volume/host/register. */
 export const HostVolumeRequestSchema = struct("HostVolumeRequest", { Volume: DynamicHostVolumeSchema });
 
-/** What a node agent is told to do, and what it answers. */
+/** A server's request to a node agent to create, register or delete a volume. The response is a `HostVolumeReport`. */
 export interface HostVolumeOrder {
   readonly ID: string;
   readonly Name: string;
   readonly PluginID: string;
   readonly Parameters: Readonly<Record<string, string>> | null;
-  /** Of a volume that is there already. */
+  /** The path of a volume that already exists. */
   readonly HostPath: string;
 }
 export interface HostVolumeReport {

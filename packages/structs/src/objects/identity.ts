@@ -1,7 +1,7 @@
 import type { Static } from "@sinclair/typebox";
 import { bool, duration, list, map, str, struct } from "../schema/builders.js";
 
-/** A workload identity: who may be proven, to whom, and how the token reaches the task. */
+/** A workload identity: its name, its audience, and how its token is delivered to the task. */
 export const WorkloadIdentitySchema = struct("WorkloadIdentity", {
   Name: str(),
   Audience: list(str()),

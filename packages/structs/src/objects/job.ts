@@ -33,7 +33,7 @@ export const MultiregionSchema = struct("Multiregion", {
       Meta: map(str()),
     }),
   ),
-  /** Of the text that all regions were given; written when it is registered. */
+  /** The hash of the job that was sent to all regions. It is set on registration. */
   Hash: omit(str()),
 });
 export interface Multiregion extends Static<typeof MultiregionSchema> {}
@@ -46,8 +46,8 @@ export const JobVersionTagSchema = struct("JobVersionTag", { Name: str(), Descri
 export interface JobVersionTag extends Static<typeof JobVersionTagSchema> {}
 
 /**
- * A job as it is stored and answered. `SubmitTime` is in nanoseconds, `Payload` in base64.
- * `Reschedule` and `Migrate` are read as defaults for the groups; they are not stored.
+ * A job as it is stored and returned. `SubmitTime` is in nanoseconds, and `Payload` is base64. `Reschedule` and
+ * `Migrate` are defaults for the groups and are not stored.
  */
 export const JobSchema = struct("Job", {
   Stop: bool(),

@@ -1,9 +1,11 @@
-/** A key with its value. Source: the key-value store of the Consul-compatible API. */
+/** An entry in the Consul-compatible API's key-value store. */
 export interface KeyValue {
   Key: string;
   /** Base64; empty for no value. */
   Value: string;
-  /** An unsigned 64-bit number that belongs to the client, in decimal: it does not fit a JavaScript number. */
+  /**
+   * An opaque unsigned 64-bit number from the client. It is a decimal string because a JavaScript number is too small.
+   */
   Flags: string;
   /** The session that holds the lock; empty for none. */
   Session: string;
@@ -13,39 +15,39 @@ export interface KeyValue {
   ModifyIndex: number;
 }
 
-/** Where a key was: lets those who watch a prefix see that something went, until it is collected. */
+/** Marks a deleted key until garbage collection, so that blocking queries on a prefix see the deletion. */
 export interface KeyTombstone {
   Key: string;
-  /** By the leader's clock, for the collection. */
+  /** On the leader's clock. Garbage collection uses it. */
   DeletedAtMs: number;
   CreateIndex: number;
   ModifyIndex: number;
 }
 
-/** A lock that may not be acquired again yet, because its holder was lost: it may not know that so soon. */
+/** Blocks acquiring a lock for a while after its session was invalidated, because the holder may not know that yet. */
 export interface KeyLockDelay {
   Key: string;
-  /** By the leader's clock. */
+  /** On the leader's clock. */
   UntilMs: number;
   CreateIndex: number;
   ModifyIndex: number;
 }
 
-/** Who holds locks, and what ends that. */
+/** A Consul session, which holds locks until it is destroyed, its TTL expires or one of its checks fails. */
 export interface Session {
   ID: string;
   Name: string;
-  /** The name of a node of the catalog. */
+  /** The name of a catalog node. */
   Node: string;
   /** Nanoseconds. */
   LockDelay: number;
-  /** `release` or `delete`: what becomes of the keys that it holds. */
+  /** `release` or `delete`: what happens to the session's locked keys when it is invalidated. */
   Behavior: string;
-  /** A Go duration, or empty for one that does not expire. */
+  /** A Go duration, or empty for a session that does not expire. */
   TTL: string;
-  /** The ids of checks of the node. */
+  /** The IDs of node checks. */
   NodeChecks: string[];
-  /** The ids of checks of the node's services. */
+  /** The IDs of checks of the node's services. */
   ServiceChecks: { ID: string; Namespace: string }[];
   CreateIndex: number;
   ModifyIndex: number;

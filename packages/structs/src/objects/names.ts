@@ -1,7 +1,10 @@
-/** Makes a map for JSON whose keys people choose. In `{}`, the keys `constructor` and `__proto__` already have values. */
+/** Creates a record for user-chosen keys. A plain `{}` would inherit values for `constructor` and `__proto__`. */
 export const makeRecord = <Value>(): Record<string, Value> => Object.create(null) as Record<string, Value>;
 
-/** Whether every object has a property of this name. Groups and tasks cannot: their names are keys in stored rows. */
+/**
+ * Whether every object inherits a property of this name. Such names are invalid for groups and tasks, because their
+ * names are keys in stored rows.
+ */
 export const isReservedName = (name: string): boolean => name in Object.prototype;
 
 /** The index in an allocation's name, or -1. */

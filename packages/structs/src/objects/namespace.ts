@@ -32,7 +32,7 @@ export const NodePoolSchema = struct("NodePool", {
   Meta: map(str()),
   SchedulerConfiguration: any<NodePoolSchedulerConfig | null>(),
   NodeIdentityTTL: duration(86400e9),
-  /** Whose jobs may run on these nodes; left out for everybody's. */
+  /** The namespaces whose jobs can run in this pool. Omitted if all can. */
   Namespaces: omit(list(str())),
   Hash: ptr(str()),
   CreateIndex: uint(),
@@ -40,11 +40,11 @@ export const NodePoolSchema = struct("NodePool", {
 });
 export interface NodePool extends Static<typeof NodePoolSchema> {}
 
-/** Whether jobs of the namespace may run on the pool's nodes. */
+/** Whether the pool admits jobs of the namespace. */
 export const poolServes = (pool: NodePool | undefined, namespace: string): boolean =>
   (pool?.Namespaces?.length ?? 0) === 0 || pool?.Namespaces?.includes(namespace) === true;
 
-/** The pool of all nodes, and the one of those whose configuration names none: every region has them from the start. */
+/** Every region has two built-in pools: `all` has every node, and `default` has the nodes that name no pool. */
 export const EVERY_NODE_POOL = "all";
 export const BUILT_IN_NODE_POOLS: ReadonlySet<string> = new Set([EVERY_NODE_POOL, "default"]);
 
@@ -71,7 +71,7 @@ export const SchedulerConfigSchema = struct("SchedulerConfiguration", {
 });
 export interface SchedulerConfig extends Static<typeof SchedulerConfigSchema> {}
 
-/** The configuration of a region that was never changed. */
+/** A region's scheduler configuration until an operator changes it. */
 export const DEFAULT_SCHEDULER_CONFIG: SchedulerConfig = Object.freeze({
   SchedulerAlgorithm: "binpack",
   PreemptionConfig: Object.freeze({

@@ -1,7 +1,10 @@
 import type { Static } from "@sinclair/typebox";
 import { bool, int, list, map, omit, ptr, str, struct } from "../schema/builders.js";
 
-/** A port that a group or task asks for, or (`Value` set) has been given. `To` is the port inside of the network namespace. */
+/**
+ * A port that a group or task requests, or has been assigned if `Value` is set. `To` is the port inside the network
+ * namespace.
+ */
 export const PortSchema = struct("Port", {
   Label: str(),
   Value: omit(int()),
@@ -18,7 +21,7 @@ export const DNSConfigSchema = struct("DNSConfig", {
 });
 export interface DNSConfig extends Static<typeof DNSConfigSchema> {}
 
-/** A network that a group or task asks for, or that a node or an allocation has. */
+/** A network that a group or task requests, or that a node or an allocation has. */
 export const NetworkResourceSchema = struct("NetworkResource", {
   Mode: omit(str()),
   Device: omit(str()),

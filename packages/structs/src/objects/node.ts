@@ -74,7 +74,7 @@ export const TopologySchema = struct("Topology", {
   OverrideWitholdCompute: int(),
 });
 
-/** What a node has. CPU in MHz. */
+/** A node's total resources. CPU is in MHz. */
 export const NodeResourcesSchema = struct("NodeResources", {
   Cpu: struct("NodeCpuResources", { CpuShares: int(), TotalCpuCores: int(), ReservableCpuCores: list(uint()) }),
   Processors: struct("NodeProcessorResources", { Topology: ptr(TopologySchema) }),
@@ -88,7 +88,7 @@ export const NodeResourcesSchema = struct("NodeResources", {
 });
 export interface NodeResources extends Static<typeof NodeResourcesSchema> {}
 
-/** What the operator keeps back from scheduling. `ReservedHostPorts` is a list like `22,80-90`. */
+/** The resources that the operator excludes from scheduling. `ReservedHostPorts` is a list like `22,80-90`. */
 export const NodeReservedResourcesSchema = struct("NodeReservedResources", {
   Cpu: struct("NodeReservedCpuResources", { CpuShares: int(), ReservedCpuCores: list(uint()) }),
   Memory: struct("NodeReservedMemoryResources", { MemoryMB: int() }),
@@ -97,7 +97,7 @@ export const NodeReservedResourcesSchema = struct("NodeReservedResources", {
 });
 export interface NodeReservedResources extends Static<typeof NodeReservedResourcesSchema> {}
 
-/** `Deadline` in nanoseconds: 0 has none, below 0 forces at once. Times are RFC 3339. */
+/** `Deadline` is in nanoseconds: 0 means no deadline, and a negative value forces the drain. Times are RFC 3339. */
 export const DrainStrategySchema = struct("DrainStrategy", {
   Deadline: duration(),
   IgnoreSystemJobs: bool(),
@@ -132,7 +132,7 @@ export const HostNetworkSchema = struct("ClientHostNetworkConfig", {
 });
 export interface HostNetwork extends Static<typeof HostNetworkSchema> {}
 
-/** A machine that runs tasks. `SecretID` is stored and never answered. `StatusUpdatedAt` is in seconds. */
+/** A machine that runs tasks. `SecretID` is stored but never returned. `StatusUpdatedAt` is in seconds. */
 export const NodeSchema = struct("Node", {
   Attributes: always(map(str()), {}),
   CSIControllerPlugins: always(map(any()), {}),

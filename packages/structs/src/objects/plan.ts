@@ -3,7 +3,7 @@ import type { Deployment } from "./deployment.js";
 import type { Evaluation } from "./evaluation.js";
 import type { PlanAnnotations } from "./evaluation.js";
 
-/** A change of an allocation that exists: stop, evict, hand over to a new evaluation. Only `ID` and what changes. */
+/** A partial update that stops or evicts an allocation, or links it to a follow-up evaluation. */
 export type AllocationChange = Partial<Omit<Allocation, "ID">> & { ID: string };
 
 /** A change of a deployment's status. */
@@ -13,12 +13,12 @@ export interface DeploymentStatusUpdate {
   StatusDescription: string;
 }
 
-/** What the scheduler wants for one evaluation, on the state at `snapshotIndex`. */
+/** The changes that the scheduler proposes for one evaluation, based on the state at `snapshotIndex`. */
 export interface Plan {
   evalID: string;
   priority: number;
   snapshotIndex: number;
-  /** Nothing of the plan may be applied unless all of it can be. */
+  /** If true, the plan is applied either completely or not at all. */
   allAtOnce: boolean;
   /** New allocations and full in-place updates, by node. */
   placed: Map<string, Allocation[]>;
@@ -29,7 +29,9 @@ export interface Plan {
   annotations: PlanAnnotations | null;
 }
 
-/** What of a plan is applied: the payload of the command, with the evaluation's new status in the same entry. */
+/**
+ * The accepted part of a plan. It is the command's payload, and carries the evaluation's new status in the same entry.
+ */
 export interface PlanResult {
   evalID: string;
   snapshotIndex: number;

@@ -2,10 +2,10 @@ import type { Static } from "@sinclair/typebox";
 import type { Allocation } from "./allocation.js";
 import { always, int, list, omit, ptr, str, struct, uint } from "../schema/builders.js";
 
-/** How much of one kind of device: `gpu`, `nvidia/gpu`, or `nvidia/gpu/1080ti`. */
+/** The limit for one kind of device: `gpu`, `nvidia/gpu`, or `nvidia/gpu/1080ti`. */
 const QuotaDeviceSchema = struct("RequestedDevice", { Name: str(), Count: uint(1) });
 
-/** Of every amount: 0 is no limit, a negative one allows nothing. CPU in MHz, sizes in MB (of 1024 * 1024 bytes). */
+/** For every limit, 0 means unlimited and a negative value allows nothing. CPU is in MHz and sizes are in MiB. */
 export const QuotaResourcesSchema = struct("QuotaResources", {
   CPU: int(),
   Cores: int(),
@@ -19,13 +19,13 @@ export interface QuotaResources extends Static<typeof QuotaResourcesSchema> {}
 export const QuotaLimitSchema = struct("QuotaLimit", {
   Region: str(),
   RegionLimit: ptr(QuotaResourcesSchema),
-  /** The older place of `Storage.VariablesMB`. */
+  /** The legacy form of `Storage.VariablesMB`. */
   VariablesLimit: omit(int()),
   Hash: omit(str()),
 });
 export interface QuotaLimit extends Static<typeof QuotaLimitSchema> {}
 
-/** What all allocations and variables of the namespaces that it is attached to may take together, by region. */
+/** Per-region limits on the combined allocations and variables of all namespaces that use this quota. */
 export const QuotaSpecSchema = struct("QuotaSpec", {
   Name: str(),
   Description: str(),
@@ -36,7 +36,7 @@ export const QuotaSpecSchema = struct("QuotaSpec", {
 });
 export interface QuotaSpec extends Static<typeof QuotaSpecSchema> {}
 
-/** What is taken of a quota in this region. Devices by `vendor/type/name`. */
+/** Amounts that count against a quota in this region. Devices are keyed by `vendor/type/name`. */
 export interface QuotaAmounts {
   CPU: number;
   Cores: number;
@@ -46,7 +46,7 @@ export interface QuotaAmounts {
   VariableBytes: number;
 }
 
-/** The row that keeps count of a quota. */
+/** The stored usage of a quota. */
 export interface QuotaUsage extends QuotaAmounts {
   Name: string;
   CreateIndex: number;
@@ -62,7 +62,7 @@ export const noAmounts = (): QuotaAmounts => ({
   VariableBytes: 0,
 });
 
-/** What an allocation takes of its namespace's quota: what its tasks ask for, whether they run at the same time or not. */
+/** An allocation's quota usage: the sum over its tasks, whether or not they run at the same time. */
 export function allocationAmounts({ AllocatedResources }: Pick<Allocation, "AllocatedResources">): QuotaAmounts {
   const sum = noAmounts();
   for (const task of Object.values(AllocatedResources.Tasks ?? {})) {
@@ -79,12 +79,12 @@ export function allocationAmounts({ AllocatedResources }: Pick<Allocation, "Allo
   return sum;
 }
 
-const PLAIN = ["CPU", "Cores", "MemoryMB", "MemoryMaxMB", "VariableBytes"] as const;
+const SCALAR_AMOUNTS = ["CPU", "Cores", "MemoryMB", "MemoryMaxMB", "VariableBytes"] as const;
 
-/** `into` and `times` as much as `amounts`; devices of which none is left are left out. */
+/** Returns `into + times * amounts`. Devices whose count becomes 0 are removed. */
 export function addAmounts(into: QuotaAmounts, amounts: QuotaAmounts, times = 1): QuotaAmounts {
   const sum = { ...noAmounts(), Devices: { ...into.Devices } };
-  for (const key of PLAIN) sum[key] = into[key] + times * amounts[key];
+  for (const key of SCALAR_AMOUNTS) sum[key] = into[key] + times * amounts[key];
   for (const [name, count] of Object.entries(amounts.Devices)) {
     const left = (sum.Devices[name] ?? 0) + times * count;
     if (left === 0) delete sum.Devices[name];
@@ -94,12 +94,12 @@ export function addAmounts(into: QuotaAmounts, amounts: QuotaAmounts, times = 1)
 }
 
 export const isZero = (amounts: QuotaAmounts): boolean =>
-  PLAIN.every((key) => amounts[key] === 0) && Object.keys(amounts.Devices).length === 0;
+  SCALAR_AMOUNTS.every((key) => amounts[key] === 0) && Object.keys(amounts.Devices).length === 0;
 
-/** Whether less is taken of something than before: somebody who waits may get it. */
+/** Whether usage of any resource has decreased, which may unblock a waiting evaluation. */
 export function hasShrunk(before: QuotaAmounts, after: QuotaAmounts): boolean {
   return (
-    PLAIN.some((key) => after[key] < before[key]) ||
+    SCALAR_AMOUNTS.some((key) => after[key] < before[key]) ||
     Object.entries(before.Devices).some(([name, count]) => (after.Devices[name] ?? 0) < count)
   );
 }
@@ -107,12 +107,12 @@ export function hasShrunk(before: QuotaAmounts, after: QuotaAmounts): boolean {
 const BYTES_PER_MB = 1024 * 1024;
 
 /**
- * Where a limit does not take what is asked for beside what is used: one text for each dimension, empty if it does. What
- * is not asked for is never exceeded, however much of it is used.
+ * Returns a message for each dimension in which `used` plus `requested` exceeds the limit. A dimension that is not
+ * requested is never reported, even if it is already over its limit.
  */
-export function quotaExcess(limit: QuotaLimit | undefined, used: QuotaAmounts, asked: QuotaAmounts): string[] {
-  const most = limit?.RegionLimit;
-  if (!limit || !most) return [];
+export function quotaExcess(limit: QuotaLimit | undefined, used: QuotaAmounts, requested: QuotaAmounts): string[] {
+  const limits = limit?.RegionLimit;
+  if (!limit || !limits) return [];
   const excess: string[] = [];
   const check = (dimension: string, max: number, have: number, want: number): void => {
     if (want <= 0 || max === 0) return;
@@ -120,29 +120,29 @@ export function quotaExcess(limit: QuotaLimit | undefined, used: QuotaAmounts, a
     const allowed = Math.max(max, 0);
     if (needed > allowed) excess.push(`${dimension} exhausted (${needed} needed > ${allowed} limit)`);
   };
-  check("cpu", most.CPU, used.CPU, asked.CPU);
-  check("cores", most.Cores, used.Cores, asked.Cores);
-  check("memory", most.MemoryMB, used.MemoryMB, asked.MemoryMB);
-  check("memory max", most.MemoryMaxMB, used.MemoryMaxMB, asked.MemoryMaxMB);
-  for (const { Name, Count } of most.Devices ?? []) {
-    const of = (amounts: QuotaAmounts): number => devicesOf(amounts, Name);
-    // A device is listed to be limited: none of it means none.
-    check(`device ${Name}`, Count === 0 ? -1 : Count, of(used), of(asked));
+  check("cpu", limits.CPU, used.CPU, requested.CPU);
+  check("cores", limits.Cores, used.Cores, requested.Cores);
+  check("memory", limits.MemoryMB, used.MemoryMB, requested.MemoryMB);
+  check("memory max", limits.MemoryMaxMB, used.MemoryMaxMB, requested.MemoryMaxMB);
+  for (const { Name, Count } of limits.Devices ?? []) {
+    const countDevices = (amounts: QuotaAmounts): number => devicesOf(amounts, Name);
+    // For a listed device, a count of 0 allows none instead of meaning unlimited.
+    check(`device ${Name}`, Count === 0 ? -1 : Count, countDevices(used), countDevices(requested));
   }
-  const variablesMB = most.Storage?.VariablesMB || (limit.VariablesLimit ?? 0);
-  check("variables", variablesMB * BYTES_PER_MB, used.VariableBytes, asked.VariableBytes);
+  const variablesMB = limits.Storage?.VariablesMB || (limit.VariablesLimit ?? 0);
+  check("variables", variablesMB * BYTES_PER_MB, used.VariableBytes, requested.VariableBytes);
   return excess;
 }
 
-/** How many devices a name covers: of a type, of a vendor's type, or of one model. */
+/** Counts the devices that match a name: `type`, `vendor/type` or `vendor/type/model`. */
 export function devicesOf({ Devices }: QuotaAmounts, name: string): number {
   const wanted = name.split("/");
   let count = 0;
   for (const [full, held] of Object.entries(Devices)) {
     const [vendor, type, ...model] = full.split("/");
     const parts = wanted.length === 1 ? [type] : wanted.length === 2 ? [vendor, type] : [vendor, type, model.join("/")];
-    const asked = wanted.length > 2 ? [wanted[0], wanted[1], wanted.slice(2).join("/")] : wanted;
-    if (parts.every((part, i) => part === asked[i])) count += held;
+    const requested = wanted.length > 2 ? [wanted[0], wanted[1], wanted.slice(2).join("/")] : wanted;
+    if (parts.every((part, i) => part === requested[i])) count += held;
   }
   return count;
 }

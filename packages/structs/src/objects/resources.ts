@@ -14,7 +14,7 @@ export interface RequestedDevice extends Static<typeof RequestedDeviceSchema> {}
 export const NUMASchema = struct("NUMAResource", { Affinity: str("none"), Devices: list(str()) });
 export interface NUMA extends Static<typeof NUMASchema> {}
 
-/** What a task asks for. CPU in MHz; `MemoryMaxMB` 0 means none. */
+/** The resources that a task requests. CPU is in MHz. A `MemoryMaxMB` of 0 means unset. */
 export const ResourcesSchema = struct("Resources", {
   CPU: int(),
   Cores: int(),
@@ -37,7 +37,7 @@ export const AllocatedDeviceSchema = struct("AllocatedDeviceResource", {
 });
 export interface AllocatedDevice extends Static<typeof AllocatedDeviceSchema> {}
 
-/** What one task of an allocation holds. */
+/** The resources assigned to one task of an allocation. */
 export const AllocatedTaskResourcesSchema = struct("AllocatedTaskResources", {
   Cpu: struct("AllocatedCpuResources", { CpuShares: int(), ReservedCores: list(uint()) }),
   Memory: struct("AllocatedMemoryResources", { MemoryMB: int(), MemoryMaxMB: int() }),
@@ -46,7 +46,7 @@ export const AllocatedTaskResourcesSchema = struct("AllocatedTaskResources", {
 });
 export interface AllocatedTaskResources extends Static<typeof AllocatedTaskResourcesSchema> {}
 
-/** What all tasks of an allocation share: the group's network and its ephemeral disk. */
+/** The resources that all tasks of an allocation share: the group's network and its ephemeral disk. */
 export const AllocatedSharedResourcesSchema = struct("AllocatedSharedResources", {
   Networks: list(NetworkResourceSchema),
   DiskMB: int(),
@@ -57,7 +57,7 @@ export interface AllocatedSharedResources extends Static<typeof AllocatedSharedR
 export const LifecycleSchema = struct("TaskLifecycleConfig", { Hook: str(), Sidecar: bool() });
 export interface Lifecycle extends Static<typeof LifecycleSchema> {}
 
-/** What an allocation holds on its node. */
+/** The resources assigned to an allocation on its node. */
 export const AllocatedResourcesSchema = struct("AllocatedResources", {
   Tasks: map(AllocatedTaskResourcesSchema),
   TaskLifecycles: map(ptr(LifecycleSchema)),

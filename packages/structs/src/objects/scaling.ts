@@ -1,7 +1,9 @@
 import type { Static } from "@sinclair/typebox";
 import { any, bool, int, map, nanos, ptr, str, struct, uint } from "../schema/builders.js";
 
-/** Bounds and an autoscaler's policy for a group's count. `Target` names what is scaled: Namespace, Job and Group (and Task). */
+/**
+ * Bounds and an autoscaler's policy for a group's count. `Target` has the keys Namespace, Job, Group and maybe Task.
+ */
 export const ScalingPolicySchema = struct("ScalingPolicy", {
   ID: str(),
   Type: str("horizontal"),
@@ -15,7 +17,9 @@ export const ScalingPolicySchema = struct("ScalingPolicy", {
 });
 export interface ScalingPolicy extends Static<typeof ScalingPolicySchema> {}
 
-/** What was done, or tried, to a group's count. `Time` in nanoseconds; `Count` null where it was not changed. */
+/**
+ * A completed or attempted change of a group's count. `Time` is in nanoseconds. `Count` is null if it was unchanged.
+ */
 export const ScalingEventSchema = struct("ScalingEvent", {
   Time: nanos(),
   Count: ptr(int()),

@@ -1,7 +1,7 @@
 import type { Static } from "@sinclair/typebox";
 import { bool, int, list, map, omit, ptr, str, struct, uint } from "../schema/builders.js";
 
-/** What a check of a service has found: `Status` is `passing`, `warning`, `critical` or `pending`. */
+/** The latest result of a service's check. `Status` is `passing`, `warning`, `critical` or `pending`. */
 export const RegisteredCheckSchema = struct("RegisteredCheck", {
   ID: str(),
   Name: str(),
@@ -12,7 +12,7 @@ export const RegisteredCheckSchema = struct("RegisteredCheck", {
 });
 export interface RegisteredCheck extends Static<typeof RegisteredCheckSchema> {}
 
-/** An instance of a service: of one allocation, at one address. */
+/** One instance of a service, which belongs to one allocation and has one address. */
 export const ServiceRegistrationSchema = struct("ServiceRegistration", {
   ID: str(),
   ServiceName: str(),
@@ -26,7 +26,7 @@ export const ServiceRegistrationSchema = struct("ServiceRegistration", {
   Port: int(),
   CreateIndex: uint(),
   ModifyIndex: uint(),
-  /** Which catalog shows it: `nomad` or `consul`. Not answered by Nomad's API, like what follows. */
+  /** The catalog that lists it: `nomad` or `consul`. The Nomad API omits this field and those below. */
   Provider: omit(str()),
   Meta: omit(map(str())),
   Weights: omit(ptr(struct("ServiceWeights", { Passing: int(1), Warning: int(1) }))),
@@ -40,18 +40,18 @@ export interface ServiceRegistration extends Static<typeof ServiceRegistrationSc
 const ServiceKeySchema = struct("ServiceKey", { Namespace: str(), ServiceName: str(), ID: str() });
 export interface ServiceKey extends Static<typeof ServiceKeySchema> {}
 
-/** Body of PUT /v1/node/:id/services, from a node agent: what of its allocations is registered now, and what no longer. */
+/** Body of PUT /v1/node/:id/services, from a node agent: the services of its allocations to register and deregister. */
 export const ServiceUpdateRequestSchema = struct("ServiceUpdateRequest", {
   Upserts: list(ServiceRegistrationSchema),
   Deletes: list(ServiceKeySchema),
 });
 
-/** An instance as Nomad's API shows it: Consul's catalog has the rest. */
+/** Returns an instance for the Nomad API, without the fields that only the Consul catalog shows. */
 export function shownService(row: ServiceRegistration): ServiceRegistration {
   const { Provider: _, Meta: _meta, Checks: _checks, Weights: _weights, ...own } = row;
   const { TaggedAddresses: _addresses, EnableTagOverride: _override, ...rest } = own;
   return rest;
 }
 
-/** Services of Consul's are not in Nomad's API. */
+/** The Nomad API does not list services whose provider is Consul. */
 export const isNomadService = (row: ServiceRegistration): boolean => row.Provider !== "consul";

@@ -167,7 +167,7 @@ export const ConnectSchema = struct("ConsulConnect", {
 });
 export interface Connect extends Static<typeof ConnectSchema> {}
 
-/** A service that a group or a task registers. `CheckRestart` is read and handed to the checks; it is not stored. */
+/** A service that a group or task registers. `CheckRestart` is a default for the checks and is not stored. */
 export const ServiceSchema = struct("Service", {
   Name: str(),
   TaskName: str(),

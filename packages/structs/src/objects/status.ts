@@ -105,10 +105,10 @@ export const DeploymentStatusDescription = {
   failedByUser: "Deployment marked as failed",
 } as const;
 
-/** What a running deployment waits for, by whether each group with canaries is promoted on its own. */
-export function runningDescription(promotesItself: readonly boolean[]): string {
-  if (promotesItself.length === 0) return DeploymentStatusDescription.running;
-  return promotesItself.every(Boolean)
+/** A running deployment's description. The argument has the `AutoPromote` setting of each group with canaries. */
+export function runningDescription(autoPromotes: readonly boolean[]): string {
+  if (autoPromotes.length === 0) return DeploymentStatusDescription.running;
+  return autoPromotes.every(Boolean)
     ? DeploymentStatusDescription.runningAutoPromotion
     : DeploymentStatusDescription.runningNeedsPromotion;
 }
@@ -118,7 +118,7 @@ export const NODE_POOL_ALL = "all";
 export const NODE_POOL_DEFAULT = "default";
 export const NAMESPACE_DEFAULT = "default";
 
-/** The server has asked for the end, or the client has seen it: nothing of the allocation counts any more. */
+/** Whether the allocation is terminal on either side: the servers have stopped it, or it has finished on the client. */
 export const terminalStatus = (alloc: Pick<Allocation, "DesiredStatus" | "ClientStatus">): boolean =>
   serverTerminal(alloc) || clientTerminal(alloc);
 
@@ -126,30 +126,30 @@ export const terminalStatus = (alloc: Pick<Allocation, "DesiredStatus" | "Client
 export const serverTerminal = (alloc: Pick<Allocation, "DesiredStatus">): boolean =>
   alloc.DesiredStatus === AllocDesiredStatus.stop || alloc.DesiredStatus === AllocDesiredStatus.evict;
 
-/** The client reports that nothing of the allocation runs, or the node is lost: its resources are free. */
+/** The allocation has finished on the client, or its node is lost, so its resources are free. */
 export const clientTerminal = (alloc: Pick<Allocation, "ClientStatus">): boolean =>
   alloc.ClientStatus === AllocClientStatus.complete ||
   alloc.ClientStatus === AllocClientStatus.failed ||
   alloc.ClientStatus === AllocClientStatus.lost;
 
-/** Nothing more will happen to the evaluation. A blocked one still waits. */
+/** Whether the evaluation has a final status. `blocked` is not final. */
 export const evalTerminal = (evaluation: Pick<Evaluation, "Status">): boolean =>
   evaluation.Status === EvalStatus.complete ||
   evaluation.Status === EvalStatus.failed ||
   evaluation.Status === EvalStatus.canceled;
 
-/** The deployment still does something: it is not at one of its ends. */
+/** Whether the deployment has not yet reached a final status. */
 export const deploymentActive = (deployment: Pick<Deployment, "Status">): boolean =>
   deployment.Status !== DeploymentStatus.failed &&
   deployment.Status !== DeploymentStatus.successful &&
   deployment.Status !== DeploymentStatus.cancelled;
 
-/** The job is a template for others (periodic or parameterized and not itself dispatched): it is never evaluated itself. */
+/** Periodic and parameterized jobs are templates for child jobs, and are never evaluated themselves. */
 export const isPeriodic = (job: Pick<Job, "Periodic">): boolean => job.Periodic !== null;
 export const isParameterized = (job: Pick<Job, "ParameterizedJob" | "Dispatched">): boolean =>
   job.ParameterizedJob !== null && !job.Dispatched;
 
-/** Registering the job asks the scheduler for work. */
+/** Whether registering the job creates an evaluation. */
 export const needsEvaluation = (job: Pick<Job, "Periodic" | "ParameterizedJob" | "Dispatched">): boolean =>
   !isPeriodic(job) && !isParameterized(job);
 

@@ -30,7 +30,7 @@ export const VolumeRequestSchema = struct("VolumeRequest", {
 });
 export interface VolumeRequest extends Static<typeof VolumeRequestSchema> {}
 
-/** Whether a group's data goes from an allocation to the one that replaces it: who wants it from other nodes wants it on its own. */
+/** Whether a replacement allocation inherits the previous one's data. `Migrate` implies `Sticky`. */
 export const keepsDisk = ({ EphemeralDisk }: { readonly EphemeralDisk: EphemeralDisk }): boolean =>
   EphemeralDisk.Sticky || EphemeralDisk.Migrate;
 

@@ -1,7 +1,7 @@
 import type { Static } from "@sinclair/typebox";
 import { always, bool, duration, int, list, map, nanos, ptr, str, struct, time, uint } from "../schema/builders.js";
 
-/** Something that happened to a task. `Time` in nanoseconds; `KillTimeout` in nanoseconds; `StartDelay` in nanoseconds. */
+/** An event in a task's lifecycle. `Time`, `KillTimeout` and `StartDelay` are in nanoseconds. */
 export const TaskEventSchema = struct("TaskEvent", {
   Type: str(),
   Time: nanos(),

@@ -19,7 +19,7 @@ import {
   VolumeMountSchema,
 } from "./task-parts.js";
 
-/** One process of a group. `Config` is the driver's; its shape is the driver's business. */
+/** One process of a group. The driver defines the schema of `Config`. */
 export const TaskSchema = struct("Task", {
   Name: str(),
   Driver: str(),

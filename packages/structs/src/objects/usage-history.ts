@@ -2,12 +2,12 @@ import type { Static } from "@sinclair/typebox";
 
 import { duration, float, list, map, nanos, ptr, struct, uint } from "../schema/builders.js";
 
-/** How often nodes look, and how many values they keep: what happened at night is still there in the morning. */
+/** Nodes sample usage once a minute and keep 12 hours, so that the night's samples are still there in the morning. */
 export const USAGE_SLOT_MS = 60_000;
 export const USAGE_SLOTS = 720;
 
 const history = {
-  /** Of the first value. */
+  /** The time of the first sample. */
   Start: nanos(),
   Interval: duration(),
   /** MHz and bytes; null where nothing was measured. */
@@ -15,18 +15,18 @@ const history = {
   Memory: list(ptr(float())),
 };
 
-/** What was used in the last hours. Steppe's own. */
+/** Resource usage over the last hours. A Steppe extension. */
 export const UsageHistorySchema = struct("UsageHistory", history);
 export interface UsageHistory extends Static<typeof UsageHistorySchema> {}
 
 export const AllocUsageHistorySchema = struct("AllocUsageHistory", { ...history, Tasks: map(UsageHistorySchema) });
 export interface AllocUsageHistory extends Static<typeof AllocUsageHistorySchema> {}
 
-/** Of all nodes together: how many have told theirs, and how many that should run have not. */
+/** The total over all nodes. `Nodes` counts those that responded, and `Silent` those that should have but did not. */
 export const ClusterUsageHistorySchema = struct("ClusterUsageHistory", { ...history, Nodes: uint(), Silent: uint() });
 export interface ClusterUsageHistory extends Static<typeof ClusterUsageHistorySchema> {}
 
-/** What several have used together, up to `nowMs`. What a wrong clock has put elsewhere is left out. */
+/** Adds up histories until `nowMs`. Samples outside that window, as from a node with a wrong clock, are ignored. */
 export function sumUsageHistories(histories: readonly UsageHistory[], nowMs: number): UsageHistory {
   const last = Math.floor(nowMs / USAGE_SLOT_MS);
   const starts = histories.map(({ Start }) => Math.round(Start / 1e6 / USAGE_SLOT_MS));
@@ -38,7 +38,7 @@ export function sumUsageHistories(histories: readonly UsageHistory[], nowMs: num
       const values = history[name] ?? [];
       const offset = (starts[at] ?? first) - first;
       for (let slot = Math.max(0, offset); slot < sums.length && slot - offset <= values.length; slot++) {
-        // Not all look at the same moment: a value counts until the next one is due.
+        // Nodes do not sample at the same moment, so a missing sample falls back to the previous one.
         const value = values[slot - offset] ?? values[slot - offset - 1] ?? null;
         if (value !== null) sums[slot] = (sums[slot] ?? 0) + value;
       }

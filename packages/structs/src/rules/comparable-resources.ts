@@ -2,7 +2,7 @@ import type { Allocation } from "../objects/allocation.js";
 import type { AllocatedPort, NetworkResource } from "../objects/network.js";
 import type { AllocatedTaskResources } from "../objects/resources.js";
 
-/** What an allocation takes of its node, flat. CPU in MHz; `cores` are the numbers of the cores it has to itself. */
+/** An allocation's resource totals. CPU is in MHz, and `cores` has the IDs of its reserved cores. */
 export interface ComparableResources {
   cpuShares: number;
   memoryMB: number;
@@ -13,8 +13,8 @@ export interface ComparableResources {
 }
 
 /**
- * What an allocation takes of its node. Tasks that do not run at the same time share: prestart and poststop hooks (that are not
- * sidecars) only count as far as they exceed what the main tasks take.
+ * Sums the resources that an allocation occupies on its node. Prestart and poststop tasks that are not sidecars never
+ * run alongside the main tasks, so the largest of the three phases counts.
  */
 export function comparableResources(alloc: Pick<Allocation, "AllocatedResources">): ComparableResources {
   const { Tasks, TaskLifecycles, Shared } = alloc.AllocatedResources;
@@ -25,9 +25,9 @@ export function comparableResources(alloc: Pick<Allocation, "AllocatedResources"
     const task = Tasks[name];
     if (!task) continue;
     const lifecycle = TaskLifecycles?.[name];
-    const passing = lifecycle && !lifecycle.Sidecar;
-    if (passing && lifecycle.Hook === "prestart") add(before, task);
-    else if (passing && lifecycle.Hook === "poststop") add(after, task);
+    const isEphemeral = lifecycle && !lifecycle.Sidecar;
+    if (isEphemeral && lifecycle.Hook === "prestart") add(before, task);
+    else if (isEphemeral && lifecycle.Hook === "poststop") add(after, task);
     else add(main, task);
   }
   return {
@@ -51,7 +51,7 @@ function add(sum: Sum, task: AllocatedTaskResources): void {
   if (task.Cpu.ReservedCores) for (const each of task.Cpu.ReservedCores) sum.cores.push(each);
 }
 
-/** Ports in the older networks of tasks. */
+/** Returns the ports of the deprecated task-level networks. */
 function taskPorts(tasks: Record<string, AllocatedTaskResources> | null): AllocatedPort[] {
   const ports: AllocatedPort[] = [];
   for (const name in tasks) {
@@ -60,7 +60,7 @@ function taskPorts(tasks: Record<string, AllocatedTaskResources> | null): Alloca
   return ports;
 }
 
-/** The ports that a network with an address holds. */
+/** Returns a network's ports, each with the network's IP address. */
 export function networkPorts(network: NetworkResource): AllocatedPort[] {
   return [...(network.ReservedPorts ?? []), ...(network.DynamicPorts ?? [])].map((port) => ({
     Label: port.Label,

@@ -1,16 +1,19 @@
 import { zonedTime } from "./time-zone.js";
 
-/** A cron expression, read. Fields say which values match. */
+/** A parsed cron expression. Each field holds the values that match. */
 export interface CronSchedule {
   readonly seconds: ReadonlySet<number>;
   readonly minutes: ReadonlySet<number>;
   readonly hours: ReadonlySet<number>;
   readonly months: ReadonlySet<number>;
   readonly years: ReadonlySet<number> | null;
-  /** Whether a day of the month matches by its number, and by its day of the week; null where the field is `*`. */
+  /** The rules for the day of the month and the day of the week. Null if the field is `*`. */
   readonly dayOfMonth: DayRule | null;
   readonly dayOfWeek: DayRule | null;
-  /** It names no time of the day, but how often: an hour that comes twice, as clocks are set back, counts twice. */
+  /**
+   * True if the schedule is an interval instead of a fixed time of day. It then fires in both passes of an hour that
+   * repeats when clocks are set back.
+   */
   readonly repeats: boolean;
 }
 
@@ -39,9 +42,11 @@ const NAMED: Readonly<Record<string, string>> = {
 };
 
 /**
- * Reads a cron expression as Nomad does: five fields (minute, hour, day of month, month, day of week); a sixth is the year; of seven the
- * first is the second. `L`, `W` and `#` are understood in days, names in months and days of the week, and `@daily` and its like.
- * `isStored`: it was accepted when intervals longer than their field still were, and goes on as it did.
+ * Parses a cron expression as Nomad does. Five fields are minute, hour, day of month, month and day of week. A sixth is
+ * the year. With seven, the first is the second. It supports `L`, `W` and `#` in days, names of months and weekdays,
+ * and shorthands such as `@daily`.
+ * `isStored` skips the check for intervals that exceed their field, so that jobs accepted before that check keep
+ * running.
  * @throws Error that says which field is wrong
  */
 export function parseCron(text: string, isStored = false): CronSchedule {
@@ -67,19 +72,20 @@ export function parseCron(text: string, isStored = false): CronSchedule {
 }
 
 /**
- * The first time after `afterMs` that matches, in a time zone; undefined if there is none until 2099. A time that a clock change leaves out
- * does not come that day. Of one that comes twice the first counts, and both where the schedule says how often rather than when.
+ * Returns the first matching time after `afterMs` in a time zone, or undefined if there is none until 2099. A time that
+ * a clock change skips does not fire that day. A time that occurs twice fires the first time only, unless the schedule
+ * is an interval (`repeats`).
  */
 export function nextCron(schedule: CronSchedule, afterMs: number, timeZone = "UTC"): number | undefined {
   const zone = zonedTime(timeZone);
   const offsetMs = zone.offsetMs(afterMs);
-  // By how much clocks are set back soon: times that they have shown already come again.
+  // If clocks are set back within a day, start earlier by that amount, because those wall-clock times recur.
   const backMs = schedule.repeats ? Math.max(0, offsetMs - zone.offsetMs(afterMs + DAY_MS)) : 0;
-  // Walks the wall clock, as if it were UTC: only the result is looked up in the zone.
+  // Iterate over wall-clock times as if they were UTC, and convert only the matches.
   const startMs = Math.floor((afterMs + offsetMs) / 1000) * 1000 + 1000 - backMs;
   let next: number | undefined;
   for (const localMs of localTimes(schedule, startMs)) {
-    // What the wall clock shows from here on is later.
+    // No remaining wall-clock time can be earlier than `next`.
     if (next !== undefined && localMs - offsetMs >= next) return next;
     const times = zone.toUtcTimesMs(localMs).slice(0, schedule.repeats ? 2 : 1);
     for (const atMs of times) if (atMs > afterMs && atMs < (next ?? Infinity)) next = atMs;
@@ -90,7 +96,7 @@ export function nextCron(schedule: CronSchedule, afterMs: number, timeZone = "UT
 
 const DAY_MS = 86_400_000;
 
-/** The matching times of the wall clock from a time on, in order. */
+/** Yields the matching wall-clock times in order, starting at `fromMs`. */
 function* localTimes(schedule: CronSchedule, fromMs: number): Generator<number> {
   const [hours, minutes, seconds] = [schedule.hours, schedule.minutes, schedule.seconds].map(sorted);
   for (let dayMs = Math.floor(fromMs / DAY_MS) * DAY_MS; ;) {
@@ -113,7 +119,7 @@ function* localTimes(schedule: CronSchedule, fromMs: number): Generator<number> 
   }
 }
 
-/** With both fields of days restricted, either will do. */
+/** If both day fields are restricted, a match in either is enough. */
 function dayMatches({ dayOfMonth, dayOfWeek }: CronSchedule, date: Date): boolean {
   if (!dayOfMonth && !dayOfWeek) return true;
   const day = dayOf(date);
@@ -141,9 +147,9 @@ function monthDayRule(text: string): DayRule {
 
 /** The weekday (Monday to Friday) of the month that is nearest to one of its days. */
 function nearestWeekday({ day, weekday, daysInMonth }: Day, target: number): number {
-  const of = (((weekday + target - day) % 7) + 7) % 7;
-  if (of === 6) return target > 1 ? target - 1 : target + 2;
-  if (of === 0) return target < daysInMonth ? target + 1 : target - 2;
+  const targetWeekday = (((weekday + target - day) % 7) + 7) % 7;
+  if (targetWeekday === 6) return target > 1 ? target - 1 : target + 2;
+  if (targetWeekday === 0) return target < daysInMonth ? target + 1 : target - 2;
   return target;
 }
 
@@ -170,7 +176,7 @@ function values(field: string, text: string, min: number, max: number, names: re
     const step = stepText === undefined ? 1 : Number(stepText);
     if (step < 1 || (any && last !== undefined)) throw new Error(`syntax error in ${field} field: '${part}'`);
     const from = any ? min : valueOf(field, first, min, max, names);
-    // `5/15` goes on to the end of the range.
+    // `5/15` continues to the end of the range.
     const open = any || (last === undefined && stepText !== undefined);
     const to = open ? max : last === undefined ? from : valueOf(field, last, min, max, names);
     if (to < from) throw new Error(`syntax error in ${field} field: '${part}' ends before it begins`);
@@ -190,7 +196,7 @@ const FIELDS: readonly (readonly [name: string, max: number])[] = [
   ] as const),
 ];
 
-/** `*\/90` minutes would be every hour. */
+/** Rejects a step that exceeds its field: `*\/90` in the minutes would silently mean every hour. */
 function assertIntervals(field: string, [name, max]: readonly [string, number]): void {
   for (const part of field.split(","))
     if (Number(/\/(\d+)$/.exec(part)?.[1] ?? 0) > max)

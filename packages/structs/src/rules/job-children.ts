@@ -1,8 +1,8 @@
 import type { Job } from "../objects/job.js";
 import { DISPATCH_LAUNCH_SUFFIX, PERIODIC_LAUNCH_SUFFIX } from "../objects/status.js";
 
-/** What a child does not take from its parent: its life is its own. */
-const OWN_LIFE = {
+/** The fields that a child job resets instead of inheriting them from its parent. */
+const RESET_FIELDS = {
   Status: "",
   StatusDescription: "",
   Stable: false,
@@ -14,17 +14,17 @@ const OWN_LIFE = {
   JobModifyIndex: 0,
 } as const;
 
-/** The job that a periodic one launches at a time: `cron/periodic-1700000000`. */
+/** Builds the child that a periodic job launches at `launchMs`: `cron/periodic-1700000000`. */
 export function periodicChild(parent: Job, launchMs: number, nowNs: number): Job {
   const ID = `${parent.ID}${PERIODIC_LAUNCH_SUFFIX}${Math.floor(launchMs / 1000)}`;
-  return { ...parent, ...OWN_LIFE, ID, Name: ID, ParentID: parent.ID, Periodic: null, SubmitTime: nowNs };
+  return { ...parent, ...RESET_FIELDS, ID, Name: ID, ParentID: parent.ID, Periodic: null, SubmitTime: nowNs };
 }
 
 export interface DispatchOptions {
   readonly payload: string | null;
   readonly meta: Readonly<Record<string, string>>;
   readonly idempotencyToken: string;
-  /** Comes before the time in the ID; empty for none. */
+  /** Inserted before the time in the ID, unless it is empty. */
   readonly idPrefix: string;
   readonly priority: number;
   /** 8 hexadecimal digits. */
@@ -32,7 +32,7 @@ export interface DispatchOptions {
   readonly nowNs: number;
 }
 
-/** The job that a dispatch of a parameterized one makes: `param/dispatch-1700000000-1a2b3c4d`. */
+/** Builds the child that dispatching a parameterized job creates: `param/dispatch-1700000000-1a2b3c4d`. */
 export function dispatchedChild(parent: Job, options: DispatchOptions): Job {
   const { payload, meta, idempotencyToken, idPrefix, priority, suffix, nowNs } = options;
   const launch = `${idPrefix === "" ? "" : `${idPrefix}-`}${Math.floor(nowNs / 1e9)}-${suffix}`;
@@ -40,7 +40,7 @@ export function dispatchedChild(parent: Job, options: DispatchOptions): Job {
   const Meta = { ...parent.Meta, ...meta };
   return {
     ...parent,
-    ...OWN_LIFE,
+    ...RESET_FIELDS,
     ID,
     Name: ID,
     ParentID: parent.ID,

@@ -1,19 +1,19 @@
 import type { Job, JobInput, Multiregion } from "../objects/job.js";
 
-/** What a region's failure means for the others: "" for it and those after it. */
+/** Which regions fail when one fails. The default, "", fails that region and those after it. */
 export const OnFailure = { default: "", failAll: "fail_all", failLocal: "fail_local" } as const;
 
-/** The regions wait for each other: all have the same text of the job, which `Hash` is of. */
+/** Whether the regions coordinate this version's rollout. They all received the same job, identified by `Hash`. */
 export const coordinated = (job: Pick<Job, "Multiregion">): boolean => Boolean(job.Multiregion?.Hash);
 
-/** The job for this region alone: a version that others do not have, such as one that is gone back to. */
+/** Removes the job from coordination, for a version that only this region has, as after a revert. */
 export function uncoordinated(job: Job): Job {
   if (!job.Multiregion || !coordinated(job)) return job;
   const { Hash: _, ...multiregion } = job.Multiregion;
   return { ...job, Multiregion: multiregion };
 }
 
-/** The copy of a multiregion job that one of its regions gets. A group without a count has the region's. */
+/** Returns one region's copy of a multiregion job. A group without a count gets the region's count. */
 export function regionCopy(input: JobInput, regionName: string, hash: string): JobInput {
   const { Multiregion: multiregion } = input;
   const region = multiregion?.Regions?.find(({ Name }) => Name === regionName);
@@ -32,7 +32,7 @@ export function regionCopy(input: JobInput, regionName: string, hash: string): J
   };
 }
 
-/** What is wrong with a job's regions. */
+/** Returns the errors in a job's multiregion block. */
 export function validateMultiregion({ Strategy, Regions }: Multiregion): string[] {
   const errors: string[] = [];
   const names = (Regions ?? []).map(({ Name }) => Name);

@@ -1,26 +1,26 @@
 import type { Evaluation } from "../objects/evaluation.js";
 import { EvalStatus } from "../objects/status.js";
 
-/** What a new row gets from outside: everything else about it follows from other rows. */
+/** The ID and creation time of a new row. The caller supplies them, because all else is derived from the state. */
 export interface Birth {
   readonly id: string;
   readonly timeNs: number;
 }
 
-/** An evaluation of a job that waits for a scheduler, unless `fields` say otherwise. */
+/** Creates a pending evaluation of a job. `fields` override the defaults. */
 export function newEvaluation(
-  of: Pick<Evaluation, "Namespace" | "JobID" | "Priority" | "Type">,
+  source: Pick<Evaluation, "Namespace" | "JobID" | "Priority" | "Type">,
   triggeredBy: string,
   { id, timeNs }: Birth,
   fields: Partial<Evaluation> = {},
 ): Evaluation {
   return {
     ID: id,
-    Namespace: of.Namespace,
-    Priority: of.Priority,
-    Type: of.Type,
+    Namespace: source.Namespace,
+    Priority: source.Priority,
+    Type: source.Type,
     TriggeredBy: triggeredBy,
-    JobID: of.JobID,
+    JobID: source.JobID,
     Status: EvalStatus.pending,
     CreateIndex: 0,
     ModifyIndex: 0,
@@ -30,13 +30,13 @@ export function newEvaluation(
   };
 }
 
-/** An evaluation that goes on where another one ends. */
+/** Creates a follow-up to an evaluation. */
 export function nextEvaluation(
-  of: Evaluation,
+  source: Evaluation,
   triggeredBy: string,
   birth: Birth,
   fields: Partial<Evaluation> = {},
 ): Evaluation {
-  const version = of.JobModifyIndex ? { JobModifyIndex: of.JobModifyIndex } : {};
-  return newEvaluation(of, triggeredBy, birth, { ...version, PreviousEval: of.ID, ...fields });
+  const version = source.JobModifyIndex ? { JobModifyIndex: source.JobModifyIndex } : {};
+  return newEvaluation(source, triggeredBy, birth, { ...version, PreviousEval: source.ID, ...fields });
 }

@@ -1,22 +1,22 @@
 import type { Job } from "../objects/job.js";
 
-/** Who may name something of a node in a job, and what an operator sets to change that. */
+/** An access rule for one kind of node resource that a job can refer to. */
 export interface NodeRule {
-  /** What a job names. */
+  /** The kind of resource. */
   readonly what: string;
-  /** What every team may, as long as nobody has set anything. */
+  /** The access that every team has by default. */
   readonly byDefault: string;
-  /** What allows more, or less. */
+  /** The setting that widens or narrows the access. */
   readonly setting: string;
-  /** Who refuses: the servers when the job is registered, or the node when the task starts. */
+  /** Where the rule is enforced: on the servers when the job is registered, or on the node when the task starts. */
   readonly refusedBy: "servers" | "node";
 }
 
 const rules = <Name extends string>(table: Record<Name, NodeRule>): Readonly<Record<Name, NodeRule>> => table;
 
 /**
- * Every way by which a job names something of the node that it runs on. Where a node allows more than by default, it does so for all who may
- * place jobs there: for one team only, the node is in a pool whose `namespaces` are that team's.
+ * Every kind of node resource that a job can refer to. A node setting that allows more than the default applies to all
+ * jobs on that node. To allow it for one team only, put the node in a pool whose `namespaces` are that team's.
  */
 export const NODE_RULES = rules({
   pool: {
@@ -89,10 +89,10 @@ export const NODE_RULES = rules({
 });
 export type NodeRuleName = keyof typeof NODE_RULES;
 
-/** `own`: it is about the job itself, and names nothing of the node. `refused`: the servers take no job with it. */
+/** `own`: the field concerns only the job and refers to nothing on the node. `refused`: the servers reject it. */
 type Rule = NodeRuleName | "own" | "refused";
 
-/** A rule for each field, down to the last: of structs, lists and maps, those of what they hold. */
+/** Requires a rule for every leaf field, through nested structs, lists and maps. */
 type FieldRules<T> = { readonly [Field in keyof T]-?: RuleOf<NonNullable<T[Field]>> | "refused" };
 type RuleOf<T> = unknown extends T
   ? Rule
@@ -208,11 +208,11 @@ const TASK = {
     ...own("AllowTokenExpiration"),
   },
   CSIPluginConfig: own("ID", "Type", "MountDir", "StagePublishBaseDir", "HealthTimeout"),
-  // Each driver has fields of its own there: CONFIG_FIELD_RULES.
+  // Each driver has its own fields in `Config`: see CONFIG_FIELD_RULES.
   ...own("Config"),
 };
 
-/** The fields of a job, each with its rule: a new one without a rule does not compile. */
+/** The rule for each field of a job. A new field without a rule does not compile. */
 export const JOB_FIELD_RULES: FieldRules<Job> = {
   ...own("Stop", "Region", "Namespace", "ID", "ParentID", "Name", "Type", "Priority", "AllAtOnce", "Datacenters"),
   ...own("Dispatched", "DispatchIdempotencyToken", "Payload", "Meta", "ConsulNamespace", "VaultNamespace"),
@@ -271,7 +271,7 @@ const MOUNT = {
   volume_options: { ...own("no_copy", "labels"), driver_config: rule("hostPath", "name", "options") },
 };
 
-/** The same for the `config` blocks of tasks, by driver, and the blocks in them. What is not in here, no driver reads. */
+/** The rule for each field of a task's `config` block, by driver. No driver reads a field that is not listed here. */
 export const CONFIG_FIELD_RULES = {
   raw_exec: {
     ...COMMAND,

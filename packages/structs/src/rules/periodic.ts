@@ -3,14 +3,14 @@ import type { Job, PeriodicConfig } from "../objects/job.js";
 import { isParameterized } from "../objects/status.js";
 import { zonedTime } from "./time-zone.js";
 
-/** The job is launched at its own times. A template of such jobs is not, until it is dispatched. */
+/** Whether the job's schedule is active. A periodic job that is also parameterized launches only once dispatched. */
 export const launchesItself = (job: Job): boolean =>
   job.Periodic?.Enabled === true && !job.Stop && !isParameterized(job);
 
-/** A periodic block's expressions, of the old field and the new one. */
+/** The cron expressions from both the deprecated `Spec` and `Specs`. */
 const cronSpecs = ({ Spec, Specs }: PeriodicConfig): readonly string[] => (Spec === "" ? Specs : [Spec, ...Specs]);
 
-/** The job's next launch after a time, by whichever of its expressions is first; undefined for none. */
+/** Returns the earliest launch after `afterMs` among the job's expressions, or undefined if there is none. */
 export function nextPeriodicLaunch(job: Job, afterMs: number): number | undefined {
   if (!job.Periodic || !launchesItself(job)) return undefined;
   const { TimeZone } = job.Periodic;
@@ -20,7 +20,7 @@ export function nextPeriodicLaunch(job: Job, afterMs: number): number | undefine
   return times.sort((a, b) => a - b)[0];
 }
 
-/** What is wrong with a periodic block's times. */
+/** Returns the errors in a periodic block's time zone and cron expressions. */
 export function periodicErrors(periodic: PeriodicConfig): string[] {
   const errors: string[] = [];
   const attempt = (what: string, check: () => unknown): void => {

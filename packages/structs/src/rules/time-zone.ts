@@ -2,21 +2,24 @@
 export interface ZonedTime {
   /** How far the wall clock is ahead of UTC at a time. */
   offsetMs(utcMs: number): number;
-  /** When the wall clock shows a time (given as if it were UTC): once, twice as clocks are set back, or never. */
+  /**
+   * Returns the UTC times for a wall-clock time (given as if it were UTC). There are two if clocks are set back over
+   * it, and none if they skip it.
+   */
   toUtcTimesMs(localMs: number): number[];
 }
 
 const UTC: ZonedTime = { offsetMs: () => 0, toUtcTimesMs: (localMs) => [localMs] };
 const DAY_MS = 86_400_000;
-const known = new Map<string, ZonedTime>([
+const zoneCache = new Map<string, ZonedTime>([
   ["", UTC],
   ["UTC", UTC],
 ]);
 
-/** @throws Error where nobody knows such a zone */
+/** @throws Error if the time zone is unknown */
 export function zonedTime(name: string): ZonedTime {
-  let zone = known.get(name);
-  if (!zone) known.set(name, (zone = makeZone(name)));
+  let zone = zoneCache.get(name);
+  if (!zone) zoneCache.set(name, (zone = makeZone(name)));
   return zone;
 }
 
@@ -24,7 +27,7 @@ function makeZone(name: string): ZonedTime {
   let format: Intl.DateTimeFormat;
   try {
     format = new Intl.DateTimeFormat("en-US", {
-      // Go's name for that of the machine.
+      // "Local" is Go's name for the machine's time zone.
       timeZone: name === "Local" ? undefined : name,
       hourCycle: "h23",
       era: "short",
@@ -48,7 +51,7 @@ function makeZone(name: string): ZonedTime {
   return {
     offsetMs,
     toUtcTimesMs: (localMs) => {
-      // A clock change within a day of the time is between these two.
+      // If the offset changes within a day of the time, these are the offsets before and after.
       const offsets = [offsetMs(localMs - DAY_MS), offsetMs(localMs + DAY_MS)];
       const times = offsets.map((offset) => localMs - offset).filter((utcMs) => utcMs + offsetMs(utcMs) === localMs);
       return [...new Set(times)].sort((a, b) => a - b);

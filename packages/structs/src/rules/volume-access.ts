@@ -1,4 +1,4 @@
-// Who may use a host volume together with whom. The scheduler, the plan applier, the API and the node agent share these rules.
+// Rules for concurrent access to host volumes, shared by the scheduler, the plan applier, the API and the node agent.
 import type { Allocation } from "../objects/allocation.js";
 import { findGroup } from "../objects/find-group.js";
 import type { DynamicHostVolume } from "../objects/host-volume.js";
@@ -15,7 +15,7 @@ export const AccessMode = {
 
 export const ACCESS_MODES: readonly string[] = Object.values(AccessMode);
 
-/** A host volume that an allocation asks for, by its name on the node. */
+/** A host volume that an allocation requests, with its name on the node. */
 export interface VolumeUse {
   readonly name: string;
   readonly request: VolumeRequest;
@@ -48,8 +48,8 @@ export function volumeUses(alloc: Placed): readonly VolumeUse[] {
 }
 
 /**
- * Whether the volume's capabilities admit the request. A volume without capabilities admits every mode. A request without a
- * mode may read any volume, and may write to one that allows several writers.
+ * Whether the volume's capabilities admit the request. A volume without capabilities admits every mode. A request
+ * without a mode can read any volume, and can write to one that allows several writers.
  */
 export function admitsRequest(
   { RequestedCapabilities: capabilities }: Pick<DynamicHostVolume, "RequestedCapabilities">,
@@ -63,13 +63,13 @@ export function admitsRequest(
   });
 }
 
-/** Whether the request writes, and wants nobody else to. */
+/** Whether the request needs exclusive write access. */
 export const writesAlone = ({ AccessMode: mode, ReadOnly }: VolumeRequest): boolean =>
   !ReadOnly && mode === AccessMode.singleWriter;
 
 /**
- * The name of a volume on which two allocations of a node exclude each other: both write, and one of them is a single writer.
- * As in Nomad, volumes from the node's configuration have no access modes.
+ * Returns the name of a volume on which two allocations of a node conflict: both write, and one of them is a single
+ * writer. As in Nomad, volumes from the node's configuration have no access modes.
  */
 export function contendedVolume(
   node: Pick<Node, "HostVolumes">,

@@ -9,37 +9,37 @@ import {
 } from "@sinclair/typebox";
 
 /**
- * Builders for the schemas of the API's shapes. One declaration gives the TypeScript type, the JSON schema that ajv compiles, the
- * decoder (key matching, order, zero values) and the names that type errors print.
+ * Builders for the API's schemas. One declaration yields the TypeScript type, the JSON schema that ajv compiles, the
+ * decoder (key matching, order, zero values) and the names in type errors.
  *
- * Two things follow Go's JSON rules and hold for every shape: a key that is required is always present with its `default` as zero value,
- * and a key made with `omit` is left out while it is empty.
+ * Every schema follows two of Go's JSON rules: a required key is always present, with its `default` as the zero value,
+ * and a key declared with `omit` is left out while it is empty.
  */
 
-/** A text; `""` unless told. */
+/** A string, `""` by default. */
 export const str = (zero = ""): TUnsafe<string> =>
   Type.Unsafe<string>({ type: "string", default: zero, goType: "string" });
 
-/** One of these words; another one is refused with the list. `""` says nothing, as a missing key does. */
+/** A string enum. Other values are rejected with the list of valid ones. `""` counts as unset. */
 export const word = (words: readonly string[], zero = ""): TUnsafe<string> =>
   Type.Unsafe<string>({ type: "string", enum: ["", ...words], default: zero, goType: "string" });
 
-/** A truth value; false unless told. */
+/** A boolean, false by default. */
 export const bool = (zero = false): TUnsafe<boolean> =>
   Type.Unsafe<boolean>({ type: "boolean", default: zero, goType: "bool" });
 
-/** A whole number that may be negative. */
+/** A signed integer. */
 export const int = (zero = 0): TUnsafe<number> =>
   Type.Unsafe<number>({ type: "integer", default: zero, goType: "int" });
 
-/** A whole number of at least 0: indexes and versions. */
+/** An unsigned integer, as for indexes and versions. */
 export const uint = (zero = 0): TUnsafe<number> =>
   Type.Unsafe<number>({ type: "integer", minimum: 0, default: zero, goType: "uint64" });
 
 /** Nanoseconds since the Unix epoch. */
 export const nanos = (): TUnsafe<number> => Type.Unsafe<number>({ type: "integer", default: 0, goType: "int64" });
 
-/** A length of time in nanoseconds. */
+/** A duration in nanoseconds. */
 export const duration = (zero = 0): TUnsafe<number> =>
   Type.Unsafe<number>({ type: "integer", default: zero, goType: "time.Duration" });
 
@@ -53,10 +53,10 @@ export const time = (): TUnsafe<string> =>
 /** How Go prints a `time.Time` that was never set. */
 export const ZERO_TIME = "0001-01-01T00:00:00Z";
 
-/** Any JSON value, handed through as it is. */
+/** Any JSON value, passed through unchanged. */
 export const any = <T = unknown>(): TUnsafe<T> => Type.Unsafe<T>({ default: null, goType: "interface {}" });
 
-/** A struct: its fields in the order in which they are printed. `goType` is the name that type errors print. */
+/** A struct, with its fields in output order. `goType` is its name in type errors. */
 export const struct = <P extends TProperties>(goType: string, fields: P): TObject<P> => Type.Object(fields, { goType });
 
 /** The schema's value or null, which is also the zero value. */
@@ -67,7 +67,7 @@ export const ptr = <S extends TSchema>(schema: S): TUnsafe<Static<S> | null> =>
 export const list = <S extends TSchema>(items: S): TUnsafe<Static<S>[] | null> =>
   Type.Unsafe<Static<S>[] | null>({ type: "array", items, nullable: true, default: null });
 
-/** A map with texts as keys, or null, which is the zero value. */
+/** A map with string keys, or null, which is the zero value. */
 export const map = <S extends TSchema>(values: S): TUnsafe<Record<string, Static<S>> | null> =>
   Type.Unsafe<Record<string, Static<S>> | null>({
     type: "object",
@@ -76,28 +76,31 @@ export const map = <S extends TSchema>(values: S): TUnsafe<Record<string, Static
     default: null,
   });
 
-/** A list whose zero value is the empty list: never null once canonical. */
+/** A list or map with the given zero value, so that it is never null once canonical. */
 export const always = <T>(schema: TUnsafe<T | null>, zero: T): TUnsafe<T> =>
   Type.Unsafe<T>({ ...schema, default: zero });
 
-/** A schema with what the API's reference says of it. */
+/** Adds a description for the API reference. */
 export const described = <S extends TSchema>(description: string, schema: S): S => ({ ...schema, description });
 
-/** What a request cannot do without: the API's reference says so, and whoever handles the request refuses it. */
+/** Marks a field as required in the API reference. The handler must itself reject a request without it. */
 export const needed = <S extends TSchema>(schema: S): S => ({ ...schema, needed: true });
 
 /** A key that is left out while its value is empty (null, "", 0, false, [] or {}). */
 export const omit = <S extends TSchema>(schema: S): TOptional<TUnsafe<Static<S> | undefined>> =>
   Type.Optional(Type.Unsafe<Static<S> | undefined>({ ...schema }));
 
-/** What a client may send for a shape: every key may be missing or null. What may be anything stays so, and what was read can be sent back. */
+/**
+ * The form of `T` that a client may send: every key may be missing or null. Free-form values keep their type, and any
+ * value that was read can be sent back.
+ */
 export type Input<T> = T extends (infer U)[]
   ? Input<U>[]
   : T extends object
     ? { [K in keyof T]?: unknown extends T[K] ? T[K] : Input<NonNullable<T[K]>> | null | undefined }
     : T;
 
-/** Some fields of a struct, for another one that has the same. */
+/** Picks fields of a struct, for reuse in another struct. */
 export function fieldsOf<P extends TProperties, K extends keyof P & string>(
   { properties }: TObject<P>,
   ...names: readonly K[]

@@ -1,6 +1,6 @@
 import type { TSchema } from "@sinclair/typebox";
 
-/** The JSON-schema keywords that the builders of `schema.ts` use. */
+/** The JSON Schema keywords that `builders.ts` uses. */
 export interface SchemaNode {
   readonly type?: string;
   readonly properties?: Readonly<Record<string, SchemaNode>>;
@@ -9,13 +9,13 @@ export interface SchemaNode {
   readonly additionalProperties?: SchemaNode;
   readonly nullable?: boolean;
   readonly minimum?: number;
-  /** The only values that there are. */
+  /** The allowed values. */
   readonly enum?: readonly string[];
   /** The zero value. */
   readonly default?: unknown;
-  /** What type errors call it. */
+  /** The name in type errors. */
   readonly goType?: string;
 }
 
-/** A schema as plain data, to be walked. */
+/** Views a schema as plain data, for traversal. */
 export const nodeOf = (schema: TSchema): SchemaNode => schema;

@@ -2,16 +2,16 @@ import type { TSchema } from "@sinclair/typebox";
 import { nodeOf, type SchemaNode } from "./schema-node.js";
 
 /**
- * What the decoder needs to know of a schema, worked out once per schema. The schemas of `schema.ts` use few JSON-schema
- * keywords, so that this walk stays small.
+ * The decoder's view of a schema, computed once per schema. `builders.ts` uses few JSON Schema keywords, which keeps
+ * the decoder small.
  */
 export type Shape = ScalarShape | StructShape | ListShape | MapShape;
 
-/** A text, number, truth value or anything at all: handed through; ajv checks it. */
+/** A string, number, boolean or free-form value. The decoder passes it through, and ajv checks it. */
 export interface ScalarShape {
   kind: "scalar";
   zero: unknown;
-  /** Nanoseconds, for which people also write Go's texts: `1h30m`. */
+  /** The value is in nanoseconds, and may also be written as a Go duration such as `1h30m`. */
   duration: boolean;
 }
 
@@ -20,9 +20,12 @@ export interface StructShape {
   zero: null | undefined;
   /** By exact name and by lower-case name. */
   byName: Map<string, Field>;
-  /** All keys that are always present, with their zero values, in order. Cloned with spread, which keeps V8's fast properties. */
+  /**
+   * All keys that are always present, in order, with their zero values. It is cloned with spread, which keeps V8's fast
+   * properties.
+   */
   template: Record<string, unknown>;
-  /** Keys of the template whose zero value is a struct: it needs a fresh one each time. */
+  /** The fields whose zero value is a struct. Each clone of the template needs fresh ones. */
   nested: Field[];
 }
 

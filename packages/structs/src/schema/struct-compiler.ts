@@ -2,7 +2,7 @@ import type { TSchema } from "@sinclair/typebox";
 import { Ajv, type CodeOptions, type ValidateFunction } from "ajv";
 import { nodeOf, type SchemaNode } from "./schema-node.js";
 
-/** Compiles schemas with ajv. Every struct is a schema of its own under a name, so that it is compiled once, whoever refers to it. */
+/** Compiles schemas with ajv. Each struct is registered as a named schema, so that it is compiled only once. */
 export class StructCompiler {
   readonly ajv: Ajv;
   readonly #names = new Map<object, string>();
@@ -12,7 +12,7 @@ export class StructCompiler {
       strict: false,
       validateFormats: false,
       inlineRefs: false,
-      // Optimizing the code takes half of the time that compiling does, and gains nothing that could be measured.
+      // Optimization takes half of the compile time and gives no measurable gain.
       code: { ...code, optimize: false },
       meta: false,
       validateSchema: false,
@@ -20,10 +20,10 @@ export class StructCompiler {
   }
 
   compile(schema: TSchema): ValidateFunction {
-    return this.ajv.compile(this.#converted(nodeOf(schema)));
+    return this.ajv.compile(this.#toAjvSchema(nodeOf(schema)));
   }
 
-  /** The name under which ajv knows a struct. */
+  /** Registers a struct with ajv if necessary, and returns its name there. */
   structName({ properties, goType = "" }: SchemaNode): string {
     const fields = properties ?? {};
     const known = this.#names.get(fields);
@@ -31,14 +31,14 @@ export class StructCompiler {
     const name = `${goType}-${this.#names.size}`;
     this.#names.set(fields, name);
     const converted = Object.fromEntries(
-      Object.entries(fields).map(([key, property]) => [key, this.#converted(property)]),
+      Object.entries(fields).map(([key, property]) => [key, this.#toAjvSchema(property)]),
     );
     this.ajv.addSchema({ $id: name, type: "object", properties: converted, nullable: true });
     return name;
   }
 
-  /** The schema without its required keys. */
-  #converted(node: SchemaNode): object {
+  /** Converts a schema for ajv. `required` is dropped, because clients may omit any key. */
+  #toAjvSchema(node: SchemaNode): object {
     const { type, items, properties, additionalProperties, minimum, nullable, enum: words } = node;
     if (properties) return { $ref: this.structName(node) };
     return {
@@ -46,8 +46,8 @@ export class StructCompiler {
       ...(type ? { type } : {}),
       ...(minimum === undefined ? {} : { minimum }),
       ...(words === undefined ? {} : { enum: words }),
-      ...(items ? { items: this.#converted(items) } : {}),
-      ...(additionalProperties ? { additionalProperties: this.#converted(additionalProperties) } : {}),
+      ...(items ? { items: this.#toAjvSchema(items) } : {}),
+      ...(additionalProperties ? { additionalProperties: this.#toAjvSchema(additionalProperties) } : {}),
     };
   }
 }

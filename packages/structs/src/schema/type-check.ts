@@ -5,8 +5,8 @@ import { nodeOf, type SchemaNode } from "./schema-node.js";
 import { StructCompiler } from "./struct-compiler.js";
 
 /**
- * Checks normalized input against its schema with ajv, compiled at the first use (tens of milliseconds for a job: agents call
- * `warmRequestChecks` at start). Keys may be missing, which `fill` mends; types must be right.
+ * Checks the types of normalized input with ajv. Keys may be missing, because `fill` adds them later. The validator is
+ * compiled on first use, which takes tens of milliseconds for a job, so agents call `warmRequestChecks` at startup.
  */
 export function checkTypes(schema: TSchema, value: unknown): void {
   const validate = validatorOf(schema);
@@ -14,7 +14,7 @@ export function checkTypes(schema: TSchema, value: unknown): void {
   throw typeError(schema, (validate.errors ?? [])[0] as ErrorObject, value);
 }
 
-/** How much of a wrong word is said again. */
+/** An error message quotes at most this much of an invalid enum value. */
 const WORD_MAX_CHARS = 60;
 
 const validators = new WeakMap<object, ValidateFunction>();
@@ -31,13 +31,13 @@ function validatorOf(schema: TSchema): ValidateFunction {
   return validate;
 }
 
-/** Has `schema` checked by what was compiled of it before; compiles it now where there is no such thing. */
+/** Installs a precompiled validator for `schema`, or compiles one now if there is none. */
 export function useCheck(schema: TSchema, compiled: ValidateFunction | undefined): void {
   if (compiled === undefined) validatorOf(schema);
   else validators.set(schema, compiled);
 }
 
-/** Go's text for a value of the wrong type: the struct, the path of fields from the root, and the field's type. */
+/** Builds Go's error for a value of the wrong type, with the struct, the path from the root and the field's type. */
 function typeError(root: TSchema, failure: ErrorObject, value: unknown): Error {
   let node: SchemaNode | undefined = nodeOf(root);
   let at = value;

@@ -1,4 +1,4 @@
-// Fields that a job may have because Nomad has them, and that do nothing here, always or in some places.
+// Fields that a job may have for compatibility with Nomad, but that have no effect here, always or in some cases.
 // test/specification/fields-are-read.test.ts fails for a field that no code reads and that has no row here.
 import { DEFAULT_UPDATE } from "../defaults.js";
 import type { WorkloadIdentity } from "../objects/identity.js";
@@ -12,16 +12,20 @@ import type { TaskGroup, VolumeRequest } from "../objects/task-group.js";
 import type { Consul, Template, VolumeMount } from "../objects/task-parts.js";
 import type { Task } from "../objects/task.js";
 
-/** Where an object stands in its job. */
-interface Place {
+/** The job, group and task that contain an object. */
+interface Location {
   readonly job: Job;
   readonly group?: TaskGroup;
   readonly task?: Task;
 }
 
-/** By field: its key in a job file, why it has no effect, and when. Without a condition, whenever it is set. */
+/** For each field: its key in a job file, why it has no effect, and when (by default, whenever it is set). */
 type Rows<T> = {
-  readonly [Field in keyof T]?: readonly [key: string, reason: string, when?: (owner: T, place: Place) => boolean];
+  readonly [Field in keyof T]?: readonly [
+    key: string,
+    reason: string,
+    when?: (owner: T, location: Location) => boolean,
+  ];
 };
 
 const rows = <T>(table: Rows<T>): Rows<T> => table;
@@ -32,7 +36,7 @@ const EVERY_NODE = "a system job runs once on every node";
 const NODE_CHOOSES = "select an address with host_network in a port block";
 const REPLACED = "the disconnect block takes its place";
 
-const onEveryNode = (_: unknown, { job }: Place): boolean =>
+const onEveryNode = (_: unknown, { job }: Location): boolean =>
   job.Type === JobType.system || job.Type === JobType.sysbatch;
 const usesHostNetwork = ({ Mode = "" }: NetworkResource): boolean => Mode === "" || Mode === "host";
 const hasDisconnect = ({ Disconnect }: TaskGroup): boolean => Disconnect !== null;
@@ -40,7 +44,7 @@ const isOtherThanDefault = (name: string): boolean => name !== "" && name !== "d
 const namesOtherCatalog = ({ Consul: consul }: { Consul: Consul | null }): boolean =>
   consul !== null && [consul.Namespace, consul.Cluster, consul.Partition].some(isOtherThanDefault);
 
-/** By the name of the field's struct. */
+/** Keyed by the name of the struct that has the field. */
 export const FIELDS_WITHOUT_EFFECT = {
   Job: rows<Job>({
     ConsulNamespace: ["ConsulNamespace", ONE_CATALOG, (job) => isOtherThanDefault(job.ConsulNamespace)],
@@ -53,7 +57,7 @@ export const FIELDS_WITHOUT_EFFECT = {
       "only batch and sysbatch jobs have a time limit",
       (_, { job }) => job.Type === JobType.service || job.Type === JobType.system,
     ],
-    Count: ["count", EVERY_NODE, (group, place) => group.Count > 1 && onEveryNode(group, place)],
+    Count: ["count", EVERY_NODE, (group, location) => group.Count > 1 && onEveryNode(group, location)],
     Affinities: ["affinity", EVERY_NODE, onEveryNode],
     Spreads: ["spread", EVERY_NODE, onEveryNode],
     MaxClientDisconnect: ["max_client_disconnect", REPLACED, hasDisconnect],
@@ -123,19 +127,19 @@ function isSet(value: unknown): boolean {
 /** A warning for each field of a canonical job that is set and has no effect. */
 export function fieldWarnings(job: Job): string[] {
   const warnings = new Set<string>();
-  const check = <T>(table: Rows<T>, owners: readonly (T | null)[] | null, place: Place): void => {
+  const check = <T>(table: Rows<T>, owners: readonly (T | null)[] | null, location: Location): void => {
     for (const owner of owners ?? []) {
       if (!owner) continue;
       for (const field in table) {
         const row = isSet(owner[field]) ? table[field] : undefined;
-        if (row && (row[2]?.(owner, place) ?? true))
-          warnings.add(`${row[0]} of ${nameOf(place)} has no effect: ${row[1]}`);
+        if (row && (row[2]?.(owner, location) ?? true))
+          warnings.add(`${row[0]} of ${nameOf(location)} has no effect: ${row[1]}`);
       }
     }
   };
-  const checkServices = (services: readonly Service[] | null, place: Place): void => {
-    check(FIELDS_WITHOUT_EFFECT.Service, services, place);
-    for (const { Checks } of services ?? []) check(FIELDS_WITHOUT_EFFECT.ServiceCheck, Checks, place);
+  const checkServices = (services: readonly Service[] | null, location: Location): void => {
+    check(FIELDS_WITHOUT_EFFECT.Service, services, location);
+    for (const { Checks } of services ?? []) check(FIELDS_WITHOUT_EFFECT.ServiceCheck, Checks, location);
   };
   check(FIELDS_WITHOUT_EFFECT.Job, [job], { job });
   for (const group of job.TaskGroups) {
@@ -159,13 +163,13 @@ export function fieldWarnings(job: Job): string[] {
   return [...warnings];
 }
 
-/** The same for the job's own `reschedule` block, which is only a default for the groups and not in the canonical job. */
+/** Warns about the job-level `reschedule` block, which is only a default for groups and is not in the canonical job. */
 export function inputWarnings({ Type, Reschedule }: Pick<JobInput, "Type" | "Reschedule">): string[] {
   const isIgnored = Reschedule && (Type === JobType.system || Type === JobType.sysbatch);
   return isIgnored ? [`reschedule of the job has no effect: ${EVERY_NODE}`] : [];
 }
 
-function nameOf({ group, task }: Place): string {
+function nameOf({ group, task }: Location): string {
   if (task) return `task "${task.Name}"`;
   return group ? `group "${group.Name}"` : "the job";
 }

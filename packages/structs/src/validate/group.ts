@@ -9,10 +9,10 @@ import { validateConstraints } from "./constraint.js";
 import { NAME_CHARACTERS_MAX, nest } from "./text.js";
 import { volumeWarnings } from "./volume-warnings.js";
 
-/** How many allocations a group may ask for, and how many canaries. */
+/** The maximum count of a group, and of its canaries. */
 export const COUNT_MAX = 1_000_000;
 
-/** What is wrong with one group of a canonical job. */
+/** Returns the errors in one group of a canonical job. */
 export function validateGroup(job: Job, group: TaskGroup): string[] {
   const errors: string[] = [];
   if (group.Name === "") errors.push("Missing task group name");
@@ -181,7 +181,7 @@ function validateService(service: Service, labels: Set<string>, errors: string[]
   if (service.Provider !== "consul" && service.Provider !== "nomad") {
     errors.push(`Service provider must be "consul" or "nomad"; got "${service.Provider}"`);
   }
-  // Without its proxies the task would run, and reach nothing.
+  // Without its proxies the task would run but could not reach its upstreams.
   if (service.Connect?.SidecarService || service.Connect?.Gateway) {
     errors.push(
       `Service ${service.Name} has a connect block, and there is no service mesh: take it out, and find other services over DNS or with nomadService in a template`,
@@ -206,7 +206,7 @@ function validateService(service: Service, labels: Set<string>, errors: string[]
   }
 }
 
-/** What the author of a group should know. */
+/** Returns the warnings for one group. */
 export function groupWarnings(job: Job, group: TaskGroup): string[] {
   const warnings: string[] = [];
   const update = group.Update;

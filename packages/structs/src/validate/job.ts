@@ -12,16 +12,16 @@ import { NAME_CHARACTERS_MAX, nest } from "./text.js";
 
 const TYPES: readonly string[] = [JobType.service, JobType.batch, JobType.system, JobType.sysbatch];
 
-/** What speaks against a canonical job, and what its author should know. Texts are Nomad's. */
+/** The errors and warnings for a canonical job. The messages match Nomad's. */
 export interface JobVerdict {
   errors: string[];
   warnings: string[];
 }
 
-/** Judges a canonical job. An empty `errors` means that it may be registered. */
+/** Validates a canonical job. The job can be registered if `errors` is empty. */
 export function validateJob(job: Job): JobVerdict {
   const errors: string[] = [];
-  validateHead(job, errors);
+  validateJobFields(job, errors);
   validateConstraints(job.Constraints, errors);
   if (job.Type === JobType.system || job.Type === JobType.sysbatch) {
     if (job.Affinities) errors.push("System jobs may not have an affinity block");
@@ -34,7 +34,7 @@ export function validateJob(job: Job): JobVerdict {
   return { errors, warnings: jobWarnings(job) };
 }
 
-function validateHead(job: Job, errors: string[]): void {
+function validateJobFields(job: Job, errors: string[]): void {
   if (job.Region === "") errors.push("Missing job region");
   if (job.ID === "") errors.push("Missing job ID");
   else if (job.ID.includes(" ")) errors.push("Job ID contains a space");

@@ -8,12 +8,12 @@ const MIN_CPU_MHZ = 1;
 const MIN_MEMORY_MB = 10;
 const HOOKS: readonly string[] = ["prestart", "poststart", "poststop"];
 
-/** What is wrong with one task of a canonical job. */
+/** Returns the errors in one task of a canonical job. */
 export function validateTask(job: Job, group: TaskGroup, task: Task): string[] {
   const errors: string[] = [];
   if (task.Name === "") errors.push("Missing task name");
   else if (isReservedName(task.Name)) errors.push(`Task name "${task.Name}" is reserved: choose another`);
-  // The name is a directory, and a path of the file-system API.
+  // The name is used as a directory name, and in paths of the file system API.
   if (/[/\\]/.test(task.Name)) errors.push("Task name cannot include slashes");
   else if (task.Name.includes("\0")) errors.push("Task name cannot include null characters");
   if (task.Driver === "") errors.push("Missing task driver");
@@ -34,8 +34,8 @@ export function validateTask(job: Job, group: TaskGroup, task: Task): string[] {
     errors.push("Dispatch payload can only be used with a parameterized job");
   }
   task.Templates?.forEach((template, i) => {
-    const wrong = templateError(template);
-    if (wrong) errors.push(`Template ${i + 1} validation failed: ${wrong}`);
+    const problem = templateError(template);
+    if (problem) errors.push(`Template ${i + 1} validation failed: ${problem}`);
   });
   task.Artifacts?.forEach((artifact, i) => {
     if (artifact.GetterSource === "") errors.push(`Artifact ${i + 1} validation failed: source must be specified`);
@@ -47,7 +47,7 @@ export function validateTask(job: Job, group: TaskGroup, task: Task): string[] {
   return errors;
 }
 
-/** A name of an action is a word of URLs and command lines. */
+/** An action's name appears in URLs and on command lines. */
 const ACTION_NAME = /^[a-zA-Z0-9-]{1,128}$/;
 
 function validateActions({ Actions: actions }: Task, errors: string[]): void {
@@ -104,7 +104,7 @@ function templateError(template: NonNullable<Task["Templates"]>[number]): string
   return undefined;
 }
 
-/** The relative path leaves the task's directory, two levels below the allocation's. */
+/** Whether a path relative to the task's directory climbs more than two levels, out of the allocation's directory. */
 function escapes(path: string): boolean {
   let depth = 2;
   for (const part of path.split("/")) {

@@ -5,7 +5,7 @@ import { ACCESS_MODES, AccessMode, writesAlone } from "../rules/volume-access.js
 
 const PROPAGATION_MODES: readonly string[] = ["", "private", "host-to-task", "bidirectional"];
 
-/** Volumes and mounts that will not work as written. Nomad refuses most of them. */
+/** Warns about volumes and mounts that will not work as written. Nomad rejects most of them. */
 export function volumeWarnings(job: Job, group: TaskGroup): string[] {
   const warnings = Object.values(group.Volumes ?? {}).flatMap((request) =>
     requestProblems(job, group, request).map((problem) => `volume "${request.Name}" ${problem}`),
