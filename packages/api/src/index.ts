@@ -15,6 +15,7 @@ export type { BodyOf, EndpointsWith, ListEndpointName, ParamsOf, ResponseOf, Row
 export type { ListResponse } from "./client/followed-list.js";
 export { endpointEntries, type EndpointName, endpoints, type Endpoints } from "./endpoints/index.js";
 export { openApiDocument, openApiPath } from "./openapi.js";
+export { type Match, Router } from "./router.js";
 export { filterProblem } from "./filter/errors.js";
 export { type Filter, compileFilter } from "./filter/filter.js";
 export { filterRowSchemas, type RowSchema } from "./filter/row-schema.js";

@@ -1,13 +1,5 @@
-import {
-  type ApiRequest,
-  type ApiResponse,
-  type Match,
-  Query,
-  type RequestServer,
-  type Responder,
-  wantsPretty,
-  withChanges,
-} from "@steppe/pipeline";
+import type { Match } from "@steppe/api";
+import { type ApiRequest, type ApiResponse, Query, type RequestServer, type Responder, wantsPretty, withChanges } from "@steppe/pipeline";
 
 import { type AgentTokens, tokenOf } from "./acl/agent-tokens.js";
 import type { TokenRegion } from "./acl/token-region.js";

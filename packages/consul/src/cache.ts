@@ -1,15 +1,5 @@
-import {
-  type ApiRequest,
-  type ApiResponse,
-  collected,
-  type Dialect,
-  makeRequest,
-  type Match,
-  parseWait,
-  type Pipeline,
-  type ReadMeta,
-  type WaitSpec,
-} from "@steppe/pipeline";
+import type { Match } from "@steppe/api";
+import { type ApiRequest, type ApiResponse, collected, type Dialect, makeRequest, parseWait, type Pipeline, type ReadMeta, type WaitSpec } from "@steppe/pipeline";
 import { type Clock, type Random, sleep } from "@steppe/shared";
 
 import { cacheKindOf } from "./endpoints/caching.js";

@@ -1,5 +1,6 @@
 import { describe, expect, test } from "@jest/globals";
-import { type ApiRequest, type ApiResponse, bodyResponse, makeRequest, type Match } from "@steppe/pipeline";
+import type { Match } from "@steppe/api";
+import { type ApiRequest, type ApiResponse, bodyResponse, makeRequest } from "@steppe/pipeline";
 import { must } from "@steppe/shared";
 
 import { AgentTokens } from "../src/acl/agent-tokens.js";

@@ -64,7 +64,7 @@ export {
   TEXT_TYPE,
   wantsPretty,
 } from "./messages/response.js";
-export { type Match, Router } from "./dispatch/router.js";
+export { type NodeHandler, NodeRouter } from "./dispatch/node-router.js";
 export { staticFiles } from "./server/static-files.js";
 export { parseWait, type WaitSpec } from "./blocking/wait-spec.js";
 export { webSocketSecret } from "./limits/shown-secrets.js";

@@ -36,7 +36,7 @@ export async function startConsulApi(api: ConsulApi, parts: AgentParts): Promise
 }
 
 /** What an agent without a server has for its Consul API. */
-export interface NodeRoads {
+export interface NodeConsulParts {
   /** Hands a request to a server. */
   readonly forward: (request: ApiRequest) => Promise<ApiResponse>;
   readonly metrics: MetricsRegistry;
@@ -46,7 +46,7 @@ export interface NodeRoads {
 export async function startNodeConsulApi(
   parts: AgentParts,
   client: Client,
-  { forward, metrics }: NodeRoads,
+  { forward, metrics }: NodeConsulParts,
 ): Promise<NodeConsulApi | undefined> {
   const { configuration, directory, clock, random, logger, listener, audit, reload, leave } = parts;
   const { consulApi, region, name, advertise, bind } = configuration;

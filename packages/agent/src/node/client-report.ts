@@ -12,22 +12,22 @@ export function clientHealth(client: Client | undefined): { ok: boolean; message
   return { ok, message: ok ? "ok" : "no server has answered this client yet" };
 }
 
-/** Has the gauges of the node measured before each report, those of its tasks and those of the machine where they are wanted. */
+/** Samples the gauges of the tasks and of the machine before each metrics report, if `telemetry` enables them. */
 export function showClientGauges(
   metrics: MetricsRegistry,
   client: () => Client | undefined,
-  { publish_allocation_metrics: ofTasks, publish_node_metrics: ofNodes }: Settings["telemetry"],
+  { publish_allocation_metrics: forTasks, publish_node_metrics: forNode }: Settings["telemetry"],
 ): void {
-  if (!ofTasks && !ofNodes) return;
+  if (!forTasks && !forNode) return;
   metrics.onCollect(async () => {
     const node = client();
     const gauges = node?.started === true ? await node.gauges() : [];
-    const wanted = gauges.filter(({ name }) => (name.startsWith("nomad.client.allocs.") ? ofTasks : ofNodes));
+    const wanted = gauges.filter(({ name }) => (name.startsWith("nomad.client.allocs.") ? forTasks : forNode));
     metrics.replaceGauges("client", wanted);
   });
 }
 
-/** The section `client` of an agent's statistics: texts, as people and the command line read them. */
+/** The section `client` of the statistics in `/v1/agent/self`. All values are strings, as in Nomad. */
 export function clientStatistics(client: Client | undefined): Record<string, string> {
   if (client === undefined) return {};
   const { nodeId, clusterId, knownServers, lastContactMs, heartbeatTtlMs, allocations } = client.stats();

@@ -1,66 +1,65 @@
+import { endpoints } from "@steppe/api";
 import { type ApiRequest, type ApiResponse, DISABLED_TOKEN, makeRequest } from "@steppe/pipeline";
 import { errorMessage } from "@steppe/shared";
 
-import { AGENT_SERVERS } from "./client-door.js";
 import type { AgentParts } from "../parts.js";
 
-/** How long an answer of the servers counts. */
-const KNOWN_MS = 60_000;
+const CACHE_MS = 60_000;
 
 type Forward = (request: ApiRequest) => Promise<ApiResponse>;
 
 /**
- * Whether callers of this node agent need tokens. Its servers know: an agent whose configuration says nothing of `acl` does as they do, and one
- * that has never heard of them leaves the decision to them.
+ * Finds out whether callers of this node agent need tokens. An agent without an `acl` block follows its servers. Until
+ * a server has responded, it assumes that ACLs are enabled.
  */
 export class ClusterAccess {
   readonly #parts: AgentParts;
   readonly #forward: Forward;
-  #controlled = true;
-  #askedMs = -Infinity;
+  #enabledOnServers = true;
+  #fetchedAtMs = -Infinity;
 
   constructor(parts: AgentParts, forward: Forward) {
     this.#parts = parts;
     this.#forward = forward;
   }
 
-  async isControlled(): Promise<boolean> {
+  async aclEnabled(): Promise<boolean> {
     const { configuration } = this.#parts;
-    return configuration.file.acl?.enabled ?? (await this.#asServers());
+    return configuration.file.acl?.enabled ?? (await this.#aclEnabledOnServers());
   }
 
-  /** How the servers refuse a caller who may not read what concerns agents; undefined for one who may. */
-  async refusal(request: ApiRequest): Promise<ApiResponse | undefined> {
-    if (!(await this.isControlled())) return undefined;
+  /** The servers' error response if the caller lacks `agent:read`, and otherwise undefined. */
+  async denial(request: ApiRequest): Promise<ApiResponse | undefined> {
+    if (!(await this.aclEnabled())) return undefined;
     const headers = Object.fromEntries(
       ["x-nomad-token", "authorization"].map((name) => [name, request.header(name) ?? ""]).filter(([, value]) => value),
     ) as Record<string, string>;
-    const answer = await this.#forward(makeRequest({ url: AGENT_SERVERS, headers }));
-    return answer.status === 200 ? undefined : answer;
+    const response = await this.#forward(makeRequest({ url: endpoints.listAgentServers.path, headers }));
+    return response.status === 200 ? undefined : response;
   }
 
-  /** Says so where this agent is open in a cluster that is not. */
-  async warn(): Promise<void> {
+  /** Logs a warning if this agent has ACLs disabled in a cluster that has them enabled. */
+  async warnIfOpen(): Promise<void> {
     const { configuration, logger } = this.#parts;
-    if (configuration.file.acl?.enabled !== false || !(await this.#asServers())) return;
+    if (configuration.file.acl?.enabled !== false || !(await this.#aclEnabledOnServers())) return;
     logger.warn(
       `Whoever reaches ${configuration.advertise.http} may read and run commands in this node's tasks: the servers ask for tokens, but this agent has acl { enabled = false }. Take that out`,
     );
   }
 
-  async #asServers(): Promise<boolean> {
+  async #aclEnabledOnServers(): Promise<boolean> {
     const { clock, logger } = this.#parts;
-    if (clock.monotonicMs() - this.#askedMs < KNOWN_MS) return this.#controlled;
+    if (clock.monotonicMs() - this.#fetchedAtMs < CACHE_MS) return this.#enabledOnServers;
     try {
-      // Whoever shows no token has one that stands for nobody: which one, depends.
+      // A request without a token gets the anonymous token if ACLs are enabled, and `DISABLED_TOKEN` if they are not.
       const { status, body } = await this.#forward(makeRequest({ url: "/v1/acl/token/self" }));
       if (status < 500 && Buffer.isBuffer(body)) {
-        this.#controlled = !body.includes(`"${DISABLED_TOKEN.AccessorID}"`);
-        this.#askedMs = clock.monotonicMs();
+        this.#enabledOnServers = !body.includes(`"${DISABLED_TOKEN.AccessorID}"`);
+        this.#fetchedAtMs = clock.monotonicMs();
       }
     } catch (error) {
-      logger.debug(`the servers do not say whether access is controlled: ${errorMessage(error)}`);
+      logger.debug(`cannot find out whether the servers have ACLs enabled: ${errorMessage(error)}`);
     }
-    return this.#controlled;
+    return this.#enabledOnServers;
   }
 }

@@ -3,21 +3,7 @@ import type { IncomingMessage, Server as HttpServer } from "node:http";
 import { CONSUL_AGENT_PREFIX, CONSUL_PREFIX } from "@steppe/api";
 import type { Client } from "@steppe/client";
 import type { LeaderLoops } from "@steppe/leader";
-import {
-  type ApiRequest,
-  Apis,
-  closeServer,
-  createGuestMiddleware,
-  createHttpServer,
-  fromWireRequest,
-  listen,
-  type Middleware,
-  Pipeline,
-  regionCalls,
-  RegionForwarder,
-  type RequestServer,
-  toWireRequest,
-} from "@steppe/pipeline";
+import { type ApiRequest, Apis, closeServer, createGuestMiddleware, createHttpServer, fromWireRequest, listen, type Middleware, Pipeline, regionCalls, RegionForwarder, toWireRequest } from "@steppe/pipeline";
 import {
   clusterOf,
   DEFAULT_COMPACTION,
@@ -51,7 +37,7 @@ import { Duties, PauseWatch } from "./pause-watch.js";
 import { makeConsulApi, startConsulApi } from "../apis/consul.js";
 import { makeControllerApi, startControllerApi } from "../apis/controller.js";
 import type { ServerConfiguration } from "../configuration/index.js";
-import { askClient, handedOver, vouchedFor } from "../node/client-door.js";
+import { serveOnNode, withLocalNode } from "../node/local-node.js";
 import { makeOperations, makeReconciler } from "./operations.js";
 import { ForeignNodeGuard } from "./foreign-nodes.js";
 import { RpcPortGuard } from "./rpc-port.js";
@@ -269,7 +255,7 @@ function makeApis(parts: AgentParts, client: () => Client | undefined, roads: Ro
     },
     { [CONSUL_AGENT_PREFIX]: consul.middleware },
   );
-  const requests = withDoor(apis, client, parts.configuration.region);
+  const requests = withLocalNode(apis, client, parts.configuration.region);
   const api = {
     ...parts.listener,
     pipeline: parts.audit?.wrap(requests, roads.access) ?? requests,
@@ -288,25 +274,9 @@ function makeNodeForwarder({ configuration, tls }: AgentParts, client: () => Cli
     tls,
     own: (node) => {
       const own = client();
-      return own !== undefined && nodeOf(own)?.ID === node.ID ? (request) => askClient(own, request) : undefined;
+      return own !== undefined && nodeOf(own)?.ID === node.ID ? (request) => serveOnNode(own, request) : undefined;
     },
   });
-}
-
-/** The APIs, behind a door that lets through what other servers have authorized already. */
-function withDoor(apis: Apis, client: () => Client | undefined, region: string): RequestServer {
-  return {
-    notFound: (path) => apis.notFound(path),
-    find: (path) => {
-      const respond = apis.find(path);
-      if (respond === undefined) return undefined;
-      return (request) => {
-        const own = client();
-        if (own === undefined) return respond(request);
-        return handedOver(own, request) ? askClient(own, request) : respond(vouchedFor(own, request, region));
-      };
-    },
-  };
 }
 
 function makeMembership(

@@ -29,6 +29,7 @@ import {
   streamResponse,
   UPGRADED,
 } from "./message.js";
+import { type AllocationEndpoint, matchNodePath, type NodeEndpoint } from "./node-endpoints.js";
 import { volumeOperations } from "./volume-operations.js";
 
 export interface NodeApiOptions {
@@ -60,57 +61,50 @@ const SANDBOX = {
 /** The node agent's HTTP handlers for its own node and allocations. The caller must have authorized the request. */
 export class NodeApi {
   readonly #options: NodeApiOptions;
-  readonly #files: Readonly<Record<string, AllocationRoute>>;
-  readonly #allocation: Readonly<Record<string, AllocationRoute>>;
-  readonly #node: Readonly<Record<string, (request: NodeRequest) => Promise<Result>>>;
+  readonly #allocation: Readonly<Record<AllocationEndpoint, AllocationRoute>>;
+  readonly #node: Readonly<Record<NodeEndpoint, (request: NodeRequest) => Promise<Result> | Result>>;
 
   constructor(options: NodeApiOptions) {
     this.#options = options;
-    this.#files = {
-      ls: async (runner, request) => jsonResponse(await filesOf(runner).list(request.query.get("path") || "/")),
-      stat: async (runner, request) => jsonResponse(await filesOf(runner).stat(pathOf(request))),
-      cat: (runner, request) => this.#read(runner, request, 0, Infinity),
-      readat: (runner, request) =>
-        this.#read(runner, request, countOf(request, "offset", 0), countOf(request, "limit", 0) || Infinity),
-      stream: (runner, request) => this.#stream(runner, request),
-      logs: (runner, request) => this.#logs(runner, request),
-    };
     this.#allocation = {
-      "GET stats": (runner, request) => this.#statistics(runner, request),
-      "GET usage": (runner) => jsonResponse(options.history.ofAllocation(runner.id)),
-      "GET snapshot": (runner, request) => this.#snapshot(runner, request),
-      "GET checks": (runner) => jsonResponse(runner.checkResults()),
-      "PUT restart": restart,
-      "PUT signal": signal,
-      "GET exec": (runner, request) => this.#exec(runner, request),
-      "GET gc": async (runner) => {
+      listAllocationFiles: async (runner, request) => jsonResponse(await filesOf(runner).list(request.query.get("path") || "/")),
+      statAllocationFile: async (runner, request) => jsonResponse(await filesOf(runner).stat(pathOf(request))),
+      catAllocationFile: (runner, request) => this.#read(runner, request, 0, Infinity),
+      readAllocationFileAt: (runner, request) =>
+        this.#read(runner, request, countOf(request, "offset", 0), countOf(request, "limit", 0) || Infinity),
+      streamAllocationFile: (runner, request) => this.#stream(runner, request),
+      streamAllocationLogs: (runner, request) => this.#logs(runner, request),
+      getAllocationStatistics: (runner, request) => this.#statistics(runner, request),
+      getAllocationUsageHistory: (runner) => jsonResponse(options.history.ofAllocation(runner.id)),
+      snapshotAllocation: (runner, request) => this.#snapshot(runner, request),
+      listAllocationChecks: (runner) => jsonResponse(runner.checkResults()),
+      showAllocationChecks: (runner) => jsonResponse(runner.checkResults()),
+      restartAllocation: restart,
+      signalAllocation: signal,
+      execAllocation: (runner, request) => this.#exec(runner, request),
+      collectAllocation: async (runner) => {
         if (!(await options.allocations.collect(runner.id))) throw errors.stillRunning();
         return jsonResponse({ Index: 0 });
       },
     };
     this.#node = {
-      "GET stats": async () => jsonResponse(await options.host.read()),
-      "GET usage": () => Promise.resolve(jsonResponse(options.history.ofNode())),
-      "GET gc": () => this.#collect(),
-      "PUT gc": () => this.#collect(),
-      "GET identity": () => Promise.resolve(jsonResponse({ Claims: options.proof.claims })),
-      "PUT identity/renew": () => {
+      getNodeStatistics: async () => jsonResponse(await options.host.read()),
+      getNodeUsageHistory: () => jsonResponse(options.history.ofNode()),
+      collectNode: () => this.#collect(),
+      collectNodeByPut: () => this.#collect(),
+      getNodeIdentity: () => jsonResponse({ Claims: options.proof.claims }),
+      renewNodeIdentity: () => {
         options.proof.renew();
-        return Promise.resolve(jsonResponse({}));
+        return jsonResponse({});
       },
-      "GET metadata": () => Promise.resolve(jsonResponse(options.metadata.show())),
-      ...volumeOperations(options.volumes),
-      "POST metadata": async (request) => {
+      getNodeMetadata: () => jsonResponse(options.metadata.show()),
+      setNodeMetadata: async (request) => {
         const { metadata } = options;
         await metadata.change((await objectBody(request)).get("meta"));
         return jsonResponse(metadata.show());
       },
+      ...volumeOperations(options.volumes),
     };
-  }
-
-  /** The ID of the allocation that a path refers to. Undefined for a path of the node itself. */
-  static allocationOf(requestPath: string): string | undefined {
-    return parse(requestPath)?.id;
   }
 
   /** Never rejects. */
@@ -123,20 +117,15 @@ export class NodeApi {
   }
 
   async #route(request: NodeRequest): Promise<Result> {
-    const found = parse(request.path);
-    if (found === undefined) throw errors.unknownPath();
-    const method = request.method === "POST" && found.operation !== "metadata" ? "PUT" : request.method;
-    if (found.id === undefined) {
-      const handler = this.#node[`${method} ${found.operation}`];
-      if (handler === undefined) throw errors.wrongMethod();
-      return await handler(request);
-    }
-    const table = found.kind === "fs" ? this.#files : this.#allocation;
-    const route = table[found.kind === "fs" ? found.operation : `${method} ${found.operation}`];
-    if (route === undefined) throw found.kind === "fs" ? errors.unknownPath() : errors.wrongMethod();
-    const runner = this.#options.allocations.get(found.id);
-    if (runner === undefined) throw errors.unknownAllocation({ id: found.id });
-    return await route(runner, request);
+    const match = matchNodePath(request.path);
+    if (match === undefined) throw errors.unknownPath();
+    const name = match.route.methods.get(request.method)?.name;
+    if (name === undefined) throw errors.wrongMethod();
+    const id = match.params["id"]?.toLowerCase();
+    if (id === undefined) return await this.#node[name as NodeEndpoint](request);
+    const runner = this.#options.allocations.get(id);
+    if (runner === undefined) throw errors.unknownAllocation({ id });
+    return await this.#allocation[name as AllocationEndpoint](runner, request);
   }
 
   async #read(runner: AllocationRunner, request: NodeRequest, from: number, limit: number): Promise<Result> {
@@ -269,27 +258,6 @@ export class NodeApi {
     await this.#options.allocations.collectAll();
     return jsonResponse({ Index: 0 });
   }
-}
-
-interface Parsed {
-  readonly kind: "fs" | "allocation" | "node";
-  readonly operation: string;
-  readonly id: string | undefined;
-}
-
-function parse(requestPath: string): Parsed | undefined {
-  const [, version, area, first = "", second = "", third, ...rest] = requestPath.split("/");
-  if (version !== "v1" || rest.length > 0) return undefined;
-  if (area === "allocation" && second === "checks" && third === undefined)
-    return { kind: "allocation", operation: "checks", id: first.toLowerCase() };
-  if (area !== "client") return undefined;
-  if (first === "fs" && third !== undefined) return { kind: "fs", operation: second, id: third.toLowerCase() };
-  if (first === "allocation" && third !== undefined)
-    return { kind: "allocation", operation: third, id: second.toLowerCase() };
-  if (first === "identity" && second === "renew" && third === undefined)
-    return { kind: "node", operation: "identity/renew", id: undefined };
-  if (first === "" || second !== "" || third !== undefined) return undefined;
-  return { kind: "node", operation: first, id: undefined };
 }
 
 const filesOf = (runner: AllocationRunner): ConfinedFiles => new ConfinedFiles(runner.directory.root);

@@ -1,3 +1,4 @@
+import type { Endpoint } from "@steppe/api";
 import type { HostVolumeOrder } from "@steppe/structs";
 
 import { errors } from "../errors/index.js";
@@ -6,16 +7,30 @@ import { jsonResponse, type NodeRequest, type NodeResponse, objectBody } from ".
 
 type Operation = (request: NodeRequest) => Promise<NodeResponse>;
 
-/** The handlers through which servers manage this node's dynamic host volumes, by method and operation. */
-export function volumeOperations(volumes: HostVolumes): Readonly<Record<string, Operation>> {
+const volumeEndpoint = (verb: string): Endpoint => ({
+  method: "PUT",
+  path: `/v1/client/host-volume-${verb}`,
+  kind: "stream",
+  capability: "node:write",
+  summary: "A server manages a dynamic host volume of this node.",
+});
+
+/** Only servers call these, so they are not in the public endpoint table. */
+export const VOLUME_ENDPOINTS = {
+  createNodeVolume: volumeEndpoint("create"),
+  registerNodeVolume: volumeEndpoint("register"),
+  deleteNodeVolume: volumeEndpoint("delete"),
+};
+
+export function volumeOperations(volumes: HostVolumes): Record<keyof typeof VOLUME_ENDPOINTS, Operation> {
   const handler =
     (run: (order: HostVolumeOrder) => Promise<unknown>): Operation =>
     async (request) =>
       jsonResponse(await run(orderOf(await objectBody(request))));
   return {
-    "PUT host-volume-create": handler((order) => volumes.create(order)),
-    "PUT host-volume-register": handler((order) => volumes.register(order)),
-    "PUT host-volume-delete": handler((order) => volumes.delete(order)),
+    createNodeVolume: handler((order) => volumes.create(order)),
+    registerNodeVolume: handler((order) => volumes.register(order)),
+    deleteNodeVolume: handler((order) => volumes.delete(order)),
   };
 }
 

@@ -1,12 +1,5 @@
-import {
-  type ApiRequest,
-  type ApiResponse,
-  type AuditLog,
-  makeRequest,
-  type Match,
-  type RequestServer,
-  type Responder,
-} from "@steppe/pipeline";
+import type { Match } from "@steppe/api";
+import { answerLocally, type ApiRequest, type ApiResponse, type AuditLog, type LocalDispatch, makeRequest, type NodeHandler, NodeRouter, parseRequest, type RequestServer, type Responder } from "@steppe/pipeline";
 import type { Clock, Logger, Random } from "@steppe/shared";
 import { type CatalogCheck, CheckStatus } from "@steppe/structs";
 
@@ -23,7 +16,6 @@ import { localOperatorHandlers } from "../handlers/operator.js";
 import { managedNode } from "../leader/node-presence.js";
 import { jsonOf } from "../translated-addresses.js";
 import { NodeAccess } from "./node-access.js";
-import { NodeRoad } from "./node-road.js";
 
 export interface NodeConsulApiOptions extends AgentSettings {
   readonly region: string;
@@ -48,7 +40,7 @@ export class NodeConsulApi implements RequestServer {
   readonly #options: NodeConsulApiOptions;
   readonly #runtime: AgentRuntime;
   readonly #tokens: AgentTokens;
-  readonly #road: NodeRoad;
+  readonly #router: NodeRouter;
   readonly #cache: AgentCache;
 
   constructor(options: NodeConsulApiOptions) {
@@ -67,22 +59,21 @@ export class NodeConsulApi implements RequestServer {
     });
     const { agent } = this.#runtime;
     const dialect = consulDialect(true);
-    this.#road = new NodeRoad({
-      dialect,
-      region,
-      forward,
-      local: {
-        access: new NodeAccess({ nodeName, clock, forward }),
-        handlers: {
-          ...localAgentHandlers({ agent, nodeName, scriptChecks }),
-          ...localOperatorHandlers(this.#tokens),
-          readAgentSelf: () => ({ data: this.#self() }),
-        },
-        context: { ...context, clock },
+    const local: LocalDispatch = {
+      access: new NodeAccess({ nodeName, clock, forward }),
+      handlers: {
+        ...localAgentHandlers({ agent, nodeName, scriptChecks }),
+        ...localOperatorHandlers(this.#tokens),
+        readAgentSelf: () => ({ data: this.#self() }),
       },
-    });
+      context: { ...context, clock },
+    };
+    const handleLocally: NodeHandler = (request, route) =>
+      answerLocally(local, parseRequest(request, route, dialect, region));
+    const handlers = Object.fromEntries(Object.keys(local.handlers).map((name) => [name, handleLocally]));
+    this.#router = new NodeRouter({ dialect, forward, handlers: { ...handlers, joinAgent: refuse, monitorAgent: refuse } });
     // A node agent has no replicated state, so it learns about the leader only from the servers' responses.
-    this.#cache = new AgentCache({ pipeline: this.#road, dialect, clock, random, contact: () => undefined });
+    this.#cache = new AgentCache({ pipeline: this.#router, dialect, clock, random, contact: () => undefined });
   }
 
   async start(): Promise<void> {
@@ -95,7 +86,7 @@ export class NodeConsulApi implements RequestServer {
   }
 
   find(path: string): Responder | undefined {
-    const match = this.#road.match(path);
+    const match = this.#router.match(path);
     return (
       match &&
       ((request) => this.#cache.serve(this.#withAgentName(this.#tokens.withDefaultToken(request), match), match))
@@ -103,7 +94,7 @@ export class NodeConsulApi implements RequestServer {
   }
 
   notFound(path: string): ApiResponse {
-    return this.#road.notFound(path);
+    return this.#router.notFound(path);
   }
 
   /** Adds this agent's name where the servers need it: for sessions, prepared queries and `near=_agent`. */
@@ -148,4 +139,9 @@ export class NodeConsulApi implements RequestServer {
       Stats: { consul: { server: "false" }, steppe: { version: context.config.version } },
     };
   }
+}
+
+/** If this request were forwarded, the server would apply it to itself, although the caller meant this agent. */
+function refuse({ path }: ApiRequest): never {
+  throw errors.serversOnly({ path });
 }

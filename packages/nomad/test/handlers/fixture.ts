@@ -27,7 +27,7 @@ import { type ServerContext, SERVER_SETTINGS } from "@steppe/server-context";
 import { handlers } from "../../src/handlers/index.js";
 import type { NomadContext } from "../../src/handlers/nomad-context.js";
 import { makeRequest, openAccess, Pipeline } from "@steppe/pipeline";
-import { Router } from "../../../pipeline/src/dispatch/router.js";
+import { Router } from "../../../api/src/router.js";
 import { withShared } from "../../../../test/prerequisite.js";
 
 const SHARED = fileURLToPath(new URL("../../../../../shared/", import.meta.url));

@@ -1,7 +1,7 @@
 import type { Duplex } from "node:stream";
 import { Readable } from "node:stream";
 
-import type { TargetSources } from "@steppe/api";
+import { type Match, Router, type TargetSources } from "@steppe/api";
 import { errorMessage, InvariantError, SteppeError } from "@steppe/shared";
 
 import { type AccessControl, openAccess } from "../messages/access.js";
@@ -44,7 +44,6 @@ import {
   staleMeta,
   TEXT_TYPE,
 } from "../messages/response.js";
-import { type Match, Router } from "./router.js";
 import { RevalidatedIdentity } from "./revalidated-identity.js";
 import { parseWait, WAIT_PARAMETERS, type WaitSpec } from "../blocking/wait-spec.js";
 

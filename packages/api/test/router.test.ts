@@ -1,7 +1,7 @@
 import { endpointEntries } from "@steppe/api";
 import { describe, expect, test } from "@jest/globals";
 
-import { Router } from "../../src/dispatch/router.js";
+import { Router } from "../src/router.js";
 
 const router = new Router(endpointEntries);
 

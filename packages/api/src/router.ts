@@ -1,5 +1,6 @@
 import { assert } from "@steppe/shared";
-import { type Endpoint, methodsOf } from "@steppe/api";
+
+import { type Endpoint, methodsOf } from "./endpoint.js";
 
 /** What a path leads to: an endpoint for each of its methods. */
 export interface Route {

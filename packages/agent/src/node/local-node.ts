@@ -1,0 +1,45 @@
+import { type Client, matchNodePath, UPGRADED } from "@steppe/client";
+import {
+  type ApiRequest,
+  type ApiResponse,
+  NODE_SECRET_HEADER,
+  type RequestServer,
+  sameSecret,
+  TAKEN_OVER,
+  withChanges,
+} from "@steppe/pipeline";
+
+/** Lets the node of this process handle a request. The caller has authorized it. */
+export async function serveOnNode(client: Client, request: ApiRequest): Promise<ApiResponse> {
+  const response = await client.serve(request);
+  return response === UPGRADED ? TAKEN_OVER : response;
+}
+
+/**
+ * Whether the request carries the secret of this process's node. Only the node itself and the servers know the secret.
+ * A server adds it to a request that it has authorized and forwards to the node.
+ */
+export function hasNodeSecret(client: Client, request: ApiRequest): boolean {
+  return client.started && sameSecret(client.secretId, request.header(NODE_SECRET_HEADER));
+}
+
+/** Middleware for an agent that is a server and also a node. `client` returns undefined if it has no node. */
+export function withLocalNode(apis: RequestServer, client: () => Client | undefined, region: string): RequestServer {
+  return {
+    notFound: (path) => apis.notFound(path),
+    find: (path) => {
+      const respond = apis.find(path);
+      if (client() === undefined) return respond;
+      const isForNode = matchNodePath(path) !== undefined;
+      if (respond === undefined && !isForNode) return undefined;
+      return (request) => {
+        const own = client();
+        if (own === undefined || !hasNodeSecret(own, request)) return respond?.(request) ?? apis.notFound(path);
+        if (isForNode || respond === undefined) return serveOnNode(own, request);
+        // The node registers with its own server. It needs no introduction: the same operator runs both.
+        const certifiedNames = [`server.${region}.nomad`];
+        return respond(path.startsWith("/v1/node/") ? withChanges(request, { certifiedNames }) : request);
+      };
+    },
+  };
+}
