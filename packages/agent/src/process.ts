@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setFlagsFromString } from "node:v8";
 
-import { errorMessage } from "@steppe/shared";
+import { errorMessage, onBackgroundError, systemClock } from "@steppe/shared";
 
 import { type RunningAgent, startAgent } from "./agent.js";
 import {
@@ -15,6 +15,7 @@ import {
   resolveConfiguration,
 } from "./configuration/index.js";
 import { findFault } from "./health-check.js";
+import { backgroundErrorHandler } from "./logging/background-errors.js";
 import { createLogger } from "./logging/logger.js";
 import { ServiceManager } from "./service-manager.js";
 
@@ -47,6 +48,7 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
       logger.error(error.message);
       fatal?.(1);
     };
+    onBackgroundError(backgroundErrorHandler(logger, systemClock, onFatal));
     const address = `${configuration.tls?.http === true ? "https" : "http"}://${configuration.advertise.http}`;
     const reload = async (): Promise<void> => {
       serviceManager.reloading();

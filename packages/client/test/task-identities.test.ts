@@ -107,3 +107,21 @@ describe("a task's identities", () => {
     await expect(identities.acquire()).rejects.toMatchObject({ code: "escapesDirectory" });
   });
 });
+
+test.each([400 * 24 * 3600e3, -400 * 24 * 3600e3])(
+  "an identity is renewed at half of its lifetime on a node whose clock is off by %d ms",
+  async (offsetMs) => {
+    const { identities, clock, signer } = await prepare({});
+    const signedAtMs = clock.nowMs();
+    const claims = Buffer.from(JSON.stringify({ iat: signedAtMs / 1000 })).toString("base64url");
+    const Expiration = new Date(signedAtMs + LIFETIME_MS).toISOString();
+    signer.sign = (request) => Promise.resolve({ ...request, JWT: `head.${claims}.${++signer.count}`, Expiration });
+    clock.wallOffsetMs = offsetMs;
+    await identities.acquire();
+    await clock.pass(LIFETIME_MS * 0.49);
+    expect(signer.count).toBe(1);
+    await clock.pass(LIFETIME_MS * 0.12);
+    expect(signer.count).toBe(2);
+    identities.stop();
+  },
+);

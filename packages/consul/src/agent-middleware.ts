@@ -1,5 +1,13 @@
 import type { Match } from "@steppe/api";
-import { type ApiRequest, type ApiResponse, Query, type RequestServer, type Responder, wantsPretty, withChanges } from "@steppe/pipeline";
+import {
+  type ApiRequest,
+  type ApiResponse,
+  Query,
+  type RequestServer,
+  type Responder,
+  wantsPretty,
+  withChanges,
+} from "@steppe/pipeline";
 
 import { type AgentTokens, tokenOf } from "./acl/agent-tokens.js";
 import type { TokenRegion } from "./acl/token-region.js";

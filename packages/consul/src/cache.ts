@@ -1,5 +1,15 @@
 import type { Match } from "@steppe/api";
-import { type ApiRequest, type ApiResponse, collected, type Dialect, makeRequest, parseWait, type Pipeline, type ReadMeta, type WaitSpec } from "@steppe/pipeline";
+import {
+  type ApiRequest,
+  type ApiResponse,
+  collected,
+  type Dialect,
+  makeRequest,
+  parseWait,
+  type Pipeline,
+  type ReadMeta,
+  type WaitSpec,
+} from "@steppe/pipeline";
 import { type Clock, type Random, sleep } from "@steppe/shared";
 
 import { cacheKindOf } from "./endpoints/caching.js";

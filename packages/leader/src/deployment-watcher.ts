@@ -1,4 +1,4 @@
-import { type Timer, timestampNs } from "@steppe/shared";
+import { MonotonicDeadline, type Timer, timestampNs } from "@steppe/shared";
 import type { Change } from "@steppe/state";
 import {
   type Deployment,
@@ -12,9 +12,9 @@ import {
   deploymentEvaluation,
   failsWithoutDeadline,
   healthChanged,
-  overdue,
   progressDeadlineMs,
   readyToAutoPromote,
+  waitsForOperator,
 } from "./rules/deployment-progress.js";
 import { rollbackOf } from "./rules/deployment-rollback.js";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
@@ -31,8 +31,8 @@ const DEADLINE_CHECK_MS = 1000;
  */
 export class DeploymentWatcher implements LeaderLoop {
   readonly #context: LeaderContext;
-  /** The progress deadline of each active deployment, cached because there can be thousands. */
-  readonly #active = new Map<string, number>();
+  /** The progress deadlines of each active deployment, by group. */
+  readonly #active = new Map<string, ReadonlyMap<string, MonotonicDeadline>>();
   readonly #changed = new Set<string>();
   /** Deployments with a proposal in flight. */
   readonly #busy = new Set<string>();
@@ -51,7 +51,7 @@ export class DeploymentWatcher implements LeaderLoop {
     const { state, clock } = this.#context;
     for (const deployment of state.scan("deployments")) {
       if (!deploymentActive(deployment)) continue;
-      this.#active.set(deployment.ID, progressDeadlineMs(deployment));
+      this.#track(deployment);
       // The previous leader may not have acted on the latest health reports.
       if (Object.values(deployment.TaskGroups).some((group) => group.HealthyAllocs + group.UnhealthyAllocs > 0))
         this.#markChanged(deployment.ID);
@@ -77,9 +77,19 @@ export class DeploymentWatcher implements LeaderLoop {
         this.#active.delete(key);
         continue;
       }
-      this.#active.set(key, progressDeadlineMs(after));
+      this.#track(after);
       if (before && healthChanged(before, after)) this.#markChanged(key);
     }
+  }
+
+  #track({ ID, TaskGroups }: Deployment): void {
+    const known = this.#active.get(ID);
+    const deadlines = Object.entries(TaskGroups).map(([name, group]) => {
+      const [old, dueAtMs] = [known?.get(name), progressDeadlineMs(group)];
+      if (old?.dueAtMs === dueAtMs) return [name, old] as const;
+      return [name, new MonotonicDeadline(this.#context.clock, dueAtMs, group.ProgressDeadline / 1e6)] as const;
+    });
+    this.#active.set(ID, new Map(deadlines));
   }
 
   #markChanged(deploymentID: string): void {
@@ -111,13 +121,15 @@ export class DeploymentWatcher implements LeaderLoop {
   }
 
   #checkDeadlines(): void {
-    const nowMs = this.#context.clock.nowMs();
-    for (const [id, deadlineMs] of this.#active) {
-      if (deadlineMs > nowMs) continue;
-      const deployment = this.#context.state.get("deployments", id);
-      if (!deployment || deployment.Status !== DeploymentStatus.running || this.#busy.has(id)) continue;
-      if (overdue(this.#context.state, deployment, nowMs))
-        void this.#fail(deployment, DeploymentStatusDescription.progressDeadline);
+    const { state } = this.#context;
+    for (const [id, deadlines] of this.#active) {
+      for (const [name, deadline] of deadlines) {
+        if (!deadline.hasPassed || this.#busy.has(id)) continue;
+        const deployment = state.get("deployments", id);
+        const group = deployment?.TaskGroups[name];
+        if (deployment?.Status === DeploymentStatus.running && group && !waitsForOperator(state, group))
+          void this.#fail(deployment, DeploymentStatusDescription.progressDeadline);
+      }
     }
   }
 

@@ -1,4 +1,4 @@
-import type { Timer } from "@steppe/shared";
+import { MonotonicDeadline, type Timer } from "@steppe/shared";
 import { parseTimestampMs } from "@steppe/scheduler";
 import { type Change, jobKey } from "@steppe/state";
 import { type Allocation, EvalTrigger, findGroup, JobType, type Node, terminalStatus } from "@steppe/structs";
@@ -17,7 +17,8 @@ const COALESCE_MS = 50;
 export class Drainer implements LeaderLoop {
   readonly #context: LeaderContext;
   readonly #applier: Pick<PlanApplier, "isPlacingOn">;
-  readonly #draining = new Set<string>();
+  /** The deadline of each draining node. */
+  readonly #draining = new Map<string, MonotonicDeadline>();
   #checkTimer: Timer | undefined;
   #soonTimer: Timer | undefined;
   #busy = false;
@@ -32,7 +33,7 @@ export class Drainer implements LeaderLoop {
   }
 
   start(): void {
-    for (const node of this.#context.state.scan("nodes")) if (node.DrainStrategy) this.#draining.add(node.ID);
+    for (const node of this.#context.state.scan("nodes")) this.#track(node.ID, node.DrainStrategy);
     this.#checkTimer = this.#context.clock.every(CHECK_MS, () => void this.#check(), true);
     if (this.#draining.size > 0) this.#checkSoon();
   }
@@ -49,11 +50,17 @@ export class Drainer implements LeaderLoop {
     for (const change of changes) {
       if (change.table === "nodes") {
         const { key, after } = change;
-        if (after?.DrainStrategy) this.#draining.add(key);
-        else this.#draining.delete(key);
+        this.#track(key, after?.DrainStrategy);
         if (after?.DrainStrategy) this.#checkSoon();
       } else if (change.table === "allocations" && this.#draining.size > 0) this.#checkSoon();
     }
+  }
+
+  #track(nodeID: string, strategy: Node["DrainStrategy"] | undefined): void {
+    if (!strategy) return void this.#draining.delete(nodeID);
+    const dueAtMs = deadlineMs(strategy);
+    if (this.#draining.get(nodeID)?.dueAtMs === dueAtMs) return;
+    this.#draining.set(nodeID, new MonotonicDeadline(this.#context.clock, dueAtMs, strategy.Deadline / 1e6));
   }
 
   #checkSoon(): void {
@@ -72,7 +79,7 @@ export class Drainer implements LeaderLoop {
     this.#busy = true;
     try {
       const moves = new Map<string, Allocation>();
-      for (const nodeID of this.#draining) {
+      for (const nodeID of this.#draining.keys()) {
         const node = this.#context.state.get("nodes", nodeID);
         if (node?.DrainStrategy) await this.#drain(node, moves);
       }
@@ -105,7 +112,7 @@ export class Drainer implements LeaderLoop {
       });
       return;
     }
-    if (deadlinePassed(strategy, clock.nowMs())) {
+    if (this.#draining.get(node.ID)?.hasPassed) {
       for (const alloc of remaining) this.#choose(alloc, moves);
       return;
     }
@@ -162,7 +169,7 @@ function isSystem(alloc: Allocation): boolean {
 }
 
 /** A negative deadline forces the drain at once; 0 means no deadline. */
-function deadlinePassed(strategy: NonNullable<Node["DrainStrategy"]>, nowMs: number): boolean {
-  if (strategy.Deadline === 0) return false;
-  return strategy.Deadline < 0 || (parseTimestampMs(strategy.ForceDeadline) ?? Infinity) <= nowMs;
+function deadlineMs(strategy: NonNullable<Node["DrainStrategy"]>): number {
+  if (strategy.Deadline === 0) return Infinity;
+  return strategy.Deadline < 0 ? 0 : (parseTimestampMs(strategy.ForceDeadline) ?? Infinity);
 }

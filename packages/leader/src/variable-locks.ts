@@ -1,4 +1,4 @@
-import { must, parseDuration } from "@steppe/shared";
+import { MonotonicDeadline, must, parseDuration } from "@steppe/shared";
 import { type Change, jobKey } from "@steppe/state";
 import type { EncryptedVariable } from "@steppe/structs";
 
@@ -12,6 +12,8 @@ import type { LeaderContext, LeaderLoop } from "./leader-context.js";
 export class VariableLocks implements LeaderLoop {
   readonly #context: LeaderContext;
   readonly #deadlines: Deadlines;
+  /** The lock delays that this leader began, by variable. */
+  readonly #delays = new Map<string, MonotonicDeadline>();
 
   constructor(context: LeaderContext) {
     this.#context = context;
@@ -29,6 +31,7 @@ export class VariableLocks implements LeaderLoop {
 
   stop(): void {
     this.#deadlines.stop();
+    this.#delays.clear();
   }
 
   /** Gives the holder another TTL. False if that is too late, because the release has been proposed. */
@@ -40,10 +43,26 @@ export class VariableLocks implements LeaderLoop {
     return true;
   }
 
+  /**
+   * The time of day to compare the variable's lock delay with. If the delay has run out by the monotonic clock, that is
+   * at least its stored end, which is too late if the wall clock was wrong when the delay began.
+   */
+  timeForLockMs(namespace: string, path: string): number {
+    const nowMs = Math.round(this.#context.clock.nowMs());
+    const delay = this.#delays.get(jobKey(namespace, path));
+    if (delay === undefined) return nowMs;
+    return delay.hasPassed ? Math.max(nowMs, delay.dueAtMs) : Math.min(nowMs, delay.dueAtMs - 1);
+  }
+
   observe(changes: readonly Change[]): void {
     for (const change of changes) {
       if (change.table !== "variables") continue;
       const { before, after, key } = change;
+      if (!after?.FreeAtMs) this.#delays.delete(key);
+      else if (before?.Lock) {
+        const lengthMs = millisecondsOf(before.Lock.LockDelay);
+        this.#delays.set(key, new MonotonicDeadline(this.#context.clock, after.FreeAtMs, lengthMs));
+      }
       if (!after?.Lock) this.#deadlines.delete(key);
       else if (before?.Lock?.ID !== after.Lock.ID || before.ModifyIndex !== after.ModifyIndex) this.#arm(after);
     }

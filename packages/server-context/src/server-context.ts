@@ -42,6 +42,8 @@ export interface LeaderDuties {
   heartbeat(nodeID: string): number;
   /** The holder of a variable's lock lives: its time starts anew. */
   renewLock(namespace: string, path: string): boolean;
+  /** The time of day to compare the variable's lock delay with, corrected for jumps of the clock. */
+  timeForLockMs(namespace: string, path: string): number;
   /** Forgets what is over, whatever its age; resolves when that is committed. */
   collectGarbage(): Promise<void>;
   /** The kinds of jobs that this server schedules while it leads. */

@@ -23,3 +23,25 @@ export class ClockJumps {
     return this.#offsetMs - beforeMs;
   }
 }
+
+/**
+ * A stored time of day that ends a wait of a known length, converted to the monotonic clock. From then on a jump of the
+ * wall clock neither shortens nor extends the wait. A time that was stored while the wall clock was wrong is bounded by
+ * the length.
+ */
+export class MonotonicDeadline {
+  /** The stored time, in milliseconds since the Unix epoch. Infinity never passes. */
+  readonly dueAtMs: number;
+  readonly #clock: Pick<Clock, "monotonicMs">;
+  readonly #endMs: number;
+
+  constructor(clock: Pick<Clock, "nowMs" | "monotonicMs">, dueAtMs: number, lengthMs: number) {
+    this.dueAtMs = dueAtMs;
+    this.#clock = clock;
+    this.#endMs = dueAtMs === Infinity ? Infinity : clock.monotonicMs() + Math.min(dueAtMs - clock.nowMs(), lengthMs);
+  }
+
+  get hasPassed(): boolean {
+    return this.#clock.monotonicMs() >= this.#endMs;
+  }
+}

@@ -1,3 +1,5 @@
+import { runGuarded } from "./error-boundary.js";
+
 /** A timer that has been set; `clear` is idempotent. */
 export interface Timer {
   clear(): void;
@@ -28,7 +30,7 @@ export const systemClock: Clock = {
   nowMs: () => Date.now(),
   monotonicMs: () => performance.now(),
   immediate(fn) {
-    setImmediate(fn);
+    setImmediate(runGuarded, fn);
   },
   after(delayMs, fn, background = false) {
     if (delayMs > DELAY_MAX_MS) {
@@ -36,7 +38,7 @@ export const systemClock: Clock = {
       let timer = systemClock.after(DELAY_MAX_MS, waitForRest, background);
       return { clear: () => timer.clear() };
     }
-    const handle = setTimeout(fn, delayMs);
+    const handle = setTimeout(runGuarded, delayMs, fn);
     // In a browser a timer is a number, without `unref`.
     if (background) handle.unref?.();
     return { clear: () => clearTimeout(handle) };
@@ -50,7 +52,7 @@ export const systemClock: Clock = {
       let timer = systemClock.after(intervalMs, repeat, background);
       return { clear: () => timer.clear() };
     }
-    const handle = setInterval(fn, intervalMs);
+    const handle = setInterval(runGuarded, intervalMs, fn);
     if (background) handle.unref();
     return { clear: () => clearInterval(handle) };
   },

@@ -4,7 +4,21 @@ import { endpoints, NODE_PROOF_HEADER, nodeProof } from "@steppe/api";
 import { type Client, matchNodePath } from "@steppe/client";
 import type { NodeConsulApi } from "@steppe/consul";
 import { MetricsRegistry } from "@steppe/nomad";
-import { type ApiRequest, type ApiResponse, closeServer, createGuestMiddleware, createHttpServer, listen, type Middleware, NodeRouter, nomadDialect, RegionForwarder, type RequestServer, type Responder, withChanges } from "@steppe/pipeline";
+import {
+  type ApiRequest,
+  type ApiResponse,
+  closeServer,
+  createGuestMiddleware,
+  createHttpServer,
+  listen,
+  type Middleware,
+  NodeRouter,
+  nomadDialect,
+  RegionForwarder,
+  type RequestServer,
+  type Responder,
+  withChanges,
+} from "@steppe/pipeline";
 
 import type { AgentParts } from "../parts.js";
 import { startNodeConsulApi } from "../apis/consul.js";

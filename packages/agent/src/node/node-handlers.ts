@@ -45,7 +45,8 @@ export function nodeHandlers(context: NodeContext): Partial<Record<EndpointName,
   // With `server_id` the caller means a server.
   const onAgent = (handler: NodeHandler): NodeHandler => {
     const local = authorizedByServer(context, handler);
-    return (request, route) => (request.query.get("server_id") === undefined ? local(request, route) : forward(request));
+    return (request, route) =>
+      request.query.get("server_id") === undefined ? local(request, route) : forward(request);
   };
   return {
     ...Object.fromEntries([...ALLOCATION_ENDPOINTS, ...NODE_ENDPOINTS].map((name) => [name, onNode])),

@@ -67,6 +67,7 @@ export function makeContext(options: ContextParts): { context: NomadContext; loo
     members: membership,
     duties: {
       heartbeat: (nodeID) => loops.heartbeats.beat(nodeID),
+      timeForLockMs: (namespace, path) => loops.variableLocks.timeForLockMs(namespace, path),
       renewLock: (namespace, path) => loops.variableLocks.renew(namespace, path),
       collectGarbage: () => loops.garbageCollector.collect(true),
       schedulerKinds: () => loops.broker.kinds,

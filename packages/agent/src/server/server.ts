@@ -3,7 +3,20 @@ import type { IncomingMessage, Server as HttpServer } from "node:http";
 import { CONSUL_AGENT_PREFIX, CONSUL_PREFIX } from "@steppe/api";
 import type { Client } from "@steppe/client";
 import type { LeaderLoops } from "@steppe/leader";
-import { type ApiRequest, Apis, closeServer, createGuestMiddleware, createHttpServer, fromWireRequest, listen, type Middleware, Pipeline, regionCalls, RegionForwarder, toWireRequest } from "@steppe/pipeline";
+import {
+  type ApiRequest,
+  Apis,
+  closeServer,
+  createGuestMiddleware,
+  createHttpServer,
+  fromWireRequest,
+  listen,
+  type Middleware,
+  Pipeline,
+  regionCalls,
+  RegionForwarder,
+  toWireRequest,
+} from "@steppe/pipeline";
 import {
   clusterOf,
   DEFAULT_COMPACTION,

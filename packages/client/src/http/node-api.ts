@@ -67,7 +67,8 @@ export class NodeApi {
   constructor(options: NodeApiOptions) {
     this.#options = options;
     this.#allocation = {
-      listAllocationFiles: async (runner, request) => jsonResponse(await filesOf(runner).list(request.query.get("path") || "/")),
+      listAllocationFiles: async (runner, request) =>
+        jsonResponse(await filesOf(runner).list(request.query.get("path") || "/")),
       statAllocationFile: async (runner, request) => jsonResponse(await filesOf(runner).stat(pathOf(request))),
       catAllocationFile: (runner, request) => this.#read(runner, request, 0, Infinity),
       readAllocationFileAt: (runner, request) =>

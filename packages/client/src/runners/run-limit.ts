@@ -21,6 +21,8 @@ export class RunLimit {
     const limitNs = group?.MaxRunDuration ?? 0;
     if (limitNs <= 0 || (Type !== JobType.batch && Type !== JobType.sysbatch)) return;
     this.startedAtMs ??= this.#clock.nowMs();
+    // A start in the future was recorded while the wall clock was wrong.
+    this.startedAtMs = Math.min(this.startedAtMs, this.#clock.nowMs());
     const leftMs = this.startedAtMs + limitNs / 1e6 - this.#clock.nowMs();
     this.#timer = this.#clock.after(Math.max(leftMs, 0), () => this.#onExceeded(limitNs), true);
   }

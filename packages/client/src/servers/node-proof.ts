@@ -11,7 +11,7 @@ const RENEW_AFTER = 0.67;
 /** The maximum length of an identity. Large enough for any claims. */
 const IDENTITY_MAX = 16 * 1024;
 
-interface SignedIdentity {
+export interface SignedIdentity {
   readonly jwt: string;
   readonly claims: Readonly<Record<string, unknown>>;
 }
@@ -90,7 +90,7 @@ export class NodeProof {
 }
 
 /** Decodes a token's claims without verifying its signature, which is the servers' job. */
-function decodeIdentity(jwt: string): SignedIdentity | undefined {
+export function decodeIdentity(jwt: string): SignedIdentity | undefined {
   const payload = jwt.length <= IDENTITY_MAX ? jwt.split(".")[1] : undefined;
   if (payload === undefined) return undefined;
   try {

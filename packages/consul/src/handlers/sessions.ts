@@ -11,13 +11,13 @@ import type { sessionEndpoints } from "../endpoints/sessions.js";
 import { errors } from "../errors.js";
 import { Fields } from "../fields.js";
 import type { ConsulDependencies } from "../dependencies.js";
+import { LOCK_DELAY_MAX_MS } from "../leader/session-timers.js";
 import { canonicalNodeName } from "./service-instances.js";
 
 const SECOND_NS = 1e9;
 export const TTL_MIN_NS = 10 * SECOND_NS;
 const TTL_MAX_NS = 86_400 * SECOND_NS;
 const LOCK_DELAY_DEFAULT_NS = 15 * SECOND_NS;
-const LOCK_DELAY_MAX_NS = 60 * SECOND_NS;
 /** A numeric lock delay below this is in seconds, which old clients send, rather than in nanoseconds. */
 const SECONDS_BELOW = 1000;
 
@@ -117,7 +117,7 @@ function lockDelayNs(fields: Fields): number {
   if (!fields.has("LockDelay")) return LOCK_DELAY_DEFAULT_NS;
   const given = fields.durationNs("LockDelay");
   const ns = typeof fields.raw("LockDelay") === "number" && given < SECONDS_BELOW ? given * SECOND_NS : given;
-  if (ns < 0 || ns > LOCK_DELAY_MAX_NS) throw errors.invalidLockDelay({ delay: String(fields.raw("LockDelay")) });
+  if (ns < 0 || ns > LOCK_DELAY_MAX_MS * 1e6) throw errors.invalidLockDelay({ delay: String(fields.raw("LockDelay")) });
   return ns;
 }
 

@@ -1,6 +1,6 @@
 import type { ServerContext } from "@steppe/server-context";
 import { Deadlines } from "@steppe/leader";
-import { errorMessage, parseDuration, type Timer } from "@steppe/shared";
+import { errorMessage, MonotonicDeadline, parseDuration, type Timer } from "@steppe/shared";
 import type { Session } from "@steppe/structs";
 
 /**
@@ -10,6 +10,8 @@ import type { Session } from "@steppe/structs";
 const GRACE = 2;
 const SESSIONS_PER_COMMAND = 64;
 const COLLECT_INTERVAL_MS = 30_000;
+/** The longest lock delay that a session can have. */
+export const LOCK_DELAY_MAX_MS = 60_000;
 /** How long watchers of a prefix can see that a key was deleted. */
 const TOMBSTONE_MS = 15 * 60_000;
 
@@ -22,6 +24,8 @@ export class SessionTimers {
   readonly #deadlines: Deadlines;
   #unsubscribe: (() => void)[] = [];
   #collect: Timer | undefined;
+  /** When each lock delay ends at the latest, by key. */
+  #lockDelays = new Map<string, MonotonicDeadline>();
 
   constructor(context: ServerContext) {
     this.#context = context;
@@ -39,6 +43,8 @@ export class SessionTimers {
     this.#unsubscribe = [
       state.subscribe((changes) => {
         for (const change of changes) {
+          if (change.table === "keyLockDelays" && change.after)
+            this.#lockDelays.set(change.key, new MonotonicDeadline(clock, change.after.UntilMs, LOCK_DELAY_MAX_MS));
           if (change.table !== "sessions") continue;
           if (change.after === undefined) this.#deadlines.delete(change.key);
           else if (change.before === undefined) this.#arm(change.after);
@@ -52,6 +58,7 @@ export class SessionTimers {
   stop(): void {
     for (const end of this.#unsubscribe.splice(0)) end();
     this.#collect?.clear();
+    this.#lockDelays.clear();
     this.#deadlines.stop();
   }
 
@@ -73,12 +80,33 @@ export class SessionTimers {
     for (const session of this.#context.state.scan("sessions")) this.#arm(session);
   }
 
+  /**
+   * The time of day up to which lock delays have ended. A delay that began while the wall clock was ahead has a stored
+   * end that is too late. It is deleted once it has had its time, and so have all delays that end before it.
+   */
+  #lockDelaysEndMs(nowMs: number): number {
+    const { state, clock } = this.#context;
+    const known = this.#lockDelays;
+    this.#lockDelays = new Map();
+    for (const { Key, UntilMs } of state.scan("keyLockDelays")) {
+      const old = known.get(Key);
+      const delay = old?.dueAtMs === UntilMs ? old : new MonotonicDeadline(clock, UntilMs, LOCK_DELAY_MAX_MS);
+      this.#lockDelays.set(Key, delay);
+    }
+    let endMs = nowMs;
+    for (const delay of [...this.#lockDelays.values()].sort((a, b) => a.dueAtMs - b.dueAtMs)) {
+      if (!delay.hasPassed) break;
+      endMs = Math.max(endMs, delay.dueAtMs);
+    }
+    return endMs;
+  }
+
   #collectGarbage(): void {
     const { state, clock, logger } = this.#context;
     if (state.count("keyTombstones") === 0 && state.count("keyLockDelays") === 0) return;
     const nowMs = clock.nowMs();
     this.#context
-      .propose("keyValueCollect", { deletedBeforeMs: nowMs - TOMBSTONE_MS, nowMs })
+      .propose("keyValueCollect", { deletedBeforeMs: nowMs - TOMBSTONE_MS, nowMs: this.#lockDelaysEndMs(nowMs) })
       .catch((error: unknown) => logger.debug(`consul: tombstones stay for now: ${errorMessage(error)}`));
   }
 }

@@ -1,5 +1,17 @@
 import type { Match } from "@steppe/api";
-import { answerLocally, type ApiRequest, type ApiResponse, type AuditLog, type LocalDispatch, makeRequest, type NodeHandler, NodeRouter, parseRequest, type RequestServer, type Responder } from "@steppe/pipeline";
+import {
+  answerLocally,
+  type ApiRequest,
+  type ApiResponse,
+  type AuditLog,
+  type LocalDispatch,
+  makeRequest,
+  type NodeHandler,
+  NodeRouter,
+  parseRequest,
+  type RequestServer,
+  type Responder,
+} from "@steppe/pipeline";
 import type { Clock, Logger, Random } from "@steppe/shared";
 import { type CatalogCheck, CheckStatus } from "@steppe/structs";
 
@@ -71,7 +83,11 @@ export class NodeConsulApi implements RequestServer {
     const handleLocally: NodeHandler = (request, route) =>
       answerLocally(local, parseRequest(request, route, dialect, region));
     const handlers = Object.fromEntries(Object.keys(local.handlers).map((name) => [name, handleLocally]));
-    this.#router = new NodeRouter({ dialect, forward, handlers: { ...handlers, joinAgent: refuse, monitorAgent: refuse } });
+    this.#router = new NodeRouter({
+      dialect,
+      forward,
+      handlers: { ...handlers, joinAgent: refuse, monitorAgent: refuse },
+    });
     // A node agent has no replicated state, so it learns about the leader only from the servers' responses.
     this.#cache = new AgentCache({ pipeline: this.#router, dialect, clock, random, contact: () => undefined });
   }

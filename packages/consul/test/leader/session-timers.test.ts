@@ -52,3 +52,18 @@ test("a session is not renewed once its end is on the way to the log", () => {
   clock.advance(20_000);
   expect([exists(), renew()]).toEqual([true, false]);
 });
+
+test("a lock delay that began while the clock was 400 days ahead ends within a minute and a half", async () => {
+  server.apply("sessionCreate", { session: { ...session, ID: "holder", TTL: "", LockDelay: 60e9 } } as never);
+  server.apply("transaction", {
+    operations: [{ type: "KV", verb: "lock", key: "k", value: "", flags: "0", index: 0, session: "holder" }],
+    nowMs: 0,
+  } as never);
+  clock.wallOffsetMs = 400 * 24 * 3600e3;
+  server.apply("sessionDestroy", { ids: ["holder"], nowMs: clock.nowMs() });
+  clock.wallOffsetMs = 0;
+  await clock.pass(59_000);
+  expect(server.state.count("keyLockDelays")).toBe(1);
+  await clock.pass(31_000);
+  expect(server.state.count("keyLockDelays")).toBe(0);
+});

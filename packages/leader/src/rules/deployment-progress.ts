@@ -36,23 +36,13 @@ export function healthChanged(before: Deployment, after: Deployment): boolean {
   });
 }
 
-/** The earliest progress deadline of the unfinished groups, in Unix milliseconds; Infinity if there is none. */
-export function progressDeadlineMs(deployment: Deployment): number {
-  return Object.values(deployment.TaskGroups)
-    .map(groupDeadlineMs)
-    .reduce((least, each) => Math.min(least, each), Infinity);
+/** Healthy canaries can wait for manual promotion indefinitely, whatever the progress deadline. */
+export function waitsForOperator(view: ReadView, group: DeploymentState): boolean {
+  return awaitsPromotion(group) && healthyCanaries(view, group) >= group.DesiredCanaries;
 }
 
-/** Whether a group has missed its progress deadline. Healthy canaries can wait for manual promotion indefinitely. */
-export function overdue(view: ReadView, deployment: Deployment, nowMs: number): boolean {
-  return Object.values(deployment.TaskGroups).some((group) => {
-    if (groupDeadlineMs(group) > nowMs) return false;
-    return !(awaitsPromotion(group) && healthyCanaries(view, group) >= group.DesiredCanaries);
-  });
-}
-
-/** A group's deadline begins with its first allocation. */
-function groupDeadlineMs(group: DeploymentState): number {
+/** A group's progress deadline begins with its first allocation. Infinity if it has none. */
+export function progressDeadlineMs(group: DeploymentState): number {
   if (group.ProgressDeadline <= 0 || group.HealthyAllocs >= group.DesiredTotal) return Infinity;
   const byMs = parseTimestampMs(group.RequireProgressBy);
   return byMs !== undefined && byMs > 0 ? byMs : Infinity;

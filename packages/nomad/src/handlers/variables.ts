@@ -165,7 +165,7 @@ async function acquire(
     ID: input?.ID || context.random.uuid(),
   };
   const variable = { ...(await newVariable(context, request, items ?? {})), Lock: lock };
-  const nowMs = Math.round(context.clock.nowMs());
+  const nowMs = context.duties.timeForLockMs(variable.Namespace, variable.Path);
   const payload = { variable, withItems: items !== null, nowMs, region: context.config.region };
   const { index, result } = await context.propose("variableLockAcquire", payload);
   if (result.conflict) return locked(request);

@@ -163,6 +163,7 @@ export class TestServer {
       },
       members: { members: () => [SELF], self: () => SELF, conflict: () => undefined },
       duties: {
+        timeForLockMs: () => Math.round(this.context.clock.nowMs()),
         renewLock: (namespace, path) => this.renewed.push(`${namespace} ${path}`) > 0,
         heartbeat: (nodeID) => {
           this.heartbeats.push(nodeID);

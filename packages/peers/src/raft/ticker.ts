@@ -46,7 +46,8 @@ export class Ticker {
     const missed = this.missed;
     this.#lastMs += missed * tickMs;
     const count = missed > 1 ? Math.min(missed, limit()) : missed;
+    // Scheduled first, so that an error in one tick does not stop all later ones.
+    this.#schedule();
     for (let i = 0; i < count && this.#timer !== undefined; i++) onTick();
-    if (this.#timer !== undefined) this.#schedule();
   }
 }

@@ -8,9 +8,8 @@ import { text } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
 import { createGunzip } from "node:zlib";
 
+import { limitBytes } from "@steppe/api";
 import { findPrograms, joinInside, linuxErrors } from "@steppe/linux";
-
-import { limited } from "./download.js";
 
 type Compression = "gz" | "bz2" | "xz" | "zst";
 
@@ -80,7 +79,7 @@ export async function decompress(
   bytesMax: number,
 ): Promise<void> {
   const plain = await DECOMPRESSORS[compression](createReadStream(file));
-  await pipeline(plain, limited(bytesMax), createWriteStream(target));
+  await pipeline(plain, limitBytes(bytesMax), createWriteStream(target));
 }
 
 const DECOMPRESSORS: Readonly<Record<Compression, (packed: Readable) => Promise<Readable> | Readable>> = {
@@ -196,7 +195,7 @@ async function unpackZip(file: string, directory: string, limits: UnpackLimits):
     const mode = (entry.externalFileAttributes >>> 16) & 0o777;
     await pipeline(
       await zip.openReadStreamPromise(entry),
-      limited(left),
+      limitBytes(left),
       createWriteStream(target, { mode: mode || 0o644 }),
     );
     left -= entry.uncompressedSize;

@@ -6,6 +6,7 @@ import { Backoff, type Clock, errorMessage, type Logger, type Random, type Timer
 import type { Allocation, Task } from "@steppe/structs";
 
 import type { IdentitySigner, SignedIdentity } from "../../servers/identity-signer.js";
+import { decodeIdentity } from "../../servers/node-proof.js";
 import type { TaskChange } from "../../tasks/task-change.js";
 
 type Identity = NonNullable<Task["Identity"]>;
@@ -114,7 +115,9 @@ export class TaskIdentities {
     const signed = await signer.sign({ AllocID: allocation.ID, TaskName: task.Name, IdentityName: name });
     this.#tokens.set(name, signed);
     if (identity.File) await this.#write(name, identity, signed.JWT);
-    const leftMs = Date.parse(signed.Expiration) - clock.nowMs();
+    // The lifetime is measured by the clock that signed the identity, because this machine's clock may be wrong.
+    const issuedAt = decodeIdentity(signed.JWT)?.claims["iat"];
+    const leftMs = Date.parse(signed.Expiration) - (typeof issuedAt === "number" ? issuedAt * 1000 : clock.nowMs());
     // Renew at half of the lifetime, with jitter to spread out identities that were signed together.
     const delayMs = leftMs * (0.5 + 0.1 * this.#options.random.next());
     this.#schedule(name, identity, Math.min(RENEWAL_MAX_MS, Math.max(RENEWAL_MIN_MS, delayMs)));

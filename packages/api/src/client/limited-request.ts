@@ -1,0 +1,85 @@
+import * as http from "node:http";
+import * as https from "node:https";
+import { pipeline, type Readable, Transform } from "node:stream";
+
+import { formatDuration, systemClock } from "@steppe/shared";
+
+import { proxyAgent } from "./proxy.js";
+
+const MIB = 1024 * 1024;
+
+export interface LimitedRequest {
+  readonly method?: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: string | undefined;
+  /** For the whole exchange, with its redirects and the response's body. */
+  readonly timeoutMs: number;
+  /** For each pause of the server. */
+  readonly idleTimeoutMs?: number;
+  /** The response's body fails with an error when it exceeds this. */
+  readonly bytesMax: number;
+  /** By default, a redirect is returned as the response. `headers` are not sent to another host. */
+  readonly redirectsMax?: number;
+  readonly tls?: Pick<https.RequestOptions, "ca" | "cert" | "key" | "rejectUnauthorized">;
+  /** Ignores HTTP_PROXY and HTTPS_PROXY. */
+  readonly direct?: boolean;
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface LimitedResponse {
+  readonly status: number;
+  readonly headers: http.IncomingHttpHeaders;
+  /** The caller must read it or destroy it. */
+  readonly body: Readable;
+}
+
+/** Sends one request to a server outside of the cluster, with limits on time and size, through the configured proxy. */
+export async function sendLimitedRequest(url: URL, request: LimitedRequest): Promise<LimitedResponse> {
+  const deadlineMs = performance.now() + request.timeoutMs;
+  let { headers = {} } = request;
+  for (let redirects = 0; ; redirects++) {
+    const response = await open(url, { ...request, headers }, deadlineMs - performance.now());
+    const { statusCode: status = 502, headers: received } = response;
+    if (request.redirectsMax === undefined || status < 300 || status >= 400 || received.location === undefined)
+      // The pipeline passes any error on to the returned stream.
+      return { status, headers: received, body: pipeline(response, limitBytes(request.bytesMax), () => undefined) };
+    response.destroy();
+    if (redirects === request.redirectsMax) throw new Error("too many redirects");
+    const next = new URL(received.location, url);
+    if (next.protocol !== "http:" && next.protocol !== "https:") throw new Error(`redirected to ${next.protocol}`);
+    if (next.host !== url.host) headers = {};
+    url = next;
+  }
+}
+
+/** A stream that fails when more than `bytesMax` bytes pass through it. */
+export function limitBytes(bytesMax: number): Transform {
+  let bytes = 0;
+  return new Transform({
+    transform(chunk: Buffer, _encoding, done) {
+      bytes += chunk.length;
+      if (bytes > bytesMax)
+        done(new Error(`it is larger than ${bytesMax % MIB === 0 ? `${bytesMax / MIB} MiB` : `${bytesMax} bytes`}`));
+      else done(null, chunk);
+    },
+  });
+}
+
+function open(url: URL, request: LimitedRequest, remainingMs: number): Promise<http.IncomingMessage> {
+  const { method = "GET", headers, body, timeoutMs, idleTimeoutMs, tls, direct, signal } = request;
+  return new Promise((resolve, reject) => {
+    const agent = direct === true ? undefined : proxyAgent(url);
+    const options = { method, headers: { "User-Agent": "steppe", ...headers }, signal, agent };
+    const outgoing =
+      url.protocol === "https:" ? https.request(url, { ...options, ...tls }) : http.request(url, options);
+    let incoming: http.IncomingMessage | undefined;
+    const timeOut = (afterMs: number): void =>
+      void (incoming ?? outgoing).destroy(new Error(`no answer within ${formatDuration(afterMs * 1e6)}`));
+    const timer = systemClock.after(remainingMs, () => timeOut(timeoutMs), true);
+    if (idleTimeoutMs !== undefined) outgoing.setTimeout(idleTimeoutMs, () => timeOut(idleTimeoutMs));
+    outgoing.on("response", (response) => resolve((incoming = response)));
+    outgoing.on("error", reject);
+    outgoing.on("close", () => timer.clear());
+    outgoing.end(body);
+  });
+}
