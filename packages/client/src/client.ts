@@ -1,17 +1,12 @@
 import { mkdir } from "node:fs/promises";
 import * as path from "node:path";
 
-import {
-  createJsonTransport,
-  type JsonTransport,
-  type JsonTransportOptions,
-  NODE_PROOF_HEADER,
-  nodeProof,
-} from "@steppe/api";
+import { createJsonTransport, type JsonTransport, NODE_PROOF_HEADER, nodeProof } from "@steppe/api";
 import { createDrivers, describeDrivers } from "@steppe/drivers";
-import { type Clock, errorMessage, type Logger, must, type Random, sleep } from "@steppe/shared";
+import { type Clock, errorMessage, type Logger, must, sleep } from "@steppe/shared";
 import { type Node, USAGE_SLOT_MS } from "@steppe/structs";
 
+import type { Client, ClientOptions, ClientStats } from "./client-interface.js";
 import { type ClientConfig, inheritedVariables } from "./config/config.js";
 import { CLIENT } from "./config/settings.js";
 import { LogRotator } from "./directory/log-files.js";
@@ -19,7 +14,7 @@ import { computedClass } from "./fingerprint/computed-class.js";
 import { fingerprintNode, hostVolumes, type NodeDescription } from "./fingerprint/node.js";
 import { createGuards } from "./guards.js";
 import { HOOKS } from "./hook-list.js";
-import type { HookFactory, NodeContext } from "./hooks/node-context.js";
+import type { NodeContext } from "./hooks/node-context.js";
 import type { NodeRequest, NodeResponse, UPGRADED } from "./http/message.js";
 import { NodeApi } from "./http/node-api.js";
 import { findNodeNetworks, type NodeNetworks } from "./network/node-networks.js";
@@ -30,9 +25,9 @@ import type { DriverWatch } from "./node/driver-watch.js";
 import { NodeMetadata } from "./node/node-metadata.js";
 import type { AllocationRunner } from "./runners/allocation-runner.js";
 import { AssignmentWatch } from "./servers/assignment-watch.js";
+import { ClusterBinding } from "./servers/cluster-binding.js";
 import { IdentitySigner } from "./servers/identity-signer.js";
 import { loadIdentity, type NodeIdentity } from "./servers/node-identity.js";
-import { ClusterBinding } from "./servers/cluster-binding.js";
 import { NodeProof } from "./servers/node-proof.js";
 import { Registration } from "./servers/registration.js";
 import { ServerPool } from "./servers/server-pool.js";
@@ -44,51 +39,6 @@ import type { Gauge } from "./usage/node-gauges.js";
 import { UsageHistory } from "./usage/usage-history.js";
 import { UsageSampler } from "./usage/usage-sampler.js";
 import { HostVolumes } from "./volumes/host-volumes.js";
-
-export interface ClientOptions {
-  config: ClientConfig;
-  /** The servers' HTTP addresses (`host:port`) in order of preference. Called for every request. */
-  servers: () => string[];
-  /** The agent's data directory: the client uses `client/` and `alloc/` in it. */
-  dataDir: string;
-  clock: Clock;
-  random: Random;
-  logger: Logger;
-  nodeName: string;
-  region: string;
-  datacenter: string;
-  /** The `host:port` at which servers and users reach this agent. */
-  httpAdvertiseAddress: string;
-  /** TLS settings for connections to the servers. */
-  tls?: JsonTransportOptions["tls"];
-  /** Whether this agent itself serves HTTPS. */
-  tlsEnabled?: boolean;
-  /** Changes two defaults: raw_exec is enabled, and tasks get loopback addresses. */
-  devMode?: boolean;
-  /** Evaluates a go-sockaddr template, such as `GetPrivateIP`, on this machine. */
-  sockaddr?: (expression: string) => string;
-  /** Attributes `NAME.version`, e.g. `{nomad: "1.10.5", steppe: "0.1.0"}`. */
-  versions?: Readonly<Record<string, string>>;
-  /** Replaces the built-in hook list. */
-  hooks?: readonly HookFactory[];
-}
-
-export interface ClientStats {
-  nodeId: string;
-  /** The cluster that the node belongs to; empty until a server has sent it. */
-  clusterId: string;
-  /** Set while the servers belong to another cluster: what the operator can do. */
-  clusterConflict?: string | undefined;
-  knownServers: string[];
-  /** The time since a server last responded. Undefined before the first response. */
-  lastContactMs: number | undefined;
-  heartbeatTtlMs: number;
-  /** Allocations with a runner, terminal ones included. */
-  allocations: number;
-  /** By client status. */
-  allocationsByStatus: Record<string, number>;
-  queuedUpdates: number;
-}
 
 /** The agent serves HTTP requests before its client has started. */
 const STATS_BEFORE_START: ClientStats = {
@@ -102,41 +52,6 @@ const STATS_BEFORE_START: ClientStats = {
   queuedUpdates: 0,
 };
 
-export interface Client {
-  /**
-   * Recovers running tasks and begins to contact the servers, without waiting for them. Throws if the data directory is
-   * unusable.
-   */
-  start(): Promise<void>;
-  /**
-   * If `drain_on_shutdown` is set, drains the node and waits until its allocations have stopped or the deadline has
-   * passed.
-   */
-  drain(): Promise<void>;
-  /** Either leaves the tasks running, or kills them and waits until they have exited. */
-  stop(options: { leaveTasksRunning: boolean }): Promise<void>;
-  /** The members below can be used once this is true. */
-  readonly started: boolean;
-  readonly nodeId: string;
-  /** The node's row as it was last registered. */
-  readonly node: Node;
-  /** Resolves when the node has been registered and is ready. */
-  readonly ready: Promise<void>;
-  /** An allocation of this node: for signals, restarts, logs and files. */
-  allocation(id: string): AllocationRunner | undefined;
-  allocations(): Iterable<AllocationRunner>;
-  stats(): ClientStats;
-  /** The gauges of the node and its tasks, under Nomad's names. Sampling can take 200 ms. */
-  gauges(): Promise<Gauge[]>;
-  /**
-   * Handles `/v1/client/*` for this node and its allocations. Never rejects. The caller must have authorized the
-   * request.
-   */
-  serve(request: NodeRequest): Promise<NodeResponse | typeof UPGRADED>;
-  /** The shared secret with which the node and the servers authenticate each other. */
-  readonly secretId: string;
-}
-
 /** The maximum number of concurrent blocking queries for all templates of a node. */
 const QUERIES_MAX = 4_096;
 const DEFAULT_VERSIONS = { nomad: "1.10.5", steppe: "0.1.0" };
@@ -145,7 +60,7 @@ const DRAIN_GRACE_MS = 60_000;
 /** How long a stopping agent tries to send its last updates to the servers. */
 const FINAL_FLUSH_MS = 3_000;
 
-/** The node agent. */
+/** Creates a node agent. It does nothing until `start` is called. */
 export function createClient(options: ClientOptions): Client {
   return new NodeAgent(options);
 }
@@ -357,23 +272,33 @@ class NodeAgent implements Client {
     };
     const onDiskFull = (): void => void guards.disk.check();
     const allocations = new AllocationSet({ context, queue, keepTerminal: settings.gc_max_allocs, onDiskFull });
+    const watch = this.#followServers(identity, contact, allocations);
+    const shared = { config, allocations, allocationsDirectory, clock, logger };
+    const http = makeNodeApi({ ...shared, node, metadata, proof, volumes });
+    const guards = createGuards({ ...shared, registration, drivers, node, changeNode });
+    return { ...contact, identity, node, store, rotator, watch, allocations, ...http, ...guards };
+  }
+
+  /** Creates the watch on assignments, and resends the node's state after every reconnect. */
+  #followServers(
+    { nodeId }: NodeIdentity,
+    { pool, registration, services }: Pick<Parts, "pool" | "registration" | "services">,
+    allocations: AllocationSet,
+  ): AssignmentWatch {
+    const { clock, random, logger } = this.#options;
     registration.onReconnect(() => {
       services.resendAll();
       allocations.reportAll();
     });
-    const watch = new AssignmentWatch({
+    return new AssignmentWatch({
       pool,
-      nodeId: identity.nodeId,
+      nodeId,
       clock,
       random,
       logger,
       onAssignments: (assignments) => allocations.reconcile(assignments),
       onUnknownNode: () => registration.renew(),
     });
-    const shared = { config, allocations, allocationsDirectory, clock, logger };
-    const http = makeNodeApi({ ...shared, node, metadata, proof, volumes });
-    const guards = createGuards({ ...shared, registration, drivers, node, changeNode });
-    return { ...contact, identity, node, store, rotator, watch, allocations, ...http, ...guards };
   }
 
   /** Creates the components that send requests to the servers. */

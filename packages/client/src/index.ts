@@ -1,4 +1,5 @@
-export { type Client, type ClientOptions, type ClientStats, createClient } from "./client.js";
+export type { Client, ClientOptions, ClientStats } from "./client-interface.js";
+export { createClient } from "./client.js";
 export type { ClientConfig } from "./config/config.js";
 export type { LogStream } from "./directory/log-files.js";
 export { type NodeRequest, type NodeResponse, UPGRADED } from "./http/message.js";

@@ -1,6 +1,7 @@
 import { seededRandom, systemClock } from "@steppe/shared";
 
-import { type Client, createClient } from "../src/client.js";
+import { createClient } from "../src/client.js";
+import { type Client } from "../src/client-interface.js";
 import type { ClientConfig } from "../src/config/config.js";
 import { HOOKS } from "../src/hook-list.js";
 import { FakeServer } from "./fake-server.js";

@@ -5,7 +5,7 @@ import { quietLogger, random, removeTemporaryDirectories as removeDirectories } 
 import { StateStore } from "../src/state/state-store.js";
 
 export { quietLogger, random };
-export { preparedTask, taskConfig, temporaryDirectory } from "../../drivers/test/fixtures.js";
+export { preparedTask, temporaryDirectory } from "../../drivers/test/fixtures.js";
 
 /** A log that is kept: what it says, with the fields as JSON. */
 export function recordingLogger(): { logger: Logger; lines: string[] } {

@@ -1,0 +1,90 @@
+import type { JsonTransportOptions } from "@steppe/api";
+import type { Clock, Logger, Random } from "@steppe/shared";
+import type { Node } from "@steppe/structs";
+
+import type { ClientConfig } from "./config/config.js";
+import type { HookFactory } from "./hooks/node-context.js";
+import type { NodeRequest, NodeResponse, UPGRADED } from "./http/message.js";
+import type { AllocationRunner } from "./runners/allocation-runner.js";
+import type { Gauge } from "./usage/node-gauges.js";
+
+export interface ClientOptions {
+  config: ClientConfig;
+  /** The servers' HTTP addresses (`host:port`) in order of preference. Called for every request. */
+  servers: () => string[];
+  /** The agent's data directory: the client uses `client/` and `alloc/` in it. */
+  dataDir: string;
+  clock: Clock;
+  random: Random;
+  logger: Logger;
+  nodeName: string;
+  region: string;
+  datacenter: string;
+  /** The `host:port` at which servers and users reach this agent. */
+  httpAdvertiseAddress: string;
+  /** TLS settings for connections to the servers. */
+  tls?: JsonTransportOptions["tls"];
+  /** Whether this agent itself serves HTTPS. */
+  tlsEnabled?: boolean;
+  /** Changes two defaults: raw_exec is enabled, and tasks get loopback addresses. */
+  devMode?: boolean;
+  /** Evaluates a go-sockaddr template, such as `GetPrivateIP`, on this machine. */
+  sockaddr?: (expression: string) => string;
+  /** Attributes `NAME.version`, e.g. `{nomad: "1.10.5", steppe: "0.1.0"}`. */
+  versions?: Readonly<Record<string, string>>;
+  /** Replaces the built-in hook list. */
+  hooks?: readonly HookFactory[];
+}
+
+export interface ClientStats {
+  nodeId: string;
+  /** The cluster that the node belongs to; empty until a server has sent it. */
+  clusterId: string;
+  /** Set while the servers belong to another cluster: what the operator can do. */
+  clusterConflict?: string | undefined;
+  knownServers: string[];
+  /** The time since a server last responded. Undefined before the first response. */
+  lastContactMs: number | undefined;
+  heartbeatTtlMs: number;
+  /** Allocations with a runner, terminal ones included. */
+  allocations: number;
+  /** By client status. */
+  allocationsByStatus: Record<string, number>;
+  queuedUpdates: number;
+}
+
+/** The node agent, as the rest of the program uses it. */
+export interface Client {
+  /**
+   * Recovers running tasks and begins to contact the servers, without waiting for them. Throws if the data directory is
+   * unusable.
+   */
+  start(): Promise<void>;
+  /**
+   * If `drain_on_shutdown` is set, drains the node and waits until its allocations have stopped or the deadline has
+   * passed.
+   */
+  drain(): Promise<void>;
+  /** Either leaves the tasks running, or kills them and waits until they have exited. */
+  stop(options: { leaveTasksRunning: boolean }): Promise<void>;
+  /** The members below can be used once this is true. */
+  readonly started: boolean;
+  readonly nodeId: string;
+  /** The node's row as it was last registered. */
+  readonly node: Node;
+  /** Resolves when the node has been registered and is ready. */
+  readonly ready: Promise<void>;
+  /** An allocation of this node: for signals, restarts, logs and files. */
+  allocation(id: string): AllocationRunner | undefined;
+  allocations(): Iterable<AllocationRunner>;
+  stats(): ClientStats;
+  /** The gauges of the node and its tasks, under Nomad's names. Sampling can take 200 ms. */
+  gauges(): Promise<Gauge[]>;
+  /**
+   * Handles `/v1/client/*` for this node and its allocations. Never rejects. The caller must have authorized the
+   * request.
+   */
+  serve(request: NodeRequest): Promise<NodeResponse | typeof UPGRADED>;
+  /** The shared secret with which the node and the servers authenticate each other. */
+  readonly secretId: string;
+}
