@@ -7,18 +7,18 @@ import type { ApiRequest, ApiResponse, Metrics, PipelineContext, RegionCalls } f
 import type { SERVER_SETTINGS } from "./server-settings.js";
 import type { GossipKeysResponse, GossipOperation, Members, ServerHealth, StateComparison } from "@steppe/peers";
 
-/** Whether a new node needs an introduction token, and how long such tokens are good for. */
+/** Whether a new node needs an introduction token, and how long such tokens are valid. */
 export interface IntroductionSettings {
   /**
-   * `none`: nobody asks for one; `warn`: a node without one is let in and logged; `certificate`: it is let in with a certificate for node agents;
-   * `strict`: it is refused.
+   * What happens to a new node without a token. `none`: it is admitted. `warn`: it is admitted and logged.
+   * `certificate`: it is admitted if it presents a node agent's certificate. `strict`: it is rejected.
    */
   readonly enforcement: "none" | "warn" | "certificate" | "strict";
   readonly defaultTTLMs: number;
   readonly maxTTLMs: number;
 }
 
-/** What a server is called and where it is reached. */
+/** A server's name, addresses and settings. */
 export interface ServerConfig {
   readonly name: string;
   /** The server's UUID. */
@@ -26,94 +26,97 @@ export interface ServerConfig {
   readonly region: string;
   readonly datacenter: string;
   readonly version: string;
-  /** `host:port` as others reach it. */
+  /** The advertised `host:port`. */
   readonly httpAddress: string;
   readonly rpcAddress: string;
-  /** The block `server` as it is in force: with defaults, and durations in milliseconds. */
+  /** The effective `server` block, with defaults filled in and durations in milliseconds. */
   readonly settings: ReturnType<typeof SERVER_SETTINGS.settle>;
   readonly introduction: IntroductionSettings;
-  /** The agent's whole configuration with secrets blanked, as `/v1/agent/self` shows it. */
+  /** The agent's whole configuration with secrets redacted, as `/v1/agent/self` shows it. */
   readonly agent: Readonly<Record<string, unknown>>;
 }
 
-/** What handlers ask of the leader's loops. But for the kinds of jobs they are called on the leader only: writes run there. */
+/**
+ * The calls from handlers into the leader's loops. All but the scheduler kinds belong to writes, so they are made only
+ * on the leader.
+ */
 export interface LeaderDuties {
-  /** The node has been heard: its deadline starts anew. Returns how long it may be silent, in milliseconds. */
+  /** Resets a node's heartbeat deadline. Returns the heartbeat TTL in milliseconds. */
   heartbeat(nodeID: string): number;
-  /** The holder of a variable's lock lives: its time starts anew. */
+  /** Resets the TTL of a variable's lock. */
   renewLock(namespace: string, path: string): boolean;
   /** The time of day to compare the variable's lock delay with, corrected for jumps of the clock. */
   timeForLockMs(namespace: string, path: string): number;
-  /** Forgets what is over, whatever its age; resolves when that is committed. */
+  /** Deletes finished objects regardless of their age. Resolves when the deletion is committed. */
   collectGarbage(): Promise<void>;
-  /** The kinds of jobs that this server schedules while it leads. */
+  /** The job types that this server schedules while it is the leader. */
   schedulerKinds(): readonly string[];
   setSchedulerKinds(kinds: readonly string[]): void;
 }
 
-/** What operators may do to the cluster itself. */
+/** Operator actions on the Raft cluster. */
 export interface ClusterOperations {
-  /** Removes a server by its UUID; on the leader. Rejects with `unknownServer`, `lastVoter`. */
+  /** Removes a server by its UUID. Runs on the leader. Rejects with `unknownServer` or `lastVoter`. */
   removePeer(id: string): Promise<void>;
-  /** Resolves when this server leads no more. Rejects with `noTransferTarget`, `transferFailed`. */
+  /** Resolves when this server is no longer the leader. Rejects with `noTransferTarget` or `transferFailed`. */
   transferLeadership(id: string): Promise<void>;
-  /** On the leader. */
+  /** Available only on the leader. */
   serverHealth(): readonly ServerHealth[];
-  /** Hands a request over with its body as it comes, which a frame between servers cannot; rejects with `noLeader`. */
+  /** Forwards a request and streams its body, which an RPC frame cannot do. Rejects with `noLeader`. */
   forwardToLeader(request: ApiRequest): Promise<ApiResponse>;
-  /** Where archives of the state are put together. */
+  /** The directory in which snapshot archives are assembled. */
   readonly archiveDirectory: string;
 }
 
-/** The node agents, as servers reach them. */
+/** A server's connection to the node agents. */
 export interface NodeAgents {
-  /** Hands an authorized request to the agent of a node; rejects with `nodeUnreachable`, `unknownOutcome`. */
+  /** Forwards an authorized request to a node's agent. Rejects with `nodeUnreachable` or `unknownOutcome`. */
   serve(node: Node, request: ApiRequest): Promise<ApiResponse>;
 }
 
-/** How a log is written out to somebody who follows it. */
+/** Options for streaming an agent's live log. */
 export interface LogFollowing {
-  /** The lowest level that is wanted: error, warn, info, debug or trace. */
+  /** The lowest level to include: error, warn, info, debug or trace. */
   readonly level: string;
   readonly format: "frames" | "plain" | "json";
 }
 
-/** What of an agent's past log is wanted. */
+/** Options for exporting an agent's past log. */
 export interface LogExport {
-  /** The unit in systemd's journal; undefined for the agent's own file. */
+  /** The systemd unit whose journal is read. Undefined selects the agent's own log file. */
   readonly unit: string | undefined;
-  /** Of the journal: from how long ago on, and whether what is to come is wanted too. */
+  /** For the journal only: how far back to start, and whether to follow new entries. */
   readonly sinceSeconds: number;
   readonly follow: boolean;
   readonly format: "frames" | "plain";
 }
 
-/** What operators may do to this very agent. */
+/** Operator actions on the local agent. */
 export interface AgentOperations {
   readonly debug: boolean;
-  /** Where the files of the API's reference page are. */
+  /** The directory with the files of the API reference page. */
   readonly referenceDirectory: string;
-  /** The log from now on; undefined where there is no such level. */
+  /** Streams new log entries. Returns undefined if the level is unknown. */
   followLogs(options: LogFollowing): Readable | undefined;
-  /** The log as it was. Rejects where there is no such file or journal. */
-  exportLog(wanted: LogExport): Promise<Readable>;
-  /** Reads the configuration again. Rejects with what is wrong with it; nothing has changed then. */
+  /** Streams past log entries. Rejects if the file or journal does not exist. */
+  exportLog(options: LogExport): Promise<Readable>;
+  /** Reloads the configuration. If it is invalid, this rejects and changes nothing. */
   reload(): Promise<void>;
-  /** Contacts other servers, `host:port` of their member exchange. */
+  /** Joins other servers by the `host:port` of their gossip listeners. */
   join(addresses: readonly string[]): Promise<{ joined: number; errors: string[] }>;
-  /** Leaves the cluster for good and stops: the process ends. */
+  /** Leaves the cluster permanently and exits the process. */
   leave(): void;
-  /** False where no member of that name has failed. */
+  /** Returns false if no failed member has that name. */
   forceLeave(name: string, prune: boolean): boolean;
-  /** Whether members are exchanged under gossip keys. */
+  /** Whether gossip is encrypted. */
   readonly gossipSealed: boolean;
-  /** Has all servers tell or change their gossip keys. Rejects where there are none, and where this server refuses. */
+  /** Lists or changes the gossip keys on all servers. Rejects if there are no keys, or if this server refuses. */
   gossipKeys(operation: GossipOperation, key: string): Promise<GossipKeysResponse>;
-  /** Passes a request on to another agent, `host:port` of its HTTP API. */
+  /** Forwards a request to another agent at the `host:port` of its HTTP API. */
   forwardTo(request: ApiRequest, address: string): Promise<ApiResponse>;
 }
 
-/** Everything that handlers and leader loops work with; made once, by the composition root. */
+/** The dependencies of handlers and leader loops. The composition root builds it once. */
 export interface ServerContext extends PipelineContext {
   readonly config: ServerConfig;
   readonly metrics: Metrics;
@@ -123,22 +126,22 @@ export interface ServerContext extends PipelineContext {
   readonly duties: LeaderDuties;
   readonly operations: ClusterOperations;
   readonly acl: AclSettings;
-  /** Logins by OIDC that wait for the user's browser. */
+  /** OIDC logins that are waiting for the user's browser to return. */
   readonly oidcRequests: OidcRequests;
   readonly nodeAgents: NodeAgents;
   readonly regions: RegionCalls;
   readonly keyring: Keyring;
-  /** This very agent. */
+  /** The local agent. */
   readonly agent: AgentOperations;
   readonly identities: WorkloadIdentities;
   readonly nodeIdentities: NodeIdentities;
-  /** The client part of this agent, where it has one: its health and its statistics by section. */
+  /** The node agent in this process, if there is one: its health, and its statistics by section. */
   readonly client?: {
     health(): { readonly ok: boolean; readonly message: string };
     stats(): Readonly<Record<string, string>>;
-    /** `host:port` of the servers that it talks to. */
+    /** The `host:port` addresses of its servers. */
     servers(): readonly string[];
-    /** The id of its node; undefined while it starts. */
+    /** Its node's ID, or undefined during startup. */
     nodeID(): string | undefined;
     setServers(addresses: readonly string[]): void;
   };

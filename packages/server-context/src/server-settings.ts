@@ -1,17 +1,17 @@
 import { block, choice, decimal, duration, integer, text, texts, toggle, unused } from "@steppe/structs/setting";
 
-const WITHOUT_SUCH = "there is no such setting here";
+const NO_SUCH_SETTING = "there is no such setting here";
 const ALL_VOTE = "every server votes, and is replaced as docs/cluster.md says";
 const NO_CSI = "there are no CSI plugins";
 
-const joins = () => ({
+const joinSettings = () => ({
   retry_join: texts([], "Addresses of servers to join", { addresses: true }),
   start_join: texts([], "The same as `retry_join`", { addresses: true }),
   retry_interval: duration(undefined, "Time between attempts to join", { otherwise: "30s" }),
-  retry_max: unused("integer", WITHOUT_SUCH),
+  retry_max: unused("integer", NO_SUCH_SETTING),
 });
 
-const preempts = (kind: string, otherwise?: string) =>
+const preemptionToggle = (kind: string, otherwise?: string) =>
   toggle(undefined, `Let ${kind} jobs replace jobs of a lower priority`, otherwise === undefined ? {} : { otherwise });
 
 const SCHEDULER = block(
@@ -23,16 +23,19 @@ const SCHEDULER = block(
     reject_job_registration: toggle(undefined, "Accept jobs only with management tokens"),
     pause_eval_broker: toggle(undefined, "Stop scheduling"),
     preemption_config: block({
-      system_scheduler_enabled: preempts("system", "`true`"),
-      sysbatch_scheduler_enabled: preempts("sysbatch"),
-      batch_scheduler_enabled: preempts("batch"),
-      service_scheduler_enabled: preempts("service"),
+      system_scheduler_enabled: preemptionToggle("system", "`true`"),
+      sysbatch_scheduler_enabled: preemptionToggle("sysbatch"),
+      batch_scheduler_enabled: preemptionToggle("batch"),
+      service_scheduler_enabled: preemptionToggle("service"),
     }),
   },
   "For a new cluster. Later use `steppe operator scheduler set-config`",
 );
 
-/** The block `server`. It is below the APIs and the leader, so that they read a new row without any wiring. */
+/**
+ * The settings of the `server` block. The APIs and the leader import this package, so they can read a new setting
+ * without any wiring.
+ */
 export const SERVER_SETTINGS = block({
   enabled: toggle(undefined, "Run a server", { otherwise: "`true` with `-dev`" }),
   bootstrap_expect: integer(0, "Servers that must be present before the first election", {
@@ -40,8 +43,8 @@ export const SERVER_SETTINGS = block({
     maximum: 15,
     otherwise: "1 with `-dev`",
   }),
-  server_join: block(joins()),
-  ...joins(),
+  server_join: block(joinSettings()),
+  ...joinSettings(),
   authoritative_region: text("", "The region that all regions copy ACLs and namespaces from"),
   num_schedulers: integer(undefined, "0: schedule nothing while this server leads", { minimum: 0, maximum: 1024 }),
   enabled_schedulers: texts(undefined, "Job types to schedule while this server leads", { otherwise: "all" }),
@@ -79,21 +82,21 @@ export const SERVER_SETTINGS = block({
   csi_volume_claim_gc_threshold: unused("duration", NO_CSI),
   csi_plugin_gc_threshold: unused("duration", NO_CSI),
   acl_token_gc_threshold: duration("1h", "How long to keep expired tokens"),
-  root_key_gc_interval: unused("duration", WITHOUT_SUCH),
-  root_key_gc_threshold: unused("duration", WITHOUT_SUCH),
+  root_key_gc_interval: unused("duration", NO_SUCH_SETTING),
+  root_key_gc_threshold: unused("duration", NO_SUCH_SETTING),
   root_key_rotation_threshold: duration("720h", "When to replace the key for variables and identities"),
   default_scheduler_config: SCHEDULER,
-  job_max_priority: unused("integer", WITHOUT_SUCH),
-  job_default_priority: unused("integer", WITHOUT_SUCH),
-  job_max_source_size: unused("text", WITHOUT_SUCH),
-  job_tracked_versions: unused("integer", WITHOUT_SUCH),
+  job_max_priority: unused("integer", NO_SUCH_SETTING),
+  job_default_priority: unused("integer", NO_SUCH_SETTING),
+  job_max_source_size: unused("text", NO_SUCH_SETTING),
+  job_tracked_versions: unused("integer", NO_SUCH_SETTING),
   event_buffer_size: integer(1024, "Events to keep for new readers of the event stream", { minimum: 0 }),
   enable_event_broker: toggle(true, "Enable the event stream"),
   encrypt: text("", "The gossip key: 16 or 32 bytes in base64", { secret: true }),
   rejoin_after_leave: unused("toggle", "a server looks for the others at every start", { always: true }),
   upgrade_version: unused("text", ALL_VOTE),
-  search: unused("anything", WITHOUT_SUCH),
-  plan_rejection_tracker: unused("anything", WITHOUT_SUCH),
+  search: unused("anything", NO_SUCH_SETTING),
+  plan_rejection_tracker: unused("anything", NO_SUCH_SETTING),
   oidc_issuer: text("", "The public address for verifying workload identities"),
   client_introduction: block({
     enforcement: choice(["none", "warn", "certificate", "strict"], undefined, "What a new node must present", {

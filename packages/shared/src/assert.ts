@@ -8,7 +8,7 @@ export function assert(condition: unknown, message: string): asserts condition {
   if (!condition) throw new InvariantError(message);
 }
 
-/** The value, which must not be null or undefined. */
+/** Returns the value, or throws `InvariantError` if it is null or undefined. */
 export function must<T>(value: T | null | undefined, message: string): T {
   if (value === null || value === undefined) throw new InvariantError(message);
   return value;

@@ -1,4 +1,4 @@
-/** Characters that nobody sees, or takes for others: editors, web pages and word processors put them into files. */
+/** Invisible or easily confused characters that editors, web pages and word processors put into files. */
 const NAMES: Readonly<Record<string, string>> = {
   "\0": "a zero byte",
   "\t": "a tab",
@@ -26,7 +26,9 @@ const NAMES: Readonly<Record<string, string>> = {
   "\ufeff": "a byte-order mark",
 };
 
-/** How an error calls a character: `a no-break space (U+00A0)`, or the character itself where one can see it. */
+/**
+ * Describes a character for an error message: `a no-break space (U+00A0)`, or the quoted character if it is ordinary.
+ */
 export function describeCharacter(character: string): string {
   const code = (character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, "0");
   const name = NAMES[character] ?? (/[\p{C}\p{Z}]/u.test(character) ? "the invisible character" : undefined);

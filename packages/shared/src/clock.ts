@@ -14,7 +14,7 @@ export interface Clock {
   nowMs(): number;
   /** Milliseconds from an arbitrary origin; never goes back. */
   monotonicMs(): number;
-  /** Calls `fn` once, in the event loop's next turn: after what has already come in was read. */
+  /** Calls `fn` once on the next event-loop iteration, after pending I/O has been handled. */
   immediate(fn: () => void): void;
   /** Calls `fn` once after `delayMs`; `background` timers do not keep the process alive. */
   after(delayMs: number, fn: () => void, background?: boolean): Timer;
@@ -78,7 +78,7 @@ export function pause(clock: Clock, delayMs: number, signal: AbortSignal, sooner
   });
 }
 
-/** Nanoseconds of a time in milliseconds, exact to the microsecond: a JavaScript number prints no more of a time of today. */
+/** Converts milliseconds to nanoseconds, rounded to microseconds: a double cannot hold a current time more exactly. */
 export const timestampNs = (timeMs: number): number => Math.round(timeMs * 1000) * 1000;
 
 /** Now, in nanoseconds since the Unix epoch, exact to the microsecond. */

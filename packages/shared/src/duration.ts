@@ -9,7 +9,7 @@ const UNIT_NS: Readonly<Record<string, bigint>> = {
   m: 60_000_000_000n,
   h: 3_600_000_000_000n,
 };
-/** The last number below 2^63: its neighbour is more than Go's clients can read. */
+/** The largest double below 2^63. The next one would overflow the int64 of a Go client. */
 const LONGEST_NS = 2 ** 63 - 1024;
 const CHARACTERS_MAX = 1_000;
 

@@ -1,16 +1,16 @@
-/** One row of an error table: what the user reads, and the HTTP status where the error reaches a client. */
+/** One row of an error table: the message, and the HTTP status if the error reaches a client. */
 export interface ErrorKind {
   readonly message: string;
   readonly status?: number;
 }
 
-/** An error out of a package's table. `code` is stable; `message` is one clear line that says what to do. */
+/** An error from a package's table. `code` is stable, and `message` is one clear line that says what to do. */
 export class SteppeError extends Error {
   override readonly name = "SteppeError";
   readonly code: string;
   /** The HTTP status that a client sees; 500 unless the table says otherwise. */
   readonly status: number;
-  /** What the message was filled with: whoever handles the error need not read it out of the text. */
+  /** The values in the message, so that a handler does not have to parse them out of the text. */
   readonly values: Readonly<Record<string, string | number>>;
 
   constructor(
@@ -49,7 +49,7 @@ export function defineErrors<K extends string>(
   return constructors;
 }
 
-/** The text of anything that was thrown. */
+/** Returns the message of any thrown value. */
 export function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

@@ -1,17 +1,18 @@
 import { type Clock, systemClock } from "./clock.js";
 
-/** Lets the event loop run whatever waits: Raft's messages first of all. */
+/** Yields to the event loop, so that pending I/O such as Raft's messages is handled. */
 export function yieldToEventLoop(clock: Pick<Clock, "immediate"> = systemClock): Promise<void> {
   return new Promise((resolve) => clock.immediate(resolve));
 }
 
 /**
- * The budget of one turn of the event loop, by kind of work. The sum stays below 50 ms, so that Raft's heartbeats leave
- * in time when all kinds meet in one turn. Each kind has its own share, so that readers cannot starve the log.
+ * The time budget for one event-loop iteration, by kind of work. The sum stays below 50 ms, so that Raft's heartbeats
+ * are sent on time even if all kinds run in one iteration. Each kind has its own share, so that readers cannot starve
+ * the log.
  */
 export const TURN_BUDGET_MS = { requests: 10, lists: 10, entries: 10, events: 10, computation: 5 } as const;
 
-/** Runs long computations a few milliseconds at a time, so that Raft's heartbeats and requests get in between. */
+/** Runs long computations in slices of a few milliseconds, so that heartbeats and requests are handled in between. */
 export class EventLoopSlices {
   readonly #clock: Clock;
   #beganMs = 0;
@@ -20,12 +21,12 @@ export class EventLoopSlices {
     this.#clock = clock;
   }
 
-  /** Says that the event loop has just had its turn. */
+  /** Starts a new time slice. Call it after the event loop has run. */
   begin(): void {
     this.#beganMs = this.#clock.monotonicMs();
   }
 
-  /** What the computation returns. It is to yield often, the more often the better. */
+  /** Runs a generator to completion and returns its result. A slice can end only at a `yield`, so yield often. */
   async run<T>(steps: Generator<void, T>): Promise<T> {
     for (;;) {
       const step = steps.next();

@@ -7,12 +7,12 @@ const jsonErrors = defineErrors({
 });
 
 /**
- * The value of a file or body in JSON, however an editor saved it. `name` is what the error calls it. No error quotes more than a character:
- * such files hold secrets.
+ * Parses a JSON file or body in any encoding that `decodeText` accepts. `name` identifies it in errors. An error quotes
+ * at most one character, because such files hold secrets.
  * @throws with line and column (status 400)
  */
 export function readJson(bytes: Uint8Array, name: string): unknown {
-  // DOS ends a text with Ctrl-Z.
+  // Strip a trailing Ctrl-Z, the DOS end-of-file marker.
   const text = decodeText(bytes, name).replace(/\x1a\s*$/, "");
   try {
     return JSON.parse(text);
@@ -30,23 +30,24 @@ export function readJson(bytes: Uint8Array, name: string): unknown {
 const LOCATED_CHARACTERS_MAX = 65_536;
 
 /**
- * Where a text stops being JSON; its length where only its end is missing. V8 does not tell the place of every error. Undefined for a text so
- * long that looking for the place would hold others up.
+ * Returns the offset of the first JSON syntax error, or the text's length if the text is only truncated. V8 does not
+ * report the position of every error, so this does a binary search. Returns undefined if the text is so long that the
+ * search would block the event loop.
  */
 export function findJsonFault(text: string): number | undefined {
-  if (isBeginning(text)) return text.length;
+  if (isJsonPrefix(text)) return text.length;
   if (text.length > LOCATED_CHARACTERS_MAX) return undefined;
-  let [good, all] = [0, text.length - 1];
-  while (good < all) {
-    const middle = (good + all + 1) >> 1;
-    if (isBeginning(text.slice(0, middle))) good = middle;
-    else all = middle - 1;
+  let [low, high] = [0, text.length - 1];
+  while (low < high) {
+    const middle = (low + high + 1) >> 1;
+    if (isJsonPrefix(text.slice(0, middle))) low = middle;
+    else high = middle - 1;
   }
-  return good;
+  return low;
 }
 
-/** Whether the text is JSON but for its end. */
-function isBeginning(text: string): boolean {
+/** Whether the text is valid JSON or a prefix of valid JSON. */
+function isJsonPrefix(text: string): boolean {
   try {
     JSON.parse(text);
     return true;

@@ -1,6 +1,6 @@
-/** The lines of a log; winston's loggers fit. Nothing secret may reach it. */
+/** The logging interface, which winston's loggers implement. Never log secrets. */
 export interface Logger {
-  /** Whether somebody reads lines of that level: what would be made for nobody is left. */
+  /** Whether a level is enabled, so that callers can skip building messages that would be discarded. */
   isLevelEnabled?(level: string): boolean;
   debug(text: string, fields?: Record<string, unknown>): void;
   info(text: string, fields?: Record<string, unknown>): void;

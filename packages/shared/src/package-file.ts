@@ -1,8 +1,8 @@
 import { createRequire } from "node:module";
 
 /**
- * The path of a file that a package has to be read or started, not imported: pages, a thread's script.
- * The bundled program has these files beside it, and this module in another form: cli/bundle.mjs.
+ * Resolves the path of a package's file that is read or executed instead of imported, such as a web page or a worker
+ * script. The bundler (cli/bundle.mjs) puts these files beside the program and replaces this module.
  */
 export function findPackageFile(specifier: string, from: string): string {
   return createRequire(from).resolve(specifier);

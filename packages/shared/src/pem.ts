@@ -10,22 +10,22 @@ const pemErrors = defineErrors({
   other: { message: "{name} holds {found}, and no {wanted}", status: 400 },
 });
 
-/** What each file of key material must hold. */
+/** For each kind of file: the PEM label that it must contain, and the openssl command that converts it. */
 const KINDS = {
   certificate: { label: /^(X509 |TRUSTED )?CERTIFICATE$/, tool: "x509" },
   key: { label: /PRIVATE KEY$/, tool: "pkey" },
 };
 
 /**
- * A file of certificates, or of a private key, as TLS libraries want it: whatever editor saved it. Their own errors name neither the file nor
- * what is wrong with it. `name` is what the error calls the file.
- * @throws where there is no such thing in it (status 400)
+ * Validates a certificate or private key file and normalizes its encoding, line ends and indentation. The errors of TLS
+ * libraries name neither the file nor the problem. `name` identifies the file in errors.
+ * @throws if the file does not contain the wanted kind of PEM block (status 400)
  */
 export function readPem(bytes: Uint8Array, wanted: keyof typeof KINDS, name: string): string {
   const { label, tool } = KINDS[wanted];
-  // A sequence of ASN.1, with which no text begins.
+  // DER starts with an ASN.1 SEQUENCE header, which no text file does.
   if (bytes[0] === 0x30 && (bytes[1] ?? 0) >= 0x80) throw pemErrors.der({ name, tool });
-  // Out of YAML it is copied with its indentation, which OpenSSL does not read.
+  // PEM that was copied from YAML is indented, which OpenSSL rejects.
   const text = decodeText(bytes, name)
     .replace(/\r\n?/g, "\n")
     .replace(/^[^\S\n]+/gm, "");

@@ -1,4 +1,4 @@
-/** A source of randomness. The system's is cryptographic; a seeded one repeats. */
+/** A source of randomness. A seeded one is reproducible. */
 export interface Random {
   /** A number in [0, 1). */
   next(): number;
@@ -6,7 +6,7 @@ export interface Random {
   uuid(): string;
 }
 
-/** The machine's randomness. */
+/** The machine's randomness. `uuid` is cryptographically secure, but `next` is not. */
 export const systemRandom: Random = {
   next: () => Math.random(),
   uuid: () => globalThis.crypto.randomUUID(),
@@ -16,7 +16,7 @@ const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(
 
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
-/** Whether a text is a UUID as they are written here: in lower case, with hyphens. */
+/** Whether the text is a UUID in lower case with hyphens. */
 export const isUUID = (text: string): boolean => UUID.test(text);
 
 /** sfc32, seeded from one 32-bit number: the same seed gives the same sequence on every machine. */
@@ -48,7 +48,7 @@ function formatUuid(words: readonly number[]): string {
   return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-${hex.slice(12, 16)}-${hex.slice(16, 20)}-${hex.slice(20)}`;
 }
 
-/** Puts the items into any order, in place. */
+/** Shuffles the items in place (Fisher-Yates). */
 export function shuffle<T>(items: T[], random: Pick<Random, "next">): T[] {
   for (let last = items.length - 1; last > 0; last--) {
     const other = Math.floor(random.next() * (last + 1));

@@ -1,7 +1,7 @@
 import { open, readFile, rename, writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
 
-/** The text of a small file; undefined where there is none. */
+/** Reads a small text file. Returns undefined if it does not exist. */
 export async function readIfExists(file: string): Promise<string | undefined> {
   try {
     return await readFile(file, "utf8");
@@ -11,7 +11,9 @@ export async function readIfExists(file: string): Promise<string | undefined> {
   }
 }
 
-/** Replaces a small file, which only its owner may read, so that after a crash it holds the old content or the new, never half of one. */
+/**
+ * Atomically replaces a small file: after a crash it has either the old or the new content. Only its owner can read it.
+ */
 export async function writeDurably(file: string, content: string): Promise<void> {
   const temporary = `${file}.tmp`;
   await writeFile(temporary, content, { mode: 0o600, flush: true });

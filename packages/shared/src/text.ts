@@ -14,15 +14,16 @@ const textErrors = defineErrors({
   },
 });
 
-/** What Windows writes at the beginning of a file says how the rest is encoded. */
+/** The byte order marks of UTF-16, which Windows tools write at the start of a file. */
 const UTF16_MARKS = [
   { encoding: "utf-16le", first: 0xff, second: 0xfe },
   { encoding: "utf-16be", first: 0xfe, second: 0xff },
 ];
 
 /**
- * The text of a file or body that comes from outside: UTF-8 with or without a byte-order mark, or UTF-16 by its mark. Anything else is
- * refused with its place, for a letter that was replaced in silence is lost. `name` is what the error calls it.
+ * Decodes a user's file or request body: UTF-8 with or without a byte order mark, or UTF-16 with one. Anything else is
+ * rejected with the position, because silently replacing a character would lose data. `name` identifies the input in
+ * errors.
  * @throws `notUtf8`, `brokenUtf16`, `unmarkedUtf16` (status 400)
  */
 export function decodeText(bytes: Uint8Array, name: string): string {
@@ -35,7 +36,7 @@ export function decodeText(bytes: Uint8Array, name: string): string {
       throw textErrors.brokenUtf16({ name }, error);
     }
   }
-  // Half of the bytes of a Western text are zero then.
+  // In UTF-16, one of the two bytes of a Latin character is zero.
   if (bytes.length > 1 && (first === 0) !== (second === 0)) throw textErrors.unmarkedUtf16({ name });
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (!isUtf8(bytes)) throw notUtf8(buffer, name);
@@ -43,12 +44,12 @@ export function decodeText(bytes: Uint8Array, name: string): string {
   return text.startsWith("\uFEFF") ? text.slice(1) : text;
 }
 
-/** Where the text stops being UTF-8, and what the byte there is in the encoding that Windows' editors call ANSI. */
+/** Builds the error for the first invalid byte: its position, and its meaning in Windows-1252 ("ANSI"). */
 function notUtf8(bytes: Buffer, name: string): Error {
   const text = bytes.toString("utf8");
   let offset = 0;
   let known = 0;
-  // The decoder writes U+FFFD for what it cannot read; a text may also hold that character itself.
+  // The decoder substitutes U+FFFD for invalid bytes, but the text may also contain a real U+FFFD.
   for (let at = text.indexOf("\uFFFD"); at !== -1; at = text.indexOf("\uFFFD", at + 1)) {
     offset += Buffer.byteLength(text.slice(known, at));
     known = at + 1;

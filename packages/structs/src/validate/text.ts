@@ -1,4 +1,4 @@
-/** The length limit for job, group and task names, which every allocation repeats. */
+/** The length limit for job and group names, which every allocation repeats. */
 export const NAME_CHARACTERS_MAX = 1024;
 
 /** Formats errors as Go's multierror does: `2 errors occurred:\n\t* a\n\t* b\n\n`. Returns "" if there are none. */
