@@ -9,7 +9,7 @@ import { SETTINGS } from "@steppe/agent/configuration";
 import { endpointEntries, methodsOf } from "@steppe/api";
 import { CONNECTION_FLAGS, commands } from "@steppe/cli";
 import { DRIVER_FIELDS } from "@steppe/drivers";
-import { JOB_FILE_MANUAL, JOB_FILE_WITHOUT } from "@steppe/hcl";
+import { JOB_FILE_MANUAL, UNSUPPORTED_JOB_BLOCKS } from "@steppe/hcl";
 import { describeMetric, METRICS } from "@steppe/structs";
 import { format } from "prettier";
 
@@ -198,16 +198,16 @@ function cliPage() {
 
 /** The blocks of a job file, in the order in which a reader meets them. */
 function jobPage() {
-  const blocks = Object.entries(JOB_FILE_MANUAL).map(([name, { stands, about, fields }]) => {
+  const blocks = Object.entries(JOB_FILE_MANUAL).map(([name, { parentBlocks, about, fields }]) => {
     const rows = Object.entries(fields).map(([field, [byDefault, meaning]]) => [
       `\`${field}\``,
       byDefault === "`false`" ? "" : byDefault,
       meaning.replace(/\.$/, ""),
     ]);
     const arguments_ = rows.length === 0 ? [] : [table(["Argument", "Default", "Meaning"], rows)];
-    return [`## ${name}`, `In ${stands}. ${escaped(about)}`, ...arguments_].join("\n\n");
+    return [`## ${name}`, `In ${parentBlocks}. ${escaped(about)}`, ...arguments_].join("\n\n");
   });
-  const without = Object.entries(JOB_FILE_WITHOUT).map(([name, why]) => `- \`${name}\`: ${why}`);
+  const without = Object.entries(UNSUPPORTED_JOB_BLOCKS).map(([name, why]) => `- \`${name}\`: ${why}`);
   return [
     "# The job file",
     NOTE,

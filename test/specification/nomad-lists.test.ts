@@ -137,7 +137,7 @@ function shownJob(ID: string, Datacenters: string[], Status: string, groups: Rec
 }
 
 /** A deployment as the list shows it; `group` is what its groups have beside the usual. */
-function shownDeployment(
+function toDeploymentResponse(
   JobID: string,
   groups: string[],
   [Status, StatusDescription]: string[],
@@ -178,13 +178,13 @@ function shownDeployment(
 describe("the document's examples", () => {
   const countdash = shownJob("countdash", ["dc1", "dc2"], "pending", { api: { Queued: 1 }, dashboard: { Queued: 1 } });
   const example = shownJob("example", ["dc1"], "running", { cache: { Running: 1 } });
-  const cancelled = shownDeployment(
+  const cancelled = toDeploymentResponse(
     "countdash",
     ["dashboard", "api"],
     ["cancelled", "Cancelled due to newer version of job"],
     {},
   );
-  const successful = shownDeployment("example", ["cache"], ["successful", "Deployment completed successfully"], {
+  const successful = toDeploymentResponse("example", ["cache"], ["successful", "Deployment completed successfully"], {
     HealthyAllocs: 1,
     PlacedAllocs: 1,
     RequireProgressBy: expect.stringMatching(/^20\d\d-/),

@@ -10,7 +10,7 @@ import { describeRange, type Range } from "./source.js";
  * `path` consists of block types, labels and attribute names. For a missing key, the position is that of the enclosing
  * block. The text must already have been decoded successfully.
  */
-export function placeOfKey(text: string, filename: string, path: readonly string[]): string {
+export function locateKey(text: string, filename: string, path: readonly string[]): string {
   if (!isJson(text)) return describeRange(inBody(parseHcl(text, filename, { hcl1: true }), path));
   const { source, document } = parseJsonTree(text, filename);
   const { start, end } = inJson(document.body, path).loc;

@@ -2,7 +2,7 @@ import { expect, test } from "@jest/globals";
 
 import type { BlockSpec } from "../src/job/block.js";
 import { JOB } from "../src/job/job-blocks.js";
-import { JOB_FILE_MANUAL, JOB_FILE_WITHOUT } from "../src/job/manual.js";
+import { JOB_FILE_MANUAL, UNSUPPORTED_JOB_BLOCKS } from "../src/job/manual.js";
 
 /** Arguments that are of no use here, and are said to be in the page's text. */
 const WITHOUT =
@@ -10,7 +10,7 @@ const WITHOUT =
 
 /** Every block that can stand in a job file, by its name. */
 function collect(name: string, spec: BlockSpec, found = new Map<string, Set<string>>()): Map<string, Set<string>> {
-  if (name in JOB_FILE_WITHOUT) return found;
+  if (name in UNSUPPORTED_JOB_BLOCKS) return found;
   const known = found.get(name);
   const attributes = Object.keys(spec.attributes ?? {});
   found.set(name, new Set([...(known ?? []), ...attributes]));

@@ -1,6 +1,6 @@
 import { ClockJumps, type Timer, WALL_CLOCK_CHECK_MS } from "@steppe/shared";
 import { type Change, jobKey } from "@steppe/state";
-import { deepEqual, type Job, JobStatus, launchesItself, nextPeriodicLaunch } from "@steppe/structs";
+import { deepEqual, type Job, JobStatus, hasActiveSchedule, nextPeriodicLaunch } from "@steppe/structs";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
 import { launchPeriodic } from "./rules/periodic-launch.js";
 
@@ -49,7 +49,7 @@ export class PeriodicDispatcher implements LeaderLoop {
   #trackAll(): void {
     const { state, clock } = this.#context;
     for (const job of state.scan("jobs")) {
-      if (!launchesItself(job)) continue;
+      if (!hasActiveSchedule(job)) continue;
       const key = jobKey(job.Namespace, job.ID);
       const lastMs = Math.max(state.get("periodicLaunches", key)?.Launch ?? 0, job.SubmitTime) / 1e6;
       // A time in the future was written by a wrong clock, or is read by one. Waiting for it could take years.

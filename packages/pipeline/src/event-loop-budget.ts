@@ -1,4 +1,4 @@
-import { type Clock, TURN_BUDGET_MS } from "@steppe/shared";
+import { type Clock, EVENT_LOOP_BUDGET_MS } from "@steppe/shared";
 
 /** How many get on with their work in one turn; each does at least a little. */
 const RESUMED_PER_TURN = 8;
@@ -14,7 +14,7 @@ export class Turns {
   readonly #waiting: (() => void)[] = [];
   #scheduled = false;
 
-  constructor(clock: Clock, budgetMs: number = TURN_BUDGET_MS.lists) {
+  constructor(clock: Clock, budgetMs: number = EVENT_LOOP_BUDGET_MS.lists) {
     this.#budgetMs = budgetMs;
     this.#clock = clock;
   }

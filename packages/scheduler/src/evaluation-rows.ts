@@ -4,7 +4,7 @@ import {
   type Allocation,
   type AllocMetric,
   type AwaitedJob,
-  type Birth,
+  type IdAndTime,
   type Evaluation,
   EvalStatus,
   EvalTrigger,
@@ -74,7 +74,7 @@ export function preemptionEvaluation(
   return newEvaluation({ Namespace, JobID, Priority, Type }, EvalTrigger.preemption, newIdAndTime(nowMs, random));
 }
 
-export const newIdAndTime = (nowMs: number, random: Random): Birth => ({
+export const newIdAndTime = (nowMs: number, random: Random): IdAndTime => ({
   id: random.uuid(),
   timeNs: timestampNs(nowMs),
 });

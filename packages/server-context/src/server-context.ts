@@ -75,14 +75,14 @@ export interface NodeAgents {
 }
 
 /** Options for streaming an agent's live log. */
-export interface LogFollowing {
+export interface LogStreamOptions {
   /** The lowest level to include: error, warn, info, debug or trace. */
   readonly level: string;
   readonly format: "frames" | "plain" | "json";
 }
 
 /** Options for exporting an agent's past log. */
-export interface LogExport {
+export interface LogExportOptions {
   /** The systemd unit whose journal is read. Undefined selects the agent's own log file. */
   readonly unit: string | undefined;
   /** For the journal only: how far back to start, and whether to follow new entries. */
@@ -97,9 +97,9 @@ export interface AgentOperations {
   /** The directory with the files of the API reference page. */
   readonly referenceDirectory: string;
   /** Streams new log entries. Returns undefined if the level is unknown. */
-  followLogs(options: LogFollowing): Readable | undefined;
+  followLogs(options: LogStreamOptions): Readable | undefined;
   /** Streams past log entries. Rejects if the file or journal does not exist. */
-  exportLog(options: LogExport): Promise<Readable>;
+  exportLog(options: LogExportOptions): Promise<Readable>;
   /** Reloads the configuration. If it is invalid, this rejects and changes nothing. */
   reload(): Promise<void>;
   /** Joins other servers by the `host:port` of their gossip listeners. */
@@ -109,7 +109,7 @@ export interface AgentOperations {
   /** Returns false if no failed member has that name. */
   forceLeave(name: string, prune: boolean): boolean;
   /** Whether gossip is encrypted. */
-  readonly gossipSealed: boolean;
+  readonly gossipEncrypted: boolean;
   /** Lists or changes the gossip keys on all servers. Rejects if there are no keys, or if this server refuses. */
   gossipKeys(operation: GossipOperation, key: string): Promise<GossipKeysResponse>;
   /** Forwards a request to another agent at the `host:port` of its HTTP API. */

@@ -10,7 +10,7 @@ export function yieldToEventLoop(clock: Pick<Clock, "immediate"> = systemClock):
  * are sent on time even if all kinds run in one iteration. Each kind has its own share, so that readers cannot starve
  * the log.
  */
-export const TURN_BUDGET_MS = { requests: 10, lists: 10, entries: 10, events: 10, computation: 5 } as const;
+export const EVENT_LOOP_BUDGET_MS = { requests: 10, lists: 10, entries: 10, events: 10, computation: 5 } as const;
 
 /** Runs long computations in slices of a few milliseconds, so that heartbeats and requests are handled in between. */
 export class EventLoopSlices {
@@ -30,7 +30,7 @@ export class EventLoopSlices {
   async run<T>(steps: Generator<void, T>): Promise<T> {
     for (;;) {
       const step = steps.next();
-      if (this.#clock.monotonicMs() - this.#beganMs > TURN_BUDGET_MS.computation) {
+      if (this.#clock.monotonicMs() - this.#beganMs > EVENT_LOOP_BUDGET_MS.computation) {
         await yieldToEventLoop(this.#clock);
         this.begin();
       }

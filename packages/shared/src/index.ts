@@ -7,6 +7,6 @@ export { formatDuration, parseDuration } from "./duration.js";
 export { inBackground, onBackgroundError } from "./error-boundary.js";
 export { defineErrors, type ErrorKind, errorMessage, SteppeError } from "./errors.js";
 export { isUUID, type Random, seededRandom, shuffle, systemRandom } from "./random.js";
-export { EventLoopSlices, TURN_BUDGET_MS, yieldToEventLoop } from "./event-loop-slices.js";
+export { EventLoopSlices, EVENT_LOOP_BUDGET_MS, yieldToEventLoop } from "./event-loop-slices.js";
 export { Glob, matchesGlob } from "./glob.js";
 export type { Logger } from "./logger.js";

@@ -10,7 +10,7 @@ import { printf } from "./printf.js";
 import { spewDump } from "./spew.js";
 import { SPRIG_FUNCTIONS } from "./sprig/index.js";
 import * as texts from "./texts.js";
-import { isNil, isTrue, mapEntries, Mapping, Named, stringIn, textOf, typeOf } from "./values.js";
+import { isNil, isTrue, mapEntries, Mapping, Stringer, requireString, textOf, typeOf } from "./values.js";
 import { writeYaml } from "./yaml-writer.js";
 
 const LOOPS_MAX = 100_000;
@@ -23,13 +23,13 @@ const listOf = (value: unknown): unknown[] => {
 const listOrEmpty = (value: unknown): unknown[] => (isNil(value) ? [] : listOf(value));
 const digest = (type: string) => (value: unknown) =>
   createHash(type)
-    .update(bytesOf(stringIn(value)))
+    .update(bytesOf(requireString(value)))
     .digest("hex");
 
 /** Whether `item` is a substring of a string, or an element of the same type in a list. */
 function isIn(list: unknown, item: unknown): boolean {
   const text = textOf(item);
-  if (typeof list === "string" || list instanceof Named)
+  if (typeof list === "string" || list instanceof Stringer)
     return typeOf(item) === "string" && textOf(list).includes(text);
   return Array.isArray(list) && list.some((value) => typeOf(value) === typeOf(item) && textOf(value) === text);
 }
@@ -37,8 +37,8 @@ function isIn(list: unknown, item: unknown): boolean {
 function integerIn(value: unknown): bigint {
   const number = asNumber(value);
   if (number?.kind === "int") return number.value;
-  if (typeOf(value) !== "string") throw new Error(`${stringIn(value)} is no integer`);
-  return parseInteger(stringIn(value), -(2n ** 63n), 2n ** 63n - 1n, "ParseInt");
+  if (typeOf(value) !== "string") throw new Error(`${requireString(value)} is no integer`);
+  return parseInteger(requireString(value), -(2n ** 63n), 2n ** 63n - 1n, "ParseInt");
 }
 
 function parseInteger(text: string, least: bigint, most: bigint, name: string): bigint {
@@ -79,7 +79,7 @@ function arithmetic(
 ): TemplateFunction {
   const known = (value: unknown): GoNumber => {
     const number = asNumber(value);
-    if (!number) throw new Error(`unknown type for ${JSON.stringify(stringIn(value))} (${typeOf(value)})`);
+    if (!number) throw new Error(`unknown type for ${JSON.stringify(requireString(value))} (${typeOf(value)})`);
     return number;
   };
   return (second, first) => {
@@ -100,7 +100,7 @@ const selectNumber =
   (isFirst: (a: bigint | number, b: bigint | number) => boolean): TemplateFunction =>
   (second, first) => {
     const [a, b] = [asNumber(first), asNumber(second)];
-    if (!a || !b) throw new Error(`unknown type for ${JSON.stringify(stringIn(a ? second : first))}`);
+    if (!a || !b) throw new Error(`unknown type for ${JSON.stringify(requireString(a ? second : first))}`);
     return isFirst(a.value, b.value) ? first : second;
   };
 
@@ -118,9 +118,9 @@ export function merged(into: unknown, from: unknown, overrides: boolean): Mappin
 }
 
 function splitToMap(items: unknown, pairs: unknown, value: unknown): Mapping {
-  const text = texts.trimSpace(stringIn(value));
-  const separator = stringIn(pairs);
-  const parts = text === "" ? [] : text.split(stringIn(items)).filter((part) => part.includes(separator));
+  const text = texts.trimSpace(requireString(value));
+  const separator = requireString(pairs);
+  const parts = text === "" ? [] : text.split(requireString(items)).filter((part) => part.includes(separator));
   const cut = (part: string): [string, string] => {
     const at = part.indexOf(separator);
     return [part.slice(0, at), part.slice(at + separator.length)];
@@ -134,28 +134,31 @@ const alwaysThrows = (reason: string) => (): never => {
 
 /** consul-template's helpers (its documentation, "Helper Functions"). The input comes last, so that it can be piped. */
 const HELPERS: Readonly<Record<string, TemplateFunction>> = {
-  toLower: (value) => texts.toLower(stringIn(value)),
-  toUpper: (value) => texts.toUpper(stringIn(value)),
-  toTitle: (value) => texts.toTitle(stringIn(value)),
-  trimSpace: (value) => texts.trimSpace(stringIn(value)),
-  trim: (cut, value) => texts.trimmed(stringIn(value), stringIn(cut)),
+  toLower: (value) => texts.toLower(requireString(value)),
+  toUpper: (value) => texts.toUpper(requireString(value)),
+  toTitle: (value) => texts.toTitle(requireString(value)),
+  trimSpace: (value) => texts.trimSpace(requireString(value)),
+  trim: (cut, value) => texts.trimmed(requireString(value), requireString(cut)),
   trimPrefix: (prefix, value) => {
-    const text = stringIn(value);
-    return text.startsWith(stringIn(prefix)) ? text.slice(stringIn(prefix).length) : text;
+    const text = requireString(value);
+    return text.startsWith(requireString(prefix)) ? text.slice(requireString(prefix).length) : text;
   },
   trimSuffix: (suffix, value) => {
-    const text = stringIn(value);
-    return stringIn(suffix) !== "" && text.endsWith(stringIn(suffix)) ? text.slice(0, -stringIn(suffix).length) : text;
+    const text = requireString(value);
+    return requireString(suffix) !== "" && text.endsWith(requireString(suffix))
+      ? text.slice(0, -requireString(suffix).length)
+      : text;
   },
   split: (separator, value) => {
-    const text = texts.trimSpace(stringIn(value));
-    return text === "" ? [] : text.split(stringIn(separator));
+    const text = texts.trimSpace(requireString(value));
+    return text === "" ? [] : text.split(requireString(separator));
   },
   splitToMap,
-  join: (separator, list) => listOf(list).map(textOf).join(stringIn(separator)),
-  replaceAll: (from, to, value) => stringIn(value).replaceAll(stringIn(from), () => stringIn(to)),
-  regexMatch: (pattern, value) => texts.regexOf(stringIn(pattern)).matcher(stringIn(value)).find(),
-  regexReplaceAll: (pattern, to, value) => texts.replaceMatches(stringIn(pattern), stringIn(value), stringIn(to)),
+  join: (separator, list) => listOf(list).map(textOf).join(requireString(separator)),
+  replaceAll: (from, to, value) => requireString(value).replaceAll(requireString(from), () => requireString(to)),
+  regexMatch: (pattern, value) => texts.regexOf(requireString(pattern)).matcher(requireString(value)).find(),
+  regexReplaceAll: (pattern, to, value) =>
+    texts.replaceMatches(requireString(pattern), requireString(value), requireString(to)),
   contains: (item, list) => isIn(list, item),
   in: isIn,
   containsAll: (items, list) => listOrEmpty(items).every((item) => isIn(list, item)),
@@ -166,7 +169,7 @@ const HELPERS: Readonly<Record<string, TemplateFunction>> = {
     const size = asNumber(count);
     if (!size || !Number.isInteger(Number(size.value))) throw new Error(`expected integer; found ${textOf(count)}`);
     if (size.value < 0) throw new Error("indent value must be a positive integer");
-    return texts.indented(stringIn(value), Number(size.value));
+    return texts.indented(requireString(value), Number(size.value));
   },
   mergeMap: (into, from) => merged(into, from, false),
   mergeMapWithOverride: (into, from) => merged(into, from, true),
@@ -176,30 +179,30 @@ const HELPERS: Readonly<Record<string, TemplateFunction>> = {
   toUnescapedJSONPretty: (value) => writeJson(value, { escapesHtml: false, indent: "  " }),
   toYAML: writeYaml,
   toTOML: writeToml,
-  parseJSON: (value) => parseJson(stringIn(value)),
-  parseYAML: (value) => parseYaml(stringIn(value)),
+  parseJSON: (value) => parseJson(requireString(value)),
+  parseYAML: (value) => parseYaml(requireString(value)),
   parseInt: (value) => integerOf(integerIn(value)),
-  parseUint: (value) => integerOf(parseInteger(stringIn(value), 0n, 2n ** 64n - 1n, "ParseUint")),
-  parseFloat: (value) => parseFloatText(stringIn(value)),
+  parseUint: (value) => integerOf(parseInteger(requireString(value), 0n, 2n ** 64n - 1n, "ParseUint")),
+  parseFloat: (value) => parseFloatText(requireString(value)),
   parseBool: (value) => {
-    const text = stringIn(value);
+    const text = requireString(value);
     if (/^(1|t|T|TRUE|true|True)$/.test(text)) return true;
     if (/^(|0|f|F|FALSE|false|False)$/.test(text)) return false;
     throw new Error(`strconv.ParseBool: parsing ${JSON.stringify(text)}: invalid syntax`);
   },
-  base64Encode: (value) => texts.toBase64(stringIn(value)),
-  base64Decode: (value) => texts.fromBase64(stringIn(value)),
-  base64URLEncode: (value) => texts.toBase64(stringIn(value), true),
-  base64URLDecode: (value) => texts.fromBase64(stringIn(value), true),
+  base64Encode: (value) => texts.toBase64(requireString(value)),
+  base64Decode: (value) => texts.fromBase64(requireString(value)),
+  base64URLEncode: (value) => texts.toBase64(requireString(value), true),
+  base64URLDecode: (value) => texts.fromBase64(requireString(value), true),
   sha256Hex: digest("sha256"),
   md5sum: digest("md5"),
   hmacSHA256Hex: (value, key) =>
-    createHmac("sha256", bytesOf(stringIn(key)))
-      .update(bytesOf(stringIn(value)))
+    createHmac("sha256", bytesOf(requireString(key)))
+      .update(bytesOf(requireString(value)))
       .digest("hex"),
   loop,
   spew_sdump: (...values) => values.map((value) => `${spewDump(value)}\n`).join(""),
-  spew_sprintf: (format, ...values) => printf(stringIn(format), values),
+  spew_sprintf: (format, ...values) => printf(requireString(format), values),
   // These write to consul-template's own standard output, which does not exist here.
   spew_dump: () => "",
   spew_printf: () => "",

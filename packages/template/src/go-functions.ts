@@ -2,7 +2,7 @@ import { bytesOf, textOfBytes } from "./bytes.js";
 import type { TemplateFunction } from "./evaluator.js";
 import { asNumber } from "./numbers.js";
 import { print, printf } from "./printf.js";
-import { entriesOf, fieldOf, isNil, isTrue, mapEntries, MISSING, Named, printed, textOf, typeOf } from "./values.js";
+import { entriesOf, fieldOf, isNil, isTrue, mapEntries, MISSING, Stringer, printed, textOf, typeOf } from "./values.js";
 
 /** A value that Go can compare. Its kind is part of the comparison, so a string never equals a number. */
 type Basic = {
@@ -11,7 +11,7 @@ type Basic = {
 };
 
 function basicOf(value: unknown): Basic | undefined {
-  if (typeof value === "string" || value instanceof Named) return { kind: "string", value: textOf(value) };
+  if (typeof value === "string" || value instanceof Stringer) return { kind: "string", value: textOf(value) };
   if (typeof value === "boolean") return { kind: "bool", value };
   return asNumber(value);
 }
@@ -55,7 +55,7 @@ function index(value: unknown, ...keys: unknown[]): unknown {
       const bytes = bytesOf(current);
       return bytes[checkIndex(key, bytes.length)];
     }
-    const isKey = typeof key === "string" || key instanceof Named;
+    const isKey = typeof key === "string" || key instanceof Stringer;
     const found = isKey || !mapEntries(current) ? fieldOf(current, textOf(key)) : undefined;
     if (found !== undefined) return found;
     // A map with numeric keys, such as the result of `byPort`.
@@ -72,7 +72,7 @@ function index(value: unknown, ...keys: unknown[]): unknown {
 function slice(value: unknown, ...bounds: unknown[]): unknown {
   if (isNil(value)) throw new Error("slice of untyped nil");
   if (bounds.length > 3) throw new Error(`too many slice indexes: ${bounds.length}`);
-  const isText = typeof value === "string" || value instanceof Named;
+  const isText = typeof value === "string" || value instanceof Stringer;
   if (isText && bounds.length === 3) throw new Error("cannot 3-index slice a string");
   const whole = isText ? bytesOf(textOf(value)) : value;
   if (!Array.isArray(whole) && !Buffer.isBuffer(whole)) throw new Error(`can't slice item of type ${typeOf(value)}`);
@@ -83,7 +83,7 @@ function slice(value: unknown, ...bounds: unknown[]): unknown {
 }
 
 function length(value: unknown): number {
-  if (typeof value === "string" || value instanceof Named) return bytesOf(textOf(value)).length;
+  if (typeof value === "string" || value instanceof Stringer) return bytesOf(textOf(value)).length;
   const entries = asNumber(value) ? undefined : entriesOf(value);
   if (entries === undefined) throw new Error(isNil(value) ? "len of nil pointer" : `len of type ${typeOf(value)}`);
   return entries.length;

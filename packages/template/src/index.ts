@@ -8,4 +8,4 @@ export { parseTemplate } from "./parser.js";
 export { scratchFunctions } from "./scratch.js";
 export { trimSpace } from "./texts.js";
 export { formatTime } from "./time-format.js";
-export { Mapping, Named, stringIn, textOf } from "./values.js";
+export { Mapping, Stringer, requireString, textOf } from "./values.js";

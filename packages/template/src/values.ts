@@ -1,7 +1,7 @@
 import { Float, formatFloat, asNumber } from "./numbers.js";
 
-/** A value that prints as a string and also has fields, like a Go Stringer. An item of a Nomad variable is one. */
-export class Named {
+/** A value that prints as a string and also has fields, like a Go fmt.Stringer. An item of a Nomad variable is one. */
+export class Stringer {
   readonly fields: Readonly<Record<string, unknown>>;
   /** The value that the JSON, YAML and TOML encoders see. It defaults to the text. */
   readonly data: unknown;
@@ -35,7 +35,7 @@ export const isNil = (value: unknown): boolean => value === null || value === un
 
 /** Returns a field, `MISSING` if a map lacks the key, or undefined if the value cannot have that field. */
 export function fieldOf(value: unknown, name: string): unknown {
-  if (value instanceof Named) return name in value.fields ? value.fields[name] : undefined;
+  if (value instanceof Stringer) return name in value.fields ? value.fields[name] : undefined;
   if (value instanceof Mapping) {
     if (value.entries.has(name)) return value.entries.get(name);
     return Object.hasOwn(value.methods, name) ? value.methods[name] : MISSING;
@@ -68,16 +68,16 @@ export function mapEntries(value: unknown): [string, unknown][] | undefined {
 }
 
 /** Plain objects, such as the cluster's data, represent Go structs with ordered fields. Maps are `Mapping`s. */
-export const isStruct = (value: unknown): boolean => isPlainObject(value instanceof Named ? value.data : value);
+export const isStruct = (value: unknown): boolean => isPlainObject(value instanceof Stringer ? value.data : value);
 
 /** The entries of a map or struct, as the JSON, YAML and TOML encoders see them. */
 export function dataEntries(value: unknown): [string, unknown][] | undefined {
-  const data = value instanceof Named ? value.data : value;
+  const data = value instanceof Stringer ? value.data : value;
   return isPlainObject(data) ? Object.entries(data) : mapEntries(data);
 }
 
 /** The text of a scalar, as those encoders see it. */
-export const plainText = (value: unknown): string => textOf(value instanceof Named ? value.data : value);
+export const plainText = (value: unknown): string => textOf(value instanceof Stringer ? value.data : value);
 
 /** Go's template truth: false, 0, nil and empty values are false. */
 export function isTrue(value: unknown): boolean {
@@ -93,7 +93,7 @@ export function isTrue(value: unknown): boolean {
 export const textOf = (value: unknown): string => (isNil(value) ? "<no value>" : printed(value));
 
 /** Returns an argument that must be a string, or throws Go's type error. */
-export function stringIn(value: unknown): string {
+export function requireString(value: unknown): string {
   if (typeOf(value) !== "string") throw new Error(`wrong type for value; expected string; got ${typeOf(value)}`);
   return textOf(value);
 }
@@ -102,7 +102,7 @@ export function stringIn(value: unknown): string {
 export function printed(value: unknown): string {
   if (isNil(value)) return "<nil>";
   if (typeof value === "string") return value;
-  if (value instanceof Named) return value.toString();
+  if (value instanceof Stringer) return value.toString();
   const number = asNumber(value);
   if (number) return number.kind === "int" ? String(number.value) : formatFloat(number.value, "g");
   if (Array.isArray(value)) return `[${value.map(printed).join(" ")}]`;
@@ -114,7 +114,7 @@ export function printed(value: unknown): string {
 /** Returns Go's name for the value's type. */
 export function typeOf(value: unknown): string {
   if (isNil(value)) return "<nil>";
-  if (typeof value === "string" || value instanceof Named) return "string";
+  if (typeof value === "string" || value instanceof Stringer) return "string";
   if (typeof value === "boolean") return "bool";
   const number = asNumber(value);
   if (number) return number.kind;

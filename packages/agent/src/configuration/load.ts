@@ -3,7 +3,7 @@ import { join } from "node:path";
 
 import { FormatRegistry, type TSchema } from "@sinclair/typebox";
 import { Errors, type ValueError, ValueErrorType } from "@sinclair/typebox/errors";
-import { decodeHcl, placeOfKey } from "@steppe/hcl";
+import { decodeHcl, locateKey } from "@steppe/hcl";
 import { defineErrors, errorMessage, parseDuration } from "@steppe/shared";
 import { decodeText } from "@steppe/shared/text";
 
@@ -47,7 +47,7 @@ function readFile(path: string): ConfigurationFile {
     throw configurationErrors.unreadable({ path, reason: errorMessage(error) }, error);
   }
   const text = decodeText(bytes, path);
-  return validateConfiguration(decodeHcl(text, path), path, (key) => placeOfKey(text, path, key));
+  return validateConfiguration(decodeHcl(text, path), path, (key) => locateKey(text, path, key));
 }
 
 /** Checks a configuration; the error names the first key that is wrong, and what was expected there. */

@@ -4,7 +4,7 @@ import { createReadStream } from "node:fs";
 import { stat } from "node:fs/promises";
 import { type Readable, Transform } from "node:stream";
 
-import type { LogExport } from "@steppe/server-context";
+import type { LogExportOptions } from "@steppe/server-context";
 import { defineErrors, errorMessage } from "@steppe/shared";
 
 const errors = defineErrors({
@@ -17,7 +17,7 @@ const errors = defineErrors({
 });
 
 /** What the agent's log has been: of its `log_file`, or of a unit in systemd's journal. @throws `noLogFile`, `unreadable`, `noJournal` */
-export async function exportLog(logFile: string | undefined, wanted: LogExport): Promise<Readable> {
+export async function exportLog(logFile: string | undefined, wanted: LogExportOptions): Promise<Readable> {
   const bytes = wanted.unit === undefined ? await fileOf(logFile) : await journalOf(wanted.unit, wanted);
   if (wanted.format === "plain") return bytes;
   const frames = new Transform({
@@ -39,7 +39,7 @@ async function fileOf(logFile: string | undefined): Promise<Readable> {
   return createReadStream(logFile, { start: 0, end: Math.max(0, size - 1) });
 }
 
-async function journalOf(unit: string, { sinceSeconds, follow }: LogExport): Promise<Readable> {
+async function journalOf(unit: string, { sinceSeconds, follow }: LogExportOptions): Promise<Readable> {
   const words = [
     "--no-pager",
     `--unit=${unit}`,

@@ -1,6 +1,6 @@
 import { Readable, Writable } from "node:stream";
 
-import type { LogFollowing } from "@steppe/server-context";
+import type { LogStreamOptions } from "@steppe/server-context";
 import winston from "winston";
 
 import { lineFormat, LOG_LEVELS } from "./logger.js";
@@ -10,7 +10,7 @@ const BUFFER_BYTES_MAX = 256 * 1024;
 const HEARTBEAT_MS = 10_000;
 
 /** The log from now on, for one who follows it; undefined where there is no such level. */
-export function followLog(logger: winston.Logger, { level, format }: LogFollowing): Readable | undefined {
+export function followLog(logger: winston.Logger, { level, format }: LogStreamOptions): Readable | undefined {
   if (!(level in LOG_LEVELS)) return undefined;
   const stream = new LogStream(format);
   const transport = new winston.transports.Stream({
@@ -34,7 +34,7 @@ class LogStream extends Readable {
   readonly #heartbeat: NodeJS.Timeout | undefined;
   #dropped = 0;
 
-  constructor(format: LogFollowing["format"]) {
+  constructor(format: LogStreamOptions["format"]) {
     super();
     this.#frames = format === "frames";
     if (this.#frames) this.#heartbeat = setInterval(() => this.#beat(), HEARTBEAT_MS).unref();

@@ -71,7 +71,7 @@ export function makeAgentOperations(parts: AgentParts, membership: Membership): 
     leave,
     join: (addresses) => membership.join(addresses),
     forceLeave: (name, prune) => membership.forceLeave(name, prune),
-    gossipSealed: membership.sealed,
+    gossipEncrypted: membership.sealed,
     gossipKeys: (operation, key) => membership.gossipKeys(operation, key),
     forwardTo: async (request, address) => {
       const { region } = configuration;

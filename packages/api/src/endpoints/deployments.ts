@@ -2,7 +2,7 @@ import { Type } from "@sinclair/typebox";
 import {
   AllocListStubSchema,
   DeploymentRequestSchema,
-  DeploymentAnswerSchema,
+  DeploymentResponseSchema,
   DeploymentUpdateResponseSchema,
 } from "@steppe/structs";
 
@@ -18,7 +18,7 @@ export const deploymentEndpoints = defineEndpoints({
     capability: "read-job",
     list: list(),
     rowKey: ["ID"],
-    responseSchema: Type.Array(DeploymentAnswerSchema),
+    responseSchema: Type.Array(DeploymentResponseSchema),
     summary: "Lists deployments.",
   },
   getDeployment: {
@@ -28,7 +28,7 @@ export const deploymentEndpoints = defineEndpoints({
     blocking: true,
     capability: "read-job",
     namespaceOf: "object",
-    responseSchema: DeploymentAnswerSchema,
+    responseSchema: DeploymentResponseSchema,
     summary: "Reads a deployment.",
   },
   listDeploymentAllocations: {

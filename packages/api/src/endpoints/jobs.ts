@@ -1,7 +1,7 @@
 import { Type } from "@sinclair/typebox";
 import {
   AllocListStubSchema,
-  DeploymentAnswerSchema,
+  DeploymentResponseSchema,
   EvaluationSchema,
   JobDeregisterResponseSchema,
   JobEvaluateRequestSchema,
@@ -124,7 +124,7 @@ export const jobEndpoints = defineEndpoints({
     kind: "read",
     blocking: true,
     capability: "read-job",
-    responseSchema: Type.Array(DeploymentAnswerSchema),
+    responseSchema: Type.Array(DeploymentResponseSchema),
     summary: "Lists a job's deployments.",
   },
   getJobDeployment: {
@@ -133,7 +133,7 @@ export const jobEndpoints = defineEndpoints({
     kind: "read",
     blocking: true,
     capability: "read-job",
-    responseSchema: ptr(DeploymentAnswerSchema),
+    responseSchema: ptr(DeploymentResponseSchema),
     summary: "Reads the newest deployment, or null.",
   },
   evaluateJob: {

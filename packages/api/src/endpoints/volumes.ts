@@ -1,6 +1,6 @@
 import { Type } from "@sinclair/typebox";
 import {
-  HostVolumeAnswerSchema,
+  HostVolumeResponseSchema,
   HostVolumeRequestSchema,
   HostVolumeStubSchema,
   HostVolumeWriteResponseSchema,
@@ -36,7 +36,7 @@ export const volumeEndpoints = defineEndpoints({
     path: "/v1/volume/host/:id",
     capability: "host-volume-read",
     namespaceOf: "object",
-    responseSchema: HostVolumeAnswerSchema,
+    responseSchema: HostVolumeResponseSchema,
     summary: "Reads a dynamic host volume.",
   },
   createHostVolume: {

@@ -1,4 +1,4 @@
-import { parseOutsideJson } from "@steppe/structs";
+import { parseUntrustedJson } from "@steppe/structs";
 import { isMap, parseAllDocuments, visit } from "yaml";
 
 import type { FunctionTable } from "../function.js";
@@ -88,7 +88,7 @@ export const encodingFunctions: FunctionTable = {
   base64decode: define({ text: "string" }, ({ text }) => decodeBase64(text)),
   base64encode: define({ text: "string" }, ({ text }) => Buffer.from(text).toString("base64")),
   csvdecode: define({ text: "string" }, ({ text }) => csvDecode(text)),
-  jsondecode: define({ text: "string" }, ({ text }) => fromPlain(parseOutsideJson(text))),
+  jsondecode: define({ text: "string" }, ({ text }) => fromPlain(parseUntrustedJson(text))),
   jsonencode: {
     parameters: [{ name: "value", type: "any", nullable: true }],
     call: ([value]) => jsonText(value ?? null),

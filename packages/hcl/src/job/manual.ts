@@ -1,7 +1,7 @@
 /** The documentation of one block and its arguments. The job file reference page is generated from it. */
 export interface BlockManual {
   /** The blocks that can contain this one. */
-  readonly stands: string;
+  readonly parentBlocks: string;
   readonly about: string;
   /** For each argument: its default ("" if it has none) and its description. */
   readonly fields: Readonly<Record<string, readonly [byDefault: string, about: string]>>;
@@ -21,7 +21,7 @@ const RESTART_TIMES = "for services and system jobs";
 /** The blocks, in the order of the reference page. */
 export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
   job: {
-    stands: "the file",
+    parentBlocks: "the file",
     about: "The label is the job's ID.",
     fields: {
       id: ["the label", "The ID, if the label is only a name."],
@@ -40,7 +40,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   group: {
-    stands: "`job`",
+    parentBlocks: "`job`",
     about: "Tasks that run together on one node.",
     fields: {
       count: ["`1`", "How many copies run."],
@@ -53,7 +53,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   task: {
-    stands: "`group`",
+    parentBlocks: "`group`",
     about: "One program or container.",
     fields: {
       driver: ["", "`docker`, `exec`, `java` or `raw_exec`."],
@@ -68,7 +68,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   resources: {
-    stands: "`task`",
+    parentBlocks: "`task`",
     about: "What the node reserves for the task.",
     fields: {
       cpu: ["`100`", "Processor share in MHz. It can use idle time too."],
@@ -79,7 +79,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   network: {
-    stands: "`group`",
+    parentBlocks: "`group`",
     about: "[Ports and networks](../jobs.md#ports-and-networks).",
     fields: {
       mode: ["`host`", "`host`, `bridge`, `none` or `cni/NAME`."],
@@ -87,7 +87,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   port: {
-    stands: "`network`",
+    parentBlocks: "`network`",
     about: "Tasks see the port `http` as `NOMAD_PORT_http` and `NOMAD_ADDR_http`.",
     fields: {
       static: ["one that is free", "A fixed port of the node."],
@@ -97,7 +97,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   dns: {
-    stands: "`network`",
+    parentBlocks: "`network`",
     about: "For groups with a network of their own.",
     fields: {
       servers: ["the node's", "Name servers."],
@@ -105,9 +105,9 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       options: ["the node's", "Options of `resolv.conf`."],
     },
   },
-  cni: { stands: "`network`", about: "For CNI plugins.", fields: { args: ["", "Added to `CNI_ARGS`."] } },
+  cni: { parentBlocks: "`network`", about: "For CNI plugins.", fields: { args: ["", "Added to `CNI_ARGS`."] } },
   service: {
-    stands: "`group`, `task`",
+    parentBlocks: "`group`, `task`",
     about: "Registers the group's address while it runs.",
     fields: {
       name: ["`JOB-GROUP-TASK`", "The service's name."],
@@ -129,7 +129,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   check: {
-    stands: "`service`",
+    parentBlocks: "`service`",
     about: "A health check. Deployments wait for it.",
     fields: {
       type: ["", "`http`, `tcp`, `grpc` or `script`."],
@@ -159,7 +159,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   check_restart: {
-    stands: "`service`, `check`",
+    parentBlocks: "`service`, `check`",
     about: "Restarts a task whose check fails.",
     fields: {
       limit: ["`0`", "Failures in a row until a restart; 0 is never."],
@@ -168,12 +168,12 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   weights: {
-    stands: "`service`",
+    parentBlocks: "`service`",
     about: "The share of this instance in DNS answers.",
     fields: { passing: ["`1`", "While its checks pass."], warning: ["`1`", "While a check warns."] },
   },
   template: {
-    stands: "`task`",
+    parentBlocks: "`task`",
     about: "Writes a file from [variables](../jobs.md#secrets-and-settings), services and node properties.",
     fields: {
       data: ["", "The template."],
@@ -193,7 +193,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   change_script: {
-    stands: "`template`",
+    parentBlocks: "`template`",
     about: 'The program for `change_mode = "script"`, in the task.',
     fields: {
       command: ["", "The program."],
@@ -203,7 +203,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   wait: {
-    stands: "`template`",
+    parentBlocks: "`template`",
     about: "Collects changes before it writes the file.",
     fields: {
       min: ["", "Write it after this time without changes."],
@@ -211,7 +211,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   artifact: {
-    stands: "`task`",
+    parentBlocks: "`task`",
     about: "Downloads a file before the task starts.",
     fields: {
       source: ["", "`https://`, `git::`, `s3::` or `gcs::`. `?checksum=sha256:...` is verified."],
@@ -224,7 +224,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   lifecycle: {
-    stands: "`task`",
+    parentBlocks: "`task`",
     about: "For a task that runs before, beside or after the main tasks.",
     fields: {
       hook: ["", "`prestart`: before the main tasks. `poststart`: once they run. `poststop`: after they stop."],
@@ -232,7 +232,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   identity: {
-    stands: "`task`, `service`",
+    parentBlocks: "`task`, `service`",
     about: "A token that proves the task's identity, here and to others.",
     fields: {
       name: ["`default`", "The identity's name."],
@@ -247,7 +247,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   secret: {
-    stands: "`job`, `group`, `task`",
+    parentBlocks: "`job`, `group`, `task`",
     about: "Reads a variable. Use its items as `${secret.NAME.ITEM}` in `config` and `env`.",
     fields: {
       provider: ["", "`nomad`, or a program in the node's `common_plugin_dir`."],
@@ -257,12 +257,12 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   action: {
-    stands: "`task`",
+    parentBlocks: "`task`",
     about: "A command for `steppe job action`.",
     fields: { command: ["", "The program."], args: ["", "Its arguments."] },
   },
   logs: {
-    stands: "`task`",
+    parentBlocks: "`task`",
     about: "How much output to keep, for each of stdout and stderr.",
     fields: {
       max_files: ["`10`", "Files to keep."],
@@ -272,7 +272,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   restart: {
-    stands: "`job`, `group`, `task`",
+    parentBlocks: "`job`, `group`, `task`",
     about: "Starts a failed task again on the same node.",
     fields: {
       attempts: [`\`2\` ${RESTART_TIMES}, \`3\` for batch`, "Attempts within `interval`."],
@@ -283,7 +283,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   reschedule: {
-    stands: "`job`, `group`",
+    parentBlocks: "`job`, `group`",
     about: "Replaces a failed allocation, on another node if possible.",
     fields: {
       attempts: ["`0` for services, `1` for batch", "Attempts within `interval`."],
@@ -295,7 +295,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   update: {
-    stands: "`job`, `group`",
+    parentBlocks: "`job`, `group`",
     about: "How a new version replaces the old one.",
     fields: {
       max_parallel: ["`1`", "Allocations to replace at a time; 0: all at once, without a deployment."],
@@ -310,7 +310,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   migrate: {
-    stands: "`job`, `group`",
+    parentBlocks: "`job`, `group`",
     about: "How allocations leave a drained node.",
     fields: {
       max_parallel: ["`1`", "Allocations at a time."],
@@ -320,7 +320,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   disconnect: {
-    stands: "`group`",
+    parentBlocks: "`group`",
     about: "What to do while a node is unreachable.",
     fields: {
       lost_after: [
@@ -336,7 +336,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   constraint: {
-    stands: "`job`, `group`, `task`, `device`",
+    parentBlocks: "`job`, `group`, `task`, `device`",
     about: 'Excludes nodes that do not match. `regexp = "..."` is short for `operator` and `value`.',
     fields: {
       ...CONDITION,
@@ -345,12 +345,12 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   affinity: {
-    stands: "`job`, `group`, `task`, `device`",
+    parentBlocks: "`job`, `group`, `task`, `device`",
     about: "Prefers nodes that match.",
     fields: { ...CONDITION, weight: ["`50`", "-100 to 100; below 0 avoids them."] },
   },
   spread: {
-    stands: "`job`, `group`",
+    parentBlocks: "`job`, `group`",
     about: "Spreads allocations over the values of an attribute.",
     fields: {
       attribute: ["", "Such as `${node.datacenter}`."],
@@ -358,12 +358,12 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   target: {
-    stands: "`spread`",
+    parentBlocks: "`spread`",
     about: "The share of one value, which is the label. By default all are equal.",
     fields: { value: ["the label", "The value."], percent: ["", "Its percentage."] },
   },
   ephemeral_disk: {
-    stands: "`group`",
+    parentBlocks: "`group`",
     about: "The shared directory `alloc/data`.",
     fields: {
       size: ["`300`", "Its size in MB."],
@@ -372,7 +372,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   volume: {
-    stands: "`group`",
+    parentBlocks: "`group`",
     about: "A [directory of the node](../volumes.md) that tasks can mount.",
     fields: {
       type: ["", "`host`."],
@@ -385,7 +385,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   volume_mount: {
-    stands: "`task`",
+    parentBlocks: "`task`",
     about: "Mounts a volume of the group.",
     fields: {
       volume: ["", "The volume's label."],
@@ -399,12 +399,12 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   device: {
-    stands: "`resources`",
+    parentBlocks: "`resources`",
     about: "A device of the node. The label is `type`, `vendor/type` or `vendor/type/name`.",
     fields: { count: ["`1`", "How many."] },
   },
   scaling: {
-    stands: "`group`, `task`",
+    parentBlocks: "`group`, `task`",
     about: "Limits for `steppe job scale` and autoscalers.",
     fields: {
       enabled: ["`true`", "Let autoscalers change the count."],
@@ -415,7 +415,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   periodic: {
-    stands: "`job`",
+    parentBlocks: "`job`",
     about: "Runs a batch job on a schedule.",
     fields: {
       cron: ["", "The schedule, such as `*/15 * * * *`."],
@@ -426,7 +426,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   parameterized: {
-    stands: "`job`",
+    parentBlocks: "`job`",
     about: "Runs once for each `steppe job dispatch`.",
     fields: {
       payload: ["`optional`", "A file for the job: `required`, `optional` or `forbidden`."],
@@ -435,12 +435,12 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   dispatch_payload: {
-    stands: "`task`",
+    parentBlocks: "`task`",
     about: "Where to write the payload.",
     fields: { file: ["", "A path below `local/`."] },
   },
   depends_on: {
-    stands: "`job`, `group`",
+    parentBlocks: "`job`, `group`",
     about: "[Waits for another job](../jobs.md#waiting-for-other-jobs) before the start.",
     fields: {
       job: ["this job", "The job to wait for."],
@@ -450,12 +450,12 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   multiregion: {
-    stands: "`job`",
+    parentBlocks: "`job`",
     about: "Runs the job in several regions.",
     fields: {},
   },
   strategy: {
-    stands: "`multiregion`",
+    parentBlocks: "`multiregion`",
     about: "How a new version is rolled out.",
     fields: {
       max_parallel: ["all", "Regions at a time."],
@@ -463,7 +463,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   region: {
-    stands: "`multiregion`",
+    parentBlocks: "`multiregion`",
     about: "The label is the region's name.",
     fields: {
       count: ["the group's", "The count for groups with `count = 0`."],
@@ -473,12 +473,12 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   ui: {
-    stands: "`job`",
+    parentBlocks: "`job`",
     about: "For the web interface.",
     fields: { description: ["", "A description in Markdown."] },
   },
   link: {
-    stands: "`ui`",
+    parentBlocks: "`ui`",
     about: "A link.",
     fields: { label: ["", "The text."], url: ["", "The address."] },
   },
@@ -488,7 +488,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
  * Blocks that parse because existing job files use them, but that have no effect or are rejected with a reason when the
  * job is registered.
  */
-export const JOB_FILE_WITHOUT: Readonly<Record<string, string>> = {
+export const UNSUPPORTED_JOB_BLOCKS: Readonly<Record<string, string>> = {
   connect: "There is no service mesh.",
   csi_plugin: "There are no CSI plugins; `volume` takes host volumes.",
   vault: "There is no Vault; `template` and `secret` read variables.",

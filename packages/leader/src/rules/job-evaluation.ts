@@ -1,5 +1,5 @@
 import { type Clock, nowNs, type Random } from "@steppe/shared";
-import { type Birth, type Evaluation, type Job, newEvaluation } from "@steppe/structs";
+import { type IdAndTime, type Evaluation, type Job, newEvaluation } from "@steppe/structs";
 
 /** The source of timestamps and IDs for new rows. */
 export interface RowSource {
@@ -7,7 +7,7 @@ export interface RowSource {
   readonly random: Random;
 }
 
-export const newIdAndTime = ({ clock, random }: RowSource): Birth => ({ id: random.uuid(), timeNs: nowNs(clock) });
+export const newIdAndTime = ({ clock, random }: RowSource): IdAndTime => ({ id: random.uuid(), timeNs: nowNs(clock) });
 
 /** A pending evaluation of a job. */
 export function jobEvaluation(

@@ -20,8 +20,8 @@ import {
   type NodePool,
   type QuotaSpec,
   type ServiceRegistration,
-  shownDeployment,
-  shownService,
+  toDeploymentResponse,
+  toNomadService,
   type WorkItem,
 } from "@steppe/structs";
 
@@ -97,7 +97,7 @@ const TOPICS: Readonly<Record<string, TopicSpec<never>>> = {
     key: (row) => row.ID,
     namespace: namespaceOf,
     filterKeys: (row) => named(row.JobID),
-    payload: (row) => ({ Deployment: shownDeployment(row) }),
+    payload: (row) => ({ Deployment: toDeploymentResponse(row) }),
     written: "DeploymentStatusUpdate",
   }),
   nodes: spec<Node>({
@@ -179,7 +179,7 @@ const TOPICS: Readonly<Record<string, TopicSpec<never>>> = {
     key: (row) => row.ID,
     namespace: namespaceOf,
     filterKeys: (row) => named(row.JobID, row.ServiceName),
-    payload: (row) => ({ Service: shownService(row) }),
+    payload: (row) => ({ Service: toNomadService(row) }),
     includes: isNomadService,
     ownType: true,
     written: "ServiceRegistration",

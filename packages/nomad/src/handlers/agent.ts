@@ -125,7 +125,7 @@ function statistics(context: ServerContext): Record<string, Record<string, strin
       members: String(all.length),
       failed: String(failed),
       left: String(left),
-      encrypted: String(context.agent.gossipSealed),
+      encrypted: String(context.agent.gossipEncrypted),
     },
     runtime: {
       "kernel.name": platform(),

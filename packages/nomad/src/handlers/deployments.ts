@@ -1,11 +1,11 @@
-import { shownDeployment } from "@steppe/structs";
+import { toDeploymentResponse } from "@steppe/structs";
 import type { Handlers } from "./nomad-context.js";
 import { listSource } from "@steppe/pipeline";
 import { requireNamespace } from "./access.js";
 import { allocationsOf } from "./allocations.js";
 import { checkIDPrefix, wholeID } from "./ids.js";
 
-const LIST = listSource({ table: "deployments", order: "created", stub: shownDeployment });
+const LIST = listSource({ table: "deployments", order: "created", stub: toDeploymentResponse });
 
 /** Deployments: listing and reading them. */
 export const deploymentHandlers = {
@@ -19,7 +19,7 @@ export const deploymentHandlers = {
     const row = view.get("deployments", id);
     if (!row) return { missing: "deployment not found", index: view.rowIndex("deployments", id) };
     requireNamespace(request, row.Namespace);
-    return { row, render: shownDeployment, index: row.ModifyIndex };
+    return { row, render: toDeploymentResponse, index: row.ModifyIndex };
   },
 
   listDeploymentAllocations: (view, request) => {

@@ -1,6 +1,6 @@
 import { compileFilter, filterRowSchemas } from "@steppe/api";
 import { jobKey } from "@steppe/state";
-import { type Allocation, shownDeployment } from "@steppe/structs";
+import { type Allocation, toDeploymentResponse } from "@steppe/structs";
 
 import { madeList } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
@@ -67,13 +67,13 @@ export const jobReadHandlers = {
     const job = query.bool("all") ? undefined : view.get("jobs", key);
     const all = view.byIndex("deployments", "byJob", key);
     const rows = job ? all.filter((deployment) => deployment.JobCreateIndex === job.CreateIndex) : all;
-    return { rows, render: shownDeployment, index: view.valueIndex("deployments", "byJob", key) };
+    return { rows, render: toDeploymentResponse, index: view.valueIndex("deployments", "byJob", key) };
   },
 
   getJobDeployment: (view, { params, namespace }) => {
     const key = jobKey(namespace, params.id);
     const row = newest(view.byIndex("deployments", "byJob", key));
-    if (row) return { row, render: shownDeployment, index: row.ModifyIndex };
+    if (row) return { row, render: toDeploymentResponse, index: row.ModifyIndex };
     return { data: null, index: view.valueIndex("deployments", "byJob", key) };
   },
 } satisfies Partial<Handlers>;

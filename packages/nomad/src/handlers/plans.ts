@@ -12,7 +12,7 @@ import {
   type Job,
   JobPlanRequestSchema,
   jobSpecEqual,
-  launchesItself,
+  hasActiveSchedule,
   needsEvaluation,
   nextPeriodicLaunch,
   type PlanAnnotations,
@@ -69,7 +69,7 @@ function nothingToDo(job: Job): PlanAnnotations {
 
 /** When a periodic job would run next, as RFC 3339. */
 function nextLaunch(job: Job, nowMs: number): string | null {
-  const atMs = launchesItself(job) ? nextPeriodicLaunch(job, nowMs) : undefined;
+  const atMs = hasActiveSchedule(job) ? nextPeriodicLaunch(job, nowMs) : undefined;
   return atMs === undefined ? null : formatTimestamp(atMs);
 }
 

@@ -7,7 +7,7 @@ import {
   isNomadService,
   type ServiceRegistration,
   ServiceUpdateRequestSchema,
-  shownService,
+  toNomadService,
 } from "@steppe/structs";
 
 import type { Handlers } from "./nomad-context.js";
@@ -42,8 +42,8 @@ export const serviceHandlers = {
     const matches = filter ? compileFilter(filter, filterRowSchemas["serviceRegistrations"]) : undefined;
     const rows = instancesOf(view, namespace, params.name).filter((row) => matches?.matches(row) ?? true);
     const choose = query.get("choose");
-    if (choose) return { rows: chosen(rows, choose), render: shownService, index };
-    return { ...pageOf(rows, query, ({ ID }) => ID), render: shownService, index };
+    if (choose) return { rows: chosen(rows, choose), render: toNomadService, index };
+    return { ...pageOf(rows, query, ({ ID }) => ID), render: toNomadService, index };
   },
 
   deleteService: async (context, { params, namespace }) => {
@@ -57,7 +57,7 @@ export const serviceHandlers = {
     const key = jobKey(namespace, params.id);
     if (!view.get("jobs", key)) return { missing: "job not found", index: view.rowIndex("jobs", key) };
     const rows = view.byIndex("serviceRegistrations", "byJob", key).filter(isNomadService);
-    return { rows, render: shownService, index: view.valueIndex("serviceRegistrations", "byJob", key) };
+    return { rows, render: toNomadService, index: view.valueIndex("serviceRegistrations", "byJob", key) };
   },
 
   listAllocationServices: (view, request) => {
@@ -66,7 +66,7 @@ export const serviceHandlers = {
     if (!alloc) return { missing: "alloc not found", index: view.rowIndex("allocations", id) };
     requireNamespace(request, alloc.Namespace);
     const rows = view.byIndex("serviceRegistrations", "byAlloc", id).filter(isNomadService);
-    return { rows, render: shownService, index: view.valueIndex("serviceRegistrations", "byAlloc", id) };
+    return { rows, render: toNomadService, index: view.valueIndex("serviceRegistrations", "byAlloc", id) };
   },
 
   updateNodeServices: async (context, request) => {

@@ -194,7 +194,7 @@ export class TestServer {
         join: (addresses) => Promise.resolve({ joined: addresses.length, errors: [] }),
         leave: () => void this.left++,
         forceLeave: (name) => name === "gone.global",
-        gossipSealed: false,
+        gossipEncrypted: false,
         gossipKeys: (operation, key) => {
           if (this.gossip === undefined) return Promise.reject(gossipErrors.noGossipKeys());
           this.gossip.asked.push([operation, key]);

@@ -1,4 +1,4 @@
-import { type Clock, TURN_BUDGET_MS } from "@steppe/shared";
+import { type Clock, EVENT_LOOP_BUDGET_MS } from "@steppe/shared";
 import { type Entry, EntryType, type Message } from "raft-ts";
 
 import type { RaftStateMachine } from "./state-machine.js";
@@ -55,13 +55,13 @@ export class ApplyWorker {
     this.#busy = true;
     const { stateMachine } = this.#options;
     try {
-      let sliceEndMs = this.#options.clock.monotonicMs() + TURN_BUDGET_MS.entries;
+      let sliceEndMs = this.#options.clock.monotonicMs() + EVENT_LOOP_BUDGET_MS.entries;
       while (this.#queue.length > 0) {
         const { entries, responses } = this.#queue[0]!;
         for (let at = 0; at < entries.length;) {
           if (this.#options.clock.monotonicMs() >= sliceEndMs) {
             await new Promise<void>((resolve) => this.#options.clock.immediate(resolve));
-            sliceEndMs = this.#options.clock.monotonicMs() + TURN_BUDGET_MS.entries;
+            sliceEndMs = this.#options.clock.monotonicMs() + EVENT_LOOP_BUDGET_MS.entries;
           }
           if (this.#stopped) return;
           const entry = entries[at]!;

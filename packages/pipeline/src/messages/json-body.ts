@@ -1,7 +1,7 @@
 import { SteppeError } from "@steppe/shared";
 import { findJsonFault } from "@steppe/shared/json";
 import { decodeText } from "@steppe/shared/text";
-import { parseOutsideJson } from "@steppe/structs";
+import { parseUntrustedJson } from "@steppe/structs";
 
 import { httpErrors } from "../errors.js";
 
@@ -17,7 +17,7 @@ export function parseJsonBody(body: Buffer): unknown {
 /** The same of a body that was decoded already. @throws 400 */
 export function parseJsonText(text: string): unknown {
   try {
-    return parseOutsideJson(text);
+    return parseUntrustedJson(text);
   } catch (error) {
     if (error instanceof SteppeError) throw error;
     return parseFirstValue(text);
@@ -29,7 +29,7 @@ function parseFirstValue(text: string): unknown {
   if (start < 0) throw httpErrors.invalidBody({ reason: "EOF" });
   const end = endOfValue(text, start);
   try {
-    return parseOutsideJson(text.slice(start, end ?? text.length));
+    return parseUntrustedJson(text.slice(start, end ?? text.length));
   } catch (cause) {
     if (cause instanceof SteppeError) throw cause;
     throw httpErrors.invalidBody({ reason: reasonOf(text, start, end) }, cause);

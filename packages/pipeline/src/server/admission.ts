@@ -1,4 +1,4 @@
-import { TURN_BUDGET_MS } from "@steppe/shared";
+import { EVENT_LOOP_BUDGET_MS } from "@steppe/shared";
 
 /**
  * Begins requests so that no turn of the event loop gets long. Where many clients keep the server busy, each turn would otherwise serve all of
@@ -22,7 +22,7 @@ export class Admission {
 
   #endOfTurn(): number {
     if (this.#turnEndsMs === undefined) {
-      this.#turnEndsMs = performance.now() + TURN_BUDGET_MS.requests;
+      this.#turnEndsMs = performance.now() + EVENT_LOOP_BUDGET_MS.requests;
       setImmediate(() => this.#next());
     }
     return this.#turnEndsMs;

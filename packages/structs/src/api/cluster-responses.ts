@@ -230,7 +230,7 @@ export const HostVolumeStubSchema = struct("HostVolumeStub", {
   ...fieldsOf(DynamicHostVolumeSchema, "Namespace", "ID", "Name", "PluginID", "NodePool", "NodeID", "State"),
   ...fieldsOf(DynamicHostVolumeSchema, "CapacityBytes", "CreateIndex", "CreateTime", "ModifyIndex", "ModifyTime"),
 });
-export const HostVolumeAnswerSchema = struct("HostVolume", {
+export const HostVolumeResponseSchema = struct("HostVolume", {
   ...DynamicHostVolumeSchema.properties,
   Allocations: list(AllocListStubSchema),
 });

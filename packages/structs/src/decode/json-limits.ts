@@ -21,7 +21,7 @@ const limitErrors = defineErrors({
  * any value is built.
  * @throws 400 that names the path, or SyntaxError
  */
-export function parseOutsideJson(text: string): unknown {
+export function parseUntrustedJson(text: string): unknown {
   checkLimits(text);
   return JSON.parse(text);
 }

@@ -53,16 +53,16 @@ export const DeploymentSchema = struct("Deployment", {
 export interface Deployment extends Static<typeof DeploymentSchema> {}
 
 /** The rollout of one job version in API responses. A group without allocations has a null progress deadline. */
-export const DeploymentAnswerSchema = struct("Deployment", {
+export const DeploymentResponseSchema = struct("Deployment", {
   ...DeploymentSchema.properties,
   TaskGroups: always(
     map(struct("DeploymentState", { ...DeploymentStateSchema.properties, RequireProgressBy: ptr(time()) })),
     {},
   ),
 });
-export interface DeploymentAnswer extends Static<typeof DeploymentAnswerSchema> {}
+export interface DeploymentResponse extends Static<typeof DeploymentResponseSchema> {}
 
-export function shownDeployment(deployment: Deployment): DeploymentAnswer {
+export function toDeploymentResponse(deployment: Deployment): DeploymentResponse {
   const groups = Object.entries(deployment.TaskGroups).map(([name, group]) => {
     const { RequireProgressBy } = group;
     return [name, RequireProgressBy === ZERO_TIME ? { ...group, RequireProgressBy: null } : group] as const;

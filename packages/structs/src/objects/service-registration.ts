@@ -47,7 +47,7 @@ export const ServiceUpdateRequestSchema = struct("ServiceUpdateRequest", {
 });
 
 /** Returns an instance for the Nomad API, without the fields that only the Consul catalog shows. */
-export function shownService(row: ServiceRegistration): ServiceRegistration {
+export function toNomadService(row: ServiceRegistration): ServiceRegistration {
   const { Provider: _, Meta: _meta, Checks: _checks, Weights: _weights, ...own } = row;
   const { TaggedAddresses: _addresses, EnableTagOverride: _override, ...rest } = own;
   return rest;

@@ -2,7 +2,7 @@ import type { Evaluation } from "../objects/evaluation.js";
 import { EvalStatus } from "../objects/status.js";
 
 /** The ID and creation time of a new row. The caller supplies them, because all else is derived from the state. */
-export interface Birth {
+export interface IdAndTime {
   readonly id: string;
   readonly timeNs: number;
 }
@@ -11,7 +11,7 @@ export interface Birth {
 export function newEvaluation(
   source: Pick<Evaluation, "Namespace" | "JobID" | "Priority" | "Type">,
   triggeredBy: string,
-  { id, timeNs }: Birth,
+  { id, timeNs }: IdAndTime,
   fields: Partial<Evaluation> = {},
 ): Evaluation {
   return {
@@ -34,9 +34,9 @@ export function newEvaluation(
 export function nextEvaluation(
   source: Evaluation,
   triggeredBy: string,
-  birth: Birth,
+  idAndTime: IdAndTime,
   fields: Partial<Evaluation> = {},
 ): Evaluation {
   const version = source.JobModifyIndex ? { JobModifyIndex: source.JobModifyIndex } : {};
-  return newEvaluation(source, triggeredBy, birth, { ...version, PreviousEval: source.ID, ...fields });
+  return newEvaluation(source, triggeredBy, idAndTime, { ...version, PreviousEval: source.ID, ...fields });
 }

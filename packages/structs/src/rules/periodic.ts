@@ -4,7 +4,7 @@ import { isParameterized } from "../objects/status.js";
 import { zonedTime } from "./time-zone.js";
 
 /** Whether the job's schedule is active. A periodic job that is also parameterized launches only once dispatched. */
-export const launchesItself = (job: Job): boolean =>
+export const hasActiveSchedule = (job: Job): boolean =>
   job.Periodic?.Enabled === true && !job.Stop && !isParameterized(job);
 
 /** The cron expressions from both the deprecated `Spec` and `Specs`. */
@@ -12,7 +12,7 @@ const cronSpecs = ({ Spec, Specs }: PeriodicConfig): readonly string[] => (Spec 
 
 /** Returns the earliest launch after `afterMs` among the job's expressions, or undefined if there is none. */
 export function nextPeriodicLaunch(job: Job, afterMs: number): number | undefined {
-  if (!job.Periodic || !launchesItself(job)) return undefined;
+  if (!job.Periodic || !hasActiveSchedule(job)) return undefined;
   const { TimeZone } = job.Periodic;
   const times = cronSpecs(job.Periodic)
     .map((spec) => nextCron(parseCron(spec, true), afterMs, TimeZone))

@@ -13,13 +13,13 @@ import { NAME_CHARACTERS_MAX, nest } from "./text.js";
 const TYPES: readonly string[] = [JobType.service, JobType.batch, JobType.system, JobType.sysbatch];
 
 /** The errors and warnings for a canonical job. The messages match Nomad's. */
-export interface JobVerdict {
+export interface JobValidation {
   errors: string[];
   warnings: string[];
 }
 
 /** Validates a canonical job. The job can be registered if `errors` is empty. */
-export function validateJob(job: Job): JobVerdict {
+export function validateJob(job: Job): JobValidation {
   const errors: string[] = [];
   validateJobFields(job, errors);
   validateConstraints(job.Constraints, errors);

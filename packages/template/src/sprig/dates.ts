@@ -2,7 +2,7 @@ import { formatDuration, parseDuration } from "@steppe/shared";
 
 import type { TemplateFunction } from "../evaluator.js";
 import { formatTime, parseTime } from "../time-format.js";
-import { Named, printed, textOf } from "../values.js";
+import { Stringer, printed, textOf } from "../values.js";
 import { integerFrom } from "./conversions.js";
 
 const NS_PER_MS = 1e6;
@@ -11,10 +11,10 @@ const NS_PER_MS = 1e6;
 const ZERO_MS = -62_135_596_800_000;
 
 /** A Go time.Time value that prints as Go prints it, with its most common methods. */
-function goTime(timeMs: number, zone = "Local"): Named {
+function goTime(timeMs: number, zone = "Local"): Stringer {
   const shown = (layout: string): string => formatTime(timeMs, layout, zone);
   const numericPart = (layout: string) => (): number => Number(shown(layout));
-  return new Named(shown("2006-01-02 15:04:05.999 -0700 MST"), {
+  return new Stringer(shown("2006-01-02 15:04:05.999 -0700 MST"), {
     Unix: Math.floor(timeMs / 1000),
     UnixMilli: timeMs,
     UnixNano: BigInt(timeMs) * 1_000_000n,
@@ -31,7 +31,7 @@ function goTime(timeMs: number, zone = "Local"): Named {
 
 /** Converts a time value or Unix seconds to milliseconds. Any other value means the current time. */
 function timeOf(value: unknown): number {
-  const known = value instanceof Named ? value.fields["UnixMilli"] : undefined;
+  const known = value instanceof Stringer ? value.fields["UnixMilli"] : undefined;
   if (typeof known === "number") return known;
   return typeof value === "number" || typeof value === "bigint" ? Number(value) * 1000 : Date.now();
 }
@@ -78,7 +78,7 @@ const UNITS: readonly (readonly [string, number])[] = [
 ];
 
 function durationRound(value: unknown): string {
-  const isTime = value instanceof Named;
+  const isTime = value instanceof Stringer;
   const ns = isTime
     ? (Date.now() - timeOf(value)) * NS_PER_MS
     : (parseDuration(printed(value)) ?? Number(integerFrom(value)));

@@ -7,7 +7,7 @@ import { bytesOf, textOfBytes } from "../bytes.js";
 import type { TemplateFunction } from "../evaluator.js";
 import { escapedForQuery } from "../go-functions.js";
 import { fromBase64, toBase64 } from "../texts.js";
-import { Named, printed } from "../values.js";
+import { Stringer, printed } from "../values.js";
 import { dictOf, entriesFrom, sizeFrom } from "./conversions.js";
 
 const text = printed;
@@ -91,11 +91,11 @@ function versionOf(value: unknown): semver.SemVer {
   return found;
 }
 
-function version(value: unknown): Named {
+function version(value: unknown): Stringer {
   const found = versionOf(value);
   const metadata = found.build.join(".");
   const shown = found.version + (metadata === "" ? "" : `+${metadata}`);
-  return new Named(shown, {
+  return new Stringer(shown, {
     Major: found.major,
     Minor: found.minor,
     Patch: found.patch,
@@ -147,7 +147,7 @@ export const OTHER_FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
     return textOfBytes(Buffer.concat([decipher.update(data.subarray(16)), decipher.final()]));
   },
   buildCustomCert: (certificate, key) =>
-    new Named("", { Cert: fromBase64(text(certificate)), Key: fromBase64(text(key)) }),
+    new Stringer("", { Cert: fromBase64(text(certificate)), Key: fromBase64(text(key)) }),
   ...Object.fromEntries(
     ["", "os"].flatMap((prefix) =>
       Object.entries({

@@ -6,10 +6,10 @@ import { bytesOf, textOfBytes } from "../bytes.js";
 import type { TemplateFunction } from "../evaluator.js";
 import { quoted } from "../printf.js";
 import { matchesOf, regexOf, replaceMatches, trimmed, trimSpace } from "../texts.js";
-import { isNil, printed, stringIn } from "../values.js";
+import { isNil, printed, requireString } from "../values.js";
 import { dictOf, integerFrom, sizeFrom, textsFrom } from "./conversions.js";
 
-const text = stringIn;
+const text = requireString;
 const REPEATED_MAX = 1024 * 1024;
 
 /** Slices by byte offsets, as Go does. */

@@ -13,8 +13,8 @@ function wordsByBlock(): Map<string, Word[]> {
     const known = words.get(block) ?? [];
     if (!known.some(({ name }) => name === word.name)) words.set(block, [...known, word]);
   };
-  for (const [name, { stands, about, fields }] of Object.entries(JOB_FILE_MANUAL)) {
-    const parents = [...stands.matchAll(/`([a-z_]+)`/g)].map(([, parent = ""]) => parent);
+  for (const [name, { parentBlocks, about, fields }] of Object.entries(JOB_FILE_MANUAL)) {
+    const parents = [...parentBlocks.matchAll(/`([a-z_]+)`/g)].map(([, parent = ""]) => parent);
     for (const parent of parents.length === 0 ? [""] : parents) add(parent, { name, about: plain(about) });
     for (const [field, [, does]] of Object.entries(fields)) add(name, { name: field, about: plain(does) });
   }

@@ -3,9 +3,9 @@ import { Glob } from "@steppe/shared";
 import {
   formatTime,
   Mapping,
-  Named,
+  Stringer,
   scratchFunctions,
-  stringIn,
+  requireString,
   templateErrors,
   type TemplateFunction,
   textOf,
@@ -65,7 +65,7 @@ export function clusterFunctions(options: ClusterFunctionsOptions): Record<strin
       if (!value) throw new Error(`environment variable ${textOf(name)} is not set`);
       return value;
     },
-    envOrDefault: (name, fallback) => env[textOf(name)] ?? stringIn(fallback),
+    envOrDefault: (name, fallback) => env[textOf(name)] ?? requireString(fallback),
     file: (name) => (textOf(name) === "" ? "" : textOfBytes(readRegularFileSync(fileOf(textOf(name)), FILE_BYTES_MAX))),
     timestamp: (...layouts) => {
       if (layouts.length > 1) throw new Error(`expected 0 or 1 arguments, got ${layouts.length}`);
@@ -81,13 +81,13 @@ function variableFunctions(options: ClusterFunctionsOptions): Record<string, Tem
     const { name, namespace } = splitNamespace(textOf(path), own);
     return { path: `/v1/var/${encodePath(name)}?${query(namespace)}`, label: `nomad.var.block(${name}@${namespace})` };
   };
-  const list = (prefix: unknown, needed: boolean): Named[] => {
+  const list = (prefix: unknown, needed: boolean): Stringer[] => {
     const { name, namespace } = splitNamespace(textOf(prefix), own);
     const path = `/v1/vars?prefix=${encodeURIComponent(name)}&${query(namespace)}`;
     const wanted = { path, label: `nomad.var.list(${name}@${namespace})` };
     const rows = (read(wanted) as VariableStub[] | null | undefined) ?? [];
     if (needed && rows.length === 0) require(wanted);
-    return rows.map((row) => new Named(row.Path, { ...row }, metadataOf(row)));
+    return rows.map((row) => new Stringer(row.Path, { ...row }, metadataOf(row)));
   };
   return {
     nomadVar: (path) => {
@@ -118,8 +118,8 @@ const metadataOf = ({ Namespace, Path, CreateIndex, ModifyIndex, CreateTime, Mod
 
 function itemsOf(variable: VariableResponse): Mapping {
   const { Items: items, ...metadata } = variable;
-  const item = ([key, value]: [string, string]): Named =>
-    new Named(value, { Key: key, Value: value, K: key, V: value });
+  const item = ([key, value]: [string, string]): Stringer =>
+    new Stringer(value, { Key: key, Value: value, K: key, V: value });
   const pairs = Object.entries(items).sort(([a], [b]) => (a < b ? -1 : 1));
   const named = new Map(pairs.map((pair) => [pair[0], item(pair)]));
   return new Mapping(named, {
@@ -166,15 +166,15 @@ function serviceFunctions({ namespace: own, read }: ClusterFunctionsOptions): Re
         .flatMap(({ Services: services }) => services ?? [])
         .map(({ ServiceName: name, Tags: tags }) => ({ Name: name, Tags: [...(tags ?? [])].sort() }))
         .sort((a, b) => (a.Name < b.Name ? -1 : 1))
-        .map((service) => new Named(service.Name, service, service));
+        .map((service) => new Stringer(service.Name, service, service));
     },
   };
 }
 
-function serviceOf(row: ServiceResponse): Named {
+function serviceOf(row: ServiceResponse): Stringer {
   const { ID, ServiceName: Name, NodeID: Node, Address, Port, Datacenter, JobID, AllocID } = row;
   const service = { ID, Name, Node, Address, Port, Datacenter, Tags: [...(row.Tags ?? [])].sort(), JobID, AllocID };
-  return new Named(`${Address}:${Port}`, { ...row, ...service }, service);
+  return new Stringer(`${Address}:${Port}`, { ...row, ...service }, service);
 }
 
 /** Unsupported functions of consul-template. They fail with an explanation instead of rendering an empty file. */
