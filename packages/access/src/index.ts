@@ -1,11 +1,16 @@
 export type { AclSettings } from "./acl/acl-settings.js";
 export { AclSystem, type AclSystemOptions, bearerOf, secretOf, withToken } from "./acl/acl-system.js";
-export { admitAuthMethod, admitBindingRule, requireOnlyDefault } from "./acl/auth-method-admission.js";
+export { admitAuthMethod, admitBindingRule, requireOnlyDefault } from "./login/auth-method-admission.js";
 export { aclErrors } from "./acl/errors.js";
 export { contentHash } from "./acl/hash.js";
 export { parsePolicyRules } from "./acl/policy-rules.js";
 export { withoutSecrets } from "./acl/redaction.js";
-export { REPLICATED_TABLES, type ReplicatedTable, type ReplicationAnswer, type Row } from "./acl/replicated-tables.js";
+export {
+  REPLICATED_TABLES,
+  type ReplicatedTable,
+  type ReplicationResponse,
+  type Row,
+} from "./acl/replicated-tables.js";
 export { admitToken, checkedBootstrapSecret, expirationOf, newToken } from "./acl/token-admission.js";
 export { activeFromMs, retiredAtMs, signaturesEndMs } from "./keyring/key-periods.js";
 export { keyringErrors } from "./keyring/errors.js";

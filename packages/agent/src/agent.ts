@@ -19,30 +19,36 @@ export interface RunningAgent {
   readonly middleware: Middleware;
   /** Resolves when the client, if there is one, is registered and ready. */
   readonly ready: Promise<void>;
-  /** Puts into force what may change while the agent runs: the certificates and the log level. Rejects, and changes nothing, where it cannot. */
+  /**
+   * Applies the settings that can change at runtime: certificates and log level. If it rejects, nothing has changed.
+   */
   reload(configuration: Configuration): Promise<void>;
-  /** How the client, if there is one, is getting on. */
+  /** The node agent's statistics, if this agent runs one. */
   clientStats(): ClientStats | undefined;
-  /** What `/v1/metrics` shows, in Prometheus' text format. */
+  /** The metrics of `/v1/metrics`, in Prometheus' text format. */
   metrics(): Promise<Buffer>;
-  /** To be called before `stop` where the agent leaves for longer: its allocations move, if the configuration says so. */
+  /**
+   * Migrates the node's allocations, if the configuration enables that. Call it before `stop` when leaving the cluster.
+   */
   drain(): Promise<void>;
   stop(options: StopOptions): Promise<void>;
 }
 
 export interface AgentOptions {
   readonly logger: Logger;
-  /** The agent cannot go on (a disk error, a broken invariant): the process is to end. */
+  /** Called on a fatal error (a disk error, a broken invariant). The process should exit. */
   readonly onFatal: (error: Error) => void;
-  /** Reads the configuration files again and calls `RunningAgent.reload`; without it nothing is reloaded. */
+  /** Reads the configuration files again and calls `RunningAgent.reload`. Without it, reload requests are ignored. */
   readonly requestReload?: () => Promise<void>;
-  /** Calls `RunningAgent.stop` with `leave` and ends the process; without it an operator's wish that the agent leave is ignored. */
+  /** Calls `RunningAgent.stop` with `leave` and exits the process. Without it, requests to leave are ignored. */
   readonly requestLeave?: () => void;
-  /** What the cluster's state goes by (deadlines, delays, time stamps): the machine's clock unless a test brings its own. */
+  /** The clock for deadlines, delays and timestamps. Default: the system's. Tests can pass their own. */
   readonly clock?: Clock;
 }
 
-/** Starts the parts in order: data directory, server, client. What was started is stopped again where a later part fails. */
+/**
+ * Starts the data directory, the server and the node agent, in that order. On failure, it stops what it has started.
+ */
 export async function startAgent(configuration: Configuration, options: AgentOptions): Promise<RunningAgent> {
   const { logger, onFatal, clock = systemClock } = options;
   const tls = openTls(configuration, systemClock);
@@ -117,8 +123,8 @@ function reload({ configuration, tls, logger }: AgentParts, changed: Configurati
   if (tls !== undefined) logger.info(`The certificate was read again; it is valid until ${tls.validUntil}`);
   logger.level = changed.logLevel === "OFF" ? "error" : changed.logLevel.toLowerCase();
   logger.info(`The configuration was read again; the log level is ${changed.logLevel}`);
-  const waiting = awaitingRestart(configuration.file, changed.file);
-  if (waiting.length > 0) logger.warn(`Not in force before the agent is started again: ${waiting.join(", ")}`);
+  const pending = awaitingRestart(configuration.file, changed.file);
+  if (pending.length > 0) logger.warn(`Not in force before the agent is started again: ${pending.join(", ")}`);
   return Promise.resolve();
 }
 
@@ -130,7 +136,7 @@ async function openAudit({ audit, advertise }: Configuration, logger: Logger): P
 
 function makeClient({ configuration, logger, clock, random, chosenServers, tls }: AgentParts): Client {
   const client = must(configuration.client, "the caller has looked");
-  // A server in the same process is the nearest one, whatever the file says.
+  // A server in the same process comes first, whatever the configuration lists.
   const own = configuration.server === undefined ? [] : [configuration.advertise.http];
   return createClient({
     config: { ...client.file, plugin: client.plugin, options: { ...client.options }, meta: { ...client.meta } },
@@ -147,7 +153,7 @@ function makeClient({ configuration, logger, clock, random, chosenServers, tls }
     sockaddr: renderAddressExpression,
     ...(tls && { tls: (address) => tls.optionsFor(address, { role: "server", region: configuration.region }) }),
     tlsEnabled: tls?.settings.http === true,
-    // The servers have a catalog: jobs whose services ask for Consul's may be placed anywhere.
+    // Report a Consul version, so that jobs with Consul services can be placed here. The servers provide the catalog.
     versions: { nomad: NOMAD_VERSION, consul: CONSUL_API_VERSION, steppe: version() },
   });
 }

@@ -10,7 +10,7 @@ import { type Configuration, EVERY_ADDRESS } from "./configuration/index.js";
 const LIMITS = { timeoutMs: 4000, bytesMax: 64 * 1024 };
 
 /** Checks the health of the agent that runs with this configuration. Returns the problem, if there is one. */
-export async function findFault({ bind, tls }: Configuration): Promise<string | undefined> {
+export async function checkAgentHealth({ bind, tls }: Configuration): Promise<string | undefined> {
   const host = EVERY_ADDRESS.has(bind.http.host) ? "127.0.0.1" : bind.http.host;
   const origin = `${tls?.http === true ? "https" : "http"}://${isIPv6(host) ? `[${host}]` : host}:${bind.http.port}`;
   // The server is the agent itself, so its certificate is not verified. The same one serves as the client certificate.

@@ -18,18 +18,19 @@ import {
 
 import { withoutSecrets } from "./redaction.js";
 
-/** What a server that does not run has on its disk: its part of the Raft log, and its state. */
+/** The Raft log and the state of a stopped server. */
 export interface OfflineServer {
   readonly path: string;
   readonly log: LogStore;
   readonly rows: RowStore;
-  /** Gives the directory back and removes what was copied. */
+  /** Unlocks the directory and removes the copies. */
   close(): Promise<void>;
 }
 
 /**
- * Opens the data directory of a server (or the `raft` directory in it) for reading. What is read are copies: nothing in the directory changes,
- * and no agent can start on it meanwhile. Throws what `openDataDirectoryToRead`, `openLogStore` and `openRowStore` throw.
+ * Opens a server's data directory (or the `raft` directory in it) for reading. It works on copies, so nothing in the
+ * directory changes, and no agent can start on it meanwhile. Throws the errors of `openDataDirectoryToRead`,
+ * `openLogStore` and `openRowStore`.
  */
 export async function openOffline(given: string): Promise<OfflineServer> {
   const path = dataDirectoryOf(given);
@@ -42,7 +43,7 @@ export async function openOffline(given: string): Promise<OfflineServer> {
     remove();
     process.off("exit", remove);
   };
-  // Whoever reads only the beginning, as `head` does, ends the process.
+  // The process exits without `close` if its output is cut short, as by `head`.
   process.once("exit", remove);
   try {
     for (const name of ["raft", "state"]) await copyDatabase(directory.subdirectory(name), join(copies, name));
@@ -72,10 +73,10 @@ const errors = defineErrors({
 });
 
 /**
- * Puts an empty entry in the place of one that servers cannot apply, and returns what it was. All servers of the region must be stopped, and
- * get the same: then their logs stay equal, and who gets the log from one of them gets the empty entry.
+ * Replaces an entry that servers cannot apply with an empty one, and returns a description of the original. All servers
+ * of the region must be stopped and get the same change, so that their logs stay equal.
  */
-export async function passOver(given: string, index: number): Promise<EntryDescription> {
+export async function skipEntry(given: string, index: number): Promise<EntryDescription> {
   const path = dataDirectoryOf(given);
   const directory = await openDataDirectoryToRead(path);
   const opened: { close(): Promise<void> }[] = [directory];
@@ -87,16 +88,16 @@ export async function passOver(given: string, index: number): Promise<EntryDescr
     opened.push(log);
     const [first, last] = [log.firstIndex(), log.lastIndex()];
     if (index < first || index > last) throw errors.entryAbsent({ index, path, first, last });
-    const [entry, ...behind] = log.entries(index, last + 1, Infinity);
+    const [entry, ...following] = log.entries(index, last + 1, Infinity);
     if (entry?.type !== EntryType.normal) throw errors.entryNoCommand({ index });
-    await log.append({ entries: [{ ...entry, data: new Uint8Array(0) }, ...behind] });
+    await log.append({ entries: [{ ...entry, data: new Uint8Array(0) }, ...following] });
     return describeEntry(entry);
   } finally {
     for (const one of opened.reverse()) await one.close();
   }
 }
 
-/** What an entry of the log says, for people and jq: secrets are left out. */
+/** A log entry for people and jq, with secrets redacted. */
 export interface EntryDescription {
   readonly Index: number;
   readonly Term: number;
@@ -108,7 +109,7 @@ export interface EntryDescription {
 
 const ENTRIES_BYTES = 1024 * 1024;
 
-/** The entries that the log still has, in order. */
+/** The entries that have not been compacted, in order. */
 export function* entriesOf({ log }: OfflineServer): Generator<EntryDescription> {
   for (let next = log.firstIndex(); next <= log.lastIndex();) {
     const entries = log.entries(next, log.lastIndex() + 1, ENTRIES_BYTES);
@@ -128,12 +129,12 @@ function describeEntry({ index: Index, term: Term, type, data }: Entry): EntryDe
 
 function configurationChange(type: Entry["type"], data: Uint8Array): unknown {
   const change = asConfChangeV2(decodeConfChange(type, data));
-  // A change's context is the server that it is about, as JSON.
+  // A configuration change's context is the affected server, as JSON.
   const text = Buffer.from(change.context ?? []).toString();
   return { Changes: change.changes, Server: text === "" ? null : (JSON.parse(text) as unknown) };
 }
 
-/** The rows that are on the disk, table by table in the order of their keys: the state at the applied index. */
+/** The stored state at the applied index, table by table in key order. */
 export async function* rowsOf({ rows }: OfflineServer): AsyncGenerator<{ table: string; key: string; row: unknown }> {
   for await (const batch of rows.load().rows)
     for (const { table, key, value } of batch)

@@ -7,39 +7,42 @@ import type { AuditLog, HttpServerOptions } from "@steppe/pipeline";
 
 import type { Configuration } from "./configuration/index.js";
 
-/** What the parts of an agent share. */
+/** The dependencies that all parts of an agent share. */
 export interface AgentParts {
   readonly configuration: Configuration;
   readonly logger: Logger;
   readonly clock: Clock;
-  /** What Raft, the connections between servers, and the exchange of members go by: always the machine's, also where tests move `clock`. */
+  /** The clock for Raft, RPC and membership. It is always the system's, even if a test controls `clock`. */
   readonly wireClock: Clock;
   readonly random: Random;
   readonly directory: DataDirectory;
   /** When the data directory was locked, by `wireClock`. */
   readonly lockedAtMs: number;
-  /** The agent's certificates; undefined where nothing is encrypted. */
+  /** The agent's certificates. Undefined if TLS is off. */
   readonly tls: AgentTls | undefined;
-  /** Who asked for what; undefined where that is not written down. */
+  /** Undefined if the audit log is off. */
   readonly audit: AuditLog | undefined;
-  /** How every HTTP API of this agent listens: with which certificates, and within which limits. */
+  /** The certificates, limits and headers of all HTTP listeners. */
   readonly listener: Pick<HttpServerOptions, "tls" | "limiter" | "bodyBytesMax" | "headers">;
-  /** Servers that an operator has told the client to talk to, in place of the configured ones. */
+  /** The server addresses that an operator has set at runtime. They take precedence over the configured ones. */
   readonly chosenServers: { current: readonly string[] };
-  /** Reads the configuration files again and puts what may change into force. Rejects with what is wrong; nothing has changed then. */
+  /** Reads the configuration files again and applies what can change. If it rejects, nothing has changed. */
   readonly reload: () => Promise<void>;
-  /** Leaves the cluster and ends the process, as if its terminal had asked for it. */
+  /** Leaves the cluster and exits the process. */
   readonly leave: () => void;
-  /** The agent cannot go on (a disk error, a broken invariant): the process is to end. */
+  /** Called on a fatal error (a disk error, a broken invariant). The process should exit. */
   readonly onFatal: (error: Error) => void;
 }
 
 /** How an agent is stopped. */
 export interface StopOptions {
-  /** The other servers are told that this one will not be back. */
+  /** Whether to announce to the other servers that this one leaves for good. */
   readonly leave: boolean;
-  /** Ends the tasks, which otherwise go on without the agent; the default is what fits: true in development mode. */
+  /**
+   * Whether to kill the tasks, which otherwise outlive the agent. Default: true in development mode or with
+   * `stop_tasks_on_shutdown`.
+   */
   readonly killTasks?: boolean;
-  /** Whether a leader first makes another server the leader; true by default. Where all stop at once, nobody could take over. */
+  /** Whether a leader first transfers leadership. Default: true. Use false when all servers stop at once. */
   readonly handOver?: boolean;
 }

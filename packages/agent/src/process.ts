@@ -11,24 +11,24 @@ import {
   configurationWarnings,
   loadConfiguration,
   mergeConfiguration,
-  openDoors,
+  exposureWarning,
   resolveConfiguration,
 } from "./configuration/index.js";
-import { findFault } from "./health-check.js";
+import { checkAgentHealth } from "./health-check.js";
 import { backgroundErrorHandler } from "./logging/background-errors.js";
 import { createLogger } from "./logging/logger.js";
 import { ServiceManager } from "./service-manager.js";
 
 export interface AgentArguments {
-  /** Server and client in one process, with state that is gone at the end. */
+  /** Runs a server and a node agent in one process, with temporary state. */
   readonly dev: boolean;
-  /** Configuration files and directories, later ones above earlier ones. */
+  /** Configuration files and directories. Later ones override earlier ones. */
   readonly paths: readonly string[];
-  /** What the command line says, above all files. */
+  /** Settings from the command line. They override all files. */
   readonly flags: readonly ConfigurationFile[];
 }
 
-/** How long a clean stop may take before the process ends all the same. */
+/** How long a graceful stop may take before the process exits anyway. */
 const STOP_TIMEOUT_MS = 10_000;
 
 /** Runs an agent in this process until SIGINT, SIGTERM or a fatal error; resolves with the exit code. */
@@ -41,7 +41,8 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
     const configuration = resolveConfiguration(file, mode);
     const logger = createLogger(configuration);
     const serviceManager = new ServiceManager(process.env, logger);
-    for (const warning of [...configurationWarnings(file), openDoors(configuration) ?? []].flat()) logger.warn(warning);
+    for (const warning of [...configurationWarnings(file), exposureWarning(configuration) ?? []].flat())
+      logger.warn(warning);
     let fatal: ((code: number) => void) | undefined;
     const failed = new Promise<number>((resolve) => (fatal = resolve));
     const onFatal = (error: Error): void => {
@@ -59,7 +60,7 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
       }
     };
     let leave = (): void => undefined;
-    const askedToLeave = new Promise<"leave">((resolve) => (leave = () => resolve("leave")));
+    const leaveRequested = new Promise<"leave">((resolve) => (leave = () => resolve("leave")));
     const agent = await startAgent(configuration, {
       logger,
       onFatal,
@@ -73,7 +74,7 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
     boundHeapGrowth();
     logger.info(`Steppe agent ${configuration.name} (${agent.roles.join(" and ")}) listens on ${address}`);
     serviceManager.ready(`listens on ${address}`);
-    const stopped = Promise.race([untilSignal(), askedToLeave]).then(async (reason) => {
+    const stopped = Promise.race([untilSignal(), leaveRequested]).then(async (reason) => {
       logger.info(`${reason}: stopping`);
       serviceManager.stopping();
       const { leaveOnInterrupt, leaveOnTerminate } = configuration;
@@ -87,15 +88,15 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
   }
 }
 
-/** Asks the agent that runs with these arguments how it is; resolves with the exit code of that question. */
+/** Checks the health of the agent that runs with these arguments, and resolves with an exit code. */
 export async function checkAgentProcess({ dev, paths, flags }: AgentArguments): Promise<number> {
   const file = [...paths.map(loadConfiguration), ...flags].reduce(mergeConfiguration, {});
-  const fault = await findFault(resolveConfiguration(file, { dev, ...(dev && { dataDir: tmpdir() }) }));
+  const fault = await checkAgentHealth(resolveConfiguration(file, { dev, ...(dev && { dataDir: tmpdir() }) }));
   if (fault !== undefined) process.stderr.write(`steppe: ${fault}\n`);
   return fault === undefined ? 0 : 1;
 }
 
-/** What administrators of Nomad's and Consul's agents send SIGUSR1 for. */
+/** Dumps the metrics on SIGUSR1, as Nomad's and Consul's agents do. */
 async function printMetrics(agent: RunningAgent): Promise<void> {
   process.stderr.write(await agent.metrics());
 }
@@ -112,8 +113,9 @@ async function stopWithin(agent: RunningAgent, leave: boolean): Promise<number> 
 }
 
 /**
- * The heap at most doubles between two collections. Left to itself, V8 lets one of 60 MiB grow fourfold, most of it garbage: with 10,000 jobs
- * that is 35 MiB, for one percent of the CPU time of registering them. Only now, since a start makes no garbage to speak of.
+ * Limits the heap to doubling between two collections. By default V8 lets a heap of 60 MiB grow fourfold, mostly with
+ * garbage. With 10,000 jobs this saves 35 MiB, and costs one percent of the CPU time of registering them. It is set
+ * only after start-up, which creates little garbage.
  */
 function boundHeapGrowth(): void {
   setFlagsFromString("--heap-growing-percent=100");

@@ -3,11 +3,14 @@ const REDACTED = "redacted";
 /** Names of fields that hold a credential. */
 const CREDENTIAL = /secret|password|privatekey|pemkey|^jwt$|token$|^lockid$/i;
 
-/** Names of fields whose content can hold secrets, mostly because users choose it. Their keys are printed, their values are not. */
+/**
+ * Names of fields whose content can hold secrets, mostly because users choose it. Their keys are printed, their values
+ * are not.
+ */
 const CONTENT =
   /^(env|environment|launchEnvVariables|EmbeddedTmpl|(task)?Payload|taskIOs|VariableFlags|headers?|GetterHeaders|GetterOptions|Lock|lines)$/i;
 
-/** Fields with a common name, which are secret in an object that also has the other field. */
+/** Fields with a common name that are secret only if their object also has the second field. */
 const SECRET_BESIDE: ReadonlyMap<string, string> = new Map([
   // A key of Consul's API, as a row and in a transaction.
   ["Value", "Flags"],

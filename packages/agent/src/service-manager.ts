@@ -2,20 +2,20 @@ import { execFile } from "node:child_process";
 
 import type { Logger } from "winston";
 
-/** A message is worth less than a second: the service manager would rather hear the next one. */
+/** The timeout for sending one notification. */
 const SEND_MAX_MS = 5_000;
 
 /**
- * Tells systemd how a service of `Type=notify` is (sd_notify(3)), and does nothing where no service manager asks for it.
- * Node has no datagram sockets of this kind: systemd's own command sends the messages. Run as root it sends them in this
- * process's name, so that they count where only the main process is heard (NotifyAccess=main).
+ * Sends a `Type=notify` service's status to systemd (sd_notify(3)), and does nothing without NOTIFY_SOCKET. Node has no
+ * Unix datagram sockets, so `systemd-notify` sends the messages. As root it uses this process's PID, so they are
+ * accepted with NotifyAccess=main.
  */
 export class ServiceManager {
   readonly #environment: NodeJS.ProcessEnv | undefined;
   readonly #logger: Logger;
   #watchdog: NodeJS.Timeout | undefined;
 
-  /** Takes the service manager's variables out of the environment, which tasks get parts of. */
+  /** Removes the service manager's variables from the environment, parts of which tasks inherit. */
   constructor(environment: NodeJS.ProcessEnv, logger: Logger) {
     const { NOTIFY_SOCKET, WATCHDOG_USEC, WATCHDOG_PID } = environment;
     for (const name of ["NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID"]) delete environment[name];
@@ -23,9 +23,10 @@ export class ServiceManager {
     if (!NOTIFY_SOCKET) return;
     this.#environment = { PATH: environment["PATH"], NOTIFY_SOCKET };
     const watchdogMs = Number(WATCHDOG_USEC ?? 0) / 1000;
-    const isMeant = WATCHDOG_PID === undefined || Number(WATCHDOG_PID) === process.pid;
-    // Half of the time, as sd_watchdog_enabled(3) recommends.
-    if (watchdogMs > 0 && isMeant) this.#watchdog = setInterval(() => this.#send("WATCHDOG=1"), watchdogMs / 2).unref();
+    const isForThisProcess = WATCHDOG_PID === undefined || Number(WATCHDOG_PID) === process.pid;
+    // Half of the interval, as sd_watchdog_enabled(3) recommends.
+    if (watchdogMs > 0 && isForThisProcess)
+      this.#watchdog = setInterval(() => this.#send("WATCHDOG=1"), watchdogMs / 2).unref();
   }
 
   ready(status: string): void {

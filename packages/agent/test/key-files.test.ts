@@ -11,7 +11,7 @@ import { systemClock } from "@steppe/shared";
 
 import { createAuthority, issueCertificate } from "../../cli/src/certificates.js";
 import type { Configuration } from "../src/configuration/index.js";
-import { findFault } from "../src/health-check.js";
+import { checkAgentHealth } from "../src/health-check.js";
 
 const directory = mkdtempSync(join(tmpdir(), "steppe-key-files-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
@@ -67,7 +67,7 @@ test("the health check reads them, too", async () => {
     });
     const { port } = server.address() as AddressInfo;
     const configuration = { bind: { http: { host: "127.0.0.1", port } }, tls: { http: true, certFile, keyFile } };
-    expect(await findFault(configuration as unknown as Configuration)).toBeUndefined();
+    expect(await checkAgentHealth(configuration as unknown as Configuration)).toBeUndefined();
   } finally {
     server.close();
   }

@@ -8,7 +8,7 @@ import { encodeCommand } from "@steppe/state";
 import { openDataDirectory, openLogStore, openRowStore } from "@steppe/storage";
 import { ConfChangeType, encodeConfChange, EntryType } from "raft-ts";
 
-import { entriesOf, openOffline, passOver, rowsOf } from "../src/offline.js";
+import { entriesOf, openOffline, skipEntry, rowsOf } from "../src/offline.js";
 
 let path = "";
 
@@ -99,9 +99,9 @@ describe("a server that does not run", () => {
     const log = await openLogStore(join(path, "raft"));
     await log.append({ entries: [key(4), key(5), key(6)] });
     await log.close();
-    await expect(passOver(path, 3)).rejects.toThrow("this server has applied entry 3, and the others will not");
-    await expect(passOver(path, 7)).rejects.toThrow("has the entries 1 to 6: entry 7 is not there");
-    expect(await passOver(path, 5)).toMatchObject({ Index: 5, Command: "metaSet", Body: { key: "k5" } });
+    await expect(skipEntry(path, 3)).rejects.toThrow("this server has applied entry 3, and the others will not");
+    await expect(skipEntry(path, 7)).rejects.toThrow("has the entries 1 to 6: entry 7 is not there");
+    expect(await skipEntry(path, 5)).toMatchObject({ Index: 5, Command: "metaSet", Body: { key: "k5" } });
     const server = await openOffline(path);
     const entries = [...entriesOf(server)].slice(3);
     await server.close();

@@ -2,7 +2,7 @@ import { assert } from "@steppe/shared";
 
 import { type Endpoint, methodsOf } from "./endpoint.js";
 
-/** What a path leads to: an endpoint for each of its methods. */
+/** The endpoints of one path, by method. */
 export interface Route {
   readonly methods: ReadonlyMap<string, RouteEndpoint>;
   /** The methods, for the header `Allow`. */
@@ -28,7 +28,7 @@ interface MutableRoute extends Route {
   wrongMethodStatus: number;
 }
 
-/** A segment's node. A path takes the literal child if there is one, else the parameter, else the greedy parameter. */
+/** A node of the routing tree. A segment matches a literal child first, then the parameter, then the greedy one. */
 interface Node {
   readonly literals: Map<string, Node>;
   param: { readonly name: string; readonly node: Node } | undefined;
@@ -36,10 +36,10 @@ interface Node {
   route: MutableRoute | undefined;
 }
 
-/** A parameter that takes every segment up to the longest suffix which is declared, or to the end. */
+/** A parameter that matches all segments up to the longest declared suffix, or to the end of the path. */
 interface Greedy {
   readonly name: string;
-  /** By last segment; the longest first. The one without segments has the key "". */
+  /** The suffixes by their last segment, longest first. `plain` is the route without a suffix. */
   readonly suffixes: Map<string, Suffix[]>;
   plain: MutableRoute | undefined;
 }
@@ -50,9 +50,8 @@ interface Suffix {
 }
 
 /**
- * Finds the endpoint of a path. Built from the table once; a look-up is one map access for paths without parameters and a
- * walk over the segments for the others. Express would try 150 layers one after the other, each with its own regular
- * expression, and knows neither 405 nor `Allow`.
+ * Finds the endpoints of a path. A lookup is one map access for paths without parameters, and a tree walk for the
+ * others. Express would try 150 regular expressions in sequence, and supports neither 405 nor `Allow`.
  */
 export class Router {
   readonly #exact = new Map<string, Match>();
@@ -62,7 +61,7 @@ export class Router {
     for (const [name, endpoint] of entries) this.#add(name, endpoint);
   }
 
-  /** `path` as it was sent, percent-encoded, without a query. Undefined: nothing is there. */
+  /** `path` is percent-encoded and has no query. Returns undefined if no route matches. */
   match(path: string): Match | undefined {
     return this.#exact.get(path) ?? this.#walk(path);
   }
@@ -105,7 +104,7 @@ export class Router {
       }
       const literal = node.literals.get(segment);
       if (literal !== undefined) node = literal;
-      // A name that is missing at the end is the endpoint's to tell of.
+      // An empty last segment matches too, so that the handler can report the missing name.
       else if (node.param !== undefined && (segment !== "" || position === segments.length - 1)) {
         params[node.param.name] = decodeSegment(segment);
         node = node.param.node;
@@ -166,7 +165,9 @@ function joinSegments(segments: readonly string[], from: number, end: number): s
   return segments.slice(from, end).map(decodeSegment).join("/");
 }
 
-/** A segment that cannot be decoded stands for itself: it names nothing that exists, and is answered so. */
+/**
+ * A segment that cannot be decoded is used as it is. It names nothing that exists, so the handler responds with 404.
+ */
 function decodeSegment(segment: string): string {
   if (!segment.includes("%")) return segment;
   try {

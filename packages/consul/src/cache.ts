@@ -2,7 +2,7 @@ import type { Match } from "@steppe/api";
 import {
   type ApiRequest,
   type ApiResponse,
-  collected,
+  bufferResponse,
   type Dialect,
   makeRequest,
   parseWait,
@@ -181,7 +181,7 @@ export class AgentCache {
   async #fetch(request: ApiRequest, match: Match): Promise<ApiResponse> {
     const { pipeline, dialect } = this.#options;
     try {
-      return await collected(await pipeline.serve(request, match));
+      return await bufferResponse(await pipeline.serve(request, match));
     } catch (error) {
       return dialect.error(error, request.path);
     }

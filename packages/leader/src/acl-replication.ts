@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 
 import { Backoff, defineErrors, errorMessage, pause } from "@steppe/shared";
 
-import { REPLICATED_TABLES, type ReplicatedTable, type ReplicationAnswer, type Row } from "@steppe/access";
+import { REPLICATED_TABLES, type ReplicatedTable, type ReplicationResponse, type Row } from "@steppe/access";
 import type { ServerContext } from "@steppe/server-context";
 import { type ApiRequest, type ApiResponse, bodyText, indexOf, makeRequest } from "@steppe/pipeline";
 import type { LeaderLoop } from "./leader-context.js";
@@ -103,7 +103,7 @@ export class AclReplication implements LeaderLoop {
     index: number,
     wait: string,
     signal: AbortSignal,
-  ): Promise<{ data: ReplicationAnswer; index: number }> {
+  ): Promise<{ data: ReplicationResponse; index: number }> {
     const { send: ask, token, authoritativeRegion: region } = this.#options;
     const url = `/v1/acl/replication/${name}?index=${index}&wait=${wait}&after=${index}`;
     const headers: Record<string, string> = token === "" ? {} : { "x-nomad-token": token };
@@ -117,19 +117,19 @@ export class AclReplication implements LeaderLoop {
     if (response.status === 403) throw errors.replicationDenied({ region, status: response.status });
     if (response.status !== 200)
       throw errors.replicationRefused({ region, status: response.status, text: text.slice(0, 200) });
-    return { data: JSON.parse(text) as ReplicationAnswer, index: indexOf(response) };
+    return { data: JSON.parse(text) as ReplicationResponse, index: indexOf(response) };
   }
 
   /** Writes the rows that differ and removes those that were deleted in the authoritative region. */
-  async #copy(replicated: ReplicatedTable, { Rows: rows, Keys: keys }: ReplicationAnswer): Promise<void> {
+  async #copy(replicated: ReplicatedTable, { Rows: rows, Keys: keys }: ReplicationResponse): Promise<void> {
     const { state } = this.#options.context;
-    const { table, keyOf, includes, upsert, remove, holds } = replicated;
+    const { table, keyOf, includes, upsert, remove, mustKeep } = replicated;
     const local = new Map<string, Row>();
     for (const row of state.scan(table) as Iterable<unknown> as Iterable<Row>)
       if (includes(row, state)) local.set(keyOf(row), row);
     const remoteKeys = new Set(keys);
     // Delete first: another auth method may have taken over the name or the default flag of a deleted one.
-    const deleted = [...local.keys()].filter((key) => !remoteKeys.has(key) && holds?.(state, key) !== true);
+    const deleted = [...local.keys()].filter((key) => !remoteKeys.has(key) && mustKeep?.(state, key) !== true);
     await this.#propose(deleted, (batch) => remove(batch));
     // Keep the source's write order, so that a name that one row gave up is free before another takes it.
     const changed = rows

@@ -2,22 +2,22 @@ import { type Allocation, clientTerminal } from "@steppe/structs";
 
 import { failureIn } from "./task-failure.js";
 
-/** So long a failure speaks against a task that runs again. */
+/** How long a failure counts against a task that is running again. */
 const RECENT_NS = 10 * 60e9;
-/** One restart may be an accident. */
+/** A single restart does not count as crashing. */
 const RESTARTS_MIN = 2;
-/** Until something happens: the last nanosecond that an API of 64 bits can name. */
+/** "Until the allocation changes": the largest double that fits into the API's 64-bit nanosecond timestamps. */
 export const UNTIL_CHANGED_NS = 2 ** 63 - 1024;
 
 /**
- * Until when an allocation counts as crashing, in nanoseconds, 0 for one that does not: it waits to be started once more, or has been so
- * lately and more than once. It follows from the allocation alone, so that whoever is told it needs no rule of their own.
+ * The time in nanoseconds until which an allocation counts as crashing, or 0 if it does not. It is crashing if it waits
+ * for a restart, or has recently been restarted more than once. Clients only compare the result with their clock.
  */
 export function crashingUntil(alloc: Allocation): number {
   const rescheduled = alloc.RescheduleTracker?.Events ?? [];
   if (clientTerminal(alloc)) {
-    const isMoved = alloc.ClientStatus === "failed" && (rescheduled.length > 0 || !!alloc.FollowupEvalID);
-    return isMoved ? UNTIL_CHANGED_NS : 0;
+    const isRescheduled = alloc.ClientStatus === "failed" && (rescheduled.length > 0 || !!alloc.FollowupEvalID);
+    return isRescheduled ? UNTIL_CHANGED_NS : 0;
   }
   let until = rescheduled.length >= RESTARTS_MIN ? (rescheduled.at(-1)?.RescheduleTime ?? 0) + RECENT_NS : 0;
   for (const state of Object.values(alloc.TaskStates ?? {})) {
@@ -29,8 +29,11 @@ export function crashingUntil(alloc: Allocation): number {
   return until;
 }
 
-/** What the API says of an allocation, with how long it counts as crashing; only where it has crashed. */
-export function withCrash<Row extends object>(row: Row, alloc: Allocation): Row & { readonly CrashingUntil?: number } {
+/** Adds `CrashingUntil` to an allocation's API view, if it has crashed. */
+export function withCrashingUntil<Row extends object>(
+  row: Row,
+  alloc: Allocation,
+): Row & { readonly CrashingUntil?: number } {
   const until = crashingUntil(alloc);
   return until === 0 ? row : { ...row, CrashingUntil: until };
 }

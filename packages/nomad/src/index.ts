@@ -1,8 +1,14 @@
 export { NodeForwarder } from "./agents/node-forwarder.js";
 export { EventBroker } from "./events/event-broker.js";
-export { agentHost, agentLog, agentLogExport, checkHostReader, wantedServers } from "./handlers/agent-operations.js";
+export {
+  agentHost,
+  agentLog,
+  agentLogExport,
+  checkHostReader,
+  parseServerAddresses,
+} from "./handlers/agent-operations.js";
 export { handlers } from "./handlers/index.js";
 export type { NomadContext } from "./handlers/nomad-context.js";
 export { MetricsRegistry } from "./metrics/metrics-registry.js";
-export { showServerGauges } from "./metrics/server-gauges.js";
+export { registerServerGauges } from "./metrics/server-gauges.js";
 export { acceptsNodeFrom } from "./handlers/node-adoption.js";

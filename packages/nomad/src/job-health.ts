@@ -19,13 +19,13 @@ import {
 import { crashingUntil, UNTIL_CHANGED_NS } from "./crash.js";
 import { lastFailure, type TaskFailure } from "./task-failure.js";
 
-/** What the health of a job follows from. */
+/** The inputs from which a job's health is computed. */
 export interface JobFacts {
   readonly job: Job;
   readonly allocations: readonly Allocation[];
   readonly deployment: Deployment | undefined;
   readonly evaluations: readonly Evaluation[];
-  /** The health of the last run of a job that others are made of. */
+  /** For a periodic or parameterized job, the health of its last finished child. */
   readonly lastRun: JobHealth | undefined;
   readonly nowMs: number;
 }
@@ -33,8 +33,8 @@ export interface JobFacts {
 type Finding = readonly [state: JobHealthState, description: string];
 
 /**
- * How a job is, in one word that an operator can trust, with its reason. `running` alone says little: it is also said of a service that
- * ends every few seconds.
+ * A job's health as one state with a description. The job's status is not enough, because it is `running` even for a
+ * service that crashes every few seconds.
  */
 export function healthOf(facts: JobFacts): JobHealth {
   const { allocations, nowMs } = facts;
@@ -56,7 +56,7 @@ export function healthOf(facts: JobFacts): JobHealth {
   };
 }
 
-/** What runs, or is about to, and is not well all the same. */
+/** Counts, by group, the non-terminal allocations that are unhealthy or crashing. */
 function unhealthyIn(current: readonly Allocation[], crashing: ReadonlySet<Allocation>): Record<string, number> {
   const counts: Record<string, number> = {};
   for (const alloc of current)
@@ -66,7 +66,7 @@ function unhealthyIn(current: readonly Allocation[], crashing: ReadonlySet<Alloc
 }
 
 interface Findings extends JobFacts {
-  /** The allocations that the job should have now. */
+  /** The allocations that are neither stopped nor replaced. */
   readonly current: readonly Allocation[];
   readonly failure: TaskFailure | undefined;
   readonly crashing: ReadonlySet<Allocation>;
@@ -97,7 +97,7 @@ const restartsOf = (alloc: Allocation): number =>
   Object.values(alloc.TaskStates ?? {}).reduce((sum, state) => sum + (state?.Restarts ?? 0), 0) +
   (alloc.RescheduleTracker?.Events?.length ?? 0);
 
-/** Nothing of it runs, and nothing will by itself. */
+/** The finding for a job of which nothing runs or will start by itself. */
 function ended({ job, allocations, current, failure }: Findings): Finding | undefined {
   if (current.some((alloc) => !clientTerminal(alloc))) return undefined;
   const failed = current.filter((alloc) => alloc.ClientStatus !== "complete");
@@ -116,7 +116,7 @@ function rollingOut({ job, deployment, current, evaluations }: Findings): Findin
   const canaries = Object.values(deployment.TaskGroups).filter(awaitsPromotion);
   if (canaries.length > 0 && canaries.every((group) => group.HealthyAllocs >= group.DesiredCanaries))
     return [JobHealthState.waitsForPromotion, `version ${job.Version} has healthy canaries`];
-  // What has no place does not roll out, whatever the deployment says.
+  // A job that cannot be placed is not deploying, whatever the deployment's status.
   if (current.length === 0 && blocked(evaluations) !== undefined) return undefined;
   return [JobHealthState.deploying, description];
 }
@@ -141,7 +141,7 @@ function incomplete({ job, current, evaluations }: Findings): Finding | undefine
   ];
 }
 
-/** Why the newest evaluation that still waits found no place. */
+/** The reason why the newest blocked evaluation could not place its allocations. */
 function blocked(evaluations: readonly Evaluation[]): string | undefined {
   let newest: Evaluation | undefined;
   for (const evaluation of evaluations)

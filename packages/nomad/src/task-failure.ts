@@ -2,7 +2,7 @@ import type { Allocation, JobTaskFailure, TaskEvent, TaskState } from "@steppe/s
 
 export type TaskFailure = JobTaskFailure;
 
-/** How the task that failed last did so; undefined where none has. What the cluster has stopped itself did not fail. */
+/** The most recent task failure in the allocations, or undefined. A task that the cluster stopped has not failed. */
 export function lastFailure(allocations: readonly Allocation[]): TaskFailure | undefined {
   let last: TaskFailure | undefined;
   for (const alloc of allocations) {
@@ -17,7 +17,7 @@ export function lastFailure(allocations: readonly Allocation[]): TaskFailure | u
         ExitCode: event.ExitCode,
         Signal: event.Signal,
         OOMKilled: isOutOfMemory(event),
-        Message: sayFailure(task, event),
+        Message: describeFailure(task, event),
         Restarts: state.Restarts,
       };
     }
@@ -27,19 +27,24 @@ export function lastFailure(allocations: readonly Allocation[]): TaskFailure | u
 
 const isOutOfMemory = (event: TaskEvent): boolean => event.Details?.["oom_killed"] === "true";
 
-/** What comes before an end that somebody has asked for. */
-const ASKED: ReadonlySet<string> = new Set(["Killing", "Restart Signaled", "Signaling", "Waiting for shutdown delay"]);
+/** The events that precede a requested exit, which is not a failure. */
+const REQUESTED_STOP_EVENTS: ReadonlySet<string> = new Set([
+  "Killing",
+  "Restart Signaled",
+  "Signaling",
+  "Waiting for shutdown delay",
+]);
 
-/** The last time that the task failed, as far as its events are kept. */
+/** The task's last failure among its retained events. */
 export function failureIn({ Events }: TaskState): TaskEvent | undefined {
   return (Events ?? []).findLast((event, at, events) => {
     if (event.DriverError || event.SetupError || event.DownloadError || event.ValidationError) return true;
-    if (event.Type !== "Terminated" || ASKED.has(events[at - 1]?.Type ?? "")) return false;
+    if (event.Type !== "Terminated" || REQUESTED_STOP_EVENTS.has(events[at - 1]?.Type ?? "")) return false;
     return event.ExitCode !== 0 || event.Signal !== 0 || isOutOfMemory(event);
   });
 }
 
-function sayFailure(task: string, event: TaskEvent): string {
+function describeFailure(task: string, event: TaskEvent): string {
   if (event.Type !== "Terminated") return `${task}: ${event.DisplayMessage || event.Type}`;
   if (isOutOfMemory(event)) return `${task} took more memory than it may have, and was killed`;
   if (event.Signal !== 0) return `${task} was ended by signal ${event.Signal}`;

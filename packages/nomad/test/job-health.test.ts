@@ -1,7 +1,7 @@
 import { describe, expect, test } from "@jest/globals";
 import { type Allocation, canonicalizeJob, type Deployment, type Evaluation, type Job } from "@steppe/structs";
 
-import { withCrash } from "../src/crash.js";
+import { withCrashingUntil } from "../src/crash.js";
 import { healthOf, type JobFacts } from "../src/job-health.js";
 
 const NOW_MS = Date.parse("2026-05-01T12:00:00Z");
@@ -88,9 +88,9 @@ describe("how a job is", () => {
     const at = (nowMs: number) => healthOf({ ...NOTHING, job: job(), allocations: [crashed], nowMs });
     const { State, ValidUntil = 0 } = at(NOW_MS);
     expect([State, ValidUntil]).toEqual(["crashing", agoNs(60 - 600)]);
-    expect(withCrash({ ID: "a1" }, crashed)).toEqual({ ID: "a1", CrashingUntil: ValidUntil });
+    expect(withCrashingUntil({ ID: "a1" }, crashed)).toEqual({ ID: "a1", CrashingUntil: ValidUntil });
     expect(at(ValidUntil / 1e6)).toEqual({ ...at(NOW_MS + 9e6), State: "healthy", Description: "" });
-    expect(withCrash({ ID: "a1" }, allocation("running"))).toEqual({ ID: "a1" });
+    expect(withCrashingUntil({ ID: "a1" }, allocation("running"))).toEqual({ ID: "a1" });
   });
 
   test("a roll-out, canaries that wait, and a roll-out that failed", () => {

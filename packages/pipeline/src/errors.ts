@@ -1,6 +1,6 @@
 import { defineErrors } from "@steppe/shared";
 
-/** The errors of the HTTP pipeline: the texts are those that the API's clients look at. */
+/** The errors of the HTTP pipeline. Clients match these texts. */
 export const httpErrors = defineErrors({
   invalidIndex: { message: "Invalid index", status: 400 },
   invalidWait: { message: "Invalid wait time", status: 400 },
@@ -31,12 +31,12 @@ export const httpErrors = defineErrors({
   permissionDenied: { message: "Permission denied", status: 403 },
   unsupported: { message: "{reason}", status: 501 },
   noLeader: { message: "No cluster leader", status: 500 },
-  /** A write that reached the leader, whose answer did not come back. */
+  /** A write reached the leader, but its response was lost. */
   unknownOutcome: {
     message: "The connection to the leader was lost while it worked on this write: it may or may not have been done",
     status: 500,
   },
-  /** The same of a request to another agent. */
+  /** A request reached another agent, but its response was lost. */
   answerLost: {
     message:
       "{address} in region {region} has taken this request and does not answer: it may or may not have been done. Look before you send it again",
@@ -47,7 +47,7 @@ export const httpErrors = defineErrors({
       "Region {region} has not answered within {seconds} s: it may or may not have been done. Look before you send it again",
     status: 502,
   },
-  /** Rejections of a leader link: the request never left this server, so that it may be sent again. */
+  /** The request never left this server, so it is safe to retry. */
   notSent: { message: "The leader cannot be reached", status: 500 },
   canceled: { message: "The client has gone", status: 499 },
   noRegionPath: { message: "No path to region", status: 404 },

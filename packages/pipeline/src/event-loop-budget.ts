@@ -1,13 +1,13 @@
 import { type Clock, EVENT_LOOP_BUDGET_MS } from "@steppe/shared";
 
-/** How many get on with their work in one turn; each does at least a little. */
-const RESUMED_PER_TURN = 8;
+/** The number of waiting tasks that are resumed per iteration. Each makes at least some progress. */
+const RESUMED_PER_ITERATION = 8;
 
 /**
- * Shares out the time of the event loop among those whose work is long. Without it sixteen requests that arrive together would each
- * take a slice in the same turn, and Raft's heartbeats wait for all of them.
+ * A time budget per event-loop iteration, shared by long-running tasks. Without it, sixteen simultaneous requests would
+ * each take a time slice in the same iteration, and Raft's heartbeats would wait for all of them.
  */
-export class Turns {
+export class EventLoopBudget {
   readonly #clock: Clock;
   readonly #budgetMs: number;
   #untilMs: number | undefined;
@@ -19,7 +19,7 @@ export class Turns {
     this.#clock = clock;
   }
 
-  /** Until when, on the monotonic clock, work may go on in this turn. */
+  /** The monotonic time until which work may continue in this iteration. */
   untilMs(): number {
     if (this.#untilMs === undefined) {
       this.#untilMs = this.#clock.monotonicMs() + this.#budgetMs;
@@ -28,12 +28,12 @@ export class Turns {
     return this.#untilMs;
   }
 
-  /** Whether the time of this turn is used up. */
+  /** Whether this iteration's budget is used up. */
   isOver(): boolean {
     return this.untilMs() < this.#clock.monotonicMs();
   }
 
-  /** Resolves in a later turn; those who came first go first. */
+  /** Resolves in a later iteration, in FIFO order. */
   next(): Promise<void> {
     this.#schedule();
     return new Promise((resolve) => this.#waiting.push(resolve));
@@ -44,7 +44,7 @@ export class Turns {
     this.#scheduled = true;
     setImmediate(() => {
       this.#scheduled = false;
-      for (const resume of this.#waiting.splice(0, RESUMED_PER_TURN)) resume();
+      for (const resume of this.#waiting.splice(0, RESUMED_PER_ITERATION)) resume();
       if (this.#waiting.length > 0) this.#schedule();
     });
   }

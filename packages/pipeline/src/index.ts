@@ -8,7 +8,7 @@ export {
   NODE_SECRET_HEADER,
   openAccess,
   sameSecret,
-  standInToken,
+  placeholderToken,
   unrestricted,
   type WorkloadClaims,
 } from "./messages/access.js";
@@ -16,11 +16,11 @@ export {
   type ApiRequest,
   type ApiResponse,
   bodyText,
-  collected,
+  bufferResponse,
   fromWireRequest,
   indexOf,
   makeRequest,
-  readdressed,
+  withUrl,
   TAKEN_OVER,
   toWireRequest,
   toWireResponse,
@@ -34,20 +34,20 @@ export { httpErrors } from "./errors.js";
 export {
   type HandlersWith,
   type LocalResult,
-  madeList,
-  type MadeList,
+  customList,
+  type CustomList,
   type ReadResult,
   type StreamResult,
   type WriteResult,
 } from "./dispatch/handler.js";
-export { createGuestMiddleware, type Middleware } from "./server/api-middleware.js";
+export { createEmbeddedMiddleware, type Middleware } from "./server/api-middleware.js";
 export { closeServer, createHttpServer, type HttpServerOptions, listen } from "./server/http-server.js";
 export { LeaderCalls } from "./dispatch/leader-calls.js";
 export { parseJsonBody, parseJsonText } from "./messages/json-body.js";
-export { answerLocally, type LocalDispatch, parseRequest } from "./dispatch/local-dispatch.js";
+export { serveLocally, type LocalDispatch, parseRequest } from "./dispatch/local-dispatch.js";
 export { type AnyRow, listSource, type ListSource } from "./lists/list-source.js";
-export { Turns } from "./event-loop-budget.js";
-export { type Metrics, ofNoJob, seriesFor, shownMetrics, type ShowsSeries } from "./dispatch/metrics.js";
+export { EventLoopBudget } from "./event-loop-budget.js";
+export { type Metrics, isPublicSeries, seriesFilterFor, renderMetrics, type SeriesFilter } from "./dispatch/metrics.js";
 export type { ConsistencyMode, ParsedRequest } from "./messages/parsed-request.js";
 export { followedRegion, type PipelineContext } from "./dispatch/pipeline-context.js";
 export { Pipeline, type PipelineOptions } from "./dispatch/pipeline.js";
@@ -67,7 +67,7 @@ export {
 export { type NodeHandler, NodeRouter } from "./dispatch/node-router.js";
 export { staticFiles } from "./server/static-files.js";
 export { parseWait, type WaitSpec } from "./blocking/wait-spec.js";
-export { webSocketSecret } from "./limits/shown-secrets.js";
+export { webSocketSecret } from "./limits/request-secrets.js";
 export { HttpLimiter, type HttpLimits } from "./limits/http-limiter.js";
 export { HttpHop } from "./regions/http-hop.js";
 export { type RegionCalls, regionCalls } from "./regions/region-calls.js";

@@ -319,7 +319,7 @@ export class SimulatedServer {
     const { consistency, driver, state } = running;
     const { mode, write, key } = JSON.parse(request.body!.toString()) as ClientRequest;
     if (write === undefined) {
-      if (mode === "stale" || (mode === "default" && consistency.leads)) return answer(state, key);
+      if (mode === "stale" || (mode === "default" && consistency.hasLeaderLease)) return answer(state, key);
       const verdict = await consistency.forRead(mode, request, undefined);
       return verdict === "local" ? answer(state, key) : verdict;
     }

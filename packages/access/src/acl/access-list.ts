@@ -3,13 +3,13 @@ import type { NamedRule, PolicyRules } from "@steppe/structs";
 import { Glob } from "@steppe/shared";
 import { DENY, expandRule, VARIABLE_CAPABILITIES } from "./capabilities.js";
 
-/** A set of capabilities; undefined is "denied", which no other rule can lift. */
+/** A set of capabilities. Undefined means denied, which no other rule for the same pattern can override. */
 type Grant = Set<string> | undefined;
 
-/** The rules for names that match a pattern, of all policies together. */
+/** The merged rules of all policies for one kind of name, by pattern. */
 class PatternRules {
   readonly #exact = new Map<string, Grant>();
-  /** Longest literal text first: of several globs that match, the one that says most about the name counts. */
+  /** Sorted by specificity, because the matching glob with the most literal characters wins. */
   #globs: { readonly glob: Glob; grant: Grant }[] = [];
 
   add(pattern: string, capabilities: readonly string[]): void {
@@ -23,19 +23,19 @@ class PatternRules {
     this.#globs.sort((a, b) => moreSpecific([a.glob], [b.glob]));
   }
 
-  /** What is granted for a name; undefined for nothing. */
+  /** The capabilities for a name, or undefined if it is denied or no rule matches. */
   find(name: string): Grant {
     if (this.#exact.has(name)) return this.#exact.get(name);
     return this.#globs.find(({ glob }) => glob.matches(name))?.grant;
   }
 
-  /** Every grant that there is. */
+  /** The grants of all patterns. */
   *grants(): Iterable<Grant> {
     yield* this.#exact.values();
     for (const { grant } of this.#globs) yield grant;
   }
 
-  /** The grant of `*` where no other rule could take a right away from any name. */
+  /** Whether `*` grants the capability, and no other rule could withhold it from any name. */
   grantsAll(capability: string): boolean {
     const everywhere = this.#globs.find(({ glob }) => glob.text === "*");
     if (!everywhere?.grant?.has(capability)) return false;
@@ -57,12 +57,12 @@ interface VariableRule {
 
 type Scope = "node" | "agent" | "operator" | "quota" | "plugin";
 
-/** Namespaces, pools and paths whose rights are remembered; names come from requests, so there is a bound. */
-const REMEMBERED_MAX = 4096;
+/** The size limit of each lookup cache. The names come from requests, so it needs one. */
+const CACHE_SIZE_MAX = 4096;
 
 /**
- * What a set of policies grants, compiled once: the union of their rules, where `deny` beats everything of the same pattern. Immutable;
- * a change of a policy makes a new one. A look-up costs a map access or two.
+ * The compiled permissions of a set of policies: the union of their rules, where `deny` overrides all other rules for
+ * the same pattern. It is immutable, and is replaced when a policy changes. A check costs one or two map lookups.
  */
 export class AccessList {
   readonly #namespaces = new PatternRules();
@@ -78,28 +78,28 @@ export class AccessList {
     this.#variables.sort((a, b) => moreSpecific([a.namespace, a.path], [b.namespace, b.path]));
   }
 
-  /** May do this in the namespace. */
+  /** Whether the capability is granted in the namespace. */
   namespace(capability: string, namespace: string): boolean {
     let grant = this.#byNamespace.get(namespace);
     if (grant === undefined && !this.#byNamespace.has(namespace)) {
       grant = this.#namespaces.find(namespace);
-      remember(this.#byNamespace, namespace, grant);
+      addToCache(this.#byNamespace, namespace, grant);
     }
     return grant?.has(capability) ?? false;
   }
 
-  /** May do this in some namespace, though perhaps in none that exists. */
+  /** Whether any namespace rule grants the capability, even one that matches no existing namespace. */
   someNamespace(capability: string): boolean {
     for (const grant of this.#namespaces.grants()) if (grant?.has(capability)) return true;
     return false;
   }
 
-  /** May do this in every namespace. */
+  /** Whether the capability is granted in every namespace. */
   everyNamespace(capability: string): boolean {
     return this.#namespaces.grantsAll(capability);
   }
 
-  /** Has any right in the namespace: it may be known that it exists. */
+  /** Whether any capability is granted in the namespace, so that the caller may learn that it exists. */
   knowsNamespace(namespace: string): boolean {
     if ((this.#namespaces.find(namespace)?.size ?? 0) > 0) return true;
     return this.#variables.some((rule) => rule.grant !== undefined && rule.namespace.matches(namespace));
@@ -122,18 +122,18 @@ export class AccessList {
     return this.#scopes.get(scope as Scope)?.has(capability) ?? false;
   }
 
-  /** May do this with the variable. Of the rules that match both names, the one that fixes most of them counts. */
+  /** Whether the operation is allowed on the variable. The most specific rule that matches namespace and path wins. */
   variable(operation: string, namespace: string, path: string): boolean {
     const key = `${namespace}\0${path}`;
     let grant = this.#byVariable.get(key);
     if (grant === undefined && !this.#byVariable.has(key)) {
       grant = this.#variables.find((rule) => rule.path.matches(path) && rule.namespace.matches(namespace))?.grant;
-      remember(this.#byVariable, key, grant);
+      addToCache(this.#byVariable, key, grant);
     }
     return grant?.has(operation) ?? false;
   }
 
-  /** May do this with some variable of the namespace, or of any (`*`), though perhaps with none that exists. */
+  /** Whether any rule allows the operation on some path in the namespace, or in any namespace (`*`). */
   someVariable(operation: string, namespace: string): boolean {
     const inNamespace = (rule: VariableRule): boolean => namespace === "*" || rule.namespace.matches(namespace);
     return this.#variables.some((rule) => rule.grant?.has(operation) === true && inNamespace(rule));
@@ -171,7 +171,7 @@ export class AccessList {
   }
 }
 
-/** Orders patterns: first the one that fixes more characters, and of two that fix as many the one with fewer stars. */
+/** Sorts patterns by specificity: more literal characters first, and then fewer stars. */
 function moreSpecific(a: readonly Glob[], b: readonly Glob[]): number {
   const sum = (globs: readonly Glob[], of: (glob: Glob) => number): number =>
     globs.reduce((total, glob) => total + of(glob), 0);
@@ -184,7 +184,7 @@ function addNamed(rules: PatternRules, named: readonly NamedRule[] | null): void
   for (const rule of named ?? []) rules.add(rule.Name, rule.Capabilities ?? []);
 }
 
-function remember(map: Map<string, Grant>, key: string, grant: Grant): void {
-  if (map.size >= REMEMBERED_MAX) map.clear();
+function addToCache(map: Map<string, Grant>, key: string, grant: Grant): void {
+  if (map.size >= CACHE_SIZE_MAX) map.clear();
   map.set(key, grant);
 }

@@ -25,28 +25,28 @@ export interface AclSystemOptions {
   readonly verifier: IdentityVerifier;
 }
 
-interface Known {
+interface CachedIdentity {
   readonly identity: Identity;
   readonly expiresAtMs: number;
   /** The allocation that the identity is bound to. */
   readonly allocationID?: string;
 }
 
-/** Callers that are remembered; whoever is not is looked up again. */
-const KNOWN_MAX = 10_000;
-/** How long a follower waits for what the leader has, before it calls a token unknown. */
+/** The size limit of the caches of identities and access lists. A full cache is cleared. */
+const CACHE_SIZE_MAX = 10_000;
+/** How long a follower tries to catch up with the leader before it rejects an unknown token. */
 const CATCH_UP_MS = 500;
 const ANONYMOUS_POLICY = "anonymous";
 const NEVER = Infinity;
 
 /**
- * Access by tokens, roles and policies. What a token grants is worked out once and kept until one of its parts changes: a request costs
- * a look-up by its secret. What the state holds is what counts, on every server: there is no time during which a revoked token still works
- * on the leader.
+ * Access control by tokens, roles and policies. A token's permissions are cached until the token, a role or a policy
+ * changes, so a request costs one lookup by its secret. The cache has no TTL: every server invalidates it when it
+ * applies the change, so a revoked token stops working on the leader at once.
  */
 export class AclSystem implements AccessControl {
   readonly #options: AclSystemOptions;
-  readonly #known = new Map<string, Known>();
+  readonly #cache = new Map<string, CachedIdentity>();
   readonly #lists = new Map<string, GrantedList>();
   #anonymous: Identity | undefined;
   #listCount = 0;
@@ -54,35 +54,36 @@ export class AclSystem implements AccessControl {
   constructor(options: AclSystemOptions) {
     this.#options = options;
     options.state.subscribe((changes) => this.#observe(changes));
-    options.state.onRestore(() => this.#forgetAll());
+    options.state.onRestore(() => this.#clearCaches());
   }
 
   authenticate(request: ApiRequest): Identity | Promise<Identity> {
     const secret = secretOf(request);
-    if (secret === "") return this.#nobody();
+    if (secret === "") return this.#anonymousIdentity();
     return this.#resolve(secret) ?? this.#resolveSlowly(secret);
   }
 
   authorize(identity: Identity, endpoint: Endpoint, namespace: string): void {
     if (identity.management) return;
     if (endpoint.tasks === true && identity.workload?.namespace === namespace) return;
-    // A list of all namespaces has the rows of those that the caller may see; an object's namespace only its handler knows.
+    // Accept the capability in any namespace here. Lists of `*` are filtered by row, and a handler checks an object's
+    // own namespace.
     const anywhere = endpoint.namespaceOf === "object" || namespace === "*";
     if (!identity.allows(endpoint.capability, anywhere ? undefined : namespace)) throw aclErrors.permissionDenied();
   }
 
-  /** The caller, from memory or the state; undefined where that takes longer. @throws 403 */
+  /** Resolves a secret from the cache or the local state. Undefined if neither has it. @throws 403 */
   #resolve(secret: string): Identity | undefined {
-    const known = this.#known.get(secret);
-    if (known !== undefined) {
-      this.#check(known);
-      return known.identity;
+    const cached = this.#cache.get(secret);
+    if (cached !== undefined) {
+      this.#check(cached);
+      return cached.identity;
     }
     const [token] = this.#options.state.byIndex("aclTokens", "bySecret", secret);
-    return token === undefined ? undefined : this.#remember(secret, this.#ofToken(token));
+    return token === undefined ? undefined : this.#addToCache(secret, this.#tokenIdentity(token));
   }
 
-  /** Whoever the state does not know: a workload, or somebody whose token has not come to this follower yet. */
+  /** Resolves a workload identity, or a token that this follower has not replicated yet. */
   async #resolveSlowly(secret: string): Promise<Identity> {
     if (isJwt(secret)) return this.#resolveWorkload(secret);
     const { raft, clock } = this.#options;
@@ -103,35 +104,35 @@ export class AclSystem implements AccessControl {
       throw aclErrors.permissionDenied({}, error);
     }
     const { workload, expiresAtMs } = verified;
-    const granted = this.#list(this.#workloadPolicies(workload));
+    const granted = this.#accessList(this.#workloadPolicies(workload));
     const identity = new WorkloadIdentity(granted, workload);
-    return this.#remember(jwt, { identity, expiresAtMs, allocationID: workload.allocationID });
+    return this.#addToCache(jwt, { identity, expiresAtMs, allocationID: workload.allocationID });
   }
 
-  #remember(secret: string, known: Known): Identity {
-    this.#check(known);
-    if (this.#known.size >= KNOWN_MAX) this.#known.clear();
-    this.#known.set(secret, known);
-    return known.identity;
+  #addToCache(secret: string, cached: CachedIdentity): Identity {
+    this.#check(cached);
+    if (this.#cache.size >= CACHE_SIZE_MAX) this.#cache.clear();
+    this.#cache.set(secret, cached);
+    return cached.identity;
   }
 
-  /** @throws 403 where the time is over */
-  #check({ expiresAtMs, allocationID }: Known): void {
+  /** @throws 403 if the token has expired, or the workload's allocation is terminal */
+  #check({ expiresAtMs, allocationID }: CachedIdentity): void {
     if (expiresAtMs !== NEVER && expiresAtMs <= this.#options.clock.nowMs()) throw aclErrors.tokenExpired();
     if (allocationID === undefined) return;
     const alloc = this.#options.state.get("allocations", allocationID);
-    // What has ended has no business here any more, however long its identity is valid.
-    if (alloc === undefined || ENDED.has(alloc.ClientStatus)) throw aclErrors.permissionDenied();
+    // A finished allocation loses access even if its identity has not expired.
+    if (alloc === undefined || TERMINAL_STATUSES.has(alloc.ClientStatus)) throw aclErrors.permissionDenied();
   }
 
-  #nobody(): Identity {
-    return (this.#anonymous ??= new PolicyIdentity(this.#list([ANONYMOUS_POLICY]), ANONYMOUS_TOKEN, "anonymous"));
+  #anonymousIdentity(): Identity {
+    return (this.#anonymous ??= new PolicyIdentity(this.#accessList([ANONYMOUS_POLICY]), ANONYMOUS_TOKEN, "anonymous"));
   }
 
-  #ofToken(token: AclToken): Known {
+  #tokenIdentity(token: AclToken): CachedIdentity {
     const expiresAtMs = token.ExpirationTime === null ? NEVER : Date.parse(token.ExpirationTime);
     if (token.Type === TokenType.management) return { identity: unrestricted("management", token), expiresAtMs };
-    const granted = this.#list(this.#tokenPolicies(token));
+    const granted = this.#accessList(this.#tokenPolicies(token));
     return { identity: new PolicyIdentity(granted, token, token.AccessorID), expiresAtMs };
   }
 
@@ -151,8 +152,8 @@ export class AclSystem implements AccessControl {
       .map((policy) => policy.Name);
   }
 
-  /** The rights of policies by name; those that do not exist grant nothing. */
-  #list(names: readonly string[]): GrantedList {
+  /** The compiled permissions of the named policies. Policies that do not exist grant nothing. */
+  #accessList(names: readonly string[]): GrantedList {
     const sorted = [...names].sort();
     const id = sorted.join("\0");
     let granted = this.#lists.get(id);
@@ -160,7 +161,7 @@ export class AclSystem implements AccessControl {
       const { state } = this.#options;
       const rules = sorted.flatMap((name) => state.get("aclPolicies", name)?.RulesJSON ?? []);
       granted = { key: `policies ${++this.#listCount}`, list: new AccessList(rules), policies: sorted };
-      if (this.#lists.size >= KNOWN_MAX) this.#lists.clear();
+      if (this.#lists.size >= CACHE_SIZE_MAX) this.#lists.clear();
       this.#lists.set(id, granted);
     }
     return granted;
@@ -168,24 +169,24 @@ export class AclSystem implements AccessControl {
 
   #observe(changes: readonly Change[]): void {
     for (const change of changes) {
-      if (change.table === "aclTokens" && change.before !== undefined) this.#known.delete(change.before.SecretID);
+      if (change.table === "aclTokens" && change.before !== undefined) this.#cache.delete(change.before.SecretID);
       if (change.table === "aclPolicies" || change.table === "aclRoles" || change.table === "rootKeys")
-        return this.#forgetAll();
+        return this.#clearCaches();
     }
   }
 
-  #forgetAll(): void {
-    this.#known.clear();
+  #clearCaches(): void {
+    this.#cache.clear();
     this.#lists.clear();
     this.#anonymous = undefined;
   }
 }
 
-const ENDED: ReadonlySet<string> = new Set(["complete", "failed", "lost"]);
+const TERMINAL_STATUSES: ReadonlySet<string> = new Set(["complete", "failed", "lost"]);
 
 /**
- * The secret that a request shows, "" for none: the header `X-Nomad-Token`, or a bearer's; of a WebSocket, whose headers a browser's page cannot
- * set, among the protocols that it offers.
+ * The request's token secret, or "" if it has none. It comes from `X-Nomad-Token`, a bearer token, or the WebSocket
+ * subprotocols (browsers cannot set other headers on a WebSocket).
  */
 export function secretOf(request: Pick<ApiRequest, "header">): string {
   const token = request.header("x-nomad-token");
@@ -196,17 +197,17 @@ export function secretOf(request: Pick<ApiRequest, "header">): string {
   return authorization.slice(7).trim();
 }
 
-/** The token of `Authorization: Bearer`; undefined where there is none. */
+/** The token in `Authorization: Bearer`, or undefined. */
 export function bearerOf(request: Pick<ApiRequest, "header">): string | undefined {
   return /^Bearer\s+(\S+)\s*$/i.exec(request.header("authorization") ?? "")?.[1];
 }
 
-/** The same request as far as access is concerned, with the one header that `secretOf` looks at first: for APIs that spell it otherwise. */
+/** Puts a token into the header that `secretOf` reads first, for APIs that use other headers. */
 export function withToken(request: ApiRequest, token: string): ApiRequest {
   return withChanges(request, { headers: { "x-nomad-token": token, authorization: undefined } });
 }
 
-/** Three parts between dots: nothing that a token's secret can be. */
+/** A JWT has three parts separated by dots, which a token's secret never has. */
 function isJwt(secret: string): boolean {
   return secret.length > 100 && secret.split(".").length === 3;
 }

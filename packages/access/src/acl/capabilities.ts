@@ -1,6 +1,6 @@
 /**
- * What the coarse policies of rules stand for (ACL policy specification, "Namespace rules" and following), and which
- * capabilities there are.
+ * All capabilities, and the coarse policies (`read`, `write`, ...) that stand for sets of them. Source: Nomad's ACL
+ * policy specification, "Namespace rules" and the following sections.
  */
 
 const NAMESPACE_READ = [
@@ -35,7 +35,7 @@ const NAMESPACE_WRITE = [
 
 const NAMESPACE_SCALE = ["list-scaling-policies", "read-scaling-policy", "read-job-scaling", "scale-job"] as const;
 
-/** Parts of what `submit-job` and others grant as a whole. */
+/** Fine-grained capabilities that no coarse policy includes. */
 const NAMESPACE_FINE = [
   "alloc-node-exec",
   "csi-register-plugin",
@@ -63,7 +63,7 @@ const NAMESPACE_FINE = [
 export const DENY = "deny";
 
 interface RuleKind {
-  /** Coarse policies with the capabilities that they stand for; `deny` takes everything. */
+  /** The capabilities of each coarse policy. `deny` revokes all. */
   readonly policies: Readonly<Record<string, readonly string[]>>;
   readonly capabilities: ReadonlySet<string>;
 }
@@ -76,7 +76,7 @@ const kind = (policies: Record<string, readonly string[]>, more: readonly string
 const OPERATOR_READ = ["read", "keyring-read", "license-read"];
 const OPERATOR_FINE = ["snapshot-save", "keyring-rotate", "keyring-delete"];
 
-/** Each kind of rule. */
+/** The coarse policies and valid capabilities of each kind of rule. */
 export const RULE_KINDS = {
   namespace: kind({ read: NAMESPACE_READ, write: NAMESPACE_WRITE, scale: NAMESPACE_SCALE }, NAMESPACE_FINE),
   node_pool: kind({ read: ["read"], write: ["read", "write", "delete"] }),
@@ -102,7 +102,7 @@ export const VARIABLE_CAPABILITIES: Readonly<Record<string, readonly string[]>> 
   deny: [DENY],
 };
 
-/** What `policy` and `capabilities` of a rule come to, each once. */
+/** The union of a rule's `capabilities` and those of its coarse `policy`. */
 export function expandRule(name: RuleKindName, policy: string, capabilities: readonly string[]): string[] {
   return [...new Set([...(RULE_KINDS[name].policies[policy] ?? []), ...capabilities])];
 }

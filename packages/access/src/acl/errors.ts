@@ -1,6 +1,6 @@
 import { defineErrors } from "@steppe/shared";
 
-/** What the ACL system refuses. The texts are those that Nomad's clients know. */
+/** The errors of the ACL system. Nomad's clients match these texts. */
 export const aclErrors = defineErrors({
   disabled: { message: "ACL support disabled", status: 400 },
   permissionDenied: { message: "Permission denied", status: 403 },

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 
-/** The hash of what an object says, by which regions see that their copies are the same. */
+/** A hash of an object's content, by which regions compare their replicas. */
 export function contentHash(...parts: readonly unknown[]): string {
   return createHash("sha256").update(JSON.stringify(parts)).digest("base64");
 }

@@ -1,25 +1,25 @@
 import type { AclToken } from "@steppe/structs";
 
-import { type Identity, standInToken, type WorkloadClaims } from "@steppe/pipeline";
+import { type Identity, placeholderToken, type WorkloadClaims } from "@steppe/pipeline";
 import type { AccessList } from "./access-list.js";
 import { type Capability, requirementOf } from "./requirement.js";
 
-/** What those are who show no token. */
-export const ANONYMOUS_TOKEN = standInToken({
+/** The token of callers that send none. */
+export const ANONYMOUS_TOKEN = placeholderToken({
   AccessorID: "anonymous",
   SecretID: "",
   Name: "Anonymous Token",
   Policies: Object.freeze(["anonymous"]) as string[],
 });
 
-/** The rights of a set of policies, with a key that no other set of rules ever has. */
+/** The compiled permissions of a set of policies. `key` is never reused for other rules. */
 export interface GrantedList {
   readonly key: string;
   readonly list: AccessList;
   readonly policies: readonly string[];
 }
 
-/** The rights that policies grant, to a token or to nobody in particular. */
+/** A caller whose permissions come from policies: a token's holder, or the anonymous caller. */
 export class PolicyIdentity implements Identity {
   readonly key: string;
   readonly management = false;
@@ -66,7 +66,7 @@ export class PolicyIdentity implements Identity {
 
   protected has({ scope, name }: Capability, namespace: string | undefined): boolean {
     switch (scope) {
-      // Which rows, the handler says.
+      // The handler checks these itself, for each row.
       case "none":
       case "any":
       case "variables":
@@ -85,9 +85,9 @@ export class PolicyIdentity implements Identity {
 }
 
 /**
- * A workload: what the policies attached to its job grant, and what every workload may (concepts, "Workload identity"): read the
- * variables of its task, its group and its job, and the services of its namespace. Names are compared as they are: a job may have a star
- * in its name, which is no pattern.
+ * A workload. It has the policies that are attached to its job, and may always read the variables of its task, group
+ * and job, and the services of its namespace (Nomad's documentation, "Workload identity"). Paths are compared
+ * literally, because a star in a job's name is not a pattern.
  */
 export class WorkloadIdentity extends PolicyIdentity {
   override readonly key: string;

@@ -13,7 +13,7 @@ const VOLUME_PATTERN = /^[a-zA-Z0-9*_-]{1,128}$/;
 type Block = Readonly<Record<string, unknown>>;
 
 /**
- * Reads the rules of a policy, in HCL or JSON, and checks them.
+ * Parses and validates a policy's rules, in HCL or JSON.
  * @throws `rulesInvalid` with the reason
  */
 export function parsePolicyRules(source: string): PolicyRules {
@@ -56,7 +56,7 @@ function asBlock(value: unknown, what: string): Block {
   return value as Block;
 }
 
-/** A block that may stand once; HCL as JSON wraps it in a list. */
+/** A block that may occur only once. HCL's JSON form wraps it in a list. */
 function singleBlock(root: Block, name: string): Block | undefined {
   const value = root[name];
   if (value === undefined || value === null) return undefined;
@@ -65,7 +65,10 @@ function singleBlock(root: Block, name: string): Block | undefined {
   return value.length === 0 ? undefined : asBlock(value[0], `"${name}"`);
 }
 
-/** Blocks with a label, as pairs of label and body: `{label: body | body[]}`, or a list of such. A block without one is for `default`. */
+/**
+ * Labelled blocks as pairs of label and body, from `{label: body | body[]}` or a list of such objects. A block without
+ * a label is for `default`.
+ */
 function labelledBlocks(root: Block, name: string): [string, Block][] {
   const value = root[name];
   if (value === undefined || value === null) return [];

@@ -1,9 +1,9 @@
 import type { AuthMethod } from "@steppe/structs";
 
-/** What is read in the place of a secret. Written back, it leaves the secret as it is. */
+/** Replaces a secret in responses. An update that sends it back leaves the secret unchanged. */
 export const REDACTED = "redacted";
 
-/** An auth method as it is shown: without what proves to the provider who we are. */
+/** An auth method as clients see it: without the client secret and private key. */
 export function withoutSecrets(method: AuthMethod): AuthMethod {
   const { Config: config } = method;
   const assertion = config.OIDCClientAssertion;

@@ -9,7 +9,7 @@ import {
 } from "@steppe/state";
 import { BUILT_IN_NODE_POOLS, CONSUL_ANONYMOUS_ACCESSOR } from "@steppe/structs";
 
-/** Rows as they go from region to region. */
+/** A row as it is replicated between regions. */
 export type Row = Readonly<Record<string, unknown>> & { readonly ModifyIndex: number };
 
 interface Proposal<N extends CommandName = CommandName> {
@@ -17,19 +17,19 @@ interface Proposal<N extends CommandName = CommandName> {
   readonly payload: PayloadOf<N>;
 }
 
-/** A table that all regions have a copy of, and how rows of it are written and removed. */
+/** A table that is replicated to all regions, with the commands that write and delete its rows. */
 interface Declaration<T extends TableName> {
   readonly table: T;
-  /** Rows that this region has for itself are neither sent nor touched. Default: there are none. */
+  /** Selects the replicated rows. Others are local to their region, and are neither sent nor changed. Default: all. */
   readonly includes?: (row: RowOf<T>, view: Pick<ReadView, "get">) => boolean;
   readonly upsert: (rows: RowOf<T>[]) => Proposal;
   readonly remove: (keys: string[]) => Proposal;
-  /** What is held here though the authoritative region does not have it: looked at again with the next answer. */
-  readonly holds?: (view: Pick<ReadView, "byIndex">, key: string) => boolean;
+  /** Whether a row must stay although the authoritative region lacks it. This is checked again on the next sync. */
+  readonly mustKeep?: (view: Pick<ReadView, "byIndex">, key: string) => boolean;
 }
 
-/** The same for whoever loops over the tables: of a row only what all rows have is known. */
-export interface ReplicatedTable extends Pick<Declaration<TableName>, "table" | "remove" | "holds"> {
+/** A `Declaration` with its row type erased, for code that loops over the tables. */
+export interface ReplicatedTable extends Pick<Declaration<TableName>, "table" | "remove" | "mustKeep"> {
   readonly keyOf: (row: Row) => string;
   readonly includes: (row: Row, view: Pick<ReadView, "get">) => boolean;
   readonly upsert: (rows: Row[]) => Proposal;
@@ -37,13 +37,15 @@ export interface ReplicatedTable extends Pick<Declaration<TableName>, "table" | 
 
 const propose = <N extends CommandName>(name: N, payload: PayloadOf<N>): Proposal => ({ name, payload }) as Proposal;
 
-/** The only place where a row's type is let go: each declaration is given rows of its own table and no others. */
+/** Erases a declaration's row type. The cast is safe, because a declaration receives only rows of its own table. */
 function replicated<T extends TableName>(declaration: Declaration<T>): ReplicatedTable {
   const erased = { includes: () => true, ...declaration, keyOf: tables[declaration.table].key };
   return erased as unknown as ReplicatedTable;
 }
 
-/** What is written in the authoritative region and copied by all others, by the name in the address it is asked for. */
+/**
+ * The tables that all regions replicate from the authoritative one, by their name in the replication endpoint's path.
+ */
 export const REPLICATED_TABLES: Readonly<Record<string, ReplicatedTable>> = {
   quotas: replicated({
     table: "quotas",
@@ -52,19 +54,19 @@ export const REPLICATED_TABLES: Readonly<Record<string, ReplicatedTable>> = {
   }),
   namespaces: replicated({
     table: "namespaces",
-    // Every region has one from the start.
+    // Every region has its own default namespace.
     includes: (row) => row.Name !== "default",
     upsert: (namespaces) => propose("namespaceUpsert", { namespaces }),
     remove: (names) => propose("namespaceDelete", { names, keepWanted: true }),
   }),
   "node-pools": replicated({
     table: "nodePools",
-    // Every region has these from the start.
+    // Every region has its own built-in pools.
     includes: (row) => !BUILT_IN_NODE_POOLS.has(row.Name),
     upsert: (pools) => propose("nodePoolUpsert", { pools }),
     remove: (names) => propose("nodePoolDelete", { names, keepWanted: true }),
-    // A node whose configuration names a pool that there is not yet brings it along.
-    holds: (view, name) => view.byIndex("nodes", "byPool", name).length > 0,
+    // A node that registers in an unknown pool creates that pool locally.
+    mustKeep: (view, name) => view.byIndex("nodes", "byPool", name).length > 0,
   }),
   policies: replicated({
     table: "aclPolicies",
@@ -73,7 +75,7 @@ export const REPLICATED_TABLES: Readonly<Record<string, ReplicatedTable>> = {
   }),
   roles: replicated({
     table: "aclRoles",
-    // Policies come on a way of their own, and may come later.
+    // Policies are replicated separately, and may arrive later.
     upsert: (roles) => propose("aclRoleUpsert", { roles, checkPolicies: false }),
     remove: (ids) => propose("aclRoleDelete", { ids }),
   }),
@@ -96,7 +98,7 @@ export const REPLICATED_TABLES: Readonly<Record<string, ReplicatedTable>> = {
   "consul-policies": consulTable("consulPolicies"),
   "consul-roles": consulTable("consulRoles"),
   "consul-binding-rules": consulTable("consulBindingRules"),
-  // What a token may do goes where the token goes.
+  // A token's grants are replicated if the token is.
   "consul-token-grants": consulTable(
     "consulTokenGrants",
     (row, view) =>
@@ -105,7 +107,7 @@ export const REPLICATED_TABLES: Readonly<Record<string, ReplicatedTable>> = {
 };
 
 function consulTable<T extends ConsulAclTable>(table: T, includes?: Declaration<T>["includes"]): ReplicatedTable {
-  // The command takes the rows of any of these tables, which its payload's type cannot say of a table that is not known here.
+  // The command accepts rows of any of these tables, but its payload type cannot express that for a generic `T`.
   const copy = (rows: RowOf<T>[], keys: string[]): Proposal =>
     propose("consulAclCopy", { table, rows, keys } as unknown as PayloadOf<"consulAclCopy">);
   return replicated<T>({
@@ -116,10 +118,10 @@ function consulTable<T extends ConsulAclTable>(table: T, includes?: Declaration<
   });
 }
 
-/** What one region tells another of a table. */
-export interface ReplicationAnswer {
-  /** Of the rows that there are, those that were changed after the index that was asked for. */
+/** The authoritative region's response about one table. */
+export interface ReplicationResponse {
+  /** The rows that have changed after the requested index. */
   readonly Rows: readonly Row[];
-  /** Of all rows that there are. */
+  /** The keys of all rows, from which the replica detects deletions. */
   readonly Keys: readonly string[];
 }

@@ -1,16 +1,16 @@
-/** A capability out of the table of endpoints, taken apart. */
+/** One parsed capability from the endpoint table. */
 export interface Capability {
-  /** `namespace` for those without a prefix; `none`, `any` and `management` are words of their own. */
+  /** The prefix before the colon, or `namespace` if there is none. Each of the `KEYWORDS` is its own scope. */
   readonly scope: string;
   readonly name: string;
 }
 
-/** One of these lists must be granted, as a whole. */
+/** Alternatives, of which one must be granted in full. */
 export type Requirement = readonly (readonly Capability[])[];
 
 const requirements = new Map<string, Requirement>();
 
-/** What an endpoint's `capability` asks for: `a|b` is one of them, `a+b` both. */
+/** Parses an endpoint's `capability`: `a|b` needs either, and `a+b` needs both. */
 export function requirementOf(text: string): Requirement {
   let requirement = requirements.get(text);
   if (requirement === undefined) {
@@ -22,12 +22,15 @@ export function requirementOf(text: string): Requirement {
 
 function parseCapability(text: string): Capability {
   const colon = text.indexOf(":");
-  if (colon < 0) return { scope: WORDS.has(text) ? text : "namespace", name: text };
+  if (colon < 0) return { scope: KEYWORDS.has(text) ? text : "namespace", name: text };
   return { scope: text.slice(0, colon), name: text.slice(colon + 1) };
 }
 
 /**
- * `none`: open to everybody. `any`: whoever asks sees what is theirs; the handler looks. `any-namespace`: some right in the namespace.
- * `management`: a management token.
+ * Capabilities with a special meaning:
+ * - `none`: no permission is needed.
+ * - `any`: any caller, and the handler filters the response.
+ * - `any-namespace`: any capability in the namespace.
+ * - `management`: a management token.
  */
-const WORDS: ReadonlySet<string> = new Set(["none", "any", "any-namespace", "management"]);
+const KEYWORDS: ReadonlySet<string> = new Set(["none", "any", "any-namespace", "management"]);

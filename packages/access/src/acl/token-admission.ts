@@ -19,7 +19,7 @@ export interface TokenAdmission {
 
 const refuse = (reason: string): Error => aclErrors.tokenInvalid({ reason });
 
-/** The token that is to be stored for a request; `existing` is the one that it changes. @throws 400 */
+/** Validates a request and returns the token to store. `existing` is the token that it updates. @throws 400 */
 export function admitToken(
   context: TokenAdmission,
   request: AclTokenRequest,
@@ -40,13 +40,13 @@ export function admitToken(
   if (existing) return changedToken(existing, request, links);
   const nowMs = context.clock.nowMs();
   const expiry = expirationOf(request, nowMs, context.acl);
-  const ids = request.SecretID === "" ? {} : broughtIDs(context, request);
+  const ids = request.SecretID === "" ? {} : importedIDs(context, request);
   const fields = { ...expiry, ...ids, Name: name, Type: type, ...links, Global: request.Global };
   return newToken(context.random, fields, nowMs);
 }
 
-/** The IDs of a token that was made elsewhere. @throws 400 */
-function broughtIDs({ view }: TokenAdmission, request: AclTokenRequest): Pick<AclToken, "AccessorID" | "SecretID"> {
+/** Validates the IDs of a token that is imported from elsewhere. @throws 400 */
+function importedIDs({ view }: TokenAdmission, request: AclTokenRequest): Pick<AclToken, "AccessorID" | "SecretID"> {
   const { AccessorID, SecretID, Type } = request;
   if (Type === TokenType.management) throw refuse("management tokens cannot be brought along: make a new one");
   if (!UUID.test(AccessorID) || !UUID.test(SecretID)) throw refuse("AccessorID and SecretID must be UUIDs");
@@ -66,7 +66,7 @@ function changedToken(existing: AclToken, request: AclTokenRequest, links: Token
   return withHash({ ...existing, Name: request.Name, Type: request.Type, ...links });
 }
 
-/** A token with an accessor and a secret of its own. */
+/** Creates a token, with a random accessor ID and secret unless they are given. */
 export function newToken(
   random: Random,
   fields: Pick<AclToken, "Name" | "Type" | "Policies" | "Roles" | "Global"> &
@@ -104,7 +104,7 @@ function resolveRoles(view: TokenAdmission["view"], links: readonly RoleLink[]):
   return [...new Map(resolved.map((link) => [link.ID, link])).values()];
 }
 
-/** The end of a new token, from a time or a length of time. */
+/** Validates a new token's expiration, given as a time or as a TTL. */
 export function expirationOf(
   { ExpirationTTL: ttl, ExpirationTime: time }: Pick<AclTokenRequest, "ExpirationTTL" | "ExpirationTime">,
   nowMs: number,
@@ -127,17 +127,17 @@ export function expirationOf(
   };
 }
 
-/** A duration as clients send it (a text, or nanoseconds) in nanoseconds; 0 where it is absent. */
-export function durationOf(value: unknown, what: string, failure: (reason: string) => Error, leastNs = 0): number {
+/** Parses a duration string or a number of nanoseconds. Returns nanoseconds, or 0 if it is absent. */
+export function durationOf(value: unknown, what: string, failure: (reason: string) => Error, minNs = 0): number {
   if (value === null || value === undefined || value === "") return 0;
   const ns = typeof value === "number" ? value : typeof value === "string" ? parseDuration(value) : undefined;
-  if (ns === undefined || !Number.isSafeInteger(ns) || ns < leastNs) throw failure(`${what} is not a duration`);
+  if (ns === undefined || !Number.isSafeInteger(ns) || ns < minNs) throw failure(`${what} is not a duration`);
   return ns;
 }
 
 const unique = (names: readonly string[]): string[] => [...new Set(names)];
 
-/** The secret that the operator has chosen for the first token. @throws 400 */
+/** Validates the secret that the operator has chosen for the bootstrap token. @throws 400 */
 export function checkedBootstrapSecret(secret: string): string {
   if (!UUID.test(secret)) throw aclErrors.bootstrapSecret();
   return secret;

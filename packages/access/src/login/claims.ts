@@ -2,13 +2,13 @@ import { compileFilter, type RowSchema } from "@steppe/api";
 import type { ReadView } from "@steppe/state";
 import { type AuthMethod, type AuthMethodConfig, type BindingRule, type RoleLink, makeRecord } from "@steppe/structs";
 
-/** What a provider says of somebody, under the names that the auth method gives it: what selectors and bind names see. */
+/** A provider's claims under the names of the auth method's mappings. Selectors and bind names refer to these. */
 export interface MappedClaims {
   readonly value: Readonly<Record<string, string>>;
   readonly list: Readonly<Record<string, readonly string[]>>;
 }
 
-/** What somebody gets who has logged in. */
+/** The permissions that a login receives. */
 export interface Bindings {
   readonly management: boolean;
   readonly policies: readonly string[];
@@ -25,7 +25,7 @@ const CLAIMS_SCHEMA: RowSchema = {
   },
 };
 
-/** Claims that a mapping names and the provider does not give are left out. */
+/** Applies the method's claim mappings. Claims that the provider has not sent are omitted. */
 export function mapClaims(claims: Claims, config: AuthMethodConfig): MappedClaims {
   const value = makeRecord<string>();
   for (const [claim, name] of Object.entries(config.ClaimMappings ?? {})) {
@@ -61,12 +61,12 @@ function textOf(value: unknown): string | undefined {
   return typeof value === "number" || typeof value === "boolean" ? String(value) : undefined;
 }
 
-/** Checks a selector. @throws 400 where it is no expression */
+/** Validates a binding rule's selector. @throws 400 */
 export function checkSelector(text: string): void {
   if (text !== "") compileFilter(text, CLAIMS_SCHEMA);
 }
 
-/** What the rules of the method give; policies and roles that do not exist give nothing. */
+/** Evaluates a method's binding rules. Policies and roles that do not exist are skipped. */
 export function bindingsOf(view: ReadView, method: AuthMethod, claims: MappedClaims): Bindings {
   const policies = new Set<string>();
   const roles = new Map<string, RoleLink>();
@@ -74,7 +74,7 @@ export function bindingsOf(view: ReadView, method: AuthMethod, claims: MappedCla
   for (const rule of view.byIndex("bindingRules", "byMethod", method.Name)) {
     if (!selects(rule, claims)) continue;
     const name = interpolate(rule.BindName, claims.value);
-    // What the claims do not say must not become the name of something else.
+    // Skip a rule whose claim is missing, because the partial name could match another policy or role.
     if (name === undefined) continue;
     if (rule.BindType === "management") management = true;
     else if (rule.BindType === "policy" && view.get("aclPolicies", name)) policies.add(name);
@@ -91,12 +91,12 @@ export function selects({ Selector: selector }: Pick<BindingRule, "Selector">, c
   try {
     return compileFilter(selector, CLAIMS_SCHEMA).matches(claims);
   } catch {
-    // A claim that is not there, or of another kind than the selector takes it for: no match.
+    // A missing claim, or one of another type than the selector expects, does not match.
     return false;
   }
 }
 
-/** Replaces `${value.NAME}` and the given names; undefined where a value is not there. */
+/** Substitutes `${value.NAME}` and the given names. Returns undefined if a value is missing. */
 export function interpolate(
   text: string,
   value: MappedClaims["value"],

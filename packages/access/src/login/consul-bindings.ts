@@ -3,16 +3,16 @@ import { type AuthMethod, CONSUL_MANAGEMENT_POLICY, type ConsulTokenGrants } fro
 
 import { interpolate, type MappedClaims, selects } from "./claims.js";
 
-/** What somebody gets in the Consul-compatible API who has logged in. */
+/** The permissions that a login receives in the Consul-compatible API. */
 export interface ConsulBindings {
   readonly management: boolean;
   readonly grants: Pick<ConsulTokenGrants, "Policies" | "Roles" | "ServiceIdentities" | "NodeIdentities">;
 }
 
-/** Names of services and nodes that rules can be made of. Source: Consul's documentation, "ACL Binding Rules". */
+/** Valid names of service and node identities. Source: Consul's documentation, "ACL Binding Rules". */
 const IDENTITY_NAME = /^[a-z0-9]([a-z0-9_-]{0,254}[a-z0-9])?$/;
 
-/** What the rules of the method give; policies and roles that do not exist, and names that are none, give nothing. */
+/** Evaluates a method's Consul binding rules. Unknown policies and roles, and invalid names, are skipped. */
 export function consulBindingsOf(
   view: ReadView,
   method: AuthMethod,

@@ -3,7 +3,7 @@ import type { AuthMethodConfig } from "@steppe/structs";
 import type { JWK, JWTPayload, JWTVerifyGetKey } from "jose";
 
 import { aclErrors } from "../acl/errors.js";
-import { durationMs, SIGNING_ALGORITHMS } from "../acl/auth-method-admission.js";
+import { durationMs, SIGNING_ALGORITHMS } from "./auth-method-admission.js";
 import { providerFetch } from "./provider-fetch.js";
 
 const errors = defineErrors({
@@ -11,14 +11,17 @@ const errors = defineErrors({
   noIssuer: { message: "{url} is no issuer of OIDC" },
 });
 
-const OTHER_KEY: ReadonlySet<string> = new Set(["ERR_JWS_SIGNATURE_VERIFICATION_FAILED", "ERR_JOSE_NOT_SUPPORTED"]);
+const KEY_MISMATCH_CODES: ReadonlySet<string> = new Set([
+  "ERR_JWS_SIGNATURE_VERIFICATION_FAILED",
+  "ERR_JOSE_NOT_SUPPORTED",
+]);
 const DEFAULT_SKEW_MS = 60_000;
-/** How long a token is valid that says only one end of its time. */
+/** The assumed lifetime of a token that has only a start or only an expiration time. */
 const DEFAULT_LIFETIME_MS = 150_000;
 
 /**
- * The claims of a JWT that one of the keys has signed, for one of the method's audiences, by one of its issuers, valid now.
- * @throws where it is not
+ * Verifies a JWT's signature, audience, issuer and validity period, and returns its claims.
+ * @throws if any of them is wrong
  */
 export async function verifyJwt(
   jwt: string,
@@ -37,18 +40,21 @@ export async function verifyJwt(
     ...(config.BoundAudiences?.length ? { audience: [...config.BoundAudiences] } : {}),
   };
   const { payload } = await anyOf(keys, (key) => jwtVerify(jwt, key, options));
-  assertTimely(payload, config, { nowMs, skewMs });
+  checkValidityPeriod(payload, config, { nowMs, skewMs });
   return payload;
 }
 
-/** None is the default; less than none is none. */
+/** 0 selects the default, and a negative value means no leeway. */
 function leewayMs(value: string | number, byDefault: number): number {
   const given = durationMs(value);
   return given === 0 ? byDefault : Math.max(0, given);
 }
 
-/** A token that leaves out when it begins or ends to be valid is valid for a while (developer.hashicorp.com/nomad, "ACL auth methods"). @throws 403 */
-function assertTimely(
+/**
+ * Checks the validity period. A missing start or end is derived from the other one and a leeway (Nomad's documentation,
+ * "ACL auth methods"). @throws 403
+ */
+function checkValidityPeriod(
   { iat, nbf, exp }: JWTPayload,
   config: AuthMethodConfig,
   { nowMs, skewMs }: { readonly nowMs: number; readonly skewMs: number },
@@ -61,7 +67,7 @@ function assertTimely(
   if (nowMs - skewMs > untilMs) throw aclErrors.loginRefused({ reason: "the token has expired" });
 }
 
-/** The first attempt that succeeds; where none does, the error that says most: that a key is another one says little. */
+/** The first attempt that succeeds. If all fail, it throws the most informative error: a key mismatch is the least. */
 async function anyOf<K, T>(keys: readonly K[], attempt: (key: K) => Promise<T>): Promise<T> {
   let failure: unknown;
   for (const key of keys) {
@@ -69,13 +75,13 @@ async function anyOf<K, T>(keys: readonly K[], attempt: (key: K) => Promise<T>):
       return await attempt(key);
     } catch (error) {
       const { code = "" } = error as { code?: string };
-      if (failure === undefined || !OTHER_KEY.has(code)) failure = error;
+      if (failure === undefined || !KEY_MISMATCH_CODES.has(code)) failure = error;
     }
   }
   throw failure;
 }
 
-/** The keys that a method trusts. @throws where the provider does not tell them */
+/** The keys that a method trusts. @throws if they cannot be fetched from the provider */
 export async function keysOf(config: AuthMethodConfig): Promise<JWTVerifyGetKey[]> {
   if (config.JWTValidationPubKeys?.length) {
     const { createPublicKey } = await import("node:crypto");
@@ -87,13 +93,16 @@ export async function keysOf(config: AuthMethodConfig): Promise<JWTVerifyGetKey[
   const authorities = [...(config.DiscoveryCaPem ?? []), config.JWKSCACert].filter((pem) => pem !== "");
   const fetch = providerFetch(authorities);
   const url = config.JWKSURL === "" ? await discoveredKeys(config.OIDCDiscoveryURL, fetch) : config.JWKSURL;
-  const answer = await fetch(url);
-  if (!answer.ok) throw errors.keysRefused({ url, status: answer.status });
-  const { keys = [] } = (await answer.json()) as { keys?: JWK[] };
+  const response = await fetch(url);
+  if (!response.ok) throw errors.keysRefused({ url, status: response.status });
+  const { keys = [] } = (await response.json()) as { keys?: JWK[] };
   return await publishedKeys(keys.filter(({ use = "sig" }) => use === "sig"));
 }
 
-/** One by one: neither keys nor tokens need to have a `kid`. Where both do, they have to agree. */
+/**
+ * One resolver per key, to be tried in sequence, because `kid` is optional. If key and token both have one, they must
+ * match.
+ */
 async function publishedKeys(keys: readonly JWK[]): Promise<JWTVerifyGetKey[]> {
   const { errors: joseErrors, importJWK } = await import("jose");
   return keys.map((key) => ({ alg, kid }) => {
@@ -106,8 +115,8 @@ async function publishedKeys(keys: readonly JWK[]): Promise<JWTVerifyGetKey[]> {
 }
 
 async function discoveredKeys(issuer: string, fetch: ReturnType<typeof providerFetch>): Promise<string> {
-  const answer = await fetch(`${issuer.replace(/\/+$/, "")}/.well-known/openid-configuration`);
-  const document = answer.ok ? ((await answer.json()) as { issuer?: unknown; jwks_uri?: unknown }) : {};
+  const response = await fetch(`${issuer.replace(/\/+$/, "")}/.well-known/openid-configuration`);
+  const document = response.ok ? ((await response.json()) as { issuer?: unknown; jwks_uri?: unknown }) : {};
   if (document.issuer !== issuer || typeof document.jwks_uri !== "string") throw errors.noIssuer({ url: issuer });
   return document.jwks_uri;
 }

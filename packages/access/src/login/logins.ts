@@ -2,7 +2,7 @@ import { errorMessage, parseDuration, SteppeError } from "@steppe/shared";
 import { formatTimestamp } from "@steppe/state";
 import { type AclToken, type AuthMethod, TokenType } from "@steppe/structs";
 
-import { unusableKeys } from "../acl/auth-method-admission.js";
+import { unusableKeys } from "./auth-method-admission.js";
 import { aclErrors } from "../acl/errors.js";
 import { newToken } from "../acl/token-admission.js";
 import { followedRegion, type PipelineContext } from "@steppe/pipeline";
@@ -13,8 +13,8 @@ import type { OidcRequests } from "./oidc-requests.js";
 import { OidcProvider } from "./oidc.js";
 
 /**
- * Logging in, for every API: a token of this cluster for a proof that an identity provider gave. It gives what the binding rules of all APIs
- * say, whichever of them it is made through. Runs on the leader, which makes the token.
+ * Login for all APIs: exchanges an identity provider's proof for a token of this cluster. The token gets the
+ * permissions of every API's binding rules, whichever API the login uses. This runs on the leader.
  */
 
 const TEXT_CHARACTERS_MAX = 16 * 1024;
@@ -31,50 +31,50 @@ export interface Login {
 
 type LoginType = "JWT" | "OIDC";
 
-export interface OidcBeginning {
+export interface OidcStart {
   readonly methodName: string;
   readonly redirectUri: string;
   readonly nonce: string;
 }
 
-export interface OidcReturn {
+export interface OidcCallback {
   readonly methodName: string;
   readonly nonce: string;
   readonly state: string;
   readonly code: string;
-  /** Undefined where the client does not repeat it. */
+  /** Undefined if the client does not send it again. */
   readonly redirectUri: string | undefined;
 }
 
-/** Where the browser has to go. @throws 400, 404, 502 */
-export async function beginOidc(context: LoginContext, beginning: OidcBeginning): Promise<string> {
-  const { methodName, nonce, redirectUri } = beginning;
+/** Starts an OIDC login, and returns the provider's URL for the browser. @throws 400, 404, 502 */
+export async function beginOidc(context: LoginContext, start: OidcStart): Promise<string> {
+  const { methodName, nonce, redirectUri } = start;
   const method = methodOf(context, methodName, "OIDC");
   requireText("ClientNonce", nonce);
   if (!method.Config.AllowedRedirectURIs?.includes(redirectUri))
     throw aclErrors.loginInvalid({ reason: `unauthorized redirect_uri: ${redirectUri}` });
-  const provider = await asking(method, () => OidcProvider.discover(method.Config));
+  const provider = await callProvider(method, () => OidcProvider.discover(method.Config));
   const { url, state, codeVerifier } = await provider.begin(nonce, redirectUri);
   context.oidcRequests.begin(state, { methodName: method.Name, nonce, redirectUri, codeVerifier });
   return url;
 }
 
-/** A token for whoever has come back from the provider; `name` in the place of the method's. @throws 400, 403, 404, 502 */
-export async function logInByOidc(context: LoginContext, back: OidcReturn, name?: string): Promise<Login> {
-  const { nonce, state, code, redirectUri } = back;
-  const method = methodOf(context, back.methodName, "OIDC");
+/** Completes an OIDC login and creates its token. `name` overrides the token's name. @throws 400, 403, 404, 502 */
+export async function logInByOidc(context: LoginContext, callback: OidcCallback, name?: string): Promise<Login> {
+  const { nonce, state, code, redirectUri } = callback;
+  const method = methodOf(context, callback.methodName, "OIDC");
   for (const [field, text] of Object.entries({ ClientNonce: nonce, State: state, Code: code }))
     requireText(field, text);
   const request = context.oidcRequests.end(state);
   const same = request?.methodName === method.Name && request.nonce === nonce;
   if (!same || (redirectUri !== undefined && request.redirectUri !== redirectUri))
     throw aclErrors.loginRefused({ reason: "no login with this state has begun, or it has ended: begin again" });
-  const provider = await asking(method, () => OidcProvider.discover(method.Config));
-  const claims = await proven(() => provider.end(request, state, code));
+  const provider = await callProvider(method, () => OidcProvider.discover(method.Config));
+  const claims = await verifyOrRefuse(() => provider.complete(request, state, code));
   return makeToken(context, method, claims, name);
 }
 
-/** A token for whoever shows a JWT that the method trusts; `name` in the place of the method's. @throws 400, 403, 404, 502 */
+/** Creates a token for a JWT that the method trusts. `name` overrides the token's name. @throws 400, 403, 404, 502 */
 export async function logInByJwt(
   context: LoginContext,
   methodName: string,
@@ -85,12 +85,12 @@ export async function logInByJwt(
   requireText("LoginToken", jwt);
   const unusable = unusableKeys(method.Config);
   if (unusable !== undefined) throw aclErrors.loginRefused({ reason: unusable });
-  const keys = await asking(method, () => keysOf(method.Config));
-  const claims = await proven(() => verifyJwt(jwt, keys, method.Config, context.clock));
+  const keys = await callProvider(method, () => keysOf(method.Config));
+  const claims = await verifyOrRefuse(() => verifyJwt(jwt, keys, method.Config, context.clock));
   return makeToken(context, method, claims, name);
 }
 
-/** The method of that name, whose tokens are made here. @throws 400, 404 */
+/** The named method, if this region may create its tokens. @throws 400, 404 */
 function methodOf(context: LoginContext, name: string, type: LoginType): AuthMethod {
   const method = methodNamed(context, name, type);
   const region = tokenRegion(context, method);
@@ -98,7 +98,7 @@ function methodOf(context: LoginContext, name: string, type: LoginType): AuthMet
   return method;
 }
 
-/** Where the tokens of a method are made, if that is another region: global ones are the authoritative region's. @throws 400, 404 */
+/** The region to forward a login to: the authoritative one if the method's tokens are global. @throws 400, 404 */
 export function regionOfLogins(context: LoginContext, name: string, type: LoginType): string | undefined {
   return tokenRegion(context, methodNamed(context, name, type));
 }
@@ -106,7 +106,7 @@ export function regionOfLogins(context: LoginContext, name: string, type: LoginT
 const tokenRegion = (context: LoginContext, { TokenLocality: locality }: AuthMethod): string | undefined =>
   locality === "global" ? followedRegion(context) : undefined;
 
-/** The method of that name, or the default one of its type. @throws 400, 404 */
+/** The named method, or the default one of the type if the name is empty. @throws 400, 404 */
 function methodNamed(context: LoginContext, name: string, type: LoginType): AuthMethod {
   const method =
     name === ""
@@ -122,19 +122,19 @@ function requireText(name: string, text: string): void {
   if (text.length > TEXT_CHARACTERS_MAX) throw aclErrors.loginInvalid({ reason: `${name} is too long` });
 }
 
-/** @throws 502 where the provider does not do its part */
-async function asking<T>(method: AuthMethod, ask: () => Promise<T>): Promise<T> {
+/** Runs a request to the identity provider. @throws 502 if it fails */
+async function callProvider<T>(method: AuthMethod, call: () => Promise<T>): Promise<T> {
   try {
-    return await ask();
+    return await call();
   } catch (error) {
     throw aclErrors.loginProvider({ name: method.Name, reason: errorMessage(error) }, error);
   }
 }
 
-/** @throws 403 where the proof is none */
-async function proven<T>(prove: () => Promise<T>): Promise<T> {
+/** Runs a verification. @throws 403 if it fails */
+async function verifyOrRefuse<T>(verify: () => Promise<T>): Promise<T> {
   try {
-    return await prove();
+    return await verify();
   } catch (error) {
     if (error instanceof SteppeError && error.code === "loginRefused") throw error;
     throw aclErrors.loginRefused({ reason: errorMessage(error) }, error);

@@ -1,11 +1,11 @@
 import type { Clock } from "@steppe/shared";
 
-/** A login that has begun: what the browser must bring back. */
+/** A pending OIDC login, against which the callback is checked. */
 export interface OidcRequest {
   readonly methodName: string;
   readonly nonce: string;
   readonly redirectUri: string;
-  /** For PKCE; "" without. */
+  /** The PKCE code verifier, or "" without PKCE. */
   readonly codeVerifier: string;
 }
 
@@ -13,8 +13,8 @@ const LIFETIME_MS = 10 * 60_000;
 const REQUESTS_MAX = 4096;
 
 /**
- * Logins by OIDC that have begun and not ended, in the memory of the leader: who logs in while another server becomes the leader begins again.
- * Each can be ended once.
+ * Pending OIDC logins, in the leader's memory. After a change of leader, the user must start again. Each login can be
+ * completed only once.
  */
 export class OidcRequests {
   readonly #clock: Clock;
@@ -24,14 +24,14 @@ export class OidcRequests {
     this.#clock = clock;
   }
 
-  /** Anybody may begin a login: where too many have, the oldest is forgotten. */
+  /** Starting a login needs no token, so the number is bounded: the oldest one is dropped. */
   begin(state: string, request: OidcRequest): void {
     const [oldest] = this.#requests.keys();
     if (oldest !== undefined && this.#requests.size >= REQUESTS_MAX) this.#requests.delete(oldest);
     this.#requests.set(state, { ...request, untilMs: this.#clock.monotonicMs() + LIFETIME_MS });
   }
 
-  /** The login with this state, which is over then; undefined where there is none. */
+  /** Removes and returns the login with this `state`. Undefined if it is unknown or has expired. */
   end(state: string): OidcRequest | undefined {
     const request = this.#requests.get(state);
     this.#requests.delete(state);

@@ -6,11 +6,11 @@ import type { ClientAuth, Configuration } from "openid-client";
 
 import { aclErrors } from "../acl/errors.js";
 import type { OidcRequest } from "./oidc-requests.js";
-import { mayBePlain, providerFetch } from "./provider-fetch.js";
+import { allowsPlainHttp, providerFetch } from "./provider-fetch.js";
 
 type Library = typeof OpenIdClient;
 
-/** The provider of a method of type OIDC, as its discovery document describes it. */
+/** The identity provider of an OIDC auth method, configured from its discovery document. */
 export class OidcProvider {
   readonly #library: Library;
   readonly #configuration: Configuration;
@@ -25,7 +25,7 @@ export class OidcProvider {
     this.#config = config;
   }
 
-  /** @throws where the provider does not answer, or is another one */
+  /** @throws if the provider is unreachable, or its issuer does not match */
   static async discover(config: AuthMethodConfig): Promise<OidcProvider> {
     const library = await import("openid-client");
     const issuer = new URL(config.OIDCDiscoveryURL);
@@ -37,14 +37,14 @@ export class OidcProvider {
       await clientAuthentication(library, config, refused),
       {
         [library.customFetch]: providerFetch(config.DiscoveryCaPem ?? []),
-        // Without TLS anybody in between could say who somebody is. The fetch above refuses all but this machine.
-        ...(mayBePlain(issuer) ? { execute: [library.allowInsecureRequests] } : {}),
+        // Without TLS, a man in the middle could forge identities. Plain HTTP is allowed only for loopback.
+        ...(allowsPlainHttp(issuer) ? { execute: [library.allowInsecureRequests] } : {}),
       },
     );
     return new OidcProvider(library, configuration, config, refused);
   }
 
-  /** A new login: where the browser has to go, and what it must bring back. */
+  /** Starts a login. Returns the authorization URL, and the values that the callback is checked against. */
   async begin(nonce: string, redirectUri: string): Promise<{ url: string; state: string; codeVerifier: string }> {
     const { randomState, randomPKCECodeVerifier, calculatePKCECodeChallenge, buildAuthorizationUrl } = this.#library;
     const state = randomState();
@@ -62,16 +62,16 @@ export class OidcProvider {
     return { url: buildAuthorizationUrl(this.#configuration, parameters).href, state, codeVerifier };
   }
 
-  /** The claims of whoever comes back with the code, from the ID token and (unless switched off) the provider's user info. */
-  async end(request: OidcRequest, state: string, code: string): Promise<Record<string, unknown>> {
+  /** Exchanges the authorization code, and returns the claims of the ID token and, unless disabled, of UserInfo. */
+  async complete(request: OidcRequest, state: string, code: string): Promise<Record<string, unknown>> {
     const { fetchUserInfo } = this.#library;
     const url = new URL(request.redirectUri);
     url.searchParams.set("code", code);
     url.searchParams.set("state", state);
-    // Nomad's API has no field for what the browser brought; state and nonce say whose answer it is (RFC 9207).
-    const { issuer, authorization_response_iss_parameter_supported: showsIssuer } =
+    // Nomad's API has no field for the callback's `iss` (RFC 9207), so fill it in. State and nonce identify the login.
+    const { issuer, authorization_response_iss_parameter_supported: sendsIssuer } =
       this.#configuration.serverMetadata();
-    if (showsIssuer === true) url.searchParams.set("iss", issuer);
+    if (sendsIssuer === true) url.searchParams.set("iss", issuer);
     const tokens = await this.#exchange(url, request, state);
     await this.#requireAlgorithm(tokens.id_token ?? "");
     const claims: Record<string, unknown> = { ...tokens.claims() };
@@ -79,11 +79,14 @@ export class OidcProvider {
     const subject = tokens.claims()?.sub ?? "";
     if (this.#config.OIDCDisableUserInfo || this.#configuration.serverMetadata().userinfo_endpoint === undefined)
       return claims;
-    // What was signed stands above what was not.
+    // The signed claims of the ID token override the unsigned ones of UserInfo.
     return { ...(await fetchUserInfo(this.#configuration, tokens.access_token, subject)), ...claims };
   }
 
-  /** The tokens for a code. A provider that wants the secret in another place says so before it looks at the code. */
+  /**
+   * Exchanges a code for tokens. If the provider rejects the client's authentication, which happens before it uses the
+   * code, retry with the secret in the other place (header or body).
+   */
   async #exchange(url: URL, request: OidcRequest, state: string) {
     const exchange = () =>
       this.#library.authorizationCodeGrant(this.#configuration, url, {
@@ -102,7 +105,7 @@ export class OidcProvider {
     }
   }
 
-  /** @throws 403 for an ID token that was signed in another way than the method allows */
+  /** @throws 403 if the ID token's algorithm is not one that the method allows */
   async #requireAlgorithm(token: string): Promise<void> {
     const { decodeProtectedHeader } = await import("jose");
     const { alg = "" } = decodeProtectedHeader(token);
@@ -113,7 +116,7 @@ export class OidcProvider {
       });
   }
 
-  /** That the ID token is for this client has been seen; the method may want one that is for somebody else, too. @throws 403 */
+  /** Checks `BoundAudiences`. The library has already checked that the ID token is for this client. @throws 403 */
   #requireAudience(audience: unknown): void {
     const { BoundAudiences: bound } = this.#config;
     if (bound?.length && ![audience].flat().some((one) => bound.includes(String(one))))
@@ -121,7 +124,7 @@ export class OidcProvider {
   }
 }
 
-/** Whether the provider has refused the secret where it was first. */
+/** Whether the provider has rejected the first way of sending the client secret. */
 interface RefusedSecret {
   isRefused: boolean;
 }
@@ -142,7 +145,7 @@ async function clientAuthentication(
   }
   if (secret === "") return library.None();
   return (provider, client, body, headers) => {
-    // In a header where the provider says that it takes that, else in the body; then the other way round.
+    // Use Basic authentication if the provider advertises it, and otherwise the body. After a rejection, swap them.
     const isBasic = provider.token_endpoint_auth_methods_supported?.includes("client_secret_basic") ?? false;
     if (isBasic === refused.isRefused) return library.ClientSecretPost(secret)(provider, client, body, headers);
     const credentials = `${formEncoded(client.client_id)}:${formEncoded(secret)}`;
@@ -150,6 +153,6 @@ async function clientAuthentication(
   };
 }
 
-/** As RFC 6749 wants it (2.3.1), and no more: not all providers decode what need not have been encoded. */
+/** Encodes no more than RFC 6749 2.3.1 requires, because some providers do not decode other characters. */
 const formEncoded = (text: string): string =>
   new URLSearchParams({ "": text }).toString().slice(1).replaceAll("%7E", "~");

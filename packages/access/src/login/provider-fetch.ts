@@ -12,7 +12,7 @@ const LIMITS = { timeoutMs: 10_000, bytesMax: 1024 * 1024 };
 const LOOPBACK = /^(localhost|127\.\d+\.\d+\.\d+|\[::1\])$/;
 
 /** Only a provider on this machine may be contacted without TLS. */
-export function mayBePlain(url: URL): boolean {
+export function allowsPlainHttp(url: URL): boolean {
   return LOOPBACK.test(url.hostname);
 }
 
@@ -33,7 +33,7 @@ export function providerFetch(authorities: readonly string[]) {
     { method = "GET", headers, body, signal }: FetchOptions = {},
   ): Promise<Response> => {
     const url = new URL(address);
-    if (url.protocol !== "https:" && !mayBePlain(url)) throw errors.providerInsecure({ url: url.origin });
+    if (url.protocol !== "https:" && !allowsPlainHttp(url)) throw errors.providerInsecure({ url: url.origin });
     try {
       const { status, ...response } = await sendLimitedRequest(url, {
         ...LIMITS,

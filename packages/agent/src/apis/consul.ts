@@ -7,16 +7,16 @@ import type { ApiRequest, ApiResponse } from "@steppe/pipeline";
 import { CONSUL_AGENT_PREFIX, CONSUL_PREFIX, splitAddress } from "@steppe/api";
 import { withChanges } from "@steppe/pipeline";
 
-import { type Roads, sideApiOptions, startOptional } from "./optional-api.js";
+import { type SharedApiDependencies, sideApiOptions, startOptional } from "./optional-api.js";
 import type { AgentParts } from "../parts.js";
 import { version } from "../version.js";
 
-/** The Consul-compatible API of this server. Where it has no port, it answers what other servers hand over. */
-export function makeConsulApi(parts: AgentParts, roads: Roads, leaderWaitMs: number): ConsulApi {
+/** Creates this server's Consul-compatible API. Without a listener, it still serves forwarded requests. */
+export function makeConsulApi(parts: AgentParts, shared: SharedApiDependencies, leaderWaitMs: number): ConsulApi {
   const { configuration, directory } = parts;
   const { consulApi } = configuration;
   return new ConsulApi({
-    ...sideApiOptions(parts, consulApi ?? NO_LISTENER, roads, { prefix: CONSUL_PREFIX, leaderWaitMs }),
+    ...sideApiOptions(parts, consulApi ?? NO_LISTENER, shared, { prefix: CONSUL_PREFIX, leaderWaitMs }),
     directory: directory.subdirectory("consul"),
     nodeName: configuration.name,
     address: splitAddress(configuration.advertise.http).host,
@@ -27,7 +27,7 @@ export function makeConsulApi(parts: AgentParts, roads: Roads, leaderWaitMs: num
 
 const NO_LISTENER = { host: "", port: 0, optional: true };
 
-/** Starts it, where it has a port. */
+/** Starts the API's listener, if it is enabled. */
 export async function startConsulApi(api: ConsulApi, parts: AgentParts): Promise<void> {
   const { configuration, directory } = parts;
   if (configuration.consulApi === undefined) return;
@@ -35,14 +35,14 @@ export async function startConsulApi(api: ConsulApi, parts: AgentParts): Promise
   await startOptional(parts, api, configuration.consulApi, "Consul", "consul_api");
 }
 
-/** What an agent without a server has for its Consul API. */
+/** The node agent's services that its Consul API uses. */
 export interface NodeConsulParts {
-  /** Hands a request to a server. */
+  /** Forwards a request to a server. */
   readonly forward: (request: ApiRequest) => Promise<ApiResponse>;
   readonly metrics: MetricsRegistry;
 }
 
-/** Starts the Consul-compatible API of an agent that is no server; undefined where it is off. */
+/** Starts the Consul-compatible API of an agent without a server. Undefined if it is disabled. */
 export async function startNodeConsulApi(
   parts: AgentParts,
   client: Client,

@@ -1,15 +1,19 @@
 import { CONTROLLER_PREFIX, ControllerApi } from "@steppe/controller";
 import { must } from "@steppe/shared";
 
-import { type Roads, sideApiOptions, startOptional } from "./optional-api.js";
+import { type SharedApiDependencies, sideApiOptions, startOptional } from "./optional-api.js";
 import type { AgentParts } from "../parts.js";
 
-/** The Controller API of this server, where it is switched on. */
-export function makeControllerApi(parts: AgentParts, roads: Roads, leaderWaitMs: number): ControllerApi | undefined {
+/** Creates this server's Controller API, if it is enabled. */
+export function makeControllerApi(
+  parts: AgentParts,
+  shared: SharedApiDependencies,
+  leaderWaitMs: number,
+): ControllerApi | undefined {
   const { controllerApi } = parts.configuration;
   if (controllerApi === undefined) return undefined;
   return new ControllerApi({
-    ...sideApiOptions(parts, controllerApi, roads, { prefix: CONTROLLER_PREFIX, leaderWaitMs }),
+    ...sideApiOptions(parts, controllerApi, shared, { prefix: CONTROLLER_PREFIX, leaderWaitMs }),
     settings: controllerApi.settings,
   });
 }

@@ -1,13 +1,13 @@
 import { SETTINGS } from "../configuration/index.js";
 import type { Configuration } from "../configuration/index.js";
-import { settingsInForce } from "./settings-in-force.js";
+import { effectiveSettings } from "./effective-settings.js";
 import { NOMAD_VERSION } from "../version.js";
 
 const SECOND_NS = 1e9;
 
 /**
- * The configuration as `/v1/agent/self` shows it: the keys that Nomad's clients know, with the values in force. What
- * Steppe has no use for (Consul's and Vault's connections, Sentinel) shows the value that switches it off. No secret is in it.
+ * The configuration for `/v1/agent/self`: Nomad's keys with the effective values, and no secrets. Features that Steppe
+ * lacks (connections to Consul and Vault, Sentinel) show the value that disables them.
  */
 export function describeConfiguration(
   configuration: Configuration,
@@ -21,7 +21,7 @@ export function describeConfiguration(
   });
   const forEach = <T>(pick: (address: { host: string; port: number }) => T) =>
     pascal({ http: pick(bind.http), rpc: pick(bind.rpc), serf: pick(bind.serf) });
-  const shown = settingsInForce(TEMPLATE, SETTINGS, file);
+  const shown = effectiveSettings(TEMPLATE, SETTINGS, file);
   return {
     ...shown,
     Addresses: forEach(({ host }) => host),
@@ -44,7 +44,7 @@ export function describeConfiguration(
     Ports: forEach(({ port }) => port),
     Server: { ...shown.Server, ...describeServer(configuration) },
     TLSConfig: {
-      ...settingsInForce(TEMPLATE.TLSConfig, SETTINGS.properties.tls, file.tls),
+      ...effectiveSettings(TEMPLATE.TLSConfig, SETTINGS.properties.tls, file.tls),
       EnableHTTP: tls?.http ?? false,
       EnableRPC: tls?.rpc ?? false,
     },
@@ -55,7 +55,7 @@ function joinBlock(retryJoin: readonly string[], retryIntervalMs: number) {
   return { RetryInterval: retryIntervalMs * 1e6, RetryJoin: retryJoin, RetryMaxAttempts: 0, StartJoin: null };
 }
 
-/** What follows from more than one setting. */
+/** The server fields that are derived from several settings. */
 function describeServer({ server }: Configuration): Record<string, unknown> {
   const { introduction, retryJoin = [], retryIntervalMs = 30_000, bootstrapExpect = 0 } = server ?? {};
   return {
@@ -71,7 +71,7 @@ function describeServer({ server }: Configuration): Record<string, unknown> {
   };
 }
 
-/** What has another name in the API, or follows from more than one setting. */
+/** The client fields that have another name in the API, or are derived from several settings. */
 function describeClient({ client, devMode, settings }: Configuration): Record<string, unknown> {
   const given = settings.client;
   return {
@@ -237,7 +237,7 @@ const TELEMETRY = {
   UseNodeName: false,
 };
 
-/** What Nomad shows where nothing is configured. */
+/** Nomad's output for an empty configuration. */
 const TEMPLATE = {
   ACL: {
     Enabled: false,

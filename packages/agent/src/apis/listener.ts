@@ -12,7 +12,7 @@ const errors = defineErrors({
   responseHeader: { message: "http_api_response_headers has a header that HTTP cannot carry, {name}: {reason}" },
 });
 
-/** The agent's certificates, read; undefined where nothing is encrypted. @throws where a file is missing or not usable */
+/** Loads the agent's certificates. Undefined if TLS is off. @throws if a file is missing or invalid */
 export function openTls({ tls, limits, bind, server, region }: Configuration, clock: Clock): AgentTls | undefined {
   if (tls === undefined) return undefined;
   return new AgentTls({
@@ -26,23 +26,23 @@ export function openTls({ tls, limits, bind, server, region }: Configuration, cl
 
 const DAY_MS = 86_400_000;
 
-/** Warns every day of a certificate that ends soon: the day after, nobody talks to this agent any more. */
+/** Warns daily about a certificate that expires soon, because peers reject the agent after that. */
 export function watchCertificate(
   tls: Pick<AgentTls, "renewalDue" | "validUntil">,
   clock: Clock,
   logger: Pick<Logger, "warn">,
 ): Timer {
-  const look = (): void => {
+  const check = (): void => {
     if (!tls.renewalDue) return;
     logger.warn(`The certificate ends at ${tls.validUntil}: put a new one in its place, then send this process SIGHUP`);
   };
-  look();
-  return clock.every(DAY_MS, look, true);
+  check();
+  return clock.every(DAY_MS, check, true);
 }
 
 /**
- * How the HTTP APIs of this agent listen. One limiter for all: a client has its share of the agent, not of each port.
- * @throws for a header that cannot be sent
+ * The listener settings of all HTTP APIs. They share one limiter, so that limits apply per agent and not per port.
+ * @throws for an invalid response header
  */
 export function makeListener(
   { limits, settings }: Configuration,

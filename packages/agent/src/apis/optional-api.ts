@@ -5,17 +5,17 @@ import { SteppeError } from "@steppe/shared";
 import type { ApiListener } from "../configuration/index.js";
 import type { AgentParts } from "../parts.js";
 
-/** What the main API's pipeline has, too. */
-export type Roads = Pick<SideApiOptions, "context" | "access" | "callLeader" | "forwardToRegion">;
+/** The dependencies that the other APIs share with the Nomad API's pipeline. */
+export type SharedApiDependencies = Pick<SideApiOptions, "context" | "access" | "callLeader" | "forwardToRegion">;
 
-/** What an API beside the main one is made with: its requests take the main one's roads, below its prefix. */
+/** The options of the Consul or Controller API. It forwards requests like the Nomad API, under its own path prefix. */
 export function sideApiOptions(
   { listener, audit }: AgentParts,
   { host, port }: ApiListener,
-  { context, access, callLeader, forwardToRegion }: Roads,
+  { context, access, callLeader, forwardToRegion }: SharedApiDependencies,
   { prefix, leaderWaitMs }: { prefix: string; leaderWaitMs: number },
 ): SideApiOptions {
-  const below = (request: ApiRequest): ApiRequest => withChanges(request, { path: prefix + request.path });
+  const withPrefix = (request: ApiRequest): ApiRequest => withChanges(request, { path: prefix + request.path });
   return {
     context,
     access,
@@ -24,14 +24,14 @@ export function sideApiOptions(
     port,
     listener,
     audit,
-    callLeader: (request) => callLeader(below(request)),
-    forwardToRegion: (request, region) => forwardToRegion(below(request), region),
+    callLeader: (request) => callLeader(withPrefix(request)),
+    forwardToRegion: (request, region) => forwardToRegion(withPrefix(request), region),
   };
 }
 
 /**
- * Starts an API beside the main one. Where nobody asked for it and its port is taken, the agent goes on without: it may not be the only one
- * on a developer's machine. False then.
+ * Starts an optional API. If it was not enabled explicitly and its port is in use, as with several agents on a
+ * developer's machine, this logs a warning and returns false.
  */
 export async function startOptional(
   { logger }: AgentParts,

@@ -13,7 +13,7 @@ import {
 
 type Addresses = readonly InterfaceAddress[];
 
-/** What `attr` and `join` can show of an address. */
+/** The attributes for `attr` and `join`. */
 const ATTRIBUTES: Readonly<Record<string, (item: InterfaceAddress) => string>> = {
   address: ({ address }) => address,
   host: ({ address }) => address,
@@ -25,7 +25,7 @@ const ATTRIBUTES: Readonly<Record<string, (item: InterfaceAddress) => string>> =
   type: ({ address }) => (isIPv4(address) ? "IPv4" : "IPv6"),
 };
 
-/** What `include` and `exclude` can look at. Where a value has several parts, as in "10.0.0.0/8|fd00::/8", one of them is enough. */
+/** The selectors for `include` and `exclude`. In a value like "10.0.0.0/8|fd00::/8", any one part may match. */
 const FILTERS: Readonly<Record<string, (item: InterfaceAddress, value: string) => boolean>> = {
   address: ({ address }, value) => new RegExp(value).test(address),
   name: ({ name }, value) => new RegExp(value).test(name),
@@ -58,7 +58,7 @@ function hasFlag(item: InterfaceAddress, value: string): boolean {
   return value.split("|").some((flag) => flags.includes(known(FLAGS, flag, "flag")));
 }
 
-/** What `sort` can compare; each ascending. */
+/** The keys for `sort`, each in ascending order. */
 const ORDERS: Readonly<Record<string, (item: InterfaceAddress) => string | number | bigint>> = {
   address: ({ address }) => addressNumber(address),
   default: ({ isDefault }) => (isDefault ? 0 : 1),
@@ -74,8 +74,8 @@ function sizeOf({ address, maskBits }: InterfaceAddress): bigint {
 }
 
 /**
- * The functions of go-sockaddr's templates (pkg.go.dev/github.com/hashicorp/go-sockaddr/template), over the addresses of a machine.
- * `math` is not among them, nor what is about ports and Unix sockets, which interfaces do not have.
+ * The template functions of go-sockaddr (pkg.go.dev/github.com/hashicorp/go-sockaddr/template), over a machine's
+ * addresses. `math` and the functions for ports and Unix sockets are not supported.
  */
 export function addressFunctions(all: Addresses): Record<string, TemplateFunction> {
   const chosen = sort("default,type,size", all);
@@ -84,7 +84,7 @@ export function addressFunctions(all: Addresses): Record<string, TemplateFunctio
   const isPublic = (item: InterfaceAddress): boolean => isReachable(item) && !isOfRfc(item.address, "6890");
   const onDefault = chosen.filter(({ isDefault }) => isDefault);
   const addresses = (items: Addresses): string => items.map(({ address }) => address).join(" ");
-  // Who says "eth0" does not mean "veth0", though names are patterns.
+  // Names are patterns, but an exact match wins, so that "eth0" does not select "veth0".
   const ofInterface = (name: unknown): Addresses => {
     const exact = chosen.filter((item) => item.name === name);
     return exact.length > 0 ? exact : filter("name", name, chosen, true);
@@ -98,7 +98,7 @@ export function addressFunctions(all: Addresses): Record<string, TemplateFunctio
     GetPrivateIPs: () => addresses(chosen.filter(isPrivate)),
     GetPublicIP: () => addresses(onDefault.filter(isPublic).slice(0, 1)),
     GetPublicIPs: () => addresses(chosen.filter(isPublic)),
-    // Nobody can be reached at a link-local address of IPv6 alone: it takes the name of an interface, too.
+    // Skip link-local IPv6 addresses, which are unusable without an interface name.
     GetInterfaceIP: (name) => addresses(filter("network", "fe80::/10", ofInterface(name), false).slice(0, 1)),
     GetInterfaceIPs: (name) => addresses(ofInterface(name)),
     include: (selector, value, items) => filter(selector, value, items, true),
@@ -128,7 +128,7 @@ function filter(selector: unknown, value: unknown, items: unknown, wanted: boole
   return listOf(items).filter((item) => matches(item, String(value)) === wanted);
 }
 
-/** By several criteria, such as "default,-size": the first that tells two addresses apart decides. */
+/** Sorts by a list of keys, such as "default,-size". The first key that differs decides. */
 function sort(criteria: unknown, items: unknown): Addresses {
   const orders = String(criteria)
     .split(",")
@@ -142,7 +142,7 @@ function sort(criteria: unknown, items: unknown): Addresses {
   });
 }
 
-/** `range` hands on single addresses, everything else lists. */
+/** Accepts a single address, as `range` passes it, as well as a list. */
 function listOf(items: unknown): Addresses {
   if (Array.isArray(items)) return items as Addresses;
   if (typeof items === "object" && items !== null) return [items as InterfaceAddress];
@@ -153,7 +153,7 @@ function entry<T>(table: Readonly<Record<string, T>>, name: unknown, what: strin
   return table[known(Object.keys(table), name, what)] as T;
 }
 
-/** Names are written in any case. */
+/** Validates a name, ignoring case. */
 function known(names: readonly string[], name: unknown, what: string): string {
   const found = String(name).toLowerCase();
   if (names.includes(found)) return found;

@@ -18,7 +18,7 @@ const errors = defineErrors({
   },
 });
 
-/** Puts addresses of this machine in the place of templates. @throws where one gives none, or cannot be made */
+/** Replaces address templates with this machine's addresses. @throws if a template fails or gives no address */
 export function renderAddresses(file: ConfigurationFile, machine = machineAddresses): ConfigurationFile {
   return renderSetting(SETTINGS, file, [], machine) as ConfigurationFile;
 }
@@ -51,7 +51,7 @@ function renderMember(value: string, key: string, machine: () => InterfaceAddres
   return render(value, key, machine);
 }
 
-/** What an expression of go-sockaddr's gives, for the templates of tasks. @throws what is wrong with it */
+/** Evaluates a go-sockaddr expression, for task templates. @throws if it is invalid */
 export function renderAddressExpression(expression: string): string {
   const addresses = machineAddresses();
   const functions = { ...PURE_FUNCTIONS, ...addressFunctions(addresses) };
@@ -59,7 +59,7 @@ export function renderAddressExpression(expression: string): string {
   return evaluate(template, { functions, missingKeyFails: true, data: addresses });
 }
 
-/** The addresses that a value gives: itself, unless it is a template. */
+/** Evaluates a value to addresses. A value without a template is returned as it is. */
 function render(value: string, key: string, machine: () => InterfaceAddress[]): string[] {
   if (!value.includes("{{")) return [value];
   const addresses = machine();
@@ -74,7 +74,7 @@ function render(value: string, key: string, machine: () => InterfaceAddress[]): 
       error,
     );
   }
-  // A port that stands behind the template is no address yet.
+  // If only the port after the template is left, the template gave no address.
   if (text === "" || /^:\d+$/.test(text))
     throw errors.nothing({
       key,

@@ -1,6 +1,6 @@
 import { block, duration, named, port, text, toggle } from "@steppe/structs/setting";
 
-/** The block `consul_api`: the Consul-compatible API, and the names that it resolves. */
+/** The `consul_api` block: the Consul-compatible API and its DNS interface. */
 export const CONSUL_API = block({
   enabled: toggle(undefined, "Enable this API", { otherwise: "`true` with `-dev`" }),
   enable_script_checks: toggle(false, "Let checks run programs"),

@@ -9,5 +9,5 @@ export {
   type ServerConfiguration,
 } from "./resolve.js";
 export { type ConfigurationFile, SETTINGS, type Settings } from "./settings.js";
-export { openDoors } from "./open-doors.js";
+export { exposureWarning } from "./exposure-warning.js";
 export { awaitingRestart, configurationWarnings } from "./warnings.js";

@@ -6,7 +6,7 @@ import { networkInterfaces } from "node:os";
 export interface InterfaceAddress {
   readonly name: string;
   readonly address: string;
-  /** Of the network: 24 of a /24. */
+  /** The network's prefix length, such as 24 for a /24. */
   readonly maskBits: number;
   /** The interface has the default route. */
   readonly isDefault: boolean;
@@ -14,7 +14,7 @@ export interface InterfaceAddress {
   readonly interfaceFlags: readonly string[];
 }
 
-/** Networks that RFCs set aside, as far as addresses are chosen by them. Those of 6890 are the registry's of today. */
+/** The networks that each RFC reserves. The list for 6890 follows the current IANA registry. */
 const RFC_NETWORKS: Readonly<Record<string, readonly string[]>> = {
   "1122": ["0.0.0.0/8", "127.0.0.0/8"],
   "1918": ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"],
@@ -51,7 +51,7 @@ const RFC_NETWORKS: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-/** Networks whose packets no router passes on. */
+/** Networks that routers do not forward. */
 const NOT_FORWARDED = [
   "0.0.0.0/8",
   "127.0.0.0/8",
@@ -71,7 +71,7 @@ const NOT_FORWARDED = [
 /** Bits of an interface's flags in Linux. */
 const FLAG_BITS = { up: 0x1, broadcast: 0x2, loopback: 0x8, "point-to-point": 0x10, multicast: 0x1000 };
 
-/** What this machine has; interfaces that are down have no addresses here. */
+/** This machine's addresses, except for those of interfaces that are down. */
 export function machineAddresses(): InterfaceAddress[] {
   const interfaces = Object.entries(networkInterfaces());
   const routed = defaultInterface() ?? interfaces.find(([, found]) => found?.some(({ internal }) => !internal))?.[0];
@@ -87,7 +87,7 @@ export function machineAddresses(): InterfaceAddress[] {
   });
 }
 
-/** The interface of the default route, of IPv4 before that of IPv6; undefined where the system does not tell. */
+/** The interface of the default route (IPv4 first, then IPv6), or undefined if it cannot be determined. */
 function defaultInterface(): string | undefined {
   const routes = readText("/proc/net/route").split("\n");
   const found = routes.map((line) => line.split("\t")).find((fields) => fields[1] === "00000000")?.[0];
@@ -103,7 +103,7 @@ function flagsOf(name: string, internal: boolean): string[] {
   return Object.entries(FLAG_BITS).flatMap(([flag, bit]) => ((Number(text) & bit) === 0 ? [] : [flag]));
 }
 
-/** Empty where there is no such file: another system than Linux. */
+/** A file's text, or "" if it does not exist, as on systems other than Linux. */
 function readText(path: string): string {
   try {
     return readFileSync(path, "utf8");
@@ -112,7 +112,7 @@ function readText(path: string): string {
   }
 }
 
-/** Whether an address is in one of these networks, each `ADDRESS/BITS`. @throws where one of them is none */
+/** Whether an address is in one of these networks (`ADDRESS/BITS`). @throws if a network is malformed */
 export function isWithin(address: string, networks: readonly string[]): boolean {
   const list = new BlockList();
   for (const network of networks) {
@@ -123,7 +123,7 @@ export function isWithin(address: string, networks: readonly string[]): boolean 
   return list.check(address, isIPv4(address) ? "ipv4" : "ipv6");
 }
 
-/** Whether an RFC sets the address aside. @throws where the RFC is not in the table */
+/** Whether an RFC reserves the address. @throws if the RFC is not in the table */
 export function isOfRfc(address: string, rfc: string): boolean {
   const networks = RFC_NETWORKS[rfc];
   if (networks === undefined)
@@ -143,10 +143,10 @@ export function flagNames({ address, interfaceFlags }: InterfaceAddress): string
   ];
 }
 
-/** An address as a number, to sort by. */
+/** An address as a number, for sorting. */
 export function addressNumber(address: string): bigint {
   if (isIPv4(address)) return address.split(".").reduce((sum, part) => sum * 256n + BigInt(part), 0n);
-  // The one form that a URL gives every IPv6 address: hexadecimal throughout, the longest run of zeros left out.
+  // `URL` normalizes an IPv6 address to hexadecimal groups with at most one `::`.
   const [head = "", tail] = new URL(`http://[${address}]`).hostname.slice(1, -1).split("::");
   const [before, after] = [head, tail ?? ""].map((text) => text.split(":").filter((group) => group !== "")) as [
     string[],

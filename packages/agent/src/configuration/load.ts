@@ -18,7 +18,7 @@ const configurationErrors = defineErrors({
 
 const FILE_BYTES_MAX = 4 * 1024 * 1024;
 
-/** Reads one file, or all `.json` and `.hcl` files of a directory in the order of their names; later values win, maps are merged. */
+/** Reads one file, or a directory's `.json` and `.hcl` files in name order. Later values win, and maps are merged. */
 export function loadConfiguration(path: string): ConfigurationFile {
   let files: string[];
   try {
@@ -35,7 +35,7 @@ export function loadConfiguration(path: string): ConfigurationFile {
   return files.map(readFile).reduce(mergeConfiguration);
 }
 
-/** Editors and systems leave files beside those that are meant: `.#agent.hcl`, `._agent.hcl`, `#agent.hcl#`, `agent.hcl~`. */
+/** Skips the temporary files of editors and systems: `.#agent.hcl`, `._agent.hcl`, `#agent.hcl#`, `agent.hcl~`. */
 const isConfiguration = (name: string): boolean => /^[^.#].*\.(json|hcl)$/i.test(name);
 
 function readFile(path: string): ConfigurationFile {
@@ -50,7 +50,7 @@ function readFile(path: string): ConfigurationFile {
   return validateConfiguration(decodeHcl(text, path), path, (key) => locateKey(text, path, key));
 }
 
-/** Checks a configuration; the error names the first key that is wrong, and what was expected there. */
+/** Validates a configuration. The error names the first invalid key and what was expected. */
 export function validateConfiguration(
   value: unknown,
   path: string,
@@ -65,8 +65,8 @@ export function validateConfiguration(
 const LOG_LEVELS = new Set(["TRACE", "DEBUG", "INFO", "WARN", "ERROR", "OFF"]);
 
 /**
- * The configuration in one form: HCL as programs write it has blocks as lists of objects, numbers in quotes and names in capitals, which
- * HCL 1 takes, and with it whoever wrote files for Nomad. Of blocks that stand several times the later ones are laid over the earlier.
+ * Normalizes the variants that HCL 1, and therefore Nomad, accepts: blocks as lists of objects, quoted numbers and
+ * upper-case keys. Repeated blocks are merged, and later values win.
  */
 function normalize(schema: TSchema, value: unknown): unknown {
   if (schema["type"] === "integer" || schema["type"] === "number")
@@ -93,7 +93,7 @@ const FORMATS: Readonly<Record<string, string>> = {
   "log-level": `one of ${[...LOG_LEVELS].join(", ")}`,
 };
 
-/** One error in the words of the file: the key, what it must be, and what it is. */
+/** Describes a validation error: the key, the expected value and the actual one. */
 function describe({ type, path, schema, value, message }: ValueError): string {
   const key = path.slice(1).replaceAll("/", ".");
   if (type === ValueErrorType.ObjectAdditionalProperties) return `unknown key "${key}"`;
@@ -110,7 +110,7 @@ function describe({ type, path, schema, value, message }: ValueError): string {
   return `${key === "" ? "it" : `"${key}"`} must be ${expected ?? message.replace(/^Expected (\w+)$/, "of type $1")}${given}`;
 }
 
-/** The later configuration over the earlier one: maps are merged key by key, everything else is replaced. */
+/** Merges a later configuration into an earlier one. Maps are merged by key, and all other values are replaced. */
 export function mergeConfiguration(earlier: ConfigurationFile, later: ConfigurationFile): ConfigurationFile {
   return mergeMaps(earlier, later);
 }

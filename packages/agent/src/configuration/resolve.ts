@@ -22,16 +22,18 @@ const errors = defineErrors({
   noAddress: { message: 'The address to advertise is unknown: "bind_addr" is {host}, so set "advertise"' },
 });
 
-/** When a log file makes room for the next one, and how many such archives stay. */
+/** When a log file is rotated, and how many archives are kept. */
 export interface LogRotation {
-  /** Infinity where it may grow for ever. */
+  /** Infinity for no limit. */
   readonly bytesMax: number;
   readonly ageMaxMs: number;
   /** 0 keeps all, a negative number none. */
   readonly archivesMax: number;
 }
 
-/** What the rest of the agent reads: the settings in force, and what follows from several of them, or from the machine. */
+/**
+ * The resolved configuration: the effective settings, and the values derived from several of them or from the machine.
+ */
 export interface Configuration {
   readonly devMode: boolean;
   readonly name: string;
@@ -49,42 +51,42 @@ export interface Configuration {
   readonly enableDebug: boolean;
   readonly server: ServerConfiguration | undefined;
   readonly client: ClientConfiguration | undefined;
-  /** Where the Consul-compatible API listens; undefined where it does not. */
+  /** The listener and settings of the Consul-compatible API. Undefined if it is disabled. */
   readonly consulApi: (ApiListener & ConsulSettings) | undefined;
-  /** The same of the Controller API, with its timing rules. */
+  /** The listener and settings of the Controller API. Undefined if it is disabled. */
   readonly controllerApi: (ApiListener & { readonly settings: ControllerSettings }) | undefined;
   readonly limits: LimitsConfiguration;
-  /** Undefined where nothing is encrypted. */
+  /** Undefined if TLS is off. */
   readonly tls: TlsSettings | undefined;
-  /** Undefined where nothing is written down. */
+  /** Undefined if the audit log is off. */
   readonly audit: AuditSettings | undefined;
   readonly settings: Settings;
-  /** The file as it was read, with addresses in the place of templates, for `/v1/agent/self`. */
+  /** The configuration as it was written, with address templates rendered, for `/v1/agent/self`. */
   readonly file: ConfigurationFile;
 }
 
-/** The listener of another API than the main one. */
+/** The listener of the Consul API, its DNS interface, or the Controller API. */
 export interface ApiListener {
   readonly host: string;
   readonly port: number;
-  /** Nobody asked for it: where its port is taken, the agent does without. */
+  /** True if the operator did not enable it explicitly. The agent then starts without it if the port is in use. */
   readonly optional: boolean;
 }
 
-/** How the Consul-compatible API works. */
+/** The settings of the Consul-compatible API. */
 export interface ConsulSettings {
   /** Checks that are registered over HTTP may run programs. */
   readonly scriptChecks: boolean;
-  /** Nodes of other regions are shown with the addresses that they have for others. */
+  /** Whether to return WAN addresses for nodes and services of other regions. */
   readonly translateWanAddresses: boolean;
-  /** What requests without a token may do is what this one may; "" for none. */
+  /** The token for requests that have none, or "". */
   readonly defaultToken: string;
-  /** How long a check's output may be new before the catalog is told of it alone. */
+  /** How long to delay syncing a check whose output has changed but whose status has not. */
   readonly checkUpdateIntervalMs: number;
   readonly dns: DnsConfiguration | undefined;
 }
 
-/** Where names of the catalog are resolved, and how. */
+/** The listener and settings of the DNS interface. */
 export interface DnsConfiguration extends ApiListener {
   readonly domain: string;
   readonly nodeTtlMs: number;
@@ -98,13 +100,13 @@ export interface ServerConfiguration {
   readonly bootstrapExpect: number;
   readonly retryJoin: readonly string[];
   readonly retryIntervalMs: number;
-  /** When the Raft log is cut, and what stays of it. */
+  /** When the Raft log is compacted, and how many entries are kept. */
   readonly compaction: Partial<CompactionLimits>;
   readonly introduction: IntroductionSettings;
 }
 
 export interface ClientConfiguration {
-  /** `host:port` of servers; HTTP and RPC ports are both understood. Empty where the same process is a server. */
+  /** The servers' `host:port`, with their HTTP or RPC port. May be empty if this process is also a server. */
   readonly servers: readonly string[];
   readonly nodeClass: string;
   readonly nodePool: string;
@@ -117,7 +119,7 @@ export interface ClientConfiguration {
 
 const DEFAULTS = SETTINGS.settle({});
 
-/** Fills in the defaults; `dataDir` is where a development agent keeps its state. */
+/** Applies the defaults. `mode.dataDir` is the data directory of a development agent. */
 export function resolveConfiguration(
   written: ConfigurationFile,
   mode: { dev: boolean; dataDir?: string },
@@ -143,7 +145,7 @@ export function resolveConfiguration(
     dataDir,
     logLevel: settings.log_level.toUpperCase(),
     logJson: settings.log_json,
-    // A directory alone is enough, as in Nomad.
+    // As in Nomad, a path that ends with a slash is a directory for `nomad.log`.
     logFile: settings.log_file?.replace(/\/$/, "/nomad.log"),
     logRotation: {
       bytesMax: settings.log_rotate_bytes || Infinity,
@@ -168,8 +170,8 @@ export function resolveConfiguration(
 }
 
 /**
- * Off unless switched on; a development agent has it unless it is switched off. It listens for this machine only, unless it is told an address or
- * the whole agent has one: who opens the main API to all networks has not asked for the others there.
+ * An optional API is off by default, and on in development mode. It listens on loopback unless it or the agent has a
+ * specific address: binding the Nomad API to all interfaces should not expose the other APIs too.
  */
 function resolveApi(
   api: { readonly enabled: boolean | undefined; readonly address: string | undefined; readonly port: number },
@@ -187,7 +189,7 @@ function resolveApi(
 function resolveConsulApi({ consul_api: api }: Settings, dev: boolean, bindHost: string): Configuration["consulApi"] {
   const listener = resolveApi(api, dev, bindHost);
   if (listener === undefined) return undefined;
-  // Names are served wherever the API is, unless somebody says otherwise.
+  // DNS is enabled together with the API and on its address, unless configured otherwise.
   const dnsListener = resolveApi(api.dns, true, bindHost);
   const { domain, node_ttl: nodeTtlMs, service_ttl: serviceTtlMs, only_passing: onlyPassing } = api.dns;
   return {
@@ -217,7 +219,7 @@ function resolveControllerApi(
   return listener && { ...listener, settings: controllerSettings(file.controller_api) };
 }
 
-/** Addresses that stand for all of the machine's. */
+/** The wildcard addresses, which bind to all interfaces. */
 export const EVERY_ADDRESS: ReadonlySet<string> = new Set(["0.0.0.0", "::", ""]);
 
 function forEachListener<T>(make: (listener: Listener) => T): Record<Listener, T> {
@@ -232,7 +234,7 @@ function advertised(settings: Settings, listener: Listener, bind: { host: string
   return withPort(host, bind.port);
 }
 
-/** The first address of this machine that others can reach; names of interfaces in order, so that restarts agree. */
+/** The machine's first external IPv4 address. Interfaces are sorted by name, so that restarts choose the same one. */
 function firstAddress(): string | undefined {
   const interfaces = networkInterfaces();
   for (const name of Object.keys(interfaces).sort()) {
@@ -256,7 +258,7 @@ function resolveServer({ server, ports, acl }: Settings, dev: boolean): ServerCo
       ...(intervalMs === undefined ? {} : { intervalMs }),
     },
     introduction: {
-      // Where people need tokens, machines prove who they are.
+      // With ACLs on, new nodes must authenticate too.
       enforcement: introduction.enforcement ?? (acl.enabled ? "certificate" : "none"),
       defaultTTLMs: introduction.default_identity_ttl,
       maxTTLMs: introduction.max_identity_ttl,
@@ -266,7 +268,7 @@ function resolveServer({ server, ports, acl }: Settings, dev: boolean): ServerCo
 
 function clientServers({ client }: Settings): string[] {
   const servers = [client.servers, client.server_join.retry_join, client.server_join.start_join].flat();
-  // Whether they speak HTTPS, `tls.http` says.
+  // Drop any scheme: `tls.http` decides whether HTTPS is used.
   return servers.map((address) => withPort(address.replace(/^https?:\/\/|\/$/g, ""), DEFAULTS.ports.http));
 }
 
@@ -283,16 +285,16 @@ function resolveClient(settings: Settings, file: ConfigurationFile, dev: boolean
   };
 }
 
-/** A development agent runs anything, as Nomad's does. */
+/** As in Nomad, a development agent enables all drivers. */
 const DEV_OPTIONS = { "driver.raw_exec.enable": "true", "driver.mock_driver.enable": "true" };
 
-/** `"plugin": [{"raw_exec": [{"config": [{"enabled": true}]}]}]`, Nomad's way to switch drivers on, as client options. */
+/** Converts Nomad's `"plugin": [{"raw_exec": [{"config": [{"enabled": true}]}]}]` to client options. */
 function driverOptions(plugin: unknown): Record<string, string> {
   const options: Record<string, string> = {};
   for (const entry of blocks(plugin)) {
     for (const [driver, body] of Object.entries(entry)) {
       for (const config of blocks(body).flatMap((part) => blocks(part["config"]))) {
-        // As in Nomad, configuring raw_exec does not switch it on: its tasks have the agent's rights.
+        // As in Nomad, configuring raw_exec does not enable it, because its tasks run with the agent's privileges.
         if (driver === "raw_exec" && config["enabled"] === undefined) continue;
         options[`driver.${driver}.enable`] =
           config["enabled"] === false || config["enabled"] === "false" ? "false" : "true";
@@ -302,7 +304,7 @@ function driverOptions(plugin: unknown): Record<string, string> {
   return options;
 }
 
-/** The drivers' settings by the drivers' names, whichever way they were written. */
+/** The drivers' settings by driver name, from either of HCL's JSON forms. */
 export function pluginBlocks(plugin: unknown): Record<string, { config: Record<string, unknown> }> {
   const named = blocks(plugin).flatMap((entry) => Object.entries(entry));
   const settings: Record<string, { config: Record<string, unknown> }> = {};
@@ -313,7 +315,7 @@ export function pluginBlocks(plugin: unknown): Record<string, { config: Record<s
   return settings;
 }
 
-/** A block, or a list of blocks, as HCL's two ways of writing JSON have it. */
+/** Accepts one block or a list of blocks, the two forms in HCL's JSON. */
 function blocks(value: unknown): Record<string, unknown>[] {
   const list: unknown[] = Array.isArray(value) ? value : [value];
   return list.filter((item): item is Record<string, unknown> => typeof item === "object" && item !== null);

@@ -12,14 +12,14 @@ const errors = defineErrors({
   },
 });
 
-/** Bounds on what one client may take of an agent. */
+/** The agent's per-client limits. */
 export interface LimitsConfiguration extends HttpLimits {
   readonly rpcConnectionsPerClientMax: number;
   readonly rpcHandshakeTimeoutMs: number;
   readonly httpsHandshakeTimeoutMs: number;
 }
 
-/** The `tls` block; undefined where TLS is on nowhere. */
+/** Resolves the `tls` block. Undefined if TLS is off for both HTTP and RPC. */
 export function resolveTls({ tls }: Settings): TlsSettings | undefined {
   if (!tls.http && !tls.rpc) return undefined;
   return {
@@ -36,7 +36,7 @@ export function resolveTls({ tls }: Settings): TlsSettings | undefined {
   };
 }
 
-/** Nomad's names of ciphers, by OpenSSL's. Those of TLS 1.3 cannot be chosen, there as here. */
+/** Maps Nomad's cipher names to OpenSSL's. As in Nomad, TLS 1.3 ciphers are not configurable. */
 const CIPHERS: Readonly<Record<string, string>> = {
   TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256: "ECDHE-RSA-CHACHA20-POLY1305",
   TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256: "ECDHE-ECDSA-CHACHA20-POLY1305",
@@ -58,7 +58,7 @@ function cipherNames(text: string): string {
     .join(":");
 }
 
-/** The `limits` block; 0 is "no limit" everywhere. */
+/** Resolves the `limits` block. 0 always means unlimited. */
 export function resolveLimits({ limits }: Settings): LimitsConfiguration {
   return {
     connectionsPerClientMax: limits.http_max_conns_per_client,
@@ -71,7 +71,7 @@ export function resolveLimits({ limits }: Settings): LimitsConfiguration {
   };
 }
 
-/** The `audit` block; undefined where it is off. A block without a sink writes into the data directory, as Nomad does. */
+/** Resolves the `audit` block. Undefined if it is off. As in Nomad, the default sink is in the data directory. */
 export function resolveAudit({ audit }: Settings, dataDir: string): AuditSettings | undefined {
   if (!audit.enabled) return undefined;
   const sinks = Object.entries(audit.sink).map(([name, sink]) => ({

@@ -23,8 +23,8 @@ const NAME = { maxLength: 128, pattern: "^[a-zA-Z0-9_.-]+$" };
 const JOURNAL = "a systemd unit's standard output is in the journal, and log_file writes a file";
 const METRICS = "/v1/metrics has all metrics, with format=prometheus for scrapers, which may filter and relabel them";
 const NO_CACHE = "every request's token is looked up";
-const NO_CALLS = "an agent tells its makers nothing, and asks them nothing";
-const WHEN_ASKED = "metrics are made when somebody asks for them";
+const NO_PHONE_HOME = "an agent tells its makers nothing, and asks them nothing";
+const ON_DEMAND = "metrics are made when somebody asks for them";
 
 const addresses = (what: string, otherwise: string) => {
   const address = (listener: string) => text(undefined, `${what} ${listener}`, { addresses: true, otherwise });
@@ -90,8 +90,8 @@ const TLS = block({
 });
 
 /**
- * Every setting of the agent, a row each, under Nomad's names. The schema of the files, the values in force, what is told at the start and at a
- * reload, `agent self` and docs/reference/configuration.md follow from it.
+ * The table of all agent settings, under Nomad's names. The schema of the files, the effective values, the warnings at
+ * start and reload, `agent self` and docs/reference/configuration.md are all derived from it.
  */
 export const SETTINGS = block({
   name: text(undefined, "The agent's name", { ...NAME, otherwise: "the machine's" }),
@@ -150,7 +150,7 @@ export const SETTINGS = block({
     }),
   }),
   telemetry: block({
-    collection_interval: unused("duration", WHEN_ASKED),
+    collection_interval: unused("duration", ON_DEMAND),
     disable_hostname: unused("toggle", METRICS),
     use_node_name: unused("toggle", METRICS),
     prometheus_metrics: unused("toggle", "/v1/metrics always speaks Prometheus' format, too", { always: true }),
@@ -162,8 +162,8 @@ export const SETTINGS = block({
     datadog_tags: unused("texts", METRICS),
     filter_default: unused("toggle", METRICS, { always: true }),
     prefix_filter: unused("texts", METRICS),
-    in_memory_collection_interval: unused("duration", WHEN_ASKED),
-    in_memory_retention_period: unused("duration", WHEN_ASKED),
+    in_memory_collection_interval: unused("duration", ON_DEMAND),
+    in_memory_retention_period: unused("duration", ON_DEMAND),
     include_alloc_metadata_in_metrics: unused("toggle", METRICS),
     disable_dispatched_job_summary_metrics: toggle(false, "Leave out dispatched jobs"),
     disable_allocation_hook_metrics: unused("toggle", METRICS),
@@ -173,8 +173,8 @@ export const SETTINGS = block({
   client: CLIENT,
   leave_on_interrupt: toggle(false, "Leave the cluster on SIGINT"),
   leave_on_terminate: toggle(false, "Leave the cluster on SIGTERM"),
-  disable_update_check: unused("toggle", NO_CALLS, { always: true }),
-  disable_anonymous_signature: unused("toggle", NO_CALLS, { always: true }),
+  disable_update_check: unused("toggle", NO_PHONE_HOME, { always: true }),
+  disable_anonymous_signature: unused("toggle", NO_PHONE_HOME, { always: true }),
   http_api_response_headers: textMap("Headers for every HTTP response"),
   autopilot: block(
     {
@@ -212,11 +212,11 @@ export const SETTINGS = block({
   ),
   sentinel: unused("anything", "there is no Sentinel"),
   rpc: unused("anything", "the connections of servers need no settings"),
-  reporting: unused("anything", NO_CALLS),
+  reporting: unused("anything", NO_PHONE_HOME),
   keyring: unused("anything", "root keys are sealed for each server's own key, keystore/server.key"),
 });
 
-/** The agent's configuration as files say it: Nomad's names. */
+/** The agent's configuration as it is written in files. */
 export type ConfigurationFile = (typeof SETTINGS)["static"];
-/** The values in force under the same names, every default filled in; durations in milliseconds. */
+/** The effective settings under the same names, with all defaults applied and durations in milliseconds. */
 export type Settings = ReturnType<typeof SETTINGS.settle>;

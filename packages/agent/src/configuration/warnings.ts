@@ -7,28 +7,28 @@ import { pluginBlocks } from "./resolve.js";
 import { type ConfigurationFile, SETTINGS } from "./settings.js";
 import { isMap, writtenSettings } from "./written-settings.js";
 
-/** What a valid configuration says in vain: one line for all settings with the same way out. */
+/** Warnings about valid settings that have no effect. Settings with the same advice share one line. */
 export function configurationWarnings(file: ConfigurationFile): string[] {
-  const byWayOut = new Map<string, string[]>();
-  const add = (name: string, instead: string) => byWayOut.set(instead, [...(byWayOut.get(instead) ?? []), name]);
+  const byAdvice = new Map<string, string[]>();
+  const add = (name: string, instead: string) => byAdvice.set(instead, [...(byAdvice.get(instead) ?? []), name]);
   for (const { name, row, value } of writtenSettings(file))
     if (row.instead !== undefined) for (const each of namesWithoutEffect(name, row, value)) add(each, row.instead);
   const { options } = SETTINGS.properties.client.settle(file.client);
   for (const [name, reason] of unreadDriverSettings({ options, plugin: pluginBlocks(file.plugin) })) add(name, reason);
-  return [...byWayOut].map(
+  return [...byAdvice].map(
     ([instead, names]) => `${names.join(", ")} ${names.length === 1 ? "has" : "have"} no effect: ${instead}`,
   );
 }
 
 function namesWithoutEffect(name: string, { always }: Setting, value: unknown): string[] {
   if (always !== undefined) return isDeepStrictEqual([value].flat(), [always]) ? [] : [name];
-  // What is off, empty or 0 asks for nothing.
+  // A value that is false, empty or 0 enables nothing, so it needs no warning.
   if (!value) return [];
   const isList = Array.isArray(value) && value.some((item) => !isMap(item));
   return typeof value === "object" && !isList ? namesIn(value).map((inner) => `${name}.${inner}`) : [name];
 }
 
-/** The settings that say something else than when the agent was started, and are not heeded before it is started again. */
+/** The settings that have changed since the start, and take effect only after a restart. */
 export function awaitingRestart(started: ConfigurationFile, changed: ConfigurationFile): string[] {
   const [before, after] = [started, changed].map(
     (file) => new Map([...writtenSettings(file)].map((setting) => [setting.name, setting])),
@@ -39,7 +39,7 @@ export function awaitingRestart(started: ConfigurationFile, changed: Configurati
     .filter((name) => !isDeepStrictEqual(before?.get(name)?.value, after?.get(name)?.value));
 }
 
-/** The names in a block that nobody reads, or in several of them. A block that is switched off promises nothing. */
+/** The keys in one or more ignored blocks. Disabled blocks are skipped. */
 function namesIn(value: object): string[] {
   const blocks: unknown[] = Array.isArray(value) ? value : [value];
   return [

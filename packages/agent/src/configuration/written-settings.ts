@@ -3,13 +3,13 @@ import type { Setting } from "@steppe/structs/setting";
 import { SETTINGS } from "./settings.js";
 
 interface WrittenSetting {
-  /** `server.encrypt` */
+  /** The dotted path, such as `server.encrypt`. */
   readonly name: string;
   readonly row: Setting;
   readonly value: unknown;
 }
 
-/** What a configuration says, a setting at a time, in the order of the table. */
+/** Iterates the settings that a configuration sets, in the order of the table. */
 export function* writtenSettings(
   value: unknown,
   row: Setting = SETTINGS,
@@ -20,7 +20,7 @@ export function* writtenSettings(
   else for (const [name, child, written] of inner) yield* writtenSettings(written, child, [...path, name]);
 }
 
-/** What a value says of the settings in a block, or of the blocks of one kind; undefined for the value of a setting. */
+/** The children of a block, or of a map of labelled blocks. Undefined for the value of a plain setting. */
 export function settingsIn(row: Setting, value: unknown): [name: string, row: Setting, value: unknown][] | undefined {
   if (!isMap(value)) return undefined;
   const { properties, patternProperties = {} } = row as Record<string, Record<string, Setting> | undefined>;

@@ -16,7 +16,9 @@ const errors = defineErrors({
   noJournal: { message: "The journal of this machine cannot be read: {reason}", status: 404 },
 });
 
-/** What the agent's log has been: of its `log_file`, or of a unit in systemd's journal. @throws `noLogFile`, `unreadable`, `noJournal` */
+/**
+ * Streams the agent's past log from its `log_file` or a systemd unit. @throws `noLogFile`, `unreadable`, `noJournal`
+ */
 export async function exportLog(logFile: string | undefined, wanted: LogExportOptions): Promise<Readable> {
   const bytes = wanted.unit === undefined ? await fileOf(logFile) : await journalOf(wanted.unit, wanted);
   if (wanted.format === "plain") return bytes;
@@ -24,13 +26,13 @@ export async function exportLog(logFile: string | undefined, wanted: LogExportOp
     writableObjectMode: false,
     transform: (piece: Buffer, _encoding, done) => done(null, `{"Data":"${piece.toString("base64")}"}\n`),
   });
-  // Whoever ends first ends the other: a reader that leaves, a file that fails.
+  // If either stream ends early, because the client leaves or the file fails, close the other.
   frames.once("close", () => bytes.destroy());
   bytes.once("error", (error) => frames.destroy(error));
   return bytes.pipe(frames);
 }
 
-/** The file as it is now: what is written to it meanwhile is for `/v1/agent/monitor`. */
+/** Reads the file up to its current size. `/v1/agent/monitor` streams later lines. */
 async function fileOf(logFile: string | undefined): Promise<Readable> {
   if (logFile === undefined) throw errors.noLogFile();
   const { size } = await stat(logFile).catch((error: unknown) => {
@@ -40,13 +42,13 @@ async function fileOf(logFile: string | undefined): Promise<Readable> {
 }
 
 async function journalOf(unit: string, { sinceSeconds, follow }: LogExportOptions): Promise<Readable> {
-  const words = [
+  const args = [
     "--no-pager",
     `--unit=${unit}`,
     `--since=-${Math.ceil(sinceSeconds)}s`,
     ...(follow ? ["--follow"] : []),
   ];
-  const journal = spawn("journalctl", words, { stdio: ["ignore", "pipe", "ignore"] });
+  const journal = spawn("journalctl", args, { stdio: ["ignore", "pipe", "ignore"] });
   try {
     await once(journal, "spawn");
   } catch (error) {

@@ -11,8 +11,9 @@ const errors = defineErrors({
 });
 
 /**
- * The agent's log as a file, which becomes `NAME-TIME.EXTENSION` when it is large or old. It is written as standard output is: at once, so that
- * what an agent says last is there, too. It is opened for each line, so that whoever moves it away (logrotate) needs to tell nobody.
+ * The agent's log file, rotated to `NAME-TIME.EXTENSION` by size or age. Writes are synchronous, like those to standard
+ * output, so that the last lines before an exit are not lost. The file is reopened for each line, so logrotate can move
+ * it without a signal.
  */
 export class LogFile extends Writable {
   #archivedMs = 0;
@@ -35,11 +36,11 @@ export class LogFile extends Writable {
   override _write(line: Buffer, _encoding: string, done: () => void): void {
     try {
       if (this.#isFull(line.byteLength)) this.#archive();
-      // What came last may have found room for its first half only.
+      // After a failure the previous line may be incomplete, so start a new one.
       appendFileSync(this.path, this.#isFailing ? Buffer.concat([Buffer.from("\n"), line]) : line);
       this.#isFailing = false;
     } catch (error) {
-      // A full disk is no reason to end an agent whose state may be on another one. The next line is tried again.
+      // A full log disk must not stop an agent whose state may be on another disk. The next line is tried again.
       if (!this.#isFailing)
         process.stderr.write(`${errors.unwritable({ path: this.path, reason: errorMessage(error) }).message}\n`);
       this.#isFailing = true;
@@ -51,7 +52,7 @@ export class LogFile extends Writable {
     const file = lstatSync(this.path, { throwIfNoEntry: false });
     // A link, such as /dev/stdout, is not moved.
     if (file === undefined || !file.isFile() || file.size === 0) return false;
-    // Some file systems do not know when a file was made, and say 0.
+    // Some file systems do not record the creation time, and report 0.
     const isOld = file.birthtimeMs > 0 && Date.now() - file.birthtimeMs > this.rotation.ageMaxMs;
     return isOld || file.size + moreBytes > this.rotation.bytesMax;
   }
@@ -60,7 +61,7 @@ export class LogFile extends Writable {
     const directory = dirname(this.path);
     const extension = extname(this.path);
     const name = basename(this.path, extension);
-    // Nanoseconds, as in Nomad's names; no two archives have the same.
+    // Archive names have a timestamp in nanoseconds, as in Nomad. Keep it unique.
     this.#archivedMs = Math.max(Date.now(), this.#archivedMs + 1);
     renameSync(this.path, join(directory, `${name}-${this.#archivedMs}000000${extension}`));
     const { archivesMax } = this.rotation;

@@ -5,11 +5,11 @@ import winston from "winston";
 
 import { lineFormat, LOG_LEVELS } from "./logger.js";
 
-/** Bytes that are kept for somebody who follows the log and does not read; what comes then is dropped, and counted. */
+/** The buffer for a slow reader of the log. Further lines are dropped and counted. */
 const BUFFER_BYTES_MAX = 256 * 1024;
 const HEARTBEAT_MS = 10_000;
 
-/** The log from now on, for one who follows it; undefined where there is no such level. */
+/** Streams new log lines. Undefined if the level is unknown. */
 export function followLog(logger: winston.Logger, { level, format }: LogStreamOptions): Readable | undefined {
   if (!(level in LOG_LEVELS)) return undefined;
   const stream = new LogStream(format);
@@ -28,7 +28,7 @@ export function followLog(logger: winston.Logger, { level, format }: LogStreamOp
   return stream;
 }
 
-/** Log lines as text, or in frames as clients of Nomad read them: `{"Data": BASE64}`, `{}` as a sign of life. */
+/** Log lines as text, or in Nomad's frames: `{"Data": BASE64}`, with `{}` as a heartbeat. */
 class LogStream extends Readable {
   readonly #frames: boolean;
   readonly #heartbeat: NodeJS.Timeout | undefined;
@@ -51,7 +51,7 @@ class LogStream extends Readable {
   }
 
   override _read(): void {
-    // Lines come when they are written.
+    // Nothing to do: `offer` pushes the lines.
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {

@@ -5,7 +5,7 @@ import { LogFile } from "./log-file.js";
 
 export const LOG_LEVELS = { error: 0, warn: 1, info: 2, debug: 3, trace: 4 };
 
-/** One line for people: when, how grave, what, and the fields. */
+/** The human-readable format: time, level, message and fields. */
 export const lineFormat = winston.format.printf(({ timestamp: at, level, message, ...fields }) => {
   const rest = Object.entries(fields).map(
     ([key, value]) => ` ${key}=${typeof value === "string" ? value : JSON.stringify(value)}`,
@@ -13,7 +13,7 @@ export const lineFormat = winston.format.printf(({ timestamp: at, level, message
   return `${String(at)} [${level.toUpperCase()}] ${String(message)}${rest.join("")}`;
 });
 
-/** The agent's log: one line an event on standard output, or JSON lines, or a file. */
+/** The agent's logger. It writes text or JSON lines to standard output or to a file. */
 export function createLogger(
   configuration: Pick<Configuration, "logLevel" | "logJson" | "logFile" | "logRotation">,
 ): winston.Logger {

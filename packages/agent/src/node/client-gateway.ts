@@ -8,7 +8,7 @@ import {
   type ApiRequest,
   type ApiResponse,
   closeServer,
-  createGuestMiddleware,
+  createEmbeddedMiddleware,
   createHttpServer,
   listen,
   type Middleware,
@@ -58,7 +58,7 @@ export class ClientGateway implements RequestServer {
       regionServers: () => this.#servers().map((address) => ({ address })),
       random,
       tls,
-      marks: false,
+      addsRegionHeader: false,
     });
     this.#access = new ClusterAccess(parts, this.forward);
     const { forward, metrics } = this;
@@ -67,7 +67,7 @@ export class ClientGateway implements RequestServer {
     this.#router = new NodeRouter({ dialect: nomadDialect, handlers, forward });
     const api = { ...parts.listener, pipeline: parts.audit?.wrap(this) ?? this, logger: parts.logger };
     this.#server = createHttpServer({ ...api, mounts: webInterface() });
-    this.middleware = createGuestMiddleware(api);
+    this.middleware = createEmbeddedMiddleware(api);
   }
 
   static async start(parts: AgentParts, client: Client): Promise<ClientGateway> {

@@ -1,6 +1,6 @@
 import { type EndpointName, endpoints } from "@steppe/api";
 import { ALLOCATION_ENDPOINTS, type Client, NODE_ENDPOINTS } from "@steppe/client";
-import { agentHost, agentLog, agentLogExport, checkHostReader, wantedServers } from "@steppe/nomad";
+import { agentHost, agentLog, agentLogExport, checkHostReader, parseServerAddresses } from "@steppe/nomad";
 import {
   type ApiRequest,
   type ApiResponse,
@@ -8,11 +8,11 @@ import {
   JSON_TYPE,
   type Metrics,
   type NodeHandler,
-  ofNoJob,
+  isPublicSeries,
   parseJsonBody,
   Query,
   resolveTarget,
-  shownMetrics,
+  renderMetrics,
   type StreamResult,
   withChanges,
   withoutParameters,
@@ -61,12 +61,12 @@ export function nodeHandlers(context: NodeContext): Partial<Record<EndpointName,
     listAgentServers: async (request) => (await access.denial(request)) ?? json(servers()),
     getMetrics: async (request) => {
       const denied = await access.denial(request).catch(() => true);
-      const { bytes, contentType } = await shownMetrics(metrics, request, denied ? ofNoJob : undefined);
+      const { bytes, contentType } = await renderMetrics(metrics, request, denied ? isPublicSeries : undefined);
       return bodyResponse(200, bytes, contentType);
     },
 
     setAgentServers: onAgent(({ query }) => {
-      parts.chosenServers.current = wantedServers(query);
+      parts.chosenServers.current = parseServerAddresses(query);
       return bodyResponse(200, Buffer.alloc(0), JSON_TYPE);
     }),
     getHost: onAgent(async () => {

@@ -7,7 +7,7 @@ import { type AclSettings, AclSystem, type AclSystemOptions } from "@steppe/acce
 
 import type { AgentParts } from "../parts.js";
 
-/** How the configuration sets the ACL system up. */
+/** The ACL settings from the agent's configuration. */
 export function aclSettings({ configuration, directory, logger }: AgentParts): AclSettings {
   const { acl, server } = configuration.settings;
   const resetFile = join(directory.subdirectory("server"), "acl-bootstrap-reset");
@@ -25,14 +25,14 @@ export function aclSettings({ configuration, directory, logger }: AgentParts): A
         });
       const index = Number(text.trim());
       if (text.trim() === "" || !Number.isSafeInteger(index)) return 0;
-      // It is good for one attempt: a file that stays would let anybody make a management token later on.
+      // The file is valid for one attempt. If it stayed, any caller could create a management token later.
       await rm(resetFile, { force: true });
       return index;
     },
   };
 }
 
-/** Who may do what: everybody everything while ACLs are off. */
+/** The server's access control. With ACLs off, it allows everything. */
 export function makeAccess(
   { configuration, clock }: AgentParts,
   parts: Omit<AclSystemOptions, "clock">,

@@ -6,15 +6,16 @@ export interface BootstrapOptions {
   readonly raft: RaftDriver;
   readonly membership: Membership;
   readonly region: string;
-  /** How many servers begin a new cluster; 0 only joins one that there is. */
+  /** The number of servers that bootstrap a new cluster. With 0, the server only joins an existing one. */
   readonly expect: number;
   readonly logger: Logger;
 }
 
 /**
- * Starts Raft when it is known whether there is a cluster to join. A server with a past just goes on. Without one, it waits until
- * `expect` servers of its region see each other, none of them with Raft state: each of them then begins the same cluster with the same
- * list. As soon as anybody of the region has state, it waits to be added instead: a region is begun only once.
+ * Starts Raft once it is known whether a cluster exists. A server with Raft state simply resumes. One without waits
+ * until `expect` servers of its region see each other, none of them with state. Each then bootstraps with the same list
+ * of servers. If any server of the region has state, this one waits to be added instead, so that a region is
+ * bootstrapped only once.
  */
 export class Bootstrap {
   readonly #options: BootstrapOptions;
@@ -25,11 +26,11 @@ export class Bootstrap {
     this.#options = options;
   }
 
-  /** Resolves when Raft has been started, or when that waits for other servers. */
+  /** Resolves when Raft has started, or is waiting for other servers. */
   async start(): Promise<void> {
     const { membership, raft } = this.#options;
     this.#unsubscribe = membership.onChange(() => this.#onChange());
-    this.#tellAddresses();
+    this.#updatePeerAddresses();
     if (raft.hasState()) return this.#startRaft(undefined);
     const servers = this.#readyServers();
     if (servers !== "wait") await this.#startRaft(servers);
@@ -41,7 +42,7 @@ export class Bootstrap {
   }
 
   #onChange(): void {
-    this.#tellAddresses();
+    this.#updatePeerAddresses();
     if (this.#options.raft.hasState()) this.#options.membership.markBootstrapped();
     if (this.#started) return;
     const servers = this.#readyServers();
@@ -49,7 +50,7 @@ export class Bootstrap {
     this.#startRaft(servers).catch((error: unknown) => this.#options.logger.error(`raft: ${errorMessage(error)}`));
   }
 
-  /** Who begins the cluster; undefined where there is one already, or somebody else is to begin it. */
+  /** The servers of the new cluster, "wait" if too few are known, or undefined if this server should join instead. */
   #readyServers(): ServerAddress[] | "wait" | undefined {
     const { membership, region, expect } = this.#options;
     const members = membership.members().filter((member) => member.region === region && member.status === "alive");
@@ -70,8 +71,8 @@ export class Bootstrap {
     if (servers !== undefined) membership.markBootstrapped();
   }
 
-  /** Raft reaches the servers of its region where the members say that they are now. */
-  #tellAddresses(): void {
+  /** Updates Raft with the current addresses of the region's servers. */
+  #updatePeerAddresses(): void {
     const { raft, membership, region } = this.#options;
     for (const member of membership.members()) {
       if (member.region === region && member.status !== "left")

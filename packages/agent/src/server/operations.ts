@@ -30,7 +30,7 @@ interface OperationsOptions {
   readonly reconciler: ServerReconciler;
 }
 
-/** What operators may do to the cluster: Raft's part, what the reconciler sees, and the way to the leader for long bodies. */
+/** The operator actions on the cluster: Raft changes, server health, and streaming requests to the leader. */
 export function makeOperations(options: OperationsOptions): ClusterOperations & { close(): void } {
   const { parts, raft, membership, reconciler } = options;
   const forwarder = new RegionForwarder({
@@ -44,7 +44,7 @@ export function makeOperations(options: OperationsOptions): ClusterOperations & 
     },
     random: parts.random,
     tls: parts.tls,
-    marks: false,
+    addsRegionHeader: false,
   });
   return {
     removePeer: (id) => raft.removePeer(id),
@@ -59,7 +59,7 @@ export function makeOperations(options: OperationsOptions): ClusterOperations & 
   };
 }
 
-/** What operators may do to this very agent. */
+/** The operator actions on this agent. */
 export function makeAgentOperations(parts: AgentParts, membership: Membership): AgentOperations {
   const { configuration, logger, random, reload, leave, tls } = parts;
   return {
@@ -75,20 +75,26 @@ export function makeAgentOperations(parts: AgentParts, membership: Membership): 
     gossipKeys: (operation, key) => membership.gossipKeys(operation, key),
     forwardTo: async (request, address) => {
       const { region } = configuration;
-      const forwarder = new RegionForwarder({ region, regionServers: () => [{ address }], random, tls, marks: false });
-      const answer = await forwarder.forward(request, region).catch((error: unknown) => {
+      const forwarder = new RegionForwarder({
+        region,
+        regionServers: () => [{ address }],
+        random,
+        tls,
+        addsRegionHeader: false,
+      });
+      const response = await forwarder.forward(request, region).catch((error: unknown) => {
         forwarder.close();
         throw error;
       });
-      // A streamed answer keeps its connection until it ends.
-      if (answer.body instanceof Readable) answer.body.once("close", () => forwarder.close());
+      // A streamed response needs its connection until it ends.
+      if (response.body instanceof Readable) response.body.once("close", () => forwarder.close());
       else forwarder.close();
-      return answer;
+      return response;
     },
   };
 }
 
-/** The reconciler of a server whose context is made later. */
+/** Creates the server reconciler. `context` is a function, because the context is created later. */
 export function makeReconciler(
   { configuration, clock, logger, random }: Pick<AgentParts, "configuration" | "clock" | "logger" | "random">,
   raft: RaftDriver,
@@ -111,14 +117,14 @@ export function makeReconciler(
       const scheduler = initialScheduler(configuration);
       if (scheduler !== undefined)
         await context().propose("schedulerConfigSet", { config: scheduler, checkIndex: SEED_INDEX });
-      // Last: where this is there, neither is asked for again.
+      // Write this last: once it exists, neither initial configuration is applied again.
       const autopilot = initialAutopilot(configuration);
       await context().propose("metaSet", { key: AUTOPILOT_KEY, value: autopilot, onlyIfMissing: true });
     },
   });
 }
 
-/** What the configuration file says of the schedulers, where nobody has set anything yet. */
+/** The scheduler configuration from the agent's file, for a new cluster. */
 function initialScheduler({ file }: Configuration): SchedulerConfig | undefined {
   const given = file.server?.default_scheduler_config;
   if (given === undefined) return undefined;
@@ -140,9 +146,9 @@ function initialScheduler({ file }: Configuration): SchedulerConfig | undefined 
   };
 }
 
-/** What the configuration file says of the autopilot, where the cluster has no configuration yet. */
+/** The autopilot configuration from the agent's file, for a new cluster. */
 function initialAutopilot({ file }: Configuration): unknown {
-  // The file's names are the API's with other spelling: cleanup_dead_servers, CleanupDeadServers.
+  // The file's keys are the API's in snake case: cleanup_dead_servers is CleanupDeadServers.
   const given = Object.entries(file.autopilot ?? {}).map(([key, value]) => [key.replaceAll("_", ""), value]);
   return changedAutopilotConfig(DEFAULT_AUTOPILOT_CONFIG, Object.fromEntries(given));
 }

@@ -1,12 +1,12 @@
 import type { Clock, Logger, Timer } from "@steppe/shared";
 
-/** Shorter stalls are made up for by the time that is allowed beyond each deadline. */
+/** The grace period of each deadline covers shorter stalls. */
 const PAUSE_MS = 5000;
-const LOOK_INTERVAL_MS = 500;
+const CHECK_INTERVAL_MS = 500;
 
 /**
- * A clock that notices when this process has stood still: its container was paused, or its machine starved. Whoever was to be heard in that time
- * could not be heard. `onPause` is called before any timer that fell due meanwhile, and may clear it.
+ * A clock that detects when this process has been suspended, as by a paused container or a starved machine. Heartbeats
+ * could not be received in that time. `onPause` runs before any timer that became due meanwhile, and may clear it.
  */
 export class PauseWatch implements Clock {
   readonly #clock: Clock;
@@ -15,13 +15,13 @@ export class PauseWatch implements Clock {
   readonly #timer: Timer;
   #lastMs: number;
 
-  /** `machine`: the clock by which pauses are noticed, where `clock` is one that tests move. */
+  /** `machine` is the real clock that detects pauses. `clock` may be one that a test controls. */
   constructor(clock: Clock, machine: Clock, onPause: (pausedMs: number) => void) {
     this.#clock = clock;
     this.#machine = machine;
     this.#onPause = onPause;
     this.#lastMs = machine.monotonicMs();
-    this.#timer = machine.every(LOOK_INTERVAL_MS, () => this.#look(), true);
+    this.#timer = machine.every(CHECK_INTERVAL_MS, () => this.#checkForPause(), true);
   }
 
   stop(): void {
@@ -51,7 +51,7 @@ export class PauseWatch implements Clock {
   #watched(fn: () => void, set: (call: () => void) => Timer): Timer {
     let cleared = false;
     const timer = set(() => {
-      this.#look();
+      this.#checkForPause();
       if (!cleared) fn();
     });
     return {
@@ -62,7 +62,7 @@ export class PauseWatch implements Clock {
     };
   }
 
-  #look(): void {
+  #checkForPause(): void {
     const nowMs = this.#machine.monotonicMs();
     const pausedMs = nowMs - this.#lastMs;
     this.#lastMs = nowMs;
@@ -70,7 +70,10 @@ export class PauseWatch implements Clock {
   }
 }
 
-/** What only the leader does. After a pause it begins anew, with all the time that a new leader gives to nodes, hosts, sessions and locks. */
+/**
+ * The work that only the leader does. After a pause it restarts, so that nodes, hosts, sessions and locks get the same
+ * fresh deadlines as from a new leader.
+ */
 export class Duties {
   readonly #logger: Logger;
   readonly #duties: ((leading: boolean) => void)[] = [];

@@ -20,12 +20,14 @@ const NODE_AGENT_PATH =
 
 /**
  * Keeps the HTTP API off the RPC port, which is often reachable from more machines than the HTTP port. Node agents may
- * be configured with it, as Nomad's are, and need the whole API there: for templates and for requests that they forward.
- * Tokens are checked afterwards, as on the HTTP port.
+ * be configured with it, as Nomad's are, and need the whole API there: for templates and for requests that they
+ * forward. Tokens are checked afterwards, as on the HTTP port.
  */
 export class RpcPortGuard {
   readonly #state: Pick<ReadView, "get" | "scan" | "tableIndex">;
-  /** The addresses that agents without the proof header have called from, by node. Behind NAT no row has them. */
+  /**
+   * The source addresses of agents that send no proof header, by node. Behind NAT, the node's row does not have them.
+   */
   readonly #calledFrom = new Map<string, string>();
   #earlierAgents: { readonly index: number; readonly addresses: ReadonlySet<string> } | undefined;
 
@@ -60,7 +62,7 @@ export class RpcPortGuard {
     this.#earlierAgents = undefined;
   }
 
-  /** Agents of earlier versions send no proof. Until they are upgraded, their machines are known by address. */
+  /** Agents of earlier versions send no proof. Until they are upgraded, they are recognized by their addresses. */
   #addressesOfEarlierAgents(): ReadonlySet<string> {
     const index = this.#state.tableIndex("nodes");
     if (this.#earlierAgents?.index === index) return this.#earlierAgents.addresses;

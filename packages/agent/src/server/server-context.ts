@@ -38,10 +38,10 @@ export interface ContextParts {
   readonly regions: RegionCalls;
   readonly client: () => Client | undefined;
   readonly keyring: Keyring;
-  readonly askRegion: (request: ApiRequest, region: string) => Promise<ApiResponse>;
+  readonly forwardToRegion: (request: ApiRequest, region: string) => Promise<ApiResponse>;
 }
 
-/** What handlers, loops and Consul's and the Controller's APIs share, and the loops that only the leader runs. */
+/** Creates the context that all handlers and loops share, and the loops that only the leader runs. */
 export function makeContext(options: ContextParts): { context: NomadContext; loops: LeaderLoops } {
   const { parts, settings, state, raft, membership, metrics, operations, nodeAgents } = options;
   const { configuration, logger, clock, random } = parts;
@@ -116,7 +116,10 @@ function serverConfig(
   };
 }
 
-function makeLoops({ parts, raft, membership, regions, askRegion }: ContextParts, context: ServerContext): LeaderLoops {
+function makeLoops(
+  { parts, raft, membership, regions, forwardToRegion }: ContextParts,
+  context: ServerContext,
+): LeaderLoops {
   const { configuration } = parts;
   const { acl, server } = configuration.settings;
   return new LeaderLoops(context, {
@@ -129,7 +132,7 @@ function makeLoops({ parts, raft, membership, regions, askRegion }: ContextParts
         region: configuration.region,
         token: acl.replication_token,
       }),
-      ...replicationOf(configuration, context, askRegion),
+      ...replicationOf(configuration, context, forwardToRegion),
     ],
     tokenGarbageMs: server.acl_token_gc_threshold,
     garbage: {
@@ -143,25 +146,25 @@ function makeLoops({ parts, raft, membership, regions, askRegion }: ContextParts
   });
 }
 
-/** The authoritative region's word is copied by all others. */
+/** The loop that replicates from the authoritative region, unless this is that region. */
 function replicationOf(
   { settings }: AgentParts["configuration"],
   context: ServerContext,
-  ask: ContextParts["askRegion"],
+  send: ContextParts["forwardToRegion"],
 ): AclReplication[] {
   const authoritativeRegion = followedRegion(context);
   return authoritativeRegion === undefined
     ? []
-    : [new AclReplication({ context, authoritativeRegion, token: settings.acl.replication_token, send: ask })];
+    : [new AclReplication({ context, authoritativeRegion, token: settings.acl.replication_token, send: send })];
 }
 
-/** What was written last, unless the configuration switches that off. */
+/** The event broker, unless the configuration disables it. */
 function makeEvents({ settings }: AgentParts["configuration"], state: StateStore): EventBroker | undefined {
   const { enable_event_broker: enabled, event_buffer_size: entriesMax } = settings.server;
   return enabled ? new EventBroker({ state, entriesMax }) : undefined;
 }
 
-/** What the server tells of the client in the same process. */
+/** The server's view of the node agent in the same process. */
 function clientPart(
   client: () => Client | undefined,
   chosenServers: AgentParts["chosenServers"],
@@ -175,5 +178,5 @@ function clientPart(
   };
 }
 
-/** The node that this very process is; undefined while its client starts, and where it has none. */
+/** This process's own node. Undefined while its node agent is starting, or if it has none. */
 export const nodeOf = (client: Client | undefined) => (client?.started === true ? client.node : undefined);

@@ -20,7 +20,7 @@ import { type LogStore, openLogStore, type RowStore } from "@steppe/storage";
 import type { AgentParts } from "../parts.js";
 import { loadStoredState } from "./stored-state.js";
 
-/** What a server has on disk. */
+/** A server's stored data. */
 export interface Disk {
   readonly log: LogStore;
   readonly rows: RowStore;

@@ -7,7 +7,7 @@ import {
   type ApiRequest,
   Apis,
   closeServer,
-  createGuestMiddleware,
+  createEmbeddedMiddleware,
   createHttpServer,
   fromWireRequest,
   listen,
@@ -34,7 +34,7 @@ import {
   STATE_TRANSFER_PATH,
   StateComparison,
 } from "@steppe/peers";
-import { handlers, MetricsRegistry, NodeForwarder, showServerGauges } from "@steppe/nomad";
+import { handlers, MetricsRegistry, NodeForwarder, registerServerGauges } from "@steppe/nomad";
 import { Keyring } from "@steppe/access";
 import type { ServerContext } from "@steppe/server-context";
 import { errorMessage, must } from "@steppe/shared";
@@ -43,7 +43,7 @@ import { warmRequestChecks } from "@steppe/structs";
 import { CONTROLLER_PREFIX } from "@steppe/controller";
 
 import { makeAccess } from "./access.js";
-import type { Roads } from "../apis/optional-api.js";
+import type { SharedApiDependencies } from "../apis/optional-api.js";
 import type { AgentParts, StopOptions } from "../parts.js";
 import { Bootstrap } from "./bootstrap.js";
 import { Duties, PauseWatch } from "./pause-watch.js";
@@ -69,8 +69,8 @@ export interface RunningServer {
 }
 
 /**
- * Starts a server: what it has on disk first, then the API (which answers `No cluster leader` until there is one), then the
- * exchange of members, and Raft as soon as it is known whether there is a cluster to join.
+ * Starts a server: its stored data, then the API (which responds `No cluster leader` until there is one), then
+ * membership, and Raft once it is known whether there is a cluster to join.
  */
 export async function startServer(given: AgentParts, client: () => Client | undefined): Promise<RunningServer> {
   const { configuration, logger } = given;
@@ -139,20 +139,20 @@ interface Stopping {
 
 async function stopRaft({ raft, loops, logger, handOver }: Stopping): Promise<void> {
   loops.stop();
-  // Another server takes over at once, rather than after it has missed this one. It is no harm if none can.
+  // Transfer leadership, so that the cluster need not wait for an election timeout. A failure is harmless.
   if (handOver && raft.isLeader() && raft.configuration().filter((peer) => peer.voter).length > 1)
     await raft.transferLeadership().catch((error: unknown) => logger.debug(`raft: ${errorMessage(error)}`));
   await raft.stop();
 }
 
-/** The HTTP server needs the pipeline, the pipeline Raft, Raft its transport, and that the HTTP server: this is how they find each other. */
-interface Late {
+/** Late-bound references that break a cycle: HTTP server, pipeline, Raft, transport, and again the HTTP server. */
+interface LateBound {
   http?: HttpServer;
   apis?: Apis;
   membership?: Membership;
 }
 
-function makeRaft(parts: AgentParts, disk: Disk, settings: ServerConfiguration, late: Late) {
+function makeRaft(parts: AgentParts, disk: Disk, settings: ServerConfiguration, late: LateBound) {
   const { configuration, logger, wireClock, lockedAtMs, random, directory, onFatal, tls } = parts;
   const transport = new RpcTransport({
     identity: {
@@ -204,12 +204,12 @@ function makeRaft(parts: AgentParts, disk: Disk, settings: ServerConfiguration, 
   return { transport, raft, stateComparison };
 }
 
-/** Makes the parts and connects them; nothing listens or runs yet. */
+/** Creates and connects the parts. Nothing listens or runs yet. */
 function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefined) {
   const { configuration, clock, random, tls } = parts;
   const settings = must(configuration.server, "the caller has looked");
   const metrics = new MetricsRegistry(clock);
-  const late: Late = {};
+  const late: LateBound = {};
   const { transport, raft, stateComparison } = makeRaft(parts, disk, settings, late);
   const membership = (late.membership = makeMembership(parts, settings, disk, raft));
   const reconciler = makeReconciler(parts, raft, membership, () => context);
@@ -236,7 +236,7 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
     regions,
     client,
     keyring: new Keyring(disk.state, disk.keys),
-    askRegion: forwardToRegion,
+    forwardToRegion,
   });
   const { consul, controller, apis, http, middleware } = makeApis(parts, client, {
     context,
@@ -246,7 +246,7 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
   });
   const { telemetry } = parts.configuration.settings;
   const jobSummaries = { withoutDispatched: telemetry.disable_dispatched_job_summary_metrics };
-  showServerGauges(metrics, { context, raft, loops, jobSummaries, waitingQueries: () => apis.waiting });
+  registerServerGauges(metrics, { context, raft, loops, jobSummaries, waitingQueries: () => apis.waiting });
   showClientGauges(metrics, client, telemetry);
   late.apis = apis;
   late.http = http;
@@ -254,12 +254,12 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
   return { ...own, forwarder, nodeAgents, http, middleware, consul, controller };
 }
 
-/** The three APIs, and the HTTP server before them. */
-function makeApis(parts: AgentParts, client: () => Client | undefined, roads: Roads) {
+/** Creates the three APIs and the HTTP server. */
+function makeApis(parts: AgentParts, client: () => Client | undefined, shared: SharedApiDependencies) {
   const { leader_wait: leaderWaitMs } = parts.configuration.settings.server;
-  const pipeline = new Pipeline({ handlers, ...roads, leaderWaitMs });
-  const consul = makeConsulApi(parts, roads, leaderWaitMs);
-  const controller = makeControllerApi(parts, roads, leaderWaitMs);
+  const pipeline = new Pipeline({ handlers, ...shared, leaderWaitMs });
+  const consul = makeConsulApi(parts, shared, leaderWaitMs);
+  const controller = makeControllerApi(parts, shared, leaderWaitMs);
   const apis = new Apis(
     pipeline,
     {
@@ -271,16 +271,16 @@ function makeApis(parts: AgentParts, client: () => Client | undefined, roads: Ro
   const requests = withLocalNode(apis, client, parts.configuration.region);
   const api = {
     ...parts.listener,
-    pipeline: parts.audit?.wrap(requests, roads.access) ?? requests,
+    pipeline: parts.audit?.wrap(requests, shared.access) ?? requests,
     logger: parts.logger,
   };
-  const [foreignNodes, rpcPort] = [new ForeignNodeGuard(roads.context), new RpcPortGuard(roads.context.state)];
+  const [foreignNodes, rpcPort] = [new ForeignNodeGuard(shared.context), new RpcPortGuard(shared.context.state)];
   const refuse = (message: IncomingMessage) => foreignNodes.refuse(message) ?? rpcPort.refuse(message);
   const http = createHttpServer({ ...api, refuse, mounts: webInterface() });
-  return { consul, controller, apis, http, middleware: createGuestMiddleware(api) };
+  return { consul, controller, apis, http, middleware: createEmbeddedMiddleware(api) };
 }
 
-/** Requests for this process' own node stay in it. Whatever another server hands over with the node's secret goes there, too. */
+/** The forwarder to node agents. Requests for this process's own node are served in-process. */
 function makeNodeForwarder({ configuration, tls }: AgentParts, client: () => Client | undefined): NodeForwarder {
   return new NodeForwarder({
     region: configuration.region,
@@ -330,7 +330,7 @@ function makeMembership(
   });
 }
 
-/** A region all of whose servers have failed is known, and answers nobody. */
+/** A region's servers, including failed ones, so that a region that is down is unreachable rather than unknown. */
 const serversOf = (membership: Membership, region: string) =>
   membership
     .members()

@@ -8,7 +8,7 @@ import {
   awaitingRestart,
   configurationWarnings,
   loadConfiguration,
-  openDoors,
+  exposureWarning,
   resolveConfiguration,
   validateConfiguration,
 } from "../../src/configuration/index.js";
@@ -197,7 +197,7 @@ describe("resolving", () => {
 
   test("a server that everybody can reach and command says so, with what to set", () => {
     const said = (file: object) =>
-      openDoors(resolveConfiguration({ data_dir: "/d", server: { enabled: true }, ...file }, { dev: false }));
+      exposureWarning(resolveConfiguration({ data_dir: "/d", server: { enabled: true }, ...file }, { dev: false }));
     expect(said({})).toMatch(
       /^Whoever reaches any address:4646, any address:4647 may run commands .* acl \{ enabled = true \}/,
     );

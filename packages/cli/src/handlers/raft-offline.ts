@@ -1,6 +1,6 @@
 import { once } from "node:events";
 
-import { entriesOf, type OfflineServer, openOffline, passOver, rowsOf } from "@steppe/agent/offline";
+import { entriesOf, type OfflineServer, openOffline, skipEntry, rowsOf } from "@steppe/agent/offline";
 
 import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
@@ -60,7 +60,7 @@ export function printRaftLog(invocation: Invocation): Promise<number> {
 export async function passOverEntry(invocation: Invocation): Promise<number> {
   const [directory, index] = [invocation.arg(0), Number(invocation.arg(1))];
   if (!Number.isSafeInteger(index) || index < 1) throw errors.invalid({ reason: "the index must be 1 or more" });
-  const entry = await passOver(directory, index);
+  const entry = await skipEntry(directory, index);
   await write(invocation, `${JSON.stringify(entry, null, invocation.flags.switch("pretty") ? 2 : undefined)}\n`);
   invocation.note(
     "The entry is empty now. Do the same on all other servers of the region before you start any of them",

@@ -101,9 +101,12 @@ async function putMethod(
 ): Promise<WriteResult> {
   const described = { DisplayName: fields.text("DisplayName"), Description: fields.text("Description") };
   // JWT logins are for machines, whose tokens need not expire. Tokens of people (OIDC) must.
-  const endless = fields.text("Type").toLowerCase() === "jwt";
+  const allowsNoExpiry = fields.text("Type").toLowerCase() === "jwt";
   const { acl, clock } = context;
-  const method = admitAuthMethod(methodRequest(fields, name), existing, acl, clock.nowMs(), { ...described, endless });
+  const method = admitAuthMethod(methodRequest(fields, name), existing, acl, clock.nowMs(), {
+    ...described,
+    allowsNoExpiry,
+  });
   const { result } = await context.propose("authMethodUpsert", { methods: [method] });
   return { data: methodView(result.rows[0] ?? method) };
 }

@@ -1,6 +1,6 @@
 import { checkedBootstrapSecret, expirationOf, newToken } from "@steppe/access";
 import type { HandlersOf, ServerContext } from "@steppe/server-context";
-import { followedRegion, type ParsedRequest, standInToken, type WriteResult } from "@steppe/pipeline";
+import { followedRegion, type ParsedRequest, placeholderToken, type WriteResult } from "@steppe/pipeline";
 import { isUUID, SteppeError } from "@steppe/shared";
 import type { ReadView } from "@steppe/state";
 import { DESCRIPTION_CHARACTERS_MAX, type AclToken, type ConsulTokenGrants, TokenType } from "@steppe/structs";
@@ -136,7 +136,7 @@ function rethrowAlreadyBootstrapped(error: unknown): never {
 }
 
 /** Represents callers without a token. Their grants are stored under its accessor ID. */
-const ANONYMOUS_TOKEN = standInToken({
+const ANONYMOUS_TOKEN = placeholderToken({
   AccessorID: ANONYMOUS_ACCESSOR,
   SecretID: "anonymous",
   Name: "Anonymous Token",

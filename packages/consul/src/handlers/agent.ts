@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import os from "node:os";
 
 import type { HandlersOf, ServerContext } from "@steppe/server-context";
-import { type HandlersWith, type LocalResult, type Metrics, type ParsedRequest, shownMetrics } from "@steppe/pipeline";
+import { type HandlersWith, type LocalResult, type Metrics, type ParsedRequest, renderMetrics } from "@steppe/pipeline";
 import { type Clock, formatDuration, nowNs, parseDuration } from "@steppe/shared";
 import { type CatalogCheck, type CatalogService, CheckStatus } from "@steppe/structs";
 
@@ -76,7 +76,7 @@ function agentInfoHandlers({ agent }: AgentDependencies): Part<AgentInfoNames> {
       await context.agent.reload();
       return done;
     },
-    readAgentMetrics: ({ metrics }, { source }) => shownMetrics(metrics, source),
+    readAgentMetrics: ({ metrics }, { source }) => renderMetrics(metrics, source),
     maintainAgent: (_, request) => {
       agent.setMaintenance(undefined, enableOf(request), request.query.get("reason") ?? "");
       return done;

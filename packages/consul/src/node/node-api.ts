@@ -1,6 +1,6 @@
 import type { Match } from "@steppe/api";
 import {
-  answerLocally,
+  serveLocally,
   type ApiRequest,
   type ApiResponse,
   type AuditLog,
@@ -81,7 +81,7 @@ export class NodeConsulApi implements RequestServer {
       context: { ...context, clock },
     };
     const handleLocally: NodeHandler = (request, route) =>
-      answerLocally(local, parseRequest(request, route, dialect, region));
+      serveLocally(local, parseRequest(request, route, dialect, region));
     const handlers = Object.fromEntries(Object.keys(local.handlers).map((name) => [name, handleLocally]));
     this.#router = new NodeRouter({
       dialect,

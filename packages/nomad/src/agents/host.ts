@@ -4,11 +4,11 @@ import { machine, networkInterfaces, release, type as kernelName, version } from
 
 import { sleep, systemClock } from "@steppe/shared";
 
-/** Names of environment variables whose values nobody should see. */
+/** Environment variables whose values are redacted. */
 const SECRET_NAMES = /token|secret|password|passwd|license|credential|key|auth/i;
 const FILE_BYTES_MAX = 64 * 1024;
 
-/** The machine, for those who look for faults: kernel, network, name resolution, environment, disk. */
+/** Describes the machine for debugging: kernel, network, name resolution, environment and disk. */
 export async function describeHost(): Promise<Record<string, unknown>> {
   return {
     OS: `${kernelName()} ${release()} ${version()} ${machine()}`,
@@ -27,12 +27,12 @@ export async function describeHost(): Promise<Record<string, unknown>> {
   };
 }
 
-/** A file's text; empty where there is none. */
+/** A file's text, or "" if it cannot be read. */
 async function fileText(path: string): Promise<string> {
   try {
     return (await readFile(path, "utf8")).slice(0, FILE_BYTES_MAX);
   } catch {
-    // This machine has none: that is what the answer shows.
+    // A missing file is reported as empty.
     return "";
   }
 }
@@ -43,7 +43,7 @@ async function diskUsage(path: string): Promise<Record<string, object>> {
   return { [path]: { DiskMB: DiskMB(blocks), AvailableMB: DiskMB(bavail), UsedMB: DiskMB(blocks - bfree) } };
 }
 
-/** What the processor is spent on for some seconds, as V8's own tools read it. */
+/** Records a CPU profile for some seconds, in V8's format. */
 export async function cpuProfile(seconds: number): Promise<string> {
   const session = new Session();
   session.connect();

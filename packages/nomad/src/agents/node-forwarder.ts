@@ -3,19 +3,19 @@ import type { Node } from "@steppe/structs";
 import type { OutboundTls } from "@steppe/api";
 
 import type { NodeAgents } from "@steppe/server-context";
-import { errors } from "../handlers/errors.js";
+import { errors } from "../errors.js";
 import { type ApiRequest, type ApiResponse, HttpHop, NODE_SECRET_HEADER } from "@steppe/pipeline";
 
 export interface NodeForwarderOptions {
-  /** Answers for the node that this very process is. */
+  /** Returns an in-process handler if the node runs in this agent, and otherwise undefined. */
   readonly own: (node: Node) => ((request: ApiRequest) => Promise<ApiResponse>) | undefined;
   readonly region: string;
   readonly tls?: OutboundTls | undefined;
 }
 
 /**
- * Hands requests to node agents over their HTTP API. The node's secret, which only servers and that node know, says that a server has
- * checked what the caller may do: the agent does not ask again.
+ * Forwards requests to node agents over their HTTP API. It sends the node's secret, which only the servers and that
+ * node know, as proof that the request has been authorized. The node agent does not authorize it again.
  */
 export class NodeForwarder implements NodeAgents {
   readonly #hop: HttpHop;
@@ -31,11 +31,11 @@ export class NodeForwarder implements NodeAgents {
   async serve(node: Node, request: ApiRequest): Promise<ApiResponse> {
     const own = this.#own(node);
     if (own !== undefined) return await own(request);
-    // An empty address is not none to HTTP: it would be this very machine's.
+    // An empty address would connect to this machine.
     if (node.HTTPAddr === "") throw errors.nodeWithoutAgent({ name: node.Name });
     const peer = { role: "agent", region: this.#region } as const;
     try {
-      return await this.#hop.pass(request, node.HTTPAddr, { [NODE_SECRET_HEADER]: node.SecretID }, peer);
+      return await this.#hop.forward(request, node.HTTPAddr, { [NODE_SECRET_HEADER]: node.SecretID }, peer);
     } catch (error) {
       if (error instanceof SteppeError) throw error;
       const reason = errorMessage(error);

@@ -1,21 +1,21 @@
 import type { Change, CommandName, ReadView } from "@steppe/state";
 
 import type { Subscription } from "./subscription.js";
-import { type EventFacts, eventOf } from "./topics.js";
+import { type EventDescriptor, eventOf } from "./topics.js";
 
-/** An event with its JSON, once somebody has wanted it. */
+/** An event with its lazily serialized JSON. */
 interface BatchEvent {
-  readonly facts: EventFacts;
+  readonly facts: EventDescriptor;
   withPayload?: string;
   withoutPayload?: string;
 }
 
-/** Events between two looks at the clock. */
-const EVENTS_PER_LOOK = 16;
+/** The number of events to serialize between checks of the clock. */
+const EVENTS_PER_CLOCK_CHECK = 16;
 
 /**
- * The events of one log entry. Nothing is made of the changes until somebody reads them; then each event is serialized once for all
- * readers, and each line once for all readers of the same subscription.
+ * The events of one log entry. They are derived from its changes only when a reader needs them. Each event is
+ * serialized once for all readers, and each line once for all readers with the same subscription.
  */
 export class EventBatch {
   readonly index: number;
@@ -24,7 +24,7 @@ export class EventBatch {
   readonly #view: Pick<ReadView, "get">;
   #events: BatchEvent[] | undefined;
   readonly #lines = new Map<string, Buffer | null>();
-  /** How many bytes are kept of it. */
+  /** The size of the cached JSON. */
   cachedBytes = 0;
 
   constructor(index: number, changes: readonly Change[], command: CommandName, view: Pick<ReadView, "get">) {
@@ -39,19 +39,19 @@ export class EventBatch {
   }
 
   /**
-   * The JSON of the events that a subscription wants; null where it wants none, `later` where the time is over before it is
-   * ready: what has been made is kept for the next call.
+   * The JSON line with the events that match a subscription, or null if none does. Returns `later` if time runs out.
+   * The next call then continues with the events that are already serialized.
    */
   line(subscription: Subscription, outOfTime: () => boolean): Buffer | null | "later" {
     const known = this.#lines.get(subscription.key);
     if (known !== undefined) return known;
     const form = subscription.withPayload ? "withPayload" : "withoutPayload";
     const texts: string[] = [];
-    let made = 0;
+    let serialized = 0;
     for (const event of this.#all()) {
       if (!subscription.includes(event.facts)) continue;
       if (event[form] === undefined) {
-        if (++made % EVENTS_PER_LOOK === 0 && outOfTime()) return "later";
+        if (++serialized % EVENTS_PER_CLOCK_CHECK === 0 && outOfTime()) return "later";
         event[form] = this.#serialize(event.facts, subscription.withPayload ? event.facts.payload() : null);
       }
       texts.push(event[form]);
@@ -62,7 +62,7 @@ export class EventBatch {
     return line;
   }
 
-  /** Forgets what was made: it is made again where somebody still wants it. */
+  /** Drops the cached JSON. It is rebuilt on demand. */
   forget(): void {
     this.#events = undefined;
     this.#lines.clear();
@@ -76,7 +76,7 @@ export class EventBatch {
       .map((facts) => ({ facts })));
   }
 
-  #serialize({ topic, type, key, namespace, filterKeys }: EventFacts, payload: unknown): string {
+  #serialize({ topic, type, key, namespace, filterKeys }: EventDescriptor, payload: unknown): string {
     const json = JSON.stringify({
       Topic: topic,
       Type: type,

@@ -1,4 +1,4 @@
-import { Turns } from "@steppe/pipeline";
+import { EventLoopBudget } from "@steppe/pipeline";
 import { systemClock, EVENT_LOOP_BUDGET_MS } from "@steppe/shared";
 import { type Change, type CommandName, RetainedBytes, type StateStore } from "@steppe/state";
 
@@ -23,7 +23,7 @@ const CACHED_BYTES_MAX = 32 * 1024 * 1024;
  */
 export class EventBroker {
   /** All subscribers share one time budget, so that an event-loop iteration does not grow with their number. */
-  readonly turns = new Turns(systemClock, EVENT_LOOP_BUDGET_MS.events);
+  readonly turns = new EventLoopBudget(systemClock, EVENT_LOOP_BUDGET_MS.events);
   readonly #state: EventBrokerOptions["state"];
   readonly #entriesMax: number;
   #batches: EventBatch[] = [];

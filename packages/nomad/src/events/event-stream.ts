@@ -11,11 +11,11 @@ export interface EventStreamOptions {
   readonly fromIndex: number;
   readonly clock: Clock;
   readonly format: EventFormat;
-  /** Still allowed to read; asked for every entry that concerns the reader. Where it is not, the stream ends. */
+  /** Whether the reader is still authorized. It is checked for every matching entry, and the stream ends if not. */
   readonly allowed: () => boolean;
 }
 
-/** How events are written: one JSON object a line, or Server-Sent Events. */
+/** A wire format for events: JSON lines, or Server-Sent Events. */
 export interface EventFormat {
   readonly contentType: string;
   readonly heartbeat: Buffer;
@@ -30,7 +30,7 @@ export const jsonLines: EventFormat = {
   frame: (line) => Buffer.concat([line, NEWLINE]),
 };
 
-/** The event's id is the entry's index: browsers send the last one back when they connect again. */
+/** The event ID is the entry's index. A browser sends the last one in Last-Event-ID when it reconnects. */
 export const serverSentEvents: EventFormat = {
   contentType: "text/event-stream",
   heartbeat: Buffer.from(": heartbeat\n\n"),
@@ -38,10 +38,10 @@ export const serverSentEvents: EventFormat = {
 };
 
 const HEARTBEAT_MS = 10_000;
-/** Bytes that are kept for a client that does not read; more is not made for it. */
+/** The buffer for a slow client. Nothing more is serialized for it while this is full. */
 const BUFFER_BYTES = 64 * 1024;
 
-/** The events of a subscription, as fast as the client takes them. Ends when what comes next is no longer kept. */
+/** Streams a subscription's events with back-pressure. It ends if the broker has already dropped the next entry. */
 export class EventStream extends Readable {
   readonly #options: EventStreamOptions;
   readonly #cursor: EventCursor;
@@ -55,13 +55,13 @@ export class EventStream extends Readable {
     this.#options = options;
     this.#cursor = options.broker.cursor(options.fromIndex);
     this.#lastSentMs = options.clock.monotonicMs();
-    this.#heartbeat = options.clock.every(HEARTBEAT_MS, () => this.#beat(), true);
-    // The first one tells the client that it is connected.
+    this.#heartbeat = options.clock.every(HEARTBEAT_MS, () => this.#sendHeartbeat(), true);
+    // An initial heartbeat shows the client that it is connected.
     this.push(options.format.heartbeat);
   }
 
   override _read(): void {
-    if (this.#stopWaiting === undefined && !this.#pumping) this.#pumpInTurn();
+    if (this.#stopWaiting === undefined && !this.#pumping) this.#pumpWithinBudget();
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
@@ -71,12 +71,12 @@ export class EventStream extends Readable {
     done(error);
   }
 
-  #pumpInTurn(): void {
+  #pumpWithinBudget(): void {
     if (this.#options.broker.turns.isOver()) this.#pumpLater();
     else this.#pump();
   }
 
-  /** Takes at least one step, also where the turn is over: a reader that has waited must get on. */
+  /** Makes at least one step even if the time budget is used up, so that a resumed reader always makes progress. */
   #pump(): void {
     this.#stopWaiting = undefined;
     this.#pumping = false;
@@ -88,7 +88,7 @@ export class EventStream extends Readable {
       const batch = this.#cursor.peek();
       if (batch === "lost") return void this.push(null);
       if (batch === undefined) {
-        this.#stopWaiting = broker.wait(() => this.#pumpInTurn());
+        this.#stopWaiting = broker.wait(() => this.#pumpWithinBudget());
         return;
       }
       const line = batch.line(subscription, outOfTime);
@@ -103,14 +103,16 @@ export class EventStream extends Readable {
     }
   }
 
-  /** Others get their turn first. */
+  /** Continues in a later event-loop iteration. */
   #pumpLater(): void {
     this.#pumping = true;
     void this.#options.broker.turns.next().then(() => this.#pump());
   }
 
-  /** Says that the stream lives; a client that has not read the last of it needs none, and is cut when it is too far behind. */
-  #beat(): void {
+  /**
+   * Sends a heartbeat, unless the client still has unread data. Closes the stream of a client that is too far behind.
+   */
+  #sendHeartbeat(): void {
     if (this.#cursor.peek() === "lost") this.destroy();
     else if (this.readableLength === 0 && this.#options.clock.monotonicMs() - this.#lastSentMs >= HEARTBEAT_MS / 2)
       this.push(this.#options.format.heartbeat);

@@ -1,10 +1,10 @@
-import type { EventFacts } from "./topics.js";
+import type { EventDescriptor } from "./topics.js";
 
 const EVERYTHING = "*";
 
-/** Which events a reader wants: topics, keys within them, and a namespace. */
+/** A reader's selection of events: topics, keys within them, and a namespace. */
 export class Subscription {
-  /** Equal for subscriptions to the same events: their lines are made once. */
+  /** Equal for equal subscriptions, which share their serialized lines. */
   readonly key: string;
   readonly #topics: ReadonlyMap<string, ReadonlySet<string>>;
   readonly #namespace: string;
@@ -12,7 +12,7 @@ export class Subscription {
   constructor(
     topics: ReadonlyMap<string, ReadonlySet<string>>,
     namespace: string,
-    /** False: only what has changed is told, not what it is now. */
+    /** If false, events have no payload. */
     readonly withPayload = true,
   ) {
     this.#topics = topics;
@@ -24,25 +24,25 @@ export class Subscription {
     ]);
   }
 
-  /** The topics that were asked for, `*` among them where that is one. */
+  /** The subscribed topics, possibly including `*`. */
   get topics(): readonly string[] {
     return [...this.#topics.keys()];
   }
 
-  includes(event: EventFacts): boolean {
+  includes(event: EventDescriptor): boolean {
     if (event.namespace !== "" && this.#namespace !== EVERYTHING && event.namespace !== this.#namespace) return false;
     return matches(this.#topics.get(EVERYTHING), event) || matches(this.#topics.get(event.topic), event);
   }
 }
 
-function matches(keys: ReadonlySet<string> | undefined, event: EventFacts): boolean {
+function matches(keys: ReadonlySet<string> | undefined, event: EventDescriptor): boolean {
   if (keys === undefined) return false;
   return keys.has(EVERYTHING) || keys.has(event.key) || (event.filterKeys?.some((key) => keys.has(key)) ?? false);
 }
 
 /**
- * The topics of `?topic=`: `TOPIC` or `TOPIC:KEY`, any number of times; none is all of them. Undefined keys are all keys.
- * @returns the text that cannot be read, where one cannot.
+ * Parses the values of `?topic=`, each `TOPIC` or `TOPIC:KEY`. No value means all topics, and no key means all keys.
+ * @returns the keys by topic, or the first invalid value
  */
 export function parseTopics(texts: readonly string[]): ReadonlyMap<string, ReadonlySet<string>> | { invalid: string } {
   const topics = new Map<string, Set<string>>();

@@ -27,8 +27,8 @@ import {
 
 import { withoutSecrets } from "@steppe/access";
 
-/** What an event is about; `Key` and `FilterKeys` are what `?topic=TOPIC:KEY` is compared with. */
-export interface EventFacts {
+/** An event before serialization. `?topic=TOPIC:KEY` is matched against `key` and `filterKeys`. */
+export interface EventDescriptor {
   readonly topic: string;
   readonly type: string;
   readonly key: string;
@@ -38,25 +38,27 @@ export interface EventFacts {
   readonly payload: () => unknown;
 }
 
-/** Where a row does not say its namespace, what it belongs to does. */
+/** For looking up the namespace of a row that gets it from its parent object. */
 type Rows = Pick<ReadView, "get">;
 
 /** How the rows of one table become events. */
 interface TopicSpec<Row> {
   readonly topic: string;
   readonly key: (row: Row) => string;
-  /** Undefined where the row belongs to something that is gone: then nobody is told. */
+  /** Returns undefined if the row's parent has been deleted. There is then no event. */
   readonly namespace?: (row: Row, view: Rows) => string | undefined;
   readonly filterKeys?: (row: Row) => readonly string[];
-  /** What a reader sees; nothing secret. */
+  /** The payload that readers see. It must contain no secrets. */
   readonly payload: (row: Row, deleted: boolean) => unknown;
-  /** Rows that nobody is told of where this is false. */
+  /** Rows for which this is false have no events. */
   readonly includes?: (row: Row) => boolean;
-  /** The event's type where the command has none of its own. */
+  /** The event type for a write, unless `TYPES` has one for the command. */
   readonly written: string;
-  /** Absent: rows of this table end without an event. */
+  /** The event type for a deletion. Without it, deletions have no event. */
   readonly deleted?: string;
-  /** What becomes of these rows is named by itself, whatever the command was about: a job's stop ends its services. */
+  /**
+   * Use `written` and `deleted` even if `TYPES` has a type for the command, as when stopping a job deletes services.
+   */
   readonly ownType?: true;
 }
 
@@ -80,7 +82,7 @@ const TOPICS: Readonly<Record<string, TopicSpec<never>>> = {
     key: (row) => row.ID,
     namespace: namespaceOf,
     filterKeys: (row) => named(row.JobID, row.DeploymentID ?? ""),
-    // The job of ten thousand allocations would be sent ten thousand times.
+    // Omit the job, which would otherwise be sent once for each of its allocations.
     payload: (row) => ({ Allocation: { ...row, Job: null } }),
     written: "AllocationUpdated",
   }),
@@ -133,7 +135,7 @@ const TOPICS: Readonly<Record<string, TopicSpec<never>>> = {
     topic: "Variable",
     key: (row) => row.Path,
     namespace: namespaceOf,
-    // That it has changed, never what it holds.
+    // Only the metadata, never the variable's items.
     payload: ({ Namespace, Path, ModifyIndex }) => ({ Variable: { Namespace, Path, ModifyIndex } }),
     written: "VariableUpserted",
     deleted: "VariableDeleted",
@@ -226,16 +228,16 @@ const TOPICS: Readonly<Record<string, TopicSpec<never>>> = {
     topic: "Work",
     key: (row) => row.ID,
     namespace: (row, view) => namespaceOfEngine(view, row.EngineID),
-    // `Work:failed` is all that fails, whatever its engine.
+    // With the status as a filter key, `Work:failed` selects the failures of all engines.
     filterKeys: (row) => named(row.EngineID, row.Status),
-    // What is to be done, and what came of it, may be long: `/work/ID` has both.
+    // Omit the input and output, which can be large. `/work/ID` has both.
     payload: ({ Item: _item, Output: _output, ...row }) => ({ Work: row }),
     ownType: true,
     written: "WorkUpdated",
   }),
 };
 
-/** The type of every event of an entry, by the command that it holds; what is not here goes by the table. */
+/** The event type by the entry's command. For other commands, the table's spec decides. */
 const TYPES: Readonly<Partial<Record<CommandName, string>>> = {
   jobRegister: "JobRegistered",
   jobDeregister: "JobDeregistered",
@@ -254,8 +256,8 @@ const TYPES: Readonly<Partial<Record<CommandName, string>>> = {
   allocDesiredTransition: "AllocationUpdateDesiredStatus",
 };
 
-/** The event of a change; undefined where nobody is told of it. */
-export function eventOf(change: Change, command: CommandName, view: Rows): EventFacts | undefined {
+/** The event for a change, or undefined if it has none. */
+export function eventOf(change: Change, command: CommandName, view: Rows): EventDescriptor | undefined {
   const definition = TOPICS[change.table] as TopicSpec<unknown> | undefined;
   const row: unknown = change.after ?? change.before;
   if (definition === undefined || row === undefined) return undefined;
@@ -275,7 +277,7 @@ export function eventOf(change: Change, command: CommandName, view: Rows): Event
   };
 }
 
-/** Topics of which one needs a right in the namespace; all others but `Node` are for management only. */
+/** The capability that each topic needs. All other topics need a management token. */
 const TOPIC_CAPABILITIES: Readonly<Record<string, string>> = {
   Job: "read-job",
   Allocation: "read-job",

@@ -2,10 +2,10 @@ import type { ReadView } from "@steppe/state";
 import { type Allocation, findGroup, type Job, type Node } from "@steppe/structs";
 
 import { NODE_SECRET_HEADER, type ParsedRequest, sameSecret } from "@steppe/pipeline";
-import { errors } from "./errors.js";
+import { errors } from "../errors.js";
 
 /**
- * Where a row or a body names the namespace, that one counts, whatever the query says (`namespaceOf: "object"`).
+ * Checks the endpoint's capability in an object's own namespace, whatever the query gives (`namespaceOf: "object"`).
  * @throws 403
  */
 export function requireNamespace(request: ParsedRequest, namespace: string): void {
@@ -13,7 +13,7 @@ export function requireNamespace(request: ParsedRequest, namespace: string): voi
 }
 
 /**
- * Whether the caller may mount the host volumes that the job asks for: a node's directories belong to nobody's namespace.
+ * Checks that the caller may mount the job's host volumes. Namespace permissions do not cover a node's directories.
  * @throws 403
  */
 export function requireHostVolumes({ identity }: Pick<ParsedRequest, "identity">, job: Job): void {
@@ -24,11 +24,11 @@ export function requireHostVolumes({ identity }: Pick<ParsedRequest, "identity">
   }
 }
 
-/** Drivers whose tasks are not kept apart from their node: a command beside such a task is one on the node itself. */
+/** Drivers without isolation. A command in such a task runs directly on the node. */
 const UNCONFINED: ReadonlySet<string> = new Set(["raw_exec"]);
 
 /**
- * Whether the caller may run commands beside a task; that it may do so beside confined ones (`alloc-exec`) has been checked.
+ * Requires `alloc-node-exec` for a task without isolation. The pipeline has already checked `alloc-exec`.
  * @throws 403
  */
 export function requireExec(request: ParsedRequest, alloc: Allocation, taskName: string): void {
@@ -38,8 +38,8 @@ export function requireExec(request: ParsedRequest, alloc: Allocation, taskName:
     throw errors.permissionDenied();
 }
 
-/** The node that the path names and whose secret the request has. @throws 404, 403 */
-export function provenNode(view: ReadView, request: ParsedRequest<"id">): Node {
+/** The node that the path names, authenticated by its secret. @throws 404, 403 */
+export function authenticatedNode(view: ReadView, request: ParsedRequest<"id">): Node {
   const node = view.get("nodes", request.params.id);
   if (!node) throw errors.nodeNotFound();
   if (!sameSecret(node.SecretID, request.header(NODE_SECRET_HEADER))) throw errors.permissionDenied();

@@ -13,7 +13,7 @@ import type { WriteResult } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
 import { requireAcl } from "./acl-tokens.js";
 
-/** Auth methods and binding rules: what the operator says of how people log in. */
+/** Auth methods and binding rules, which configure logins. */
 export const aclAuthMethodHandlers = {
   listAuthMethods: (view, _request, context) => {
     requireAcl(context);

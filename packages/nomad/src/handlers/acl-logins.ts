@@ -8,16 +8,16 @@ import {
 import type { Handlers } from "./nomad-context.js";
 import { beginOidc, logInByJwt, logInByOidc, regionOfLogins } from "@steppe/access";
 import { requireAcl } from "./acl-tokens.js";
-import { passedOn } from "./passed-on.js";
+import { forwardWrite } from "./forward-write.js";
 
-/** Logging in, as Nomad's API spells it. */
+/** Login in Nomad's request and response formats. */
 export const aclLoginHandlers = {
   getOidcAuthUrl: async (context, request) => {
     requireAcl(context);
     const input = decode(OidcAuthUrlRequestSchema, request.body ?? {});
     const { AuthMethodName: methodName, RedirectURI: redirectUri, ClientNonce: nonce } = input;
     const region = regionOfLogins(context, methodName, "OIDC");
-    if (region !== undefined) return passedOn(context, request, region);
+    if (region !== undefined) return forwardWrite(context, request, region);
     return { data: { AuthURL: await beginOidc(context, { methodName, redirectUri, nonce }) } };
   },
 
@@ -32,7 +32,7 @@ export const aclLoginHandlers = {
       RedirectURI: redirectUri,
     } = input;
     const region = regionOfLogins(context, methodName, "OIDC");
-    if (region !== undefined) return passedOn(context, request, region);
+    if (region !== undefined) return forwardWrite(context, request, region);
     const { token, index } = await logInByOidc(context, { methodName, nonce, state, code, redirectUri });
     return { data: token, index };
   },
@@ -41,7 +41,7 @@ export const aclLoginHandlers = {
     requireAcl(context);
     const { AuthMethodName: name, LoginToken: jwt } = decode(AclLoginRequestSchema, request.body ?? {});
     const region = regionOfLogins(context, name, "JWT");
-    if (region !== undefined) return passedOn(context, request, region);
+    if (region !== undefined) return forwardWrite(context, request, region);
     const { token, index } = await logInByJwt(context, name, jwt);
     return { data: token, index };
   },

@@ -18,7 +18,7 @@ import { requireAcl } from "./acl-tokens.js";
 const POLICY_NAME = /^[a-zA-Z0-9-]{1,128}$/;
 const ROLE_NAME = /^[a-zA-Z0-9-]{1,128}$/;
 
-/** Policies and roles: lists show each caller what that one has. */
+/** Policies and roles. A caller without a management token sees only its own. */
 export const aclPolicyHandlers = {
   listAclPolicies: (view, { identity, query }, context) => {
     requireAcl(context);
@@ -66,12 +66,12 @@ export const aclPolicyHandlers = {
   getAclRoleByName: (view, { identity, params }, context) => {
     requireAcl(context);
     const [row] = view.byIndex("aclRoles", "byName", params.name);
-    return roleAnswer(view, identity, row, row?.ID);
+    return roleResponse(view, identity, row, row?.ID);
   },
 
   getAclRole: (view, { identity, params }, context) => {
     requireAcl(context);
-    return roleAnswer(view, identity, view.get("aclRoles", params.id), params.id);
+    return roleResponse(view, identity, view.get("aclRoles", params.id), params.id);
   },
 
   updateAclRole: (context, request) => putRole(context, request, request.params.id),
@@ -90,8 +90,8 @@ const hasPolicy = (identity: Identity, name: string): boolean =>
 const hasRole = (identity: Identity, id: string): boolean =>
   identity.management || (identity.token?.Roles ?? []).some((role) => role.ID === id);
 
-function roleAnswer(view: ReadView, identity: Identity, row: AclRole | undefined, id: string | undefined) {
-  // Whether a role exists is no business of those who do not have it.
+function roleResponse(view: ReadView, identity: Identity, row: AclRole | undefined, id: string | undefined) {
+  // Do not reveal whether a role exists to a caller that does not have it.
   if (!identity.management && (id === undefined || !hasRole(identity, id))) throw aclErrors.permissionDenied();
   if (!row) return { missing: "ACL role not found", index: view.tableIndex("aclRoles") };
   return { row, index: row.ModifyIndex };
@@ -101,7 +101,7 @@ function policyStub({ Name, Description, JobACL, Hash, CreateIndex, ModifyIndex 
   return { Name, Description, JobACL, Hash, CreateIndex, ModifyIndex };
 }
 
-/** The policy that is to be stored for a request. @throws 400 */
+/** Validates a request body and returns the policy to store. @throws 400 */
 function admitPolicy(body: unknown, pathName: string): AclPolicy {
   const {
     Name: name,

@@ -1,9 +1,9 @@
 import type { ReadView } from "@steppe/state";
 
-import { aclErrors, REPLICATED_TABLES, type ReplicationAnswer, type Row } from "@steppe/access";
+import { aclErrors, REPLICATED_TABLES, type ReplicationResponse, type Row } from "@steppe/access";
 import type { Handlers } from "./nomad-context.js";
 
-/** What other regions copy: whole rows, secrets included, for whoever shows a management token. */
+/** The source of ACL replication to other regions. It returns whole rows with secrets, and needs a management token. */
 export const aclReplicationHandlers = {
   readReplicated: (view: ReadView, { params, query }) => {
     const replicated = Object.hasOwn(REPLICATED_TABLES, params.table) ? REPLICATED_TABLES[params.table] : undefined;
@@ -16,7 +16,7 @@ export const aclReplicationHandlers = {
       keys.push(replicated.keyOf(row));
       if (!(row.ModifyIndex <= after)) rows.push(row);
     }
-    const data: ReplicationAnswer = { Rows: rows, Keys: keys };
+    const data: ReplicationResponse = { Rows: rows, Keys: keys };
     return { data, index: view.tableIndex(replicated.table) };
   },
 } satisfies Partial<Handlers>;

@@ -13,12 +13,12 @@ import { aclErrors, admitToken, checkedBootstrapSecret, newToken } from "@steppe
 import type { ServerContext } from "@steppe/server-context";
 import { followedRegion, listSource, type ParsedRequest, type WriteResult } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
-import { written } from "./answers.js";
-import { passedOn } from "./passed-on.js";
+import { writeResult } from "./response-meta.js";
+import { forwardWrite } from "./forward-write.js";
 
 const ONE_TIME_MS = 10 * 60_000;
 
-/** Refuses where ACLs are off. @throws 400 */
+/** @throws 400 if ACLs are off */
 export function requireAcl({ acl }: Pick<ServerContext, "acl">): void {
   if (!acl.enabled) throw aclErrors.disabled();
 }
@@ -40,7 +40,7 @@ const [ALL_TOKENS, GLOBAL_TOKENS] = [false, true].map((onlyGlobal) =>
   }),
 ) as [ReturnType<typeof listSource>, ReturnType<typeof listSource>];
 
-/** Tokens: making, reading, changing and deleting them. */
+/** ACL tokens: create, read, update and delete. */
 export const aclTokenHandlers = {
   bootstrapAcl: async (context, { body }) => {
     requireAcl(context);
@@ -78,7 +78,7 @@ export const aclTokenHandlers = {
       ModifyIndex: 0,
     };
     const { index } = await context.propose("oneTimeTokenUpsert", { token });
-    return written(index, { OneTimeToken: { ...token, CreateIndex: index, ModifyIndex: index } });
+    return writeResult(index, { OneTimeToken: { ...token, CreateIndex: index, ModifyIndex: index } });
   },
 
   exchangeOneTimeToken: async (context, { body }) => {
@@ -90,7 +90,7 @@ export const aclTokenHandlers = {
     const { index } = await context.propose("oneTimeTokenExchange", { accessorID, secretID });
     const token = context.state.get("aclTokens", accessorID);
     if (!token) throw aclErrors.permissionDenied();
-    return written(index, { Token: token });
+    return writeResult(index, { Token: token });
   },
 
   getAclToken: (view, { params, identity }, context) => {
@@ -110,13 +110,13 @@ export const aclTokenHandlers = {
     const existing = context.state.get("aclTokens", accessor);
     if (!existing) throw aclErrors.tokensMissing({ ids: accessor });
     const region = existing.Global ? followedRegion(context) : undefined;
-    if (region !== undefined) return passedOn(context, request, region);
+    if (region !== undefined) return forwardWrite(context, request, region);
     const { index } = await context.propose("aclTokenDelete", { accessorIDs: [accessor] });
     return { index };
   },
 } satisfies Partial<Handlers>;
 
-/** Makes a token, or changes the one that the body or the path names. */
+/** Creates a token, or updates the one that the body or the path names. */
 async function putToken(
   context: ServerContext,
   request: ParsedRequest,
@@ -126,14 +126,14 @@ async function putToken(
   const input = decode(AclTokenRequestSchema, request.body ?? {});
   if (accessor !== undefined && input.AccessorID !== accessor) throw aclErrors.tokenMismatch();
   const existing = input.AccessorID === "" ? undefined : context.state.get("aclTokens", input.AccessorID);
-  // One that was made elsewhere: it keeps both of its IDs, so that those who use it need no other.
-  const brought = accessor !== undefined && !existing && input.SecretID !== "";
-  if (input.AccessorID !== "" && !existing && !brought) throw aclErrors.tokenNotFound();
+  // A token that is imported from elsewhere keeps both of its IDs, so that its users need no new secret.
+  const imported = accessor !== undefined && !existing && input.SecretID !== "";
+  if (input.AccessorID !== "" && !existing && !imported) throw aclErrors.tokenNotFound();
   const region = (existing?.Global ?? input.Global) ? followedRegion(context) : undefined;
-  if (region !== undefined) return passedOn(context, request, region);
+  if (region !== undefined) return forwardWrite(context, request, region);
   const { state, clock, random, acl } = context;
   const token = admitToken({ view: state, clock, random, acl }, input, existing);
-  // An update is made out of the row as it is, so the row must still be that one.
+  // The update is based on the current row, so it must fail if that changes meanwhile.
   const checkIndex = existing?.ModifyIndex ?? 0;
   const { index, result } = await context.propose("aclTokenUpsert", { tokens: [token], checkIndex });
   return { data: result.rows[0], index };

@@ -14,22 +14,22 @@ import {
 } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
 import { cpuProfile, describeHost } from "../agents/host.js";
-import { errors } from "./errors.js";
+import { errors } from "../errors.js";
 
 const RPC_PORT = 4647;
 const SERF_PORT = 4648;
 const PROFILE_SECONDS_MAX = 60;
 
-/** What operators ask of and do to this very agent. */
+/** Operator requests that concern the receiving agent. */
 export const agentOperationHandlers = {
   listAgentServers: (context) => ({
     data: context.client?.servers() ?? context.raft.configuration().map((peer) => peer.address),
   }),
 
   setAgentServers: async (context, { query, source }) => {
-    const elsewhere = otherAgent(context, query);
-    if (elsewhere !== undefined) return answerOf(await elsewhere(source));
-    const addresses = wantedServers(query);
+    const forward = forwarderFor(context, query);
+    if (forward !== undefined) return toLocalResult(await forward(source));
+    const addresses = parseServerAddresses(query);
     if (context.client === undefined) throw errors.noClient();
     context.client.setServers(addresses);
     return {};
@@ -45,22 +45,22 @@ export const agentOperationHandlers = {
   forceLeave: ({ agent, members }, { query }) => {
     const name = query.get("node") ?? "";
     if (name === "") throw errors.memberMissing();
-    // Who sends it again after a time-out finds it done.
+    // An unknown member is no error, so that a retry after a timeout succeeds.
     if (!members.members().some((other) => other.name === name)) return {};
     if (!agent.forceLeave(name, query.flag("prune"))) throw errors.memberAlive({ name });
     return {};
   },
 
   streamLogs: (context, request) =>
-    ofAgent(context, request, () => agentLog(request.query, (options) => context.agent.followLogs(options))),
+    streamFromAgent(context, request, () => agentLog(request.query, (options) => context.agent.followLogs(options))),
 
   exportLogs: (context, request) =>
-    ofAgent(context, request, () => agentLogExport(request.query, (wanted) => context.agent.exportLog(wanted))),
+    streamFromAgent(context, request, () => agentLogExport(request.query, (wanted) => context.agent.exportLog(wanted))),
 
   getHost: async (context, { query, source, identity }) => {
     checkHostReader(context.agent.debug || identity.key !== "");
-    const elsewhere = otherAgent(context, query);
-    if (elsewhere !== undefined) return answerOf(await elsewhere(source));
+    const forward = forwarderFor(context, query);
+    if (forward !== undefined) return toLocalResult(await forward(source));
     return { data: await agentHost(context.config.id) };
   },
 
@@ -89,34 +89,34 @@ export const agentOperationHandlers = {
   getLicense: () => ({ status: 204 }),
 } satisfies Partial<Handlers>;
 
-/** What this agent answers, or the one that the query names. */
-function ofAgent(
+/** Serves a stream from this agent, or forwards the request to the agent that the query names. */
+function streamFromAgent(
   context: ServerContext,
   { query, source }: ParsedRequest,
-  here: () => StreamResult | Promise<StreamResult>,
+  local: () => StreamResult | Promise<StreamResult>,
 ): StreamResult | Promise<StreamResult | ApiResponse> {
-  const elsewhere = otherAgent(context, query);
-  return elsewhere === undefined ? here() : elsewhere(source);
+  const forward = forwarderFor(context, query);
+  return forward === undefined ? local() : forward(source);
 }
 
-/** Without ACLs everybody could read the environment of the process. @throws `hostNotAllowed` */
+/** Without this check, any caller could read the process's environment when ACLs are off. @throws `hostNotAllowed` */
 export function checkHostReader(allowed: boolean): void {
   if (!allowed) throw errors.hostNotAllowed();
 }
 
-/** The servers that a client shall talk to. @throws `addressMissing` */
-export function wantedServers(query: ParsedRequest["query"]): string[] {
+/** Parses the server addresses for a node agent. @throws `addressMissing` */
+export function parseServerAddresses(query: ParsedRequest["query"]): string[] {
   const addresses = query.getAll("address").filter((address) => address !== "");
   if (addresses.length === 0) throw errors.addressMissing();
   return addresses.map((address) => withPort(address, RPC_PORT));
 }
 
-/** An agent and the machine that it runs on. */
+/** The response of `/v1/agent/host`. */
 export async function agentHost(id: string): Promise<{ AgentID: string; HostData: Record<string, unknown> }> {
   return { AgentID: id, HostData: await describeHost() };
 }
 
-/** An agent's log as the query wants it. @throws `logLevel`, `monitorFormats` */
+/** Streams an agent's live log in the requested level and format. @throws `logLevel`, `monitorFormats` */
 export function agentLog(query: ParsedRequest["query"], follow: AgentOperations["followLogs"]): StreamResult {
   const level = query.get("log_level") ?? "info";
   const plain = query.bool("plain") ?? false;
@@ -128,11 +128,11 @@ export function agentLog(query: ParsedRequest["query"], follow: AgentOperations[
   return { stream, contentType: plain ? "text/plain" : "application/json", headers: { "Cache-Control": "no-cache" } };
 }
 
-/** A unit of this program's: what else is in the journal is nobody's business here. */
+/** Only Steppe's or Nomad's systemd units may be exported, not the rest of the journal. */
 const UNIT = /^(?=.*(nomad|steppe))[a-z0-9][a-z0-9@._:-]{0,127}$/i;
 const SINCE_DEFAULT = "72h";
 
-/** What an agent's log has been, as the query wants it. @throws `exportSource`, `exportUnit`, `exportSince`, and what `read` does */
+/** Streams an agent's past log. @throws `exportSource`, `exportUnit`, `exportSince`, and the errors of `read` */
 export async function agentLogExport(
   query: ParsedRequest["query"],
   read: AgentOperations["exportLog"],
@@ -147,8 +147,8 @@ export async function agentLogExport(
   return { stream, contentType: format === "plain" ? "text/plain" : "application/json" };
 }
 
-/** The way to the agent that `node_id` or `server_id` names; undefined for this one. @throws 400, 404 */
-function otherAgent(
+/** A function that forwards to the agent in `node_id` or `server_id`, or undefined for this agent. @throws 400, 404 */
+function forwarderFor(
   context: ServerContext,
   query: ParsedRequest["query"],
 ): ((request: ApiRequest) => Promise<ApiResponse>) | undefined {
@@ -159,7 +159,7 @@ function otherAgent(
   if (nodeID !== "") {
     const node = state.get("nodes", nodeID);
     if (node === undefined) throw errors.nodeNotFound();
-    // With the node's secret: an agent that is no server would ask a server who the caller is, and that one the agent again.
+    // Forward with the node's secret. Otherwise the node agent would send the request back to a server to authorize it.
     return node.HTTPAddr === self.httpAddress ? undefined : (request) => context.nodeAgents.serve(node, request);
   }
   if (serverID === "") return undefined;
@@ -169,7 +169,7 @@ function otherAgent(
   return member.id === self.id ? undefined : (request) => context.agent.forwardTo(request, member.httpAddress);
 }
 
-function answerOf({ status, headers, body }: ApiResponse): LocalResult {
+function toLocalResult({ status, headers, body }: ApiResponse): LocalResult {
   const { body: whole } = toWireResponse({ status, headers, body });
   if (whole instanceof Readable) throw errors.answerTooLong();
   return { text: whole.toString(), contentType: headers["Content-Type"] ?? "application/json", status };

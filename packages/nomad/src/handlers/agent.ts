@@ -4,12 +4,12 @@ import { splitAddress } from "@steppe/api";
 import { formatDuration } from "@steppe/shared";
 import type { AgentMember, AgentSelf, ServerMembers } from "@steppe/structs";
 
-import { seriesFor, shownMetrics } from "@steppe/pipeline";
+import { seriesFilterFor, renderMetrics } from "@steppe/pipeline";
 import type { ServerContext } from "@steppe/server-context";
 import type { Handlers } from "./nomad-context.js";
 import type { Member } from "@steppe/peers";
 
-/** The agent that is asked: what it is, whom it knows, how it is. */
+/** The receiving agent's configuration, members, health and metrics. */
 export const agentHandlers = {
   getAgent: (context) => {
     const data: AgentSelf = {
@@ -41,7 +41,7 @@ export const agentHandlers = {
     return { data, status: Object.values(data).every(({ ok }) => ok) ? 200 : 500 };
   },
 
-  getMetrics: ({ metrics }, { source, identity }) => shownMetrics(metrics, source, seriesFor(identity)),
+  getMetrics: ({ metrics }, { source, identity }) => renderMetrics(metrics, source, seriesFilterFor(identity)),
 } satisfies Partial<Handlers>;
 
 const health = ({ ok, message }: { ok: boolean; message: string }) => ({ message, ok });
@@ -57,7 +57,7 @@ function serverHealth({ raft, members, stateComparison }: ServerContext): { mess
   return { message: conflict?.message ?? "ok", ok: conflict?.unhealthy !== true };
 }
 
-/** A member in the form that Nomad's clients know. */
+/** A member in Nomad's format. */
 function agentMember(member: Member, context: ServerContext): AgentMember {
   const [serf, rpc] = [splitAddress(member.serfAddress), splitAddress(member.rpcAddress)];
   return {
@@ -90,7 +90,7 @@ function agentMember(member: Member, context: ServerContext): AgentMember {
   };
 }
 
-/** Numbers by section, all as texts, as people and the command line read them. */
+/** The `stats` of `/v1/agent/self`: strings by section, as in Nomad. */
 function statistics(context: ServerContext): Record<string, Record<string, string>> {
   const { raft, members, state, client } = context;
   const all = members.members();
@@ -99,7 +99,7 @@ function statistics(context: ServerContext): Record<string, Record<string, strin
   const left = all.filter((member) => member.status === "left").length;
   const leading = raft.isLeader();
   const contactMs = raft.lastContactMs();
-  const kept = raft.keptEntries();
+  const retained = raft.keptEntries();
   return {
     nomad: {
       server: "true",
@@ -114,8 +114,8 @@ function statistics(context: ServerContext): Record<string, Record<string, strin
       applied_index: String(state.appliedIndex),
       commit_index: String(raft.committedIndex()),
       fsm_pending: String(Math.max(0, raft.committedIndex() - state.appliedIndex)),
-      last_log_index: String(kept.last),
-      last_snapshot_index: String(kept.first - 1),
+      last_log_index: String(retained.last),
+      last_snapshot_index: String(retained.first - 1),
       last_contact: leading ? "0" : contactMs === undefined ? "never" : formatDuration(Math.round(contactMs) * 1e6),
       num_peers: String(Math.max(0, peers.filter((peer) => peer.voter).length - 1)),
       latest_configuration: `[${peers.map((peer) => `{Suffrage:${peer.voter ? "Voter" : "Nonvoter"} ID:${peer.id} Address:${peer.address}}`).join(" ")}]`,

@@ -3,25 +3,28 @@ import type { ReadView } from "@steppe/state";
 
 import { listSource, type ParsedRequest, type Query, type ReadResult } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
-import { withCrash } from "../crash.js";
+import { withCrashingUntil } from "../crash.js";
 import { requireNamespace } from "./access.js";
-import { errors } from "./errors.js";
-import { checkIDPrefix, wholeID } from "./ids.js";
+import { errors } from "../errors.js";
+import { checkIDPrefix, parseID } from "./ids.js";
 import { jobEvaluation } from "@steppe/leader";
 
-/** What `resources` and `task_states` ask for. */
+/** Parses `?resources=` and `?task_states=`. */
 export function stubOptions(query: Query): { resources: boolean; taskStates: boolean } {
   return { resources: query.bool("resources") ?? false, taskStates: query.bool("task_states") ?? true };
 }
 
-/** An allocation as lists have it. */
-export const inList = (alloc: Allocation, options: ReturnType<typeof stubOptions>): AllocListStub =>
-  withCrash(allocListStub(alloc, options), alloc);
+/** An allocation as it appears in lists. */
+export const allocStubView = (alloc: Allocation, options: ReturnType<typeof stubOptions>): AllocListStub =>
+  withCrashingUntil(allocListStub(alloc, options), alloc);
 
-/** The whole of it. */
-export const inFull = (alloc: Allocation): Allocation => withCrash(alloc, alloc);
+/** An allocation with all its fields. */
+export const allocView = (alloc: Allocation): Allocation => withCrashingUntil(alloc, alloc);
 
-/** The allocations that an evaluation or a deployment made, in short, for those who may see all of them and `owner`, which may be gone. */
+/**
+ * Lists the allocations of an evaluation or a deployment. The caller must be allowed to read all of them, and `owner`
+ * if that still exists.
+ */
 export function allocationsOf(
   view: ReadView,
   request: ParsedRequest,
@@ -33,7 +36,7 @@ export function allocationsOf(
   const rows = view.byIndex("allocations", index, id);
   for (const row of owner === undefined ? rows : [owner, ...rows]) requireNamespace(request, row.Namespace);
   return {
-    data: rows.map((row) => inList(row, options)),
+    data: rows.map((row) => allocStubView(row, options)),
     index: view.valueIndex("allocations", index, id),
   };
 }
@@ -42,7 +45,7 @@ const LISTS = new Map(
   [true, false].flatMap((resources) =>
     [true, false].map((taskStates) => {
       const variant = `${resources},${taskStates}`;
-      const stub = (alloc: Allocation) => inList(alloc, { resources, taskStates });
+      const stub = (alloc: Allocation) => allocStubView(alloc, { resources, taskStates });
       return [variant, listSource({ table: "allocations", order: "created", stub, variant })];
     }),
   ),
@@ -57,20 +60,20 @@ export const allocationHandlers = {
   },
 
   getAllocation: (view, request) => {
-    const id = wholeID("alloc", request.params.id);
+    const id = parseID("alloc", request.params.id);
     const row = view.get("allocations", id);
     if (!row) return { missing: "alloc not found", index: view.rowIndex("allocations", id) };
     requireNamespace(request, row.Namespace);
-    return { row, render: inFull, index: row.ModifyIndex };
+    return { row, render: allocView, index: row.ModifyIndex };
   },
 
   stopAllocation: async (context, request) => {
-    const id = wholeID("alloc", request.params.id);
+    const id = parseID("alloc", request.params.id);
     const alloc = context.state.get("allocations", id);
     if (!alloc) throw errors.allocationNotFound();
     requireNamespace(request, alloc.Namespace);
     const noDelay = request.query.bool("no_shutdown_delay");
-    // As one that failed: on another node, and counted by the group's reschedule policy.
+    // Treat it like a failed allocation: replace it on another node, and count that against the reschedule policy.
     const reschedule = request.query.bool("reschedule");
     const evaluation = jobEvaluation(context, alloc.Job, EvalTrigger.allocStop, {
       JobModifyIndex: alloc.Job.ModifyIndex,
@@ -78,7 +81,7 @@ export const allocationHandlers = {
     const { index } = await context.propose("allocDesiredTransition", {
       allocs: {
         [id]: {
-          // One that has been stopped has its successor; what is left to ask is that it be quick.
+          // An allocation that is already stopped has its replacement, so only the other flags still apply.
           ...(serverTerminal(alloc) ? {} : { Migrate: true }),
           ...(noDelay ? { NoShutdownDelay: true } : {}),
           ...(reschedule ? { Reschedule: true } : {}),

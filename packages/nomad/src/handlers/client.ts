@@ -4,22 +4,22 @@ import type { ServerContext } from "@steppe/server-context";
 import type { ApiResponse, ParsedRequest } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
 import { requireExec, requireNamespace } from "./access.js";
-import { errors } from "./errors.js";
-import { wholeID } from "./ids.js";
+import { errors } from "../errors.js";
+import { parseID } from "./ids.js";
 
-/** Hands the request to the agent of the node that the allocation is on. */
-async function toAllocation(context: ServerContext, request: ParsedRequest<"id">): Promise<ApiResponse> {
+/** Forwards the request to the node agent that runs the allocation. */
+async function forwardToAllocation(context: ServerContext, request: ParsedRequest<"id">): Promise<ApiResponse> {
   const { node } = await locate(context, request);
   return await context.nodeAgents.serve(node, request.source);
 }
 
-/** The allocation that the path names, and its node; access to its namespace has been checked. @throws 404, 403 */
+/** Finds the path's allocation and its node, and checks the caller's access to its namespace. @throws 404, 403 */
 async function locate(
   context: ServerContext,
   request: ParsedRequest<"id">,
 ): Promise<{ alloc: Allocation; node: Node }> {
-  const id = wholeID("alloc", request.params.id);
-  const alloc = await upToDate(context, () => context.state.get("allocations", id));
+  const id = parseID("alloc", request.params.id);
+  const alloc = await findOrCatchUp(context, () => context.state.get("allocations", id));
   if (!alloc) throw errors.unknownAllocation({ id });
   requireNamespace(request, alloc.Namespace);
   const node = context.state.get("nodes", alloc.NodeID);
@@ -27,17 +27,17 @@ async function locate(
   return { alloc, node };
 }
 
-/** Hands the request to the agent of the node that the request names by ID or prefix, or to the client of this very agent. */
-async function toNode(context: ServerContext, request: ParsedRequest): Promise<ApiResponse> {
+/** Forwards the request to the node that it names by ID or prefix, or else to this agent's own node. */
+async function forwardToNode(context: ServerContext, request: ParsedRequest): Promise<ApiResponse> {
   const id = (request.params["id"] || request.query.get("node_id") || context.client?.nodeID()) ?? "";
   if (id === "") throw errors.notAClient();
-  const node = await upToDate(context, () => findNode(context, id.toLowerCase()));
+  const node = await findOrCatchUp(context, () => findNode(context, id.toLowerCase()));
   if (!node) throw errors.unknownNode({ id });
   return await context.nodeAgents.serve(node, request.source);
 }
 
-/** Any server may be asked. One that does not know a row yet catches up with the leader before it says that there is none. */
-async function upToDate<T>(context: ServerContext, find: () => T | undefined): Promise<T | undefined> {
+/** Looks up a row on any server. If it is missing, the server catches up with the leader and looks again. */
+async function findOrCatchUp<T>(context: ServerContext, find: () => T | undefined): Promise<T | undefined> {
   const found = find();
   if (found !== undefined) return found;
   await context.raft.readIndex();
@@ -55,34 +55,34 @@ function findNode(context: ServerContext, id: string): Node | undefined {
 async function exec(context: ServerContext, request: ParsedRequest<"id">): Promise<ApiResponse> {
   const { alloc, node } = await locate(context, request);
   requireExec(request, alloc, request.query.get("task") ?? "");
-  // Last, so that a browser's page, which is not told why its WebSocket was refused, can ask without one.
+  // Check this last. A browser hides why a WebSocket was rejected, so the page repeats the request without the upgrade.
   if (request.source.upgrade === undefined) throw errors.noWebSocket();
   return await context.nodeAgents.serve(node, request.source);
 }
 
-/** What node agents answer: the server finds the node, checks access, and hands the request over. */
+/** Endpoints that node agents serve. The server finds the node, authorizes the request and forwards it. */
 export const clientHandlers = {
-  listAllocationFiles: toAllocation,
-  statAllocationFile: toAllocation,
-  readAllocationFileAt: toAllocation,
-  catAllocationFile: toAllocation,
-  streamAllocationFile: toAllocation,
-  streamAllocationLogs: toAllocation,
-  getAllocationStatistics: toAllocation,
-  getAllocationUsageHistory: toAllocation,
-  listAllocationChecks: toAllocation,
-  showAllocationChecks: toAllocation,
-  restartAllocation: toAllocation,
-  signalAllocation: toAllocation,
+  listAllocationFiles: forwardToAllocation,
+  statAllocationFile: forwardToAllocation,
+  readAllocationFileAt: forwardToAllocation,
+  catAllocationFile: forwardToAllocation,
+  streamAllocationFile: forwardToAllocation,
+  streamAllocationLogs: forwardToAllocation,
+  getAllocationStatistics: forwardToAllocation,
+  getAllocationUsageHistory: forwardToAllocation,
+  listAllocationChecks: forwardToAllocation,
+  showAllocationChecks: forwardToAllocation,
+  restartAllocation: forwardToAllocation,
+  signalAllocation: forwardToAllocation,
   execAllocation: exec,
-  collectAllocation: toAllocation,
-  snapshotAllocation: toAllocation,
-  getNodeStatistics: toNode,
-  getNodeUsageHistory: toNode,
-  collectNode: toNode,
-  collectNodeByPut: toNode,
-  getNodeMetadata: toNode,
-  setNodeMetadata: toNode,
-  getNodeIdentity: toNode,
-  renewNodeIdentity: toNode,
+  collectAllocation: forwardToAllocation,
+  snapshotAllocation: forwardToAllocation,
+  getNodeStatistics: forwardToNode,
+  getNodeUsageHistory: forwardToNode,
+  collectNode: forwardToNode,
+  collectNodeByPut: forwardToNode,
+  getNodeMetadata: forwardToNode,
+  setNodeMetadata: forwardToNode,
+  getNodeIdentity: forwardToNode,
+  renewNodeIdentity: forwardToNode,
 } satisfies Partial<Handlers>;

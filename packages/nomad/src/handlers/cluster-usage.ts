@@ -4,53 +4,56 @@ import { type ClusterUsageHistory, type Node, NodeStatus, sumUsageHistories, typ
 
 import type { Handlers } from "./nomad-context.js";
 
-/** A node that hangs must not keep the others from being told. */
-const ANSWER_MAX_MS = 3000;
-/** Twelve hours are some 10 KB. */
-const ANSWER_BYTES_MAX = 256 * 1024;
+/** The timeout per node, so that one that hangs cannot block the response. */
+const NODE_TIMEOUT_MS = 3000;
+/** A history of twelve hours is about 10 KB. */
+const RESPONSE_BYTES_MAX = 256 * 1024;
 const NODES_AT_ONCE = 64;
-/** Nodes look once in a minute: whoever asks in between is told the same. */
-const KEPT_MS = 5000;
+/** How long the sum is cached. Nodes take a sample only once a minute. */
+const CACHE_TTL_MS = 5000;
 
-interface Kept {
+interface CacheEntry {
   readonly atMs: number;
-  readonly answer: Promise<ClusterUsageHistory>;
+  readonly history: Promise<ClusterUsageHistory>;
 }
 
-const kept = new WeakMap<ServerContext, Kept>();
+const cache = new WeakMap<ServerContext, CacheEntry>();
 
-/** What all nodes use together. Each keeps its own history; a server adds them up when somebody looks. */
+/** The resource usage of the whole cluster. Each node keeps its own history, and a server sums them on request. */
 export const clusterUsageHandlers = {
   getClusterUsageHistory: async (context) => {
     const atMs = context.clock.monotonicMs();
-    let known = kept.get(context);
-    if (known === undefined || atMs - known.atMs > KEPT_MS) kept.set(context, (known = { atMs, answer: sum(context) }));
-    return { data: await known.answer };
+    let cached = cache.get(context);
+    if (cached === undefined || atMs - cached.atMs > CACHE_TTL_MS)
+      cache.set(context, (cached = { atMs, history: sum(context) }));
+    return { data: await cached.history };
   },
 } satisfies Partial<Handlers>;
 
 async function sum(context: ServerContext): Promise<ClusterUsageHistory> {
   const { state, clock } = context;
   const nodes = [...state.scan("nodes")].filter(({ Status }) => Status === NodeStatus.ready);
-  // Added up in parts: thousands at once would hold everything else up.
+  // Sum in batches, because thousands of histories at once would block the event loop.
   const sums: UsageHistory[] = [];
-  let told = 0;
+  let reporting = 0;
   for (let from = 0; from < nodes.length; from += NODES_AT_ONCE) {
-    const answers = await Promise.all(nodes.slice(from, from + NODES_AT_ONCE).map((node) => ask(context, node)));
-    const histories = answers.filter((answer) => answer !== undefined);
+    const results = await Promise.all(
+      nodes.slice(from, from + NODES_AT_ONCE).map((node) => fetchHistory(context, node)),
+    );
+    const histories = results.filter((history) => history !== undefined);
     sums.push(sumUsageHistories(histories, clock.nowMs()));
-    told += histories.length;
+    reporting += histories.length;
   }
-  return { ...sumUsageHistories(sums, clock.nowMs()), Nodes: told, Silent: nodes.length - told };
+  return { ...sumUsageHistories(sums, clock.nowMs()), Nodes: reporting, Silent: nodes.length - reporting };
 }
 
-/** Undefined of a node that cannot be reached, or is too old to keep any. */
-async function ask(context: ServerContext, node: Node): Promise<UsageHistory | undefined> {
-  const signal = AbortSignal.timeout(ANSWER_MAX_MS);
+/** A node's usage history, or undefined if the node is unreachable or runs a version without one. */
+async function fetchHistory(context: ServerContext, node: Node): Promise<UsageHistory | undefined> {
+  const signal = AbortSignal.timeout(NODE_TIMEOUT_MS);
   try {
-    const answer = await context.nodeAgents.serve(node, makeRequest({ url: "/v1/client/usage" }, { signal }));
-    const text = await bodyText(answer, ANSWER_BYTES_MAX);
-    return answer.status === 200 ? (JSON.parse(text) as UsageHistory) : undefined;
+    const response = await context.nodeAgents.serve(node, makeRequest({ url: "/v1/client/usage" }, { signal }));
+    const text = await bodyText(response, RESPONSE_BYTES_MAX);
+    return response.status === 200 ? (JSON.parse(text) as UsageHistory) : undefined;
   } catch {
     return undefined;
   }

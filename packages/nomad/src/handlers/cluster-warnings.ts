@@ -1,10 +1,10 @@
 import { type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import { admitsRequest, groupVolumeUses, type Job, nodeVolume, type VolumeUse, writesAlone } from "@steppe/structs";
 
-/** So many of a job's volumes are looked up, which bounds the work of one request. */
+/** The maximum number of a job's volumes to look up, which bounds the work of one request. */
 const VOLUMES_CHECKED = 16;
 
-/** What of a job has no effect, or keeps it from running, because of how this cluster is set up. */
+/** Warnings about parts of a job that have no effect, or prevent placement, in this cluster's configuration. */
 export function clusterWarnings(state: ReadView, job: Job): string[] {
   const uses = job.TaskGroups.flatMap((group) => groupVolumeUses(group, 0)).slice(0, VOLUMES_CHECKED);
   const warnings = [...oversubscriptionWarnings(state, job), ...uses.flatMap((use) => accessWarnings(state, job, use))];
@@ -30,7 +30,7 @@ function accessWarnings(state: ReadView, { Namespace }: Job, { name, request }: 
   return [];
 }
 
-/** `memory_max` means something only where the scheduler's configuration, or that of the job's node pool, allows it. */
+/** `memory_max` has an effect only if the scheduler's configuration or the job's node pool enables oversubscription. */
 function oversubscriptionWarnings(state: ReadView, job: Job): string[] {
   const ofPool = state.get("nodePools", job.NodePool)?.SchedulerConfiguration?.MemoryOversubscriptionEnabled;
   const enabled = ofPool ?? state.get("schedulerConfig", SCHEDULER_CONFIG_KEY)?.MemoryOversubscriptionEnabled ?? false;

@@ -3,7 +3,7 @@ import { regionsOf } from "@steppe/peers";
 
 import type { Handlers } from "./nomad-context.js";
 
-/** The cluster: who leads, who votes, which regions there are, and housekeeping. */
+/** The cluster's leader, peers and regions, and maintenance operations. */
 export const clusterHandlers = {
   getLeader: ({ raft }) => ({ data: raft.leader()?.address ?? "" }),
 

@@ -16,11 +16,11 @@ import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
 import { awaitsPromotion, deploymentEvaluation, healthyCanaries, rollbackOf } from "@steppe/leader";
 import { requireNamespace } from "./access.js";
-import { written } from "./answers.js";
-import { errors } from "./errors.js";
-import { wholeID } from "./ids.js";
+import { writeResult } from "./response-meta.js";
+import { errors } from "../errors.js";
+import { parseID } from "./ids.js";
 
-/** What people decide about a deployment. */
+/** Operator actions on a deployment. */
 export const deploymentWriteHandlers = {
   failDeployment: async (context, request) => {
     const deployment = activeDeployment(context, request, "fail");
@@ -35,7 +35,7 @@ export const deploymentWriteHandlers = {
       evaluation,
       nowNs: nowNs(context.clock),
     });
-    return answer(index, evaluation, version);
+    return deploymentResponse(index, evaluation, version);
   },
 
   pauseDeployment: async (context, request) => {
@@ -46,14 +46,14 @@ export const deploymentWriteHandlers = {
     const StatusDescription = Pause
       ? DeploymentStatusDescription.paused
       : runningDescription(waiting.map((group) => group.AutoPromote));
-    // What was held back is placed when it goes on.
+    // Resuming needs an evaluation, to place the allocations that the pause held back.
     const evaluation = Pause ? null : deploymentEvaluation(context, deployment);
     const { index } = await context.propose("deploymentStatusUpdate", {
       update: { DeploymentID: deployment.ID, Status, StatusDescription },
       evaluation,
       nowNs: nowNs(context.clock),
     });
-    return answer(index, evaluation);
+    return deploymentResponse(index, evaluation);
   },
 
   promoteDeployment: async (context, request) => {
@@ -74,7 +74,7 @@ export const deploymentWriteHandlers = {
       evaluation,
       nowNs: nowNs(context.clock),
     });
-    return answer(index, evaluation);
+    return deploymentResponse(index, evaluation);
   },
 
   setDeploymentHealth: async (context, request) => {
@@ -84,7 +84,7 @@ export const deploymentWriteHandlers = {
     if (healthy.length + unhealthy.length === 0) throw errors.healthNothing();
     const deployment = activeDeployment(context, request, "set health of allocations for");
     checkAllocations(context, deployment, healthy, unhealthy);
-    // Whoever says by hand that an allocation is bad says it of the version.
+    // Marking any allocation as unhealthy by hand fails the whole deployment.
     const fails = unhealthy.length > 0;
     const reason = DeploymentStatusDescription.failedAllocations;
     const rollback = fails ? rollbackOf(context.state, deployment, reason, context.clock.nowMs()) : undefined;
@@ -106,7 +106,7 @@ export const deploymentWriteHandlers = {
       job: rollback?.job ?? null,
       evaluation,
     });
-    return answer(index, evaluation, rollback?.version ?? null);
+    return deploymentResponse(index, evaluation, rollback?.version ?? null);
   },
 
   unblockDeployment: async (context, request) => {
@@ -124,27 +124,27 @@ export const deploymentWriteHandlers = {
       evaluation,
       nowNs: nowNs(context.clock),
     });
-    return answer(index, evaluation);
+    return deploymentResponse(index, evaluation);
   },
 } satisfies Partial<Handlers>;
 
-/** The body, whose DeploymentID must be that of the path where the body is about one. @throws 400 */
+/** Decodes the body, whose DeploymentID must equal the path's. @throws 400 */
 function bodyOf(request: ParsedRequest<"id">): DeploymentRequest {
   const body = decode(DeploymentRequestSchema, request.body ?? {});
   if (body.DeploymentID !== request.params.id) throw errors.deploymentIDMismatch();
   return body;
 }
 
-/** @throws 404, 403; 400 where the deployment has ended */
+/** @throws 404, 403, or 400 if the deployment is terminal */
 function activeDeployment({ state }: ServerContext, request: ParsedRequest<"id">, action: string): Deployment {
-  const deployment = state.get("deployments", wholeID("deployment", request.params.id));
+  const deployment = state.get("deployments", parseID("deployment", request.params.id));
   if (!deployment) throw errors.deploymentNotFound();
   requireNamespace(request, deployment.Namespace);
   if (!deploymentActive(deployment)) throw errors.deploymentOver({ action });
   return deployment;
 }
 
-/** The groups that are promoted. @throws 400 unless all their canaries are healthy */
+/** Returns the groups to promote. @throws 400 unless all their canaries are healthy */
 function checkPromotion({ state }: ServerContext, deployment: Deployment, names: readonly string[] | null): string[] {
   for (const name of names ?? []) if (!deployment.TaskGroups[name]) throw errors.promoteUnknownGroup({ group: name });
   const groups = Object.entries(deployment.TaskGroups).filter(
@@ -174,8 +174,12 @@ function checkAllocations(
   }
 }
 
-const answer = (index: number, evaluation: Evaluation | null, revertedVersion: number | null = null): WriteResult =>
-  written(index, {
+const deploymentResponse = (
+  index: number,
+  evaluation: Evaluation | null,
+  revertedVersion: number | null = null,
+): WriteResult =>
+  writeResult(index, {
     EvalID: evaluation?.ID ?? "",
     EvalCreateIndex: evaluation ? index : 0,
     DeploymentModifyIndex: index,

@@ -3,7 +3,7 @@ import type { Handlers } from "./nomad-context.js";
 import { listSource } from "@steppe/pipeline";
 import { requireNamespace } from "./access.js";
 import { allocationsOf } from "./allocations.js";
-import { checkIDPrefix, wholeID } from "./ids.js";
+import { checkIDPrefix, parseID } from "./ids.js";
 
 const LIST = listSource({ table: "deployments", order: "created", stub: toDeploymentResponse });
 
@@ -15,7 +15,7 @@ export const deploymentHandlers = {
   },
 
   getDeployment: (view, request) => {
-    const id = wholeID("deployment", request.params.id);
+    const id = parseID("deployment", request.params.id);
     const row = view.get("deployments", id);
     if (!row) return { missing: "deployment not found", index: view.rowIndex("deployments", id) };
     requireNamespace(request, row.Namespace);
@@ -23,7 +23,7 @@ export const deploymentHandlers = {
   },
 
   listDeploymentAllocations: (view, request) => {
-    const id = wholeID("deployment", request.params.id);
+    const id = parseID("deployment", request.params.id);
     return allocationsOf(view, request, "byDeployment", id, view.get("deployments", id));
   },
 } satisfies Partial<Handlers>;

@@ -13,13 +13,13 @@ import type { Handlers } from "./nomad-context.js";
 import { listSource, type ParsedRequest } from "@steppe/pipeline";
 import { requireNamespace } from "./access.js";
 import { allocationsOf } from "./allocations.js";
-import { readMeta } from "./answers.js";
-import { errors } from "./errors.js";
-import { checkIDPrefix, wholeID } from "./ids.js";
+import { readMeta } from "./response-meta.js";
+import { errors } from "../errors.js";
+import { checkIDPrefix, parseID } from "./ids.js";
 
-/** How many kin an answer names at most. */
+/** The maximum number of related evaluations in a response. */
 const RELATED_MAX = 500;
-/** Evaluations that one log entry deletes. */
+/** The maximum number of evaluations that one log entry deletes. */
 const DELETED_PER_ENTRY = 5000;
 
 /** Evaluations: listing, counting and reading them. */
@@ -47,10 +47,10 @@ export const evaluationHandlers = {
     const { state } = context;
     if (state.get("schedulerConfig", SCHEDULER_CONFIG_KEY)?.PauseEvalBroker !== true)
       throw errors.evalDeleteNotPaused();
-    const doomed = filter === "" ? ids.map((id) => deletable(state, id)) : matching(state, filter, request);
+    const toDelete = filter === "" ? ids.map((id) => deletable(state, id)) : matching(state, filter, request);
     let [count, index] = [0, 0];
-    for (let start = 0; start < doomed.length; start += DELETED_PER_ENTRY) {
-      const evalIDs = doomed.slice(start, start + DELETED_PER_ENTRY);
+    for (let start = 0; start < toDelete.length; start += DELETED_PER_ENTRY) {
+      const evalIDs = toDelete.slice(start, start + DELETED_PER_ENTRY);
       const written = await context.propose("evalDelete", { evalIDs, allocIDs: [] });
       count += written.result.count;
       index = written.index;
@@ -64,37 +64,39 @@ export const evaluationHandlers = {
   },
 
   getEvaluation: (view, request) => {
-    const id = wholeID("eval", request.params.id);
+    const id = parseID("eval", request.params.id);
     const row = view.get("evaluations", id);
     if (!row) return { missing: "eval not found", index: view.rowIndex("evaluations", id) };
     requireNamespace(request, row.Namespace);
     if (!request.query.bool("related")) return { row, index: row.ModifyIndex };
-    const kin = related(view, row);
-    const data = kin.length === 0 ? row : withRelated(row, kin);
-    // A list of kin may grow while the row stays as it is.
-    const index = kin.map((other) => other.ModifyIndex).reduce((most, each) => Math.max(most, each), row.ModifyIndex);
+    const relatives = related(view, row);
+    const data = relatives.length === 0 ? row : withRelated(row, relatives);
+    // The related evaluations can change while the row itself does not.
+    const index = relatives
+      .map((other) => other.ModifyIndex)
+      .reduce((most, each) => Math.max(most, each), row.ModifyIndex);
     return { data, index };
   },
 
   listEvaluationAllocations: (view, request) => {
-    const id = wholeID("eval", request.params.id);
+    const id = parseID("eval", request.params.id);
     return allocationsOf(view, request, "byEval", id, view.get("evaluations", id));
   },
 } satisfies Partial<Handlers>;
 
-/** The id, if its evaluation may go. @throws 400, 404, 409 */
+/** Returns the ID if the evaluation may be deleted. @throws 400, 404, 409 */
 function deletable(view: ReadView, text: string): string {
-  const id = wholeID("eval", text);
+  const id = parseID("eval", text);
   if (!view.get("evaluations", id)) throw errors.evalDeleteUnknown({ id });
   if (!isUnused(view, id)) throw errors.evalDeleteInUse({ id });
   return id;
 }
 
-/** Allocations that are not over refer to their evaluation. */
+/** An evaluation is in use while one of its allocations is not terminal. */
 const isUnused = (view: ReadView, id: string): boolean =>
   view.byIndex("allocations", "byEval", id).every(terminalStatus);
 
-/** The evaluations of a filter that may go; the others are passed over. */
+/** The IDs of the evaluations that match a filter, except for those that are in use. */
 function matching(view: ReadView, text: string, { namespace }: ParsedRequest): string[] {
   const filter = compileFilter(text, filterRowSchemas["evaluations"]);
   const everywhere = namespace === "*";
@@ -122,7 +124,7 @@ function count(view: ReadView, { query, namespace, identity, endpoint }: ParsedR
   return total;
 }
 
-/** Evaluations that follow from this one, or that it follows from, directly and further on. */
+/** All evaluations that precede or follow this one, directly or transitively. */
 function related(view: ReadView, start: Evaluation): EvaluationStub[] {
   const ofJob = view.byIndex("evaluations", "byJob", jobKey(start.Namespace, start.JobID));
   const byId = new Map(ofJob.map((row) => [row.ID, row]));
@@ -146,5 +148,4 @@ function related(view: ReadView, start: Evaluation): EvaluationStub[] {
   return found;
 }
 
-/** The row with its kin where Nomad prints them: after BlockedEval. Order does not matter to JSON; the key must be there. */
-const withRelated = (row: Evaluation, kin: EvaluationStub[]): Evaluation => ({ ...row, RelatedEvals: kin });
+const withRelated = (row: Evaluation, relatives: EvaluationStub[]): Evaluation => ({ ...row, RelatedEvals: relatives });

@@ -3,11 +3,11 @@ import { parseTopics, Subscription } from "../events/subscription.js";
 import { topicCapability } from "../events/topics.js";
 import type { Handlers } from "./nomad-context.js";
 import type { ParsedRequest } from "@steppe/pipeline";
-import { errors } from "./errors.js";
+import { errors } from "../errors.js";
 
 const MANAGEMENT = "management";
 
-/** What happens in this region, from this server's own state. */
+/** The region's event stream, served from this server's own state. */
 export const eventHandlers = {
   streamEvents: (context, request) => {
     if (context.events === undefined) throw errors.eventsOff();
@@ -30,7 +30,7 @@ export const eventHandlers = {
   },
 } satisfies Partial<Handlers>;
 
-/** All topics need their capability; `*` and topics that nobody knows need the right to everything. */
+/** Each topic needs its capability. `*` and unknown topics need a management token. */
 function mayRead(request: ParsedRequest, subscription: Subscription, identity: ParsedRequest["identity"]): boolean {
   return subscription.topics.every((topic) => {
     const capability = topic === "*" ? MANAGEMENT : topicCapability(topic);
@@ -39,7 +39,7 @@ function mayRead(request: ParsedRequest, subscription: Subscription, identity: P
   });
 }
 
-/** `?index=`, or the one after the last that a browser which connects again has seen; 0 is all that is kept. @throws 400 */
+/** The index to start at: `?index=`, or the one after a browser's Last-Event-ID. 0 means all retained. @throws 400 */
 function firstIndex(request: ParsedRequest): number {
   const last = request.header("last-event-id");
   const text = request.query.get("index") ?? "";

@@ -5,25 +5,25 @@ import type { LocalResult } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
 import { type GossipKeysResponse, gossipErrors, type GossipOperation } from "@steppe/peers";
 
-/** The keys of the exchange of members, on all servers at once. */
+/** The gossip encryption keys. Each operation runs on all servers. */
 export const gossipKeyHandlers = {
-  // A server that does not answer is no reason to show nothing of the others: `Messages` says so.
-  listGossipKeys: async ({ agent }) => ({ data: shown(await agent.gossipKeys("list", "")) }),
+  // The keys of the other servers are listed even if one is unreachable. `Messages` reports the failure.
+  listGossipKeys: async ({ agent }) => ({ data: keyringResponse(await agent.gossipKeys("list", "")) }),
   installGossipKey: (context, { body }) => change(context, "install", body),
   useGossipKey: (context, { body }) => change(context, "use", body),
   removeGossipKey: (context, { body }) => change(context, "remove", body),
 } satisfies Partial<Handlers>;
 
-/** @throws `gossipFailed` where not every server has done it: trying again does no harm */
+/** @throws `gossipFailed` if a server has failed. The operation is safe to retry. */
 async function change({ agent }: ServerContext, operation: GossipOperation, body: unknown): Promise<LocalResult> {
-  const answer = await agent.gossipKeys(operation, decode(GossipKeyRequestSchema, body).Key);
-  const failed = Object.entries(answer.messages);
-  if (failed.length === 0) return { data: shown(answer) };
+  const result = await agent.gossipKeys(operation, decode(GossipKeyRequestSchema, body).Key);
+  const failed = Object.entries(result.messages);
+  if (failed.length === 0) return { data: keyringResponse(result) };
   const reasons = failed.map(([name, reason]) => `${name}: ${reason}`).join("; ");
-  throw gossipErrors.gossipFailed({ failed: failed.length, count: answer.count, reasons });
+  throw gossipErrors.gossipFailed({ failed: failed.length, count: result.count, reasons });
 }
 
-const shown = ({ messages: Messages, keys: Keys, count: NumNodes }: GossipKeysResponse) => ({
+const keyringResponse = ({ messages: Messages, keys: Keys, count: NumNodes }: GossipKeysResponse) => ({
   Messages,
   Keys,
   NumNodes,

@@ -9,12 +9,12 @@ interface PoolConfiguration {
 const poolsOf = (namespace: Namespace | undefined): PoolConfiguration =>
   (namespace?.NodePoolConfiguration as PoolConfiguration | null | undefined) ?? {};
 
-/** The pool of jobs that name none; undefined where the namespace says nothing. */
+/** The namespace's default node pool, or undefined if it has none. */
 export function defaultPool(namespace: Namespace | undefined): string | undefined {
   return poolsOf(namespace).Default || undefined;
 }
 
-/** What the job's namespace and its node pool do not allow of it: task drivers, network modes, node pools. */
+/** The job's violations of the rules of its namespace and node pool: task drivers, network modes and node pools. */
 export function governanceErrors(job: Job, namespace: Namespace, pool: NodePool | undefined): string[] {
   const { Capabilities: capabilities } = namespace;
   const found: string[] = [];
@@ -41,13 +41,13 @@ export function governanceErrors(job: Job, namespace: Namespace, pool: NodePool 
   return found;
 }
 
-/** A container may leave its group's network for another one, which the namespace must allow as well. */
+/** A container can have its own network mode instead of its group's, which the namespace must allow too. */
 function ownNetwork({ Driver: driver, Config: config }: Task): string[] {
   const mode = driver === "docker" ? config?.["network_mode"] : undefined;
   return typeof mode === "string" && mode !== "" ? [mode] : [];
 }
 
-/** Patterns may end with a star. Where some are enabled, nothing else is. */
+/** Patterns may end with `*`. If `enabled` is not empty, only its matches are allowed. */
 function allows(value: string, enabled: string[] | null | undefined, disabled: string[] | null | undefined): boolean {
   const matches = (pattern: string): boolean =>
     pattern.endsWith("*") ? value.startsWith(pattern.slice(0, -1)) : value === pattern;

@@ -1,4 +1,4 @@
-// What may be done to a dynamic host volume. docs/volumes.md states the same rules for users.
+// The rules for changing and deleting dynamic host volumes. docs/volumes.md states them for users.
 import { jobKey, type ReadView } from "@steppe/state";
 import {
   ACCESS_MODES,
@@ -13,7 +13,7 @@ import {
   volumeUses,
 } from "@steppe/structs";
 
-import { errors } from "./errors.js";
+import { errors } from "../errors.js";
 
 export type VolumeVerb = "create" | "register";
 
@@ -24,19 +24,19 @@ const allocationsOf = (view: ReadView, { Name, NodeID, Namespace }: DynamicHostV
     .byIndex("allocations", "byNode", NodeID)
     .filter((alloc) => alloc.Namespace === Namespace && volumeUses(alloc).some(({ name }) => name === Name));
 
-/** Allocations on the volume's node that mount it and have not ended. */
+/** The non-terminal allocations that mount the volume. */
 export const usersOf = (view: ReadView, volume: DynamicHostVolume): Allocation[] =>
   allocationsOf(view, volume).filter((alloc) => !clientTerminal(alloc));
 
-/** @throws 409 for a volume that is in use, and without `forced` for one whose data is still wanted */
+/** @throws 409 if the volume is in use or, unless `forced`, if its data is still needed */
 export function checkDeletion(view: ReadView, volume: DynamicHostVolume, forced: boolean): void {
   const users = usersOf(view, volume);
   if (users.length > 0) throw errors.volumeInUse({ id: volume.ID, allocations: users.map(({ ID }) => ID).join(", ") });
-  const reason = forced ? undefined : wantedBecause(view, volume);
+  const reason = forced ? undefined : reasonToKeep(view, volume);
   if (reason !== undefined) throw errors.volumeWanted({ id: volume.ID, reason });
 }
 
-function wantedBecause(view: ReadView, volume: DynamicHostVolume): string | undefined {
+function reasonToKeep(view: ReadView, volume: DynamicHostVolume): string | undefined {
   const { ID, Name, Namespace, NodeID, PluginID, HostPath } = volume;
   const claim = view
     .byIndex("volumeClaims", "byNode", NodeID)
@@ -44,7 +44,7 @@ function wantedBecause(view: ReadView, volume: DynamicHostVolume): string | unde
   if (claim) return `job ${claim.JobID} has claim ${claim.ID} on it`;
   const interrupted = allocationsOf(view, volume).find((alloc) => awaitsReplacement(view, alloc));
   if (interrupted) return `allocation ${interrupted.Name} has failed on it and is not replaced yet`;
-  // The files of a registered volume stay, so nothing inside of it is harmed.
+  // Deleting a registered volume leaves its files, so volumes inside it are safe.
   if (PluginID === "" || HostPath === "") return undefined;
   const inner = Object.values(view.get("nodes", NodeID)?.HostVolumes ?? {}).find(
     (other) => other.ID !== ID && `${other.Path}/`.startsWith(`${HostPath}/`),
@@ -92,7 +92,7 @@ export function checkUpdate(
     throw errors.volumeCapabilityInUse({ id: existing.ID, allocations: excluded.map(({ ID }) => ID).join(", ") });
 }
 
-/** The fields of a request that have no effect. */
+/** Warnings for the fields of a request that have no effect. */
 export function volumeWarnings(given: DynamicHostVolume, stored: DynamicHostVolume, verb: VolumeVerb): string[] {
   const warnings: string[] = [];
   const fixed = { Name: "name", NodeID: "node_id", HostPath: "host_path" } as const;

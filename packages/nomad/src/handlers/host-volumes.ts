@@ -19,7 +19,7 @@ import type { ServerContext } from "@steppe/server-context";
 import { bodyText, makeRequest, type ParsedRequest, type WriteResult } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
 import { requireNamespace } from "./access.js";
-import { errors } from "./errors.js";
+import { errors } from "../errors.js";
 import {
   checkDeletion,
   checkUpdate,
@@ -31,9 +31,9 @@ import {
 
 const IN_USE: readonly string[] = ["volumeInUse", "volumeConflict"];
 const PLUGIN = "mkdir";
-const ANSWER_BYTES_MAX = 1024 * 1024;
+const RESPONSE_BYTES_MAX = 1024 * 1024;
 
-/** Volumes that are made on a node, or made known, while the cluster runs. The leader orders, the node's agent does it. */
+/** Dynamic host volumes. The leader records each change, and the node agent carries it out. */
 export const hostVolumeHandlers = {
   getHostVolume: (view, request) => {
     const row = view.get("hostVolumes", request.params.id.toLowerCase());
@@ -55,7 +55,7 @@ export const hostVolumeHandlers = {
   },
 } satisfies Partial<Handlers>;
 
-/** What lists show of a volume. */
+/** A volume as it appears in lists. */
 export function hostVolumeStub(volume: DynamicHostVolume) {
   const { Namespace, ID, Name, PluginID, NodePool, NodeID, CapacityBytes, State } = volume;
   const { CreateIndex, CreateTime, ModifyIndex, ModifyTime } = volume;
@@ -76,8 +76,9 @@ export function hostVolumeStub(volume: DynamicHostVolume) {
 }
 
 /**
- * Marks the volume first, so that nothing is placed on it while its node removes the files, and checks again: a plan may have
- * been committed just before the mark. The node agent refuses as well while one of its allocations has the volume.
+ * Marks the volume first, so that nothing is placed on it while its node removes the files, and checks again: a plan
+ * may have been committed just before the mark. The node agent refuses as well while one of its allocations has the
+ * volume.
  */
 async function deleteVolume(context: ServerContext, volume: DynamicHostVolume, forced: boolean): Promise<number> {
   const { state } = context;
@@ -88,9 +89,9 @@ async function deleteVolume(context: ServerContext, volume: DynamicHostVolume, f
   try {
     checkDeletion(state, volume, forced);
     const node = state.get("nodes", volume.NodeID);
-    if (node !== undefined) await order(context, node, "delete", volume);
+    if (node !== undefined) await callNodeAgent(context, node, "delete", volume);
   } catch (error) {
-    // With force the operator says that the node will not come back. That does not excuse a volume that is in use.
+    // `force` means that the node will not return, so its failure is ignored. A volume in use is still not deleted.
     if (!forced || (error instanceof SteppeError && IN_USE.includes(error.code))) {
       await setState(volume.HostPath === "" ? HostVolumeState.pending : HostVolumeState.ready, marked.index);
       throw error;
@@ -128,11 +129,11 @@ async function putVolume(context: ServerContext, request: ParsedRequest, verb: V
     CreateIndex: 0,
     ModifyIndex: 0,
   };
-  // It is in the log before it is on the node: what a leader leaves half done can be seen, and deleted.
+  // Record the volume before creating it on the node, so that a half-finished one is visible and can be deleted.
   const enforceIndex = existing?.ModifyIndex ?? (await context.propose("hostVolumeUpsert", { volume: pending })).index;
   let report: HostVolumeReport;
   try {
-    report = await order<HostVolumeReport>(context, node, verb, pending);
+    report = await callNodeAgent<HostVolumeReport>(context, node, verb, pending);
   } catch (error) {
     if (existing === undefined) await context.propose("hostVolumeDelete", { id: pending.ID });
     throw error;
@@ -143,7 +144,7 @@ async function putVolume(context: ServerContext, request: ParsedRequest, verb: V
   return { data: { Volume: result.rows[0], Warnings: formatWarnings(volumeWarnings(given, ready, verb)) }, index };
 }
 
-/** The node that is named, or the first fit one in the order of IDs that has the plugin and no volume of that name. @throws 400, 409 */
+/** The named node, or else the first suitable one by ID with the plugin and no volume of that name. @throws 400, 409 */
 function nodeFor(context: ServerContext, volume: DynamicHostVolume): Node {
   const { NodeID, NodePool, PluginID, Name, ID } = volume;
   const { state, config } = context;
@@ -166,8 +167,8 @@ function nodeFor(context: ServerContext, volume: DynamicHostVolume): Node {
   return found;
 }
 
-/** Has the node's agent do it. @throws what it answers */
-async function order<T>(
+/** Sends a volume operation to the node agent. @throws `volumeConflict` or `volumeRefused` with the agent's reason */
+async function callNodeAgent<T>(
   context: ServerContext,
   node: Node,
   verb: "create" | "register" | "delete",
@@ -176,13 +177,13 @@ async function order<T>(
   const wanted: HostVolumeOrder = { ID, Name, PluginID, Parameters, HostPath };
   const body = Buffer.from(JSON.stringify(wanted));
   const headers = { "content-type": "application/json", "content-length": String(body.length) };
-  const answer = await context.nodeAgents.serve(
+  const response = await context.nodeAgents.serve(
     node,
     makeRequest({ method: "PUT", url: `/v1/client/host-volume-${verb}`, headers, body }),
   );
-  const text = await bodyText(answer, ANSWER_BYTES_MAX);
+  const text = await bodyText(response, RESPONSE_BYTES_MAX);
   const refusal = { node: node.Name, reason: text.slice(0, 500) };
-  if (answer.status !== 200)
-    throw answer.status === 409 ? errors.volumeConflict(refusal) : errors.volumeRefused(refusal);
+  if (response.status !== 200)
+    throw response.status === 409 ? errors.volumeConflict(refusal) : errors.volumeRefused(refusal);
   return JSON.parse(text) as T;
 }

@@ -1,19 +1,19 @@
 import { isUUID } from "@steppe/shared";
 
-import { errors } from "./errors.js";
+import { errors } from "../errors.js";
 
-/** What a look-up by id is called in the texts of errors. */
+/** The name of an object type in the error messages of ID lookups. */
 export type LookupKind = "alloc" | "node" | "eval" | "deployment";
 
-/** The id, if it is a whole one. @throws 400 with the text that clients know */
-export function wholeID(kind: LookupKind, id: string): string {
+/** Validates a full UUID and returns it in lower case. @throws 400 with Nomad's text */
+export function parseID(kind: LookupKind, id: string): string {
   if (id.length !== 36) throw errors.shortID({ kind });
   const lower = id.toLowerCase();
   if (!isUUID(lower)) throw errors.invalidID({ kind, reason: invalidByte(id) });
   return lower;
 }
 
-/** Checks a prefix of ids: hexadecimal digits, an even number of them, with hyphens anywhere. @throws 400 */
+/** Validates an ID prefix: an even number of hexadecimal digits, with hyphens anywhere. @throws 400 */
 export function checkIDPrefix(kind: LookupKind, prefix: string | undefined): void {
   if (!prefix) return;
   const digits = prefix.replaceAll("-", "");

@@ -26,7 +26,7 @@ import { jobLaunchHandlers } from "./job-launches.js";
 import { jobVersionHandlers } from "./job-versions.js";
 import { jobLogHandlers } from "./job-logs.js";
 import { jobHandlers } from "./jobs.js";
-import { aclRightHandlers } from "./acl-rights.js";
+import { aclPermissionHandlers } from "./acl-permissions.js";
 import { keyringHandlers } from "./keyring.js";
 import { identityHandlers } from "./identities.js";
 import { namespaceHandlers } from "./namespaces.js";
@@ -44,7 +44,7 @@ import { nodeAdoptionHandlers } from "./node-adoption.js";
 import { searchHandlers } from "./search.js";
 import { scalingHandlers } from "./scaling.js";
 
-/** The handler of every endpoint: one that is missing does not compile. */
+/** The handlers of all endpoints. A missing one is a compile error. */
 export const handlers: Handlers = {
   ...jobHandlers,
   ...jobActionHandlers,
@@ -89,5 +89,5 @@ export const handlers: Handlers = {
   ...variableHandlers,
   ...keyringHandlers,
   ...aclPolicyHandlers,
-  ...aclRightHandlers,
+  ...aclPermissionHandlers,
 };

@@ -2,13 +2,13 @@ import { jobKey } from "@steppe/state";
 import { AllocClientStatus, type Allocation, type Job, TaskStateName } from "@steppe/structs";
 
 import type { ServerContext } from "@steppe/server-context";
-import { type ParsedRequest, readdressed } from "@steppe/pipeline";
+import { type ParsedRequest, withUrl } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
 import { requireExec } from "./access.js";
-import { errors } from "./errors.js";
-import { wholeID } from "./ids.js";
+import { errors } from "../errors.js";
+import { parseID } from "./ids.js";
 
-/** The commands that a job's authors have prepared for its tasks, and running them. */
+/** Job actions: commands that a job predefines for its tasks. */
 export const jobActionHandlers = {
   listJobActions: (view, { params, namespace }) => {
     const job = view.get("jobs", jobKey(namespace, params.id));
@@ -18,25 +18,25 @@ export const jobActionHandlers = {
 
   runJobAction: async (context, request) => {
     if (request.source.upgrade === undefined) throw errors.noWebSocket();
-    // Any server may be asked, also one that has not heard of the job yet.
+    // Any server may receive this request, so catch up with the leader first.
     await context.raft.readIndex();
     const jobID = request.params.id;
     const job = context.state.get("jobs", jobKey(request.namespace, jobID));
     if (!job) throw errors.unknownJob({ jobID });
     const action = request.query.get("action") ?? "";
     if (action === "") throw errors.actionMissing();
-    const { alloc, task } = chosen(context, request, job, action);
+    const { alloc, task } = chooseTarget(context, request, job, action);
     requireExec(request, alloc, task);
     const node = context.state.get("nodes", alloc.NodeID);
     if (!node) throw errors.unknownNode({ id: alloc.NodeID });
-    // The node takes the command from the allocation's own version of the job, in the words of its task's environment.
+    // The node agent takes the command from the allocation's own job version, and interpolates the task's environment.
     const query = new URLSearchParams({ action, task });
     for (const name of ["tty", "ws_handshake"]) {
       const value = request.query.get(name);
       if (value !== undefined) query.set(name, value);
     }
     const url = `/v1/client/allocation/${alloc.ID}/exec?${query.toString()}`;
-    return await context.nodeAgents.serve(node, readdressed(request.source, url));
+    return await context.nodeAgents.serve(node, withUrl(request.source, url));
   },
 } satisfies Partial<Handlers>;
 
@@ -47,18 +47,18 @@ const actionsOf = (job: Job) =>
     ),
   );
 
-interface Place {
+interface ActionTarget {
   readonly alloc: Allocation;
   readonly task: string;
 }
 
-/** Where the action is to run: in the allocation that is named, or in any that runs. @throws 400, 404 */
-function chosen(context: ServerContext, request: ParsedRequest<"id">, job: Job, action: string): Place {
+/** Chooses where to run the action: in the named allocation, or in a random running one. @throws 400, 404 */
+function chooseTarget(context: ServerContext, request: ParsedRequest<"id">, job: Job, action: string): ActionTarget {
   const { query } = request;
   const key = jobKey(job.Namespace, job.ID);
   const given = query.get("allocID") || query.get("alloc_id") || "";
   if (given !== "") {
-    const id = wholeID("alloc", given);
+    const id = parseID("alloc", given);
     const alloc = context.state.get("allocations", id);
     if (!alloc) throw errors.unknownAllocation({ id });
     if (jobKey(alloc.Namespace, alloc.JobID) !== key) throw errors.actionForeign({ id, jobID: job.ID });
@@ -76,7 +76,7 @@ function chosen(context: ServerContext, request: ParsedRequest<"id">, job: Job, 
 const runs = (alloc: Allocation, task: string): boolean =>
   alloc.ClientStatus === AllocClientStatus.running && alloc.TaskStates?.[task]?.State === TaskStateName.running;
 
-/** The only task that has the action, of those that the request leaves. */
+/** The one task that has the action and matches the request's group and task. @throws 400, 404 */
 function taskOf(request: ParsedRequest<"id">, job: Job, action: string, group: string | undefined) {
   const wanted = request.query.get("task") || undefined;
   const [found, ...more] = actionsOf(job).filter(

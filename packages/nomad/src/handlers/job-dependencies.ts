@@ -3,11 +3,11 @@ import { jobKey, type ReadView } from "@steppe/state";
 import { type Dependency, dependencyCycle, formatErrors, hasDependencies, type Job } from "@steppe/structs";
 
 import type { ParsedRequest } from "@steppe/pipeline";
-import { errors } from "./errors.js";
+import { errors } from "../errors.js";
 
 /**
- * Whether a job may wait for what it names. Returns what its author should know: which conditions are not met at this moment.
- * @throws 403 for a job in a namespace that the caller may not read; 400 for dependencies in a circle
+ * Validates a job's `depends_on`, and returns warnings for the conditions that are not met now.
+ * @throws 403 for a job in a namespace that the caller may not read, or 400 for a dependency cycle
  */
 export function checkDependencies(state: ReadView, request: ParsedRequest, job: Job): string[] {
   if (!hasDependencies(job)) return [];

@@ -16,8 +16,8 @@ import type { ServerContext } from "@steppe/server-context";
 import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
 import { jobEvaluation, launchPeriodic } from "@steppe/leader";
-import { written } from "./answers.js";
-import { errors } from "./errors.js";
+import { writeResult } from "./response-meta.js";
+import { errors } from "../errors.js";
 
 /** The largest payload of a dispatch, decoded. */
 const PAYLOAD_BYTES_MAX = 16 * 1024;
@@ -37,7 +37,7 @@ export const jobLaunchHandlers = {
     if (!job) throw errors.jobNotFound();
     if (!isPeriodic(job)) throw errors.notPeriodic();
     const { index, evaluation } = await launchPeriodic(context, job, context.clock.nowMs(), { forced: true });
-    return written(index, { EvalID: evaluation?.ID ?? "", EvalCreateIndex: evaluation ? index : 0 });
+    return writeResult(index, { EvalID: evaluation?.ID ?? "", EvalCreateIndex: evaluation ? index : 0 });
   },
 
   dispatchJob: (context, request) => {
@@ -61,31 +61,31 @@ export const jobLaunchHandlers = {
 async function dispatch(
   context: ServerContext,
   { params, namespace, query }: ParsedRequest<"id">,
-  asked: Dispatch,
+  input: Dispatch,
 ): Promise<WriteResult> {
   const parent = context.state.get("jobs", jobKey(namespace, params.id));
   if (!parent) throw errors.parameterizedNotFound();
   if (!isParameterized(parent)) throw errors.notParameterized({ jobID: parent.ID });
-  checkDispatch(parent, asked);
+  checkDispatch(parent, input);
   const job = dispatchedChild(parent, {
-    ...asked,
+    ...input,
     idempotencyToken: query.get("idempotency_token") ?? "",
     suffix: context.random.uuid().slice(0, 8),
     nowNs: nowNs(context.clock),
   });
-  // A job that is both is launched at its times once it is dispatched.
+  // A job that is both parameterized and periodic runs on its schedule once it is dispatched, so it gets no evaluation.
   const evaluation = needsEvaluation(job) ? jobEvaluation(context, job, EvalTrigger.jobRegister) : null;
   const { index, result } = await context.propose("jobLaunch", { job, evaluation });
-  const made = result.created && evaluation;
-  return written(index, {
+  const created = result.created && evaluation;
+  return writeResult(index, {
     DispatchedJobID: result.jobID,
-    EvalID: made ? evaluation.ID : "",
-    EvalCreateIndex: made ? index : 0,
+    EvalID: created ? evaluation.ID : "",
+    EvalCreateIndex: created ? index : 0,
     JobCreateIndex: result.jobCreateIndex,
   });
 }
 
-/** What the job's `parameterized` block asks of a dispatch. @throws 400 with the text that clients know */
+/** Validates a dispatch against the job's `parameterized` block. @throws 400 with Nomad's text */
 function checkDispatch(parent: Job, { payload, meta, idPrefix, priority }: Dispatch): void {
   const { Payload: rule = "optional", MetaRequired, MetaOptional } = parent.ParameterizedJob ?? {};
   if (payload && rule === "forbidden") throw errors.payloadForbidden();

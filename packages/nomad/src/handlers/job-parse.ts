@@ -9,10 +9,10 @@ const errors = defineErrors({
   unparsable: { message: "Failed to parse job: {reason}", status: 400 },
 });
 
-/** One for the process: its thread starts with the first file. */
+/** One parser per process. Its worker thread starts with the first file. */
 const parser = new JobParser();
 
-/** Job files in HCL. They are parsed in a thread of their own: no file holds up what else the server does. */
+/** Parses HCL job files in a worker thread, so that no file can block the server. */
 export const jobParseHandlers = {
   parseJob: async (_context, request) => {
     const body = decodeInput(JobParseRequestSchema, request.body ?? {});
@@ -27,7 +27,7 @@ export const jobParseHandlers = {
       });
       return { data };
     } catch (error) {
-      // Only what is wrong in the file is about the file.
+      // Only a 400 is an error in the file. Other errors are passed on unchanged.
       if (!(error instanceof SteppeError) || error.status !== 400) throw error;
       throw errors.unparsable({ reason: error.message }, error);
     }

@@ -2,16 +2,16 @@ import { compileFilter, filterRowSchemas } from "@steppe/api";
 import { jobKey } from "@steppe/state";
 import { type Allocation, toDeploymentResponse } from "@steppe/structs";
 
-import { madeList } from "@steppe/pipeline";
+import { customList } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
-import { inList, stubOptions } from "./allocations.js";
+import { allocStubView, stubOptions } from "./allocations.js";
 import { newest } from "./job-statuses.js";
 import { pageOf } from "./pages.js";
 
-/** In the order in which they were made. */
-const placeOf = ({ CreateIndex, ID }: Allocation): string => `${String(CreateIndex).padStart(16, "0")}.${ID}`;
+/** A page token that sorts allocations in creation order. */
+const pageKey = ({ CreateIndex, ID }: Allocation): string => `${String(CreateIndex).padStart(16, "0")}.${ID}`;
 
-/** What is known about one job. */
+/** Reads of one job and its related objects. */
 export const jobReadHandlers = {
   getJob: (view, { params, namespace }) => {
     const key = jobKey(namespace, params.id);
@@ -23,28 +23,28 @@ export const jobReadHandlers = {
     const key = jobKey(namespace, params.id);
     const all = query.bool("all");
     const job = all ? undefined : view.get("jobs", key);
-    // Which allocations are the job's own changes when it is purged, and when it is registered again.
+    // The set of the job's allocations is redefined when the job is purged, and when it is registered again.
     const purgedAt = (): number =>
       view.byIndex("allocations", "byJob", key).length > 0 ? view.rowIndex("jobs", key) : 0;
     const redefinedAt = all ? 0 : (job?.CreateIndex ?? purgedAt());
     const filter = query.get("filter");
     const matches = filter ? compileFilter(filter, filterRowSchemas["allocations"]) : undefined;
     const options = stubOptions(query);
-    const render = (alloc: Allocation): object => inList(alloc, options);
-    // Those of a job of the same name that was purged are history of another job.
+    const render = (alloc: Allocation): object => allocStubView(alloc, options);
+    // Allocations of an earlier, purged job with the same ID belong to another job.
     const isOwn = (alloc: Allocation): boolean => job === undefined || alloc.Job.CreateIndex === job.CreateIndex;
     const isWanted = (alloc: Allocation): boolean => isOwn(alloc) && (matches?.matches(alloc) ?? true);
-    return madeList({
+    return customList({
       table: "allocations",
       includes: (alloc) => alloc.JobID === params.id && alloc.Namespace === namespace && isWanted(alloc),
       render,
       redefinedAt,
       whole: () => {
         const wanted = view.byIndex("allocations", "byJob", key).filter(isWanted);
-        // Whole lists keep the order that they have always had.
+        // Unpaged lists keep the order of the index, for compatibility.
         const isPaged = query.has("per_page") || query.has("reverse");
-        const ordered = isPaged ? [...wanted].sort((a, b) => (placeOf(a) < placeOf(b) ? -1 : 1)) : wanted;
-        const { rows, ...next } = pageOf(ordered, query, placeOf);
+        const ordered = isPaged ? [...wanted].sort((a, b) => (pageKey(a) < pageKey(b) ? -1 : 1)) : wanted;
+        const { rows, ...next } = pageOf(ordered, query, pageKey);
         return { data: rows.map(render), index: view.valueIndex("allocations", "byJob", key), ...next };
       },
     });

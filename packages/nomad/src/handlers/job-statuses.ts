@@ -15,8 +15,8 @@ import {
 
 import {
   type ChangingList,
-  madeList,
-  type MadeList,
+  customList,
+  type CustomList,
   type ParsedRequest,
   type Query,
   type ReadResult,
@@ -25,32 +25,32 @@ import type { Handlers } from "./nomad-context.js";
 import { healthOf } from "../job-health.js";
 import { nextTokenHeader } from "./pages.js";
 
-/** Jobs with what a page about them shows: the ones that changed last first. */
+/** Jobs with their status for the web interface, most recently changed first. */
 export const jobStatusHandlers = {
   listJobStatuses: (view, request, { clock }) => statuses(view, request, clock.nowMs()),
   queryJobStatuses: (view, request, { clock }) => statuses(view, request, clock.nowMs()),
 } satisfies Partial<Handlers>;
 
-interface Wanted {
+interface JobSelection {
   readonly keys: ReadonlySet<string>;
   readonly includeChildren: boolean;
 }
 
-/** What a job's status is made of, beside its own row. */
-const ABOUT_JOB = ["allocations", "deployments", "evaluations"] as const;
+/** The tables that contribute to a job's status, in addition to its own row. */
+const RELATED_TABLES = ["allocations", "deployments", "evaluations"] as const;
 
-/** The job that a row is about; a run of a job tells of that one, too. */
+/** The key of the job that a row belongs to. A child job also affects its parent's status. */
 const keyOfJob = ({ Namespace, JobID }: { Namespace: string; JobID: string }): string[] => [jobKey(Namespace, JobID)];
 const keyOfParent = ({ Namespace, ParentID }: Job): string[] => (ParentID === "" ? [] : [jobKey(Namespace, ParentID)]);
-const SHOWN = {
+const DEPENDS_ON = {
   jobs: keyOfParent,
   jobSummaries: keyOfJob,
   allocations: (alloc: Allocation) => [...keyOfJob(alloc), ...keyOfParent(alloc.Job)],
   deployments: keyOfJob,
   evaluations: keyOfJob,
-} satisfies ChangingList["shown"];
+} satisfies ChangingList["dependsOn"];
 
-function statuses(view: ReadView, request: ParsedRequest, nowMs: number): MadeList {
+function statuses(view: ReadView, request: ParsedRequest, nowMs: number): CustomList {
   const { query, namespace, identity, endpoint } = request;
   const wanted = wantedJobs(request);
   const text = query.get("filter");
@@ -65,7 +65,7 @@ function statuses(view: ReadView, request: ParsedRequest, nowMs: number): MadeLi
   };
   const render = (job: Job): object => (brief ? briefStatusOf(view, job, nowMs) : statusOf(view, job, nowMs));
   const whole = (): ReadResult => pageOfStatuses(view, query, includes, render);
-  return madeList({ table: "jobs", shown: SHOWN, includes, render, whole });
+  return customList({ table: "jobs", dependsOn: DEPENDS_ON, includes, render, whole });
 }
 
 function pageOfStatuses(
@@ -74,7 +74,7 @@ function pageOfStatuses(
   includes: (job: Job) => boolean,
   render: (job: Job) => object,
 ): ReadResult {
-  // As in all lists `reverse` is the other order; here the usual one begins with the newest.
+  // As in all lists, `reverse` inverts the default order, which here is newest first.
   const reverse = query.get("reverse") !== "true";
   const pageSize = query.pageSize();
   const rows: object[] = [];
@@ -84,12 +84,12 @@ function pageOfStatuses(
     if (!includes(job)) continue;
     if (rows.length >= pageSize) {
       nextToken = String(job.ModifyIndex);
-      // Jobs that one entry changed have one index: a page must not end between them.
+      // Jobs that one log entry changed share an index, so a page must not end between them.
       if (rows.length === 0 || nextToken !== lastIndex(rows)) break;
     }
     const key = jobKey(job.Namespace, job.ID);
     rows.push(render(job));
-    for (const table of ABOUT_JOB) index = Math.max(index, view.valueIndex(table, "byJob", key));
+    for (const table of RELATED_TABLES) index = Math.max(index, view.valueIndex(table, "byJob", key));
     nextToken = "";
   }
   return { data: rows, index, ...nextTokenHeader(nextToken) };
@@ -97,13 +97,13 @@ function pageOfStatuses(
 
 const lastIndex = (rows: readonly object[]): string => String((rows.at(-1) as { ModifyIndex: number }).ModifyIndex);
 
-/** The place of a token, which is a ModifyIndex, in the order of changes: before, or going down after, all jobs that have it. */
+/** The scan key for a page token (a ModifyIndex), placed so that the scan includes all jobs with that index. */
 function startKey(token: string | undefined, reverse: boolean): string | undefined {
   if (token === undefined || token === "" || !/^\d{1,15}$/.test(token)) return undefined;
   return modifyKey({ ModifyIndex: Number(token), Namespace: reverse ? "\uffff" : "", ID: "" });
 }
 
-function wantedJobs({ body, query, namespace }: ParsedRequest): Wanted {
+function wantedJobs({ body, query, namespace }: ParsedRequest): JobSelection {
   const given = decode(JobStatusesRequestSchema, body ?? {});
   const keys = (given.Jobs ?? []).map(({ ID, Namespace }) => jobKey(Namespace || namespace, ID));
   return {
@@ -158,7 +158,7 @@ function statusOf(view: ReadView, job: Job, nowMs: number): object {
   };
 }
 
-/** For lists of thousands of jobs: how many allocations are in which state, in place of each of them. */
+/** A compact status for lists of thousands of jobs: allocation counts by state, instead of each allocation. */
 function briefStatusOf(view: ReadView, job: Job, nowMs: number): object {
   const { ID, Namespace, Name, Type, NodePool, Priority, SubmitTime, ModifyIndex, ParentID, Stop, Status } = job;
   const summary = view.get("jobSummaries", jobKey(Namespace, ID));
@@ -199,7 +199,7 @@ function allocStatus(alloc: Allocation): object {
   };
 }
 
-const ENDED: ReadonlySet<string> = new Set([
+const TERMINAL_STATUSES: ReadonlySet<string> = new Set([
   DeploymentStatus.successful,
   DeploymentStatus.failed,
   DeploymentStatus.cancelled,
@@ -209,7 +209,7 @@ function latestDeployment(deployments: readonly Deployment[]): object | null {
   const latest = newest(deployments);
   if (latest === undefined) return null;
   const groups = Object.values(latest.TaskGroups);
-  const active = !ENDED.has(latest.Status);
+  const active = !TERMINAL_STATUSES.has(latest.Status);
   return {
     ID: latest.ID,
     IsActive: active,

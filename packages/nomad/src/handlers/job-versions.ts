@@ -18,11 +18,11 @@ import {
 import type { Handlers } from "./nomad-context.js";
 import type { Query } from "@steppe/pipeline";
 import { requireHostVolumes } from "./access.js";
-import { readMeta, writeMeta, written } from "./answers.js";
-import { errors } from "./errors.js";
+import { readMeta, writeMeta, writeResult } from "./response-meta.js";
+import { errors } from "../errors.js";
 import { jobEvaluation } from "@steppe/leader";
 
-/** A job's versions: what differs between them, their names, their sources, and going back to one. */
+/** Job versions: diffs, tags, sources and reverts. */
 export const jobVersionHandlers = {
   listJobVersions: (view, { params, namespace, query }) => {
     const key = jobKey(namespace, params.id);
@@ -49,7 +49,7 @@ export const jobVersionHandlers = {
     const target = context.state.get("jobVersions", versionKey(namespace, JobID, JobVersion));
     if (!target) throw errors.jobVersionNotFound({ jobID: JobID, namespace, version: JobVersion });
     requireHostVolumes(request, target);
-    // Other regions may stay where they are: this one does not wait for them.
+    // A revert applies to this region only, so it does not wait for the other regions.
     const job = {
       ...uncoordinated(target),
       Stop: false,
@@ -64,7 +64,7 @@ export const jobVersionHandlers = {
       keepStable: true,
       evaluation,
       submission: submission ?? null,
-      // The version that was looked at must be the one that is left.
+      // Fail if the job has changed since it was read above.
       enforceIndex: current.JobModifyIndex,
     });
     const data = {
@@ -83,7 +83,7 @@ export const jobVersionHandlers = {
     if (JobID !== params.id) throw errors.jobIDMismatch();
     const payload = { namespace, jobID: JobID, version: JobVersion, stable: Stable };
     const { index } = await context.propose("jobStability", payload);
-    return written(index, {});
+    return writeResult(index, {});
   },
 
   tagJobVersion: async (context, { params, namespace, body }) => {
@@ -116,14 +116,14 @@ export const jobVersionHandlers = {
   },
 } satisfies Partial<Handlers>;
 
-/** The versions that are kept, the current one first. */
+/** The retained versions, newest first. */
 function versionsOf(view: ReadView, key: string): Job[] {
   const current = view.get("jobs", key);
   const superseded = [...view.scan("jobVersions", { prefix: `${key}\0`, reverse: true })];
   return current ? [current, ...superseded] : superseded;
 }
 
-/** Each version against the one before it; or every one against the one that is named. */
+/** Diffs each version against its predecessor, or against the version that the query names. */
 function differences(versions: readonly Job[], query: Query): JobDiff[] {
   const tag = query.get("diff_tag") ?? "";
   const number = query.integer("diff_version");

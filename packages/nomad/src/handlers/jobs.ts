@@ -25,10 +25,10 @@ import { templateProblems } from "@steppe/template";
 import type { ServerContext } from "@steppe/server-context";
 import type { Handlers } from "./nomad-context.js";
 import { type ListSource, listSource, type ParsedRequest } from "@steppe/pipeline";
-import { writeMeta } from "./answers.js";
+import { writeMeta } from "./response-meta.js";
 import { clusterWarnings } from "./cluster-warnings.js";
-import { errors } from "./errors.js";
-import { deregisterElsewhere } from "./multiregion.js";
+import { errors } from "../errors.js";
+import { deregisterInOtherRegions } from "./multiregion.js";
 import { jobEvaluation } from "@steppe/leader";
 import { checkedInput, register } from "./registration.js";
 
@@ -41,13 +41,13 @@ const jobList = (options: { meta?: boolean; counts?: boolean }): ListSource =>
     variant: Object.keys(options).join(),
   });
 
-/** The lists' forms: without and with how many allocations the jobs want, each without and with their meta. */
+/** The list sources, indexed by `?counts=` and then by `?meta=`. */
 const JOB_LISTS = [
   [jobList({}), jobList({ meta: true })],
   [jobList({ counts: true }), jobList({ counts: true, meta: true })],
 ] as const;
 
-/** Jobs: listing, registering, checking, stopping and evaluating them. */
+/** Jobs: list, register, validate, stop and evaluate. */
 export const jobHandlers = {
   listJobs: (_view, { query }) => JOB_LISTS[query.bool("counts") ? 1 : 0][query.bool("meta") ? 1 : 0],
 
@@ -58,15 +58,15 @@ export const jobHandlers = {
   validateJob: (context, request) => {
     const body = decodeInput(JobValidateRequestSchema, request.body ?? {});
     if (!body.Job) throw errors.jobMissing();
-    // That it has no ID is part of the verdict.
+    // A missing ID is reported as a validation error, not as a 400.
     const input = body.Job.ID ? checkedInput(body.Job) : body.Job;
     const job = canonicalizeJob(input, { namespace: request.namespace, region: context.config.region });
     const { warnings, errors: found } = validateJob(job);
-    const wrong = [...found, ...templateProblems(job)];
+    const problems = [...found, ...templateProblems(job)];
     const data: JobValidateResponse = {
       DriverConfigValidated: true,
-      ValidationErrors: wrong.length > 0 ? wrong : null,
-      Error: formatErrors(wrong),
+      ValidationErrors: problems.length > 0 ? problems : null,
+      Error: formatErrors(problems),
       Warnings: formatWarnings([...warnings, ...inputWarnings(input), ...clusterWarnings(context.state, job)]),
     };
     return { data };
@@ -79,17 +79,17 @@ export const jobHandlers = {
     if (priority < 0 || priority > 100) throw errors.evalPriority();
     const job = context.state.get("jobs", jobKey(namespace, params.id));
     const nothing = { EvalID: "", EvalCreateIndex: 0, JobModifyIndex: 0, VolumeEvalID: "", VolumeEvalIndex: 0 };
-    // Stopping what is not there has succeeded, and changes nothing.
+    // Stopping a job that does not exist succeeds and changes nothing.
     if (!job) return { data: { ...nothing, ...writeMeta(0) }, index: 0 };
     const regions = query.bool("global") ? (job.Multiregion?.Regions ?? []).map(({ Name }) => Name) : [];
-    const failures = await deregisterElsewhere(context, request, regions);
+    const failures = await deregisterInOtherRegions(context, request, regions);
     const fields = priority > 0 ? { Priority: priority } : {};
     const evaluation = needsEvaluation(job) ? jobEvaluation(context, job, EvalTrigger.jobDeregister, fields) : null;
     if (query.bool("no_shutdown_delay")) await skipShutdownDelays(context, job);
     const { index, result } = await context.propose("jobDeregister", {
       namespace,
       jobID: job.ID,
-      // Which regions the job is in has to be known when the rest is tried again.
+      // Do not purge after a failure in another region, because a retry needs the job's list of regions.
       purge: purge && failures.length === 0,
       evaluation,
       submitTimeNs: nowNs(context.clock),
@@ -132,7 +132,7 @@ function evaluableJob({ state }: ServerContext, { params, namespace }: ParsedReq
   return job;
 }
 
-/** The job's allocations that have failed and were not replaced, each with the wish to replace it whatever its policy says. */
+/** Forces the rescheduling of the job's failed allocations that have no replacement, whatever their policy. */
 function failedAllocations({ state }: ServerContext, job: Job): Record<string, { ForceReschedule: boolean }> {
   const failed = state
     .byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID))
@@ -145,7 +145,7 @@ function failedAllocations({ state }: ServerContext, job: Job): Record<string, {
   return Object.fromEntries(failed.map((alloc) => [alloc.ID, { ForceReschedule: true }]));
 }
 
-/** The job's allocations are to end at once when they are stopped. */
+/** Makes the job's allocations skip their shutdown delay. */
 async function skipShutdownDelays(context: ServerContext, job: Job): Promise<void> {
   const live = context.state
     .byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID))

@@ -4,13 +4,13 @@ import { errorMessage, SteppeError } from "@steppe/shared";
 import { canonicalizeJob, type JobInput, regionCopy } from "@steppe/structs";
 
 import type { ParsedRequest } from "@steppe/pipeline";
-import { errors } from "./errors.js";
+import { errors } from "../errors.js";
 
-/** Says that a job comes from the region that spreads it, and is for this one alone. */
+/** Marks a registration as one region's copy of a multiregion job, which must not be distributed again. */
 const COPY_PARAMETER = "multiregion_copy";
 
-/** What a client cannot decide, and what differs from one time to the next: no part of the text that the regions agree on. */
-const UNSENT = {
+/** Server-assigned fields. They are reset before hashing, so that all regions compute the same hash. */
+const SERVER_FIELDS = {
   Region: "",
   SubmitTime: 0,
   Status: "",
@@ -25,12 +25,12 @@ const UNSENT = {
   NomadTokenID: "",
 } as const;
 
-/** Whether the job is to be spread over regions by this server. */
+/** Whether this server must distribute the job to several regions. */
 export function spansRegions(request: ParsedRequest, input: JobInput): boolean {
   return (input.Multiregion?.Regions?.length ?? 0) > 0 && !request.query.has(COPY_PARAMETER);
 }
 
-/** The copy of a multiregion job that this region gets; undefined where it is none of the job's. */
+/** This region's copy of a multiregion job, or undefined if the job does not name this region. */
 export function ownCopy({ config }: ServerContext, input: JobInput): JobInput | undefined {
   const named = input.Multiregion?.Regions?.some(({ Name }) => Name === config.region) ?? false;
   return named ? regionCopy(input, config.region, hashOf(input)) : undefined;
@@ -39,15 +39,15 @@ export function ownCopy({ config }: ServerContext, input: JobInput): JobInput | 
 function hashOf(input: JobInput): string {
   const { Hash: _, ...multiregion } = input.Multiregion ?? {};
   const job = canonicalizeJob({ ...input, Multiregion: multiregion }, { region: "global" });
-  return contentHash({ ...job, ...UNSENT });
+  return contentHash({ ...job, ...SERVER_FIELDS });
 }
 
 /**
- * Registers a job's copies in its other regions, in their order and with the caller's token. A region that refuses ends it: those that
- * have the job by then place nothing of it, for they wait until all have it.
+ * Registers a job's copies in its other regions, in order and with the caller's token. It stops at the first failure.
+ * Regions that already have the job place nothing, because they wait until all regions have it.
  * @throws 400, 403, 502 with the region's reason
  */
-export async function registerElsewhere(
+export async function registerInOtherRegions(
   context: ServerContext,
   request: ParsedRequest,
   input: JobInput,
@@ -61,7 +61,7 @@ export async function registerElsewhere(
   const hash = hashOf(input);
   for (const region of names.filter((name) => name !== context.config.region)) {
     const copy = { ...body, Job: regionCopy(input, region, hash), EnforceIndex: false, Region: region };
-    await ask(context, request, region, {
+    await callRegion(context, request, region, {
       method: "PUT",
       url: `/v1/jobs?${COPY_PARAMETER}=true&namespace=${encodeURIComponent(namespace)}`,
       body: copy,
@@ -69,8 +69,8 @@ export async function registerElsewhere(
   }
 }
 
-/** Stops a job in its other regions, wherever that can be done; returns why it could not be done in the rest. */
-export async function deregisterElsewhere(
+/** Stops a job in its other regions. Returns the error messages of the regions where that failed. */
+export async function deregisterInOtherRegions(
   context: ServerContext,
   request: ParsedRequest<"id">,
   regions: readonly string[],
@@ -80,12 +80,12 @@ export async function deregisterElsewhere(
   const url = `/v1/job/${encodeURIComponent(params.id)}?purge=${purge}&namespace=${encodeURIComponent(namespace)}`;
   const others = regions.filter((region) => region !== context.config.region);
   const results = await Promise.allSettled(
-    others.map((region) => ask(context, request, region, { method: "DELETE", url })),
+    others.map((region) => callRegion(context, request, region, { method: "DELETE", url })),
   );
   return results.flatMap((result) => (result.status === "rejected" ? [errorMessage(result.reason)] : []));
 }
 
-async function ask(
+async function callRegion(
   context: ServerContext,
   request: ParsedRequest,
   region: string,

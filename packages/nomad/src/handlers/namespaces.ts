@@ -18,7 +18,7 @@ import type { ServerContext } from "@steppe/server-context";
 import { listSource, type ParsedRequest, type WriteResult } from "@steppe/pipeline";
 import { checkLengths, NAMESPACE_FIELDS, NODE_POOL_FIELDS } from "@steppe/structs/fields";
 import type { Handlers } from "./nomad-context.js";
-import { errors } from "./errors.js";
+import { errors } from "../errors.js";
 
 const NAMESPACE_NAME = /^[a-zA-Z0-9-]{1,128}$/;
 const POOL_NAME = /^[a-zA-Z0-9_-]{1,128}$/;
@@ -54,7 +54,7 @@ export const namespaceHandlers = {
   deleteNamespace: async (context, request) => {
     const { params } = request;
     if (params.name === "default") throw errors.namespaceDefault();
-    await checkUnusedElsewhere(context, request, params.name);
+    await checkUnusedInOtherRegions(context, request, params.name);
     const { index } = await context.propose("namespaceDelete", {
       names: [params.name],
       keepWanted: true,
@@ -138,30 +138,34 @@ async function putNamespace(
 }
 
 /**
- * A namespace that is written here for all regions may be in use in others. One that does not say so now is no reason to keep it: the copy
- * there stays as long as it is needed. @throws 409
+ * Checks that no other region uses a namespace that the authoritative region is about to delete. An unreachable region
+ * does not block the deletion, because it keeps its replica for as long as it needs it. @throws 409
  */
-async function checkUnusedElsewhere(context: ServerContext, { source }: ParsedRequest, name: string): Promise<void> {
+async function checkUnusedInOtherRegions(
+  context: ServerContext,
+  { source }: ParsedRequest,
+  name: string,
+): Promise<void> {
   const { regions, config, acl, logger } = context;
   if (acl.authoritativeRegion !== config.region) return;
   const token = secretOf(source);
-  const holds = async (region: string, list: string): Promise<boolean> => {
+  const hasAny = async (region: string, list: string): Promise<boolean> => {
     const url = `/v1/${list}&namespace=${encodeURIComponent(name)}&per_page=1`;
     const { status, text } = await regions.call(region, { url, token });
     if (status === 200) return (JSON.parse(text) as unknown[]).length > 0;
     throw errors.regionRefused({ region, reason: text });
   };
   const conflictIn = async (region: string): Promise<Error | undefined> => {
-    if (await holds(region, RUNNING_JOBS)) return stateErrors.namespaceInUse({ name, region });
-    return (await holds(region, "vars?prefix=")) ? stateErrors.namespaceHasVariables({ name, region }) : undefined;
+    if (await hasAny(region, RUNNING_JOBS)) return stateErrors.namespaceInUse({ name, region });
+    return (await hasAny(region, "vars?prefix=")) ? stateErrors.namespaceHasVariables({ name, region }) : undefined;
   };
-  const silent = (region: string, error: unknown): undefined =>
+  const warnUnreachable = (region: string, error: unknown): undefined =>
     void logger.warn(
       `namespace ${name} goes, though region ${region} does not say if it is in use: ${errorMessage(error)}`,
     );
   const others = regions.names().filter((region) => region !== config.region);
   const conflicts = await Promise.all(
-    others.map((region) => conflictIn(region).catch((error: unknown) => silent(region, error))),
+    others.map((region) => conflictIn(region).catch((error: unknown) => warnUnreachable(region, error))),
   );
   const conflict = conflicts.find((one) => one !== undefined);
   if (conflict !== undefined) throw conflict;
@@ -186,7 +190,7 @@ async function putPool(
   return { index };
 }
 
-/** @throws 4xx with all that is in the way */
+/** @throws 409 with all reasons why the pool cannot be deleted */
 function checkPoolUnused({ state, config }: ServerContext, name: string): void {
   const reasons: string[] = [];
   for (const job of state.scan("jobs")) {

@@ -4,12 +4,12 @@ import { decode, IntroductionTokenRequestSchema, type Node, type NodeRegisterReq
 import { awaitActiveKey } from "@steppe/access";
 import type { ServerContext } from "@steppe/server-context";
 import type { Handlers } from "./nomad-context.js";
-import { errors } from "./errors.js";
+import { errors } from "../errors.js";
 
 const NAME = /^[^\u0000-\u001f]{0,256}$/;
 const DEFAULT_POOL = "default";
 
-/** How new nodes are let in. */
+/** Introduction tokens, which authorize new nodes to register. */
 export const introductionHandlers = {
   createIntroductionToken: async (context, request) => {
     const body = decode(IntroductionTokenRequestSchema, request.body ?? {});
@@ -24,7 +24,7 @@ export const introductionHandlers = {
   },
 } satisfies Partial<Handlers>;
 
-/** In milliseconds: undefined where none is given, NaN for what is none. */
+/** Converts a TTL to milliseconds. Undefined if it is not set, and NaN if it is invalid. */
 function lifetimeOf(ttl: unknown): number | undefined {
   if (ttl === null || ttl === "" || ttl === 0) return undefined;
   const ns = typeof ttl === "number" ? ttl : typeof ttl === "string" ? parseDuration(ttl) : undefined;
@@ -34,11 +34,11 @@ function lifetimeOf(ttl: unknown): number | undefined {
 type Credentials = Pick<NodeRegisterRequest, "IntroductionToken" | "Identity">;
 
 /**
- * Checks that a node may register, and in the pool that it names. `before` is its row, if the servers know it.
+ * Checks that a node may register, and in the pool that it names. `before` is its stored row, if there is one.
  *
- * An unknown node needs an introduction, the identity that it had before the servers forgot it, or an agent's
- * certificate. Only an introduction moves a node into or out of a reserved pool: the node's operator could otherwise
- * get another team's tasks and their secrets by editing the agent's configuration.
+ * An unknown node needs an introduction token, the node identity that it had before it was purged, or an agent's
+ * certificate. Only an introduction token moves a node into or out of a reserved pool. Otherwise the node's operator
+ * could get another team's tasks and their secrets by editing the agent's configuration.
  * @throws `notIntroduced`, `poolReserved`
  */
 export async function checkIntroduction(
@@ -69,7 +69,7 @@ export async function checkIntroduction(
   if (enforcement !== "warn") throw errors.notIntroduced({ name: node.Name, pool: node.NodePool });
 }
 
-/** A node's identity, for as long as its pool says; undefined before there is a key: the node asks again with its next heartbeat. */
+/** Signs a node identity with its pool's TTL. Undefined until there is a key; the next heartbeat requests it again. */
 export async function newIdentity(context: ServerContext, node: Node): Promise<string | undefined> {
   const { state, keyring, nodeIdentities, config } = context;
   if (!keyring.hasActive()) return undefined;

@@ -14,14 +14,14 @@ import {
 
 import type { ServerContext } from "@steppe/server-context";
 import type { Handlers } from "./nomad-context.js";
-import { httpErrors, listSource, madeList, type Query } from "@steppe/pipeline";
+import { httpErrors, listSource, customList, type Query } from "@steppe/pipeline";
 import { nodeEvaluations } from "@steppe/leader";
-import { inFull } from "./allocations.js";
-import { writeMeta, written } from "./answers.js";
-import { errors } from "./errors.js";
-import { checkIDPrefix, wholeID } from "./ids.js";
+import { allocView } from "./allocations.js";
+import { writeMeta, writeResult } from "./response-meta.js";
+import { errors } from "../errors.js";
+import { checkIDPrefix, parseID } from "./ids.js";
 
-/** A node as clients see it: whoever has its secret could speak for it. */
+/** A node as clients see it. The secret is removed, because it would let them impersonate the node. */
 const withoutSecret = (node: Node): Node => (node.SecretID === "" ? node : { ...node, SecretID: "" });
 
 const LISTS = new Map(
@@ -36,7 +36,7 @@ const LISTS = new Map(
   ),
 );
 
-/** Nodes: listing, reading, draining and forgetting them. */
+/** Nodes: list, read, drain and purge. */
 export const nodeHandlers = {
   listNodes: (_view, { query }) => {
     checkIDPrefix("node", query.get("prefix"));
@@ -45,7 +45,7 @@ export const nodeHandlers = {
   },
 
   getNode: (view, { params }) => {
-    const id = wholeID("node", params.id);
+    const id = parseID("node", params.id);
     const row = view.get("nodes", id);
     if (!row) return { missing: "node not found", index: view.rowIndex("nodes", id) };
     return { row, render: withoutSecret, index: row.ModifyIndex };
@@ -53,13 +53,13 @@ export const nodeHandlers = {
 
   listNodeAllocations: (view, { params: { id }, identity }) => {
     const isAllowed = ({ Namespace }: Allocation): boolean => identity.allows("read-job", Namespace);
-    return madeList({
+    return customList({
       table: "allocations",
       includes: (alloc) => alloc.NodeID === id && isAllowed(alloc),
-      render: inFull,
+      render: allocView,
       whole: () => ({
         rows: view.byIndex("allocations", "byNode", id).filter(isAllowed),
-        render: inFull,
+        render: allocView,
         index: view.valueIndex("allocations", "byNode", id),
       }),
     });
@@ -72,7 +72,7 @@ export const nodeHandlers = {
     }
     const node = existingNode(context, params.id);
     if (node.DrainStrategy && eligibility === NodeEligibility.eligible) throw errors.eligibleWhileDraining();
-    if (node.SchedulingEligibility === eligibility) return nodeAnswer(node.ModifyIndex, 0, []);
+    if (node.SchedulingEligibility === eligibility) return nodeResponse(node.ModifyIndex, 0, []);
     const evaluations = eligibility === NodeEligibility.eligible ? nodeEvaluations(context, node) : [];
     const { index } = await context.propose("nodeEligibility", {
       nodeID: node.ID,
@@ -80,7 +80,7 @@ export const nodeHandlers = {
       nowMs: context.clock.nowMs(),
       evaluations,
     });
-    return nodeAnswer(index, 0, evaluations);
+    return nodeResponse(index, 0, evaluations);
   },
 
   drainNode: async (context, { params, body }) => {
@@ -98,7 +98,7 @@ export const nodeHandlers = {
       meta,
       evaluations,
     });
-    return nodeAnswer(index, index, evaluations);
+    return nodeResponse(index, index, evaluations);
   },
 
   evaluateNode: async (context, { params }) => {
@@ -108,18 +108,18 @@ export const nodeHandlers = {
       evaluations.length === 0
         ? context.state.tableIndex("evaluations")
         : (await context.propose("evalUpsert", { evaluations })).index;
-    return { data: updateAnswer(context, index, evaluations, node.SchedulingEligibility), index };
+    return { data: nodeUpdateResponse(context, index, evaluations, node.SchedulingEligibility), index };
   },
 
   purgeNode: async (context, { params }) => {
     const node = existingNode(context, params.id);
     const evaluations = nodeEvaluations(context, node);
     const { index } = await context.propose("nodeDelete", { nodeIDs: [node.ID], evaluations });
-    return { data: { ...updateAnswer(context, index, evaluations, ""), NodeModifyIndex: index }, index };
+    return { data: { ...nodeUpdateResponse(context, index, evaluations, ""), NodeModifyIndex: index }, index };
   },
 } satisfies Partial<Handlers>;
 
-/** A flag among the fields that a list may add. @throws 400 with the list's own text */
+/** Parses a flag that adds fields to the node list. @throws 400 with Nomad's text for this list */
 function fieldFlag(query: Query, name: string): boolean {
   try {
     return query.bool(name) ?? false;
@@ -130,12 +130,12 @@ function fieldFlag(query: Query, name: string): boolean {
 }
 
 function existingNode({ state }: ServerContext, id: string): Node {
-  const node = state.get("nodes", wholeID("node", id));
+  const node = state.get("nodes", parseID("node", id));
   if (!node) throw errors.nodeNotFound();
   return node;
 }
 
-/** The drain that an operator asks for; one that is under way keeps its start. */
+/** The strategy for a requested drain. A drain in progress keeps its start time. */
 export function drainStrategyOf(
   spec: { Deadline: number; IgnoreSystemJobs: boolean },
   node: Node,
@@ -149,16 +149,16 @@ export function drainStrategyOf(
   };
 }
 
-function nodeAnswer(index: number, nodeModifyIndex: number, evaluations: readonly Evaluation[]) {
-  return written(index, {
+function nodeResponse(index: number, nodeModifyIndex: number, evaluations: readonly Evaluation[]) {
+  return writeResult(index, {
     NodeModifyIndex: nodeModifyIndex,
     EvalIDs: evaluations.length > 0 ? evaluations.map((evaluation) => evaluation.ID) : null,
     EvalCreateIndex: evaluations.length > 0 ? index : 0,
   });
 }
 
-/** What Nomad's servers tell a node after a change. */
-function updateAnswer(
+/** Nomad's response format for node updates. */
+function nodeUpdateResponse(
   { raft, config, state, members }: ServerContext,
   index: number,
   evaluations: readonly Evaluation[],

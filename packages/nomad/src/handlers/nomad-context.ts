@@ -4,11 +4,11 @@ import type { ServerContext } from "@steppe/server-context";
 import type { EventBroker } from "../events/event-broker.js";
 import type { HandlersWith } from "@steppe/pipeline";
 
-/** What the handlers of this API work with. */
+/** The context of this API's handlers. */
 export interface NomadContext extends ServerContext {
-  /** What was written last, for those who follow it; absent where that is switched off. */
+  /** The source of the event stream. Absent if it is disabled. */
   readonly events?: EventBroker | undefined;
 }
 
-/** One handler for each endpoint: a missing one does not compile. */
+/** One handler for each endpoint. A missing one is a compile error. */
 export type Handlers = HandlersWith<Endpoints, NomadContext>;

@@ -18,11 +18,11 @@ import {
   setAutopilotConfiguration,
   transferLeadership,
 } from "@steppe/leader";
-import { readMeta, written } from "./answers.js";
-import { errors } from "./errors.js";
+import { readMeta, writeResult } from "./response-meta.js";
+import { errors } from "../errors.js";
 import type { Handlers } from "./nomad-context.js";
 
-/** The cluster itself: Raft's configuration, the scheduler's, the autopilot's, and snapshots. */
+/** Operator endpoints: the configuration of Raft, the scheduler and autopilot, and snapshots. */
 export const operatorHandlers = {
   getRaftConfiguration: (view, _request, { raft, config }) => {
     const leader = raft.leader()?.id;
@@ -41,7 +41,7 @@ export const operatorHandlers = {
     const jobs = [...view.scan("jobs")].filter((job) =>
       job.TaskGroups.some(({ Tasks }) => Tasks.some(lacksVaultIdentity)),
     );
-    // There are no agents that would still give tasks Vault tokens of their own, and no such tokens.
+    // Steppe has never had the legacy Vault token workflow, so there are no outdated nodes or tokens.
     const data = {
       JobsWithoutVaultIdentity: jobs.map((job) => jobListStub(job, undefined)),
       OutdatedNodes: [],
@@ -60,7 +60,7 @@ export const operatorHandlers = {
     const config = schedulerConfig(body);
     const checkIndex = query.integer("cas") ?? null;
     const { index, result } = await context.propose("schedulerConfigSet", { config, checkIndex });
-    return written(index, { Updated: result.updated });
+    return writeResult(index, { Updated: result.updated });
   },
 
   removeRaftPeer: removePeer,
@@ -72,7 +72,7 @@ export const operatorHandlers = {
   restoreSnapshot,
 } satisfies Partial<Handlers>;
 
-/** The configuration in a body; what is absent is off, or the default algorithm. @throws 400 */
+/** Parses a scheduler configuration. Absent flags are false, and an absent algorithm is the default. @throws 400 */
 function schedulerConfig(body: unknown): SchedulerConfig {
   const given = decodeInput(SchedulerConfigSchema, body ?? {}) as Partial<SchedulerConfig>;
   const algorithm = given.SchedulerAlgorithm || DEFAULT_SCHEDULER_CONFIG.SchedulerAlgorithm;
@@ -95,6 +95,6 @@ function schedulerConfig(body: unknown): SchedulerConfig {
   };
 }
 
-/** The identity that a task shows a Vault cluster is called after it: `vault_default`. */
+/** A task's identity for a Vault cluster is named after the cluster, as in `vault_default`. */
 const lacksVaultIdentity = ({ Vault, Identities }: Task): boolean =>
   Vault !== null && !(Identities ?? []).some(({ Name }) => Name === `vault_${Vault.Cluster || "default"}`);

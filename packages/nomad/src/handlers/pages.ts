@@ -1,13 +1,13 @@
 import type { Query } from "@steppe/pipeline";
 
-/** The header with which the next page is asked for; none after the last one. */
+/** The header with the next page's token. The last page has none. */
 export function nextTokenHeader(token: string): { readonly headers?: Readonly<Record<string, string>> } {
   return token === "" ? {} : { headers: { "X-Nomad-Nexttoken": token } };
 }
 
 /**
- * The page that a query wants of a list which is at hand as a whole, in the order of `keyOf`. A token is the key of the page's first
- * entry, which need not exist any more.
+ * Pages through an in-memory list that is sorted by `keyOf`. A token is the key of the page's first entry, which need
+ * not exist any more.
  * @throws 400
  */
 export function pageOf<Row>(rows: readonly Row[], query: Query, keyOf: (row: Row) => string) {

@@ -25,22 +25,22 @@ import { ownCopy } from "./multiregion.js";
 import { jobEvaluation } from "@steppe/leader";
 import { admit, checkedInput, keepResources } from "./registration.js";
 
-/** What would be if a job were registered. */
+/** Job plans: a dry run of a registration. */
 export const planHandlers = {
   planJob: async (context, request) => {
     const body = decodeInput(JobPlanRequestSchema, request.body ?? {});
     const input = checkedInput(body.Job, request.params.id);
-    // Of a job for several regions it is this one's copy that is planned.
+    // For a multiregion job, plan this region's copy.
     const own = ownCopy(context, input) ?? input;
     const { job, warnings } = admit(context, request, own);
     const view = context.state.snapshotView();
     const existing = view.get("jobs", jobKey(job.Namespace, job.ID));
-    // As registering it with the same fields would.
+    // Apply the same options as a registration would.
     if (existing && body.PreserveCounts === true) keepCounts(job, existing);
     if (body.PreserveResources === true) keepResources(job, existing);
     const planned = nextVersion(job, existing);
-    // What is launched later, or by somebody, places nothing itself.
-    const result = needsEvaluation(planned) ? await tryOut(context, view, planned) : undefined;
+    // A periodic or parameterized job places nothing itself.
+    const result = needsEvaluation(planned) ? await dryRun(context, view, planned) : undefined;
     const evaluation = result?.evaluation;
     const annotations = result
       ? (result.plan?.annotations ?? evaluation?.PlanAnnotations ?? null)
@@ -73,14 +73,14 @@ function nextLaunch(job: Job, nowMs: number): string | null {
   return atMs === undefined ? null : formatTimestamp(atMs);
 }
 
-/** The job as it would be stored: a new version, unless nothing of it is new. */
+/** The job as it would be stored: a new version, unless it is unchanged. */
 function nextVersion(job: Job, existing: Job | undefined): Job {
   if (!existing) return job;
   if (!existing.Stop && jobSpecEqual(existing, job)) return existing;
   const { CreateIndex, ModifyIndex, JobModifyIndex } = existing;
   const TaskGroups = job.TaskGroups.map((group) => {
     const before = findGroup(existing, group.Name)?.Scaling;
-    // When a scaling policy was written is no part of what its author changes.
+    // Keep the scaling policy's indexes, so that they do not appear in the diff.
     return group.Scaling && before
       ? { ...group, Scaling: { ...group.Scaling, CreateIndex: before.CreateIndex, ModifyIndex: before.ModifyIndex } }
       : group;
@@ -88,8 +88,8 @@ function nextVersion(job: Job, existing: Job | undefined): Job {
   return { ...job, TaskGroups, Version: existing.Version + 1, CreateIndex, ModifyIndex, JobModifyIndex };
 }
 
-/** Schedules a job that may be registered or not, and keeps nothing of it. */
-async function tryOut(context: ServerContext, view: ReadView, job: Job): Promise<SchedulerResult> {
+/** Runs the scheduler for a job as if it were registered, and stores nothing. */
+async function dryRun(context: ServerContext, view: ReadView, job: Job): Promise<SchedulerResult> {
   const { clock, random } = context;
   const evaluation: Evaluation = { ...jobEvaluation(context, job, EvalTrigger.jobRegister), AnnotatePlan: true };
   const config = view.get("schedulerConfig", SCHEDULER_CONFIG_KEY);

@@ -6,14 +6,14 @@ import type { ServerContext } from "@steppe/server-context";
 import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
 import { checkLengths, QUOTA_FIELDS } from "@steppe/structs/fields";
 import type { Handlers } from "./nomad-context.js";
-import { errors } from "./errors.js";
+import { errors } from "../errors.js";
 
 const QUOTA_NAME = /^[a-zA-Z0-9-]{1,128}$/;
 const REGIONS_MAX = 64;
 const DEVICES_MAX = 64;
 const BYTES_PER_MB = 1024 * 1024;
 
-/** Quotas and what is taken of them. */
+/** Quotas and their usage. */
 export const quotaHandlers = {
   listQuotas: (view, request) => ({
     rows: [...view.scan("quotas", { prefix: request.query.get("prefix") ?? "" })].filter(readableIn(view, request)),
@@ -39,7 +39,7 @@ export const quotaHandlers = {
 
   listQuotaUsages: (view, request) => {
     const rows = [...view.scan("quotaUsages", { prefix: request.query.get("prefix") ?? "" })];
-    const data = rows.filter(readableIn(view, request)).map((usage) => usageAnswer(view, usage, request.region));
+    const data = rows.filter(readableIn(view, request)).map((usage) => usageResponse(view, usage, request.region));
     return { data, index: view.tableIndex("quotaUsages", "quotas") };
   },
 
@@ -48,11 +48,13 @@ export const quotaHandlers = {
     if (!readableIn(view, request)({ Name: name })) throw errors.permissionDenied();
     const row = view.get("quotaUsages", name);
     const index = Math.max(view.rowIndex("quotaUsages", name), view.rowIndex("quotas", name));
-    return row ? { data: usageAnswer(view, row, request.region), index } : { missing: "Quota not found", index };
+    return row ? { data: usageResponse(view, row, request.region), index } : { missing: "Quota not found", index };
   },
 } satisfies Partial<Handlers>;
 
-/** Who may read quotas may read all; others those of the namespaces in which they have some right. */
+/**
+ * A caller with `quota:read` may read all quotas. Others may read those of namespaces in which they have a capability.
+ */
 function readableIn(view: ReadView, { identity }: ParsedRequest): (row: { Name: string }) => boolean {
   if (identity.allows("quota:read")) return () => true;
   const namespaces = [...view.scan("namespaces")].filter(({ Quota, Name }) => Quota && identity.knowsNamespace(Name));
@@ -60,8 +62,8 @@ function readableIn(view: ReadView, { identity }: ParsedRequest): (row: { Name: 
   return ({ Name }) => names.has(Name);
 }
 
-/** What is taken in the region, in the shape of its limit and by the limit's hash. */
-function usageAnswer(view: ReadView, usage: QuotaUsage, region: string): object {
+/** A quota's usage in this region, in the shape of its limit and keyed by the limit's hash. */
+function usageResponse(view: ReadView, usage: QuotaUsage, region: string): object {
   const limits = (view.get("quotas", usage.Name)?.Limits ?? []).filter(({ Region }) => Region === region);
   const Used = Object.fromEntries(
     limits.map((limit) => [limit.Hash ?? "", { ...usedOf(limit, usage), Hash: limit.Hash }]),
@@ -91,7 +93,7 @@ async function putQuota(
   if (Limits.length > REGIONS_MAX) throw refuse(`more than ${REGIONS_MAX} limits`);
   const regions = new Set<string>();
   for (const limit of Limits) {
-    const reason = wrongWith(limit, regions);
+    const reason = limitError(limit, regions);
     if (reason !== undefined) throw refuse(reason);
     regions.add(limit.Region);
   }
@@ -102,7 +104,7 @@ async function putQuota(
   return { index };
 }
 
-function wrongWith({ Region, RegionLimit }: QuotaLimit, regions: ReadonlySet<string>): string | undefined {
+function limitError({ Region, RegionLimit }: QuotaLimit, regions: ReadonlySet<string>): string | undefined {
   if (Region === "") return "must provide a region";
   if (regions.has(Region)) return `region "${Region}" has two limits`;
   if (RegionLimit === null) return `must provide a region limit for region "${Region}"`;

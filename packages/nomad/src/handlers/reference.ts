@@ -3,11 +3,11 @@ import { join } from "node:path";
 
 import { endpointEntries, openApiDocument } from "@steppe/api";
 
-import { errors } from "./errors.js";
+import { errors } from "../errors.js";
 import type { LocalResult } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
 
-/** Nothing but what this server itself serves may be loaded or run. */
+/** The page may load and run only what this server serves. */
 const POLICY =
   "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; connect-src 'self'; frame-ancestors 'none'; base-uri 'none'; form-action 'none'";
 
@@ -40,7 +40,7 @@ const TYPES: Readonly<Record<string, string>> = {
 let document: string | undefined;
 const files = new Map<string, string>();
 
-/** The API's own description, and a page to read it, which needs nothing from elsewhere. */
+/** The OpenAPI document, and a self-contained Swagger UI for it. */
 export const referenceHandlers = {
   getOpenApi: ({ config }) => {
     document ??= JSON.stringify(

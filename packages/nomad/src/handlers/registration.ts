@@ -21,18 +21,18 @@ import { templateProblems } from "@steppe/template";
 import type { ServerContext } from "@steppe/server-context";
 import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
 import { requireHostVolumes } from "./access.js";
-import { writeMeta } from "./answers.js";
+import { writeMeta } from "./response-meta.js";
 import { clusterWarnings } from "./cluster-warnings.js";
-import { errors } from "./errors.js";
+import { errors } from "../errors.js";
 import { defaultPool, governanceErrors } from "./governance.js";
 import { checkDependencies } from "./job-dependencies.js";
-import { ownCopy, registerElsewhere, spansRegions } from "./multiregion.js";
+import { ownCopy, registerInOtherRegions, spansRegions } from "./multiregion.js";
 import { jobEvaluation } from "@steppe/leader";
 
-/** What is answered where the job went to other regions only. */
+/** The response fields for a job that was registered only in other regions. */
 const NO_EVALUATION = { EvalID: "", EvalCreateIndex: 0, JobModifyIndex: 0 };
 
-/** Registers the job in the body; `pathID` is the ID that the path names, if it does. */
+/** Registers the job in the body. `pathID` is the job ID in the path, if there is one. */
 export async function register(context: ServerContext, request: ParsedRequest, pathID?: string): Promise<WriteResult> {
   const body = decodeInput(JobRegisterRequestSchema, request.body ?? {});
   const input = checkedInput(body.Job, pathID);
@@ -40,10 +40,10 @@ export async function register(context: ServerContext, request: ParsedRequest, p
   if (evalPriority > JOB_MAX_PRIORITY) throw errors.evalPriority();
   const spans = spansRegions(request, input);
   const own = spans ? ownCopy(context, input) : input;
-  // The other regions' copies are admitted by them; this one's first of all, or the job itself where it has no copy here.
+  // Validate here first: this region's copy, or the job itself if it has none. Other regions validate their own copies.
   const { job, warnings } = admit(context, request, own ?? input);
   if (body.PreserveResources === true) keepResources(job, context.state.get("jobs", jobKey(job.Namespace, job.ID)));
-  if (spans) await registerElsewhere(context, request, input, body, job.Namespace);
+  if (spans) await registerInOtherRegions(context, request, input, body, job.Namespace);
   if (own === undefined) return { data: { ...NO_EVALUATION, Warnings: formatWarnings(warnings), ...writeMeta(0) } };
   const evaluation = needsEvaluation(job)
     ? jobEvaluation(context, job, EvalTrigger.jobRegister, evalPriority > 0 ? { Priority: evalPriority } : {})
@@ -66,7 +66,7 @@ export async function register(context: ServerContext, request: ParsedRequest, p
   return { data, index };
 }
 
-/** The resources of tasks that run stay what they are, however the file has them: as with counts, somebody else sees to them. */
+/** `PreserveResources`: keeps the resources of existing tasks, which something other than the job file manages. */
 export function keepResources(job: Job, running: Job | undefined): void {
   for (const group of job.TaskGroups)
     for (const task of group.Tasks) {
@@ -75,7 +75,7 @@ export function keepResources(job: Job, running: Job | undefined): void {
     }
 }
 
-/** The body's job, checked as far as it must be before defaults are filled in. @throws 400 */
+/** Checks what must hold for the body's job before defaults are filled in. @throws 400 */
 export function checkedInput(input: unknown, pathID?: string): JobInput {
   if (!input) throw errors.jobMissing();
   const job = input as JobInput;
@@ -88,7 +88,7 @@ export function checkedInput(input: unknown, pathID?: string): JobInput {
   return job;
 }
 
-/** The canonical job, in the request's namespace and this region, if it may be registered. @throws 4xx */
+/** Canonicalizes a job for the request's namespace and this region, and runs all admission checks. @throws 4xx */
 export function admit(
   context: ServerContext,
   request: ParsedRequest,
@@ -107,20 +107,23 @@ export function admit(
   });
   resetServerFields(job, config.region);
   const verdict = validateJob(job);
-  const wrong = [...verdict.errors, ...templateProblems(job)];
-  if (wrong.length > 0) throw errors.invalidJob({ text: formatErrors(wrong) });
+  const problems = [...verdict.errors, ...templateProblems(job)];
+  if (problems.length > 0) throw errors.invalidJob({ text: formatErrors(problems) });
   if (!governing) {
     throw errors.invalidJob({ text: formatErrors([`job "${job.ID}" is in nonexistent namespace "${namespace}"`]) });
   }
   const forbidden = governanceErrors(job, governing, state.get("nodePools", job.NodePool));
   if (forbidden.length > 0) throw errors.invalidJob({ text: formatErrors(forbidden) });
   requireHostVolumes(request, job);
-  const waits = checkDependencies(state, request, job);
+  const dependencyWarnings = checkDependencies(state, request, job);
   if (state.get("schedulerConfig", SCHEDULER_CONFIG_KEY)?.RejectJobRegistration) throw errors.registrationRejected();
-  return { job, warnings: [...verdict.warnings, ...inputWarnings(input), ...clusterWarnings(state, job), ...waits] };
+  return {
+    job,
+    warnings: [...verdict.warnings, ...inputWarnings(input), ...clusterWarnings(state, job), ...dependencyWarnings],
+  };
 }
 
-/** What a client may not decide, though the job that it read and sends back has it. */
+/** Resets the fields that only the server may set. A job that a client has read and sends back contains them. */
 function resetServerFields(job: Job, region: string): void {
   job.Region = region;
   job.Stop = false;

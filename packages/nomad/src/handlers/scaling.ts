@@ -18,11 +18,11 @@ import {
 
 import type { Handlers } from "./nomad-context.js";
 import { requireNamespace } from "./access.js";
-import { readMeta } from "./answers.js";
-import { errors } from "./errors.js";
+import { readMeta } from "./response-meta.js";
+import { errors } from "../errors.js";
 import { jobEvaluation } from "@steppe/leader";
 
-/** Counts of groups, the bounds of them, and what was done to them. */
+/** Scaling: group counts, scaling policies and scaling events. */
 export const scalingHandlers = {
   getJobScale: (view, { params, namespace }) => {
     const key = jobKey(namespace, params.id);
@@ -49,20 +49,20 @@ export const scalingHandlers = {
   },
 
   scaleJob: async (context, { params, namespace, body }) => {
-    const asked = decode(JobScaleRequestSchema, body ?? {});
+    const input = decode(JobScaleRequestSchema, body ?? {});
     if (params.id === "") throw errors.jobIDMissing();
-    const name = asked.Target?.["Group"] ?? "";
+    const name = input.Target?.["Group"] ?? "";
     if (name === "") throw errors.scaleGroupMissing();
-    if (asked.Target?.["Job"] && asked.Target["Job"] !== params.id) throw errors.jobIDMismatch();
+    if (input.Target?.["Job"] && input.Target["Job"] !== params.id) throw errors.jobIDMismatch();
     const job = context.state.get("jobs", jobKey(namespace, params.id));
     if (!job) throw errors.namedJobNotFound({ jobID: params.id });
     const group = findGroup(job, name);
     if (!group) throw errors.scaleGroupUnknown({ group: name });
-    checkCount(job, group, asked);
-    const changes = asked.Count !== null;
+    checkCount(job, group, input);
+    const changes = input.Count !== null;
     const evaluation = changes && needsEvaluation(job) ? jobEvaluation(context, job, EvalTrigger.jobScaling) : null;
     const timeNs = nowNs(context.clock);
-    const { Message, Error, Meta, Count } = asked;
+    const { Message, Error, Meta, Count } = input;
     const { index, result } = await context.propose("jobScale", {
       namespace,
       jobID: job.ID,
@@ -71,7 +71,7 @@ export const scalingHandlers = {
       count: Count,
       event: { Time: timeNs, Count, Message, Error, Meta, EvalID: evaluation?.ID ?? null },
       evaluation,
-      enforceIndex: asked.EnforceIndex ? asked.JobModifyIndex : null,
+      enforceIndex: input.EnforceIndex ? input.JobModifyIndex : null,
       submitTimeNs: timeNs,
     });
     const data = {
@@ -87,11 +87,13 @@ export const scalingHandlers = {
   listScalingPolicies: (view, { namespace, query, identity, endpoint }) => {
     const [job, type] = [query.get("job") ?? "", query.get("type") ?? ""];
     const capabilities = endpoint.capability.split("|");
-    const seen = (space: string): boolean =>
+    const isVisible = (space: string): boolean =>
       namespace === "*" ? capabilities.some((capability) => identity.allows(capability, space)) : space === namespace;
     const rows = [...view.scan("scalingPolicies")].filter(
       ({ Target, Type }) =>
-        seen(namespaceOf(Target)) && (job === "" || Target?.["Job"] === job) && (type === "" || Type.startsWith(type)),
+        isVisible(namespaceOf(Target)) &&
+        (job === "" || Target?.["Job"] === job) &&
+        (type === "" || Type.startsWith(type)),
     );
     return { data: rows.map(policyStub), index: view.tableIndex("scalingPolicies") };
   },
@@ -104,7 +106,7 @@ export const scalingHandlers = {
   },
 } satisfies Partial<Handlers>;
 
-/** What a group wants and has: allocations that are not over count. */
+/** A group's desired count, and the counts of its non-terminal allocations. */
 function groupScale(job: Job, group: TaskGroup, allocs: readonly Allocation[]): Record<string, number> {
   const counts = { Desired: group.Count, Placed: 0, Running: 0, Healthy: 0, Unhealthy: 0 };
   for (const alloc of allocs) {

@@ -3,12 +3,14 @@ import { decode, SchedulerWorkersRequestSchema } from "@steppe/structs";
 import type { ServerContext } from "@steppe/server-context";
 import type { Handlers } from "./nomad-context.js";
 import { SCHEDULER_KINDS } from "@steppe/leader";
-import { errors } from "./errors.js";
+import { errors } from "../errors.js";
 
-/** Garbage collection, which every leader does: it cannot be switched off. */
+/** The garbage collection scheduler, which cannot be disabled. */
 const CORE = "_core";
 
-/** What schedules on this server. There is one loop, of the leader's, for all kinds of jobs that are switched on here. */
+/**
+ * The scheduler workers of this server. The API shows one worker, which runs on the leader for all enabled job types.
+ */
 export const schedulerWorkerHandlers = {
   listSchedulers: (context) => {
     const { state, raft, config, members, duties } = context;
@@ -25,8 +27,8 @@ export const schedulerWorkerHandlers = {
   setSchedulerWorkers: (context, { body }) => {
     const { num_schedulers: count, enabled_schedulers: names } = decode(SchedulerWorkersRequestSchema, body);
     if (count < 0) throw errors.schedulerCount();
-    const stranger = names?.find((name) => name !== CORE && !SCHEDULER_KINDS.includes(name));
-    if (stranger !== undefined) throw errors.schedulerKind({ name: stranger });
+    const unknown = names?.find((name) => name !== CORE && !SCHEDULER_KINDS.includes(name));
+    if (unknown !== undefined) throw errors.schedulerKind({ name: unknown });
     context.duties.setSchedulerKinds(count === 0 ? [] : (names ?? []));
     return { data: workers(context) };
   },

@@ -2,29 +2,29 @@ import type { Identity } from "@steppe/pipeline";
 import type { ReadView, TableName } from "@steppe/state";
 import type { FuzzyMatch, Job } from "@steppe/structs";
 
-/** A row that a search looks at, as one of its context. */
+/** A row that a prefix search has found. */
 export interface Candidate {
   readonly id: string;
-  /** Empty where it belongs to no namespace. */
+  /** Empty if the row has no namespace. */
   readonly namespace: string;
 }
 
-/** One kind of thing that is searched for. */
+/** A search context: one kind of object that can be searched. */
 export interface SearchContext {
   readonly name: string;
   readonly tables: readonly TableName[];
-  /** What a caller needs, in the row's namespace where it has one. */
+  /** The capability that the caller needs, in the row's namespace if it has one. */
   readonly capability: string;
-  /** Rows whose id begins with the prefix, in order; of one namespace where one is given and rows have one. */
+  /** The rows whose ID has the prefix, in order. Namespaced rows are limited to `namespace`, unless that is `*`. */
   readonly ids: (view: ReadView, prefix: string, namespace: string) => Iterable<Candidate>;
-  /** Every name in the context, with its scope. Absent: a fuzzy search looks at the beginnings of ids here, too. */
+  /** Every name in the context, with its scope. Without it, a fuzzy search falls back to ID prefixes. */
   readonly names?: (view: ReadView, namespace: string) => Iterable<NamedCandidate>;
-  /** Whether the caller may know of the row, where more than its namespace says so. */
+  /** A permission check per row, which replaces the check of the namespace. */
   readonly allowed?: (identity: Identity, id: string, namespace: string) => boolean;
 }
 
 export interface NamedCandidate {
-  /** The context that it is listed under: a job's groups and tasks have their own. */
+  /** The context under which the match is listed. A job's groups and tasks have their own. */
   readonly context: string;
   readonly namespace: string;
   readonly match: FuzzyMatch;
@@ -90,7 +90,7 @@ function* jobNames(view: ReadView, namespace: string): Generator<NamedCandidate>
   }
 }
 
-/** What of a task's configuration is searched. */
+/** The searchable fields of a task's configuration, each with its context. */
 const CONFIG_FIELDS = [
   ["image", "images"],
   ["command", "commands"],
@@ -128,7 +128,7 @@ function* variableNames(view: ReadView, namespace: string): Generator<NamedCandi
 
 const NOTHING = { ids: () => [], tables: [] };
 
-/** Everything that can be searched, in the order in which errors name it. */
+/** All search contexts, in the order in which error messages list them. */
 export const SEARCH_CONTEXTS: readonly SearchContext[] = [
   { name: "allocs", tables: ["allocations"], capability: "read-job", ids: byID("allocations"), names: allocNames },
   { name: "jobs", tables: ["jobs"], capability: "read-job", ids: jobIDs, names: jobNames },

@@ -4,16 +4,16 @@ import { decode, type FuzzyMatch, FuzzySearchRequestSchema, SearchRequestSchema 
 import type { ParsedRequest, ReadResult } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
 import { type Candidate, SEARCH_CONTEXTS, type SearchContext } from "./search-contexts.js";
-import { readMeta } from "./answers.js";
-import { errors } from "./errors.js";
+import { readMeta } from "./response-meta.js";
+import { errors } from "../errors.js";
 
-/** Matches of one context. */
+/** The maximum number of matches per context. */
 const MATCHES_MAX = 20;
 const FUZZY_TEXT_MIN = 2;
-/** Names that a fuzzy search looks at in one context: more would hold up everybody else. */
+/** The maximum number of names that a fuzzy search scans per context, so that it cannot block the event loop. */
 const NAMES_MAX = 100_000;
 
-/** Search by the beginning of ids, and by parts of names. */
+/** Prefix search on IDs, and fuzzy search on names. */
 export const searchHandlers = {
   search: (view, request) => {
     const { Prefix: prefix, Context } = decode(SearchRequestSchema, request.body ?? {});
@@ -26,7 +26,7 @@ export const searchHandlers = {
       matches[context.name] = found.length === 0 ? null : found.slice(0, MATCHES_MAX);
       truncations[context.name] = found.length > MATCHES_MAX;
     }
-    return answer(view, contexts, matches, truncations);
+    return searchResponse(view, contexts, matches, truncations);
   },
 
   fuzzySearch: (view, request) => {
@@ -45,11 +45,11 @@ export const searchHandlers = {
         truncations[context.name] = found.length > MATCHES_MAX;
       } else addFuzzy(context, view, { text, namespace, request, matches, truncations });
     }
-    return answer(view, contexts, matches, truncations);
+    return searchResponse(view, contexts, matches, truncations);
   },
 } satisfies Partial<Handlers>;
 
-function answer(
+function searchResponse(
   view: ReadView,
   contexts: readonly SearchContext[],
   matches: object,
@@ -60,7 +60,7 @@ function answer(
   return { data: { Matches: matches, Truncations: truncations, ...readMeta(index) }, index };
 }
 
-/** The contexts that are searched: of `all`, those that the caller may see. @throws 400, 403 */
+/** The contexts to search. For `all`, those that the caller may read. @throws 400, 403 */
 function contextsOf(request: ParsedRequest, name: string, namespace: string): readonly SearchContext[] {
   const everything = name === "" || name === "all";
   const wanted = SEARCH_CONTEXTS.filter((context) => everything || context.name === name);
@@ -70,7 +70,7 @@ function contextsOf(request: ParsedRequest, name: string, namespace: string): re
   }
   const { identity } = request;
   const allowed = wanted.filter(({ capability }) =>
-    // In a search of all namespaces each row is looked at.
+    // In a search of all namespaces, permissions are checked per row instead.
     namespace === "*" && !capability.includes(":") ? true : identity.allows(capability, namespace),
   );
   if (allowed.length === 0) throw errors.permissionDenied();
@@ -82,7 +82,7 @@ function maySee(identity: ParsedRequest["identity"], context: SearchContext, { i
   return namespace === "" || identity.allows(context.capability, namespace);
 }
 
-/** One more than are shown, where there are so many. */
+/** The matching IDs. It returns up to `MATCHES_MAX` + 1, so that the caller can detect truncation. */
 function idsOf(
   view: ReadView,
   context: SearchContext,
@@ -107,14 +107,14 @@ interface FuzzySearch {
   readonly truncations: Record<string, boolean>;
 }
 
-/** Adds what a context's names give: the nearer to the beginning the text is found, the better; then the shorter name. */
+/** Adds a context's fuzzy matches, ranked by the position of the match and then by the length of the name. */
 function addFuzzy(context: SearchContext, view: ReadView, search: FuzzySearch): void {
   const { identity } = search.request;
   const needle = search.text.toLowerCase();
   const found = new Map<string, { at: number; match: FuzzyMatch }[]>();
-  let looked = 0;
+  let scanned = 0;
   for (const { context: name, namespace, match } of context.names?.(view, search.namespace) ?? []) {
-    if (++looked > NAMES_MAX) {
+    if (++scanned > NAMES_MAX) {
       search.truncations[context.name] = true;
       break;
     }

@@ -11,13 +11,13 @@ import {
 } from "@steppe/structs";
 
 import type { Handlers } from "./nomad-context.js";
-import { provenNode, requireNamespace } from "./access.js";
-import { written } from "./answers.js";
-import { errors } from "./errors.js";
-import { wholeID } from "./ids.js";
+import { authenticatedNode, requireNamespace } from "./access.js";
+import { writeResult } from "./response-meta.js";
+import { errors } from "../errors.js";
+import { parseID } from "./ids.js";
 import { pageOf } from "./pages.js";
 
-/** The services of jobs. */
+/** Nomad's native service discovery. */
 export const serviceHandlers = {
   listServices: (view, request) => {
     const { namespace, identity, endpoint } = request;
@@ -42,7 +42,7 @@ export const serviceHandlers = {
     const matches = filter ? compileFilter(filter, filterRowSchemas["serviceRegistrations"]) : undefined;
     const rows = instancesOf(view, namespace, params.name).filter((row) => matches?.matches(row) ?? true);
     const choose = query.get("choose");
-    if (choose) return { rows: chosen(rows, choose), render: toNomadService, index };
+    if (choose) return { rows: chooseInstances(rows, choose), render: toNomadService, index };
     return { ...pageOf(rows, query, ({ ID }) => ID), render: toNomadService, index };
   },
 
@@ -61,7 +61,7 @@ export const serviceHandlers = {
   },
 
   listAllocationServices: (view, request) => {
-    const id = wholeID("alloc", request.params.id);
+    const id = parseID("alloc", request.params.id);
     const alloc = view.get("allocations", id);
     if (!alloc) return { missing: "alloc not found", index: view.rowIndex("allocations", id) };
     requireNamespace(request, alloc.Namespace);
@@ -70,15 +70,16 @@ export const serviceHandlers = {
   },
 
   updateNodeServices: async (context, request) => {
-    const node = provenNode(context.state, request);
+    const node = authenticatedNode(context.state, request);
     const { Upserts, Deletes } = decode(ServiceUpdateRequestSchema, request.body ?? {});
-    // An agent speaks for allocations of its own node, and they may have ended while the request was under way.
+    // Accept only services of the node's own allocations. An allocation may have been deleted since the request was
+    // sent.
     const upserts = (Upserts ?? []).filter((row) => {
       const alloc = context.state.get("allocations", row.AllocID);
       return row.NodeID === node.ID && alloc?.NodeID === node.ID && alloc.Namespace === row.Namespace;
     });
     const { index } = await context.propose("servicesUpdate", { nodeID: node.ID, upserts, deletes: Deletes ?? [] });
-    return written(index, {});
+    return writeResult(index, {});
   },
 } satisfies Partial<Handlers>;
 
@@ -87,10 +88,11 @@ function instancesOf(view: ReadView, namespace: string, name: string): ServiceRe
 }
 
 /**
- * Rendezvous hashing: each instance has a place that only it and the key decide, so that one which comes or goes moves nobody else.
+ * `?choose=` by rendezvous hashing: an instance's rank depends only on its ID and the key, so adding or removing one
+ * does not reorder the others.
  * @throws 400
  */
-function chosen(rows: readonly ServiceRegistration[], choose: string): ServiceRegistration[] {
+function chooseInstances(rows: readonly ServiceRegistration[], choose: string): ServiceRegistration[] {
   const [, count, key = ""] = /^(\d{1,9})\|(.+)$/.exec(choose) ?? [];
   if (count === undefined || Number(count) < 1) throw errors.chooseForm();
   const place = (row: ServiceRegistration): string => createHash("sha256").update(`${key}\0${row.ID}`).digest("hex");

@@ -1,6 +1,6 @@
 import { defineErrors } from "@steppe/shared";
 
-/** What is refused of variables; texts are Nomad's. */
+/** The errors of the variable endpoints. The texts are Nomad's. */
 export const variableErrors = defineErrors({
   pathMissing: { message: "missing variable path", status: 400 },
   itemsMissing: { message: "variable missing required Items object", status: 400 },

@@ -13,7 +13,7 @@ import type { ServerContext } from "@steppe/server-context";
 import { listSource, type ParsedRequest, type WriteResult } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
 import { variableErrors } from "./variable-errors.js";
-import { errors } from "./errors.js";
+import { errors } from "../errors.js";
 
 const PATH = /^[a-zA-Z0-9_~/-]{1,128}$/;
 const BYTES_MAX = 64 * 1024;
@@ -28,7 +28,7 @@ const LIST = listSource({
   allowed: (identity, row) => identity.allowsVariable("list", row.Namespace, row.Path),
 });
 
-/** Variables: their items are encrypted before they are proposed, and decrypted for who may read them. */
+/** Variables. Their items are encrypted before they are proposed, and decrypted for callers that may read them. */
 export const variableHandlers = {
   listVariables: () => LIST,
 
@@ -78,7 +78,7 @@ export const variableHandlers = {
 
 type VariableRequest = ParsedRequest<"path">;
 
-/** What is not secret of a variable. Who may not write it does not learn the lock's ID, which is as good as holding it. */
+/** A variable's metadata. Only writers see the lock's ID, because knowing it is equivalent to holding the lock. */
 function metadata(row: VariableMetadata, writer: boolean): VariableMetadata {
   const { Namespace, Path, Lock, CreateIndex, CreateTime, ModifyIndex, ModifyTime } = row;
   const lock = Lock && !writer ? { ...Lock, ID: "" } : Lock;
@@ -122,12 +122,15 @@ async function newVariable(
   };
 }
 
-/** The variable as this write left it: others may have written since, and would be overwritten by who took theirs for its own. */
+/**
+ * Responds with the row that this write produced. With a later writer's index, the client's next check-and-set would
+ * overwrite that write.
+ */
 function stored({ keyring }: ServerContext, { row }: VariableResult, index: number): WriteResult {
   return row ? { data: { ...metadata(row, true), Items: decryptItems(keyring, row) }, index } : { index };
 }
 
-/** What stands in the way of a write: with its items for those who may read them. */
+/** The 409 response with the conflicting variable. It has the items if the caller may read them. */
 function conflict(
   { keyring }: ServerContext,
   { identity }: VariableRequest,
@@ -140,7 +143,7 @@ function conflict(
   return { status: 409, text: JSON.stringify({ ...metadata(row, false), Items }), index: row.ModifyIndex || index };
 }
 
-/** Somebody else has the lock: only that is said. */
+/** The 409 response if another caller holds the lock. It reveals nothing else about the variable. */
 function locked({ namespace, params }: VariableRequest): WriteResult {
   const none = { CreateIndex: 0, CreateTime: 0, ModifyIndex: 0, ModifyTime: 0, Items: null };
   return { status: 409, text: JSON.stringify({ Namespace: namespace, Path: params.path, Lock: null, ...none }) };

@@ -2,13 +2,13 @@ import { aclErrors } from "@steppe/access";
 import { listSource, type ReadResult } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
 import { requireNamespace } from "./access.js";
-import { errors } from "./errors.js";
+import { errors } from "../errors.js";
 import { hostVolumeHandlers, hostVolumeStub } from "./host-volumes.js";
 
-/** No CSI volume is ever made, so these answers do not change; the index is the lowest that there is. */
+/** Steppe has no CSI volumes, so this result never changes and has the lowest index. */
 const NONE: ReadResult = { data: [], index: 1 };
 
-/** Volumes and the plugins that make them: host volumes, and true answers about a cluster without CSI. */
+/** Host volumes and their claims, and the CSI endpoints, which report no volumes or plugins. */
 export const volumeHandlers = {
   ...hostVolumeHandlers,
   listVolumes: (_view, { query, identity, namespace }) => {
@@ -23,7 +23,7 @@ export const volumeHandlers = {
       order: "id",
       namespaced: true,
       stub: hostVolumeStub,
-      allowed: (who, { Namespace }) => who.allows("host-volume-read", Namespace),
+      allowed: (caller, { Namespace }) => caller.allows("host-volume-read", Namespace),
       where: (volume) =>
         isHost && volume.NodeID.startsWith(nodeID) && (nodePool === "" || volume.NodePool === nodePool),
       variant: JSON.stringify([type, nodeID, nodePool]),

@@ -21,11 +21,11 @@ import type { Handlers } from "./nomad-context.js";
 import type { ParsedRequest } from "@steppe/pipeline";
 import { EventLoopSlices } from "@steppe/shared";
 import { requireNamespace } from "./access.js";
-import { errors } from "./errors.js";
-import { wholeID } from "./ids.js";
+import { errors } from "../errors.js";
+import { parseID } from "./ids.js";
 import { jobEvaluation } from "@steppe/leader";
 
-/** How many near misses and placements are listed, unless `nodes=` says otherwise, and at most. */
+/** The default and the maximum of `?nodes=`: the number of near misses and placements to list. */
 const DEFAULT_NODES = 5;
 const MAX_NODES = 50;
 const MAX_WHAT_IF_LENGTH = 16_384;
@@ -41,17 +41,17 @@ const WhatIfSchema = struct("WhatIf", {
   RemoveConstraints: list(ConstraintSchema),
 });
 
-/** Why allocations are where they are, or nowhere. Answered by the server that is asked, from its state, with or without a leader. */
+/** Explains placements and placement failures. The receiving server uses its own state, and needs no leader. */
 export const whyHandlers = {
   explainJob: async (context, request) => {
     const view = context.state.snapshotView();
     const job = view.get("jobs", jobKey(request.namespace, request.params.id));
     if (!job) throw errors.jobNotFound();
-    return { data: await explained(context, request, view, job, undefined) };
+    return { data: await explainPlacement(context, request, view, job, undefined) };
   },
 
   explainEvaluation: async (context, request) => {
-    const id = wholeID("eval", request.params.id);
+    const id = parseID("eval", request.params.id);
     const view = context.state.snapshotView();
     const evaluation = view.get("evaluations", id);
     if (!evaluation) throw errors.evaluationNotFound();
@@ -66,18 +66,18 @@ export const whyHandlers = {
       QueuedAllocations: evaluation.QueuedAllocations ?? null,
     };
     const job = view.get("jobs", jobKey(evaluation.Namespace, evaluation.JobID));
-    const now = job ? await explained(context, request, view, job, id) : goneJob(view, evaluation);
+    const now = job ? await explainPlacement(context, request, view, job, id) : purgedJobExplanation(view, evaluation);
     return { data: { ...recorded, ...now } };
   },
 } satisfies Partial<Handlers>;
 
-/** Of a job that was purged only what the evaluation noted is left. */
-function goneJob(view: ReadView, { JobID, Namespace }: { JobID: string; Namespace: string }): Explanation {
+/** The explanation for a purged job, of which only the evaluation's own record is left. */
+function purgedJobExplanation(view: ReadView, { JobID, Namespace }: { JobID: string; Namespace: string }): Explanation {
   const Notes = ["the job is gone"];
   return { JobID, Namespace, JobVersion: 0, SnapshotIndex: view.index, WhatIf: null, Notes, Groups: [] };
 }
 
-async function explained(
+async function explainPlacement(
   context: ServerContext,
   request: ParsedRequest,
   view: ReadView,
@@ -87,7 +87,7 @@ async function explained(
   const { clock, random } = context;
   const whatIf = whatIfOf(request.query.get("what_if"), job);
   const maxNodes = Math.min(Math.max(request.query.integer("nodes") ?? DEFAULT_NODES, 1), MAX_NODES);
-  // Who may not read nodes hears how many lack something, and what; not which, and nothing else of them.
+  // A caller without `node:read` sees only how many nodes fail and why, not which ones.
   const namesNodes = request.identity.allows("node:read");
   const config = view.get("schedulerConfig", SCHEDULER_CONFIG_KEY);
   const scope = { nowMs: clock.nowMs(), random, config, cache: new SchedulerCache() };
@@ -96,7 +96,7 @@ async function explained(
   return slices.run(explain(view, job, evaluation, scope, { maxNodes, whatIf, evalID, namesNodes }));
 }
 
-/** The change that is to be tried. @throws 400 for one that is no JSON, names what is not there, or makes the job invalid. */
+/** Parses `?what_if=`. @throws 400 if it is not JSON, names something unknown, or makes the job invalid */
 function whatIfOf(text: string | undefined, job: Job): WhatIf | undefined {
   if (!text) return undefined;
   if (text.length > MAX_WHAT_IF_LENGTH) throw errors.whatIf({ reason: `longer than ${MAX_WHAT_IF_LENGTH} characters` });
@@ -114,16 +114,16 @@ function whatIfOf(text: string | undefined, job: Job): WhatIf | undefined {
   checkAmounts(whatIf);
   const change = {
     ...whatIf,
-    ...(whatIf.AddConstraints ? { AddConstraints: whatIf.AddConstraints.map(wholeConstraint) } : {}),
-    ...(whatIf.RemoveConstraints ? { RemoveConstraints: whatIf.RemoveConstraints.map(wholeConstraint) } : {}),
+    ...(whatIf.AddConstraints ? { AddConstraints: whatIf.AddConstraints.map(canonicalConstraint) } : {}),
+    ...(whatIf.RemoveConstraints ? { RemoveConstraints: whatIf.RemoveConstraints.map(canonicalConstraint) } : {}),
   };
   const verdict = validateJob(changedJob(job, change));
   if (verdict.errors.length > 0) throw errors.whatIf({ reason: formatErrors(verdict.errors) });
   return change;
 }
 
-/** As a job's constraint would be stored. */
-function wholeConstraint({ LTarget, RTarget, Operand }: Partial<Constraint>): Constraint {
+/** Fills in a constraint's defaults, as for a stored job. */
+function canonicalConstraint({ LTarget, RTarget, Operand }: Partial<Constraint>): Constraint {
   return { LTarget: LTarget ?? "", RTarget: RTarget ?? "", Operand: Operand ?? "=" };
 }
 

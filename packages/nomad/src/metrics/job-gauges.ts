@@ -5,7 +5,7 @@ import { type Job, JobStatus, type JobSummary, type MetricName } from "@steppe/s
 import type { LabelledGauge } from "./metrics-registry.js";
 
 export interface JobSummaryOptions {
-  /** Jobs that were dispatched from a parameterized one are left out (`disable_dispatched_job_summary_metrics`): there may be very many. */
+  /** Omits dispatched jobs, of which there can be very many (`disable_dispatched_job_summary_metrics`). */
   readonly withoutDispatched: boolean;
 }
 
@@ -26,8 +26,8 @@ const STATUS_GAUGES = {
 } as const satisfies Record<string, MetricName>;
 
 /**
- * How many jobs are in which state, and how many allocations of each group of each job, a slice at a time: there may be tens of
- * thousands of jobs.
+ * Gauges for jobs by status, and for each group's allocations by status. They are collected in time slices, because
+ * there can be tens of thousands of jobs.
  */
 export async function jobGauges(view: ReadView, clock: Clock, options: JobSummaryOptions): Promise<LabelledGauge[]> {
   const slices = new EventLoopSlices(clock);
@@ -44,7 +44,7 @@ function* collect(view: ReadView, { withoutDispatched }: JobSummaryOptions): Gen
     yield;
     if (summary === undefined || (withoutDispatched && job.Dispatched)) continue;
     for (const [group, counts] of Object.entries(summary.Summary)) {
-      const labels = { job: job.ID, task_group: group, namespace: job.Namespace, ...kinship(job) };
+      const labels = { job: job.ID, task_group: group, namespace: job.Namespace, ...childLabels(job) };
       for (const [state, name] of Object.entries(GROUP_GAUGES) as [keyof typeof GROUP_GAUGES, MetricName][])
         gauges.push({ name, labels, value: counts[state] });
     }
@@ -54,8 +54,8 @@ function* collect(view: ReadView, { withoutDispatched }: JobSummaryOptions): Gen
   return gauges;
 }
 
-/** Whose child the job is, and which one: the part of its ID that its parent's has not. */
-function kinship({ ID, ParentID, Dispatched }: Job): Record<string, string> {
+/** The labels of a child job: its parent's ID, and its own suffix. */
+function childLabels({ ID, ParentID, Dispatched }: Job): Record<string, string> {
   if (ParentID === "") return {};
   return { parent_id: ParentID, [Dispatched ? "dispatch_id" : "periodic_id"]: ID.slice(ID.lastIndexOf("/") + 1) };
 }

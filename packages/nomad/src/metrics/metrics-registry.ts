@@ -5,18 +5,18 @@ import { type Clock, EventLoopSlices } from "@steppe/shared";
 import { describeMetric, type MetricName, METRICS } from "@steppe/structs";
 import type { Registry } from "prom-client";
 
-import type { Metrics, ShowsSeries } from "@steppe/pipeline";
+import type { Metrics, SeriesFilter } from "@steppe/pipeline";
 
-/** Nomad's agents aggregate over ten seconds; so do we, and the last complete interval is what is shown. */
+/** Like Nomad, aggregate over ten seconds and report the last complete interval. */
 const INTERVAL_MS = 10_000;
-/** Characters of Prometheus' text that are put into bytes at a time: there may be hundreds of megabytes. */
+/** Prometheus' text is converted to buffers in pieces of this length, because it can be hundreds of megabytes. */
 const PIECE_LENGTH = 65_536;
-/** How often the event loop's punctuality is looked at. */
+/** The sampling interval for the event loop's delay. */
 const PROBE_MS = 20;
 
 type Labels = Readonly<Record<string, string>>;
 
-/** Count, sum and extremes of what was counted under one name and set of labels. */
+/** The count, sum and extremes of one series. */
 interface Aggregate {
   readonly name: MetricName;
   readonly labels: Labels;
@@ -27,7 +27,7 @@ interface Aggregate {
   max: number;
 }
 
-/** A value under one name and set of labels. */
+/** The value of one series. */
 export interface LabelledGauge {
   readonly name: MetricName;
   readonly labels: Labels;
@@ -46,21 +46,21 @@ interface Interval {
   readonly counters: Map<string, Aggregate>;
 }
 
-/** Counts and measures in memory, and shows them as Nomad's JSON and as Prometheus' text. */
+/** Holds metrics in memory, and renders them in Nomad's JSON format and in Prometheus' text format. */
 export class MetricsRegistry implements Metrics {
   readonly #clock: Clock;
   readonly #host: Labels = { host: hostname() };
   readonly #gauges = new Map<string, Value>();
-  /** Those that are made anew for each report, by their origin. */
+  /** The gauges that are replaced as a set for each report, by their source. */
   readonly #lists = new Map<string, readonly LabelledGauge[]>();
-  /** What Prometheus wants: totals since the start. */
+  /** The counters' totals since the start, for Prometheus. */
   readonly #totals = new Map<string, Value>();
   readonly #collectors = new Set<() => Promise<void>>();
-  /** Prometheus' own view of the process; made with the first scrape, because the library takes long to load. */
+  /** prom-client's process metrics. They are set up at the first scrape, because the library is slow to load. */
   #process: Registry | undefined;
   readonly #eventLoop: IntervalHistogram;
   #eventLoopMaxMs = 0;
-  /** The probes since the last report, as Nomad's API shows samples. */
+  /** The event-loop delays since the last report, in Nomad's sample format. */
   #eventLoopSample: unknown[] = [];
   #current: Interval;
   #complete: Interval | undefined;
@@ -72,7 +72,7 @@ export class MetricsRegistry implements Metrics {
     this.#eventLoop.enable();
   }
 
-  /** Called before every report: for gauges that are read off rather than kept. */
+  /** Registers a function that runs before every report, to update gauges on demand. */
   onCollect(collector: () => Promise<void>): void {
     this.#collectors.add(collector);
   }
@@ -90,18 +90,20 @@ export class MetricsRegistry implements Metrics {
     else gauge.value = value;
   }
 
-  /** Sets what is of one origin anew: what is not among `gauges` any more is gone. */
+  /** Replaces all gauges of one source. Those that are missing from `gauges` are removed. */
   replaceGauges(origin: string, gauges: readonly LabelledGauge[]): void {
     this.#lists.set(origin, gauges);
   }
 
-  async summary(shows: ShowsSeries = ALL): Promise<Readonly<Record<string, unknown>>> {
+  async summary(filter: SeriesFilter = ALL): Promise<Readonly<Record<string, unknown>>> {
     await this.#collect();
-    // An interval in which nothing was counted says less than the one that goes on.
+    // If the last complete interval is empty, report the current one.
     const { counters, startedMs } = this.#complete?.counters.size ? this.#complete : this.#current;
     return {
-      Counters: [...counters.values()].filter(({ labels }) => shows(labels)).map((aggregate) => this.#show(aggregate)),
-      Gauges: await this.#sliced(this.#shownGauges(shows)),
+      Counters: [...counters.values()]
+        .filter(({ labels }) => filter(labels))
+        .map((aggregate) => this.#renderAggregate(aggregate)),
+      Gauges: await this.#sliced(this.#renderGauges(filter)),
       Points: [],
       PrecisionGauges: [],
       Samples: this.#eventLoopSample,
@@ -109,46 +111,46 @@ export class MetricsRegistry implements Metrics {
     };
   }
 
-  async prometheus(shows: ShowsSeries = ALL): Promise<Buffer> {
+  async prometheus(filter: SeriesFilter = ALL): Promise<Buffer> {
     await this.#collect();
     const { default: library } = await import("prom-client");
     if (this.#process === undefined)
       library.collectDefaultMetrics({ register: (this.#process = new library.Registry()) });
-    const ofProcess = await this.#process.metrics();
-    return Buffer.concat([Buffer.from(ofProcess), ...(await this.#sliced(this.#exposedSeries(shows)))]);
+    const processMetrics = await this.#process.metrics();
+    return Buffer.concat([Buffer.from(processMetrics), ...(await this.#sliced(this.#exposedSeries(filter)))]);
   }
 
   stop(): void {
     this.#eventLoop.disable();
   }
 
-  /** A cluster has some series for each group of each job: they are written a slice at a time. */
+  /** Runs a generator in time slices, because a cluster has several series for each group of each job. */
   async #sliced<T>(steps: Generator<void, T>): Promise<T> {
     const slices = new EventLoopSlices(this.#clock);
     slices.begin();
     return await slices.run(steps);
   }
 
-  *#shownGauges(shows: ShowsSeries): Generator<void, unknown[]> {
+  *#renderGauges(filter: SeriesFilter): Generator<void, unknown[]> {
     const gauges: unknown[] = [];
-    const labelsOf = once((labels: Labels) => this.#labels(labels));
+    const labelsOf = memoize((labels: Labels) => this.#labels(labels));
     for (const { name, labels, value } of this.#allGauges()) {
-      if (shows(labels)) gauges.push({ Name: name, Value: value, Labels: labelsOf(labels) });
+      if (filter(labels)) gauges.push({ Name: name, Value: value, Labels: labelsOf(labels) });
       yield;
     }
     return gauges;
   }
 
-  /** By hand, as the library takes seven times as long, and there are tens of thousands of series where there are thousands of jobs. */
-  *#exposedSeries(shows: ShowsSeries): Generator<void, Buffer[]> {
+  /** Renders without prom-client, which is seven times slower. Thousands of jobs have tens of thousands of series. */
+  *#exposedSeries(filter: SeriesFilter): Generator<void, Buffer[]> {
     const pieces: Buffer[] = [];
-    const labelsOf = once((labels: Labels) => exposition(this.#labels(labels)));
+    const labelsOf = memoize((labels: Labels) => exposition(this.#labels(labels)));
     for (const [kind, series] of [["gauge", this.#allGauges()] as const, ["counter", this.#totals.values()] as const]) {
       for (const [name, values] of yield* groupByName(series)) {
         const exposed = name.replace(/[^a-zA-Z0-9_]/g, "_");
         let text = `# HELP ${exposed} ${describeMetric(METRICS[name])}\n# TYPE ${exposed} ${kind}\n`;
         for (const { labels, value } of values) {
-          if (shows(labels)) text += `${exposed}${labelsOf(labels)} ${value}\n`;
+          if (filter(labels)) text += `${exposed}${labelsOf(labels)} ${value}\n`;
           if (text.length > PIECE_LENGTH) {
             pieces.push(Buffer.from(text));
             text = "";
@@ -167,12 +169,12 @@ export class MetricsRegistry implements Metrics {
     const memory = process.memoryUsage();
     this.gauge("nomad.runtime.alloc_bytes", memory.heapUsed);
     this.gauge("nomad.runtime.sys_bytes", memory.rss);
-    // What is recorded is the time from one probe to the next.
+    // The histogram records the time between probes, so subtract their interval.
     const holdMs = Math.max(0, this.#eventLoop.max / 1e6 - PROBE_MS);
     this.#eventLoopMaxMs = Math.max(this.#eventLoopMaxMs, holdMs);
     this.gauge("steppe.runtime.event_loop_hold_ms", holdMs);
     this.gauge("steppe.runtime.event_loop_hold_max_ms", this.#eventLoopMaxMs);
-    this.#eventLoopSample = [this.#show(probes(this.#eventLoop))];
+    this.#eventLoopSample = [this.#renderAggregate(probes(this.#eventLoop))];
     this.#eventLoop.reset();
     await Promise.all([...this.#collectors].map((collector) => collector()));
   }
@@ -201,7 +203,7 @@ export class MetricsRegistry implements Metrics {
     return { ...this.#host, ...labels };
   }
 
-  #show({ name, labels, count, sum, sumOfSquares, min, max }: Aggregate): unknown {
+  #renderAggregate({ name, labels, count, sum, sumOfSquares, min, max }: Aggregate): unknown {
     const mean = sum / count;
     const variance = count > 1 ? Math.max(0, (sumOfSquares - sum * mean) / (count - 1)) : 0;
     return {
@@ -219,20 +221,20 @@ export class MetricsRegistry implements Metrics {
 }
 
 const NONE: Labels = {};
-const ALL: ShowsSeries = () => true;
+const ALL: SeriesFilter = () => true;
 
-/** How long after one probe the next one came, in milliseconds. */
+/** The times between probes, in milliseconds. */
 function probes({ count, min, max, mean, stddev }: IntervalHistogram): Aggregate {
   const name = "steppe.runtime.event_loop_probe_ms";
-  // Without a probe the histogram has no numbers that mean something.
+  // An empty histogram has no meaningful values.
   if (count === 0) return { name, labels: NONE, count: 1, sum: 0, sumOfSquares: 0, min: 0, max: 0 };
   const [meanMs, deviationMs] = [mean / 1e6, stddev / 1e6];
   const sumOfSquares = deviationMs ** 2 * (count - 1) + count * meanMs ** 2;
   return { name, labels: NONE, count, sum: meanMs * count, sumOfSquares, min: min / 1e6, max: max / 1e6 };
 }
 
-/** Several series share one set of labels: what is made of it is made once a report. */
-function once<T>(make: (labels: Labels) => T): (labels: Labels) => T {
+/** Memoizes a function of labels for one report, because several series share one labels object. */
+function memoize<T>(make: (labels: Labels) => T): (labels: Labels) => T {
   const made = new Map<Labels, T>();
   return (labels) => {
     let known = made.get(labels);
@@ -257,7 +259,7 @@ function exposition(labels: Labels): string {
 
 const escapeOne = (character: string): string => (character === "\n" ? "\\n" : `\\${character}`);
 
-/** All series of a name are one metric. */
+/** Groups series by name, because Prometheus needs all series of a metric together. */
 function* groupByName(series: Iterable<LabelledGauge>): Generator<void, Map<MetricName, LabelledGauge[]>> {
   const groups = new Map<MetricName, LabelledGauge[]>();
   for (const value of series) {

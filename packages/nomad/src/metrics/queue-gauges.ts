@@ -11,7 +11,9 @@ const STATUS_GAUGES = {
   [WorkStatus.failed]: "steppe.work.failed",
 } as const satisfies Partial<Record<WorkStatus, MetricName>>;
 
-/** The queues of the Controller API's engines, to scale and to alarm by. It costs the same however long they are. */
+/**
+ * Gauges for the work queues of the Controller API, for scaling and alerts. The cost is independent of their length.
+ */
 export function queueGauges(view: ReadView, clock: Pick<Clock, "nowMs">): LabelledGauge[] {
   const gauges: LabelledGauge[] = [];
   for (const { ID, Name, Namespace } of view.scan("engines")) {

@@ -18,7 +18,7 @@ export interface GaugeSources {
 
 type Readings = Readonly<Partial<Record<MetricName, number>>>;
 
-/** What every server shows of itself: its place in Raft, how far its state is, and who waits. */
+/** The gauges of every server: its Raft status, its state's indexes, and its blocking queries. */
 function ownReadings({ context, raft, waitingQueries }: GaugeSources): Readings {
   const { state } = context;
   const status = raft.status();
@@ -39,7 +39,7 @@ function ownReadings({ context, raft, waitingQueries }: GaugeSources): Readings 
   };
 }
 
-/** What only the leader knows: its queues, its nodes' heartbeats, and the health of the servers. */
+/** The gauges that only the leader has: its queues, the nodes' heartbeats, and the servers' health. */
 function leaderReadings({ context, loops }: GaugeSources): Readings {
   const { broker, blocked, heartbeats, applier } = loops;
   const queues = broker.counts();
@@ -57,11 +57,10 @@ function leaderReadings({ context, loops }: GaugeSources): Readings {
   };
 }
 
-/** The readings one by one; what is no reading of this server is left out. */
 const entries = (readings: Readings): [MetricName, number][] => Object.entries(readings) as [MetricName, number][];
 
-/** Has the gauges of a server read off before each report. Those of the leader are gone when it leads no more. */
-export function showServerGauges(metrics: MetricsRegistry, sources: GaugeSources): void {
+/** Collects a server's gauges before each report. The leader's gauges disappear when it loses leadership. */
+export function registerServerGauges(metrics: MetricsRegistry, sources: GaugeSources): void {
   const { context, raft, loops, jobSummaries } = sources;
   metrics.onCollect(async () => {
     for (const [name, value] of entries(ownReadings(sources))) metrics.gauge(name, value);

@@ -11,13 +11,13 @@ const errors = defineErrors({
   auditFull: { message: "The audit log {path} is behind by {bytes} bytes: the disk is too slow" },
 });
 
-/** What the first line of all has in the place of the hash of the line before. */
-const BEGINNING = "0".repeat(64);
+/** The `previous_hash` of the very first line. */
+const INITIAL_HASH = "0".repeat(64);
 const TAIL_BYTES = 64 * 1024;
-/** What may wait for the disk. More is refused: memory has a bound. */
-const WAITING_BYTES_MAX = 16 * 1024 * 1024;
+/** The maximum size of queued events. Further writes are rejected, to bound memory. */
+const PENDING_BYTES_MAX = 16 * 1024 * 1024;
 
-interface Waiting {
+interface PendingEvent {
   readonly event: Record<string, unknown>;
   readonly bytes: number;
   readonly resolve: () => void;
@@ -25,9 +25,9 @@ interface Waiting {
 }
 
 /**
- * A file of JSON lines, each of which carries the SHA-256 of the line before it and its own number: nobody can change, remove or add a
- * line without changing all that follow. The chain goes on over rotations and restarts. Lines that come while the disk is busy are
- * written together.
+ * A hash-chained file of JSON lines. Each line has a sequence number and the SHA-256 of the previous line, so no line
+ * can be changed, removed or added without changing all later ones. The chain continues across rotations and restarts.
+ * Lines that arrive during a write are batched.
  */
 export class AuditFile {
   readonly #sink: AuditSink;
@@ -36,10 +36,10 @@ export class AuditFile {
   #file: FileHandle | undefined;
   #length = 0;
   #openedMs = 0;
-  #previousHash = BEGINNING;
+  #previousHash = INITIAL_HASH;
   #sequence = 0;
-  #waiting: Waiting[] = [];
-  #waitingBytes = 0;
+  #pending: PendingEvent[] = [];
+  #pendingBytes = 0;
   #writing: Promise<void> | undefined;
 
   constructor(sink: AuditSink, clock: Clock, logger: Logger) {
@@ -48,7 +48,7 @@ export class AuditFile {
     this.#logger = logger;
   }
 
-  /** Opens the file and reads where its chain ends. @throws `auditOpen` */
+  /** Opens the file and reads the end of its hash chain. @throws `auditOpen` */
   async open(): Promise<void> {
     const { path, mode } = this.#sink;
     try {
@@ -57,7 +57,7 @@ export class AuditFile {
       await this.#readEnd(this.#file);
       this.#openedMs = this.#clock.nowMs();
     } catch (error) {
-      await this.#discard();
+      await this.#closeFile();
       throw errors.auditOpen({ path, reason: errorMessage(error) }, error);
     }
   }
@@ -65,39 +65,39 @@ export class AuditFile {
   /** Resolves when the event's line has been written. */
   write(event: Record<string, unknown>, bytes: number): Promise<void> {
     const { path } = this.#sink;
-    if (this.#waitingBytes + bytes > WAITING_BYTES_MAX)
-      return Promise.reject(errors.auditFull({ path, bytes: this.#waitingBytes }));
-    this.#waitingBytes += bytes;
+    if (this.#pendingBytes + bytes > PENDING_BYTES_MAX)
+      return Promise.reject(errors.auditFull({ path, bytes: this.#pendingBytes }));
+    this.#pendingBytes += bytes;
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ event, bytes, resolve, reject });
+      this.#pending.push({ event, bytes, resolve, reject });
       this.#writing ??= this.#writeAll().finally(() => (this.#writing = undefined));
     });
   }
 
   async close(): Promise<void> {
     await this.#writing;
-    await this.#discard();
+    await this.#closeFile();
   }
 
   async #writeAll(): Promise<void> {
-    while (this.#waiting.length > 0) {
-      const batch = this.#waiting;
-      this.#waiting = [];
+    while (this.#pending.length > 0) {
+      const batch = this.#pending;
+      this.#pending = [];
       try {
         if (this.#file === undefined) await this.open();
         await this.#rotate();
         await this.#append(batch);
         for (const { resolve } of batch) resolve();
       } catch (error) {
-        // Nobody knows how much of it has been written: the end of the chain is read again before the next line.
-        await this.#discard();
+        // The write may have been partial, so reopen the file and read the end of the chain before the next line.
+        await this.#closeFile();
         for (const { reject } of batch) reject(error);
       }
-      for (const { bytes } of batch) this.#waitingBytes -= bytes;
+      for (const { bytes } of batch) this.#pendingBytes -= bytes;
     }
   }
 
-  async #append(batch: readonly Waiting[]): Promise<void> {
+  async #append(batch: readonly PendingEvent[]): Promise<void> {
     let text = "";
     for (const { event } of batch) {
       const line = JSON.stringify({ ...event, sequence: ++this.#sequence, previous_hash: this.#previousHash });
@@ -109,29 +109,29 @@ export class AuditFile {
     this.#length += bytes.length;
   }
 
-  async #discard(): Promise<void> {
+  async #closeFile(): Promise<void> {
     const file = this.#file;
     this.#file = undefined;
     await file?.close().catch((error: unknown) => this.#logger.warn(`audit: ${errorMessage(error)}`));
   }
 
-  /** Finds the end of the chain: in the file, or, where that is new, in the one that was put aside last. */
+  /** Finds the end of the chain: in this file or, if it is empty, in the newest rotated one. */
   async #readEnd(file: FileHandle): Promise<void> {
     const { size } = await file.stat();
     const { line, end } = await lastLine(file, size);
     if (end < size) {
-      // Half of a line, which a crash has left: nobody was told that it had been written.
+      // A crash left a partial line. Its write was never acknowledged, so it can be dropped.
       this.#logger.warn(`audit: ${this.#sink.path} ended within a line, which is cut off`);
       await file.truncate(end);
     }
     this.#length = end;
-    const last = line ?? (await this.#lastLineOfOld());
-    this.#previousHash = last === undefined ? BEGINNING : hashOf(last);
+    const last = line ?? (await this.#lastRotatedLine());
+    this.#previousHash = last === undefined ? INITIAL_HASH : hashOf(last);
     this.#sequence = last === undefined ? 0 : (sequenceOf(last) ?? this.#sequence);
   }
 
-  async #lastLineOfOld(): Promise<string | undefined> {
-    const newest = (await this.#oldFiles()).at(-1);
+  async #lastRotatedLine(): Promise<string | undefined> {
+    const newest = (await this.#rotatedFiles()).at(-1);
     if (newest === undefined) return undefined;
     const file = await open(newest, "r");
     try {
@@ -146,17 +146,17 @@ export class AuditFile {
     const tooLong = rotateBytes > 0 && this.#length >= rotateBytes;
     const tooOld = rotateMs > 0 && this.#clock.nowMs() - this.#openedMs >= rotateMs;
     if (this.#length === 0 || !(tooLong || tooOld)) return;
-    await this.#discard();
-    // The number of its last line: it is unique, and in the order of time.
+    await this.#closeFile();
+    // Name the rotated file after its last sequence number, which is unique and sorts chronologically.
     const { stem, extension } = this.#name();
     await rename(path, `${stem}-${String(this.#sequence).padStart(16, "0")}${extension}`);
     await this.open();
     if (rotateFilesMax === 0) return;
-    for (const old of (await this.#oldFiles()).slice(0, -rotateFilesMax)) await rm(old, { force: true });
+    for (const old of (await this.#rotatedFiles()).slice(0, -rotateFilesMax)) await rm(old, { force: true });
   }
 
-  /** The files that were put aside, oldest first. */
-  async #oldFiles(): Promise<string[]> {
+  /** The rotated files, oldest first. */
+  async #rotatedFiles(): Promise<string[]> {
     const { stem, extension } = this.#name();
     const directory = dirname(stem);
     const prefix = `${basename(stem)}-`;
@@ -174,7 +174,7 @@ export class AuditFile {
   }
 }
 
-/** The last line that has an end, and where the next one begins. */
+/** The last complete line, and the offset after it. */
 async function lastLine(file: FileHandle, size: number): Promise<{ line: string | undefined; end: number }> {
   const start = Math.max(0, size - TAIL_BYTES);
   const tail = Buffer.alloc(size - start);
@@ -194,7 +194,7 @@ function sequenceOf(line: string): number | undefined {
     const { sequence } = JSON.parse(line) as { sequence?: unknown };
     return typeof sequence === "number" ? sequence : undefined;
   } catch {
-    // Somebody else has written into the file: the chain goes on, and verification says where it was broken.
+    // Another program has written to the file. The chain continues, and verification will show where it was broken.
     return undefined;
   }
 }

@@ -34,7 +34,10 @@ interface Sink {
   readonly file: AuditFile;
 }
 
-/** What node agents say all the time, each proved by the node's secret. In Nomad it goes over RPC, and is not audited either. */
+/**
+ * The routine calls of node agents, authenticated by the node's secret. Nomad sends them over RPC and does not audit
+ * them either.
+ */
 const NODE_AGENT_CALLS =
   /^(PUT \/v1\/node\/[^/]+\/(register|heartbeat|identities|allocations|services)|GET \/v1\/node\/[^/]+\/assignments)$/;
 
@@ -42,14 +45,14 @@ const isNodeAgentCall = (request: ApiRequest): boolean =>
   request.header(NODE_SECRET_HEADER) !== undefined && NODE_AGENT_CALLS.test(`${request.method} ${request.path}`);
 
 /**
- * Writes down who asked for what, and what came of it: one event when a request comes, one when it is answered. There are no bodies, queries
- * or secrets in it; a caller is known by the accessor of the token.
+ * Records two events for each request: one when it is received, and one with the response's status. Events contain no
+ * bodies, query strings or secrets. A caller is identified by its token's accessor ID.
  */
 export class AuditLog {
   readonly #options: AuditLogOptions;
   readonly #sinks: readonly Sink[];
   readonly #filters: readonly ((endpoint: string, stage: Stage, operation: string) => boolean)[];
-  /** A disk that fails is told of once. */
+  /** Set while writes fail, so that the failure is logged only once. */
   #failing = false;
 
   private constructor(options: AuditLogOptions) {
@@ -59,7 +62,7 @@ export class AuditLog {
     this.#filters = settings.filters.map(compileFilter);
   }
 
-  /** Opens the files. @throws where one that is enforced cannot be written */
+  /** Opens the files. @throws `auditOpen` if one cannot be written */
   static async open(options: AuditLogOptions): Promise<AuditLog> {
     const log = new AuditLog(options);
     for (const { file } of log.#sinks) await file.open();
@@ -70,7 +73,7 @@ export class AuditLog {
     for (const { file } of this.#sinks) await file.close();
   }
 
-  /** The same requests, audited. `access` says who asks; without it nobody is named. */
+  /** Wraps a request server so that its requests are audited. Without `access`, events do not name the caller. */
   wrap(requests: RequestServer, access?: AccessControl): RequestServer {
     return {
       notFound: (path) => requests.notFound(path),
@@ -84,12 +87,12 @@ export class AuditLog {
 
   async #serve(respond: Responder, request: ApiRequest, access: AccessControl | undefined): Promise<ApiResponse> {
     const id = this.#options.random.uuid();
-    const who = await identityOf(request, access);
-    const received = this.#event(id, "OperationReceived", request, who);
+    const identity = await identityOf(request, access);
+    const received = this.#event(id, "OperationReceived", request, identity);
     const refusal = await this.#write(received, "OperationReceived", request);
     if (refusal !== undefined) return errorResponse(errors.auditRefused({ reason: refusal }));
     const response = await respond(request);
-    const completed = this.#event(id, "OperationComplete", request, who, response.status);
+    const completed = this.#event(id, "OperationComplete", request, identity, response.status);
     const loss = await this.#write(completed, "OperationComplete", request);
     if (loss === undefined) return response;
     if (response.body instanceof Readable) response.body.destroy();
@@ -100,7 +103,7 @@ export class AuditLog {
     id: string,
     stage: Stage,
     request: ApiRequest,
-    who: Identity | undefined,
+    identity: Identity | undefined,
     status?: number,
   ): Record<string, unknown> {
     const { clock, nodeAddress } = this.#options;
@@ -114,7 +117,7 @@ export class AuditLog {
         type: "audit",
         timestamp,
         version: 1,
-        auth: authOf(who),
+        auth: authOf(identity),
         request: {
           id,
           operation: request.method,
@@ -128,15 +131,15 @@ export class AuditLog {
     };
   }
 
-  /** Why the event could not be written into a sink that is enforced; undefined where all is well. */
+  /** Writes an event to all sinks. Returns the error message if an enforced sink fails, and otherwise undefined. */
   async #write(
     event: Record<string, unknown>,
     stage: Stage,
     { path, method }: ApiRequest,
   ): Promise<string | undefined> {
-    if (this.#filters.some((leavesOut) => leavesOut(path, stage, method))) return undefined;
+    if (this.#filters.some((excludes) => excludes(path, stage, method))) return undefined;
     for (const { settings, file } of this.#sinks) {
-      // About the length of the line; the exact one is known when it is written.
+      // An estimate: the exact length of the line is known only when it is written.
       const written = file.write(event, LINE_BYTES + path.length).then(
         () => this.#recovered(),
         (error: unknown) => this.#failed(error),
@@ -160,7 +163,7 @@ export class AuditLog {
   }
 }
 
-/** Who asks; undefined for a token that is unknown, whose request is refused later on. */
+/** The caller, or undefined for an unknown token. The pipeline rejects such a request later. */
 async function identityOf(request: ApiRequest, access: AccessControl | undefined): Promise<Identity | undefined> {
   try {
     return await access?.authenticate(request);
@@ -169,12 +172,12 @@ async function identityOf(request: ApiRequest, access: AccessControl | undefined
   }
 }
 
-function authOf(who: Identity | undefined): Record<string, unknown> {
-  if (who?.workload !== undefined) {
-    const { namespace, jobID, allocationID, task } = who.workload;
+function authOf(identity: Identity | undefined): Record<string, unknown> {
+  if (identity?.workload !== undefined) {
+    const { namespace, jobID, allocationID, task } = identity.workload;
     return { workload: { namespace, job_id: jobID, allocation_id: allocationID, task } };
   }
-  const token = who?.token;
+  const token = identity?.token;
   if (token === undefined) return { accessor_id: "", name: "", global: false };
   const { AccessorID: accessor_id, Name: name, Global: global, Type: type, Policies: policies, CreateTime } = token;
   return { accessor_id, name, policies: policies ?? [], global, type, create_time: CreateTime };

@@ -1,10 +1,10 @@
 /** A file that events are written to. */
 export interface AuditSink {
   readonly name: string;
-  /** `enforced`: nothing is done that cannot be written down. `best-effort`: it is done all the same, and the log says what is missing. */
+  /** If an event cannot be written, `enforced` rejects the request, and `best-effort` serves it and logs an error. */
   readonly deliveryGuarantee: "enforced" | "best-effort";
   readonly path: string;
-  /** The file is put aside when it would grow longer than this, or is older; 0 for never. */
+  /** The file is rotated when it reaches this size, or the age `rotateMs`. 0 disables either limit. */
   readonly rotateBytes: number;
   readonly rotateMs: number;
   /** How many files are kept besides the current one; 0 for all. */
@@ -13,14 +13,14 @@ export interface AuditSink {
   readonly mode: number;
 }
 
-/** Events that are left out: those that agree with all three lists, in which `*` stands for any text. */
+/** Excludes the events that match all three lists of glob patterns. */
 export interface AuditFilter {
   readonly endpoints: readonly string[];
   readonly stages: readonly string[];
   readonly operations: readonly string[];
 }
 
-/** The agent's `audit` block, complete. */
+/** The agent's `audit` block, with defaults applied. */
 export interface AuditSettings {
   readonly sinks: readonly AuditSink[];
   readonly filters: readonly AuditFilter[];

@@ -3,39 +3,39 @@ import { type ReadView, type StateStore, tracked } from "@steppe/state";
 
 import { httpErrors } from "../errors.js";
 
-/** Answers that are handed out between two turns of the event loop: about 2 ms of work. */
-const WAKES_PER_TURN = 128;
+/** The number of waiters that are resolved per event-loop iteration: about 2 ms of work. */
+const WAKES_PER_ITERATION = 128;
 
-/** What a waiting read looks at. */
-interface Found {
+/** The part of a read's result that decides whether to keep blocking. */
+interface IndexedResult {
   readonly index: number;
-  /** Whether those who wait are to be told, where the index alone does not say so. */
-  readonly isNews?: boolean;
+  /** If set, this decides instead of the index whether the waiters are resolved. */
+  readonly hasChanges?: boolean;
 }
 
 interface Waiter<F> {
   readonly minIndex: number;
-  /** Answers; a function, because what is found may be an error that is thrown. */
+  /** Resolves the waiter. `outcome` is a function, because the evaluation may throw. */
   readonly settle: (outcome: () => F) => void;
 }
 
-/** All who wait with the same question; they differ in the index they know. */
+/** The waiters of equal requests. They differ only in their index. */
 interface Group<F> {
   readonly key: string;
   readonly evaluate: (view: ReadView) => F;
   readonly waiters: Set<Waiter<F>>;
-  /** What the state said when it was looked at last; holds until `woken`. */
+  /** The result of the last evaluation. It is valid until `woken` is set. */
   found: F;
   unwatch: () => void;
   woken: boolean;
-  /** State was replaced: indexes may have gone back, so everybody is answered. */
+  /** Set if a restore has replaced the state. All waiters are then resolved, whatever their index. */
   abandoned: boolean;
 }
 
 export interface WaitOptions<F> {
-  /** Equal for those whose answers are equal. */
+  /** Equal for requests with equal responses. */
   readonly key: string;
-  /** Answered when there is an index above this. */
+  /** The wait ends when the result's index exceeds this. */
   readonly minIndex: number;
   readonly timeoutMs: number;
   readonly evaluate: (view: ReadView) => F;
@@ -43,10 +43,11 @@ export interface WaitOptions<F> {
 }
 
 /**
- * Blocking queries. Those that ask the same share one watch and, when it fires, one evaluation: five thousand watchers of a key cost
- * the state one, and its write path nothing. Evaluation waits for the end of the turn, so that a batch of entries wakes them once.
+ * Blocking queries. Equal requests share one watch and, when it fires, one evaluation, so five thousand watchers of a
+ * key cost as much as one. The evaluation is deferred to the end of the event-loop iteration, so that a batch of log
+ * entries triggers it only once, outside the write path.
  */
-export class WaitGroups<F extends Found> {
+export class WaitGroups<F extends IndexedResult> {
   readonly #state: StateStore;
   readonly #clock: Clock;
   readonly #groups = new Map<string, Group<F>>();
@@ -59,7 +60,7 @@ export class WaitGroups<F extends Found> {
     this.#clock = clock;
   }
 
-  /** How many are waiting. */
+  /** The number of waiters. */
   get size(): number {
     let count = 0;
     for (const group of this.#groups.values()) count += group.waiters.size;
@@ -67,18 +68,19 @@ export class WaitGroups<F extends Found> {
   }
 
   /**
-   * What is found at an index above `minIndex`, or at the end of the time whatever is there; at once where it is there already.
+   * Returns the first result with an index above `minIndex`, synchronously if there is one now. On timeout, it returns
+   * the current result.
    * @throws `canceled` when the signal is aborted
    */
   wait(options: WaitOptions<F>): F | Promise<F> {
     const group = this.#groups.get(options.key);
     if (group !== undefined && !group.woken) {
-      if (isNews(group.found, options.minIndex)) return group.found;
+      if (isNewer(group.found, options.minIndex)) return group.found;
       return this.#join(group, options);
     }
     const view = tracked(this.#state);
     const found = options.evaluate(view);
-    if (isNews(found, options.minIndex)) return found;
+    if (isNewer(found, options.minIndex)) return found;
     return this.#join(group ?? this.#open(options, found, view.watchKeys), options);
   }
 
@@ -127,7 +129,7 @@ export class WaitGroups<F extends Found> {
       const timer = this.#clock.after(timeoutMs, () => settle(() => options.evaluate(this.#state)), true);
       group.waiters.add(waiter);
       if (signal?.aborted === true) return cancel();
-      // The signal is this request's own and goes with it: to take the listener off would only cost.
+      // The listener is not removed, because the signal belongs to this request and is collected with it.
       signal?.addEventListener("abort", cancel, { once: true });
     });
   }
@@ -141,27 +143,27 @@ export class WaitGroups<F extends Found> {
   #schedule(): void {
     if (this.#scheduled) return;
     this.#scheduled = true;
-    setImmediate(() => this.#turn());
+    setImmediate(() => this.#flush());
   }
 
-  #turn(): void {
+  #flush(): void {
     this.#scheduled = false;
     const woken = this.#woken;
     this.#woken = [];
     for (const group of woken) if (this.#groups.get(group.key) === group) this.#evaluate(group);
-    for (const { waiter, outcome } of this.#deliveries.splice(0, WAKES_PER_TURN)) waiter.settle(outcome);
+    for (const { waiter, outcome } of this.#deliveries.splice(0, WAKES_PER_ITERATION)) waiter.settle(outcome);
     if (this.#deliveries.length > 0) this.#schedule();
   }
 
-  /** Looks again on behalf of a group; those who know less are answered, the others go on waiting. */
+  /** Evaluates a group's read again. Waiters with an older index are resolved, and the others keep waiting. */
   #evaluate(group: Group<F>): void {
     const { abandoned } = group;
     const view = tracked(this.#state);
     let outcome: () => F;
     let found: F | undefined;
     try {
-      const looked = (found = group.found = group.evaluate(view));
-      outcome = () => looked;
+      const result = (found = group.found = group.evaluate(view));
+      outcome = () => result;
     } catch (error) {
       outcome = () => {
         throw error;
@@ -169,7 +171,7 @@ export class WaitGroups<F extends Found> {
     }
     const staying: Waiter<F>[] = [];
     for (const waiter of group.waiters) {
-      if (abandoned || found === undefined || isNews(found, waiter.minIndex))
+      if (abandoned || found === undefined || isNewer(found, waiter.minIndex))
         this.#deliveries.push({ waiter, outcome });
       else staying.push(waiter);
     }
@@ -180,7 +182,7 @@ export class WaitGroups<F extends Found> {
   }
 }
 
-const isNews = (found: Found, minIndex: number): boolean => found.isNews ?? found.index > minIndex;
+const isNewer = (found: IndexedResult, minIndex: number): boolean => found.hasChanges ?? found.index > minIndex;
 
 function throwCanceled(): never {
   throw httpErrors.canceled();

@@ -3,18 +3,18 @@ import { parseDuration } from "@steppe/shared";
 import { httpErrors } from "../errors.js";
 import type { Query } from "../messages/query.js";
 
-/** `?index=` and `?wait=` of a read that may have to wait. */
+/** The parameters of a blocking query: `?index=` and `?wait=`. */
 export interface WaitSpec {
   readonly minIndex: number;
   readonly waitMs: number;
 }
 
-/** What makes a query wait. */
+/** The query parameters that make a read block. */
 export const WAIT_PARAMETERS = ["index", "wait"] as const;
 const WAIT_DEFAULT_MS = 5 * 60_000;
 const WAIT_MAX_MS = 10 * 60_000;
 
-/** `?index=` and `?wait=`; undefined where nothing is waited for. @throws 400 */
+/** Parses `?index=` and `?wait=`. Undefined if the read does not block. @throws 400 */
 export function parseWait(query: Query): WaitSpec | undefined {
   if (query.text === "") return undefined;
   const wait = query.get("wait");

@@ -3,27 +3,30 @@ import type { Pipeline } from "./pipeline.js";
 import type { RequestServer, Responder } from "../messages/request-server.js";
 
 /**
- * The APIs of one server. Nomad's is the one that servers, regions and tools reach without saying so; each other one has a listener of
- * its own, and is found here below its prefix (`/consul/v1/kv/x`), so that a request of any API goes to the leader and to other
- * regions over the same two roads.
+ * The APIs of one server behind one entry point. Nomad's API has no prefix. Each other API has its own listener for
+ * clients, and is reachable here under a prefix (`/consul/v1/kv/x`), so that all APIs use the same mechanisms for
+ * forwarding to the leader and to other regions.
  */
 export class Apis implements RequestServer {
   readonly #main: Pipeline;
   readonly #others: readonly (readonly [string, Pipeline])[];
   readonly #all: readonly (readonly [string, RequestServer])[];
 
-  /** `others` by their prefixes: a slash and a name. `doors` likewise: they are reached over HTTP only, by agents that are no servers. */
+  /**
+   * Both maps are keyed by prefix (a slash and a name). `nodeEntries` are the entry points for node agents, which are
+   * reachable only over HTTP.
+   */
   constructor(
     main: Pipeline,
     others: Readonly<Record<string, Pipeline>>,
-    doors: Readonly<Record<string, RequestServer>> = {},
+    nodeEntries: Readonly<Record<string, RequestServer>> = {},
   ) {
     this.#main = main;
     this.#others = Object.entries(others);
-    this.#all = [...this.#others, ...Object.entries(doors)];
+    this.#all = [...this.#others, ...Object.entries(nodeEntries)];
   }
 
-  /** How many blocking queries are waiting, whichever API they are asked of. */
+  /** The number of blocking queries that are waiting, in all APIs. */
   get waiting(): number {
     return this.#others.reduce((sum, [, { waiting }]) => sum + waiting, this.#main.waiting);
   }
@@ -43,7 +46,7 @@ export class Apis implements RequestServer {
     return this.#main.notFound(path);
   }
 
-  /** Answers a request of another server; never throws and never rejects. */
+  /** Serves a request from another server. Never throws or rejects. */
   handle(request: ApiRequest): WireResponse | Promise<WireResponse> {
     for (const [prefix, pipeline] of this.#others)
       if (request.path.startsWith(`${prefix}/`)) return pipeline.handle(withoutPrefix(request, prefix));

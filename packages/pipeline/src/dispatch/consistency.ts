@@ -7,86 +7,86 @@ import type { LeaderCalls } from "./leader-calls.js";
 import type { ConsistencyMode } from "../messages/parsed-request.js";
 import { NOT_LEADER_HEADER, textResponse } from "../messages/response.js";
 
-/** How long to wait before it is looked again whether there is a leader. */
+/** The delay between attempts to reach a leader. */
 const RETRY_MS = 20;
 
-/** What is to be done with a request: served here, or answered with what the leader said. */
-export type Verdict = "local" | ApiResponse;
+/** Either "local", to serve the request on this server, or the leader's response to the forwarded request. */
+export type Decision = "local" | ApiResponse;
 
 export interface ConsistencyOptions {
   readonly raft: Raft;
   readonly calls: LeaderCalls;
   readonly clock: Clock;
-  /** How long a request waits for a leader to be there. */
+  /** How long a request waits for a leader to be elected. */
   readonly leaderWaitMs: number;
 }
 
 /**
- * Decides where a request is served so that it gets the consistency that it asked for. Requests that find no leader wait for one,
- * for a bounded time: an election takes less than a second, and clients should not notice.
+ * Decides where a request is served, so that it gets the consistency that it requested. Without a leader, requests wait
+ * for a bounded time: an election takes less than a second, and clients should not notice it.
  */
 export class Consistency {
   readonly #options: ConsistencyOptions;
-  /** The verdict for the consistent reads of this turn. Raft has not been asked for it yet. */
-  #sharedVerdict: Promise<Verdict> | undefined;
+  /** Shared by the consistent reads of this event-loop iteration. Its read index has not been requested yet. */
+  #sharedDecision: Promise<Decision> | undefined;
 
   constructor(options: ConsistencyOptions) {
     this.#options = options;
   }
 
-  /** This server may answer default reads at once: it leads, and nobody else can. */
-  get leads(): boolean {
+  /** Whether this server is the leader and holds the lease, and so may serve default reads at once. */
+  get hasLeaderLease(): boolean {
     const { raft } = this.#options;
     return raft.isLeader() && raft.hasLease();
   }
 
-  /** For a read that is not stale. `clientSignal` is watched by those that may wait long. */
-  forRead(mode: ConsistencyMode, request: ApiRequest, clientSignal: AbortSignal | undefined): Promise<Verdict> {
+  /** Routes a read that is not stale. `clientSignal` is given for blocking queries. */
+  forRead(mode: ConsistencyMode, request: ApiRequest, clientSignal: AbortSignal | undefined): Promise<Decision> {
     if (mode !== "consistent" || request.forwarded) return this.#decideRead(mode, request, clientSignal);
-    // Raft is asked after the last sharer has arrived, so each sees every write that was acknowledged before it.
-    return (this.#sharedVerdict ??= yieldToEventLoop().then(() => {
-      this.#sharedVerdict = undefined;
+    // The read index is requested after the last of these reads has arrived, so each sees all earlier writes.
+    return (this.#sharedDecision ??= yieldToEventLoop().then(() => {
+      this.#sharedDecision = undefined;
       return this.#decideRead(mode, request, undefined);
     }));
   }
 
-  #decideRead(mode: ConsistencyMode, request: ApiRequest, clientSignal: AbortSignal | undefined): Promise<Verdict> {
+  #decideRead(mode: ConsistencyMode, request: ApiRequest, clientSignal: AbortSignal | undefined): Promise<Decision> {
     const { raft } = this.#options;
     return this.#untilLeader(request, async (remainingMs) => {
       if (mode === "consistent" || raft.isLeader()) {
-        await this.#within(raft.readIndex(), remainingMs);
-        // A default read is answered by the leader; whoever lost that meanwhile asks the next one.
+        await this.#withTimeout(raft.readIndex(), remainingMs);
+        // Only the leader serves a default read. If this server has lost leadership meanwhile, retry.
         return mode === "consistent" || raft.isLeader() ? "local" : undefined;
       }
-      return this.#askLeader(request, false, clientSignal);
+      return this.#forwardToLeader(request, false, clientSignal);
     });
   }
 
   /**
-   * For a write. A leader without a lease confirms that it leads and has applied everything that was acknowledged before, so that
-   * the handler checks the request against the state as it is.
+   * Routes a write. A leader without a lease first confirms its leadership and applies all acknowledged entries, so
+   * that the handler validates the request against the current state.
    */
-  forWrite(request: ApiRequest): Promise<Verdict> {
+  forWrite(request: ApiRequest): Promise<Decision> {
     const { raft } = this.#options;
     return this.#untilLeader(request, async (remainingMs) => {
-      if (!raft.isLeader()) return this.#askLeader(request, true, undefined);
-      if (!raft.hasLease()) await this.#within(raft.readIndex(), remainingMs);
+      if (!raft.isLeader()) return this.#forwardToLeader(request, true, undefined);
+      if (!raft.hasLease()) await this.#withTimeout(raft.readIndex(), remainingMs);
       return raft.isLeader() ? "local" : undefined;
     });
   }
 
-  /** Tries until there is a verdict; errors that say no more than "not now" are not the client's. */
+  /** Retries `attempt` until it decides or the wait for a leader times out. Transient errors are not passed on. */
   async #untilLeader(
     request: ApiRequest,
-    attempt: (remainingMs: number) => Promise<Verdict | undefined>,
-  ): Promise<Verdict> {
+    attempt: (remainingMs: number) => Promise<Decision | undefined>,
+  ): Promise<Decision> {
     const { raft, clock, leaderWaitMs } = this.#options;
     const deadlineMs = clock.monotonicMs() + leaderWaitMs;
     for (;;) {
       if (request.forwarded && !raft.isLeader()) return notLeaderResponse();
       try {
-        const verdict = await attempt(Math.max(1, deadlineMs - clock.monotonicMs()));
-        if (verdict !== undefined) return verdict;
+        const decision = await attempt(Math.max(1, deadlineMs - clock.monotonicMs()));
+        if (decision !== undefined) return decision;
       } catch (error) {
         if (!isTransient(error)) throw error;
       }
@@ -95,14 +95,18 @@ export class Consistency {
     }
   }
 
-  async #askLeader(request: ApiRequest, write: boolean, signal: AbortSignal | undefined): Promise<Verdict | undefined> {
+  async #forwardToLeader(
+    request: ApiRequest,
+    write: boolean,
+    signal: AbortSignal | undefined,
+  ): Promise<Decision | undefined> {
     const { raft, calls } = this.#options;
     if (raft.leaderId() === 0) return undefined;
     const response = await calls.call(request, write, signal);
     return NOT_LEADER_HEADER in response.headers ? undefined : response;
   }
 
-  #within(promise: Promise<void>, timeoutMs: number): Promise<void> {
+  #withTimeout(promise: Promise<void>, timeoutMs: number): Promise<void> {
     return new Promise((resolve, reject) => {
       const timer = this.#options.clock.after(timeoutMs, () => reject(httpErrors.noLeader()), true);
       void promise.then(resolve, reject).then(() => timer.clear());
@@ -110,13 +114,13 @@ export class Consistency {
   }
 }
 
-/** Said to a server that took this one for the leader. */
+/** The response to a server that forwarded a request here, but this server is not the leader. */
 function notLeaderResponse(): ApiResponse {
   const { status, message } = httpErrors.noLeader();
   return textResponse(status, message, { [NOT_LEADER_HEADER]: "true" });
 }
 
-/** Nothing was done, and another moment or server may do it. */
+/** Whether the request had no effect, and can be retried later or on another server. */
 export function isTransient(error: unknown): boolean {
   return error instanceof SteppeError && (error.code === "noLeader" || error.code === "notSent");
 }

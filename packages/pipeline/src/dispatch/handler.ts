@@ -10,18 +10,19 @@ import type { ParsedRequest } from "../messages/parsed-request.js";
 import type { PipelineContext } from "./pipeline-context.js";
 
 /**
- * What a read handler found. The pipeline adds the index and consistency headers, waits for changes (it records what the
- * handler read from the view), serializes and compresses.
+ * The result of a read handler. The pipeline adds the index and consistency headers, implements blocking (it records
+ * what the handler read from the view), serializes and compresses.
  *
- * - `data`: a value made for this request; serialized anew every time.
- * - `row`: a row of the state (or a part of one). Its bytes are kept as long as the row lives; where the client must not see it
- *   as stored, `render` says what it sees, and must be one and the same function at every call (the bytes are kept per function).
- * - `rows`: the same for a list of rows.
- * - `missing`: 404 with this text, with the index and consistency headers, and blocking works.
- * - `bytes`: what is stored is no JSON; it goes out as it is.
- * - `changes`: what is new in a list; the pipeline finds it by itself.
+ * - `data`: a value built for this request. It is serialized every time.
+ * - `row`: a row of the state, or a part of one. Its JSON is cached for as long as the row lives. `render` converts it
+ *   to the client's view, and must be the same function on every call, because it is part of the cache key.
+ * - `rows`: a list of rows, each converted by `render`.
+ * - `missing`: a 404 with this text. It has the index and consistency headers, and supports blocking.
+ * - `bytes`: a body that is not JSON.
+ * - `changes`: the response to `?changes`, which the pipeline computes itself.
  *
- * `index` is the `X-Nomad-Index`: an object's ModifyIndex, `view.tableIndex(...)` for a collection and for what is missing.
+ * `index` becomes `X-Nomad-Index`: an object's ModifyIndex, or `view.tableIndex(...)` for a collection or a missing
+ * object.
  */
 export type ReadResult =
   | { readonly data: unknown; readonly index: number; readonly headers?: Readonly<Record<string, string>> }
@@ -36,23 +37,23 @@ export type ReadResult =
   | { readonly bytes: Buffer; readonly contentType: string; readonly index: number }
   | { readonly changes: ListChanges; readonly index: number };
 
-/** A list that the handler makes by itself, and that can tell what is new in it all the same. */
-export interface MadeList extends ChangingList {
-  /** Everything. */
+/** A list that the handler builds itself instead of returning a `ListSource`, and that still supports `?changes`. */
+export interface CustomList extends ChangingList {
+  /** Builds the whole list. */
   readonly whole: () => ReadResult;
 }
 
-/** Types such a list by its table. */
-export function madeList<T extends TableName>(
+/** Infers a custom list's row type from its table. */
+export function customList<T extends TableName>(
   list: ChangingList<RowOf<T>> & { readonly table: T; readonly whole: () => ReadResult },
-): MadeList {
-  return list as unknown as MadeList;
+): CustomList {
+  return list as unknown as CustomList;
 }
 
-/** What a write handler did. Without `data` the body is empty; without `index` there is no `X-Nomad-Index`. */
+/** The result of a write handler. Without `data` the body is empty, and without `index` there is no `X-Nomad-Index`. */
 export interface WriteResult {
   readonly data?: unknown;
-  /** In place of `data`: sent as plain text, unless `contentType` says otherwise. */
+  /** An alternative to `data`. It is sent as plain text, unless `contentType` is set. */
   readonly text?: string;
   readonly contentType?: string;
   readonly index?: number;
@@ -61,7 +62,7 @@ export interface WriteResult {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-/** What a local handler answers: JSON in `data`, or `text` or `bytes` with their `contentType`; none is an empty body. */
+/** The result of a local handler: JSON in `data`, or `text` or `bytes` with a `contentType`, or else an empty body. */
 export interface LocalResult {
   readonly data?: unknown;
   readonly text?: string;
@@ -72,7 +73,7 @@ export interface LocalResult {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-/** What a stream handler answers: pieces as they come, to the end of the request's signal or of the stream. */
+/** The result of a stream handler. The stream is sent until it ends or the client disconnects. */
 export interface StreamResult {
   readonly stream: Readable;
   readonly contentType: string;
@@ -82,12 +83,12 @@ export interface StreamResult {
 
 type ParamsOf<E extends Endpoint> = PathParams<E["path"]>;
 
-/** Errors are thrown: a SteppeError's `status` and `message` are the answer, as text. */
+/** Handlers throw errors. A `SteppeError` becomes a response with its `status` and its `message` as text. */
 export type ReadHandler<P extends string, C = PipelineContext> = (
   view: ReadView,
   request: ParsedRequest<P>,
   context: C,
-) => ReadResult | MadeList;
+) => ReadResult | CustomList;
 export type ListHandler<P extends string, C = PipelineContext> = (
   view: ReadView,
   request: ParsedRequest<P>,
@@ -106,7 +107,7 @@ export type StreamHandler<P extends string, C = PipelineContext> = (
   request: ParsedRequest<P>,
 ) => StreamResult | ApiResponse | Promise<StreamResult | ApiResponse>;
 
-/** The handler that an endpoint needs follows from its declaration. */
+/** The handler type that an endpoint's declaration requires. */
 export type HandlerOf<E extends Endpoint, C> = E extends { kind: "read"; list: object }
   ? ListHandler<ParamsOf<E>, C>
   : E extends { kind: "read" }
@@ -117,10 +118,10 @@ export type HandlerOf<E extends Endpoint, C> = E extends { kind: "read"; list: o
         ? LocalHandler<ParamsOf<E>, C>
         : StreamHandler<ParamsOf<E>, C>;
 
-/** One handler for each endpoint of a table, all with the same context: a missing one does not compile. */
+/** One handler for each endpoint of a table, all with the same context. A missing one is a compile error. */
 export type HandlersWith<T extends Readonly<Record<string, Endpoint>>, C> = {
   readonly [N in keyof T as T[N] extends { kind: "unsupported" } ? never : N]: HandlerOf<T[N], C>;
 };
 
-/** Handlers by their endpoints' names, whatever the table: which kind one is follows from its endpoint. */
+/** The handlers of any table, by endpoint name. The endpoint's `kind` determines a handler's type. */
 export type AnyHandlers = Readonly<Record<string, unknown>>;

@@ -7,14 +7,14 @@ import { type ApiRequest, type ApiResponse, withChanges } from "../messages/api-
 import { httpErrors } from "../errors.js";
 
 /**
- * Asks the leader over the servers' RPC. Rejects with code `notSent` when the request never left this server; with anything else
- * it may have been worked on. Aborting the request's signal gives it up.
+ * Sends a request to the leader over RPC. It rejects with `notSent` if the request never left this server. After any
+ * other error, the leader may have processed it. Aborting the request's signal cancels the call.
  */
 export type CallLeader = (request: ApiRequest) => Promise<ApiResponse>;
 
-/** How often the leader that was asked is compared with the one that there is. */
-const LOOK_MS = 100;
-/** How long a write's answer may still come from a server that leads no more. */
+/** How often pending calls are checked for a change of leader. */
+const LEADER_CHECK_MS = 100;
+/** How long to keep waiting for a write's response from a deposed leader. */
 const WRITE_GRACE_MS = 3000;
 const SPARE_CONTROLLERS_MAX = 256;
 
@@ -22,17 +22,19 @@ interface Call {
   readonly leaderId: number;
   readonly write: boolean;
   readonly giveUp: () => void;
-  /** When it was seen that another one leads. */
+  /** When this server noticed that the leader had changed. */
   deposedAtMs: number | undefined;
 }
 
-/** Calls to the leader that end when it is the leader no more: a partitioned leader does not hold back those who asked it. */
+/**
+ * Calls to the leader that are abandoned when the leader changes, so that a partitioned leader cannot block clients.
+ */
 export class LeaderCalls {
   readonly #callLeader: CallLeader;
   readonly #raft: Raft;
   readonly #clock: Clock;
   readonly #calls = new Set<Call>();
-  /** Controllers of calls that were answered whole, and so never aborted. A new one costs a tenth of a forwarded read. */
+  /** A pool of the never-aborted controllers of completed calls. Creating one costs a tenth of a forwarded read. */
   readonly #spareControllers: AbortController[] = [];
   #timer: Timer | undefined;
 
@@ -43,8 +45,8 @@ export class LeaderCalls {
   }
 
   /**
-   * @throws `notSent` when it may be asked again; `canceled` when the client has gone; for a write anything else means that it may
-   * have been done
+   * @throws `notSent` if a retry is safe, `canceled` if the client has disconnected, or `unknownOutcome` for a write
+   * that may have been applied
    */
   call(request: ApiRequest, write: boolean, clientSignal: AbortSignal | undefined): Promise<ApiResponse> {
     return new Promise((resolve, reject) => {
@@ -52,7 +54,7 @@ export class LeaderCalls {
       const finish = (settle: () => void): void => {
         if (!this.#calls.delete(call)) return;
         clientSignal?.removeEventListener("abort", cancel);
-        if (this.#calls.size === 0) this.#stopLooking();
+        if (this.#calls.size === 0) this.#stopChecking();
         settle();
       };
       const giveUp = (): void => {
@@ -67,12 +69,12 @@ export class LeaderCalls {
       this.#calls.add(call);
       if (clientSignal?.aborted === true) return cancel();
       clientSignal?.addEventListener("abort", cancel);
-      this.#startLooking();
-      // With a signal of ours: the client's is made only for those who wait long.
+      this.#startChecking();
+      // Use our own signal, because the client's is created only for blocking queries.
       this.#callLeader(withChanges(request, { signal: controller.signal, forwarded: true })).then(
         (response) =>
           finish(() => {
-            // A stream still listens to its signal.
+            // The controller of a streamed response cannot be reused, because the stream still listens to its signal.
             if (!(response.body instanceof Readable) && this.#spareControllers.length < SPARE_CONTROLLERS_MAX)
               this.#spareControllers.push(controller);
             resolve(response);
@@ -82,16 +84,16 @@ export class LeaderCalls {
     });
   }
 
-  #startLooking(): void {
-    this.#timer ??= this.#clock.every(LOOK_MS, () => this.#look(), true);
+  #startChecking(): void {
+    this.#timer ??= this.#clock.every(LEADER_CHECK_MS, () => this.#checkLeader(), true);
   }
 
-  #stopLooking(): void {
+  #stopChecking(): void {
     this.#timer?.clear();
     this.#timer = undefined;
   }
 
-  #look(): void {
+  #checkLeader(): void {
     const leaderId = this.#raft.leaderId();
     const now = this.#clock.monotonicMs();
     for (const call of this.#calls) {
@@ -104,6 +106,6 @@ export class LeaderCalls {
 
 function failure(error: unknown, write: boolean): SteppeError {
   if (error instanceof SteppeError && error.code === "notSent") return error;
-  // A read changes nothing: it is asked again, whatever became of it.
+  // A read has no effect, so it is always safe to retry.
   return write ? httpErrors.unknownOutcome({}, error) : httpErrors.notSent({}, errorMessage(error));
 }

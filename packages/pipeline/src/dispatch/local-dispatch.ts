@@ -14,8 +14,8 @@ export type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 
 const NO_TOKEN = { "x-nomad-token": undefined, authorization: undefined, "sec-websocket-protocol": undefined };
 
-/** Stands for the caller until it is known; may do nothing. */
-const NOBODY_YET: Identity = {
+/** The identity of a request before authentication. It has no permissions. */
+const UNAUTHENTICATED: Identity = {
   key: "",
   caller: "",
   management: false,
@@ -29,14 +29,14 @@ const NOBODY_YET: Identity = {
   knowsNamespace: () => false,
 };
 
-/** The endpoint that a request's method and path lead to. */
+/** The endpoint that a request's method and path match. */
 export interface Route {
   readonly name: string;
   readonly endpoint: Endpoint;
   readonly params: Readonly<Record<string, string>>;
 }
 
-/** What is asked of an endpoint, before anybody knows who asks. */
+/** Builds the parsed request, without identity and body. */
 export function parseRequest(
   source: ApiRequest,
   target: Route,
@@ -54,7 +54,7 @@ export function parseRequest(
     mode: parseMode(query),
     body: undefined,
     rawBody: undefined,
-    identity: NOBODY_YET,
+    identity: UNAUTHENTICATED,
     header: (header) => source.header(header),
     remoteAddress: source.remoteAddress,
     source,
@@ -62,31 +62,31 @@ export function parseRequest(
 }
 
 /**
- * Finds out who asks, and whether that one may. Done by the agent that answers: another one, which only passes the request on, may not
- * have heard of the token yet, or be of another region with other tokens.
+ * Authenticates and authorizes a request. This runs on the agent that serves it, because an agent that only forwards it
+ * may not have replicated the token yet, or may be in a region with other tokens.
  */
-export function admit(access: AccessControl, request: Mutable<ParsedRequest>): void | Promise<void> {
+export function checkAccess(access: AccessControl, request: Mutable<ParsedRequest>): void | Promise<void> {
   const { source, endpoint } = request;
-  const asked = endpoint.anonymous === true ? withChanges(source, { headers: NO_TOKEN }) : source;
-  const identity = access.authenticate(asked);
-  if (identity instanceof Promise) return identity.then((who) => authorize(access, request, who));
+  const toAuthenticate = endpoint.anonymous === true ? withChanges(source, { headers: NO_TOKEN }) : source;
+  const identity = access.authenticate(toAuthenticate);
+  if (identity instanceof Promise) return identity.then((resolved) => authorize(access, request, resolved));
   authorize(access, request, identity);
 }
 
-/** @throws 403 unless the identity may; the request is its from here on */
+/** Sets the request's identity. @throws 403 if it lacks the endpoint's capability */
 function authorize(access: AccessControl, request: Mutable<ParsedRequest>, identity: Identity): void {
   request.identity = identity;
   access.authorize(identity, request.endpoint, request.namespace, request.params);
 }
 
-/** Reads the body into the request as the endpoint wants it. @throws 400 */
+/** Stores the body in the request, parsed as the endpoint declares. @throws 400 */
 export function setBody(request: Mutable<ParsedRequest>, body: Buffer | undefined): void {
   const { endpoint } = request;
   const empty = body === undefined || body.length === 0;
   if (endpoint.body === undefined) return;
   request.rawBody = empty ? undefined : body;
   if (endpoint.body === "raw") return;
-  // The pipeline has parsed it already if it can name the target.
+  // The pipeline has already parsed a body that can name the request's target.
   if (!empty) request.body ??= parseJsonBody(body);
   else if (endpoint.body === "required") throw httpErrors.emptyBody();
 }
@@ -94,17 +94,14 @@ export function setBody(request: Mutable<ParsedRequest>, body: Buffer | undefine
 export interface LocalDispatch {
   readonly access: AccessControl;
   readonly handlers: AnyHandlers;
-  /** What the handlers are given. */
+  /** The context that is passed to the handlers. */
   readonly context: unknown;
 }
 
-/** The road of what the agent that is asked answers by itself. */
-export function answerLocally(
-  road: LocalDispatch,
-  request: Mutable<ParsedRequest>,
-): ApiResponse | Promise<ApiResponse> {
-  const admitted = admit(road.access, request);
-  return admitted instanceof Promise ? admitted.then(() => withBody(road, request)) : withBody(road, request);
+/** Authorizes and serves a request that the receiving agent handles itself. */
+export function serveLocally(road: LocalDispatch, request: Mutable<ParsedRequest>): ApiResponse | Promise<ApiResponse> {
+  const checked = checkAccess(road.access, request);
+  return checked instanceof Promise ? checked.then(() => withBody(road, request)) : withBody(road, request);
 }
 
 function withBody(road: LocalDispatch, request: Mutable<ParsedRequest>): ApiResponse | Promise<ApiResponse> {

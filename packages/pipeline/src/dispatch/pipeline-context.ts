@@ -3,7 +3,7 @@ import type { StateStore } from "@steppe/state";
 
 import type { Propose, Raft } from "@steppe/peers";
 
-/** What the pipeline itself uses of the server. The handlers of an API are given the same object, and know more of it. */
+/** The part of the server context that the pipeline uses. Handlers receive the same object under a wider type. */
 export interface PipelineContext {
   readonly config: { readonly region: string };
   readonly state: StateStore;
@@ -12,11 +12,11 @@ export interface PipelineContext {
   readonly random: Random;
   readonly logger: Logger;
   readonly acl: { readonly authoritativeRegion: string };
-  /** Write handlers are given one of their own. */
+  /** Write handlers receive a wrapper that tracks their proposals. */
   readonly propose: Propose;
 }
 
-/** The authoritative region where that is another one, whose word this region follows; undefined where it follows nobody. */
+/** The authoritative region that this region replicates from, or undefined if there is none or it is this one. */
 export function followedRegion({ acl, config }: Pick<PipelineContext, "acl" | "config">): string | undefined {
   const { authoritativeRegion: region } = acl;
   return region === "" || region === config.region ? undefined : region;

@@ -20,8 +20,8 @@ import type { AnyHandlers, StreamHandler, WriteHandler, WriteResult } from "./ha
 import { parseJsonBody } from "../messages/json-body.js";
 import { type CallLeader, LeaderCalls } from "./leader-calls.js";
 import {
-  admit,
-  answerLocally,
+  checkAccess,
+  serveLocally,
   type LocalDispatch,
   type Mutable,
   parseRequest,
@@ -56,15 +56,15 @@ export interface PipelineOptions {
   readonly callLeader: CallLeader;
   /** Sends a request to another region. */
   readonly forwardToRegion: (request: ApiRequest, region: string) => Promise<ApiResponse>;
-  /** Default: everybody may do everything. */
+  /** Default: everything is allowed. */
   readonly access?: AccessControl;
   /** How long a request waits for a leader to be elected; default 5 s. */
   readonly leaderWaitMs?: number;
 }
 
 /**
- * The one road of every request, whatever it came over: parse, authenticate, region, leader, authorize, validate, handler. What this
- * server can answer at once is answered without a promise.
+ * The path of every request, on any transport: parse, forward to the region and the leader, authenticate, authorize,
+ * validate, and call the handler. A response that is available at once is returned without a promise.
  */
 export class Pipeline implements RequestServer {
   readonly #context: PipelineContext;
@@ -99,24 +99,24 @@ export class Pipeline implements RequestServer {
     return match && ((request) => this.serve(request, match));
   }
 
-  /** What a path leads to; undefined where there is nothing. */
+  /** Matches a path against the endpoint table. */
   match(path: string): Match | undefined {
     return this.#router.match(path);
   }
 
-  /** The answer to a path that leads nowhere. */
+  /** The response to an unknown path. */
   notFound(path: string): ApiResponse {
     return this.#dialect.notFound(path);
   }
 
-  /** Answers a request of another server; never throws and never rejects. */
+  /** Serves a request from another server. Never throws or rejects. */
   handle(request: ApiRequest): WireResponse | Promise<WireResponse> {
     const match = this.#router.match(request.path);
     const response = match === undefined ? this.notFound(request.path) : this.serve(request, match);
     return response instanceof Promise ? response.then(toWireResponse) : toWireResponse(response);
   }
 
-  /** Answers a request whose path has been matched; never throws and never rejects. */
+  /** Serves a request whose path has been matched. Never throws or rejects. */
   serve(request: ApiRequest, match: Match): ApiResponse | Promise<ApiResponse> {
     try {
       const target = match.route.methods.get(request.method);
@@ -154,9 +154,9 @@ export class Pipeline implements RequestServer {
     const { endpoint } = route;
     const { region } = this.#context.config;
     const inQuery = query.get(this.#dialect.regionParameter);
-    const asked = resolved?.region ?? inQuery;
-    if (asked !== undefined && asked !== "" && asked !== region && endpoint.regional !== false)
-      return this.#options.forwardToRegion(asked === inQuery ? source : this.#withoutRegion(source), asked);
+    const requested = resolved?.region ?? inQuery;
+    if (requested !== undefined && requested !== "" && requested !== region && endpoint.regional !== false)
+      return this.#options.forwardToRegion(requested === inQuery ? source : this.#withoutRegion(source), requested);
     const followed = endpoint.authoritative === true ? followedRegion(this.#context) : undefined;
     if (followed !== undefined) return this.#options.forwardToRegion(this.#withoutRegion(source), followed);
     const request = parseRequest(source, route, this.#dialect, region);
@@ -171,7 +171,7 @@ export class Pipeline implements RequestServer {
       case "write":
         return this.#write(request);
       case "local":
-        return answerLocally(this.#road, request);
+        return serveLocally(this.#road, request);
       case "stream":
         return this.#stream(request);
       case "unsupported":
@@ -179,41 +179,45 @@ export class Pipeline implements RequestServer {
     }
   }
 
-  /** The request for whichever region gets it: the one that was asked for would get it back from the one that has the say. */
+  /**
+   * Removes the region parameter. Otherwise the region that receives the request would forward it again to the one that
+   * the parameter names.
+   */
   #withoutRegion(source: ApiRequest): ApiRequest {
     const text = withoutParameters(source.query.text, [this.#dialect.regionParameter]);
     return text === source.query.text ? source : withChanges(source, { query: new Query(text) });
   }
 
   #read(request: Mutable<ParsedRequest>): ApiResponse | Promise<ApiResponse> {
-    if (request.endpoint.body === undefined) return this.#readAnywhere(request);
+    if (request.endpoint.body === undefined) return this.#routeRead(request);
     const { source } = request;
     return source.readBody().then((body) => {
       if (body !== source.body) request.source = withChanges(source, { body });
       setBody(request, body);
-      return this.#readAnywhere(request);
+      return this.#routeRead(request);
     });
   }
 
-  #readAnywhere(request: Mutable<ParsedRequest>): ApiResponse | Promise<ApiResponse> {
+  #routeRead(request: Mutable<ParsedRequest>): ApiResponse | Promise<ApiResponse> {
     const wait = request.endpoint.blocking === true ? parseWait(request.query) : undefined;
-    if (request.mode === "stale") return this.#readHere(request, wait, staleMeta(this.#context.raft));
-    if (request.mode === "default" && this.#consistency.leads) return this.#readHere(request, wait, CURRENT);
-    return this.#readElsewhere(request, wait);
+    if (request.mode === "stale") return this.#readLocally(request, wait, staleMeta(this.#context.raft));
+    if (request.mode === "default" && this.#consistency.hasLeaderLease)
+      return this.#readLocally(request, wait, CURRENT);
+    return this.#readViaLeader(request, wait);
   }
 
-  #readHere(
+  #readLocally(
     request: Mutable<ParsedRequest>,
     wait: WaitSpec | undefined,
     meta: ReadMeta,
   ): ApiResponse | Promise<ApiResponse> {
-    const admitted = admit(this.#access, request);
-    return admitted instanceof Promise
-      ? admitted.then(() => this.#readAdmitted(request, wait, meta))
-      : this.#readAdmitted(request, wait, meta);
+    const checked = checkAccess(this.#access, request);
+    return checked instanceof Promise
+      ? checked.then(() => this.#readAuthorized(request, wait, meta))
+      : this.#readAuthorized(request, wait, meta);
   }
 
-  #readAdmitted(
+  #readAuthorized(
     request: Mutable<ParsedRequest>,
     wait: WaitSpec | undefined,
     meta: ReadMeta,
@@ -223,47 +227,49 @@ export class Pipeline implements RequestServer {
     if (!(found instanceof Promise)) return this.#reads.respond(request, found, meta);
     const { key } = request.identity;
     return found.then(async (waitedFor) => {
-      // Who waited for minutes may have lost the right to know meanwhile, or a part of it.
-      await admit(this.#access, request);
+      // Authorize again: the caller's permissions may have changed during a wait of minutes.
+      await checkAccess(this.#access, request);
       const later = request.identity.key === key ? waitedFor : this.#reads.find(request);
       if (request.mode === "stale") return this.#reads.respond(request, later, staleMeta(this.#context.raft));
-      // Much may have happened meanwhile: whoever leads no more must not answer as if it did.
-      if (request.mode === "default" && !this.#consistency.leads)
-        return this.#readElsewhere(answeredNow(request), undefined);
+      // A server that has lost leadership during the wait must not respond as the leader.
+      if (request.mode === "default" && !this.#consistency.hasLeaderLease)
+        return this.#readViaLeader(withoutWait(request), undefined);
       return this.#reads.respond(request, later, meta);
     });
   }
 
-  async #readElsewhere(request: Mutable<ParsedRequest>, wait: WaitSpec | undefined): Promise<ApiResponse> {
+  async #readViaLeader(request: Mutable<ParsedRequest>, wait: WaitSpec | undefined): Promise<ApiResponse> {
     const { source, mode } = request;
-    // The client's signal is made only where it matters: those who do not wait are answered soon.
+    // Create the client's signal only for blocking queries. Other reads finish soon anyway.
     const signal = wait === undefined ? undefined : source.signal;
-    const verdict = await this.#consistency.forRead(mode, source, signal);
-    return verdict === "local" ? this.#readHere(request, wait, mode === "consistent" ? CONFIRMED : CURRENT) : verdict;
+    const decision = await this.#consistency.forRead(mode, source, signal);
+    return decision === "local"
+      ? this.#readLocally(request, wait, mode === "consistent" ? CONFIRMED : CURRENT)
+      : decision;
   }
 
   async #write(request: Mutable<ParsedRequest>): Promise<ApiResponse> {
     const { source } = request;
     const body = await source.readBody();
-    const passedOn = body === source.body ? source : withChanges(source, { body, signal: undefined });
+    const forwardable = body === source.body ? source : withChanges(source, { body, signal: undefined });
     for (;;) {
-      const verdict = this.#consistency.leads ? "local" : await this.#consistency.forWrite(passedOn);
-      if (verdict !== "local") return verdict;
-      const admitted = admit(this.#access, request);
-      if (admitted !== undefined) await admitted;
+      const decision = this.#consistency.hasLeaderLease ? "local" : await this.#consistency.forWrite(forwardable);
+      if (decision !== "local") return decision;
+      const checked = checkAccess(this.#access, request);
+      if (checked !== undefined) await checked;
       setBody(request, body);
       const scope = { proposed: false };
       try {
         return await this.#runWrite(request, scope);
       } catch (error) {
-        // Leadership went between the check and the proposal, and nothing was put into the log.
+        // Retry only if leadership was lost between the check and the proposal, and nothing reached the log.
         if (scope.proposed || !isTransient(error)) throw error;
       }
     }
   }
 
   async #runWrite(request: ParsedRequest, scope: { proposed: boolean }): Promise<ApiResponse> {
-    const context = { ...this.#context, propose: noting(this.#context.propose, scope) };
+    const context = { ...this.#context, propose: trackProposal(this.#context.propose, scope) };
     const handler = this.#options.handlers[request.name] as WriteHandler<string>;
     const {
       data,
@@ -284,35 +290,35 @@ export class Pipeline implements RequestServer {
   }
 
   async #stream(request: Mutable<ParsedRequest>): Promise<ApiResponse> {
-    await admit(this.#access, request);
-    const standing = new RevalidatedIdentity(request.identity, () => this.#access.authenticate(request.source));
-    request.identity = standing;
+    await checkAccess(this.#access, request);
+    const identity = new RevalidatedIdentity(request.identity, () => this.#access.authenticate(request.source));
+    request.identity = identity;
     if (request.endpoint.body === "required" || request.endpoint.body === "optional")
       setBody(request, await request.source.readBody());
     const handler = this.#options.handlers[request.name] as StreamHandler<string>;
     const result = await handler(this.#context, request);
-    standing.begin();
-    const lasting = "stream" in result ? result.stream : lastingPart(request.source, result);
-    if (lasting !== undefined && this.#access !== openAccess) this.#endWithRights(lasting, standing, request);
+    identity.start();
+    const longLived = "stream" in result ? result.stream : longLivedPart(request.source, result);
+    if (longLived !== undefined && this.#access !== openAccess) this.#closeOnRevocation(longLived, identity, request);
     if (!("stream" in result)) return result;
     const headers = { Vary: "Accept-Encoding", "Content-Type": result.contentType, ...result.headers };
     return { status: result.status ?? 200, headers, body: result.stream };
   }
 
-  /** Who has lost the right to a stream or a terminal loses that as well. */
-  #endWithRights(lasting: Readable | Duplex, standing: RevalidatedIdentity, request: ParsedRequest): void {
-    const look = async (): Promise<void> => {
-      const holds = await standing.holds((present) =>
-        this.#access.authorize(present, request.endpoint, request.namespace, request.params),
+  /** Closes a stream or an exec session when its caller loses the permission for it. */
+  #closeOnRevocation(longLived: Readable | Duplex, identity: RevalidatedIdentity, request: ParsedRequest): void {
+    const check = async (): Promise<void> => {
+      const valid = await identity.isStillAuthorized((current) =>
+        this.#access.authorize(current, request.endpoint, request.namespace, request.params),
       );
-      if (!holds) lasting.destroy();
+      if (!valid) longLived.destroy();
     };
-    const timer = this.#context.clock.every(RIGHTS_CHECK_MS, () => void look(), true);
-    lasting.once("close", () => timer.clear());
+    const timer = this.#context.clock.every(PERMISSION_CHECK_MS, () => void check(), true);
+    longLived.once("close", () => timer.clear());
   }
 
   #failed(request: ApiRequest, error: unknown): ApiResponse {
-    // A broken invariant ends the process, rather than letting it go on with a state that is wrong.
+    // A broken invariant stops the process, rather than letting it continue with a corrupt state.
     if (error instanceof InvariantError)
       process.nextTick(() => {
         throw error;
@@ -325,24 +331,24 @@ export class Pipeline implements RequestServer {
   }
 }
 
-/** Whoever is told that there is too much to do should ask again, and not at once. */
+/** Adds Retry-After to 429 and 503 responses, so that clients back off. */
 function withRetryAfter(response: ApiResponse): ApiResponse {
   const { status, headers } = response;
   if ((status !== 429 && status !== 503) || headers["Retry-After"] !== undefined) return response;
   return { ...response, headers: { ...headers, "Retry-After": "1" } };
 }
 
-/** How soon a stream or a terminal ends whose reader has lost the right to it. */
-const RIGHTS_CHECK_MS = 1000;
+/** How often the permissions of an open stream or exec session are checked. */
+const PERMISSION_CHECK_MS = 1000;
 
-/** What of an answer goes on after it has begun: a body that comes in pieces, or a connection that somebody has taken over. */
-function lastingPart({ upgrade }: ApiRequest, answer: ApiResponse): Readable | Duplex | undefined {
-  if (answer === TAKEN_OVER) return upgrade?.socket;
-  return answer.body instanceof Readable ? answer.body : undefined;
+/** The long-lived part of a response: a streamed body, or a socket that the handler has taken over. */
+function longLivedPart({ upgrade }: ApiRequest, response: ApiResponse): Readable | Duplex | undefined {
+  if (response === TAKEN_OVER) return upgrade?.socket;
+  return response.body instanceof Readable ? response.body : undefined;
 }
 
-/** The `propose` of one request: it notes whether something may be in the log, after which the request is not tried again. */
-function noting(propose: PipelineContext["propose"], scope: { proposed: boolean }): PipelineContext["propose"] {
+/** Wraps one request's `propose` to record whether an entry may have reached the log. After that, no retry is safe. */
+function trackProposal(propose: PipelineContext["propose"], scope: { proposed: boolean }): PipelineContext["propose"] {
   return async (name, payload, options) => {
     try {
       const result = await propose(name, payload, options);
@@ -355,8 +361,8 @@ function noting(propose: PipelineContext["propose"], scope: { proposed: boolean 
   };
 }
 
-/** The request without its waiting, for those who have waited. */
-function answeredNow(request: ParsedRequest): Mutable<ParsedRequest> {
+/** The request without its blocking parameters, for forwarding it after it has already waited. */
+function withoutWait(request: ParsedRequest): Mutable<ParsedRequest> {
   const { source } = request;
   const query = new Query(withoutParameters(source.query.text, WAIT_PARAMETERS));
   return { ...request, query, source: withChanges(source, { query, body: request.rawBody, signal: undefined }) };

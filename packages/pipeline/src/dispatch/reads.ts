@@ -6,7 +6,7 @@ import type { ApiResponse } from "../messages/api-message.js";
 import { changesAfter, changingList, readChanges } from "../lists/changes.js";
 import { httpErrors } from "../errors.js";
 import type { Dialect } from "../messages/dialect.js";
-import type { AnyHandlers, ListHandler, MadeList, ReadHandler, ReadResult } from "./handler.js";
+import type { AnyHandlers, ListHandler, CustomList, ReadHandler, ReadResult } from "./handler.js";
 import type { ListBytes } from "../lists/list-cache.js";
 import { type ListBody, Lists } from "../lists/lists.js";
 import type { ListSource } from "../lists/list-source.js";
@@ -24,40 +24,40 @@ import {
   wantsPretty,
 } from "../messages/response.js";
 import { RowBodies, type RowBody } from "../lists/row-bodies.js";
-import { Turns } from "../event-loop-budget.js";
+import { EventLoopBudget } from "../event-loop-budget.js";
 import { WaitGroups } from "../blocking/wait-groups.js";
 import { WAIT_PARAMETERS, type WaitSpec } from "../blocking/wait-spec.js";
 
-/** What a look at the state gave: enough to tell whether to wait, and to answer many. */
-export interface Found {
+/** The outcome of running a read handler. It decides whether to keep blocking, and is shared by equal requests. */
+export interface ReadOutcome {
   readonly index: number;
-  /** Set where the index does not say whether there is anything new for who asks. */
-  readonly isNews?: boolean;
+  /** For `?changes`: whether the response contains changes. The index alone does not show that. */
+  readonly hasChanges?: boolean;
   readonly result: ReadResult | undefined;
   readonly source: ListSource | undefined;
-  /** The JSON of a result that has no row of its own, once it was made. */
+  /** The cached JSON of a result that is not a single row. */
   json: Buffer | undefined;
 }
 
-/** Longer bodies are bytes, which need no conversion. */
+/** Longer bodies are sent as a Buffer instead of a string. */
 const TEXT_MAX_BYTES = 8 * 1024;
 
-/** Serves reads from this server's state; whether it may is decided elsewhere. */
+/** Serves reads from this server's state. The pipeline has already decided that this server may do so. */
 export class Reads {
   readonly #context: PipelineContext;
   readonly #handlers: AnyHandlers;
   readonly #dialect: Dialect;
   readonly #rows = new RowBodies();
-  readonly #turns: Turns;
+  readonly #budget: EventLoopBudget;
   readonly #lists: Lists;
-  readonly #waits: WaitGroups<Found>;
+  readonly #waits: WaitGroups<ReadOutcome>;
 
   constructor(context: PipelineContext, handlers: AnyHandlers, dialect: Dialect) {
     this.#context = context;
     this.#handlers = handlers;
     this.#dialect = dialect;
-    this.#turns = new Turns(context.clock);
-    this.#lists = new Lists(context.state, context.clock, this.#turns);
+    this.#budget = new EventLoopBudget(context.clock);
+    this.#lists = new Lists(context.state, context.clock, this.#budget);
     this.#waits = new WaitGroups(context.state, context.clock);
   }
 
@@ -66,41 +66,41 @@ export class Reads {
     return this.#waits.size;
   }
 
-  /** Looks at the state. */
-  find(request: ParsedRequest, view: ReadView = this.#context.state): Found {
+  /** Runs the request's handler on the state. */
+  find(request: ParsedRequest, view: ReadView = this.#context.state): ReadOutcome {
     const handler = this.#handlers[request.name] as ReadHandler<string> | ListHandler<string>;
-    const answer = handler(view, request, this.#context);
+    const handled = handler(view, request, this.#context);
     const after = changesAfter(request);
-    if (after === undefined) return this.#findAll(request, answer, view);
-    // Where everything is told as of this state, so is the index: from here on the client wants to know what is new.
+    if (after === undefined) return this.#findAll(request, handled, view);
+    // Use the state's index, not the table's: the response is complete up to it, and the next `?changes` starts there.
     const { index } = view;
     const list =
-      "whole" in answer
-        ? answer
-        : "table" in answer
-          ? changingList(this.#lists.shape(answer, request), view)
+      "whole" in handled
+        ? handled
+        : "table" in handled
+          ? changingList(this.#lists.shape(handled, request), view)
           : undefined;
     const isKnown = after > 0 && after <= index && list !== undefined;
     const changes = isKnown ? readChanges(list, after, request, view, this.#context.state) : undefined;
-    // A server that is behind what the client knows has nothing new for it; if the time is over all the same, it tells what it has.
-    if (changes === undefined) return { ...this.#findAll(request, answer, view), index, isNews: after <= index };
-    const isNews = changes.Written.length + changes.Removed.length > 0;
-    return { index, isNews, result: { changes, index }, source: undefined, json: undefined };
+    // A server that is behind the client has no changes for it. If the wait times out, it sends the list that it has.
+    if (changes === undefined) return { ...this.#findAll(request, handled, view), index, hasChanges: after <= index };
+    const hasChanges = changes.Written.length + changes.Removed.length > 0;
+    return { index, hasChanges, result: { changes, index }, source: undefined, json: undefined };
   }
 
-  #findAll(request: ParsedRequest, answer: ReadResult | MadeList | ListSource, view: ReadView): Found {
+  #findAll(request: ParsedRequest, handled: ReadResult | CustomList | ListSource, view: ReadView): ReadOutcome {
     if (request.endpoint.list === undefined) {
-      const result = "whole" in answer ? answer.whole() : (answer as ReadResult);
+      const result = "whole" in handled ? handled.whole() : (handled as ReadResult);
       return { index: result.index, result, source: undefined, json: undefined };
     }
-    const source = answer as ListSource;
+    const source = handled as ListSource;
     const index =
       source.join === undefined ? view.tableIndex(source.table) : view.tableIndex(source.table, source.join);
     return { index, result: undefined, source, json: undefined };
   }
 
-  /** Looks at the state until there is an index above the one that the client knows, or its time is over. */
-  wait(request: ParsedRequest, { minIndex, waitMs }: WaitSpec): Found | Promise<Found> {
+  /** Blocks until the result's index exceeds the client's, or until the timeout. */
+  wait(request: ParsedRequest, { minIndex, waitMs }: WaitSpec): ReadOutcome | Promise<ReadOutcome> {
     const jitterMs = (waitMs / 16) * this.#context.random.next();
     return this.#waits.wait({
       key: waitKey(request),
@@ -111,8 +111,8 @@ export class Reads {
     });
   }
 
-  /** The answer to what was found. */
-  respond(request: ParsedRequest, found: Found, meta: ReadMeta): ApiResponse | Promise<ApiResponse> {
+  /** Serializes the outcome of a read. */
+  respond(request: ParsedRequest, found: ReadOutcome, meta: ReadMeta): ApiResponse | Promise<ApiResponse> {
     const { source, result, index } = found;
     if (source !== undefined) {
       const body = this.#lists.read(source, request);
@@ -153,11 +153,11 @@ export class Reads {
       return gzip(Buffer.from(body.json)).then((bytes) => this.#gzipResponse(index, meta, (body.gzip = bytes), ""));
     }
     if (meta.mode === "stale") return this.#textResponse(index, meta, body);
-    // The usual answer is the same to the last byte for as long as the row lives: it is kept whole.
-    const kept = body.response as KeptResponse | undefined;
-    if (kept?.index === index && kept.meta === meta) return kept.response;
+    // The response to a plain read does not change while the row lives, so cache all of it.
+    const cached = body.response as CachedResponse | undefined;
+    if (cached?.index === index && cached.meta === meta) return cached.response;
     const response = this.#textResponse(index, meta, body);
-    body.response = { index, meta, response } satisfies KeptResponse;
+    body.response = { index, meta, response } satisfies CachedResponse;
     return response;
   }
 
@@ -201,7 +201,7 @@ export class Reads {
       : this.#gzipResponse(index, meta, bytes, nextToken);
   }
 
-  /** A short body goes out as text: in one write with the headers, which saves a tenth of the time. */
+  /** Sends a short body as a string, which Node writes together with the headers. That saves a tenth of the time. */
   #textResponse(index: number, meta: ReadMeta, { json, lengthBytes }: RowBody): ApiResponse {
     const headers = this.#dialect.readHeaders(index, meta, JSON_TYPE, lengthBytes, false, "");
     return { status: 200, headers, body: lengthBytes <= TEXT_MAX_BYTES ? json : Buffer.from(json) };
@@ -217,11 +217,11 @@ export class Reads {
     return { status: 200, headers, body };
   }
 
-  /** Prints a list for people, piece by piece: a long one must not hold up everybody else. */
+  /** Pretty-prints a list in time slices, so that a long one does not block the event loop. */
   async #prettyList(parts: readonly Buffer[]): Promise<Buffer> {
     const printed: string[] = [];
     for (const part of parts) {
-      if (this.#context.clock.monotonicMs() > this.#turns.untilMs()) await this.#turns.next();
+      if (this.#context.clock.monotonicMs() > this.#budget.untilMs()) await this.#budget.next();
       const text = JSON.stringify(JSON.parse(`[${part.toString()}]`), null, 4);
       printed.push(text.slice(2, -2));
     }
@@ -229,13 +229,13 @@ export class Reads {
   }
 }
 
-interface KeptResponse {
+interface CachedResponse {
   readonly index: number;
   readonly meta: ReadMeta;
   readonly response: ApiResponse;
 }
 
-/** The consistency mode that a query asks for. @throws 400 */
+/** The consistency mode that a query requests. @throws 400 */
 export function parseMode(query: Query): ConsistencyMode {
   if (query.text === "") return "default";
   const stale = query.flag("stale");
@@ -245,14 +245,14 @@ export function parseMode(query: Query): ConsistencyMode {
 }
 
 /**
- * Equal for requests whose answers are equal: everything but what the client knows and how long it waits. Who asks is part of it: who
- * joins those that wait gets what was found for them, and nobody looks again whether that one may know it.
+ * The key under which blocking queries share one evaluation: everything but `index` and `wait`. It includes the caller,
+ * because a request that joins a group gets the group's result without another permission check.
  */
 function waitKey(request: ParsedRequest): string {
   const { source, identity, rawBody } = request;
-  // What is new depends on what the client knows.
-  const left = changesAfter(request) === undefined ? WAIT_PARAMETERS : ["wait"];
-  const rest = withoutParameters(source.query.text, left);
+  // The response to `?changes` depends on the client's index, so that stays in the key.
+  const ignored = changesAfter(request) === undefined ? WAIT_PARAMETERS : ["wait"];
+  const rest = withoutParameters(source.query.text, ignored);
   const body = rawBody === undefined ? "" : rawBody.toString();
   const node = source.header(NODE_SECRET_HEADER) ?? "";
   return [source.path, rest, identity.key, identity.caller, node, body].join("\0");

@@ -2,102 +2,103 @@ import type { AclToken } from "@steppe/structs";
 
 import type { Identity, WorkloadClaims } from "../messages/access.js";
 
-type Question = (identity: Identity) => boolean;
+type PermissionCheck = (identity: Identity) => boolean;
 
 /**
- * Who has been let in for as long as a stream or a terminal lasts. Each question is put to what the caller is by now; those that were answered
- * with yes at the beginning can be put again, to end what somebody has lost the right to.
+ * The caller of a long-lived stream or exec session. Checks that succeed while the stream is set up are recorded, and
+ * `isStillAuthorized` repeats them, so that the stream can be closed when a permission is revoked. Later checks use the
+ * caller's current permissions.
  */
 export class RevalidatedIdentity implements Identity {
-  readonly #first: Identity;
-  readonly #present: () => Identity | Promise<Identity>;
-  readonly #granted: Question[] = [];
-  #begun = false;
+  readonly #initial: Identity;
+  readonly #current: () => Identity | Promise<Identity>;
+  readonly #granted: PermissionCheck[] = [];
+  #started = false;
 
-  /** `present` throws or rejects where the caller is nobody any more. */
-  constructor(first: Identity, present: () => Identity | Promise<Identity>) {
-    this.#first = first;
-    this.#present = present;
+  /** `current` authenticates the caller again. It throws or rejects if the token is no longer valid. */
+  constructor(initial: Identity, current: () => Identity | Promise<Identity>) {
+    this.#initial = initial;
+    this.#current = current;
   }
 
-  /** What is asked from now on is no condition for the whole. */
-  begin(): void {
-    this.#begun = true;
+  /** Ends the setup. Later checks are not recorded as conditions for keeping the stream open. */
+  start(): void {
+    this.#started = true;
   }
 
-  /** Whether the caller still may what it was let in for; `authorize` throws where it is not to be let in now. */
-  async holds(authorize: (present: Identity) => void): Promise<boolean> {
+  /** Whether the caller still passes `authorize` and all recorded checks. */
+  async isStillAuthorized(authorize: (current: Identity) => void): Promise<boolean> {
     try {
-      const present = await this.#present();
-      authorize(present);
-      return (!this.#first.management || present.management) && this.#granted.every((question) => question(present));
+      const current = await this.#current();
+      authorize(current);
+      return (!this.#initial.management || current.management) && this.#granted.every((check) => check(current));
     } catch {
       return false;
     }
   }
 
   get key(): string {
-    return this.#first.key;
+    return this.#initial.key;
   }
 
   get caller(): string {
-    return this.#first.caller;
+    return this.#initial.caller;
   }
 
   get management(): boolean {
-    return this.#first.management;
+    return this.#initial.management;
   }
 
   get token(): AclToken | undefined {
-    return this.#first.token;
+    return this.#initial.token;
   }
 
   get workload(): WorkloadClaims | undefined {
-    return this.#first.workload;
+    return this.#initial.workload;
   }
 
   get policies(): readonly string[] {
-    return this.#first.policies;
+    return this.#initial.policies;
   }
 
   allows(capability: string, namespace?: string): boolean {
-    return this.#ask((identity) => identity.allows(capability, namespace));
+    return this.#check((identity) => identity.allows(capability, namespace));
   }
 
   allowsEverywhere(capability: string): boolean {
-    return this.#ask((identity) => identity.allowsEverywhere(capability));
+    return this.#check((identity) => identity.allowsEverywhere(capability));
   }
 
   allowsVariable(operation: string, namespace: string, path?: string): boolean {
-    return this.#ask((identity) => identity.allowsVariable(operation, namespace, path));
+    return this.#check((identity) => identity.allowsVariable(operation, namespace, path));
   }
 
   allowsPool(operation: string, pool: string): boolean {
-    return this.#ask((identity) => identity.allowsPool(operation, pool));
+    return this.#check((identity) => identity.allowsPool(operation, pool));
   }
 
   allowsHostVolume(capability: string, volume: string): boolean {
-    return this.#ask((identity) => identity.allowsHostVolume(capability, volume));
+    return this.#check((identity) => identity.allowsHostVolume(capability, volume));
   }
 
   knowsNamespace(namespace: string): boolean {
-    return this.#ask((identity) => identity.knowsNamespace(namespace));
+    return this.#check((identity) => identity.knowsNamespace(namespace));
   }
 
-  #ask(question: Question): boolean {
-    const answer = this.#begun ? this.#askNow(question) : question(this.#first);
-    if (answer && !this.#begun) this.#granted.push(question);
-    return answer;
+  #check(check: PermissionCheck): boolean {
+    const allowed = this.#started ? this.#checkCurrent(check) : check(this.#initial);
+    if (allowed && !this.#started) this.#granted.push(check);
+    return allowed;
   }
 
-  /** Without waiting: whoever cannot be told at once has lost the right. */
-  #askNow(question: Question): boolean {
+  /** Checks the current identity synchronously. If that would have to be awaited, the check fails. */
+  #checkCurrent(check: PermissionCheck): boolean {
     try {
-      const present = this.#present();
-      if (!(present instanceof Promise)) return question(present);
-      present.catch(() => undefined);
+      const current = this.#current();
+      if (!(current instanceof Promise)) return check(current);
+      current.catch(() => undefined);
     } catch {
-      // Nobody any more.
+      // The token is no longer valid.
     }
     return false;
   }

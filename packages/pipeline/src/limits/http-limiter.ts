@@ -8,23 +8,23 @@ import type { Clock } from "@steppe/shared";
 import type { ApiResponse } from "../messages/api-message.js";
 import { textResponse } from "../messages/response.js";
 import { RequestRates } from "./request-rates.js";
-import { shownSecrets } from "./shown-secrets.js";
+import { requestSecrets } from "./request-secrets.js";
 
-/** Bounds on what one client may take of the HTTP API; 0 is no limit. */
+/** Per-client limits of the HTTP API. 0 means unlimited. */
 export interface HttpLimits {
   readonly connectionsPerClientMax: number;
   /** Requests per second from one address. */
   readonly requestsPerClient: number;
-  /** Requests per second with one token, from wherever. */
+  /** Requests per second with one token, from any address. */
   readonly requestsPerToken: number;
   readonly bodyBytesMax: number;
 }
 
-/** A connection too many may ask one thing, and learns why it is closed; one that asks nothing is closed all the same. */
+/** A connection above the limit gets a 429 for its first request. If it sends none, it is closed after this time. */
 const REFUSED_IDLE_MS = 5000;
 const CONNECTION_RETRY_S = 1;
 
-/** Applies the limits to one listener. One for each address and each token: a client cannot pass by changing only one of them. */
+/** Enforces the limits on one listener, per address and per token, so that changing only one of them evades nothing. */
 export class HttpLimiter {
   readonly #clock: Clock;
   readonly #clients: RequestRates;
@@ -41,7 +41,7 @@ export class HttpLimiter {
 
   /** Counts a server's connections from now on. */
   watch(server: Server): void {
-    // Those by TLS count once they are through the handshake, whose length has a limit of its own.
+    // TLS connections count after the handshake, which has its own timeout.
     const event = server instanceof HttpsServer ? "secureConnection" : "connection";
     server.prependListener(event, (socket: Socket) => {
       if (this.#connections.admit(socket)) return;
@@ -50,7 +50,7 @@ export class HttpLimiter {
     });
   }
 
-  /** The answer to a request that is one too many; undefined for one that may pass. */
+  /** The 429 response for a request above a limit, or undefined if the request may pass. */
   refuse(message: Pick<IncomingMessage, "socket" | "headers" | "url">): ApiResponse | undefined {
     if (this.#refused.has(message.socket)) {
       const text = "Too many connections from this address";
@@ -60,7 +60,7 @@ export class HttpLimiter {
     const nowMs = this.#clock.monotonicMs();
     let waitMs = this.#clients.limited ? this.#clients.take(message.socket.remoteAddress ?? "", nowMs) : 0;
     if (waitMs === 0 && this.#tokens.limited)
-      for (const secret of shownSecrets(message)) waitMs = Math.max(waitMs, this.#tokens.take(secret, nowMs));
+      for (const secret of requestSecrets(message)) waitMs = Math.max(waitMs, this.#tokens.take(secret, nowMs));
     if (waitMs === 0) return undefined;
     return textResponse(429, "Too many requests", { "Retry-After": String(Math.ceil(waitMs / 1000)) });
   }

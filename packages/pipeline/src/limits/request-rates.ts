@@ -1,22 +1,22 @@
-/** A bucket that a request takes one from, and that time fills. */
+/** A token bucket. */
 interface Bucket {
   tokens: number;
   filledMs: number;
 }
 
-/** Callers that are remembered. Beyond it all are forgotten at once: each then has a full bucket, and memory has a bound. */
+/** The maximum number of tracked callers. Beyond it, all buckets are reset, which bounds memory. */
 const BUCKETS_MAX = 65_536;
 
 /**
- * How many requests somebody may send: `perSecond` in the long run, and as many again at once (at least one). A request costs a look-up
- * in a map; only a caller's first makes anything new.
+ * A token-bucket rate limit per caller: `perSecond` on average, with a burst of the same size (at least one). A request
+ * costs one map lookup, and only a caller's first request allocates.
  */
 export class RequestRates {
   readonly #perMs: number;
   readonly #capacity: number;
   readonly #buckets = new Map<string, Bucket>();
 
-  /** `perSecond` 0 is no limit. */
+  /** A `perSecond` of 0 means unlimited. */
   constructor(perSecond: number) {
     this.#perMs = perSecond / 1000;
     this.#capacity = Math.max(1, perSecond);
@@ -26,7 +26,7 @@ export class RequestRates {
     return this.#perMs > 0;
   }
 
-  /** Takes one request of this caller: 0 where it may pass, else the milliseconds until the next one may. */
+  /** Counts a request. Returns 0 if it may pass, or else the milliseconds until the next one may. */
   take(caller: string, nowMs: number): number {
     const bucket = this.#buckets.get(caller);
     if (bucket === undefined) {

@@ -6,31 +6,31 @@ import type { AnyRow } from "./list-source.js";
 import type { ParsedRequest } from "../messages/parsed-request.js";
 import { parseWait } from "../blocking/wait-spec.js";
 
-/** A list as one that can tell what is new in it: rows of one table, and what of other tables they show. */
+/** A list that supports `?changes`. Its entries are the rows of one table, possibly with data from other tables. */
 export interface ChangingList<Row = AnyRow> {
   readonly table: TableName;
-  /** Whether a row is in the list, or was while it looked like this. */
+  /** Whether this version of a row belongs to the list. */
   includes(row: Row): boolean;
-  /** What a client sees of it. */
+  /** The row as clients see it. */
   render(row: Row): unknown;
-  /** The last entry that may have changed what `includes` says of an unchanged row. Older clients get the whole list. */
+  /** The last index at which `includes` may have changed for an unchanged row. Clients before it get the whole list. */
   readonly redefinedAt?: number;
-  /** The tables whose rows go into entries of the list: for each row the keys of those. */
-  readonly shown?: { readonly [T in TableName]?: (row: never) => readonly string[] };
+  /** The other tables that contribute to entries. Each function returns the keys of the entries that a row affects. */
+  readonly dependsOn?: { readonly [T in TableName]?: (row: never) => readonly string[] };
 }
 
-/** The answer to `?changes`: rows as the list has them now, and the keys of those that have left it. */
+/** The response to `?changes`: the current version of changed rows, and the keys of rows that have left the list. */
 export interface ListChanges {
   readonly Written: readonly unknown[];
   readonly Removed: readonly Readonly<Record<string, unknown>>[];
 }
 
-/** With more changes the whole list is the quicker answer: it is kept, and made in slices. */
+/** With more changes than this, the whole list is cheaper, because it is cached and built in time slices. */
 const ROWS_MAX = 1000;
 
 /**
- * The index after which `?changes` wants to know what is new, 0 for a client that knows nothing yet; undefined where the request is an
- * ordinary one. Pages are: their rows come and go with those before them. @throws 400
+ * The index after which `?changes` requests changes, or 0 for a first request. Undefined for an ordinary request, and
+ * for a page, whose content also depends on the rows before it. @throws 400
  */
 export function changesAfter({ endpoint, query }: ParsedRequest): number | undefined {
   if (query.text === "" || endpoint.rowKey === undefined || !query.flag("changes")) return undefined;
@@ -38,7 +38,10 @@ export function changesAfter({ endpoint, query }: ParsedRequest): number | undef
   return parseWait(query)?.minIndex ?? 0;
 }
 
-/** What is new in a list after an index; undefined where only the whole list says it: too much has changed, or who may see what. */
+/**
+ * The changes to a list after an index. Undefined if the client needs the whole list, because too much has changed or
+ * its permissions may have.
+ */
 export function readChanges(
   list: ChangingList,
   after: number,
@@ -46,19 +49,19 @@ export function readChanges(
   view: ReadView,
   state: StateStore,
 ): ListChanges | undefined {
-  if (Math.max(list.redefinedAt ?? 0, rightsIndex(view, request.identity)) > after) return undefined;
+  if (Math.max(list.redefinedAt ?? 0, permissionsIndex(view, request.identity)) > after) return undefined;
   const touched = new Map<string, AnyRow[]>();
   const touch = (key: string): AnyRow[] => {
     let rows = touched.get(key);
     if (rows === undefined) touched.set(key, (rows = []));
     return rows;
   };
-  for (const table of new Set([list.table, ...(Object.keys(list.shown ?? {}) as TableName[])])) {
-    // Whoever waits is woken by any change of these.
+  for (const table of new Set([list.table, ...(Object.keys(list.dependsOn ?? {}) as TableName[])])) {
+    // Reading the index adds the table to the watch set of a blocking query.
     view.tableIndex(table);
     const changes = state.changesSince(table, after);
     if (changes === undefined) return undefined;
-    const keysOf = list.shown?.[table] as ((row: AnyRow) => readonly string[]) | undefined;
+    const keysOf = list.dependsOn?.[table] as ((row: AnyRow) => readonly string[]) | undefined;
     for (const { key, before, after: now } of changes) {
       if (table === list.table) {
         const rows = touch(key);
@@ -68,11 +71,11 @@ export function readChanges(
     }
     if (touched.size > ROWS_MAX) return undefined;
   }
-  return sortOut(list, touched, view, request.endpoint.rowKey ?? []);
+  return classifyChanges(list, touched, view, request.endpoint.rowKey ?? []);
 }
 
-/** `touched`: what the rows were, each time that they changed. */
-function sortOut(
+/** Splits the changed keys into written and removed ones. `touched` has each row's earlier versions. */
+function classifyChanges(
   list: ChangingList,
   touched: ReadonlyMap<string, readonly AnyRow[]>,
   view: ReadView,
@@ -84,7 +87,7 @@ function sortOut(
     const row = view.get(list.table, key);
     if (row !== undefined && list.includes(row)) Written.push(list.render(row));
     else {
-      // At any time since: the list that the client has may be newer than the index that came with it.
+      // Check every earlier version, because the client's list may be newer than the index that came with it.
       const left = before.find((one) => wasIncluded(list, one));
       if (left !== undefined) Removed.push(Object.fromEntries(rowKey.map((name) => [name, left[name as never]])));
     }
@@ -92,7 +95,7 @@ function sortOut(
   return { Written, Removed };
 }
 
-/** A filter can fail on a row that is gone. That must not fail every later request for changes. */
+/** A filter can throw on an old version of a row. That must not fail every later request for changes. */
 function wasIncluded(list: ChangingList, row: AnyRow): boolean {
   try {
     return list.includes(row);
@@ -101,14 +104,17 @@ function wasIncluded(list: ChangingList, row: AnyRow): boolean {
   }
 }
 
-/** The last entry that may have changed what a caller sees. Who is told of it gets a new list, without what that one may not see any more. */
-function rightsIndex(view: ReadView, { management, token }: Identity): number {
+/**
+ * The last index at which the caller's permissions may have changed. A client before it gets the whole list, so that it
+ * drops the rows that it may no longer see.
+ */
+function permissionsIndex(view: ReadView, { management, token }: Identity): number {
   const own = token === undefined ? undefined : view.get("aclTokens", token.AccessorID);
-  // Also for a management token: it may just have become one.
+  // The token's own index counts for a management token too, because it may just have become one.
   return Math.max(own?.ModifyIndex ?? 0, management ? 0 : view.tableIndex("aclPolicies", "aclRoles"));
 }
 
-/** What a `ListSource` is for those who want to know what is new. */
+/** Adapts a `ListSource` to `?changes`. */
 export function changingList(shape: ListShape, view: ReadView): ChangingList {
   const { source } = shape;
   const { table, join } = source;
@@ -117,6 +123,6 @@ export function changingList(shape: ListShape, view: ReadView): ChangingList {
     table,
     includes: (row) => shape.contains(row),
     render: (row) => source.stub(row, shape.joinedRow(view, row)),
-    ...(join === undefined ? {} : { shown: { [join]: sameKey } }),
+    ...(join === undefined ? {} : { dependsOn: { [join]: sameKey } }),
   };
 }

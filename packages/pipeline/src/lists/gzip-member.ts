@@ -4,9 +4,9 @@ import zlib from "node:zlib";
 import { limitCompression } from "../messages/compression-limit.js";
 
 /**
- * One gzip member out of parts that were compressed apart, each once. Deflate's blocks follow each other without a header
- * between them, so parts can be put in a row if each ends on a byte boundary and none looks back into another: a full flush
- * at the end of each gives both. What is left is the sum over the whole text, which follows from the sums of the parts.
+ * Builds one gzip member from parts that were compressed separately, so that each part is compressed only once. Deflate
+ * blocks can be concatenated if each part ends on a byte boundary and has no back-references into another, and a full
+ * flush after each part ensures both. The CRC of the whole text is computed from the CRCs of the parts.
  */
 export interface DeflatedPart {
   /** Raw deflate blocks, none of them marked as the last. */
@@ -14,7 +14,7 @@ export interface DeflatedPart {
   readonly crc: number;
   /** Length of the text before compression, in bytes. */
   readonly lengthBytes: number;
-  /** x^(8 * lengthBytes) modulo the CRC's polynomial: what a sum is multiplied by when this part is appended. */
+  /** x^(8 * lengthBytes) modulo the CRC polynomial: the factor for the running CRC when this part is appended. */
   readonly shift: number;
 }
 
@@ -37,7 +37,7 @@ export async function deflatePartAsync(text: Buffer): Promise<DeflatedPart> {
   return describe(text, await limitCompression(() => deflateRaw(text, DEFLATE_OPTIONS)));
 }
 
-/** A part of a few bytes as a stored block: brackets and commas between the others. */
+/** A few bytes as an uncompressed (stored) block, for the brackets and commas between other parts. */
 export function storedPart(text: string): DeflatedPart {
   const bytes = Buffer.from(text);
   const header = Buffer.alloc(5);
@@ -46,7 +46,7 @@ export function storedPart(text: string): DeflatedPart {
   return describe(bytes, Buffer.concat([header, bytes]));
 }
 
-/** The member: header, parts, an empty last block, sum and length. */
+/** Assembles the member: header, parts, an empty final block, CRC and length. */
 export function joinParts(parts: readonly DeflatedPart[]): Buffer {
   let crc = 0;
   let lengthBytes = 0;
@@ -67,10 +67,10 @@ function describe(text: Buffer, deflated: Buffer): DeflatedPart {
   return { deflated, crc: zlib.crc32(text), lengthBytes: text.length, shift: shiftOf(text.length) };
 }
 
-/*
- * The sum of a text is a polynomial over GF(2) modulo P, its coefficients stored with the highest power in the lowest bit.
- * Appending n bytes multiplies the sum so far by x^(8n) and adds the sum of what was appended; the conditioning with ones
- * before and after cancels out. x^(8n) comes from squares, one for each bit of n. This is the method of zlib's crc32_combine.
+/**
+ * A CRC is a polynomial over GF(2) modulo P, stored with the highest power in the lowest bit. Appending n bytes
+ * multiplies the running CRC by x^(8n) and adds the CRC of those bytes; the initial and final inversions cancel out.
+ * x^(8n) is computed by repeated squaring. This is the method of zlib's crc32_combine.
  */
 const POLYNOMIAL = 0xedb88320;
 const ONE = 0x80000000;

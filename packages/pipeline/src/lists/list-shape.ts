@@ -3,24 +3,24 @@ import { type ReadView, type TableName, tables } from "@steppe/state";
 
 import type { AnyRow, ListSource } from "./list-source.js";
 
-/** The parts of a list request that say which rows it has, and in which order. */
+/** The parameters of a list request that determine its rows and their order. */
 export interface ListQuery {
-  /** `*` is all of them. */
+  /** `*` means all namespaces. */
   readonly namespace: string;
   readonly prefix: string;
   readonly filter: Filter | undefined;
   readonly reverse: boolean;
-  /** Rows that the caller may see in a list of all namespaces; undefined is all. */
+  /** In a list of all namespaces, selects those that the caller may see. Undefined if it may see all. */
   readonly visible: ((namespace: string) => boolean) | undefined;
-  /** Rows that the caller may see, wherever they are; undefined is all. */
+  /** Selects the rows that the caller may see. Undefined if it may see all. */
   readonly allowed?: ((row: AnyRow) => boolean) | undefined;
 }
 
-/** A list source with a query: how its rows are found, ordered and told apart. */
+/** A list source combined with a query: it scans, orders and filters the rows, and converts page tokens. */
 export class ListShape {
   readonly source: ListSource;
   readonly reverse: boolean;
-  /** Its rows are walked in the order of `byCreate`, not of the primary key. */
+  /** Whether the rows are ordered by the index `byCreate` instead of the primary key. */
   readonly byCreate: boolean;
   readonly #query: ListQuery;
   readonly #scanPrefix: string;
@@ -47,20 +47,20 @@ export class ListShape {
     return this.byCreate ? createOrderKey(this.source.table, row) : keyOf(this.source.table, row);
   }
 
-  /** Rows from this order key on (inclusive; "" is the beginning) in key order, or from it down. */
+  /** Iterates the rows from this order key (inclusive, "" for the start), in ascending or descending order. */
   scan(view: ReadView, from: string, reverse = false): Iterable<AnyRow> {
     const options = { prefix: this.#scanPrefix, from: from === "" ? undefined : from, reverse };
     const { table } = this.source;
     return this.byCreate ? view.scanIndex(table, "byCreate" as never, options) : view.scan(table, options);
   }
 
-  /** Whether a scanned row is in the list. @throws what evaluating the filter throws */
+  /** Whether a row from `scan` is in the list. @throws the error of a filter's evaluation */
   includes(row: AnyRow): boolean {
     for (const check of this.#checks) if (!check(row)) return false;
     return true;
   }
 
-  /** The same for any row of the table. */
+  /** Like `includes`, for any row of the table. */
   contains(row: AnyRow): boolean {
     return this.orderKey(row).startsWith(this.#scanPrefix) && this.includes(row);
   }
@@ -70,29 +70,29 @@ export class ListShape {
     return join === undefined ? undefined : view.get(join, keyOf(table, row));
   }
 
-  /** The tables whose last change is the list's index. */
+  /** The tables whose latest index is the list's index. */
   get tables(): TableName[] {
     const { table, join } = this.source;
     return join === undefined ? [table] : [table, join];
   }
 
-  /** What the next page starts with. */
+  /** The token of a page that starts with this row. */
   tokenOf(row: AnyRow): string {
     if (this.byCreate) return createOrderKey(this.source.table, row).replace(/^0+/, "");
     return keyOf(this.source.table, row).replace("\0", ".");
   }
 
-  /** The order key that a token stands for. A token need not name a row that exists. */
+  /** The order key of a page token. The token need not name an existing row. */
   keyOfToken(token: string): string {
     const dot = token.indexOf(".");
     if (this.byCreate)
       return dot > 0 && dot <= INDEX_DIGITS ? token.padStart(token.length + INDEX_DIGITS - dot, "0") : token;
-    // Names of namespaces have no dots, ids of jobs may.
+    // Split at the first dot: namespace names have no dots, but job IDs may.
     return this.source.order === "namespace" ? token.replace(".", "\0") : token;
   }
 
-  // The order is the one in which clients meet errors: an expression is evaluated on what prefix and namespace leave over,
-  // and before rows that the caller may not see are taken out.
+  // The order decides which errors a client sees: the filter is evaluated after the prefix and namespace checks, and
+  // before the permission checks.
   #makeChecks(everywhere: boolean): ((row: AnyRow) => boolean)[] {
     const { source } = this;
     const { namespace, prefix, filter, visible, allowed } = this.#query;
@@ -117,7 +117,7 @@ export class ListShape {
   }
 }
 
-/** As many digits as the state gives a CreateIndex in `byCreate`. */
+/** The width to which the state pads a CreateIndex in `byCreate`. */
 const INDEX_DIGITS = 20;
 
 function keyOf(table: TableName, row: AnyRow): string {

@@ -6,37 +6,38 @@ import type { Identity } from "../messages/access.js";
 export type AnyRow = { readonly [T in TableName]: RowOf<T> }[TableName];
 
 /**
- * Says where a list comes from; the pipeline does the rest: namespaces, prefix, filter, order, paging, index, blocking,
- * serialization, caches. A list handler returns one of these, having read nothing but the query.
+ * Describes where a list comes from. The pipeline does the rest: namespaces, prefix, filter, order, paging, index,
+ * blocking, serialization and caching. A list handler returns one of these and reads nothing but the query.
  *
- * Everything a source does must follow from the table's row, the joined row and `variant`: entries are kept as bytes until
- * one of them changes.
+ * Every function of a source must depend only on the row, the joined row and `variant`, because serialized entries are
+ * cached until one of these changes.
  */
 export interface ListSource<Row = AnyRow, Joined = AnyRow> {
   readonly table: TableName;
   /**
-   * - `namespace`: primary key order of a table keyed by `Namespace\0ID`; tokens are `namespace.id`.
-   * - `id`: primary key order of a table keyed by `ID`; tokens are the id.
-   * - `created`: order of the index `byCreate`; tokens are `createIndex.id`. With a prefix of ids it is `id`.
+   * The order of the rows, and the form of page tokens.
+   * - `namespace`: by the primary key `Namespace\0ID`. Tokens are `namespace.id`.
+   * - `id`: by the primary key `ID`. Tokens are the ID.
+   * - `created`: by the index `byCreate`. Tokens are `createIndex.id`. With `?prefix=`, it falls back to `id`.
    */
   readonly order: "namespace" | "id" | "created";
-  /** Rows have a `Namespace`: those of the request's are listed. Default true, except for order `id`. */
+  /** Whether to list only rows of the request's namespace. Default: true, except for the order `id`. */
   readonly namespaced?: boolean;
   /** A table with the same primary key whose row goes into the entry (a job's summary). */
   readonly join?: TableName;
-  /** What a client sees of a row. */
+  /** The row as clients see it in the list. */
   stub(row: Row, joined: Joined | undefined): unknown;
-  /** What a filter expression sees of a row; default the row. */
+  /** The object that a filter expression is evaluated on. Default: the row. */
   datum?(row: Row): object;
-  /** Whether a caller without a management token may see the row, where more than its namespace says so (a variable's path). */
+  /** An additional permission check per row, such as on a variable's path. It is skipped for management tokens. */
   allowed?(identity: Identity, row: Row): boolean;
-  /** Rows for which this is false are not in the list (an endpoint's own parameters, such as `job` and `status`). */
+  /** Selects rows by the endpoint's own parameters, such as `job` and `status`. */
   where?(row: Row): boolean;
-  /** Tells apart sources of one endpoint whose `stub`, `datum` or `where` differ: part of the key of what is kept. */
+  /** Part of the cache key. It distinguishes sources of one endpoint whose `stub`, `datum` or `where` differ. */
   readonly variant?: string;
 }
 
-/** Types a list source by its tables: `listSource({ table: "jobs", join: "jobSummaries", order: "namespace", stub: ... })`. */
+/** Infers a list source's row types from `table` and `join`. */
 export function listSource<T extends TableName, J extends TableName = never>(
   source: ListSource<RowOf<T>, RowOf<J>> & { readonly table: T; readonly join?: J },
 ): ListSource {

@@ -6,47 +6,47 @@ import { type ListBytes, ListCache } from "./list-cache.js";
 import { ListShape } from "./list-shape.js";
 import type { ListSource } from "./list-source.js";
 import type { ParsedRequest } from "../messages/parsed-request.js";
-import type { Turns } from "../event-loop-budget.js";
+import type { EventLoopBudget } from "../event-loop-budget.js";
 
-/** Whole lists that are kept, the one that was asked for last at the end. */
-const KEPT_LISTS_MAX = 64;
-const KEPT_BYTES_MAX = 192 * 1024 * 1024;
-const KEPT_FILTERS_MAX = 256;
-/** Rows between two looks at the clock. */
-const ROWS_PER_LOOK = 64;
+/** The bounds of the LRU cache of whole lists. */
+const CACHED_LISTS_MAX = 64;
+const CACHED_BYTES_MAX = 192 * 1024 * 1024;
+const CACHED_FILTERS_MAX = 256;
+/** The number of rows to read between checks of the clock. */
+const ROWS_PER_CLOCK_CHECK = 64;
 
-/** A list's body: ready, or a page with the token of the next. */
+/** The body of a whole list, or of a page with the next page's token. */
 export interface ListBody {
   readonly plain: () => ListBytes;
   readonly gzip?: () => Buffer | Promise<Buffer>;
-  /** About as long as `plain` is, without making it. */
+  /** The approximate length of `plain()`, known without building it. */
   readonly lengthBytes: number;
-  /** The entries in pieces, for those who print them another way. */
+  /** The entries in pieces, for pretty-printing. */
   readonly parts: () => readonly Buffer[];
   readonly nextToken: string;
 }
 
-/** Answers lists out of what it keeps, and brings it up to date with what was written since. */
+/** Serves lists from a cache, which it first updates with the writes since the last request. */
 export class Lists {
   readonly #state: StateStore;
   readonly #clock: Clock;
-  readonly #turns: Turns;
+  readonly #budget: EventLoopBudget;
   readonly #caches = new Map<string, ListCache>();
   readonly #filters = new Map<string, Filter>();
   #newest: ListCache | undefined;
 
-  constructor(state: StateStore, clock: Clock, turns: Turns) {
+  constructor(state: StateStore, clock: Clock, budget: EventLoopBudget) {
     this.#state = state;
     this.#clock = clock;
-    this.#turns = turns;
-    // State was replaced as a whole: nothing that is kept holds.
+    this.#budget = budget;
+    // A restore replaces the whole state, which invalidates every cached list.
     state.onRestore(() => {
       this.#caches.clear();
       this.#newest = undefined;
     });
   }
 
-  /** The list that a request asks for; a promise where it takes longer than one turn. */
+  /** Reads the requested list. Returns a promise if that takes more than one time slice. */
   read(source: ListSource, request: ParsedRequest): ListBody | Promise<ListBody> {
     const { query, endpoint } = request;
     const support = must(endpoint.list, "a list endpoint says what it supports");
@@ -57,7 +57,7 @@ export class Lists {
     return this.#page(this.shape(source, request), pageSize, token);
   }
 
-  /** A filter expression, compiled; undefined for none. @throws 400 where it is no expression */
+  /** Compiles and caches a filter expression. Undefined if it is empty. @throws 400 if it is invalid */
   filter(text: string | undefined, table: string): Filter | undefined {
     if (text === undefined || text === "") return undefined;
     const key = `${table} ${text}`;
@@ -65,11 +65,11 @@ export class Lists {
     if (known !== undefined) return known;
     const filter = compileFilter(text, filterRowSchemas[table]);
     this.#filters.set(key, filter);
-    if (this.#filters.size > KEPT_FILTERS_MAX) deleteOldest(this.#filters);
+    if (this.#filters.size > CACHED_FILTERS_MAX) deleteOldest(this.#filters);
     return filter;
   }
 
-  /** Which rows a request wants. @throws 400 */
+  /** Combines a source with the request's parameters and the caller's permissions. @throws 400 */
   shape(source: ListSource, request: ParsedRequest): ListShape {
     const { query, identity, endpoint } = request;
     const support = must(endpoint.list, "a list endpoint says what it supports");
@@ -94,7 +94,7 @@ export class Lists {
     const key = listKey(source, request);
     const cache = this.#caches.get(key) ?? new ListCache(this.shape(source, request), this.#state.index);
     if (cache !== this.#newest) {
-      // The one asked for last goes to the end: Map keeps the order of insertion.
+      // LRU: a Map iterates in insertion order, so move the most recently used list to the end.
       this.#caches.delete(key);
       this.#caches.set(key, (this.#newest = cache));
     }
@@ -105,18 +105,18 @@ export class Lists {
 
   #refresh(cache: ListCache): boolean {
     this.#catchUp(cache);
-    return cache.refresh(this.#state, () => this.#clock.monotonicMs(), this.#turns.untilMs());
+    return cache.refresh(this.#state, () => this.#clock.monotonicMs(), this.#budget.untilMs());
   }
 
   async #refreshInSlices(cache: ListCache): Promise<ListBody> {
-    do await this.#turns.next();
+    do await this.#budget.next();
     while (!this.#refresh(cache));
     this.#evict();
-    // In the same turn as the last refresh: nothing has been written in between.
+    // This runs synchronously after the last refresh, so no write can have come in between.
     return bodyOf(cache);
   }
 
-  /** Tells a list what was written since it was asked for last. */
+  /** Marks the segments that writes have touched since the list was last requested. */
   #catchUp(cache: ListCache): void {
     const { index } = this.#state;
     if (cache.knownIndex === index) return;
@@ -130,29 +130,29 @@ export class Lists {
 
   #evict(): void {
     let bytes = 0;
-    while (this.#caches.size > KEPT_LISTS_MAX) deleteOldest(this.#caches);
+    while (this.#caches.size > CACHED_LISTS_MAX) deleteOldest(this.#caches);
     for (const cache of this.#caches.values()) bytes += cache.sizeBytes;
-    while (bytes > KEPT_BYTES_MAX && this.#caches.size > 1) bytes -= deleteOldest(this.#caches)?.sizeBytes ?? 0;
+    while (bytes > CACHED_BYTES_MAX && this.#caches.size > 1) bytes -= deleteOldest(this.#caches)?.sizeBytes ?? 0;
   }
 
   /**
-   * One page. It costs what the page costs: rows before it are not read. Where a filter lets little through, rows are read in
-   * slices; such a page may then hold rows that were written meanwhile, and its index is the one from before.
+   * Reads one page, without scanning the rows before it. With a selective filter, the scan is split into time slices.
+   * Such a page may contain rows that were written meanwhile, while its index is that of the start.
    */
   #page(shape: ListShape, pageSize: number, token: string): ListBody | Promise<ListBody> {
     const page = new Page(shape, this.#state, pageSize);
     const from = token === "" ? "" : shape.keyOfToken(token);
     const monotonicMs = (): number => this.#clock.monotonicMs();
-    if (page.read(from, monotonicMs, this.#turns.untilMs())) return page.body();
+    if (page.read(from, monotonicMs, this.#budget.untilMs())) return page.body();
     return (async () => {
-      do await this.#turns.next();
-      while (!page.read(page.resumeKey, monotonicMs, this.#turns.untilMs()));
+      do await this.#budget.next();
+      while (!page.read(page.resumeKey, monotonicMs, this.#budget.untilMs()));
       return page.body();
     })();
   }
 }
 
-/** A page while it is read. */
+/** A page that is being read. */
 class Page {
   resumeKey = "";
   #nextToken = "";
@@ -167,12 +167,12 @@ class Page {
     this.#limit = limit;
   }
 
-  /** Reads on from a key; false when the time is over before the page is full. */
+  /** Continues reading from a key. Returns false if time runs out before the page is complete. */
   read(from: string, monotonicMs: () => number, untilMs: number): boolean {
     const shape = this.#shape;
-    let looked = 0;
+    let scanned = 0;
     for (const row of shape.scan(this.#view, from, shape.reverse)) {
-      if (++looked % ROWS_PER_LOOK === 0 && monotonicMs() > untilMs) {
+      if (++scanned % ROWS_PER_CLOCK_CHECK === 0 && monotonicMs() > untilMs) {
         this.resumeKey = shape.orderKey(row);
         return false;
       }
@@ -204,13 +204,15 @@ function bodyOf(cache: ListCache): ListBody {
   };
 }
 
-/** Everything that two requests must have in common to get the same list. */
+/** The cache key: everything that determines the content of a list. */
 function listKey(source: ListSource, request: ParsedRequest): string {
   const { query, identity, namespace, name } = request;
-  const who = namespace === "*" || source.allowed !== undefined ? identity.key : "";
-  if (query.text === "") return `${name}\0${source.variant ?? ""}\0${namespace}\0\0\0false\0${who}`;
+  const permissionsKey = namespace === "*" || source.allowed !== undefined ? identity.key : "";
+  if (query.text === "") return `${name}\0${source.variant ?? ""}\0${namespace}\0\0\0false\0${permissionsKey}`;
   const reverse = query.get("reverse") === "true";
-  return [name, source.variant, namespace, query.get("prefix"), query.get("filter"), reverse, who].join("\0");
+  return [name, source.variant, namespace, query.get("prefix"), query.get("filter"), reverse, permissionsKey].join(
+    "\0",
+  );
 }
 
 function markChange(cache: ListCache, change: Change): void {

@@ -1,20 +1,20 @@
-/** The JSON of one row as clients see it, and what was made of it. */
+/** The cached JSON of one row as clients see it, and its derived forms. */
 export interface RowBody {
   readonly json: string;
   readonly lengthBytes: number;
   gzip: Buffer | undefined;
-  /** The whole answer to the usual request: default consistency, plain, from the leader. */
+  /** The cached response to an uncompressed read from the leader. */
   response: unknown;
 }
 
 type Render = (row: never) => unknown;
 
-/** Bytes that one of the two generations may hold. */
+/** The size limit of each of the two generations. */
 const GENERATION_BYTES_MAX = 24 * 1024 * 1024;
 
 /**
- * The bytes of rows, by the identity of the row: rows never change, so bytes never go stale, and go when the row goes. There
- * are two generations; when the younger one is full, the older one is dropped, so that what nobody asks for twice does not stay.
+ * Caches the JSON of rows by object identity. Rows are immutable, so an entry never goes stale, and it is collected
+ * with its row. When the young generation is full, the old one is dropped, which evicts rows that are not read again.
  */
 export class RowBodies {
   #young = new Map<Render | undefined, WeakMap<object, RowBody>>();
@@ -22,10 +22,10 @@ export class RowBodies {
   #youngBytes = 0;
 
   get(row: object, render: Render | undefined): RowBody {
-    return this.#young.get(render)?.get(row) ?? this.#keep(row, render);
+    return this.#young.get(render)?.get(row) ?? this.#add(row, render);
   }
 
-  #keep(row: object, render: Render | undefined): RowBody {
+  #add(row: object, render: Render | undefined): RowBody {
     const body = this.#old.get(render)?.get(row) ?? makeBody(render === undefined ? row : render(row as never));
     this.#youngBytes += body.lengthBytes + (body.gzip?.length ?? 0) + 300;
     if (this.#youngBytes > GENERATION_BYTES_MAX) {

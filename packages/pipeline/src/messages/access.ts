@@ -5,7 +5,7 @@ import type { AclToken } from "@steppe/structs";
 
 import type { ApiRequest } from "./api-message.js";
 
-/** The header in which a node agent proves which node it is. */
+/** The header with which a node agent authenticates. */
 export const NODE_SECRET_HEADER = "x-steppe-node-secret";
 
 /** Compares secrets in constant time; an empty one matches nothing. */
@@ -15,7 +15,7 @@ export function sameSecret(expected: string, given: string | undefined): boolean
   return left.length === right.length && timingSafeEqual(left, right);
 }
 
-/** The workload that a signed identity speaks for. */
+/** The workload that a signed identity belongs to. */
 export interface WorkloadClaims {
   readonly namespace: string;
   readonly jobID: string;
@@ -24,55 +24,58 @@ export interface WorkloadClaims {
   readonly task: string;
 }
 
-/** Says whose a workload's signed identity is; rejects for one that is none. */
+/** Verifies a workload identity (a JWT) and returns its claims. Rejects if it is invalid. */
 export interface IdentityVerifier {
   verify(jwt: string): Promise<{ readonly workload: WorkloadClaims; readonly expiresAtMs: number }>;
 }
 
-/** Who asks, and what that one may do. */
+/** A caller and its permissions. */
 export interface Identity {
-  /** Equal for those who may do the same: part of the key of whatever is kept per answer. */
+  /** Equal for callers with equal permissions. It is part of the key of cached responses. */
   readonly key: string;
-  /** Equal for the same caller only: part of the key of what depends on who asks. */
+  /** Unique to the caller. It is part of the key of responses that depend on the caller itself. */
   readonly caller: string;
-  /** May do everything. */
+  /** Whether the caller has all permissions. */
   readonly management: boolean;
-  /** The token that was shown, or that which stands for nobody; undefined for workloads. */
+  /** The caller's token, or a placeholder for an anonymous caller. Undefined for workloads. */
   readonly token: AclToken | undefined;
   readonly workload?: WorkloadClaims | undefined;
-  /** The policies that grant the rights; of a management token none. */
+  /** The names of the caller's policies. Empty for a management token. */
   readonly policies: readonly string[];
   /**
-   * May use the capability, in the namespace where it is one of a namespace (without one: in any). In an endpoint's spelling:
-   * alternatives are separated by `|`, capabilities that are needed together by `+`.
+   * Whether the caller has a capability. A namespaced one is checked in `namespace`, or in any namespace if that is
+   * omitted. As in an endpoint's `capability`, `|` separates alternatives and `+` joins required capabilities.
    */
   allows(capability: string, namespace?: string): boolean;
-  /** May read every namespace with this capability: no row needs to be looked at. */
+  /** Whether the caller has the capability in every namespace, so that rows need no filtering. */
   allowsEverywhere(capability: string): boolean;
-  /** `list`, `read`, `write` or `destroy` a variable; without a path: some variable of the namespace, or of any (`*`). */
+  /**
+   * Whether the caller may `list`, `read`, `write` or `destroy` a variable. Without a path: whether it may for some
+   * variable in the namespace, or in any namespace (`*`).
+   */
   allowsVariable(operation: string, namespace: string, path?: string): boolean;
-  /** `read`, `write` or `delete` a node pool. */
+  /** Whether the caller may `read`, `write` or `delete` a node pool. */
   allowsPool(operation: string, pool: string): boolean;
-  /** `mount-readonly` or `mount-readwrite` a host volume. */
+  /** Whether the caller may `mount-readonly` or `mount-readwrite` a host volume. */
   allowsHostVolume(capability: string, volume: string): boolean;
-  /** Has some right in the namespace, so that it may know of it. */
+  /** Whether the caller has any capability in the namespace, and so may learn that it exists. */
   knowsNamespace(namespace: string): boolean;
 }
 
-/** The pipeline's two questions about access. */
+/** Authentication and authorization, as the pipeline uses them. */
 export interface AccessControl {
-  /** Finds out who asks; throws 403 for an unknown or expired token. */
+  /** Identifies the caller. Throws 403 for an unknown or expired token. */
   authenticate(request: ApiRequest): Identity | Promise<Identity>;
-  /** Throws 403 unless the endpoint's capability is granted in the namespace; `params` are those of the path. */
+  /** Throws 403 unless the caller has the endpoint's capability in the namespace. `params` are the path parameters. */
   authorize(identity: Identity, endpoint: Endpoint, namespace: string, params: Readonly<Record<string, string>>): void;
 }
 
 const yes = (): boolean => true;
 
-/** A token that nobody made: it stands for those who show none. */
-export function standInToken(given: Pick<AclToken, "AccessorID" | "SecretID" | "Name" | "Policies">): AclToken {
+/** A token that is not stored, and represents callers without a token. */
+export function placeholderToken(given: Pick<AclToken, "AccessorID" | "SecretID" | "Name" | "Policies">): AclToken {
   const { AccessorID, SecretID, Name, Policies } = given;
-  // In the order of fields that stored tokens have.
+  // The fields are in the same order as those of stored tokens.
   return Object.freeze({
     ExpirationTTL: "",
     AccessorID,
@@ -90,15 +93,15 @@ export function standInToken(given: Pick<AclToken, "AccessorID" | "SecretID" | "
   });
 }
 
-/** What those show who have no token, while ACLs are off. */
-export const DISABLED_TOKEN = standInToken({
+/** The token of every caller while ACLs are off. */
+export const DISABLED_TOKEN = placeholderToken({
   AccessorID: "acls-disabled",
   SecretID: "",
   Name: "ACLs disabled token",
   Policies: null,
 });
 
-/** May do everything. */
+/** An identity with all permissions. */
 export const unrestricted = (key: string, token: AclToken): Identity => ({
   key,
   caller: token.AccessorID,
@@ -113,10 +116,10 @@ export const unrestricted = (key: string, token: AclToken): Identity => ({
   knowsNamespace: yes,
 });
 
-const EVERYBODY = unrestricted("", DISABLED_TOKEN);
+const UNRESTRICTED = unrestricted("", DISABLED_TOKEN);
 
-/** ACLs are off: everybody may do everything. */
+/** The access control while ACLs are off: it allows everything. */
 export const openAccess: AccessControl = {
-  authenticate: () => EVERYBODY,
+  authenticate: () => UNRESTRICTED,
   authorize: () => undefined,
 };

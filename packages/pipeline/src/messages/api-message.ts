@@ -3,7 +3,7 @@ import { type Duplex, Readable } from "node:stream";
 
 import { EMPTY_QUERY, Query } from "./query.js";
 
-/** What is asked of the API, whatever it came over: HTTP, or a frame from another server of the region. */
+/** An API request, independent of its transport: HTTP, or an RPC frame from another server of the region. */
 export interface ApiRequest {
   readonly method: string;
   /** As it was sent: still percent-encoded, without the query. */
@@ -11,51 +11,51 @@ export interface ApiRequest {
   readonly query: Query;
   /** A header's value; the name in lower case. */
   header(name: string): string | undefined;
-  /** The whole body where it has been read; `readBody` reads it. */
+  /** The body if it has been read already. `readBody` reads it. */
   readonly body: Buffer | undefined;
   /** The address of the client, for logs. */
   readonly remoteAddress: string;
-  /** The DNS names of the certificate that the client has shown, where the agents' own authority has signed it. */
+  /** The DNS names in the client's certificate, if the cluster's CA has signed it. */
   readonly certifiedNames?: readonly string[] | undefined;
-  /** Aborted when the client goes away. Made when first asked for: most requests never wait. */
+  /** Aborted when the client disconnects. It is created lazily, because most requests never wait. */
   readonly signal: AbortSignal | undefined;
-  /** Another server of the region sent it here as to the leader: it is not passed on again. */
+  /** Whether another server forwarded the request to this one as the leader. It is not forwarded again. */
   readonly forwarded: boolean;
-  /** The body as it comes, for those who pass it on. */
+  /** The unread body, for streaming it to another agent. */
   readonly bodyStream?: Readable | undefined;
   /** Reads the whole body, up to the limit (413); undefined or empty when there is none. */
   readBody(): Promise<Buffer | undefined>;
   /** All headers; names in lower case. */
   headers(): Readonly<Record<string, string | string[] | undefined>>;
-  /** Set where the client asks to go on with another protocol (a WebSocket). */
+  /** Set if the client requests a protocol upgrade (a WebSocket). */
   readonly upgrade?: Upgrade | undefined;
 }
 
-/** What Node hands over with a request to change the protocol. Who takes it over answers `TAKEN_OVER`. */
+/** The arguments of Node's `upgrade` event. A handler that takes over the socket returns `TAKEN_OVER`. */
 export interface Upgrade {
   readonly message: IncomingMessage;
   readonly socket: Duplex;
   readonly head: Buffer;
 }
 
-/** The answer to a request whose connection somebody has taken over: there is nothing left to send. */
+/** The response of a handler that has taken over the connection. Nothing more is sent. */
 export const TAKEN_OVER: ApiResponse = Object.freeze({ status: 101, headers: {}, body: "" });
 
-/** An answer. Header names are spelt as they go on the wire; bodies that are no stream have their Content-Length there. */
+/** An API response. Header names have their wire spelling, and include Content-Length unless the body is a stream. */
 export interface ApiResponse {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
-  /** Pieces are written one after the other: a long list is never put together. */
+  /** An array of buffers is written piece by piece, so that a long list is never concatenated. */
   readonly body: Buffer | string | Readable | readonly Buffer[];
 }
 
-/** The `X-Nomad-Index` of a server's answer; 0 where it does not say. */
+/** The response's `X-Nomad-Index`, or 0 if it has none. */
 export function indexOf({ headers }: Pick<ApiResponse, "headers">): number {
   const [, index] = Object.entries(headers).find(([name]) => name.toLowerCase() === "x-nomad-index") ?? [];
   return Number(index ?? 0);
 }
 
-/** The whole body as text. @throws where it is longer than `bytesMax` */
+/** Reads the whole body as text. @throws if it is longer than `bytesMax` */
 export async function bodyText({ body }: Pick<ApiResponse, "body">, bytesMax: number): Promise<string> {
   if (typeof body === "string") return body;
   const pieces: Buffer[] = [];
@@ -68,13 +68,13 @@ export async function bodyText({ body }: Pick<ApiResponse, "body">, bytesMax: nu
   return Buffer.concat(pieces, bytes).toString();
 }
 
-/** The same answer with its body in memory, for callers that keep it or cannot stream. Rejects if the stream fails. */
-export async function collected(response: ApiResponse): Promise<ApiResponse> {
+/** Buffers a streamed body, for callers that cache the response or cannot stream. Rejects if the stream fails. */
+export async function bufferResponse(response: ApiResponse): Promise<ApiResponse> {
   const { body } = response;
   return body instanceof Readable ? { ...response, body: Buffer.concat((await body.toArray()) as Buffer[]) } : response;
 }
 
-/** An answer as a frame takes it: in one piece or as a stream. */
+/** A response for an RPC frame: its body is one piece or a stream. */
 export interface WireResponse extends ApiResponse {
   readonly body: Buffer | string | Readable;
 }
@@ -84,7 +84,7 @@ export function toWireResponse(response: ApiResponse): WireResponse {
   return { status, headers, body: Array.isArray(body) ? Buffer.concat(body as readonly Buffer[]) : (body as Buffer) };
 }
 
-/** A request as plain data, for a frame to the leader. */
+/** A request as plain data, for an RPC frame to the leader. */
 export interface WireRequest {
   readonly method: string;
   /** Path and query. */
@@ -94,7 +94,7 @@ export interface WireRequest {
   readonly remoteAddress: string;
 }
 
-/** The headers that mean something to the leader; what concerns the connection stays behind. */
+/** The headers that the leader needs. All others are dropped. */
 const FORWARDED_HEADERS = [
   "accept-encoding",
   "api_key",
@@ -106,7 +106,7 @@ const FORWARDED_HEADERS = [
   "x-steppe-forwarded-region",
 ];
 
-/** Where a server tells the leader whose certificate it has seen. */
+/** The header in which a server forwards the names in the client's certificate to the leader. */
 const CERTIFIED_NAMES = "x-steppe-certified-names";
 
 export function toWireRequest(request: ApiRequest): WireRequest {
@@ -116,23 +116,23 @@ export function toWireRequest(request: ApiRequest): WireRequest {
     if (value !== undefined) headers[name] = value;
   }
   const { method, path, query, body, remoteAddress, certifiedNames = [] } = request;
-  // Nobody but a server of the region says so: a client's own header of that name is left behind.
+  // A client cannot forge this header, because it is not among `FORWARDED_HEADERS`.
   if (certifiedNames.length > 0) headers[CERTIFIED_NAMES] = certifiedNames.join(",");
   return { method, url: query.text === "" ? path : `${path}?${query.text}`, headers, body, remoteAddress };
 }
 
-/** The request of a frame; the call's signal, made when first asked for, is aborted when the frame's sender gives it up. */
+/** Converts an RPC frame to a request. The call's signal is created lazily, and aborts when the sender cancels. */
 export function fromWireRequest(wire: WireRequest, call: { readonly signal: AbortSignal }): ApiRequest {
   const certifiedNames = wire.headers[CERTIFIED_NAMES]?.split(",");
   return makeRequest({ ...wire, certifiedNames, forwarded: true }, call);
 }
 
-/** The same request of the same client, without a body, for another path: who passes it on asks on the client's behalf. */
-export function readdressed(request: ApiRequest, url: string): ApiRequest {
+/** A copy of a request with another URL and no body, to be sent on the same client's behalf. */
+export function withUrl(request: ApiRequest, url: string): ApiRequest {
   return withChanges(request, { ...addressOf(url), body: undefined, forwarded: false });
 }
 
-/** A request out of plain data, for tests and for servers that ask themselves. */
+/** Builds a request from plain data, for tests and for an agent's own requests. */
 export function makeRequest(
   parts: Partial<WireRequest> &
     Pick<ApiRequest, "certifiedNames"> & { readonly url: string; readonly forwarded?: boolean },
@@ -162,13 +162,13 @@ function addressOf(url: string): { readonly path: string; readonly query: Query 
     : { path: url.slice(0, mark), query: new Query(url.slice(mark + 1)) };
 }
 
-/** What a request is passed on with that it did not come with. A key that is there counts, though it be undefined. */
+/** Overrides for `withChanges`. `body` and `signal` also override if they are present with the value undefined. */
 export interface RequestChanges {
   readonly path?: string;
   readonly query?: Query;
-  /** Headers that it has instead, and undefined for those that it loses; names in lower case. */
+  /** Headers to replace, with names in lower case. The value undefined removes a header. */
   readonly headers?: Readonly<Record<string, string | undefined>>;
-  /** The body that has been read: its stream is used up then. */
+  /** The body, once it has been read. The request then has no `bodyStream`. */
   readonly body?: Buffer | undefined;
   readonly readBody?: () => Promise<Buffer | undefined>;
   readonly signal?: AbortSignal | undefined;
@@ -176,12 +176,12 @@ export interface RequestChanges {
   readonly certifiedNames?: readonly string[];
 }
 
-/** The same request with some things changed. */
+/** A view of a request with some properties overridden. */
 export function withChanges(source: ApiRequest, changes: RequestChanges): ApiRequest {
   return new ChangedRequest(source, changes);
 }
 
-/** Asks the request that it stands for only when it is asked: a signal is made, and a body is read, for those who want it. */
+/** Delegates to the source request lazily, so that a signal is created or a body read only if it is needed. */
 class ChangedRequest implements ApiRequest {
   readonly method: string;
   readonly path: string;

@@ -4,14 +4,17 @@ import type { ApiRequest, ApiResponse } from "./api-message.js";
 import { httpErrors } from "../errors.js";
 import { emptyResponse, errorResponse, type ReadMeta, textResponse } from "./response.js";
 
-/** What differs between the APIs that share the pipeline: their tables, and how they spell indexes, errors and regions in HTTP. */
+/**
+ * The differences between the APIs that share the pipeline: their endpoint tables, and how they express indexes, errors
+ * and regions in HTTP.
+ */
 export interface Dialect {
   readonly endpoints: readonly (readonly [string, Endpoint])[];
-  /** The query parameter that names the region which is to answer. */
+  /** The query parameter that selects the region. */
   readonly regionParameter: string;
   /** The namespace of a request whose body names none. @throws 400 */
   namespaceOf(request: ApiRequest): string;
-  /** The headers of a read's answer, in the order and spelling of Go's. */
+  /** The headers of a read's response, in the order and capitalization of Go's HTTP server. */
   readHeaders(
     index: number,
     meta: ReadMeta,
@@ -22,7 +25,7 @@ export interface Dialect {
   ): Record<string, string>;
   /** The header that carries the index of a write; undefined where the API has none. */
   readonly writeIndexHeader: string | undefined;
-  /** `path` is the request's. */
+  /** The response to an error. `path` is the request's path. */
   error(error: unknown, path: string): ApiResponse;
   wrongMethod(status: number, allow: string, method: string, path: string): ApiResponse;
   notFound(path: string): ApiResponse;
@@ -50,7 +53,7 @@ export const nomadDialect: Dialect = {
     return headers;
   },
 
-  /** Nothing is there. Below an allocation, its files and Raft's operations the API says so, elsewhere the body is empty. */
+  /** Like Nomad, the 404 has a text for paths under allocations, files and Raft operations, and is otherwise empty. */
   notFound(path) {
     if (path.startsWith("/v1/operator/raft/") || path.startsWith("/v1/client/fs/"))
       return textResponse(404, httpErrors.invalidMethod().message);

@@ -6,15 +6,14 @@ import { parseUntrustedJson } from "@steppe/structs";
 import { httpErrors } from "../errors.js";
 
 /**
- * Parses the first JSON value of a body, as Go's decoder does: what comes after it is not looked at. The error texts are those that
- * clients of the API know.
+ * Parses the first JSON value of a body and ignores the rest, as Go's decoder does. The error texts are Go's too.
  * @throws 400
  */
 export function parseJsonBody(body: Buffer): unknown {
   return parseJsonText(decodeText(body, "the body"));
 }
 
-/** The same of a body that was decoded already. @throws 400 */
+/** Like `parseJsonBody`, for a body that is already decoded. @throws 400 */
 export function parseJsonText(text: string): unknown {
   try {
     return parseUntrustedJson(text);
@@ -36,7 +35,7 @@ function parseFirstValue(text: string): unknown {
   }
 }
 
-/** The end of the value that starts here, if it has one: brackets are counted, strings are skipped. */
+/** The end of the value at `start`, found by counting brackets outside strings. Undefined if it is incomplete. */
 function endOfValue(text: string, start: number): number | undefined {
   const first = text[start] ?? "";
   if (first === '"') return endOfString(text, start);
@@ -65,7 +64,7 @@ function endOfString(text: string, start: number): number | undefined {
   return undefined;
 }
 
-/** The character that is wrong, with its place. */
+/** An error message with the invalid character and its position. */
 function reasonOf(text: string, start: number, end: number | undefined): string {
   const value = text.slice(start, end);
   const fault = findJsonFault(value);
@@ -78,7 +77,7 @@ function reasonOf(text: string, start: number, end: number | undefined): string 
   return `invalid character ${quoteCharacter(char)} looking for beginning of value${where}`;
 }
 
-/** As Go writes it: what nobody sees by its number. */
+/** Quotes a character as Go does, with escapes for invisible ones. */
 function quoteCharacter(char: string): string {
   if (char === "'") return `'\\''`;
   const code = (char.codePointAt(0) ?? 0).toString(16);

@@ -6,23 +6,23 @@ import type { Query } from "./query.js";
 
 export type ConsistencyMode = "default" | "stale" | "consistent";
 
-/** A request that the pipeline has understood: what handlers get. */
+/** A request as handlers receive it: routed, authenticated, and with its body parsed. */
 export interface ParsedRequest<P extends string = string> {
   readonly name: string;
   readonly endpoint: Endpoint;
   /** The parameters of the path, decoded. */
   readonly params: Readonly<Record<P, string>>;
   readonly query: Query;
-  /** From `?namespace=` or the endpoint's `target`, else `default`. In a list, `*` is all of them. */
+  /** From `?namespace=` or the endpoint's `target`, or else `default`. In a list, `*` means all namespaces. */
   readonly namespace: string;
-  /** The region that was asked for: this one. */
+  /** This server's region. Requests for other regions are forwarded before they are parsed. */
   readonly region: string;
   readonly mode: ConsistencyMode;
   /** The parsed JSON body; undefined where the endpoint takes none or it is empty. */
   readonly body: unknown;
-  /** The body's bytes, of endpoints that take any (`body: "raw"`, `"optional"`, `"required"`). */
+  /** The unparsed body, for endpoints that declare one (`body: "raw"`, `"optional"` or `"required"`). */
   readonly rawBody: Buffer | undefined;
-  /** Who asks. */
+  /** The caller. */
   readonly identity: Identity;
   /** The header's value; the name in lower case. */
   header(name: string): string | undefined;

@@ -5,8 +5,8 @@ import { httpErrors } from "../errors.js";
 const NO_VALUES: readonly string[] = [];
 
 /**
- * The parameters of a query string. Most requests have none, and few look at more than two, so the text is split when the
- * first one is asked for, and decoded only where a `%` or `+` says so.
+ * The parameters of a query string. Most requests have none, and few read more than two, so the text is parsed lazily,
+ * and decoded only if it contains `%` or `+`.
  */
 export class Query {
   readonly text: string;
@@ -32,7 +32,7 @@ export class Query {
     return this.text !== "" && this.#parsed().has(name);
   }
 
-  /** `name` alone and `name=` count as true, and so do a bool's spellings (python-nomad says `False`); anything else is an error. */
+  /** A flag: `name` and `name=` are true, and Go's booleans are accepted (python-nomad sends `False`). @throws 400 */
   flag(name: string): boolean {
     const value = this.get(name);
     if (value === undefined) return false;
@@ -41,7 +41,7 @@ export class Query {
     return parsed;
   }
 
-  /** Go's spellings of a bool (1, t, T, TRUE, true, True, 0, ...); undefined where it is absent or empty. */
+  /** A Go boolean (1, t, T, TRUE, true, True, 0, ...), or undefined if it is absent or empty. */
   bool(name: string): boolean | undefined {
     const value = this.get(name);
     if (value === undefined || value === "") return undefined;
@@ -50,7 +50,7 @@ export class Query {
     return parsed;
   }
 
-  /** How many entries `per_page` wants of a list: all where it is absent or 0. */
+  /** The value of `per_page`, or Infinity if it is absent or 0. */
   pageSize(): number {
     const text = this.get("per_page");
     if (text === undefined || text === "") return Infinity;
@@ -110,7 +110,7 @@ function decode(text: string): string {
   try {
     return decodeURIComponent(text.replaceAll("+", " "));
   } catch {
-    // Go drops a pair that it cannot decode; to say so is kinder than to act on half of a query.
+    // Go drops a pair that it cannot decode. An error is safer than acting on half of a query.
     throw httpErrors.invalidQuery({ reason: `invalid URL escape in ${JSON.stringify(text)}` });
   }
 }

@@ -1,12 +1,12 @@
 import type { ApiRequest, ApiResponse } from "./api-message.js";
 
-/** Answers a request for the path that it was found by; never throws and never rejects. */
+/** Serves a request for the path that it was found by. Never throws or rejects. */
 export type Responder = (request: ApiRequest) => ApiResponse | Promise<ApiResponse>;
 
-/** What answers the API's requests: the pipeline, what stands before it, or on an agent without a server what passes them on. */
+/** Serves the requests of an API: the pipeline, a middleware in front of it, or a node agent's router. */
 export interface RequestServer {
-  /** Who answers at a path; undefined where there is nothing. */
+  /** The responder for a path, or undefined if the path is unknown. */
   find(path: string): Responder | undefined;
-  /** The answer to a path that leads nowhere. */
+  /** The response to an unknown path. */
   notFound(path: string): ApiResponse;
 }

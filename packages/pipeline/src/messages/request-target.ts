@@ -3,7 +3,7 @@ import type { TargetSources } from "@steppe/api";
 import { httpErrors } from "../errors.js";
 import type { Query } from "./query.js";
 
-/** What a request is about. A part is undefined if the request does not name it in any of its sources. */
+/** The namespace, region and ID that a request addresses. Each is undefined if none of its sources names it. */
 export interface RequestTarget {
   readonly namespace: string | undefined;
   readonly region: string | undefined;

@@ -13,34 +13,34 @@ const gzipAsync = promisify(zlib.gzip);
 /** Bodies below this are not worth compressing. */
 export const GZIP_MIN_BYTES = 1024;
 
-/** Set on an answer of a server that another one took for the leader: nothing was done, it may be asked elsewhere. */
+/** Marks the response of a server that is not the leader. The forwarded request had no effect, and can be retried. */
 export const NOT_LEADER_HEADER = "X-Steppe-Not-Leader";
 
-/** How far the server that answered a read may be behind. */
+/** How far the server that serves a read may be behind the leader. */
 export interface ReadMeta {
   readonly mode: ConsistencyMode;
   readonly knownLeader: boolean;
   readonly lastContactMs: number;
 }
 
-/** Go's longest duration: what is said of a server that has heard from no leader since it started. Its data may be of any age. */
+/** Go's longest duration, reported by a server that has had no contact with a leader since it started. */
 const NEVER_MS = 9_223_372_036_854;
 
-/** What a stale read says of itself. */
+/** The consistency metadata of a stale read. */
 export function staleMeta(raft: Pick<Raft, "leaderId" | "lastContactMs">): ReadMeta {
   const lastContactMs = Math.max(0, Math.round(raft.lastContactMs() ?? NEVER_MS));
   return { mode: "stale", knownLeader: raft.leaderId() !== 0, lastContactMs };
 }
 
-/** The leader answered under its lease. */
+/** A read that the leader served under its lease. */
 export const CURRENT: ReadMeta = { mode: "default", knownLeader: true, lastContactMs: 0 };
-/** A quorum confirmed leadership. */
+/** A read for which a quorum confirmed the leader. */
 export const CONFIRMED: ReadMeta = { mode: "consistent", knownLeader: true, lastContactMs: 0 };
 
 export const JSON_TYPE = "application/json";
 export const TEXT_TYPE = "text/plain; charset=utf-8";
 
-/** An answer with a body that is ready. An empty body has no content type. */
+/** A response with a complete body. An empty body has no content type. */
 export function bodyResponse(
   status: number,
   body: Buffer,
@@ -53,7 +53,7 @@ export function bodyResponse(
   return { status, headers, body };
 }
 
-/** JSON for one request; compressed on the thread pool where the client takes it and it is worth it. */
+/** A JSON response. It is compressed on the thread pool if the client accepts gzip and the body is large enough. */
 export function jsonResponse(
   request: ApiRequest,
   status: number,
@@ -64,7 +64,7 @@ export function jsonResponse(
   const lengthBytes = Buffer.byteLength(text);
   if (lengthBytes >= GZIP_MIN_BYTES || status === 204)
     return compressedResponse(request, status, Buffer.from(text), JSON_TYPE, extra);
-  // A short text goes out in one write with the headers.
+  // Node writes a short string together with the headers.
   const headers = {
     Vary: "Accept-Encoding",
     ...extra,
@@ -74,7 +74,7 @@ export function jsonResponse(
   return { status, headers, body: text };
 }
 
-/** The same for a body that is ready. */
+/** Like `bodyResponse`, but compressed if the client accepts gzip and the body is large enough. */
 export function compressedResponse(
   request: ApiRequest,
   status: number,
@@ -97,7 +97,7 @@ export function textResponse(status: number, text: string, extra?: Readonly<Reco
   return bodyResponse(status, Buffer.from(text), TEXT_TYPE, extra);
 }
 
-/** The answer to a request that failed: the error's text, without a newline. */
+/** The response to a failed request: the error's message, without a newline. */
 export function errorResponse(error: unknown): ApiResponse {
   const status = error instanceof SteppeError ? error.status : 500;
   const extra = status === 413 ? { Connection: "close" } : undefined;
@@ -108,7 +108,7 @@ export function emptyResponse(status: number): ApiResponse {
   return bodyResponse(status, Buffer.alloc(0), "");
 }
 
-/** `gzip` is among the encodings that the client takes, and not with a quality of 0. */
+/** Whether Accept-Encoding lists `gzip` with a quality above 0. */
 export function acceptsGzip(request: ApiRequest): boolean {
   const accepted = request.header("accept-encoding");
   if (accepted === undefined || !accepted.includes("gzip")) return false;

@@ -7,7 +7,7 @@ import { NO_RESUMPTION, type OutboundTls, type PeerName, splitAddress, withoutDe
 import { type ApiRequest, type ApiResponse, TAKEN_OVER, type Upgrade } from "../messages/api-message.js";
 import { httpErrors } from "../errors.js";
 
-/** Headers that concern one connection only; whose page it is that asks is looked at where the request comes in. */
+/** Hop-by-hop headers, which are not forwarded. `origin` is among them, because the receiving agent has checked it. */
 const HOP_HEADERS: ReadonlySet<string> = new Set([
   "connection",
   "keep-alive",
@@ -21,23 +21,25 @@ const HOP_HEADERS: ReadonlySet<string> = new Set([
   "origin",
   "proxy-connection",
 ]);
-/** Answers up to this length are collected; longer ones and those without a length are streamed. */
-const COLLECT_BYTES_MAX = 64 * 1024;
+/** Responses up to this length are buffered. Longer ones, and those without a length, are streamed. */
+const BUFFER_BYTES_MAX = 64 * 1024;
 const CONNECT_TIMEOUT_MS = 2000;
-/** How soon a request ends when the agent that has it is known to have failed. */
-const LOOK_INTERVAL_MS = 250;
-/** The longest time that an answer may take to begin: a blocking query waits for ten minutes at most, and a little more. */
-const ANSWER_TIMEOUT_MS = 660_000;
+/** How often a pending request is checked for a timeout or a failed peer. */
+const CHECK_INTERVAL_MS = 250;
+/** The timeout for the response headers. A blocking query waits for up to ten minutes, plus jitter. */
+const RESPONSE_TIMEOUT_MS = 660_000;
 const AGENT_OPTIONS = { keepAlive: true, maxSockets: 1024, maxFreeSockets: 64, scheduling: "lifo" } as const;
 
 export interface HopOptions {
-  /** How long an agent may take to accept a connection; default 2 s. */
+  /** The connect timeout. Default: 2 s. */
   readonly connectTimeoutMs?: number;
-  /** How agents are reached by HTTPS; all by plain HTTP without it. */
+  /** The TLS settings for reaching agents. Without them, plain HTTP is used. */
   readonly tls?: OutboundTls | undefined;
 }
 
-/** Passes a request on to one other agent over HTTP, as any client would, with connections that are kept. Bodies are streamed both ways. */
+/**
+ * Forwards a request to another agent over HTTP, with keep-alive connections. Bodies are streamed in both directions.
+ */
 export class HttpHop {
   readonly #connectTimeoutMs: number;
   readonly #tls: OutboundTls | undefined;
@@ -55,11 +57,11 @@ export class HttpHop {
   }
 
   /**
-   * `isAlive` says whether the agent is known to live: who does not is not waited for.
-   * The agent's answer, or `TAKEN_OVER` where it and the client speak another protocol from here on. Rejects with a SteppeError when
-   * nobody else may be asked, with anything else when one may: nothing can have been done.
+   * Resolves with the agent's response, or with `TAKEN_OVER` after a protocol upgrade. The request is abandoned when
+   * `isAlive` returns false. A `SteppeError` means that it must not be retried. After any other error it has had no
+   * effect, and another agent may be tried.
    */
-  pass(
+  forward(
     request: ApiRequest,
     address: string,
     headers: Readonly<Record<string, string>>,
@@ -70,34 +72,34 @@ export class HttpHop {
       const { method, signal, body, bodyStream, upgrade } = request;
       const { outgoing, readyEvent } = this.#open(request, address, headers, peer);
       let connected = false;
-      let answered = false;
+      let responded = false;
       const startMs = performance.now();
       const timer = setInterval(
         () => {
           const waitedMs = performance.now() - startMs;
           if (!connected && waitedMs >= this.#connectTimeoutMs)
             outgoing.destroy(new Error(`${address} does not accept a connection`));
-          else if (connected && (!isAlive() || waitedMs >= ANSWER_TIMEOUT_MS))
+          else if (connected && (!isAlive() || waitedMs >= RESPONSE_TIMEOUT_MS))
             outgoing.destroy(new Error(`${address} does not answer`));
         },
-        Math.min(LOOK_INTERVAL_MS, this.#connectTimeoutMs),
+        Math.min(CHECK_INTERVAL_MS, this.#connectTimeoutMs),
       );
       outgoing.once("socket", (socket) => {
         const proceed = (): void => {
           connected = true;
           sendBody(outgoing, body, method === "GET" ? undefined : bodyStream);
         };
-        // The body goes out once there is a connection: until then nothing can have been done, and another server may be tried.
+        // Send the body only once connected. Until then, a failure is safe to retry on another server.
         if (socket.connecting) socket.once(readyEvent, proceed);
         else proceed();
       });
       outgoing.once("response", (incoming) => {
-        answered = true;
+        responded = true;
         clearInterval(timer);
-        collect(incoming).then(resolve, reject);
+        toApiResponse(incoming).then(resolve, reject);
       });
       outgoing.once("upgrade", (incoming, socket, head) => {
-        answered = true;
+        responded = true;
         clearInterval(timer);
         if (upgrade === undefined) return void socket.destroy();
         joinConnections(upgrade, incoming, socket, head);
@@ -105,10 +107,10 @@ export class HttpHop {
       });
       outgoing.on("error", (error) => {
         clearInterval(timer);
-        if (answered) return;
+        if (responded) return;
         if (signal?.aborted === true) reject(httpErrors.canceled());
         else
-          // Reads change nothing; anything else may be tried elsewhere only if it cannot have arrived.
+          // A read can always be retried. A write can be retried only if it cannot have arrived.
           reject(
             !connected || method === "GET" ? error : httpErrors.answerLost({ region: peer.region, address }, error),
           );
@@ -116,7 +118,9 @@ export class HttpHop {
     });
   }
 
-  /** Begins a request. `readyEvent` is what its connection emits when it may be used: by TLS not before the other end is known. */
+  /**
+   * Starts a request. Its socket emits `readyEvent` when it is usable, which with TLS is after the peer is verified.
+   */
   #open(request: ApiRequest, address: string, headers: Readonly<Record<string, string>>, peer: PeerName) {
     const { method, path, query, signal, upgrade } = request;
     const options = {
@@ -127,7 +131,7 @@ export class HttpHop {
       signal: upgrade === undefined ? signal : undefined,
     };
     const tls = this.#tls?.optionsFor(address, peer);
-    // A connection that changes its protocol is nobody else's afterwards.
+    // An upgraded connection cannot return to the pool, so it gets its own socket.
     const ownConnection = upgrade === undefined ? {} : { agent: false as const };
     return tls === undefined
       ? { outgoing: http.request({ ...options, agent: this.#plain, ...ownConnection }), readyEvent: "connect" }
@@ -152,12 +156,12 @@ function outgoingHeaders(
     headers["Connection"] = "Upgrade";
     headers["Upgrade"] = request.header("upgrade") ?? "websocket";
   }
-  // In lower case, as what came in: what this agent says of itself takes the place of what a client claims.
+  // Use lower case like the incoming headers, so that these replace any that the client has forged.
   for (const [name, value] of Object.entries(added)) headers[name.toLowerCase()] = value;
   return headers;
 }
 
-/** Gives the client the other agent's consent, and lets both ends talk to each other until one of them closes. */
+/** Relays the agent's 101 response to the client, and pipes both sockets together until one closes. */
 function joinConnections(upgrade: Upgrade, incoming: IncomingMessage, far: Duplex, farHead: Buffer): void {
   const near = upgrade.socket;
   let start = "HTTP/1.1 101 Switching Protocols\r\n";
@@ -166,7 +170,7 @@ function joinConnections(upgrade: Upgrade, incoming: IncomingMessage, far: Duple
   near.write(`${start}\r\n`, "latin1");
   if (farHead.length > 0) near.write(farHead);
   if (upgrade.head.length > 0) far.write(upgrade.head);
-  // Each end's failure or end closes the other: whatever is lost shows as a closed connection, to both.
+  // If either socket fails or closes, close the other, so that both sides notice.
   for (const [one, other] of [
     [near, far],
     [far, near],
@@ -179,12 +183,12 @@ function joinConnections(upgrade: Upgrade, incoming: IncomingMessage, far: Duple
 
 function sendBody(outgoing: http.ClientRequest, body: Buffer | undefined, stream: Readable | undefined): void {
   if (body !== undefined || stream === undefined) outgoing.end(body);
-  // An error of either end reaches the request's own "error".
+  // An error on either side is emitted as "error" on `outgoing`.
   else pipeStream(stream, outgoing, () => undefined);
 }
 
-/** Makes the answer of what comes in: short ones whole, long ones as they come. Header names keep their spelling. */
-async function collect(incoming: IncomingMessage): Promise<ApiResponse> {
+/** Converts an incoming response: a short body is buffered, and a long one streamed. Header names keep their case. */
+async function toApiResponse(incoming: IncomingMessage): Promise<ApiResponse> {
   const headers: Record<string, string> = {};
   for (let at = 0; at + 1 < incoming.rawHeaders.length; at += 2) {
     const name = incoming.rawHeaders[at] ?? "";
@@ -193,7 +197,7 @@ async function collect(incoming: IncomingMessage): Promise<ApiResponse> {
   }
   const status = incoming.statusCode ?? 502;
   const length = Number(incoming.headers["content-length"] ?? Infinity);
-  if (length > COLLECT_BYTES_MAX) return { status, headers, body: incoming };
+  if (length > BUFFER_BYTES_MAX) return { status, headers, body: incoming };
   const chunks: Buffer[] = [];
   for await (const chunk of incoming) chunks.push(chunk as Buffer);
   return { status, headers, body: Buffer.concat(chunks) };

@@ -2,35 +2,35 @@ import { httpErrors } from "../errors.js";
 import { bodyText, indexOf, makeRequest } from "../messages/api-message.js";
 import type { RegionForwarder } from "./region-forwarder.js";
 
-/** What a server asks of another region in its own name, or in that of who asked it. */
+/** A server's request to another region, on its own behalf or on a caller's. */
 export interface RegionCall {
   readonly method?: string;
   /** Path and query, without the region. */
   readonly url: string;
   readonly body?: unknown;
-  /** The token that counts there; "" for none. */
+  /** The token for that region, or "" for none. */
   readonly token: string;
 }
 
-export interface RegionAnswer {
+export interface RegionResponse {
   readonly status: number;
   readonly text: string;
-  /** The `X-Nomad-Index` of that region; 0 where it did not say. */
+  /** That region's `X-Nomad-Index`, or 0 if the response has none. */
   readonly index: number;
 }
 
-/** The other regions, for what concerns several of them. */
+/** Access to the other regions, for features that span several. */
 export interface RegionCalls {
   /** The regions that this server knows, its own included. */
   names(): readonly string[];
   /** @throws `noRegionPath`, `regionUnreachable`, `regionSilent`, `answerLost` */
-  call(region: string, call: RegionCall): Promise<RegionAnswer>;
+  call(region: string, call: RegionCall): Promise<RegionResponse>;
 }
 
 const CALL_TIMEOUT_MS = 10_000;
-const ANSWER_BYTES_MAX = 16 * 1024 * 1024;
+const RESPONSE_BYTES_MAX = 16 * 1024 * 1024;
 
-/** Calls over HTTP, as the requests that are passed on. */
+/** Sends the calls over HTTP, in the same way as forwarded requests. */
 export function regionCalls(
   forwarder: Pick<RegionForwarder, "forward">,
   names: () => readonly string[],
@@ -52,8 +52,12 @@ export function regionCalls(
         { signal },
       );
       try {
-        const answer = await forwarder.forward(request, region);
-        return { status: answer.status, text: await bodyText(answer, ANSWER_BYTES_MAX), index: indexOf(answer) };
+        const response = await forwarder.forward(request, region);
+        return {
+          status: response.status,
+          text: await bodyText(response, RESPONSE_BYTES_MAX),
+          index: indexOf(response),
+        };
       } catch (error) {
         throw signal.aborted ? httpErrors.regionSilent({ region, seconds: timeoutMs / 1000 }, error) : error;
       }

@@ -4,28 +4,31 @@ import type { ApiRequest, ApiResponse } from "../messages/api-message.js";
 import { httpErrors } from "../errors.js";
 import { type HopOptions, HttpHop } from "./http-hop.js";
 
-/** Names the regions that a request has passed, with commas: none of them passes it on again, but one may well answer it. */
+/** Lists the regions that have forwarded a request. None of them forwards it again, but any of them may serve it. */
 const FORWARDED_REGION_HEADER = "X-Steppe-Forwarded-Region";
 
 export interface RegionServer {
   readonly address: string;
-  /** It is known to answer nobody: it is not asked, and who waits for it waits no longer. */
+  /** Whether the server is known to be down. It gets no requests, and pending ones are abandoned. */
   readonly failed?: boolean;
 }
 
 export interface RegionForwarderOptions extends HopOptions {
   /** This server's region. */
   readonly region: string;
-  /** Servers of a region, `host:port` of their HTTP API; none for a region that nobody has heard of. */
+  /** The HTTP addresses (`host:port`) of a region's servers. Empty for an unknown region. */
   readonly regionServers: (region: string) => readonly RegionServer[];
   readonly random: Random;
-  /** False where requests are handed to servers of the own region, which may pass them on to another. Default true. */
-  readonly marks?: boolean;
+  /**
+   * Whether to add this region to `X-Steppe-Forwarded-Region`. Default: true. It is false when forwarding to servers of
+   * the same region, which may have to forward the request again.
+   */
+  readonly addsRegionHeader?: boolean;
 }
 
 /**
- * Passes requests on to servers of other regions, over HTTP as any client would, with connections that are kept. Bodies are streamed both
- * ways. A server that does not answer is replaced by another as long as nothing can have been done.
+ * Forwards requests to the servers of other regions over HTTP. If a server fails, another one is tried, as long as the
+ * request cannot have had an effect.
  */
 export class RegionForwarder {
   readonly #options: RegionForwarderOptions;
@@ -37,24 +40,26 @@ export class RegionForwarder {
   }
 
   /**
-   * The answer of a server of that region.
+   * Forwards a request to a server of the region.
    * @throws `noRegionPath`, `regionLoop`, `regionUnreachable`, `answerLost`
    */
   async forward(request: ApiRequest, region: string): Promise<ApiResponse> {
-    const { region: own, marks = true, regionServers, random } = this.#options;
+    const { region: own, addsRegionHeader = true, regionServers, random } = this.#options;
     const passed = request.header(FORWARDED_REGION_HEADER.toLowerCase())?.split(",") ?? [];
     if (passed.includes(own)) throw httpErrors.regionLoop({ region });
     const known = regionServers(region);
     if (known.length === 0) throw httpErrors.noRegionPath();
     const hasFailed = (address: string): boolean =>
       regionServers(region).some((server) => server.address === address && server.failed === true);
-    const mark: Record<string, string> = marks ? { [FORWARDED_REGION_HEADER]: [...passed, own].join(",") } : {};
+    const mark: Record<string, string> = addsRegionHeader
+      ? { [FORWARDED_REGION_HEADER]: [...passed, own].join(",") }
+      : {};
     let failure: unknown = new Error("all that are known have failed");
-    // Load is spread over the servers, and whoever fails is not everybody's first.
+    // A random order spreads the load, and keeps a failing server from being every request's first choice.
     for (const { address } of shuffle([...known], random)) {
       if (hasFailed(address)) continue;
       try {
-        return await this.#hop.pass(request, address, mark, { role: "server", region }, () => !hasFailed(address));
+        return await this.#hop.forward(request, address, mark, { role: "server", region }, () => !hasFailed(address));
       } catch (error) {
         if (error instanceof SteppeError) throw error;
         failure = error;

@@ -1,37 +1,37 @@
 import { EVENT_LOOP_BUDGET_MS } from "@steppe/shared";
 
 /**
- * Begins requests so that no turn of the event loop gets long. Where many clients keep the server busy, each turn would otherwise serve all of
- * them, and a new client would wait for one such turn until its connection is accepted, and for another until it is read. Whoever has not been
- * served yet goes first.
+ * Limits the time that one event-loop iteration spends on starting requests. Under load, each iteration would otherwise
+ * serve all connected clients, and a new client would wait one long iteration to be accepted and another to be read.
+ * The first request of a connection has priority.
  */
 export class Admission {
-  readonly #newcomers: (() => void)[] = [];
-  readonly #others: (() => void)[] = [];
+  readonly #firstRequests: (() => void)[] = [];
+  readonly #laterRequests: (() => void)[] = [];
   readonly #served = new WeakSet<object>();
-  #turnEndsMs: number | undefined;
+  #sliceEndsMs: number | undefined;
 
-  /** Calls `serve` now, or in one of the next turns. `connection` tells clients apart. */
+  /** Calls `serve` now, or in a later iteration. `connection` identifies the client. */
   enter(connection: object, serve: () => void): void {
-    const waiting = this.#served.has(connection) ? this.#others : this.#newcomers;
-    if (waiting === this.#newcomers) this.#served.add(connection);
-    const waits = this.#newcomers.length + this.#others.length > 0;
-    if (!waits && performance.now() < this.#endOfTurn()) return serve();
+    const waiting = this.#served.has(connection) ? this.#laterRequests : this.#firstRequests;
+    if (waiting === this.#firstRequests) this.#served.add(connection);
+    const waits = this.#firstRequests.length + this.#laterRequests.length > 0;
+    if (!waits && performance.now() < this.#endOfSlice()) return serve();
     waiting.push(serve);
   }
 
-  #endOfTurn(): number {
-    if (this.#turnEndsMs === undefined) {
-      this.#turnEndsMs = performance.now() + EVENT_LOOP_BUDGET_MS.requests;
+  #endOfSlice(): number {
+    if (this.#sliceEndsMs === undefined) {
+      this.#sliceEndsMs = performance.now() + EVENT_LOOP_BUDGET_MS.requests;
       setImmediate(() => this.#next());
     }
-    return this.#turnEndsMs;
+    return this.#sliceEndsMs;
   }
 
-  /** A new turn: those who wait come before what is read in it. */
+  /** Starts a new time slice. Queued requests run before those that this iteration reads. */
   #next(): void {
-    this.#turnEndsMs = undefined;
-    while (this.#newcomers.length + this.#others.length > 0 && performance.now() < this.#endOfTurn())
-      (this.#newcomers.shift() ?? this.#others.shift())?.();
+    this.#sliceEndsMs = undefined;
+    while (this.#firstRequests.length + this.#laterRequests.length > 0 && performance.now() < this.#endOfSlice())
+      (this.#firstRequests.shift() ?? this.#laterRequests.shift())?.();
   }
 }

@@ -7,13 +7,13 @@ import type { HttpLimiter } from "../limits/http-limiter.js";
 import { Admission } from "./admission.js";
 import type { ApiResponse } from "../messages/api-message.js";
 import { httpErrors } from "../errors.js";
-import { isForeignChange } from "./cross-origin.js";
+import { isCrossOriginWrite } from "./cross-origin.js";
 import { HttpRequest } from "./http-request.js";
 import { EMPTY_QUERY, Query } from "../messages/query.js";
 import type { RequestServer } from "../messages/request-server.js";
 import { errorResponse } from "../messages/response.js";
 
-/** A function for Express' `app.use`. It calls `next` for requests that it does not answer. */
+/** An Express middleware. It calls `next` for requests that it does not handle. */
 export type Middleware = (request: IncomingMessage, response: ServerResponse, next: () => void) => void;
 
 export interface ApiOptions {
@@ -21,28 +21,28 @@ export interface ApiOptions {
   readonly logger: Logger;
   /** Largest body of a request; default 16 MiB. */
   readonly bodyBytesMax?: number;
-  /** No bounds on connections and rates without it. */
+  /** Limits on connections and request rates. Without it there are none. */
   readonly limiter?: HttpLimiter | undefined;
-  /** Can refuse a request before it is routed, also one for a page or a WebSocket. */
+  /** Can reject a request before it is routed, including one for a static file or a WebSocket. */
   readonly refuse?: (message: IncomingMessage) => ApiResponse | undefined;
-  /** Sent with every answer, unless it has a header of that name itself. */
+  /** Headers for every response that does not set them itself. */
   readonly headers?: Readonly<Record<string, string>>;
 }
 
 const BODY_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
- * The whole API as one middleware, with a router of its own. Express would try hundreds of routes one by one, and it
- * knows neither 405 nor `Allow`. Limits and headers also apply to the requests that are passed on.
+ * The whole API as one middleware with its own router. Express would try hundreds of routes one by one, and supports
+ * neither 405 nor `Allow`. Limits and headers also apply to the requests that are passed to `next`.
  */
 export function createApiMiddleware(options: ApiOptions): Middleware {
   const serve = routeRequests(options);
-  const always = Object.entries(options.headers ?? {});
+  const commonHeaders = Object.entries(options.headers ?? {});
   const admission = new Admission();
   return (message, response, next) =>
     admission.enter(message.socket, () => {
       try {
-        for (const [name, value] of always) response.setHeader(name, value);
+        for (const [name, value] of commonHeaders) response.setHeader(name, value);
         serve(message, response, next);
       } catch (error) {
         fail(message, response, error, options.logger);
@@ -50,13 +50,13 @@ export function createApiMiddleware(options: ApiOptions): Middleware {
     });
 }
 
-/** The API for somebody else's app. That app's own routes get none of our limits, headers or redirects. */
-export function createGuestMiddleware(options: ApiOptions): Middleware {
+/** The API for mounting in a user's Express app. That app's own routes get none of our limits, headers or redirects. */
+export function createEmbeddedMiddleware(options: ApiOptions): Middleware {
   const api = createApiMiddleware(options);
   return (message, response, next) => {
     const [path = ""] = (message.url ?? "").split("?", 1);
     if (!path.startsWith("/v1/") || options.pipeline.find(path) === undefined) next();
-    // A body can be read only once: the request would wait for it for ever.
+    // A body can be read only once, so the handler would wait for it forever.
     else if (message.readableEnded) send(response, errorResponse(httpErrors.bodyConsumed()), options.logger);
     else api(message, response, next);
   };
@@ -80,7 +80,7 @@ function routeRequests(options: ApiOptions): Middleware {
   return (message, response, next) => {
     const refusal = limiter?.refuse(message) ?? refuse?.(message);
     if (refusal !== undefined) return send(response, refusal, logger);
-    if (isForeignChange(message)) return send(response, errorResponse(httpErrors.foreignOrigin()), logger);
+    if (isCrossOriginWrite(message)) return send(response, errorResponse(httpErrors.foreignOrigin()), logger);
     const url = message.url ?? "/";
     const mark = url.indexOf("?");
     const path = mark < 0 ? url : url.slice(0, mark);
@@ -94,15 +94,15 @@ function routeRequests(options: ApiOptions): Middleware {
     const query = mark < 0 ? EMPTY_QUERY : new Query(url.slice(mark + 1));
     if (logger.isLevelEnabled?.("debug") === true) logRequest(message, response, logger);
     const request = new HttpRequest(message, response, path, query, bodyBytesMax);
-    const answer = respond(request);
-    if (!(answer instanceof Promise)) return send(response, answer, logger);
-    answer
+    const result = respond(request);
+    if (!(result instanceof Promise)) return send(response, result, logger);
+    result
       .then((ready) => send(response, ready, logger))
       .catch((error: unknown) => fail(message, response, error, logger));
   };
 }
 
-/** One line for each request once it is answered: so people find out what a client really sends. Secrets in the query stay out. */
+/** Logs one debug line per completed request, to show what a client really sends. Secrets in the query are hidden. */
 function logRequest({ method, url = "" }: IncomingMessage, response: ServerResponse, logger: Logger): void {
   const startedMs = performance.now();
   const path = hideSecrets(url);
@@ -112,9 +112,9 @@ function logRequest({ method, url = "" }: IncomingMessage, response: ServerRespo
   });
 }
 
-/** Writes an answer; a client that has gone gets none. */
-export function send(response: ServerResponse, answer: ApiResponse, logger: Logger): void {
-  const { status, headers, body } = answer;
+/** Writes a response, unless the client has disconnected. */
+export function send(response: ServerResponse, result: ApiResponse, logger: Logger): void {
+  const { status, headers, body } = result;
   if (response.destroyed) {
     if (body instanceof Readable) body.destroy();
     return;
@@ -125,7 +125,7 @@ export function send(response: ServerResponse, answer: ApiResponse, logger: Logg
   else sendPieces(response, body);
 }
 
-/** All pieces in one call to the system, as far as its buffer takes them. */
+/** Writes all pieces with one system call, as far as the socket's buffer allows. */
 function sendPieces(response: ServerResponse, pieces: readonly Buffer[]): void {
   response.cork();
   for (const piece of pieces) response.write(piece);
@@ -140,7 +140,7 @@ function sendStream(response: ServerResponse, body: Readable, logger: Logger): v
   });
 }
 
-/** Where a path leads that is not written as it should be: double slashes, dots, or nothing at all. */
+/** The redirect target for `/` and for a path with double slashes or dot segments. Undefined for any other path. */
 function redirectTarget(path: string): string | undefined {
   if (path === "/") return "/ui/";
   if (!path.includes("//") && !path.includes("/.")) return undefined;

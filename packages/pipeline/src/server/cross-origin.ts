@@ -3,28 +3,31 @@ import { isIP } from "node:net";
 import { hostname } from "node:os";
 
 const READS: ReadonlySet<string> = new Set(["GET", "HEAD", "OPTIONS"]);
-/** What changes something though it is asked by GET. */
-const CHANGING_READS = /^\/v1\/client\/gc(\?|$)/;
-
-/** Whether a page of another site has a browser ask for a change. Browsers send such requests to any address, and many without asking first. */
-export const isForeignChange = (message: IncomingMessage): boolean =>
-  (!READS.has(message.method ?? "") || CHANGING_READS.test(message.url ?? "")) && isFromElsewhere(message);
+/** GET endpoints that have side effects. */
+const GETS_WITH_EFFECTS = /^\/v1\/client\/gc(\?|$)/;
 
 /**
- * Whether a page from elsewhere asks: where access is not controlled, it could run commands here. A browser says whose page it is, which no page
- * can change; tools say nothing.
+ * CSRF protection: whether a page of another site makes a browser send a request with side effects. Browsers send such
+ * requests to any address, many of them without a CORS preflight.
  */
-export function isFromElsewhere({ headers, socket }: IncomingMessage): boolean {
+export const isCrossOriginWrite = (message: IncomingMessage): boolean =>
+  (!READS.has(message.method ?? "") || GETS_WITH_EFFECTS.test(message.url ?? "")) && isCrossOrigin(message);
+
+/**
+ * Whether the request comes from a page of another origin. Without ACLs, such a page could run commands here. Browsers
+ * name the origin in headers that a page cannot change. Other clients send none of them.
+ */
+export function isCrossOrigin({ headers, socket }: IncomingMessage): boolean {
   const site = headers["sec-fetch-site"];
-  // Told by browsers to addresses by HTTPS and to localhost; it holds behind proxies, too, which change the host.
+  // Browsers send this header over HTTPS and to localhost. Unlike Host, proxies do not change it.
   if (site !== undefined) return site !== "same-origin" && site !== "none";
   if (headers.origin === undefined) return false;
   if (!URL.canParse(headers.origin)) return true;
   const origin = new URL(headers.origin);
   if (origin.host !== headers.host) return true;
-  // Anybody may have a name that leads to this machine: such a page is one with this server for the browser. It has no token, though.
-  const shows = headers["x-nomad-token"] ?? headers["x-consul-token"] ?? headers.authorization;
-  return shows === undefined && isLoopback(socket.localAddress ?? "") && !isOwnName(origin.hostname);
+  // DNS rebinding: an attacker's domain that resolves to this machine is same-origin for the browser, but has no token.
+  const token = headers["x-nomad-token"] ?? headers["x-consul-token"] ?? headers.authorization;
+  return token === undefined && isLoopback(socket.localAddress ?? "") && !isOwnName(origin.hostname);
 }
 
 const isLoopback = (address: string): boolean => /^(::ffff:)?127\.|^::1$/.test(address);

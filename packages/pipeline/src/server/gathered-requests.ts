@@ -6,7 +6,7 @@ import { Readable } from "node:stream";
 import { errorMessage, type Logger } from "@steppe/shared";
 
 import type { HttpLimiter } from "../limits/http-limiter.js";
-import { type ApiResponse, collected } from "../messages/api-message.js";
+import { type ApiResponse, bufferResponse } from "../messages/api-message.js";
 import type { RequestServer, Responder } from "../messages/request-server.js";
 import { parsePlainRequest, type PlainRequest, responseHead } from "./request-text.js";
 
@@ -176,7 +176,7 @@ class GatheredConnection {
     if (answer instanceof Promise)
       answer
         .then((ready) =>
-          ready.body instanceof Readable ? collected(ready).then((whole) => this.#send(whole)) : this.#send(ready),
+          ready.body instanceof Readable ? bufferResponse(ready).then((whole) => this.#send(whole)) : this.#send(ready),
         )
         .catch(this.#onFault);
     else this.#send(answer);

@@ -7,10 +7,10 @@ import type { ApiRequest, Upgrade } from "../messages/api-message.js";
 import { httpErrors } from "../errors.js";
 import type { Query } from "../messages/query.js";
 
-/** How long a client may go on sending a body that has been refused. */
+/** How long a client may continue to send a body that has been rejected. */
 const DISCARD_MS = 5000;
 
-/** A request that came over HTTP. What few requests need is made when it is asked for. */
+/** A request that came over HTTP. Properties that few requests need are created lazily. */
 export class HttpRequest implements ApiRequest {
   readonly method: string;
   readonly path: string;
@@ -19,7 +19,7 @@ export class HttpRequest implements ApiRequest {
   #body: Buffer | undefined;
   #controller: AbortController | undefined;
   readonly #message: IncomingMessage;
-  /** What closes when the client goes away. */
+  /** The stream that closes when the client disconnects. */
   readonly #response: Writable;
   readonly #bodyBytesMax: number;
   readonly upgrade: Upgrade | undefined;
@@ -71,7 +71,7 @@ export class HttpRequest implements ApiRequest {
       const controller = (this.#controller = new AbortController());
       const response = this.#response;
       if (response.destroyed) controller.abort();
-      // "close" comes after a finished answer, too.
+      // "close" is also emitted after a completed response.
       else
         response.once("close", () => {
           if (!response.writableFinished) controller.abort();
@@ -94,7 +94,7 @@ export class HttpRequest implements ApiRequest {
         length += chunk.length;
         if (length > limitBytes) {
           message.removeAllListeners("data");
-          // The end of a refused body must not pass for the end of an empty one.
+          // Remove the listener, or the end of the rejected body would resolve with an empty one.
           message.removeListener("end", readEnd);
           chunks.length = 0;
           void this.#discardBody().then(() => reject(tooLarge()));
@@ -109,8 +109,8 @@ export class HttpRequest implements ApiRequest {
   }
 
   /**
-   * Reads what is left of a body and forgets it, for a bounded time. A connection that is closed while the client still writes is reset,
-   * and the client never sees why.
+   * Reads and discards the rest of a body, for a bounded time. Closing a connection while the client is still writing
+   * resets it, and the client would never see the error response.
    */
   #discardBody(): Promise<void> {
     const message = this.#message;

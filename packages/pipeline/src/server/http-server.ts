@@ -14,15 +14,15 @@ import { closeGathered, gatherRequests } from "./gathered-requests.js";
 import { acceptUpgrades, closeUpgraded, UPGRADE_OPTIONS } from "./upgrades.js";
 
 export interface HttpServerOptions extends ApiOptions {
-  /** Served below these paths, compressed as they come: static files, other pages. Tried after the API. */
+  /** Middleware by path, for static files and other pages. It runs after the API, and its responses are compressed. */
   readonly mounts?: Readonly<Record<string, Middleware>>;
-  /** HTTPS with these certificates; plain HTTP without. */
+  /** The certificates for HTTPS. Without them the server uses plain HTTP. */
   readonly tls?: ServerTls | undefined;
   /** Connections that begin like this send small requests so often that they are served together. */
   readonly gathers?: (start: string) => boolean;
 }
 
-/** Longer than the idle time of common clients and load balancers, so that it is not the server who closes first. */
+/** Longer than the idle timeout of common clients and load balancers, so that the server is not the one to close. */
 const KEEP_ALIVE_MS = 75_000;
 const HEADERS_TIMEOUT_MS = 30_000;
 
@@ -45,7 +45,7 @@ function createServer(app: Express, tls: ServerTls | undefined): Server {
     ...UPGRADE_OPTIONS,
     keepAliveTimeout: KEEP_ALIVE_MS,
     headersTimeout: HEADERS_TIMEOUT_MS,
-    // Bodies may take long (snapshots); blocking queries and streams have no end that could be known here.
+    // No timeout: uploads of snapshots can be slow, and blocking queries and streams have no fixed length.
     requestTimeout: 0,
     noDelay: true,
     insecureHTTPParser: false,
@@ -53,23 +53,23 @@ function createServer(app: Express, tls: ServerTls | undefined): Server {
   if (tls === undefined) return http.createServer(options, app);
   const server = https.createServer({ ...options, ...tls.options }, app);
   tls.attach(server);
-  server.on("tlsClientError", answerPlainHttp);
+  server.on("tlsClientError", rejectPlainHttp);
   return server;
 }
 
 const WRONG_SCHEME = "Client sent an HTTP request to an HTTPS server.\n";
 
-/** Who forgets the "s" is told; Node would end the connection without a word. */
-function answerPlainHttp(error: NodeJS.ErrnoException, encrypted: TLSSocket): void {
+/** Replies 400 to plain HTTP on the HTTPS port. Node would close the connection without a response. */
+function rejectPlainHttp(error: NodeJS.ErrnoException, encrypted: TLSSocket): void {
   if (error.code !== "ERR_SSL_HTTP_REQUEST") return;
-  // The connection beneath has no public name.
+  // Node has no public property for the underlying TCP socket.
   const { _parent: connection } = encrypted as { _parent?: Socket };
   const headers = `Connection: close\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: ${WRONG_SCHEME.length}`;
   connection?.end(`HTTP/1.1 400 Bad Request\r\n${headers}\r\n\r\n${WRONG_SCHEME}`);
 }
 
 /**
- * Starts to listen; port 0 takes a free one.
+ * Starts listening. Port 0 picks a free one.
  * @throws `portInUse`, `listenFailed`
  */
 export function listen(server: Server, host: string, port: number): Promise<AddressInfo> {
@@ -92,7 +92,7 @@ export function listen(server: Server, host: string, port: number): Promise<Addr
   });
 }
 
-/** Stops to listen, lets running requests end for a moment, then cuts what is left (blocking queries, streams). */
+/** Stops listening, waits `graceMs` for running requests, and then closes the rest (blocking queries, streams). */
 export function closeServer(server: Server, graceMs = 500): Promise<void> {
   return new Promise((resolve) => {
     const timer = setTimeout(() => {
@@ -109,7 +109,7 @@ export function closeServer(server: Server, graceMs = 500): Promise<void> {
   });
 }
 
-/** The Express app: first the API, then pages and their files, then 404. */
+/** The Express app: first the API, then the mounts, then 404. */
 function createApp(options: HttpServerOptions): Express {
   const { pipeline, logger, mounts = {} } = options;
   const app = express();
@@ -121,7 +121,7 @@ function createApp(options: HttpServerOptions): Express {
   app.use((request: IncomingMessage, response: ServerResponse) => {
     send(response, pipeline.notFound(request.url ?? ""), logger);
   });
-  // Express tells error handlers by their four parameters.
+  // Express recognizes an error handler by its four parameters.
   app.use((error: unknown, request: IncomingMessage, response: ServerResponse, _next: NextFunction) => {
     fail(request, response, error, logger);
   });
@@ -131,8 +131,8 @@ function createApp(options: HttpServerOptions): Express {
 type Constructor<T> = new (...parameters: never[]) => T;
 
 /**
- * Express gives every request and response its own prototype as they pass, and an object whose prototype is changed loses the shape that
- * V8 has optimised for: three quarters of the speed. Objects that are made with that prototype are left as they are.
+ * Express changes the prototype of every request and response, which deoptimizes them in V8 and costs three quarters of
+ * the speed. It leaves objects alone that already have its prototype, so these classes create them with it.
  */
 function presetPrototypes(app: Express): {
   IncomingMessage: typeof IncomingMessage;
@@ -144,7 +144,10 @@ function presetPrototypes(app: Express): {
   };
 }
 
-/** A class like `base` whose instances have this prototype; Node's own are plain functions, which a class cannot inherit so. */
+/**
+ * A subclass of `base` whose instances have this prototype. It is a function, because a class's `prototype` cannot be
+ * replaced.
+ */
 function withPrototype<C extends Constructor<object>>(base: C, prototype: object): C {
   const parent = base as unknown as { call(self: object, ...parameters: unknown[]): void };
   function Preset(this: object, first: unknown, second: unknown): void {

@@ -7,7 +7,7 @@ import { gzip } from "node:zlib";
 
 const compress = promisify(gzip);
 
-/** Nothing but what this agent serves itself is loaded, run or asked; no inline script and no inline style. */
+/** Pages may load from and connect to this agent only, and have no inline scripts or styles. */
 const CONTENT_SECURITY_POLICY = [
   "default-src 'none'",
   "script-src 'self'",
@@ -43,23 +43,23 @@ interface StaticFile {
   readonly type: string;
   readonly etag: string;
   readonly bytes: Buffer;
-  /** Absent where compressing gains nothing. */
+  /** Undefined if compression saves too little. */
   readonly zipped: Buffer | undefined;
 }
 
 type Files = ReadonlyMap<string, StaticFile>;
 
 /**
- * Serves the built web application below a mount point, out of memory: the files are read, compressed and hashed at the first request.
- * Their names carry a hash of what is in them, so that browsers may keep them for ever; the page itself is asked for each time and
- * answered 304 where it is the same. A path that names no file is one of the application's own, and gets the page.
+ * Serves the built web interface from memory. The files are read, compressed and hashed at the first request. Asset
+ * names contain a content hash, so browsers may cache them forever. The HTML page is revalidated by its ETag. Any other
+ * path is a client-side route, and gets the page.
  */
 export function staticFiles(directory: () => string): (request: IncomingMessage, response: ServerResponse) => void {
   let files: Promise<Files> | undefined;
   return (request, response) => {
     files ??= readFiles(directory);
     files.then(
-      (found) => answer(found, request, response),
+      (found) => serveFile(found, request, response),
       () => {
         files = undefined;
         finish(response, 503, { "Content-Type": "text/plain; charset=utf-8" }, Buffer.from(NOT_BUILT));
@@ -87,7 +87,7 @@ async function readStaticFile(path: string): Promise<StaticFile> {
   };
 }
 
-function answer(files: Files, request: IncomingMessage, response: ServerResponse): void {
+function serveFile(files: Files, request: IncomingMessage, response: ServerResponse): void {
   if (request.method !== "GET" && request.method !== "HEAD")
     return finish(response, 405, { Allow: "GET, HEAD", "Content-Type": "text/plain" }, Buffer.from("GET only\n"));
   const name = (request.url ?? "/").replace(/[?#].*$/s, "").slice(1);
@@ -115,7 +115,7 @@ function answer(files: Files, request: IncomingMessage, response: ServerResponse
   );
 }
 
-/** A job may be called `web.v2`: only what looks like one of the built files is missed where it is not there. */
+/** Whether a missing file should be a 404. A route can contain a dot too, as for a job called `web.v2`. */
 const isAsset = (name: string): boolean => /^[\w.-]+\.(js|css|woff2|map|ico|txt)$/.test(name);
 
 function finish(response: ServerResponse, status: number, headers: Record<string, string>, body?: Buffer): void {

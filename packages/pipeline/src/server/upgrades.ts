@@ -6,21 +6,24 @@ import { errorMessage } from "@steppe/shared";
 import { type ApiRequest, type ApiResponse, TAKEN_OVER } from "../messages/api-message.js";
 import type { ApiOptions } from "./api-middleware.js";
 import { httpErrors } from "../errors.js";
-import { isFromElsewhere } from "./cross-origin.js";
+import { isCrossOrigin } from "./cross-origin.js";
 import { HttpRequest } from "./http-request.js";
 import { EMPTY_QUERY, Query } from "../messages/query.js";
 import type { RequestServer } from "../messages/request-server.js";
 import { errorResponse } from "../messages/response.js";
 
-/** The connections of a server that speak another protocol by now: Node no longer counts them as the server's. */
+/** Each server's upgraded connections. Node no longer tracks them. */
 const upgraded = new WeakMap<Server, Set<Duplex>>();
 
 const isForWebSocket = ({ headers }: IncomingMessage): boolean => headers.upgrade?.toLowerCase() === "websocket";
 
-/** For `createServer`. Node 22.21, 24.9 and newer pass over other offers by themselves; the newest call `upgrade` before the body has come. */
+/**
+ * Options for `createServer`. With them, Node 22.21, 24.9 and newer ignore upgrades other than WebSocket. The newest
+ * versions would otherwise emit `upgrade` before the body has arrived.
+ */
 export const UPGRADE_OPTIONS = { shouldUpgradeCallback: isForWebSocket };
 
-/** Lets requests for a WebSocket take the road of all others. */
+/** Routes WebSocket requests through the same pipeline as all others. */
 export function acceptUpgrades(server: Server, options: ApiOptions): void {
   const { pipeline: requests, limiter, logger } = options;
   const sockets = new Set<Duplex>();
@@ -28,12 +31,12 @@ export function acceptUpgrades(server: Server, options: ApiOptions): void {
   server.on("upgrade", (message: IncomingMessage, socket: Duplex, head: Buffer) => {
     socket.on("error", (error) => logger.debug(`an upgraded connection failed: ${error.message}`));
     if (!isForWebSocket(message)) {
-      serveAsItIs(server, message, socket, head);
+      serveWithoutUpgrade(server, message, socket, head);
       return;
     }
     const refusal = limiter?.refuse(message) ?? options.refuse?.(message);
     if (refusal !== undefined) return refuse(socket, refusal);
-    if (isFromElsewhere(message)) return refuse(socket, errorResponse(httpErrors.foreignOrigin()));
+    if (isCrossOrigin(message)) return refuse(socket, errorResponse(httpErrors.foreignOrigin()));
     sockets.add(socket);
     socket.once("close", () => sockets.delete(socket));
     upgrade(requests, message, socket, head).catch((error: unknown) => {
@@ -43,12 +46,14 @@ export function acceptUpgrades(server: Server, options: ApiOptions): void {
   });
 }
 
-/** Cuts what `server.closeAllConnections` does not know of. */
+/** Closes the upgraded connections, which `server.closeAllConnections` does not know. */
 export function closeUpgraded(server: Server): void {
   for (const socket of upgraded.get(server) ?? []) socket.destroy();
 }
 
-/** Whoever can speak the protocol takes the connection over; where nobody does, the answer is written and the connection closed. */
+/**
+ * Serves an upgrade request. Unless the handler takes over the socket, the response is written and the socket closed.
+ */
 async function upgrade(requests: RequestServer, message: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
   const url = message.url ?? "/";
   const mark = url.indexOf("?");
@@ -57,11 +62,11 @@ async function upgrade(requests: RequestServer, message: IncomingMessage, socket
   if (respond === undefined) return refuse(socket, requests.notFound(path));
   const query = mark < 0 ? EMPTY_QUERY : new Query(url.slice(mark + 1));
   const request: ApiRequest = new HttpRequest(message, socket, path, query, 0, { message, socket, head });
-  const answer = await respond(request);
-  if (answer !== TAKEN_OVER) refuse(socket, answer);
+  const response = await respond(request);
+  if (response !== TAKEN_OVER) refuse(socket, response);
 }
 
-/** Writes an answer without Node's help, which ends with the request to upgrade. */
+/** Writes a response directly to the socket, because Node provides no `ServerResponse` for an upgrade request. */
 function refuse(socket: Duplex, { status, headers, body }: ApiResponse): void {
   if (body instanceof Readable) body.destroy();
   const bytes = typeof body === "string" || body instanceof Uint8Array ? Buffer.from(body) : Buffer.alloc(0);
@@ -72,10 +77,10 @@ function refuse(socket: Duplex, { status, headers, body }: ApiResponse): void {
 }
 
 /**
- * An offer of another protocol (`h2c`, from Java's and curl's clients) may be passed over, but Node has taken the connection from its
- * parser by now where it does not know UPGRADE_OPTIONS: the request is read once more, without the offer.
+ * Ignores an upgrade to another protocol (`h2c`, from Java's and curl's clients). Versions of Node without
+ * `UPGRADE_OPTIONS` have already detached the socket from the parser, so the request is replayed without the offer.
  */
-function serveAsItIs(server: Server, message: IncomingMessage, socket: Duplex, head: Buffer): void {
+function serveWithoutUpgrade(server: Server, message: IncomingMessage, socket: Duplex, head: Buffer): void {
   const { rawHeaders } = message;
   let start = `${message.method} ${message.url} HTTP/${message.httpVersion}\r\n`;
   for (let at = 0; at + 1 < rawHeaders.length; at += 2) {

@@ -2,10 +2,10 @@ import type { IncomingMessage } from "node:http";
 
 import { expect, test } from "@jest/globals";
 
-import { isForeignChange } from "../../src/server/cross-origin.js";
+import { isCrossOriginWrite } from "../../src/server/cross-origin.js";
 
 const ask = (method: string, headers: Record<string, string>, url = "/v1/jobs", localAddress = "127.0.0.1"): boolean =>
-  isForeignChange({ method, url, headers, socket: { localAddress } } as unknown as IncomingMessage);
+  isCrossOriginWrite({ method, url, headers, socket: { localAddress } } as unknown as IncomingMessage);
 
 const host = "127.0.0.1:4646";
 

@@ -1,12 +1,12 @@
 import { describe, expect, test } from "@jest/globals";
 import { systemClock } from "@steppe/shared";
 
-import { Turns } from "../../src/event-loop-budget.js";
+import { EventLoopBudget } from "../../src/event-loop-budget.js";
 
 describe("turns of the event loop", () => {
   test("all who work in one turn share its end; the next one has its own", async () => {
     let nowMs = 1000;
-    const turns = new Turns({ ...systemClock, monotonicMs: () => nowMs });
+    const turns = new EventLoopBudget({ ...systemClock, monotonicMs: () => nowMs });
     const first = turns.untilMs();
     nowMs += 50;
     expect(turns.untilMs()).toBe(first);
@@ -15,7 +15,7 @@ describe("turns of the event loop", () => {
   });
 
   test("those who came first get on first, a few in each turn", async () => {
-    const turns = new Turns(systemClock);
+    const turns = new EventLoopBudget(systemClock);
     const order: number[] = [];
     await Promise.all(
       Array.from({ length: 50 }, async (_, n) => {

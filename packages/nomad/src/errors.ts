@@ -1,8 +1,8 @@
 import { defineErrors } from "@steppe/shared";
 
 /**
- * What the handlers refuse. Texts are Nomad's; where Nomad answers 500 for a fault of the client's, the status here is 4xx
- * (docs/compatibility.md lists these).
+ * The errors of the handlers. The texts are Nomad's. Where Nomad responds to a client error with 500, the status here
+ * is 4xx (docs/compatibility.md lists these).
  */
 export const errors = defineErrors({
   jobMissing: { message: "Job must be specified", status: 400 },

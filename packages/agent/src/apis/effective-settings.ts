@@ -8,10 +8,10 @@ interface Rows {
 }
 
 /**
- * What the API shows of a block of settings: `template` with the values in force. A setting's name is the API's with other spelling:
- * `job_gc_threshold` stands at `JobGCThreshold`. What has no effect stays as the template has it.
+ * Fills the API's `template` of a block with the effective settings. Keys match regardless of case and underscores:
+ * `job_gc_threshold` is `JobGCThreshold`. Settings without an effect keep the template's value.
  */
-export function settingsInForce<Template extends object>(
+export function effectiveSettings<Template extends object>(
   template: Template,
   { properties }: Rows,
   written: object | undefined = {},
@@ -20,17 +20,17 @@ export function settingsInForce<Template extends object>(
   const rows = new Map(Object.entries(properties).map(([key, row]) => [key.replaceAll("_", ""), { key, row }]));
   const entries = Object.entries(template).map(([name, byDefault]: [string, unknown]) => {
     const { key = "", row } = rows.get(name.toLowerCase()) ?? {};
-    return [name, row === undefined ? byDefault : valueInForce(byDefault, row, given[key])];
+    return [name, row === undefined ? byDefault : effectiveValue(byDefault, row, given[key])];
   });
   return Object.fromEntries(entries) as Template;
 }
 
-function valueInForce(byDefault: unknown, row: Setting, written: unknown): unknown {
+function effectiveValue(byDefault: unknown, row: Setting, written: unknown): unknown {
   if (row.instead !== undefined) return byDefault;
   const rows = row["properties"] as Rows["properties"] | undefined;
   if (rows !== undefined)
     return typeof byDefault === "object" && byDefault !== null
-      ? settingsInForce(byDefault, { properties: rows }, written as object | undefined)
+      ? effectiveSettings(byDefault, { properties: rows }, written as object | undefined)
       : byDefault;
   const value = written ?? row.byDefault ?? byDefault;
   if (row.secret) return value ? REDACTED : "";

@@ -3,10 +3,10 @@ import type { ServerContext } from "@steppe/server-context";
 import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
 
 /**
- * What another region answers to this request, in the name of who asks here: global tokens are the authoritative region's, which this one
- * only copies; what is done there is here a moment later.
+ * Forwards a write to another region with the caller's token. Global tokens are written in the authoritative region,
+ * and replicated to this one shortly afterwards.
  */
-export async function passedOn(
+export async function forwardWrite(
   { regions }: Pick<ServerContext, "regions">,
   { source, body }: ParsedRequest,
   region: string,
@@ -14,7 +14,7 @@ export async function passedOn(
   const call = { method: source.method, url: source.path, body, token: secretOf(source) };
   const { status, text, index } = await regions.call(region, call);
   if (status !== 200) return { status, text };
-  // Not every answer has an index.
-  const how = index === 0 ? {} : { index };
-  return text === "" ? how : { data: JSON.parse(text) as unknown, ...how };
+  // Not every response has an index.
+  const meta = index === 0 ? {} : { index };
+  return text === "" ? meta : { data: JSON.parse(text) as unknown, ...meta };
 }

@@ -2,14 +2,14 @@ import { endpointEntries } from "@steppe/api";
 
 import type { Handlers } from "./nomad-context.js";
 
-/** What a caller may do, so that an interface offers that and nothing else. */
-export const aclRightHandlers = {
+/** Lists the operations that the caller may use, so that the web interface offers only those. */
+export const aclPermissionHandlers = {
   getOwnRights: (view, { identity, namespace }) => {
-    // In all namespaces: what is allowed in some of them.
+    // For `*`, list what is allowed in any namespace.
     const where = namespace === "*" ? undefined : namespace;
     const may = (capability: string): boolean => {
       const [scope, operation = ""] = capability.split(":");
-      // Which variables a request is about only its handler knows.
+      // Permissions on variables depend on the path, so report whether the caller has one for any path.
       return scope === "variables" ? identity.allowsVariable(operation, namespace) : identity.allows(capability, where);
     };
     const Operations = endpointEntries

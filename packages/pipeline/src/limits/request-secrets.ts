@@ -2,10 +2,10 @@ import type { IncomingMessage } from "node:http";
 
 import { Query } from "../messages/query.js";
 
-/** Headers that an API takes a token from. */
+/** The headers from which an API reads a token. */
 const TOKEN_HEADERS = ["x-nomad-token", "x-consul-token", "api_key"] as const;
 const AUTHORIZATION = /^\s*(?:\S+\s+)?(\S+)\s*$/;
-/** Among the protocols that a WebSocket offers, whose headers a browser's page cannot set. */
+/** A token in the list of WebSocket subprotocols. Browsers cannot set other headers on a WebSocket. */
 const WEB_SOCKET_TOKEN = /(?:^|,)\s*steppe\.token\.([\w.-]+)/;
 
 /** The secret in `Sec-WebSocket-Protocol: steppe.token.SECRET`, "" for none. */
@@ -13,10 +13,10 @@ export const webSocketSecret = (protocols: string | undefined): string =>
   WEB_SOCKET_TOKEN.exec(protocols ?? "")?.[1] ?? "";
 
 /**
- * Every secret that a request shows, wherever any of the APIs would look for one. Which of them counts is for the API to say: a limit that knew
- * one place only would be passed by showing the token in another.
+ * Every token in a request, from any place where an API would look. If the rate limit checked only one place, a client
+ * could evade it by sending the token in another.
  */
-export function shownSecrets({ headers, url = "" }: Pick<IncomingMessage, "headers" | "url">): ReadonlySet<string> {
+export function requestSecrets({ headers, url = "" }: Pick<IncomingMessage, "headers" | "url">): ReadonlySet<string> {
   const secrets = new Set<string>();
   for (const name of TOKEN_HEADERS) {
     const value = headers[name];

@@ -11,18 +11,18 @@ import {
   type BindingRuleRequest,
 } from "@steppe/structs";
 
-import type { AclSettings } from "./acl-settings.js";
-import { checkSelector } from "../login/claims.js";
-import { REDACTED } from "./redaction.js";
-import { aclErrors } from "./errors.js";
-import { contentHash } from "./hash.js";
-import { durationOf } from "./token-admission.js";
+import type { AclSettings } from "../acl/acl-settings.js";
+import { checkSelector } from "./claims.js";
+import { REDACTED } from "../acl/redaction.js";
+import { aclErrors } from "../acl/errors.js";
+import { contentHash } from "../acl/hash.js";
+import { durationOf } from "../acl/token-admission.js";
 
 const NAME = /^[a-zA-Z0-9-]{1,128}$/;
 type Leeway = "ExpirationLeeway" | "NotBeforeLeeway" | "ClockSkewLeeway";
 const DEFAULT_NAME_FORMAT = "${auth_method_type}-${auth_method_name}";
 
-/** Algorithms with a public key: one that shares a secret would let everybody sign who can verify. */
+/** Only public-key algorithms. With a shared secret, anyone who can verify a token could also sign one. */
 export const SIGNING_ALGORITHMS: readonly string[] = [
   "RS256",
   "RS384",
@@ -38,17 +38,17 @@ export const SIGNING_ALGORITHMS: readonly string[] = [
 
 const refuse = (reason: string, cause?: unknown): Error => aclErrors.methodInvalid({ reason }, cause);
 
-/** What the Consul-compatible API can say of a method beside the rest. */
+/** The fields of an auth method that only the Consul-compatible API can set. */
 export interface AuthMethodExtras {
   readonly DisplayName?: string;
   readonly Description?: string;
-  /** Tokens without an end are allowed. */
-  readonly endless?: boolean;
+  /** Whether the method may issue tokens that never expire. */
+  readonly allowsNoExpiry?: boolean;
 }
 
 /**
- * At most one method of a type is its default. The command that stores a method looks at the first default only, and must go on doing so: servers of
- * an earlier version apply the same entries. @throws 400
+ * Checks that a type has at most one default method. The command that stores a method checks only the first default,
+ * and cannot be changed, because servers of an earlier version apply the same entries. @throws 400
  */
 export function requireOnlyDefault(view: ReadView, { Default, Name, Type }: AuthMethod): void {
   if (!Default) return;
@@ -57,13 +57,13 @@ export function requireOnlyDefault(view: ReadView, { Default, Name, Type }: Auth
       throw aclErrors.defaultMethodTaken({ type: Type, name: other.Name });
 }
 
-/** The auth method that is to be stored; what the request leaves out is as in the existing one. @throws 400 */
+/** Validates an auth method and returns the row to store. Omitted fields keep their existing values. @throws 400 */
 export function admitAuthMethod(
   request: AuthMethodRequest,
   existing: AuthMethod | undefined,
   acl: AclSettings,
   nowMs: number,
-  { endless = false, ...described }: AuthMethodExtras = {},
+  { allowsNoExpiry = false, ...described }: AuthMethodExtras = {},
 ): AuthMethod {
   const Type = (request.Type || existing?.Type || "").toUpperCase();
   const TokenLocality = request.TokenLocality || existing?.TokenLocality || "";
@@ -74,9 +74,9 @@ export function admitAuthMethod(
   if (TokenLocality !== "local" && TokenLocality !== "global")
     throw refuse(`invalid token locality '${request.TokenLocality}'`);
   const ttlMs = ttlNs / 1e6;
-  if (!(endless && ttlMs === 0) && (ttlMs < acl.minExpirationMs || ttlMs > acl.maxExpirationMs)) {
-    const [least, most] = [acl.minExpirationMs, acl.maxExpirationMs].map((ms) => formatDuration(ms * 1e6));
-    throw refuse(`invalid MaxTokenTTL value '${formatDuration(ttlNs)}' (should be between ${least} and ${most})`);
+  if (!(allowsNoExpiry && ttlMs === 0) && (ttlMs < acl.minExpirationMs || ttlMs > acl.maxExpirationMs)) {
+    const [min, max] = [acl.minExpirationMs, acl.maxExpirationMs].map((ms) => formatDuration(ms * 1e6));
+    throw refuse(`invalid MaxTokenTTL value '${formatDuration(ttlNs)}' (should be between ${min} and ${max})`);
   }
   const Config = admitConfig(Type, request.Config, existing?.Config);
   const fields = {
@@ -91,11 +91,15 @@ export function admitAuthMethod(
     ...described,
     Config,
   };
-  return stamped(fields, existing, nowMs);
+  return withMetadata(fields, existing, nowMs);
 }
 
-/** A row of these fields: its hash and times; the log gives it its indexes. */
-function stamped<Fields extends object>(fields: Fields, existing: { CreateTime: string } | undefined, nowMs: number) {
+/** Adds the hash and timestamps to a row. Its indexes are set when the entry is applied. */
+function withMetadata<Fields extends object>(
+  fields: Fields,
+  existing: { CreateTime: string } | undefined,
+  nowMs: number,
+) {
   const time = formatTimestamp(nowMs);
   return {
     ...fields,
@@ -121,7 +125,7 @@ function admitConfig(
   return { ...config, ...leewaysOf(config) };
 }
 
-/** As texts, whatever they were sent as. One below 0 is none at all: 0 is the default. */
+/** Normalizes the leeways to duration strings. A negative one means no leeway, because 0 selects the default. */
 function leewaysOf(config: AuthMethodConfig): Record<Leeway, string> {
   const text = (name: Leeway): string => {
     const ns = durationOf(config[name], name, refuse, -Infinity);
@@ -134,16 +138,16 @@ function leewaysOf(config: AuthMethodConfig): Record<Leeway, string> {
   };
 }
 
-/** What comes back redacted was read from here: the secret stays. */
+/** Restores the stored secrets where a client has sent back the redacted placeholder. */
 function withSecrets(given: AuthMethodConfig, existing: AuthMethodConfig | undefined): AuthMethodConfig {
   const { OIDCClientSecret: secret, OIDCClientAssertion: assertion } = given;
   const key = assertion?.PrivateKey;
-  const keptKey = existing?.OIDCClientAssertion?.PrivateKey?.PemKey ?? "";
+  const storedKey = existing?.OIDCClientAssertion?.PrivateKey?.PemKey ?? "";
   return {
     ...given,
     OIDCClientSecret: secret === REDACTED ? (existing?.OIDCClientSecret ?? "") : secret,
     OIDCClientAssertion:
-      assertion && key?.PemKey === REDACTED ? { ...assertion, PrivateKey: { ...key, PemKey: keptKey } } : assertion,
+      assertion && key?.PemKey === REDACTED ? { ...assertion, PrivateKey: { ...key, PemKey: storedKey } } : assertion,
   };
 }
 
@@ -154,7 +158,9 @@ function checkJwtConfig(config: AuthMethodConfig): void {
   for (const url of [jwks, discovery]) if (url !== "") checkUrl(url);
 }
 
-/** The key of a method is used at a login only: one that is none is refused then. Here it is said what is wrong with it. */
+/**
+ * Describes the first public key that cannot be parsed, if any. Keys are checked only when they are used for a login.
+ */
 export function unusableKeys({ JWTValidationPubKeys: keys }: AuthMethodConfig): string | undefined {
   for (const [at, pem] of (keys ?? []).entries()) {
     try {
@@ -184,7 +190,7 @@ function checkUrl(text: string): void {
 const refuseRule = (reason: string, cause?: unknown): Error => aclErrors.ruleInvalid({ reason }, cause);
 const BIND_TYPES = new Set(["policy", "role", "management"]);
 
-/** The binding rule that is to be stored; what the request leaves out is as in the existing one. @throws 400 */
+/** Validates a binding rule and returns the row to store. Omitted fields keep their existing values. @throws 400 */
 export function admitBindingRule(
   request: BindingRuleRequest,
   existing: BindingRule | undefined,
@@ -215,10 +221,10 @@ export function admitBindingRule(
   } catch (error) {
     throw refuseRule(`selector is invalid: ${errorMessage(error)}`, error);
   }
-  return stamped(fields, existing, nowMs);
+  return withMetadata(fields, existing, nowMs);
 }
 
-/** A duration of a method's configuration in milliseconds; 0 where it is not set. It was checked when the method was written. */
+/** Converts an already validated duration of a method's configuration to milliseconds, or 0 if it is not set. */
 export function durationMs(value: string | number | null): number {
   return (typeof value === "number" ? value : (parseDuration(value ?? "") ?? 0)) / 1e6;
 }

@@ -3,10 +3,10 @@ import { EVERY_ADDRESS, type Configuration } from "./resolve.js";
 const LOOPBACK = /^(127\.|::1$|localhost$)/;
 
 /**
- * What an agent says of itself at its start where strangers can reach it: who reaches an API of a server without ACLs may run commands on every
- * node. Undefined where nothing is open.
+ * A start-up warning if a server without ACLs listens beyond loopback, because any client that reaches it can run
+ * commands on every node. Undefined if nothing is exposed.
  */
-export function openDoors({
+export function exposureWarning({
   server,
   settings,
   bind,
@@ -17,12 +17,12 @@ export function openDoors({
   if (server === undefined || settings.acl.enabled) return undefined;
   // Without certificates, anybody can act as a server or a node agent on the RPC port.
   const rpc = tls?.rpc === true ? undefined : bind.rpc;
-  const doors = [bind.http, consulApi, controllerApi, rpc].filter(
-    (door) => door !== undefined && !LOOPBACK.test(door.host),
+  const exposed = [bind.http, consulApi, controllerApi, rpc].filter(
+    (listener) => listener !== undefined && !LOOPBACK.test(listener.host),
   );
-  if (doors.length === 0) return undefined;
-  const where = doors.map(
-    (door) => `${EVERY_ADDRESS.has(door?.host ?? "") ? "any address" : door?.host}:${door?.port}`,
+  if (exposed.length === 0) return undefined;
+  const where = exposed.map(
+    (listener) => `${EVERY_ADDRESS.has(listener?.host ?? "") ? "any address" : listener?.host}:${listener?.port}`,
   );
   return `Whoever reaches ${where.join(", ")} may run commands on all nodes: set acl { enabled = true }, or bind_addr = "127.0.0.1" (docs/security.md)`;
 }
