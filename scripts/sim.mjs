@@ -58,8 +58,8 @@ function readOptions(text) {
 
 function list() {
   for (const name of optionNames) {
-    const { standard, fault, means } = OPTIONS[name];
-    console.log(`${name.padEnd(20)} ${String(standard).padStart(5)}  ${fault ? "fault: " : ""}${means}`);
+    const { standard, fault, description } = OPTIONS[name];
+    console.log(`${name.padEnd(20)} ${String(standard).padStart(5)}  ${fault ? "fault: " : ""}${description}`);
   }
 }
 

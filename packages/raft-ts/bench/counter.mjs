@@ -25,11 +25,11 @@ class CounterNode {
       if (ready.snapshot !== undefined) this.storage.applySnapshot(ready.snapshot);
       if (ready.hardState !== undefined) this.storage.setHardState(ready.hardState);
       this.storage.append(ready.entries);
-      // 2. Send what speaks of it.
+      // 2. Send the messages, now that what they acknowledge is stored.
       ready.messages.forEach(send);
-      // 3. Apply, and answer those who wait.
+      // 3. Apply, and resolve the waiting proposals.
       for (const entry of ready.committedEntries) this.apply(entry);
-      // 4. Tell that it is done.
+      // 4. Report that the Ready is done.
       this.raw.advance();
     }
   }
@@ -39,7 +39,7 @@ class CounterNode {
     else if (data.length > 0) this.counter += data[0];
     const waiter = this.waiting.get(index);
     this.waiting.delete(index);
-    // Another term: another leader's entry stands here, and the proposal is lost.
+    // Another term: another leader's entry is at this index, and the proposal is lost.
     waiter?.resolve(waiter.term === term ? this.counter : "lost");
   }
 }

@@ -1,7 +1,7 @@
-// Changes of the membership, as values: what a driver proposes, and what an entry's data holds.
+// Configuration changes: what a driver proposes, and their encoding in an entry's data.
 //
-// A V1 change adds or removes one node at a time (Raft thesis §4.1). A V2 change holds any number of them and goes through
-// a joint configuration (Raft paper §6) where a single step would not be safe.
+// A V1 change adds or removes one node at a time (Raft thesis §4.1). A V2 change holds any number of them and goes
+// through a joint configuration (Raft paper §6) where a single step would not be safe.
 
 import { RaftError } from "./errors.js";
 import { EntryType, type EntryType as EntryKind } from "./types.js";
@@ -70,8 +70,8 @@ export function confChangeEntryType(change: ConfChange): EntryKind {
 }
 
 // The encoding: V1 is [type, node id, context...]; V2 is [transition, count, (type, node id)..., context...], with node
-// ids as 8 bytes, big-endian. The change that leaves a joint configuration is no bytes at all, so that no limit on the
-// size of proposals can ever refuse it and strand the cluster in the joint configuration.
+// ids as 8 bytes, big-endian. The change that leaves a joint configuration is encoded as zero bytes, so that no limit
+// on the size of proposals can ever refuse it and strand the cluster in the joint configuration.
 
 const SINGLE_BYTES = 9;
 const noBytes = new Uint8Array(0);

@@ -16,18 +16,18 @@ export interface Config {
   /** Ticks between the heartbeats of a leader. */
   readonly heartbeatTick: number;
   readonly storage: Storage;
-  /** Uniform in [0, 1): spreads the election timeouts. Injected so that a run can be repeated from a seed. */
+  /** Uniform in [0, 1): randomizes the election timeouts. Injected so that a run can be repeated from a seed. */
   readonly random: () => number;
   /**
-   * The last applied index, if the state machine survived the restart: nothing up to it is given out again. The stored log
-   * must reach it, and Storage.initialState() must have the configuration of that index.
+   * The last applied index, if the state machine survived the restart: nothing up to it is delivered again. The stored
+   * log must reach it, and Storage.initialState() must have the configuration of that index.
    */
   readonly applied?: number;
-  /** Storage work is handed out as messages, and may overlap with further Readys. See Ready. */
+  /** Storage work is delivered as messages, and may overlap with further Readys. See Ready. */
   readonly asyncStorageWrites?: boolean;
   /** Limit of the entries in one msgApp; at least one is always sent. Default 1 MiB. */
   readonly maxSizePerMsg?: number;
-  /** Limit of committed entries handed out and not yet applied. Default: maxSizePerMsg. */
+  /** Limit of committed entries delivered and not yet applied. Default: maxSizePerMsg. */
   readonly maxCommittedSizePerReady?: number;
   /** Limit of the data of proposals not yet committed and applied; proposals above it are dropped. Default: none. */
   readonly maxUncommittedEntriesSize?: number;
@@ -36,40 +36,40 @@ export interface Config {
   /** Limit of the bytes in flight to one follower; 0 or absent: none. At least maxSizePerMsg. */
   readonly maxInflightBytes?: number;
   /**
-   * A leader that hears from no quorum for an election timeout steps down, and who heard from a leader within the
-   * election timeout refuses to vote for another (Raft thesis §6.2, §4.2.3). All nodes of a cluster should agree on it.
+   * A leader steps down if it does not hear from a quorum for an election timeout, and a node that has heard from a
+   * leader within the election timeout ignores other candidates (Raft thesis §6.2, §4.2.3). Set it alike on all nodes.
    */
   readonly checkQuorum?: boolean;
-  /** Ask whether an election could be won before raising the term (Raft thesis §9.6). */
+  /** Check whether an election could be won before raising the term (Raft thesis §9.6). */
   readonly preVote?: boolean;
-  /** How readIndex() is answered: by a round of heartbeats, or from the leader's lease while it holds. Default safe. */
+  /** How readIndex() confirms leadership: by a round of heartbeats, or from the lease while it holds. Default safe. */
   readonly readOnlyOption?: ReadOnlyOption;
   /**
-   * Keep the promises which make hasLease() true, on this node as leader and as follower: so it must be set on all
-   * nodes. Needs checkQuorum. Default: readOnlyOption is leaseBased. See lease.ts for what it demands of the clocks.
+   * Enables the leader lease behind hasLease(). Followers take part in it, so it must be set on all nodes. Needs
+   * checkQuorum. Default: whether readOnlyOption is leaseBased. See lease.ts for its requirements on clocks.
    */
   readonly leaderLease?: boolean;
   /**
-   * Ticks that a follower's promise lasts, from 3 to electionTick, which is the default; the same on all nodes. A short
-   * promise beside a long election timeout makes a leader fall back to readIndex() where it is merely slow, and lets a driver
-   * that knows the leader to be dead have another elected soon, by forgetLeader() and campaign().
+   * For how many ticks after a heartbeat a follower promises not to vote: from 3 to electionTick (the default), and the
+   * same on all nodes. With a short lease and a long election timeout, a slow leader only falls back to readIndex(),
+   * while a driver that knows that the leader is dead can start an early election with forgetLeader() and campaign().
    */
   readonly leaseTick?: number;
   /**
-   * Ticks that have passed since this node's former life surely was over: from its last promise those are gone when the new life
-   * starts. Default 0.
+   * How many ticks have certainly passed since this node's previous process exited. They are subtracted from the time
+   * for which a restarted node withholds votes. Default 0.
    */
   readonly restedTicks?: number;
-  /** A follower drops proposals rather than hand them to the leader. */
+  /** A follower drops proposals instead of forwarding them to the leader. */
   readonly disableProposalForwarding?: boolean;
-  /** Append configuration changes even where they seem not to fit; the application then has to refuse them. */
+  /** Append configuration changes without validating them. The application must then reject invalid ones itself. */
   readonly disableConfChangeValidation?: boolean;
   /** A leader that is removed, or made a learner, steps down once this is applied. */
   readonly stepDownOnRemoval?: boolean;
   readonly logger?: Logger;
 }
 
-/** A Config with nothing left out. */
+/** A Config with all defaults filled in. */
 export type ResolvedConfig = Required<Omit<Config, "logger">> & { readonly logger: Logger | undefined };
 
 const DEFAULT_MAX_SIZE_PER_MSG = 1024 * 1024;
@@ -108,7 +108,7 @@ export function resolveConfig(config: Config): ResolvedConfig {
 }
 
 function findProblem(config: ResolvedConfig): string | undefined {
-  // The two largest ids are the local threads'.
+  // The two largest IDs are reserved for the local storage threads.
   if (!Number.isSafeInteger(config.id) || config.id <= 0 || config.id >= Number.MAX_SAFE_INTEGER - 1) {
     return "id must be a positive safe integer";
   }

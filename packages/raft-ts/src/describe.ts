@@ -1,4 +1,4 @@
-// Text for logs, tests and people, in the notation that etcd's library made familiar: "1->2 MsgApp Term:1 Log:1/3 ...".
+// Text for logs and tests, in the notation of etcd's library: "1->2 MsgApp Term:1 Log:1/3 ...".
 
 import { ConfChangeType, asConfChangeV2, decodeConfChange, type ConfChangeSingle } from "./conf-change.js";
 import type { ConfigStatus, ProgressStatus } from "./status.js";

@@ -10,24 +10,24 @@ import type { Raft } from "./raft.js";
 import { broadcastAppend } from "./replication.js";
 import { EntryType, MessageType, NONE, RaftState, type EntryId, type Message, type MessageHandlers } from "./types.js";
 
-/** The context of vote requests that a leader has ordered: no lease stands against them. */
+/** The context of vote requests in a leadership transfer, which override any lease. */
 export const campaignTransfer = "CampaignTransfer";
 
 const noBytes = new Uint8Array(0);
 
 type Campaign = "preElection" | "election" | "transfer";
 
-/** An election timeout, or an order from outside. */
+/** Handles an election timeout, or a call of campaign(). */
 export function startElection(raft: Raft): void {
   if (isPromised(raft)) {
-    // It would vote for itself, which is what it promised not to do.
+    // A candidate votes for itself, which would break its lease promise.
     raft.logger?.info?.(`${raft.id} ignores the election timeout: it promised a leader not to vote`);
     return;
   }
   campaign(raft, raft.config.preVote ? "preElection" : "election");
 }
 
-/** Starts a campaign if this node may win: not a leader, not a learner, and sure of its configuration. */
+/** Starts a campaign, unless this node is the leader or a learner, or has unapplied configuration changes. */
 export function campaign(raft: Raft, kind: Campaign): void {
   if (raft.state === RaftState.leader) return;
   if (!raft.promotable()) {
@@ -35,7 +35,7 @@ export function campaign(raft: Raft, kind: Campaign): void {
     return;
   }
   if (raft.log.hasConfChange(raft.log.applied + 1, raft.log.committed + 1)) {
-    // It is committed, so others may use that configuration already: ours could be two steps behind theirs.
+    // Other nodes may already use the committed configuration, so ours could be two changes behind theirs.
     raft.logger?.warn?.(`${raft.id} cannot campaign at term ${raft.term}: there are pending configuration changes`);
     return;
   }
@@ -48,12 +48,12 @@ function startCampaign(raft: Raft, kind: Campaign): void {
   if (pre) raft.becomePreCandidate();
   else raft.becomeCandidate();
   const type = pre ? MessageType.msgPreVote : MessageType.msgVote;
-  // A pre-candidate asks about the term which it would enter.
+  // A pre-candidate requests votes for the term that it would enter.
   const term = pre ? raft.term + 1 : raft.term;
   const context = kind === "transfer" ? campaignTransfer : undefined;
   for (const id of raft.tracker.voterIds) {
     if (id === raft.id) {
-      // The own vote counts once it is stored, like any other.
+      // The node's own vote counts only once it is stored, like any other.
       raft.send(newMessage(voteResponseType(type), id, { term }));
       continue;
     }
@@ -63,19 +63,19 @@ function startCampaign(raft: Raft, kind: Campaign): void {
   }
 }
 
-/** Answers a request for a vote, or a pre-vote, whose term is settled. */
+/** Responds to a vote or pre-vote request, after step() has handled its term. */
 export function handleVoteRequest(raft: Raft, message: Message): void {
   const pre = message.type === MessageType.msgPreVote;
   const canVote =
-    // The same vote again: the answer was lost,
+    // We already voted for this candidate, and the response was lost,
     raft.vote === message.from ||
-    // or no vote is given in this term, and no leader known that has won it without us,
+    // or we have not voted in this term and know of no leader,
     (raft.vote === NONE && raft.lead === NONE) ||
-    // or it is only asked what we would do in a later term.
+    // or this is a pre-vote for a later term.
     (pre && message.term > raft.term);
-  // Learners vote too: who is asked may be a voter already in the candidate's configuration, and not know it yet.
+  // Learners vote too: this node may already be a voter in the candidate's configuration without knowing it.
   const granted = canVote && raft.log.isUpToDate(message.logTerm, message.index);
-  // A grant has the term asked for, which with a pre-vote is not ours; a rejection tells ours.
+  // A grant carries the requested term, which for a pre-vote is not ours. A rejection carries ours.
   const term = granted ? message.term : raft.term;
   raft.logger?.info?.(
     `${raft.id} [vote: ${raft.vote}] ${granted ? "granted" : "rejected"} ${pre ? "pre-vote" : "vote"} ` +
@@ -94,23 +94,23 @@ export function handleVoteRequest(raft: Raft, message: Message): void {
 }
 
 /**
- * A node that rejected a vote tells what it knows to be committed. That is true for ever, whatever the terms, and if our
- * log has that entry we may believe it. Without this a membership change can end in a deadlock: a leader which that
- * change removed or demoted stepped down, and the messages that told of the commit were lost. The others still need
- * its vote, but its log is longer than theirs; and it may not campaign itself.
+ * Adopts the commit index from a vote rejection. A committed entry stays committed in every term, so this is safe if
+ * our log has that entry. Without it, a configuration change can deadlock: the leader that it removed or demoted has
+ * stepped down, and the messages that announced the commit were lost. The others still need that node's vote, but its
+ * log is longer than theirs, and it cannot campaign itself.
  */
 export function learnCommitted(raft: Raft, { term, index }: EntryId): void {
   const { log } = raft;
   if (index <= log.committed || term <= 0 || !log.matchTerm(term, index)) return;
   const changed = log.hasConfChange(log.committed + 1, index + 1);
   log.commitTo(index);
-  // Votes asked for under the former configuration must not elect a leader in the next.
+  // Votes requested under the old configuration must not elect a leader in the new one.
   if (changed && raft.state !== RaftState.follower) raft.becomeFollower(raft.term, NONE);
 }
 
 /**
- * Candidates and pre-candidates count votes, and give way to a leader of the term. Nothing else concerns them; an order
- * to take over is moot.
+ * Candidates and pre-candidates count votes, and become followers when they hear from a leader of their term. They drop
+ * proposals and ignore everything else, including msgTimeoutNow.
  */
 export const candidateHandlers: MessageHandlers<Raft> = {
   [MessageType.msgProp]() {
@@ -132,7 +132,7 @@ export const candidateHandlers: MessageHandlers<Raft> = {
     if (raft.state === RaftState.candidate) countVote(raft, message);
   },
   [MessageType.msgPreVoteResp](raft, message) {
-    // A late answer must not count in the election itself: it is no promise.
+    // A late pre-vote must not count in the real election, because it is not binding.
     if (raft.state === RaftState.preCandidate) countVote(raft, message);
   },
 };
@@ -162,11 +162,11 @@ function becomeLeader(raft: Raft): void {
   const own = raft.tracker.progress.get(raft.id)!;
   own.becomeReplicate();
   own.recentActive = true;
-  // Conservative: any of the entries that are not committed may be a configuration change. That changes need not wait for a
-  // commit of the own term as well, as the original algorithm's must (raft-dev mailing list, July 2015), is due to their
-  // taking effect only when committed, and the entry below is committed before them.
+  // Conservatively assume that any uncommitted entry is a configuration change. The original algorithm must also wait
+  // for a commit in the leader's own term (raft-dev mailing list, July 2015). That is unnecessary here: changes take
+  // effect only when committed, and the empty entry below is committed before them.
   raft.pendingConfIndex = raft.log.lastIndex();
-  // An entry of its own term, for only such an entry's commit commits those of earlier terms (Raft paper §5.4.2, §8).
+  // Append an entry of the new term: only its commit also commits earlier terms' entries (Raft paper §5.4.2, §8).
   const accepted = appendOwnEntries(raft, [{ term: 0, index: 0, type: EntryType.normal, data: noBytes }], true);
   invariant(accepted, "raft: the empty entry was refused");
   raft.logger?.info?.(`${raft.id} became leader at term ${raft.term}`);

@@ -30,7 +30,7 @@ export function isRaftError(error: unknown, code: RaftErrorCode): boolean {
   return error instanceof RaftError && error.code === code;
 }
 
-/** Thrown when what must always hold does not. Crash: going on could write a wrong state. */
+/** Thrown when an invariant is broken. The process should crash: continuing could write a wrong state. */
 export class InvariantError extends Error {
   override readonly name = "InvariantError";
 }

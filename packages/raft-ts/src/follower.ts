@@ -1,4 +1,4 @@
-// A follower: stores what the leader sends, and hands on what is meant for the leader.
+// The follower role: stores the leader's entries, and forwards requests that are intended for the leader.
 
 import { campaign } from "./election.js";
 import { ReadOnlyOption } from "./config.js";
@@ -8,7 +8,7 @@ import { isPromised } from "./lease.js";
 import type { Raft } from "./raft.js";
 import { MessageType, NONE, type Message, type MessageHandlers } from "./types.js";
 
-/** What is not here is an answer to a role that this node no longer has. */
+/** Other message types are responses to a role that this node no longer has, and are ignored. */
 export const followerHandlers: MessageHandlers<Raft> = {
   [MessageType.msgProp]: forwardProposal,
   [MessageType.msgApp](raft, message) {
@@ -27,7 +27,7 @@ export const followerHandlers: MessageHandlers<Raft> = {
   [MessageType.msgReadIndex]: forwardToLeader,
   [MessageType.msgForgetLeader]: forgetLeader,
   [MessageType.msgTimeoutNow](raft) {
-    // No pre-election: the leader has decided already, and is not heard from again.
+    // No pre-vote: the leader itself has ordered this election.
     campaign(raft, "transfer");
   },
   [MessageType.msgReadIndexResp](raft, message) {
@@ -50,12 +50,13 @@ function forwardToLeader(raft: Raft, message: Message): void {
     raft.logger?.info?.(`${raft.id} knows no leader to forward a request to; dropped`);
     return;
   }
-  // A copy: the caller's message is not ours to change. The sender stays who asked first: it gets the answer.
+  // Copy the caller's message instead of modifying it. `from` stays the original sender, which gets the response.
   raft.send({ ...message, to: raft.lead, term: 0 });
 }
 
 function forgetLeader(raft: Raft): void {
-  // A lease-based readOnlyOption never forgets, as in etcd; the promise alone is what the lease rests on.
+  // With a lease-based readOnlyOption the leader is never forgotten, as in etcd. The lease itself relies only on the
+  // promise.
   if (raft.config.readOnlyOption === ReadOnlyOption.leaseBased || isPromised(raft)) {
     raft.logger?.error?.("ignoring msgForgetLeader: a leader may rely on its lease");
   } else if (raft.lead !== NONE) {

@@ -3,8 +3,8 @@ import { invariant } from "./errors.js";
 const INITIAL_CAPACITY = 8;
 
 /**
- * The msgApps sent to one follower and not yet acknowledged: a sliding window, limited by messages and by bytes. It holds
- * the last index of each message, in ascending order, in a ring that grows up to the limit only if it is needed.
+ * The msgApps sent to one follower and not yet acknowledged: a sliding window, limited by messages and by bytes. It
+ * holds the last index of each message, in ascending order, in a ring that grows up to the limit only if it is needed.
  */
 export class Inflights {
   private readonly maxMessages: number;

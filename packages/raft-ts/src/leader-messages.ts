@@ -1,4 +1,4 @@
-// What a node does with what the leader of its term sends, whatever role it was in before.
+// Handlers for the messages that a node receives from the leader of its term, whatever its role was before.
 
 import { promiseNoVotes } from "./lease.js";
 import { restoreMembership } from "./membership.js";
@@ -13,12 +13,13 @@ export function handleAppend(raft: Raft, message: Message): void {
   const { from, index, logTerm, entries } = message;
   const response = newMessage(MessageType.msgAppResp, from);
   if (index < log.committed) {
-    // What is committed agrees with every later leader's log; there may be no entries left to compare.
+    // Committed entries match every later leader's log, and may already be compacted, so skip the comparison.
     response.index = log.committed;
   } else if (log.maybeAppend(logTerm, index, entries, message.commit)) {
     response.index = index + entries.length;
   } else {
-    // Tell where the logs may agree at best, so that the leader need not go back entry by entry (Raft paper §5.3).
+    // Hint at the last index where the logs can match, so that the leader need not back up one entry at a time (Raft
+    // paper §5.3).
     const hint = log.findConflictByTerm(Math.min(index, log.lastIndex()), logTerm);
     raft.logger?.debug?.(`${raft.id} rejected msgApp [logterm: ${logTerm}, index: ${index}] from ${from}`);
     response.index = index;
@@ -49,20 +50,20 @@ export function handleSnapshot(raft: Raft, message: Message): void {
 }
 
 /**
- * Takes over a snapshot's state and membership. False if it is not needed. The membership need not include this node: a snapshot may be
- * older than that, and the entries after it add the node, as they do where the log is sent from its start.
+ * Adopts a snapshot's state and membership; false if it is ignored. The membership need not include this node: the
+ * snapshot may predate its addition, which then follows in the log.
  */
 function restoreSnapshot(raft: Raft, snapshot: Snapshot): boolean {
   const { index, term, confState } = snapshot.metadata;
   if (index <= raft.log.committed || raft.state !== RaftState.follower) return false;
   if (raft.log.applying > raft.log.applied) {
-    // The driver is applying entries, perhaps a configuration change, which must not follow the snapshot's configuration.
-    // The leader will send it again: it sees from the answer that nothing came of it.
+    // The driver is still applying entries, and a configuration change among them must not be applied after the
+    // snapshot's configuration. The leader sees from the response that the snapshot was ignored, and sends it again.
     raft.logger?.info?.(`${raft.id} ignored a snapshot at index ${index}: still applying up to ${raft.log.applying}`);
     return false;
   }
   if (raft.log.matchTerm(term, index)) {
-    // All of it is in our log: keep the entries after it, and only learn that it is committed.
+    // Our log already contains the snapshot's entries: keep it, and only advance the commit index.
     raft.log.commitTo(index);
     return false;
   }

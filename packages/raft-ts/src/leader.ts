@@ -1,4 +1,4 @@
-// A leader: appends proposals, replicates them, commits, and watches over its followers.
+// The leader role: appends proposals, replicates and commits them, and tracks its followers' progress.
 
 import type { Progress } from "./progress.js";
 import { handleProposal } from "./proposals.js";
@@ -15,7 +15,7 @@ export const leaderHandlers: MessageHandlers<Raft> = {
   [MessageType.msgHeartbeatResp]: withProgress(handleHeartbeatResponse),
   [MessageType.msgSnapStatus]: withProgress(handleSnapshotStatus),
   [MessageType.msgUnreachable]: withProgress((_raft, _message, progress) => {
-    // What was sent ahead is probably lost.
+    // The pipelined messages were probably lost.
     if (progress.state === ProgressState.replicate) progress.becomeProbe();
   }),
   [MessageType.msgTransferLeader]: withProgress(handleTransfer),
@@ -49,7 +49,7 @@ function handleAppendResponse(raft: Raft, message: Message, progress: Progress):
     handleRejection(raft, message, progress);
     return;
   }
-  // Also if nothing is new, a probe that is answered ends the probing.
+  // A response to a probe ends probing, even if it acknowledges nothing new.
   const probed = progress.match === message.index && progress.state === ProgressState.probe;
   if (!progress.maybeUpdate(message.index) && !probed) return;
   if (progress.state === ProgressState.probe) {
@@ -57,7 +57,7 @@ function handleAppendResponse(raft: Raft, message: Message, progress: Progress):
   } else if (progress.state === ProgressState.replicate) {
     progress.inflights.freeUpTo(message.index);
   } else if (progress.match + 1 >= raft.log.firstIndex()) {
-    // Whether by this snapshot or another one, the follower can go on from the log.
+    // The follower can now continue from the log, whichever snapshot brought it there.
     progress.becomeProbe();
     progress.becomeReplicate();
   }
@@ -65,7 +65,7 @@ function handleAppendResponse(raft: Raft, message: Message, progress: Progress):
     releasePostponedReads(raft);
     broadcastAppend(raft);
   } else if (from !== raft.id && progress.canBumpCommit(raft.log.committed)) {
-    // It would learn the commit index by a heartbeat, but later.
+    // Send the commit index now instead of with the next heartbeat.
     maybeSendAppend(raft, from, true);
   }
   // The window has room again.
@@ -74,8 +74,8 @@ function handleAppendResponse(raft: Raft, message: Message, progress: Progress):
 }
 
 function handleRejection(raft: Raft, message: Message, progress: Progress): void {
-  // The follower's hint skipped what cannot agree in its log; now skip what cannot in ours: above the last entry
-  // whose term is at most the hint's, ours has higher terms than the follower can have there (Raft paper §5.3).
+  // The follower's hint skipped the part of its log that cannot match; now do the same for ours. After our last entry
+  // whose term is at most the hint's, our terms are higher than any that the follower has there (Raft paper §5.3).
   const hint =
     message.logTerm > 0 ? raft.log.findConflictByTerm(message.rejectHint, message.logTerm).index : message.rejectHint;
   if (!progress.maybeDecrementTo(message.index, hint)) return;
@@ -85,8 +85,8 @@ function handleRejection(raft: Raft, message: Message, progress: Progress): void
 }
 
 /**
- * Commits what a quorum has stored, but only if it is an entry of the own term: an older one can be on a quorum and still
- * be replaced by a later leader (Raft paper §5.4.2, figure 8). It is committed along with the first of this term.
+ * Commits what a quorum has stored, but only if it is an entry of the current term: an older one can be on a quorum and
+ * still be replaced by a later leader (Raft paper §5.4.2, figure 8). It is committed along with the first of this term.
  */
 export function maybeCommit(raft: Raft): boolean {
   const index = raft.tracker.committed();
@@ -99,8 +99,8 @@ function handleHeartbeatResponse(raft: Raft, message: Message, progress: Progres
   progress.recentActive = true;
   progress.appendPaused = false;
   progress.leaseTick = Math.max(progress.leaseTick, message.leaseTick);
-  // It is alive: try again what may have been lost. With a full window, or nothing to send to a probed follower, that
-  // is an empty msgApp, whose answer gets things going again.
+  // The follower is alive, so resend what may have been lost. With a full window, or nothing to send to a probed
+  // follower, this is an empty msgApp, whose response restarts replication.
   if (progress.match < raft.log.lastIndex() || progress.state === ProgressState.probe) {
     maybeSendAppend(raft, message.from, true);
   }
@@ -109,10 +109,10 @@ function handleHeartbeatResponse(raft: Raft, message: Message, progress: Progres
 
 function handleSnapshotStatus(_raft: Raft, message: Message, progress: Progress): void {
   if (progress.state !== ProgressState.snapshot) return;
-  // After a failure it is not there, so probing after it would be in vain.
+  // The follower did not get the snapshot, so do not probe after its index.
   if (message.reject) progress.pendingSnapshot = 0;
   progress.becomeProbe();
-  // Wait for the follower's msgAppResp, or after a failure for a heartbeat's answer, before sending anything.
+  // Send nothing until the follower's msgAppResp or, after a failure, its next heartbeat response.
   progress.appendPaused = true;
 }
 
@@ -121,10 +121,10 @@ function handleTransfer(raft: Raft, message: Message, progress: Progress): void 
   if (progress.isLearner || target === raft.leadTransferee) return;
   raft.leadTransferee = NONE;
   if (target === raft.id) return;
-  // It has one election timeout to happen.
+  // The transfer gets one election timeout to complete.
   raft.electionElapsed = 0;
   raft.leadTransferee = target;
-  // A target whose log lags could not win; first it gets the rest.
+  // A target whose log lags behind could not win, so it is sent the missing entries first.
   if (progress.match === raft.log.lastIndex()) sendTimeoutNow(raft, target);
   else maybeSendAppend(raft, target, true);
 }

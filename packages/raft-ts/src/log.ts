@@ -3,7 +3,7 @@ import { countWithin, entriesSize, type Storage } from "./storage.js";
 import { EntryType, type Entry, type EntryId, type Logger, type Snapshot } from "./types.js";
 import { UnstableLog } from "./unstable-log.js";
 
-/** What `term` gives for an index whose term is not known: beyond either end of the log. */
+/** What `term` returns for an index outside the log. */
 export const UNKNOWN_TERM = -1;
 
 /**
@@ -23,7 +23,7 @@ export class RaftLog {
   private readonly logger: Logger | undefined;
   private readonly maxApplyingSize: number;
   private applyingSize = 0;
-  // Set while as much is handed out as may be, so that hasNextCommitted() need not ask the storage.
+  // Set while the limit of delivered entries is reached, so that hasNextCommittedEntries() need not read the storage.
   private applyingPaused = false;
 
   constructor(storage: Storage, maxApplyingSize: number, logger: Logger | undefined) {
@@ -93,7 +93,7 @@ export class RaftLog {
     const size = entriesSize(stored);
     if (size >= maxSize) return stored;
     const rest = this.unstable.slice(offset, hi);
-    // Not "at least one" here: the limit is to be kept where there is something to return already.
+    // There is already an entry to return, so the size limit is strict here.
     let left = maxSize - size;
     for (const entry of rest) {
       left -= entriesSize([entry]);
@@ -111,8 +111,8 @@ export class RaftLog {
   }
 
   /**
-   * A follower's append (Raft paper, figure 2, AppendEntries steps 2 to 5). False if the logs do not agree at prevIndex;
-   * otherwise everything up to the last of the entries agrees with the leader's log.
+   * A follower's append (Raft paper, figure 2, AppendEntries steps 2 to 5). False if the logs do not agree at
+   * prevIndex; otherwise everything up to the last of the entries agrees with the leader's log.
    */
   maybeAppend(prevTerm: number, prevIndex: number, entries: readonly Entry[], leaderCommit: number): boolean {
     if (!this.matchTerm(prevTerm, prevIndex)) return false;
@@ -122,14 +122,14 @@ export class RaftLog {
       invariant(first.index > this.committed, () => `raft: entry ${first.index} conflicts with a committed entry`);
       this.append(conflict === 0 ? entries : entries.slice(conflict));
     }
-    // Not the leader's commit index alone: our log may go on with entries that are not the leader's.
+    // Limit the leader's commit index to the matched entries: ours may continue with entries of an older leader.
     this.commitTo(Math.min(leaderCommit, prevIndex + entries.length));
     return true;
   }
 
   /**
-   * The place in `entries` of the first that is not in the log, or -1. Entries which are there already must not be
-   * appended again: that would cut off later ones, when messages arrive out of order.
+   * The position in `entries` of the first one that is not in the log, or -1. Existing entries must not be appended
+   * again: with reordered messages, that would truncate later ones.
    */
   private findConflict(entries: readonly Entry[]): number {
     if (entries.length === 0) return -1;
@@ -178,7 +178,7 @@ export class RaftLog {
     return false;
   }
 
-  /** The driver has applied everything up to index, of `size` in all. */
+  /** The driver has applied all entries up to `index`, which had `size` bytes in total. */
   appliedTo(index: number, size: number): void {
     invariant(index >= this.applied && index <= this.committed, () => `raft: applied ${index} is out of range`);
     this.applied = index;
@@ -195,7 +195,7 @@ export class RaftLog {
     this.applyingPaused = this.applyingSize >= this.maxApplyingSize || index < this.maxAppliable(allowUnstable);
   }
 
-  /** The entries to apply next. Those not stored yet only if the driver stores before it applies. */
+  /** The entries to apply next. Unstable entries are included only if the driver stores them before it applies. */
   nextCommittedEntries(allowUnstable: boolean): Entry[] {
     if (!this.hasNextCommittedEntries(allowUnstable)) return [];
     const hi = this.maxAppliable(allowUnstable) + 1;

@@ -1,8 +1,8 @@
-// From one configuration to the next. Nothing is modified before the whole change is found valid: a change that throws
-// leaves the tracker as it was.
+// Computes the next configuration from a change. Nothing is modified before the whole change is found valid: a change
+// that throws leaves the tracker as it was.
 //
-// Why these rules: two majorities of configurations which differ by one voter always share a node, so such a change
-// is safe in one step (Raft thesis §4.1). Any other goes through a joint configuration, in which every decision needs a
+// Why these rules: two majorities of configurations which differ by one voter always share a node, so such a change is
+// safe in one step (Raft thesis §4.1). Any other goes through a joint configuration, in which every decision needs a
 // majority of both halves (Raft paper §6).
 
 import { ConfChangeType, type ConfChangeSingle } from "./conf-change.js";
@@ -24,7 +24,7 @@ interface Draft {
   readonly learners: Set<number>;
   readonly learnersNext: Set<number>;
   autoLeave: boolean;
-  /** Removed at some point of this change: if added again, they start anew. */
+  /** Nodes removed during this change. If they are added again, their progress is reset. */
   readonly dropped: Set<number>;
 }
 
@@ -52,7 +52,7 @@ export function enterJoint(
   changes: readonly ConfChangeSingle[],
 ): MembershipChange {
   if (isJoint(tracker.config)) refuse("config is already joint");
-  // With no voters there is nobody who could agree to the change.
+  // Without voters, no quorum could commit the change.
   if (tracker.config.voters.incoming.length === 0) refuse("can't make a zero-voter config joint");
   const draft = draftOf(tracker.config);
   for (const id of draft.incoming) draft.outgoing.add(id);
@@ -72,7 +72,7 @@ export function leaveJoint(tracker: Tracker, lastIndex: number): MembershipChang
   return finish(tracker, lastIndex, draft);
 }
 
-/** The membership that a snapshot, or a stored state, describes; all progress starts anew. */
+/** The membership that a snapshot or a stored state describes, with all progress reset. */
 export function restoreMembership(tracker: Tracker, lastIndex: number, state: ConfState): MembershipChange {
   const draft: Draft = {
     incoming: new Set(state.voters),
@@ -133,7 +133,7 @@ function makeVoter(draft: Draft, id: number): void {
   draft.incoming.add(id);
 }
 
-/** A voter of the outgoing half stays one until that half is left: only learnersNext takes note of it. */
+/** A voter of the outgoing half keeps voting until the joint configuration is left, so it goes into learnersNext. */
 function makeLearner(draft: Draft, id: number): void {
   draft.incoming.delete(id);
   if (draft.outgoing.has(id)) draft.learnersNext.add(id);

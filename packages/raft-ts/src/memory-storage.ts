@@ -21,10 +21,10 @@ export const emptySnapshot: Snapshot = Object.freeze({
 export class MemoryStorage implements Storage {
   private hardState: HardState = emptyHardState;
   private latest: Snapshot = emptySnapshot;
-  // The entry at offset is not there any more, only its term: what firstIndex() - 1 is compared with.
+  // The index of the last compacted entry. Only its term is kept, for log matching at firstIndex() - 1.
   private offset = 0;
   private offsetTerm = 0;
-  // Entries of offset + 1 and on, after `head` dead ones: dropping a prefix must not move the rest each time.
+  // The entries after `offset`, starting at position `head`, so that compaction need not move the rest each time.
   private log: Entry[] = [];
   private head = 0;
 

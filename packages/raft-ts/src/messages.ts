@@ -33,19 +33,19 @@ export function newMessage(type: Type, to: number, fields?: Partial<Omit<Message
   return fields === undefined ? message : Object.assign(message, fields);
 }
 
-/** What holds for all messages of a type. */
+/** The properties of a message type. */
 interface MessageTraits {
   /** Sent by a node only to itself: one that comes from the network is refused. */
   readonly local?: true;
-  /** An answer: from a node which is not in the configuration it means nothing. */
+  /** A response, which is rejected if its sender is not in the configuration. */
   readonly response?: true;
-  /** The sender gives the term, which need not be its own: a pre-vote is about the next one. */
+  /** The caller sets the term, which need not be the node's own: a pre-vote is for the next one. */
   readonly ownTerm?: true;
-  /** Forwarded to whoever leads, at whatever term: carries none. */
+  /** Forwarded to the current leader regardless of term, so it carries none. */
   readonly termless?: true;
   /**
-   * Speaks of what is stored, so it waits until it is. Rejections and grants of pre-votes would not have to, but keeping
-   * the order costs nothing.
+   * The message acknowledges stored state, so it is sent only after the write. Rejections and pre-vote grants would not
+   * have to wait, but keeping the order costs nothing.
    */
   readonly afterAppend?: true;
 }

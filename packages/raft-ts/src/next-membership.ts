@@ -1,10 +1,13 @@
-// What a configuration change makes of the present configuration: asked before one is proposed, and when it is applied.
+// Computes the result of a configuration change, both to validate a proposal and to apply it.
 
 import { asConfChangeV2, confChangeStep, type ConfChange } from "./conf-change.js";
 import { enterJoint, leaveJoint, simpleChange, type MembershipChange } from "./membership.js";
 import type { Raft } from "./raft.js";
 
-/** Changes nothing. Throws RaftError `invalidConfChange` for one that is impossible, such as the removal of the last voter. */
+/**
+ * Does not switch the configuration. Throws RaftError `invalidConfChange` for an impossible change, such as removing
+ * the last voter.
+ */
 export function nextMembership(raft: Raft, change: ConfChange): MembershipChange {
   const v2 = asConfChangeV2(change);
   const lastIndex = raft.log.lastIndex();

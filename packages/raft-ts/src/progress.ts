@@ -2,11 +2,11 @@ import type { Inflights } from "./inflights.js";
 import { ProgressState, type ProgressStatus } from "./status.js";
 
 /**
- * What a leader believes of one node's log. It is always safe for it to be too pessimistic.
+ * The leader's view of one node's log. Being too pessimistic is always safe.
  *
- * - probe: the leader does not know where the logs agree; it sends one msgApp at a time and waits for its answer.
- * - replicate: the logs agree up to `match`; entries are sent ahead, without waiting, as far as `inflights` allows.
- * - snapshot: the entries needed are compacted; nothing is sent until the snapshot's fate is known.
+ * - probe: the leader does not know where the logs match; it sends one msgApp at a time and waits for the response.
+ * - replicate: the logs match up to `match`; entries are pipelined as far as `inflights` allows.
+ * - snapshot: the needed entries are compacted; nothing is sent until the snapshot has succeeded or failed.
  *
  * Invariant: match < next. In replicate, entries in (match, next) are in flight.
  */
@@ -16,7 +16,7 @@ export class Progress {
   state: ProgressState = ProgressState.probe;
   /** In state snapshot, the index of the one that was sent; otherwise 0. */
   pendingSnapshot = 0;
-  /** Whether anything was heard in the current check-quorum window. */
+  /** Whether the node has responded in the current check-quorum window. */
   recentActive: boolean;
   /** In probe: a msgApp with entries is in flight. In replicate: the inflights were full at the last send. */
   appendPaused = false;
@@ -24,7 +24,7 @@ export class Progress {
   readonly inflights: Inflights;
   /** The highest commit index sent in a message that follows all entries up to it; 0 if in doubt. */
   sentCommit = 0;
-  /** The leader's tick at which it sent the last heartbeat that this node answered. See lease.ts. */
+  /** The leader's tick count in the latest heartbeat that this node responded to. See lease.ts. */
   leaseTick = 0;
 
   constructor(next: number, isLearner: boolean, inflights: Inflights, recentActive: boolean) {
@@ -34,7 +34,7 @@ export class Progress {
     this.recentActive = recentActive;
   }
 
-  /** Forgets all, as at the start of a term. */
+  /** Resets everything, as at the start of a term. */
   reset(match: number, next: number): void {
     this.match = match;
     this.next = next;
@@ -45,7 +45,7 @@ export class Progress {
   }
 
   becomeProbe(): void {
-    // If a snapshot was sent and its fate is not a failure, it is worth probing right after it.
+    // After a snapshot that has not failed, probe right after its index.
     const afterSnapshot = this.state === ProgressState.snapshot ? this.pendingSnapshot + 1 : 0;
     this.resetState(ProgressState.probe);
     this.next = Math.max(this.match + 1, afterSnapshot);
@@ -71,7 +71,7 @@ export class Progress {
         this.next += count;
         this.inflights.add(this.next - 1, bytes);
       }
-      // Also with no entries: an empty msgApp in a full window is sent once per heartbeat answered, not more often.
+      // This also applies to an empty msgApp, so that a full window sends only one for each heartbeat response.
       this.appendPaused = this.inflights.full;
     } else if (count > 0) {
       this.appendPaused = true;
@@ -82,7 +82,7 @@ export class Progress {
     this.sentCommit = commit;
   }
 
-  /** Whether telling this commit index would be news, and is not told anyway by entries yet to be sent. */
+  /** Whether a separate message with this commit index would let the follower advance its own. */
   canBumpCommit(commit: number): boolean {
     return commit > this.sentCommit && this.sentCommit < this.next - 1;
   }
@@ -99,7 +99,7 @@ export class Progress {
   /** Handles a rejection of the msgApp that started after `rejected`; false if it is an old one, to be ignored. */
   maybeDecrementTo(rejected: number, hint: number): boolean {
     if (this.state === ProgressState.replicate) {
-      // What was acknowledged is not rejected later: the message was reordered.
+      // An acknowledged index is never rejected later, so this message was reordered.
       if (rejected <= this.match) return false;
       this.next = this.match + 1;
       this.sentCommit = Math.min(this.sentCommit, this.next - 1);

@@ -1,4 +1,4 @@
-// Entries that a leader appends: proposals, among them configuration changes, and those which it makes for itself.
+// Appending on the leader: proposals, including configuration changes, and the leader's own entries.
 
 import { asConfChangeV2, decodeConfChange } from "./conf-change.js";
 import { RaftError, invariant } from "./errors.js";
@@ -16,7 +16,10 @@ export function handleProposal(raft: Raft, message: Message): void {
   propose(raft, message.entries, false);
 }
 
-/** Appends and sends proposals, or throws if they are dropped or ask for an impossible membership; `owned` is as in appendOwnEntries. */
+/**
+ * Appends and broadcasts proposals. Throws if they are dropped or request an impossible membership. `owned` is as in
+ * appendOwnEntries.
+ */
 export function propose(raft: Raft, proposed: readonly Entry[], owned: boolean): void {
   invariant(proposed.length > 0, "raft: a proposal without entries");
   // A removed leader could not even count its own acknowledgement; a departing one must let its successor catch up.
@@ -26,7 +29,7 @@ export function propose(raft: Raft, proposed: readonly Entry[], owned: boolean):
   broadcastAppend(raft);
 }
 
-/** Replaces configuration changes that may not be made now by empty entries. */
+/** Replaces configuration changes that are not allowed now with empty entries. */
 function screenConfChanges(raft: Raft, entries: readonly Entry[]): readonly Entry[] {
   if (entries.every((entry) => entry.type === EntryType.normal)) return entries;
   const lastIndex = raft.log.lastIndex();
@@ -37,7 +40,8 @@ function screenConfChanges(raft: Raft, entries: readonly Entry[]): readonly Entr
       raft.logger?.info?.(`${raft.id} ignoring a configuration change: ${problem}`);
       return { term: 0, index: 0, type: EntryType.normal, data: noBytes };
     }
-    // Committed, it could never be applied, and the node would stop at it after every restart.
+    // Throws for an impossible change. Once committed, it could never be applied and would stop the node at every
+    // restart.
     if (!raft.config.disableConfChangeValidation) nextMembership(raft, decodeConfChange(entry.type, entry.data));
     raft.pendingConfIndex = lastIndex + 1 + i;
     return entry;
@@ -58,12 +62,12 @@ function findConfChangeProblem(raft: Raft, entry: Entry): string | undefined {
 }
 
 /**
- * Gives entries their place in the log. False if the uncommitted data would exceed its limit. `owned` entries belong to
- * nobody else and are filled in; others are copied.
+ * Assigns terms and indexes and appends the entries. False if the uncommitted data would exceed its limit. `owned`
+ * entries are not shared, and are modified in place; others are copied.
  */
 export function appendOwnEntries(raft: Raft, entries: readonly Entry[], owned: boolean): boolean {
   const size = payloadSize(entries);
-  // The first entry is let through whatever its size, and so is one without data: those that a leader makes for itself.
+  // The limit never rejects the first uncommitted proposal, nor the leader's own empty entries.
   if (raft.uncommittedSize > 0 && size > 0 && raft.uncommittedSize + size > raft.config.maxUncommittedEntriesSize) {
     raft.logger?.debug?.(`${raft.id} appending new entries to log would exceed uncommitted entry size limit`);
     return false;
@@ -92,8 +96,8 @@ export function advanceApplied(raft: Raft, index: number, size: number): void {
   const applied = Math.max(index, raft.log.applied);
   raft.log.appliedTo(applied, size);
   if (!raft.tracker.config.autoLeave || applied < raft.pendingConfIndex || raft.state !== RaftState.leader) return;
-  // The joint configuration is in effect, and it is this leader's to leave it. An entry without data is never refused for
-  // its size. If a transfer is under way it is dropped: the next leader will do it, or we after the next entry applied.
+  // The joint configuration is in effect, and this leader must leave it. An empty entry is never rejected for its size.
+  // During a transfer the proposal is dropped; the next leader repeats it, or this one after the next applied entry.
   const leave: Entry = { term: 0, index: 0, type: EntryType.confChangeV2, data: noBytes };
   try {
     propose(raft, [leave], true);

@@ -1,6 +1,6 @@
-// Majorities, and joint majorities (Raft paper §6): a decision in a joint configuration needs a majority of both halves.
-// A half is a sorted list of ids; an empty half agrees to everything, so a plain configuration is a joint one whose
-// outgoing half is empty.
+// Majorities, and joint majorities (Raft paper §6): a decision in a joint configuration needs a majority of both
+// halves. A half is a sorted list of ids; an empty half agrees to everything, so a plain configuration is a joint one
+// whose outgoing half is empty.
 
 import { invariant } from "./errors.js";
 
@@ -17,7 +17,7 @@ export type VoteResult = (typeof VoteResult)[keyof typeof VoteResult];
 // Reused between calls: the committed index is computed for every acknowledgement. Nothing here is re-entrant.
 const scratch: number[] = [];
 
-/** The largest index that a majority has acknowledged. `acknowledged` gives 0 for voters that said nothing yet. */
+/** The largest index that a majority has acknowledged. `acknowledged` returns 0 for voters that have not responded. */
 export function majorityCommittedIndex(voters: Voters, acknowledged: (id: number) => number): number {
   const count = voters.length;
   if (count === 0) return Infinity;
@@ -41,7 +41,7 @@ export function jointCommittedIndex(voters: JointVoters, acknowledged: (id: numb
   return Math.min(incoming, majorityCommittedIndex(voters.outgoing, acknowledged));
 }
 
-/** The state of a vote. Who is not in `votes` has not answered; who is not among the voters does not count. */
+/** The state of a vote. Voters missing from `votes` have not responded; votes of non-voters are ignored. */
 export function majorityVoteResult(voters: Voters, votes: ReadonlyMap<number, boolean>): VoteResult {
   if (voters.length === 0) return VoteResult.won;
   let granted = 0;

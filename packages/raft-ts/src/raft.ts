@@ -1,5 +1,5 @@
-// One node's state, and the transitions between its roles. What the roles do with messages is in follower.ts,
-// election.ts and leader.ts; step.ts is where a message, or a tick, comes in.
+// One node's state, and the transitions between its roles. The roles' message handlers are in follower.ts, election.ts
+// and leader.ts; step.ts is the entry point for messages and ticks.
 
 import type { ResolvedConfig } from "./config.js";
 import { invariant } from "./errors.js";
@@ -24,28 +24,28 @@ export class Raft {
 
   /** To be sent at once; with synchronous storage, together with the others. */
   messages: Message[] = [];
-  /** Promises about stored state (votes, acknowledgements): to be sent after it is stored. Also those to this node. */
+  /** Votes and acknowledgements, including those to this node, which are sent only after the state is stored. */
   messagesAfterAppend: Message[] = [];
   readStates: ReadState[] = [];
   readonly reads = new ReadQueue();
   /** Reads that came before the leader's first commit of its term. */
   postponedReads: Message[] = [];
 
-  /** Whom leadership is being handed to. No proposals are taken meanwhile, so that the target can catch up. */
+  /** The target of a leadership transfer. Proposals are dropped meanwhile, so that the target can catch up. */
   leadTransferee: number = NONE;
   /**
    * As leader: no configuration change may be appended before this index is applied, so at most one is ever in flight.
    * It may be higher than the last change's index: a new leader does not search its log for one.
    */
   pendingConfIndex = 0;
-  /** As leader: the data of its entries which are not applied yet. */
+  /** As leader: the payload bytes of its entries that are not applied yet. */
   uncommittedSize = 0;
 
-  /** All ticks since the start: the clock of leases. Starts at 1, for 0 means "no heartbeat" in messages. */
+  /** Ticks since startup, used for leases. Starts at 1, because 0 means "no heartbeat" in messages. */
   ticks = 1;
   /** No votes before this tick; see lease.ts. */
   promisedUntilTick = 0;
-  /** As leader: another node may hold an order to take over. */
+  /** As leader: it has sent msgTimeoutNow in this term, so another node may take over at any time. */
   leaseForfeited = false;
   electionElapsed = 0;
   heartbeatElapsed = 0;
@@ -61,7 +61,7 @@ export class Raft {
     const { config: members, progress } = restoreMembership(this.tracker, this.log.lastIndex(), confState);
     this.tracker.switchTo(members, progress);
     this.loadState(hardState, config.applied);
-    // It may have promised something in its former life.
+    // The node may have made a lease promise before it restarted.
     if (config.leaderLease && this.term > 0)
       this.promisedUntilTick = this.ticks + Math.max(0, config.leaseTick - config.restedTicks);
     this.becomeFollower(this.term, NONE);
@@ -109,7 +109,7 @@ export class Raft {
     this.logger?.info?.(`${this.id} became pre-candidate at term ${this.term}`);
   }
 
-  /** Begins a term, or a role in it, with everything unknown. */
+  /** Resets the volatile state for a new term or a new role. */
   reset(term: number): void {
     if (this.term !== term) {
       invariant(term > this.term && Number.isSafeInteger(term), "raft: a term must not decrease");

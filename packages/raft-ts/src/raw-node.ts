@@ -31,8 +31,8 @@ export interface Peer {
 }
 
 /**
- * One node. A driver calls its methods from one thread, and after calling any of them asks hasReady(). None of them may
- * be called between the Ready's creation and its being taken in hand, that is: ready() is both.
+ * One Raft node. A driver calls its methods from one thread, and checks hasReady() after each call. There is no
+ * separate step to accept a Ready: ready() both creates and accepts it.
  */
 export class RawNode {
   /** @internal For tests; everything in it may change without notice. */
@@ -44,7 +44,7 @@ export class RawNode {
     this.cursor = new ReadyCursor(this.raft);
   }
 
-  /** Advances the clock by one tick: the driver's to call, in equal intervals of a monotonic clock. */
+  /** Advances the clock by one tick. The driver must call it at equal intervals of a monotonic clock. */
   tick(): void {
     tick(this.raft);
   }
@@ -55,10 +55,9 @@ export class RawNode {
   }
 
   /**
-   * Proposes one normal entry. Throws RaftError `proposalDropped` where it is known to be in vain, and `invalidProposal` for what is no
-   * Uint8Array. On the leader it
-   * returns where the entry stands in the log: the proposal is committed when the committed entry at that index has
-   * that term, and lost when it has another. On a follower, which forwards the proposal, it returns undefined.
+   * Proposes one normal entry. Throws RaftError `proposalDropped` if it cannot succeed, and `invalidProposal` if the
+   * data is not a Uint8Array. On the leader it returns the entry's index and term: the proposal is committed if the
+   * committed entry at that index has that term, and lost otherwise. A follower forwards it and returns undefined.
    */
   propose(data: Uint8Array): EntryId | undefined {
     return this.proposeEntries([normalEntry(data)]);
@@ -76,8 +75,9 @@ export class RawNode {
   }
 
   /**
-   * Like propose(). A change which may not be made now is replaced by an empty normal entry at the same index. Throws RaftError
-   * `invalidConfChange`, with nothing proposed, for one that is impossible, such as the removal of the last voter.
+   * Like propose(). A change that is not allowed now is replaced by an empty normal entry at the same index. Throws
+   * RaftError `invalidConfChange`, with nothing proposed, for one that is impossible, such as the removal of the last
+   * voter.
    */
   proposeConfChange(change: ConfChange): EntryId | undefined {
     return this.proposeEntries([
@@ -107,8 +107,8 @@ export class RawNode {
   }
 
   /**
-   * Handles a message from the network, or the answer of a local storage thread. Throws a RaftError for one that is
-   * refused (`stepPeerNotFound`, `proposalDropped`, ...): a driver may log it and go on.
+   * Handles a message from the network, or a response from a local storage thread. Throws a RaftError if it is rejected
+   * (`stepPeerNotFound`, `proposalDropped`, ...); a driver can log that and continue.
    */
   step(message: Message): void {
     const local = isLocalTarget(message.from);
@@ -123,33 +123,32 @@ export class RawNode {
     return this.cursor.hasReady();
   }
 
-  /** Everything that waits to be done; see Ready. To be finished by advance(), unless asyncStorageWrites is set. */
+  /** Returns all pending work; see Ready. Follow it with advance(), unless asyncStorageWrites is set. */
   ready(): Ready {
     return this.cursor.take();
   }
 
-  /** The last Ready is done with: all is stored, sent and applied. */
+  /** Reports that the last Ready has been stored, sent and applied. */
   advance(): void {
     invariant(!this.raft.config.asyncStorageWrites, "raft: advance() must not be called with asyncStorageWrites");
     this.cursor.advance();
   }
 
   /**
-   * Asks for a linearizable read; the answer is in Ready.readStates, once the leader is confirmed. It may get lost, with
-   * a message or a leader: then ask again. The context must be unique among all reads of the cluster, for instance the
-   * node's id with a counter. One request can serve all reads that wait at that time.
+   * Requests a linearizable read. The result appears in Ready.readStates once the leader is confirmed. The request can
+   * be lost with a message or a leader, so retry it. The context must be unique among all reads of the cluster, for
+   * instance the node's ID with a counter. One request can serve all reads that are waiting at that time.
    */
   readIndex(context: string): void {
     step(this.raft, newMessage(MessageType.msgReadIndex, this.raft.id, { from: this.raft.id, context }));
   }
 
   /**
-   * Whether a linearizable read of the applied state may be answered now, without any message: this node leads, has
-   * applied an entry of its term, and holds the lease (Config.leaderLease). It must be asked for each answer, and writes
-   * must be acknowledged only by the node which led when they were proposed, after it applied them; if followers
-   * acknowledge what they forwarded, use leaseReadIndex().
-   * `missedTicks` are those which by the clock are due, but not yet given by tick(): without them a process that was
-   * paused would answer from a lease that ran out. lease.ts tells what is demanded of clocks.
+   * Whether a linearizable read of the applied state can be served now, without any message: this node leads, has
+   * applied an entry of its term, and holds the lease (Config.leaderLease). Check it for each read. Writes must be
+   * acknowledged only by the node that led when they were proposed, after it applied them; if followers acknowledge
+   * forwarded writes, use leaseReadIndex(). `missedTicks` are ticks that are due but not yet passed to tick(): without
+   * them, a paused process would serve reads from an expired lease. See lease.ts for the requirements on clocks.
    */
   hasLease(missedTicks = 0): boolean {
     return mayReadApplied(this.raft, missedTicks);
@@ -160,28 +159,28 @@ export class RawNode {
     return leaseReadIndex(this.raft, missedTicks);
   }
 
-  /** Hands leadership to a voter. If that takes longer than an election timeout it is given up. */
+  /** Transfers leadership to a voter. The transfer is aborted after an election timeout. */
   transferLeader(id: number): void {
-    // The message is from the node that is to lead: that is how the leader would hear of it.
+    // By convention, `from` is the transfer's target.
     step(this.raft, newMessage(MessageType.msgTransferLeader, this.raft.id, { from: id }));
   }
 
   /**
-   * Makes a follower forget its leader, which a driver knows to be gone: it may then vote without waiting for its
-   * election timeout. Ignored while the promise of leaderLease lasts, and with a lease-based readOnlyOption.
+   * Makes a follower forget a leader that the driver knows to be dead, so that it can vote without waiting for its
+   * election timeout. Ignored while its lease promise lasts, and with a lease-based readOnlyOption.
    */
   forgetLeader(): void {
     step(this.raft, newMessage(MessageType.msgForgetLeader, this.raft.id, { from: this.raft.id }));
   }
 
-  /** The last message to this node was probably lost. Without that the leader would go on sending ahead. */
+  /** Reports that the last message to a node was probably lost, so that the leader stops pipelining to it. */
   reportUnreachable(id: number): void {
     step(this.raft, newMessage(MessageType.msgUnreachable, this.raft.id, { from: id }));
   }
 
   /**
-   * What became of a msgSnap. Must be reported: until then, or until the follower acknowledges the snapshot, nothing
-   * is sent to it.
+   * Reports the outcome of a msgSnap. Required: until then, or until the follower acknowledges the snapshot, no entries
+   * are sent to it.
    */
   reportSnapshot(id: number, ok: boolean): void {
     step(this.raft, newMessage(MessageType.msgSnapStatus, this.raft.id, { from: id, reject: !ok }));
@@ -227,14 +226,14 @@ export class RawNode {
       return { term: 1, index: i + 1, type: EntryType.confChange, data };
     });
     raft.log.append(entries);
-    // Committed by decree. They are handed out to be applied, too, by which nothing changes; but this node can campaign
-    // before that.
+    // These entries count as committed from the start. Applying the changes here makes the members known at once; when
+    // the driver applies them again later, nothing changes.
     raft.log.commitTo(entries.length);
     for (const peer of peers) this.applyConfChange({ version: 1, type: 0, nodeId: peer.id });
   }
 }
 
-/** Plain JavaScript may give anything: what is committed and cannot be applied would stop every node. */
+/** Checks the type for JavaScript callers: a committed entry that cannot be applied would stop every node. */
 function normalEntry(data: Uint8Array): Entry {
   if (!ArrayBuffer.isView(data)) throw new RaftError("invalidProposal");
   return { term: 0, index: 0, type: EntryType.normal, data };

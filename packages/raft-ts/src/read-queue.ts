@@ -7,7 +7,7 @@ export interface PendingRead {
   readonly acks: Map<number, boolean>;
 }
 
-/** The reads of a leader, oldest first: what confirms one confirms all before it. */
+/** The leader's pending reads, oldest first. Confirming one also confirms all earlier ones. */
 export class ReadQueue {
   private readonly pending = new Map<string, PendingRead>();
   private queue: string[] = [];
@@ -15,12 +15,12 @@ export class ReadQueue {
   add(request: Message, index: number, id: number): void {
     const context = request.context ?? "";
     if (this.pending.has(context)) return;
-    // The leader agrees with itself.
+    // The leader's own acknowledgement counts.
     this.pending.set(context, { request, index, acks: new Map([[id, true]]) });
     this.queue.push(context);
   }
 
-  /** The context which the next heartbeats carry: its confirmation settles all. */
+  /** The context for the next heartbeats: that of the newest read, whose confirmation covers all. */
   lastContext(): string | undefined {
     return this.queue.at(-1);
   }

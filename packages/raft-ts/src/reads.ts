@@ -11,8 +11,8 @@ import { MessageType, NONE, type Message } from "./types.js";
 
 /** A read request has reached the leader. */
 export function handleReadIndex(raft: Raft, request: Message): void {
-  // A new leader has all committed entries, but does not know which are: until an entry of its own term commits, its
-  // commit index may be older than an answer that was given already (Raft thesis §6.4, step 1).
+  // A new leader has all committed entries, but does not know which they are. Until an entry of its own term commits,
+  // its commit index can be behind a write that was already acknowledged (Raft thesis §6.4, step 1).
   if (!committedInOwnTerm(raft)) {
     raft.postponedReads.push(request);
     return;
@@ -20,7 +20,7 @@ export function handleReadIndex(raft: Raft, request: Message): void {
   startRead(raft, request);
 }
 
-/** The leader's term has its first commit: reads which waited for it can begin. */
+/** Starts the reads that waited for the first commit of the leader's term. */
 export function releasePostponedReads(raft: Raft): void {
   if (raft.postponedReads.length === 0 || !committedInOwnTerm(raft)) return;
   const requests = raft.postponedReads;
@@ -28,7 +28,7 @@ export function releasePostponedReads(raft: Raft): void {
   for (const request of requests) startRead(raft, request);
 }
 
-/** A follower answered a heartbeat with this context. */
+/** Handles a heartbeat response that carries a read context. */
 export function acknowledgeRead(raft: Raft, from: number, context: string): void {
   const acks = raft.reads.acknowledge(from, context);
   if (acks === undefined || jointVoteResult(raft.tracker.config.voters, acks) !== VoteResult.won) return;

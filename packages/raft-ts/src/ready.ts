@@ -1,4 +1,4 @@
-// What has to be done next, assembled from the state, and its acknowledgement.
+// Builds each Ready from the node's state, and handles its acknowledgement.
 
 import { invariant } from "./errors.js";
 import { newMessage } from "./messages.js";
@@ -19,13 +19,13 @@ import {
 
 const noReadStates: readonly ReadState[] = Object.freeze([]);
 
-/** Knows what the driver has been told, and so what is news. */
+/** Tracks what the driver has already received, so that each Ready contains only new work. */
 export class ReadyCursor {
   previousHardState: HardState;
   private previousSoftState: SoftState;
   private readonly raft: Raft;
   private readonly async: boolean;
-  /** With synchronous storage: what the storage threads would answer, to be handled by advance(). */
+  /** With synchronous storage: the responses that the storage threads would send, which advance() handles. */
   private onAdvance: Message[] = [];
   private outstanding = false;
 
@@ -71,7 +71,7 @@ export class ReadyCursor {
     return result;
   }
 
-  /** The storage has everything: handle the answers. */
+  /** Handles the storage responses, once the driver has finished the Ready. */
   advance(): void {
     invariant(this.outstanding, "raft: advance() without a ready()");
     this.outstanding = false;
@@ -89,7 +89,7 @@ export class ReadyCursor {
     return this.raft.term !== term || this.raft.vote !== vote || this.raft.log.committed !== commit;
   }
 
-  /** The driver stores before it sends, so what waits for the storage may be sent along. */
+  /** The driver stores before it sends, so messages that wait for storage can be in the same Ready. */
   private messagesSync(ready: Ready): Message[] {
     const { raft } = this;
     const messages = raft.messages;
@@ -138,11 +138,10 @@ export class ReadyCursor {
   }
 
   /**
-   * Tells the log, later, what is stored. Two things make that delicate with overlapping writes: entries can be replaced by
-   * others of the same index while they are being written, and even back to the first ones' term never, since
-   * terms only grow; so it names the *last* entry of the log, with its term, and is void in another term of this node.
-   * If entries were appended while earlier ones were in flight, the answer for the earlier ones was void; therefore
-   * each write, even one without entries, acknowledges all that is in flight.
+   * Builds the response that marks entries as stable once they are written. With overlapping writes, entries can be
+   * replaced by others at the same index while they are being written. The response therefore names the *last* entry of
+   * the log with its term, and is ignored if this node's term has changed. Because a response can be ignored, each
+   * write, even one without entries, acknowledges everything that is in flight.
    */
   private appendResponse(ready: Ready): Message {
     const { raft } = this;

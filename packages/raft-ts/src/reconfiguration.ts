@@ -11,7 +11,8 @@ import { NONE, RaftState, type ConfState } from "./types.js";
 
 /**
  * Changes are applied when they are committed, not when they are appended as the Raft paper has it (§6). That is as
- * safe, as long as there is at most one in flight, and a node campaigns only after it applied what it knows to be committed.
+ * safe, as long as there is at most one in flight, and a node campaigns only after it applied what it knows to be
+ * committed.
  */
 export function applyConfChange(raft: Raft, change: ConfChange): ConfState {
   const next = nextMembership(raft, change);
@@ -22,7 +23,8 @@ export function applyConfChange(raft: Raft, change: ConfChange): ConfState {
 
   const own = raft.tracker.progress.get(raft.id);
   if (own === undefined || own.isLearner) {
-    // It leads on without a vote of its own, until told to stop, or deposed (Raft thesis §4.2.2).
+    // A removed or demoted leader keeps leading, without a vote, unless it is configured to step down (Raft thesis
+    // §4.2.2).
     if (raft.config.stepDownOnRemoval) raft.becomeFollower(raft.term, NONE);
     return state;
   }

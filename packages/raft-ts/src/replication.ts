@@ -16,7 +16,7 @@ export function payloadSize(entries: readonly Entry[]): number {
   return size;
 }
 
-/** Sends every follower what it lacks, or an empty msgApp that carries the commit index. */
+/** Sends each follower its missing entries, or an empty msgApp that carries the commit index. */
 export function broadcastAppend(raft: Raft): void {
   for (const id of raft.tracker.ids) {
     if (id !== raft.id) maybeSendAppend(raft, id, true);
@@ -33,7 +33,7 @@ export function maybeSendAppend(raft: Raft, to: number, sendIfEmpty: boolean): b
   // The follower needs entries which are compacted.
   if (previousTerm === UNKNOWN_TERM) return maybeSendSnapshot(raft, to, progress);
 
-  // With a full window only empty messages go out: if all in flight were lost, the answer to one brings them back.
+  // With a full window only empty messages are sent. If all in-flight ones were lost, the response triggers a resend.
   const throttled = progress.state === ProgressState.replicate && progress.inflights.full;
   const entries = throttled ? nothing : log.entriesFrom(progress.next, raft.config.maxSizePerMsg);
   if (entries.length === 0 && !sendIfEmpty) return false;
@@ -74,7 +74,7 @@ export function broadcastHeartbeat(raft: Raft): void {
   for (const id of raft.tracker.ids) {
     if (id === raft.id) continue;
     const progress = raft.tracker.progress.get(id)!;
-    // A follower must not be told to commit what is not known to be in its log: another entry may stand there.
+    // Limit the commit index to `match`: beyond it, the follower's log may hold different entries.
     const commit = Math.min(progress.match, raft.log.committed);
     raft.send(newMessage(MessageType.msgHeartbeat, id, { commit, context, leaseTick }));
     progress.noteSentCommit(commit);

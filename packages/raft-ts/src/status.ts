@@ -13,7 +13,7 @@ export interface ProgressStatus {
   readonly isLearner: boolean;
   /** Heard from in the current check-quorum window. */
   readonly recentActive: boolean;
-  /** Nothing is sent until an answer comes. */
+  /** Nothing is sent until a response arrives. */
   readonly paused: boolean;
   /** The index of the snapshot that is under way, or 0. */
   readonly pendingSnapshot: number;
@@ -29,7 +29,7 @@ export interface ConfigStatus {
   readonly autoLeave: boolean;
 }
 
-/** A copy of a node's state, for people and for tests. */
+/** A copy of a node's state, for diagnostics and tests. */
 export interface Status {
   readonly id: number;
   readonly term: number;
@@ -40,7 +40,7 @@ export interface Status {
   readonly lastIndex: number;
   readonly lead: number;
   readonly raftState: RaftState;
-  /** Whom leadership is being handed to, or NONE. */
+  /** The target of a leadership transfer, or NONE. */
   readonly leadTransferee: number;
   readonly hasLease: boolean;
   readonly config: ConfigStatus;

@@ -1,4 +1,4 @@
-// Where everything comes in: the clock's ticks, and messages, whose terms are settled before a role sees them.
+// The entry point for ticks and messages. A message's term is handled here before a role's handler sees it.
 
 import { campaignTransfer, candidateHandlers, handleVoteRequest, learnCommitted, startElection } from "./election.js";
 import { followerHandlers } from "./follower.js";
@@ -45,7 +45,7 @@ const roleHandlers: Record<RaftState, MessageHandlers<Raft>> = {
   leader: leaderHandlers,
 };
 
-/** What is done alike in every role. */
+/** Handlers that are the same in every role. */
 const commonHandlers: MessageHandlers<Raft> = {
   [MessageType.msgHup]: startElection,
   [MessageType.msgStorageAppendResp](raft, message) {
@@ -73,7 +73,7 @@ export function step(raft: Raft, message: Message): void {
   handler?.(raft, message);
 }
 
-/** Handles a term that is not ours. False if that is all there is to the message. */
+/** Handles a message whose term differs from ours. Returns false if it needs no further handling. */
 function settleTerm(raft: Raft, message: Message): boolean {
   if (message.term < raft.term) {
     answerOldTerm(raft, message);
@@ -84,12 +84,12 @@ function settleTerm(raft: Raft, message: Message): boolean {
     const follows = raft.lead !== NONE && raft.electionElapsed < raft.config.electionTick;
     const forced = message.context === campaignTransfer;
     if (votesBarredFor(raft, message) || (raft.config.checkQuorum && follows && !forced)) {
-      // Who hears from a leader does not let others disturb it, a removed node least of all (Raft thesis §4.2.3).
+      // A node that hears from a leader ignores candidates, so removed nodes cannot disrupt it (Raft thesis §4.2.3).
       raft.logger?.info?.(`${raft.id} at term ${raft.term} ignored a vote request from ${message.from}: leader lease`);
       return false;
     }
   }
-  // A pre-vote is about a term that nobody has entered yet, and so is its grant.
+  // A pre-vote and its grant are for a term that no node has entered yet, so they do not raise ours.
   if (type === MessageType.msgPreVote) return true;
   if (type === MessageType.msgPreVoteResp && !message.reject) return true;
   const fromLeader = type === MessageType.msgApp || type === MessageType.msgHeartbeat || type === MessageType.msgSnap;
@@ -106,15 +106,15 @@ function answerOldTerm(raft: Raft, message: Message): void {
   const { type } = message;
   const { checkQuorum: checks, preVote } = raft.config;
   if ((checks || preVote) && (type === MessageType.msgHeartbeat || type === MessageType.msgApp)) {
-    // A leader of an old term, which we cannot rejoin, for our term is higher; and our requests for votes are ignored or
-    // lost, so that it would never hear of the term. An answer makes it step down, and all can elect anew.
+    // We cannot follow a leader of an older term, and if our vote requests are ignored or lost it would never learn
+    // ours. Responding makes it step down, so that a new election can include us.
     raft.send(newMessage(MessageType.msgAppResp, message.from));
   } else if (type === MessageType.msgPreVote) {
-    // Silence could leave a candidate of an old term asking for ever; the rejection tells it the term.
+    // Without a rejection that carries our term, a candidate of an old term could keep retrying forever.
     raft.send(newMessage(MessageType.msgPreVoteResp, message.from, { term: raft.term, reject: true }));
   } else if (type === MessageType.msgStorageAppendResp) {
-    // The entries may have been replaced since by others, and those must still be stored; so that acknowledgement is
-    // void. A snapshot holds only committed state, whatever the term.
+    // The entries may have been replaced since by others that are not stored yet, so ignore their acknowledgement. A
+    // snapshot holds only committed state, so its acknowledgement is valid in any term.
     if (message.snapshot !== undefined) snapshotStored(raft, message.snapshot);
   }
 }

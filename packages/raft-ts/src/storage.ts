@@ -1,11 +1,10 @@
 import type { ConfState, Entry, HardState, Snapshot } from "./types.js";
 
 /**
- * The stored log, as the algorithm reads it. Synchronous: the driver keeps in memory (or reads synchronously) what is
- * asked for here. Only the driver writes; it does so when a Ready, or a msgStorageAppend, says so.
+ * The stored log, as the algorithm reads it. All methods are synchronous, so the driver must cache the data or read it
+ * synchronously. Only the driver writes, as instructed by a Ready or a msgStorageAppend.
  *
- * The log has a prefix that is cut off: entries up to firstIndex() - 1 are covered by the snapshot, of which only the
- * term of the last one is still known.
+ * Entries up to firstIndex() - 1 are compacted and covered by the snapshot. Only the last one's term is still known.
  */
 export interface Storage {
   /** What was last persisted. Both are empty (zeros, empty lists) on a node which never ran. */
@@ -27,8 +26,8 @@ export interface Storage {
   lastIndex(): number;
 
   /**
-   * A snapshot at least as new as the compacted prefix, for a follower that needs what was cut off. Throws
-   * `snapshotTemporarilyUnavailable` while one is being made: the leader asks again later.
+   * A snapshot at least as new as the compacted prefix, for a follower that needs compacted entries. Throws
+   * `snapshotTemporarilyUnavailable` while one is being made: the leader retries later.
    */
   snapshot(): Snapshot;
 }
@@ -46,7 +45,9 @@ export function entriesSize(entries: readonly Entry[]): number {
   return size;
 }
 
-/** How many entries of [from, to) fit into maxSizeBytes: at least one, lest an entry above the limit block the log. */
+/**
+ * How many entries of [from, to) fit into maxSizeBytes. At least one, so that an oversized entry cannot block the log.
+ */
 export function countWithin(entries: readonly Entry[], from: number, to: number, maxSizeBytes: number): number {
   if (maxSizeBytes >= Number.MAX_SAFE_INTEGER) return to - from;
   let size = 0;

@@ -35,14 +35,14 @@ export type ProgressMap = ReadonlyMap<number, Progress>;
 export class Tracker {
   config: TrackerConfig = emptyTrackerConfig;
   progress: ProgressMap = new Map();
-  /** The members, learners included, in ascending order: whatever is done for all is done in this order. */
+  /** The members, including learners, in ascending order, which makes iteration deterministic. */
   ids: readonly number[] = [];
   /** The voters of both halves, in ascending order. */
   voterIds: readonly number[] = [];
   private readonly maxInflightMsgs: number;
   private readonly maxInflightBytes: number;
   private readonly votes = new Map<number, boolean>();
-  // Bound once, for they are used for every acknowledgement.
+  // Bound once, because it is used for every acknowledgement.
   private readonly matchOf = (id: number): number => this.progress.get(id)?.match ?? 0;
 
   constructor(maxInflightMsgs: number, maxInflightBytes: number) {
@@ -51,7 +51,7 @@ export class Tracker {
   }
 
   newProgress(next: number, isLearner: boolean): Progress {
-    // A new node counts as active, lest a leader step down for not having heard from a node that it just added.
+    // A new node counts as active, so that check-quorum does not depose the leader that has just added it.
     return new Progress(next, isLearner, new Inflights(this.maxInflightMsgs, this.maxInflightBytes), true);
   }
 
@@ -62,7 +62,7 @@ export class Tracker {
     this.voterIds = unionOfIds(config.voters.incoming, config.voters.outgoing);
   }
 
-  /** Whether this node's word alone decides. */
+  /** Whether this node is the only voter. */
   isSingletonOf(id: number): boolean {
     const { incoming, outgoing } = this.config.voters;
     return incoming.length === 1 && outgoing.length === 0 && incoming[0] === id;
@@ -83,7 +83,7 @@ export class Tracker {
     this.votes.clear();
   }
 
-  /** The first answer counts: a duplicate cannot change it. */
+  /** Only a node's first response counts. */
   recordVote(id: number, granted: boolean): void {
     if (!this.votes.has(id)) this.votes.set(id, granted);
   }

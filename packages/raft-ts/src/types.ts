@@ -1,9 +1,9 @@
-// The vocabulary of the library: what is stored, what is sent, and what a driver is told.
+// The library's data types: stored state, messages, and Ready.
 //
 // Node ids, terms and indexes are plain numbers. They must be safe integers: a cluster that appends a million entries a
 // second reaches 2^53 in 285 years.
 
-/** The id of nobody: no leader known, no vote cast. No node may have it. */
+/** The ID that means no node: no known leader, or no vote cast. No node may have it. */
 export const NONE = 0;
 
 /** The target of storage messages which carry writes to the log, see Config.asyncStorageWrites. */
@@ -16,8 +16,8 @@ export const EntryType = { normal: 0, confChange: 1, confChangeV2: 2 } as const;
 export type EntryType = (typeof EntryType)[keyof typeof EntryType];
 
 /**
- * One position of the log. Once (term, index) exists it never changes its content (Log Matching, Raft paper §5.3), which
- * is why entries are shared between the log, messages and Ready without copying. Nobody may modify one.
+ * One position of the log. Once (term, index) exists it never changes its content (Log Matching, Raft paper §5.3),
+ * which is why entries are shared between the log, messages and Ready without copying. Entries must never be modified.
  */
 export interface Entry {
   readonly term: number;
@@ -33,10 +33,12 @@ export interface EntryId {
   readonly index: number;
 }
 
-/** What must survive a crash besides the log itself (Raft paper, figure 2: "persistent state"; commit is a convenience). */
+/**
+ * What must survive a crash besides the log itself (Raft paper, figure 2: "persistent state"; commit is a convenience).
+ */
 export interface HardState {
   readonly term: number;
-  /** Who got this node's vote in `term`, or NONE. Losing it allows two leaders in one term. */
+  /** The candidate that this node voted for in `term`, or NONE. Losing it allows two leaders in one term. */
   readonly vote: number;
   readonly commit: number;
 }
@@ -49,7 +51,7 @@ export const RaftState = {
 } as const;
 export type RaftState = (typeof RaftState)[keyof typeof RaftState];
 
-/** State that is lost on restart, and may be. */
+/** Volatile state, which need not be stored. */
 export interface SoftState {
   /** The leader that this node follows, or NONE. */
   readonly lead: number;
@@ -111,9 +113,8 @@ export const MessageType = {
 export type MessageType = (typeof MessageType)[keyof typeof MessageType];
 
 /**
- * What nodes say to each other. One shape for all types: a field which a type does not use is 0, false or empty, so
- * that every message has the same hidden class. `newMessage` fills what is left out; a transport may send only the
- * fields that differ from those defaults.
+ * A message between nodes. All types share one shape, with unused fields 0, false or empty, so that V8 gives every
+ * message the same hidden class. `newMessage` fills in the defaults; a transport may send only the fields that differ.
  */
 export interface Message {
   type: MessageType;
@@ -137,7 +138,7 @@ export interface Message {
    * another, on which the leader's lease rests. 0 where unused.
    */
   leaseTick: number;
-  /** msgReadIndex, msgHeartbeat and their responses: which read. msgVote: why. Must come back unchanged. */
+  /** msgReadIndex, msgHeartbeat and their responses: identifies the read. msgVote: the reason. Echoed unchanged. */
   context: string | undefined;
   snapshot: Snapshot | undefined;
   /** In a rejected vote: the last entry that the rejecting node knows to be committed, see election.ts. */
@@ -146,34 +147,34 @@ export interface Message {
   responses: Message[] | undefined;
 }
 
-/** What a role does, by type; a message of any other type is ignored. */
+/** A role's handlers by message type. Messages of other types are ignored. */
 export type MessageHandlers<Node> = { readonly [Type in MessageType]?: (node: Node, message: Message) => void };
 
-/** Answers a readIndex(context): once `index` is applied, the read is linearizable. */
+/** The result of readIndex(context): once `index` is applied, the read is linearizable. */
 export interface ReadState {
   readonly index: number;
   readonly context: string;
 }
 
 /**
- * What a driver has to do now. The orders below are what the proofs rest on: break one and acknowledged writes get lost.
+ * The work that a driver has to do now. Safety depends on the order below: violating it can lose acknowledged writes.
  *
  * Without asyncStorageWrites, for each Ready, in this order: (1) persist `snapshot`, `hardState` and `entries`, in one
  * batch or in this order, synced if `mustSync` is set or there is a snapshot; (2) send `messages`; (3) apply
  * `committedEntries`; (4) call advance(). The next ready() is refused before that.
  *
- * With asyncStorageWrites: send `messages` at once, handing those for LOCAL_APPEND_THREAD and LOCAL_APPLY_THREAD to two
+ * With asyncStorageWrites: send `messages` at once, passing those for LOCAL_APPEND_THREAD and LOCAL_APPLY_THREAD to two
  * queues that work in order; advance() is not used.
  */
 export interface Ready {
   /** Set if it changed. Volatile: nothing to store. */
   readonly softState: SoftState | undefined;
   /**
-   * Set if it changed. Persist before sending `messages`: they may carry a vote, and a vote that is forgotten by a crash
-   * can be given twice. A change of `commit` alone needs no sync.
+   * Set if it changed. Persist before sending `messages`: they may carry a vote, and a vote that is forgotten by a
+   * crash can be given twice. A change of `commit` alone needs no sync.
    */
   readonly hardState: HardState | undefined;
-  /** Reads whose index is settled. Answer each once its index is applied; order with other fields does not matter. */
+  /** Confirmed reads. Serve each once its index is applied; the order relative to the other fields does not matter. */
   readonly readStates: readonly ReadState[];
   /**
    * Persist before sending `messages`, which acknowledge them. They start at or before the end of the stored log and
@@ -187,20 +188,20 @@ export interface Ready {
   readonly snapshot: Snapshot | undefined;
   /**
    * Apply to the state machine, in order, each once. Persist `entries` first (these may be among them). For a
-   * configuration change decode it and call applyConfChange() before advance(), even if it is refused by
-   * the application: then with a change that changes nothing.
+   * configuration change decode it and call applyConfChange() before advance(), even if the application rejects it: in
+   * that case pass a change with node ID 0.
    */
   readonly committedEntries: readonly Entry[];
   /**
    * Send after `hardState`, `entries` and `snapshot` are stored. Loss, duplication and reordering are safe. Report a
-   * msgSnap's fate by reportSnapshot(), and an unreachable peer by reportUnreachable().
+   * msgSnap's outcome by reportSnapshot(), and an unreachable peer by reportUnreachable().
    */
   readonly messages: readonly Message[];
   /** Whether `hardState` and `entries` must be on disk (fsync) before `messages` are sent. */
   readonly mustSync: boolean;
 }
 
-/** A sink for explanations. Nothing of the algorithm depends on it; messages are built only if the method is there. */
+/** An optional logger. The algorithm does not depend on it, and a message is built only if its method exists. */
 export interface Logger {
   debug?(message: string): void;
   info?(message: string): void;

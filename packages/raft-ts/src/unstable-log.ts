@@ -2,13 +2,13 @@ import { invariant } from "./errors.js";
 import type { Entry, EntryId, Snapshot } from "./types.js";
 
 /**
- * The end of the log which is not known to be stored yet, and possibly a snapshot that is to be stored before it.
+ * The tail of the log that is not known to be stored yet, and possibly a snapshot that must be stored before it.
  *
- * The entry of index `offset` is the first. Of these entries those below `offsetInProgress` have been handed to the
- * driver. Invariant: offset <= offsetInProgress <= nextIndex. Entries here mask those of the storage at the same
- * indexes, and everything from `offset` on in the storage is void.
+ * `offset` is the index of the first entry. Entries below `offsetInProgress` have been delivered to the driver.
+ * Invariant: offset <= offsetInProgress <= nextIndex. Entries here override the storage's, which are obsolete from
+ * `offset` on.
  *
- * The buffer begins with `head` dead places: storing a prefix, which happens for every batch, then moves nothing.
+ * The buffer starts with `head` unused slots, so that dropping a stored prefix, as every batch does, moves nothing.
  */
 export class UnstableLog {
   snapshot: Snapshot | undefined;
@@ -32,7 +32,7 @@ export class UnstableLog {
     return this.offset + this.buffer.length - this.head;
   }
 
-  /** The last index here, or undefined if the storage has to tell. */
+  /** The last index here, or undefined if there is neither an entry nor a snapshot. */
   lastIndex(): number | undefined {
     if (this.length > 0) return this.nextIndex - 1;
     return this.snapshot?.metadata.index;
@@ -72,8 +72,8 @@ export class UnstableLog {
   }
 
   /**
-   * The storage holds everything up to this entry. It may have been overwritten here in the meantime, by an entry of
-   * another term: then what was stored is void, and the newer one will be written over it. False if so.
+   * Marks everything up to this entry as stored. Returns false if an entry of another term has replaced it meanwhile,
+   * in which case the stored one is obsolete and will be overwritten.
    */
   stableTo(id: EntryId): boolean {
     if (id.index < this.offset || this.term(id.index) !== id.term) return false;
@@ -84,7 +84,7 @@ export class UnstableLog {
       this.buffer = [];
       this.head = 0;
     } else if (this.head > 64 && this.head * 2 > this.buffer.length) {
-      // At most every second entry is moved once: O(1) for each, and dead entries are not kept for long.
+      // Compact once half of the buffer is unused: amortized O(1), and stored entries are not retained for long.
       this.buffer = this.buffer.slice(this.head);
       this.head = 0;
     }

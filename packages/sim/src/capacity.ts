@@ -3,8 +3,8 @@ import type { Allocation, Node } from "@steppe/structs";
 type Placed = Pick<Allocation, "ID" | "NodeID" | "DesiredStatus" | "ClientStatus" | "AllocatedResources">;
 
 /**
- * Describes each resource of a node that is given out more than once. It shares no code with the scheduler, whose
- * results it judges, and assumes that all tasks of an allocation run at the same time.
+ * Describes each resource of a node that is overcommitted or assigned twice. It shares no code with the scheduler,
+ * whose results it checks, and assumes that all tasks of an allocation run at the same time.
  */
 export function overcommitments(
   nodes: Iterable<Pick<Node, "ID" | "NodeResources">>,

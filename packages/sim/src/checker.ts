@@ -5,7 +5,7 @@ import { type Entry, type Message, MessageType, type Status } from "raft-ts";
 import { overcommitments } from "./capacity.js";
 import { Violation } from "./violation.js";
 
-/** What is known of an entry that some server has applied: it is committed, for ever and for all. */
+/** An entry that some server has applied. It is therefore committed, and all servers must agree on it. */
 interface CommittedEntry {
   readonly term: number;
   readonly data: Buffer;
@@ -13,38 +13,38 @@ interface CommittedEntry {
   readonly hash: string;
 }
 
-/** What a client was told of its write. */
+/** The outcome of a write as its client saw it. */
 export type Outcome = "pending" | "acknowledged" | "refused" | "unknown";
 
 interface ClientWrite {
   outcome: Outcome;
-  /** Where it stands in the log, once it is applied. */
+  /** The write's log index once it is applied; 0 before. */
   index: number;
 }
 
-/** What a server has said, and must know again after a crash. */
-interface Promises {
+/** The last vote and the last acknowledgement that a server has sent. Both must survive a crash. */
+interface Commitments {
   readonly vote: { readonly term: number; readonly to: number } | undefined;
   readonly stored: { readonly term: number; readonly index: number } | undefined;
 }
 
-/** What a key's row was from this index on. */
+/** A key's value from this index on. */
 interface Version {
   readonly index: number;
   readonly token: string;
 }
 
-/** Watches all servers at once, and knows what no single one of them can know: whether a promise of Raft's or of ours is broken. */
+/** Observes all servers and clients, and throws a `Violation` when a safety property of Raft or of Steppe is broken. */
 export class Checker {
   readonly #committed: CommittedEntry[] = [];
   readonly #leaders = new Map<number, number>();
   readonly #votes = new Map<string, number>();
-  readonly #promises = new Map<number, Promises>();
+  readonly #commitments = new Map<number, Commitments>();
   readonly #contents = new Map<string, string>();
   readonly #configurations = new Map<number, string>();
   readonly #writes = new Map<string, ClientWrite>();
   readonly #versions = new Map<string, Version[]>();
-  /** Everything up to here was seen by a client: later requests must not see less. */
+  /** The highest index that any client has observed. Later requests must not see an older state. */
   #seenIndex = 0;
   readonly counts = {
     applied: 0,
@@ -57,35 +57,36 @@ export class Checker {
     placed: 0,
   };
 
-  readonly #founders: number;
+  readonly #bootstrapCount: number;
 
-  constructor(founders: number) {
-    this.#founders = founders;
+  constructor(bootstrapCount: number) {
+    this.#bootstrapCount = bootstrapCount;
   }
 
   get lastCommitted(): number {
     return Math.max(0, this.#committed.length - 1);
   }
 
-  // What servers do
+  // Server events
 
-  /** Before a message leaves. */
+  /** Called before a message is sent. */
   sent(message: Message): void {
     const { type, reject, from, to, term, entries, logTerm, index } = message;
-    const promises = this.#promises.get(from) ?? { vote: undefined, stored: undefined };
-    if (type === MessageType.msgVoteResp && !reject) this.#promises.set(from, { ...promises, vote: { term, to } });
+    const commitments = this.#commitments.get(from) ?? { vote: undefined, stored: undefined };
+    if (type === MessageType.msgVoteResp && !reject)
+      this.#commitments.set(from, { ...commitments, vote: { term, to } });
     if (type === MessageType.msgAppResp && !reject && index > 0) {
-      const before = promises.stored;
+      const before = commitments.stored;
       const most = before?.term === term && before.index > index ? before : { term, index };
-      this.#promises.set(from, { ...promises, stored: most });
+      this.#commitments.set(from, { ...commitments, stored: most });
     }
     if (type === MessageType.msgVoteResp && !reject)
-      this.#same(this.#votes, `${from} in term ${term}`, to, "one vote a term");
+      this.#assertSame(this.#votes, `${from} in term ${term}`, to, "one vote a term");
     if (type !== MessageType.msgApp) return;
-    this.#matches(entries, logTerm);
+    this.#checkLogMatching(entries, logTerm);
   }
 
-  /** What a server's disk holds from entry `first` on. */
+  /** Checks a server's stored log from entry `first` on. */
   stored(server: string, log: LogStore, first: number): void {
     const from = Math.max(first, log.firstIndex());
     if (from > log.lastIndex()) return;
@@ -93,22 +94,22 @@ export class Checker {
     const broken = entries.findIndex((entry, i) => i > 0 && entry.term < entries[i - 1]!.term);
     if (broken > 0)
       throw new Violation("log matching", `the log of ${server} goes back to an older term at ${from + broken}`);
-    this.#matches(entries, log.term(from - 1));
+    this.#checkLogMatching(entries, log.term(from - 1));
   }
 
-  #matches(entries: readonly Entry[], termBefore: number): void {
+  #checkLogMatching(entries: readonly Entry[], termBefore: number): void {
     let previousTerm = termBefore;
     for (const entry of entries) {
       const content = `${previousTerm} ${entry.type} ${Buffer.from(entry.data).toString("base64")}`;
-      this.#same(this.#contents, `entry ${entry.index} of term ${entry.term}`, content, "log matching");
+      this.#assertSame(this.#contents, `entry ${entry.index} of term ${entry.term}`, content, "log matching");
       previousTerm = entry.term;
     }
   }
 
-  /** A server reads its disk again: what it promised must be there. */
+  /** Checks that a restarted server's disk still has its vote and its acknowledged entries. */
   restarted(id: number, name: string, log: LogStore): void {
     this.stored(name, log, 1);
-    const { vote, stored } = this.#promises.get(id) ?? {};
+    const { vote, stored } = this.#commitments.get(id) ?? {};
     const { hardState } = log.initialState();
     if (
       vote !== undefined &&
@@ -116,7 +117,7 @@ export class Checker {
     )
       throw new Violation("promises survive", `${name} has forgotten its vote in term ${vote.term}`);
     if (stored === undefined) return;
-    // In a later term a new leader may have had some of it replaced.
+    // In a later term, a new leader may have overwritten some of the acknowledged entries.
     if (hardState.term < stored.term || (hardState.term === stored.term && log.lastIndex() < stored.index))
       throw new Violation(
         "promises survive",
@@ -124,11 +125,11 @@ export class Checker {
       );
   }
 
-  /** A server has just become leader, as far as is known; `termAt` reads its log. */
+  /** Checks a newly elected leader. `termAt` reads its log. */
   elected(status: Status, termAt: (index: number) => number | undefined): void {
     const { id, term, lastIndex } = status;
     if (!this.#leaders.has(term)) this.counts.elections++;
-    this.#same(this.#leaders, term, id, "election safety");
+    this.#assertSame(this.#leaders, term, id, "election safety");
     const last = this.lastCommitted;
     if (lastIndex < last)
       throw new Violation(
@@ -156,7 +157,7 @@ export class Checker {
     const known = this.#committed[index];
     if (known === undefined) {
       this.#commit(index, seen);
-      return this.#capacity(state);
+      return this.#checkCapacity(state);
     }
     if (known.term !== term || !known.data.equals(seen.data))
       throw new Violation(
@@ -171,7 +172,7 @@ export class Checker {
     this.state(server, state, seen.hash);
   }
 
-  /** A server's state as it stands: after an entry, a snapshot, or a start. */
+  /** Checks a server's state hash after an entry, a snapshot or a restart. */
   state(server: string, state: StateStore, hash = state.hash()): void {
     const known = this.#committed[state.appliedIndex];
     if (known !== undefined && known.hash !== hash)
@@ -181,15 +182,15 @@ export class Checker {
       );
   }
 
-  /** A server's membership as it has stored it. */
+  /** Checks a server's stored Raft configuration. */
   configuration({ index, confState }: LogConfiguration): void {
-    // Founders know all of each other from the start; whoever comes later gets to know them one by one.
-    if (index <= this.#founders) return;
+    // Bootstrap servers know each other from the start, while later ones learn of them one entry at a time.
+    if (index <= this.#bootstrapCount) return;
     if (!this.#configurations.has(index)) this.counts.configurations++;
-    this.#same(this.#configurations, index, JSON.stringify(confState), "membership");
+    this.#assertSame(this.#configurations, index, JSON.stringify(confState), "membership");
   }
 
-  /** A server that has applied a change of the membership has it on its disk: it will not be told again. */
+  /** A server must have stored every configuration change that it has applied, because it will not be replayed. */
   knowsMembership(server: string, configurationIndex: number, appliedIndex: number): void {
     for (const index of this.#configurations.keys()) {
       if (index <= appliedIndex && index > configurationIndex)
@@ -200,8 +201,8 @@ export class Checker {
     }
   }
 
-  /** No node has given out more than it has, in a state that is committed. */
-  #capacity(state: StateStore): void {
+  /** Checks that no node is overcommitted in a committed state. */
+  #checkCapacity(state: StateStore): void {
     if (state.count("allocations") === 0 || state.tableIndex("allocations", "nodes") < state.appliedIndex) return;
     this.counts.placed = state.count("allocations");
     const [first] = overcommitments(state.scan("nodes"), state.scan("allocations"));
@@ -235,9 +236,9 @@ export class Checker {
     versions.push({ index, token: payload.value });
   }
 
-  // What clients see
+  // Client events
 
-  /** A client sends a request: what was seen until now must be seen by it. */
+  /** Called when a client sends a request. Returns the lowest index that the request may observe. */
   begin(): number {
     return this.#seenIndex;
   }
@@ -246,7 +247,7 @@ export class Checker {
     this.#writes.set(token, { outcome: "pending", index: 0 });
   }
 
-  /** A write's fate as the client was told. `bound` is what `begin` returned. */
+  /** Checks the outcome that a client received for a write. `bound` is what `begin` returned. */
   wrote(token: string, outcome: Outcome, index: number, bound: number): void {
     const write = this.#writes.get(token)!;
     write.outcome = outcome;
@@ -271,9 +272,9 @@ export class Checker {
     this.#seenIndex = Math.max(this.#seenIndex, index);
   }
 
-  /** A read's answer: the state's index, and the row's token. Stale reads only have to be true of some moment. */
-  read(mode: string, key: string, answer: { index: number; token: string | undefined }, bound: number): void {
-    const { index, token } = answer;
+  /** Checks a read's response: the state's index and the row's token. A stale read need only match some past state. */
+  read(mode: string, key: string, response: { index: number; token: string | undefined }, bound: number): void {
+    const { index, token } = response;
     const expected = this.#versions.get(key)?.findLast((version) => version.index <= index)?.token;
     if (token !== expected)
       throw new Violation("linearizable", `a ${mode} read of ${key} at ${index} saw ${token}, not ${expected}`);
@@ -290,14 +291,14 @@ export class Checker {
     this.#seenIndex = Math.max(this.#seenIndex, index);
   }
 
-  #same<K, V>(seen: Map<K, V>, key: K, value: V, rule: string): void {
+  #assertSame<K, V>(seen: Map<K, V>, key: K, value: V, rule: string): void {
     const known = seen.get(key);
     if (known === undefined) seen.set(key, value);
     else if (known !== value) throw new Violation(rule, `${String(key)} is ${String(known)} and ${String(value)}`);
   }
 }
 
-/** A command's result as it can be compared. */
+/** A command's result as comparable text. */
 function outcomeText(result: unknown): string {
   return result instanceof Error ? JSON.stringify({ error: result.message }) : JSON.stringify(result ?? null);
 }

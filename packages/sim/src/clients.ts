@@ -3,35 +3,35 @@ import type { ConsistencyMode } from "@steppe/pipeline";
 
 import type { Outcome } from "./checker.js";
 import { exponential } from "./faults.js";
-import type { ClientAnswer, ClientRequest, SimulatedServer, Surroundings } from "./server.js";
+import type { ClientResponse, ClientRequest, SimulatedServer, Environment } from "./server.js";
 
-/** After one of these a client gives up; what it asked for may still happen. The impatient go on with another server. */
+/** A client gives up after one of these, though its request may still take effect, and then picks a new server. */
 const TIMEOUTS_MS = [400, 1000, 8000];
-const LOOK_MS = 50;
+const POLL_MS = 50;
 const MODES: readonly ConsistencyMode[] = ["default", "default", "consistent", "stale"];
 
-/** Errors that mean that nothing was put into the log, and never will be. */
+/** Error codes that guarantee that the write was not committed and never will be. */
 const REFUSED = new Set(["noLeader", "overloaded", "stopped", "notSent"]);
 
-/** Clients that write and read rows, each with one request at a time, and tell the checker what they see. */
+/** Simulated clients. Each reads and writes rows, one request at a time, and reports the results to the checker. */
 export class Clients {
-  readonly #around: Surroundings;
+  readonly #environment: Environment;
   #writes = 0;
 
-  constructor(around: Surroundings) {
-    this.#around = around;
+  constructor(environment: Environment) {
+    this.#environment = environment;
   }
 
   start(): void {
-    for (let i = 1; i <= this.#around.faults.options.clients; i++) {
-      const random = this.#around.world.randomFor(`client ${i}`);
+    for (let i = 1; i <= this.#environment.faults.options.clients; i++) {
+      const random = this.#environment.world.randomFor(`client ${i}`);
       this.#next(random, new Map());
     }
   }
 
-  /** `known` are the indexes of rows as this client last saw them: what its next compare-and-set compares with. */
+  /** `known` has each row's index as this client last saw it, for its next compare-and-set. */
   #next(random: Random, known: Map<string, number>): void {
-    const { world, faults } = this.#around;
+    const { world, faults } = this.#environment;
     world.after(exponential(random, faults.options.thinkMs), () => {
       this.#request(random, known)
         .catch((error: unknown) => world.fail(error))
@@ -40,42 +40,46 @@ export class Clients {
   }
 
   async #request(random: Random, known: Map<string, number>): Promise<void> {
-    const { servers, checker, faults } = this.#around;
+    const { servers, checker, faults } = this.#environment;
     const choice = random.next();
     const key = `key-${Math.floor(random.next() * faults.options.keys)}`;
     const kind = random.next();
     const mode = MODES[Math.floor(random.next() * MODES.length)]!;
     const timeoutMs = TIMEOUTS_MS[Math.floor(random.next() * TIMEOUTS_MS.length)]!;
-    const here = servers().filter(({ driver }) => driver !== undefined);
-    const server = here[Math.floor(choice * here.length)];
+    const running = servers().filter(({ driver }) => driver !== undefined);
+    const server = running[Math.floor(choice * running.length)];
     if (server === undefined) return;
     const bound = checker.begin();
     if (kind < 0.5) {
-      const answer = await this.#send(server, { mode, key }, timeoutMs);
-      if (answer === undefined || answer instanceof Error) return;
-      checker.read(mode, key, answer, bound);
-      known.set(key, answer.rowIndex);
+      const response = await this.#send(server, { mode, key }, timeoutMs);
+      if (response === undefined || response instanceof Error) return;
+      checker.read(mode, key, response, bound);
+      known.set(key, response.rowIndex);
       return;
     }
     const token = `w${++this.#writes}`;
     checker.writing(token);
     const checkIndex = kind < 0.8 ? null : (known.get(key) ?? 0);
-    const answer = await this.#send(server, { mode, key, write: { token, checkIndex } }, timeoutMs);
-    const outcome = outcomeOf(answer);
-    const index = outcome === "acknowledged" ? (answer as ClientAnswer).index : 0;
+    const response = await this.#send(server, { mode, key, write: { token, checkIndex } }, timeoutMs);
+    const outcome = outcomeOf(response);
+    const index = outcome === "acknowledged" ? (response as ClientResponse).index : 0;
     checker.wrote(token, outcome, index, bound);
   }
 
-  /** The server's answer, its error, or undefined if none ever comes. */
-  #send(server: SimulatedServer, request: ClientRequest, timeoutMs: number): Promise<ClientAnswer | Error | undefined> {
-    const { world } = this.#around;
+  /** Resolves with the server's response or error, or with undefined after a timeout or a crash. */
+  #send(
+    server: SimulatedServer,
+    request: ClientRequest,
+    timeoutMs: number,
+  ): Promise<ClientResponse | Error | undefined> {
+    const { world } = this.#environment;
     const process = server.process!;
     return new Promise((resolve) => {
       const deadlineMs = world.nowMs + timeoutMs;
       process.after(0.1, () => void server.request(request).then(resolve, resolve));
-      const look = (): void => {
+      const poll = (): void => {
         if (!process.alive || world.nowMs > deadlineMs) resolve(undefined);
-        else if (!done) world.after(LOOK_MS, look);
+        else if (!done) world.after(POLL_MS, poll);
       };
       let done = false;
       const settle = resolve;
@@ -83,13 +87,13 @@ export class Clients {
         done = true;
         settle(value);
       };
-      world.after(LOOK_MS, look);
+      world.after(POLL_MS, poll);
     });
   }
 }
 
-function outcomeOf(answer: ClientAnswer | Error | undefined): Outcome {
-  if (answer === undefined) return "unknown";
-  if (!(answer instanceof Error)) return "acknowledged";
-  return answer instanceof SteppeError && REFUSED.has(answer.code) ? "refused" : "unknown";
+function outcomeOf(response: ClientResponse | Error | undefined): Outcome {
+  if (response === undefined) return "unknown";
+  if (!(response instanceof Error)) return "acknowledged";
+  return response instanceof SteppeError && REFUSED.has(response.code) ? "refused" : "unknown";
 }

@@ -4,7 +4,7 @@ import type { Database, DatabaseBatch, DatabaseIterator, KeyRange } from "@stepp
 import type { Faults } from "./faults.js";
 import type { SimulatedProcess } from "./process.js";
 
-/** Keys as texts of one character per byte, which sort as the bytes do. */
+/** Keys are latin1 strings, which sort like their bytes. */
 type Records = Map<string, Uint8Array>;
 type Write = (records: Records) => void;
 
@@ -16,15 +16,15 @@ export interface StoredData {
   unsynced: Write[];
 }
 
-/** What a machine's databases share. */
+/** The disk that a machine's databases share. */
 export interface Device {
-  /** How long it does nothing from now on; it may turn out to be less. */
+  /** The remaining time of the current stall, which may still be shortened. */
   stallMs(): number;
-  /** A write is done, and its writer does not know yet. */
+  /** Called after a write has completed, before the writer is notified. */
   onWritten(): void;
 }
 
-/** A stall may be made shorter while a write waits for its end. */
+/** A stalled write polls at this interval, because the stall can be shortened. */
 const STALL_STEP_MS = 5;
 
 interface PendingWrite {
@@ -41,8 +41,8 @@ const valueOf = (value: Uint8Array | string): Uint8Array =>
   typeof value === "string" ? Buffer.from(value) : Buffer.from(value);
 
 /**
- * The promises of LevelDB, kept in memory: a batch is all or nothing, writes happen in order, a synced one brings all before it to the disk.
- * A write takes its time and may fail, after which nothing is known of it and all later ones fail, too.
+ * An in-memory database with LevelDB's guarantees: batches are atomic, writes are ordered, and a synced write makes all
+ * earlier ones durable. A write takes time and can fail; its outcome is then unknown, and all later writes fail.
  */
 export class SimulatedDatabase implements Database {
   readonly #stored: StoredData;
@@ -123,7 +123,7 @@ export class SimulatedDatabase implements Database {
     await this.#last.catch(() => undefined);
   }
 
-  /** The process has ended in the midst of its writes: some of them may have come to the disk, in their order. */
+  /** Called when the process dies. A random prefix of its pending writes reaches the disk. */
   abandon(): void {
     const landed = Math.floor(this.#random.next() * (this.#pending.length + 1));
     for (const { write, sync } of this.#pending.slice(0, landed)) this.#land(write, sync && this.#random.next() < 0.5);

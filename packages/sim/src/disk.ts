@@ -6,12 +6,13 @@ import type { Faults } from "./faults.js";
 import type { SimulatedProcess } from "./process.js";
 import type { World } from "./world.js";
 
-/** How a machine's process came to its end, as its disk sees it. */
-export type Ending = "killed" | "powerLoss";
+/** How a machine's process died. */
+export type CrashKind = "killed" | "powerLoss";
 
 /**
- * The disk of one machine. It outlives the server's processes: what was synced stays; of the rest the end may be lost with the power, and
- * a write under way when the process ended is there wholly or not at all, since LevelDB cuts a torn one off.
+ * The disk of one machine, which outlives the server's processes. Synced writes survive; a power loss can drop the tail
+ * of the unsynced ones. A write in progress at a crash survives entirely or not at all, because LevelDB discards a torn
+ * write.
  */
 export class SimulatedDisk implements Device {
   readonly #world: World;
@@ -22,7 +23,7 @@ export class SimulatedDisk implements Device {
   #stalledUntilMs = 0;
   #awaited: { writes: number; readonly fn: () => void } | undefined;
   readonly files = new Map<string, Uint8Array[]>();
-  /** Something was damaged that a careful reader must notice. */
+  /** The log was deliberately corrupted, and the server must detect that. */
   damaged = false;
 
   constructor(world: World, random: Random, faults: Faults) {
@@ -42,7 +43,7 @@ export class SimulatedDisk implements Device {
     };
   }
 
-  /** No write ends within this time. */
+  /** No write completes for this long. */
   stall(durationMs: number): void {
     this.#stalledUntilMs = this.#world.nowMs + durationMs;
   }
@@ -51,7 +52,7 @@ export class SimulatedDisk implements Device {
     return this.#faults.quiet ? 0 : Math.max(0, this.#stalledUntilMs - this.#world.nowMs);
   }
 
-  /** Calls `fn` once so many writes more are done, before their writer goes on. */
+  /** Calls `fn` after this many further writes, before the last one's writer is notified. */
   afterWrites(writes: number, fn: () => void): void {
     this.#awaited = { writes, fn };
   }
@@ -63,27 +64,30 @@ export class SimulatedDisk implements Device {
     fn();
   }
 
-  /** The process has ended: decides what is left of its writes. */
-  settle(ending: Ending): void {
+  /** Decides which writes survive the death of the process. */
+  settle(kind: CrashKind): void {
     this.#awaited = undefined;
     for (const database of this.#open) database.abandon();
     this.#open = [];
     for (const stored of this.#stored.values()) {
-      const kept = ending === "killed" ? stored.unsynced.length : this.#below(stored.unsynced.length + 1);
+      const kept = kind === "killed" ? stored.unsynced.length : this.#below(stored.unsynced.length + 1);
       for (const write of stored.unsynced.slice(0, kept)) write(stored.durable);
       stored.unsynced = [];
     }
   }
 
-  /** Flips a bit, or loses a record that is not the last, of what the log has stored. Returns what it did, or undefined if there is nothing. */
+  /**
+   * Corrupts the stored log: flips a bit, or deletes a record other than the last. Returns a description, or undefined
+   * if the log is too short.
+   */
   damage(): string | undefined {
     const log = this.#stored.get("raft");
     const chunks = [...(log?.durable.keys() ?? [])].filter((key) => !key.startsWith("m:")).sort();
     if (log === undefined || chunks.length < 2) return undefined;
     const lose = this.#random.next() < 0.3 && chunks.length >= 3;
-    // Near the end it is not known to be committed, and only the damage itself can be seen.
+    // Entries near the end are not known to be committed, so only the damage itself can reveal the problem.
     const atEnd = this.#random.next() < 0.5;
-    // The first chunk may be dead after a compaction, and the last one's loss is a torn tail.
+    // The first chunk may be obsolete after a compaction, and losing the last one looks like a torn tail.
     const from = lose ? 1 : 0;
     const end = lose ? chunks.length - 1 : chunks.length;
     const key = chunks[atEnd ? Math.max(from, end - 1 - this.#below(3)) : from + this.#below(end - from)]!;

@@ -1,12 +1,12 @@
-/** Something that will happen, unless it is cancelled. */
+/** A future event. Cancelling it clears `fn`. */
 export interface ScheduledEvent {
   readonly atMs: number;
-  /** Events of one moment happen in the order in which they were scheduled. */
+  /** Events with the same time run in the order in which they were scheduled. */
   readonly order: number;
   fn: (() => void) | undefined;
 }
 
-/** What will happen, the earliest first: a binary heap. */
+/** A binary min-heap of events by time. */
 export class EventQueue {
   readonly #heap: ScheduledEvent[] = [];
   #order = 0;
@@ -26,7 +26,7 @@ export class EventQueue {
     return event;
   }
 
-  /** The next event, removed; undefined if nothing will ever happen. */
+  /** Removes and returns the next event; undefined if the queue is empty. */
   pop(): ScheduledEvent | undefined {
     const heap = this.#heap;
     const first = heap[0];

@@ -2,7 +2,10 @@ import type { Random } from "@steppe/shared";
 
 import type { SimulationOptions } from "./options.js";
 
-/** What the options say of single messages and writes. Quiet at the end of a run, when the cluster has to recover. */
+/**
+ * Random faults for single messages and writes. `quiet` turns them off at the end of a run, so that the cluster can
+ * recover.
+ */
 export class Faults {
   readonly options: SimulationOptions;
   quiet = false;
@@ -11,12 +14,12 @@ export class Faults {
     this.options = options;
   }
 
-  /** True in so many of a hundred cases. A number is drawn in any case, for the later ones to stay what they are. */
+  /** True with this probability. It always draws a number, so that later draws do not depend on `percent`. */
   chance(random: Random, percent: number): boolean {
     return random.next() * 100 < percent && !this.quiet;
   }
 
-  /** How long a message is under way. */
+  /** A message's network latency. */
   messageDelayMs(random: Random): number {
     const { networkDelayMs, reorderPercent, reorderMs } = this.options;
     const late = this.chance(random, reorderPercent) ? random.next() * reorderMs : 0;
@@ -34,7 +37,7 @@ export class Faults {
   }
 }
 
-/** Times between events that know nothing of each other. */
+/** An exponentially distributed delay: the time between independent events. */
 export function exponential(random: Random, mean: number): number {
   return -Math.log(1 - random.next()) * mean;
 }

@@ -1,18 +1,18 @@
 import type { SimulationOptions } from "./options.js";
 
-/** A bug that somebody else has had, or could: a change of the sources that the simulator or the transcripts must notice. */
+/** A plausible bug, as a source edit that the simulator or the Raft transcripts must detect. */
 export interface Mutation {
   readonly name: string;
-  /** From the root of the repository. */
+  /** Relative to the root of the repository. */
   readonly file: string;
   /** Occurs exactly once in the file. */
   readonly before: string;
   readonly after: string;
-  /** What brings it about more often than chance does: every other seed is run with these. */
+  /** Options that make the bug more likely to show. Every second seed is run with them. */
   readonly directed?: Partial<SimulationOptions>;
 }
 
-/** Without what would take the servers away that a schedule is about. */
+/** Disables the faults that would take down the servers which a directed scenario needs. */
 const QUIET: Partial<SimulationOptions> = {
   membershipRate: 0,
   partitionRate: 0,
@@ -38,8 +38,8 @@ const DRIVER = "packages/peers/src/raft";
 const STORAGE = "packages/storage/src";
 
 /**
- * The bugs that are sown. Nothing of this is in the product: the sources are changed while a copy of them is bundled, see
- * scripts/sim/mutants.mjs. A text that is not found any more fails the whole suite.
+ * The injected bugs. They never reach the product: scripts/sim/mutants.mjs applies each to a bundled copy of the
+ * sources. A `before` text that no longer matches fails the whole suite.
  */
 export const mutations: readonly Mutation[] = [
   {

@@ -3,22 +3,22 @@ import type { Random } from "@steppe/shared";
 import { exponential } from "./faults.js";
 import type { Operator } from "./operator.js";
 import type { OptionName } from "./options.js";
-import type { SimulatedServer, Surroundings } from "./server.js";
+import type { SimulatedServer, Environment } from "./server.js";
 
 const DAY_MS = 24 * 3600 * 1000;
 const PARTITION_MS = 5000;
 const DOWN_MS = 3000;
-/** One partition in so many is longer than requests wait. */
+/** One isolation in this many can outlast the request timeouts. */
 const LONG_ONE_IN = 4;
 const LONG_MS = 15_000;
-const HEARD_MS = 200;
-const ALONE_MS = 300;
+const ALL_CONNECTED_MS = 200;
+const ONE_FOLLOWER_MS = 300;
 const SUCCESSOR_MS = 2000;
 const JOIN_MS = 30;
 
 type Action = (nemesis: Nemesis, random: Random) => void;
 
-/** What happens at random times, and how often: by the option of that name. */
+/** The faults that happen at random times, each with the option that sets its rate. */
 const ACTIONS: readonly { readonly rate: OptionName; readonly act: Action }[] = [
   { rate: "partitionRate", act: (nemesis, random) => nemesis.partition(random) },
   { rate: "oneWayRate", act: (nemesis, random) => nemesis.oneWay(random) },
@@ -36,34 +36,34 @@ const ACTIONS: readonly { readonly rate: OptionName; readonly act: Action }[] = 
   { rate: "transferRate", act: (nemesis) => nemesis.operator.transfer() },
 ];
 
-/** The faults that come at times of their own. Every kind draws from a source of its own, whatever the others do. */
+/** Injects faults at random times. Each kind of fault has its own random generator, independent of the others. */
 export class Nemesis {
   readonly operator: Operator;
-  readonly #around: Surroundings;
+  readonly #environment: Environment;
   #actions = 0;
 
-  constructor(around: Surroundings, operator: Operator) {
-    this.#around = around;
+  constructor(environment: Environment, operator: Operator) {
+    this.#environment = environment;
     this.operator = operator;
   }
 
   start(): void {
     for (const { rate, act } of ACTIONS) {
-      const perMinute = this.#around.faults.options[rate];
-      if (perMinute > 0) this.#repeat(this.#around.world.randomFor(rate), 60_000 / perMinute, act);
+      const perMinute = this.#environment.faults.options[rate];
+      if (perMinute > 0) this.#repeat(this.#environment.world.randomFor(rate), 60_000 / perMinute, act);
     }
   }
 
   #repeat(random: Random, meanMs: number, act: Action): void {
     this.#injectLater(exponential(random, meanMs), () => {
-      if (++this.#actions > this.#around.faults.options.skipActions) act(this, random);
+      if (++this.#actions > this.#environment.faults.options.skipActions) act(this, random);
       this.#repeat(random, meanMs, act);
     });
   }
 
   /** No fault begins after the faults have ended: from then on, the cluster must recover and keep its leader. */
   #injectLater(delayMs: number, inject: () => void): void {
-    const { world, faults } = this.#around;
+    const { world, faults } = this.#environment;
     world.after(delayMs, () => {
       if (!faults.quiet) inject();
     });
@@ -90,19 +90,19 @@ export class Nemesis {
     const all = random.next() < 0.5;
     const durationMs = random.next() * PARTITION_MS;
     if (from === undefined || to === undefined) return;
-    this.#trace(`${all ? "all" : to.name} hear ${from.name} no more, ${durationMs.toFixed(0)} ms`);
+    this.#trace(`${all ? "all" : to.name} cannot hear ${from.name}, ${durationMs.toFixed(0)} ms`);
     this.#cut((a, b) => a === from.raftId && (all || b === to.raftId), durationMs);
   }
 
   falseRefusal(random: Random): void {
     const peer = this.#pick(random);
-    const gone = peer?.driver?.leaderId() ?? 0;
-    const endpoint = peer && this.#around.network.endpoint(peer.raftId);
-    if (endpoint !== undefined && gone !== 0) this.#around.network.refuse(endpoint, gone);
+    const leaderID = peer?.driver?.leaderId() ?? 0;
+    const endpoint = peer && this.#environment.network.endpoint(peer.raftId);
+    if (endpoint !== undefined && leaderID !== 0) this.#environment.network.refuse(endpoint, leaderID);
   }
 
-  crash(random: Random, ending: "killed" | "powerLoss"): void {
-    this.#crash(this.#pick(random), random.next() * DOWN_MS, ending);
+  crash(random: Random, kind: "killed" | "powerLoss"): void {
+    this.#crash(this.#pick(random), random.next() * DOWN_MS, kind);
   }
 
   blackout(random: Random): void {
@@ -110,7 +110,7 @@ export class Nemesis {
     for (const server of this.#servers) this.#crash(server, random.next() * DOWN_MS, "powerLoss");
   }
 
-  /** One at a time, and never one that the others could not do without. */
+  /** Corrupts one server's log, but only if no other is damaged and the cluster can spare the server. */
   damage(random: Random): void {
     const server = this.#pick(random);
     const voters = this.#leader?.driver?.configuration().filter(({ voter }) => voter) ?? [];
@@ -125,48 +125,50 @@ export class Nemesis {
     const downMs = random.next() * DOWN_MS;
     if (server === undefined) return;
     server.stop();
-    this.#around.world.after(downMs + DOWN_MS, () => server.start());
+    this.#environment.world.after(downMs + DOWN_MS, () => server.start());
   }
 
   pause(random: Random): void {
-    const aimed = random.next() < 0.5;
-    const deaf = random.next() < 0.5;
+    const targetLeader = random.next() < 0.5;
+    const isolated = random.next() < 0.5;
     const server = this.#pick(random);
-    const durationMs = random.next() * this.#around.faults.options.pauseMs;
-    const paused = (aimed ? this.#leader : undefined) ?? server;
+    const durationMs = random.next() * this.#environment.faults.options.pauseMs;
+    const paused = (targetLeader ? this.#leader : undefined) ?? server;
     if (paused?.process === undefined) return;
-    this.#trace(`${paused.name} stands still${deaf ? ", deaf" : ""}, ${durationMs.toFixed(0)} ms`);
+    this.#trace(`${paused.name} is paused${isolated ? " and isolated" : ""}, ${durationMs.toFixed(0)} ms`);
     paused.process.pause(durationMs);
-    // A machine that is moved: what the others sent meanwhile is lost, and it wakes up to its clients and its own timers alone.
-    if (deaf) this.#cut((from, to) => to === paused.raftId || from === paused.raftId, durationMs);
+    // Like a VM migration: messages sent during the pause are lost, so it wakes up to only its clients and timers.
+    if (isolated) this.#cut((from, to) => to === paused.raftId || from === paused.raftId, durationMs);
   }
 
-  /** What an old leader and its successor send to one server waits there, to be written together. */
+  /**
+   * Stalls a follower's disk, so that entries from an old leader and its successor queue up and are written together.
+   */
   stall(random: Random): void {
     const follower = this.#pick(random);
     const overtaken = random.next() < 0.7;
-    // All hear the leader, then that server alone does, then the leader is gone and another one comes.
-    const heardMs = random.next() * HEARD_MS;
-    const killMs = heardMs + random.next() * ALONE_MS;
+    // The schedule: all servers hear the leader, then only this follower does, then the leader is killed and replaced.
+    const cutMs = random.next() * ALL_CONNECTED_MS;
+    const killMs = cutMs + random.next() * ONE_FOLLOWER_MS;
     const stallMs = killMs + SUCCESSOR_MS;
     const joinMs = random.next() * JOIN_MS;
     const downMs = random.next() * DOWN_MS;
     const leader = this.#leader;
     if (follower === undefined) return;
-    this.#trace(`${follower.name}: the disk stands still, ${stallMs.toFixed(0)} ms`);
+    this.#trace(`${follower.name}: the disk stalls, ${stallMs.toFixed(0)} ms`);
     follower.disk.stall(stallMs);
     if (!overtaken || leader === undefined || leader === follower) return;
-    const { world } = this.#around;
+    const { world } = this.#environment;
     const alone = (from: number, to: number): boolean => from === leader.raftId && to !== follower.raftId;
-    this.#injectLater(heardMs, () => this.#cut(alone, killMs - heardMs));
+    this.#injectLater(cutMs, () => this.#cut(alone, killMs - cutMs));
     this.#injectLater(killMs, () => this.#crash(leader, downMs, "killed"));
-    // It ends soon after the successor's first entries came.
-    const look = (): void => {
+    // End the stall soon after the successor's first entries have arrived.
+    const poll = (): void => {
       const successor = this.#leader;
       if (successor !== undefined && successor !== leader) follower.disk.stall(joinMs);
-      else if (follower.disk.stallMs() > 0) world.after(JOIN_MS / 3, look);
+      else if (follower.disk.stallMs() > 0) world.after(JOIN_MS / 3, poll);
     };
-    world.after(killMs, look);
+    world.after(killMs, poll);
   }
 
   wallJump(random: Random): void {
@@ -177,16 +179,16 @@ export class Nemesis {
     server.machine.wallOffsetMs += jumpMs;
   }
 
-  #crash(server: SimulatedServer | undefined, downMs: number, ending: "killed" | "powerLoss"): void {
+  #crash(server: SimulatedServer | undefined, downMs: number, kind: "killed" | "powerLoss"): void {
     if (server === undefined) return;
-    server.crash(ending);
-    this.#around.world.after(downMs, () => server.start());
+    server.crash(kind);
+    this.#environment.world.after(downMs, () => server.start());
   }
 
   #cut(isCut: (from: number, to: number) => boolean, durationMs: number): void {
     const ids = this.#servers.map(({ raftId }) => raftId);
     for (const from of ids)
-      for (const to of ids) if (from !== to && isCut(from, to)) this.#around.network.cut(from, to, durationMs);
+      for (const to of ids) if (from !== to && isCut(from, to)) this.#environment.network.cut(from, to, durationMs);
   }
 
   #names(ids: ReadonlySet<number>): string {
@@ -205,10 +207,10 @@ export class Nemesis {
   }
 
   get #servers(): readonly SimulatedServer[] {
-    return this.#around.servers().filter(({ retired }) => !retired);
+    return this.#environment.servers().filter(({ retired }) => !retired);
   }
 
   #trace(text: string): void {
-    this.#around.world.trace(text);
+    this.#environment.world.trace(text);
   }
 }

@@ -10,11 +10,14 @@ export interface Endpoint {
   readonly id: number;
   readonly process: SimulatedProcess;
   readonly handlers: RpcHandlers;
-  /** Whom it has connections to. */
+  /** The Raft IDs of the peers that it is connected to. */
   peers: ReadonlySet<number>;
 }
 
-/** What connects the servers: it delays, loses, doubles and reorders, and can be cut, in one direction too. */
+/**
+ * The network between the servers. It delays, loses, duplicates and reorders messages, and can be cut in one or both
+ * directions.
+ */
 export class Network {
   readonly world: World;
   readonly faults: Faults;
@@ -41,7 +44,7 @@ export class Network {
     return found?.process.alive === true ? found : undefined;
   }
 
-  /** For this long nothing goes from one to the other. */
+  /** Drops all traffic in one direction for this long. */
   cut(from: number, to: number, durationMs: number): void {
     const key = `${from}>${to}`;
     this.#cuts.set(key, Math.max(this.#cuts.get(key) ?? 0, this.world.nowMs + durationMs));
@@ -55,17 +58,17 @@ export class Network {
     return (this.#cuts.get(`${from}>${to}`) ?? 0) > this.world.nowMs;
   }
 
-  /** Sends something of one part. False if the sender notices at once that it will not arrive. */
+  /** Sends a single message. Returns false if the sender can tell at once that it will not arrive. */
   send(from: number, to: number, deliver: (endpoint: Endpoint) => void): boolean {
     const { faults, random } = this;
     const { lossPercent, duplicatePercent } = faults.options;
-    // Every message draws the same numbers, whatever becomes of it.
-    const luck = seededRandom(Math.floor(random.next() * 2 ** 32));
+    // Each message takes exactly one number from the shared generator, whatever happens to it.
+    const messageRandom = seededRandom(Math.floor(random.next() * 2 ** 32));
     if (this.endpoint(to) === undefined) return false;
-    if (this.isCut(from, to)) return luck.next() < 0.5;
-    if (faults.chance(luck, lossPercent)) return true;
-    const copies = faults.chance(luck, duplicatePercent) ? 2 : 1;
-    for (let i = 0; i < copies; i++) this.#deliver(from, to, faults.messageDelayMs(luck), deliver);
+    if (this.isCut(from, to)) return messageRandom.next() < 0.5;
+    if (faults.chance(messageRandom, lossPercent)) return true;
+    const copies = faults.chance(messageRandom, duplicatePercent) ? 2 : 1;
+    for (let i = 0; i < copies; i++) this.#deliver(from, to, faults.messageDelayMs(messageRandom), deliver);
     return true;
   }
 
@@ -79,7 +82,7 @@ export class Network {
     });
   }
 
-  /** One hop of a connection, on which nothing is lost or overtaken without the connection breaking. */
+  /** One transfer over a TCP-like connection: it arrives in order, or the connection breaks. */
   async hop(from: SimulatedProcess, fromId: number, to: number): Promise<Endpoint> {
     await from.sleep(exponentialHop(this.random, this.faults));
     const endpoint = this.endpoint(to);
@@ -89,8 +92,8 @@ export class Network {
     return endpoint;
   }
 
-  /** A process is gone: those who had connections to it find its port closed. */
-  processGone(id: number): void {
+  /** Called when a process has exited: its connected peers find its port closed. */
+  processExited(id: number): void {
     for (const peer of this.#endpoints.values()) {
       if (peer.id === id || !peer.peers.has(id) || this.isCut(id, peer.id)) continue;
       this.refuse(peer, id);

@@ -4,25 +4,25 @@ import type { World } from "./world.js";
 
 /** The clock of one machine: it outlives the processes. */
 export interface MachineClock {
-  /** Seconds of this clock in one second. */
+  /** This clock's speed relative to virtual time. */
   readonly rate: number;
-  /** The wall clock's error, which jumps. */
+  /** The wall clock's offset, which faults make jump. */
   wallOffsetMs: number;
 }
 
 const EPOCH_MS = Date.UTC(2026, 0, 1);
-/** After a pause, what has come meanwhile is worked off in any order, within this time. */
+/** After a pause, the events that became due run in random order within this time. */
 const WAKE_UP_MS = 2;
 
 /**
- * One life of a server's process. Everything that happens to a server goes through it: nothing happens any more once the process is dead,
- * and nothing for a while when it is paused.
+ * One run of a server's process. All of a server's events go through it: they are dropped once the process is dead, and
+ * delayed while it is paused.
  */
 export class SimulatedProcess {
   readonly #world: World;
   readonly #random: Random;
   readonly #machine: MachineClock;
-  readonly #bornMs: number;
+  readonly #startedMs: number;
   #pausedUntilMs = 0;
   alive = true;
 
@@ -30,7 +30,7 @@ export class SimulatedProcess {
     this.#world = world;
     this.#machine = machine;
     this.#random = random;
-    this.#bornMs = world.nowMs;
+    this.#startedMs = world.nowMs;
   }
 
   kill(): void {
@@ -49,7 +49,7 @@ export class SimulatedProcess {
     return this.#world.nowMs < this.#pausedUntilMs;
   }
 
-  /** Runs `fn` in this process after a delay of the world's time. */
+  /** Runs `fn` in this process after a delay of virtual time. */
   after(delayMs: number, fn: () => void): Timer {
     let timer = this.#world.after(delayMs, () => run());
     const run = (): void => {
@@ -64,18 +64,18 @@ export class SimulatedProcess {
     return { clear: () => timer.clear() };
   }
 
-  /** Resolves after a delay, if the process still lives then. */
+  /** Resolves after a delay, or never if the process has died by then. */
   sleep(delayMs: number): Promise<void> {
     return new Promise((resolve) => this.after(delayMs, resolve));
   }
 
-  /** What the server takes for the machine's clock. */
+  /** The `Clock` that the server uses. */
   clock(): Clock {
     const { rate } = this.#machine;
     const after = (delayMs: number, fn: () => void): Timer => this.after(delayMs / rate, fn);
     return {
       nowMs: () => EPOCH_MS + this.#world.nowMs * rate + this.#machine.wallOffsetMs,
-      monotonicMs: () => (this.#world.nowMs - this.#bornMs) * rate,
+      monotonicMs: () => (this.#world.nowMs - this.#startedMs) * rate,
       immediate: (fn) => void this.after(0, fn),
       after,
       every: (intervalMs, fn) => {

@@ -9,19 +9,19 @@ export interface Run {
   readonly result: SimulationResult;
 }
 
-/** What this seed is run with: drawn from it, apart from what is given. */
+/** The options for a seed: drawn from the seed, then overridden by `changes`. */
 export function optionsOf(seed: number, changes: Partial<SimulationOptions> = {}): SimulationOptions {
   return drawOptions(seededRandom(seed), changes);
 }
 
-/** The options that have to be given along with the seed to get these. */
+/** The overrides that reproduce `options` from the seed. */
 export function changesOf(seed: number, options: SimulationOptions): Partial<SimulationOptions> {
   const drawn = optionsOf(seed);
   const different = optionNames.filter((name) => drawn[name] !== options[name]);
   return Object.fromEntries(different.map((name) => [name, options[name]]));
 }
 
-/** Runs seeds one after another, until one fails or there are no more. */
+/** Runs the seeds one after another, and yields each result. */
 export async function* runSeeds(
   seeds: Iterable<number>,
   changes: Partial<SimulationOptions> = {},

@@ -13,7 +13,7 @@ import { encodeCommand, StateStore } from "@steppe/state";
 import { type LogStore, openLogStore, openRowStore } from "@steppe/storage";
 
 import type { Checker } from "./checker.js";
-import { type Ending, SimulatedDisk } from "./disk.js";
+import { type CrashKind, SimulatedDisk } from "./disk.js";
 import type { Faults } from "./faults.js";
 import { runLeaderLoops } from "./leader-loops.js";
 import type { Network } from "./network.js";
@@ -24,39 +24,38 @@ import { SimulatedTransport } from "./transport.js";
 import { Violation } from "./violation.js";
 import type { World } from "./world.js";
 
-/** How much of the log stays in memory: little, so that followers that lag are sent what is read from the disk. */
+/** Kept small, so that lagging followers are sent entries that have to be read from disk. */
 const LOG_MEMORY_BYTES = 4 * 1024;
 const LEADER_WAIT_MS = 3000;
 const INSTALL_DOWN_MS = 1000;
-/** A restore and what belongs to it are not more writes than this. */
+/** An upper bound on the number of writes in one snapshot installation. */
 const INSTALL_WRITES = 8;
 
 /** What all servers of a simulation share. */
-export interface Surroundings {
+export interface Environment {
   readonly world: World;
   readonly network: Network;
   readonly checker: Checker;
   readonly faults: Faults;
-  /** All servers that exist, whatever state they are in. */
+  /** All servers, including crashed and removed ones. */
   readonly servers: () => readonly SimulatedServer[];
 }
 
-/** What a client asks for. */
 export interface ClientRequest {
   readonly mode: ConsistencyMode;
   readonly key: string;
-  /** The write: what to put there, if the row's index is still `checkIndex` (where that is given). */
+  /** The value to write. Unless `checkIndex` is null, the row must still have that index. */
   readonly write?: { readonly token: string; readonly checkIndex: number | null };
 }
 
-/** The answer to a read: the state's index and the row; to a write: its index. */
-export interface ClientAnswer {
+/** For a read, the state's index and the row. For a write, its index. */
+export interface ClientResponse {
   readonly index: number;
   readonly token: string | undefined;
   readonly rowIndex: number;
 }
 
-/** Everything that ends with a process. */
+/** The objects that live only as long as one process. */
 interface Running {
   readonly process: SimulatedProcess;
   readonly driver: RaftDriver;
@@ -66,13 +65,13 @@ interface Running {
   readonly leaderContext: LeaderContext | undefined;
 }
 
-/** A machine with the real driver, log, state and consistency on it, and all that it touches simulated. */
+/** A server that runs the real Raft driver, log, state and consistency code on a simulated network, disk and clock. */
 export class SimulatedServer {
   readonly address: ServerAddress;
   readonly raftId: number;
   readonly disk: SimulatedDisk;
   readonly machine: MachineClock;
-  readonly #around: Surroundings;
+  readonly #environment: Environment;
   readonly #random: Random;
   #process: SimulatedProcess | undefined;
   #running: Running | undefined;
@@ -81,15 +80,15 @@ export class SimulatedServer {
   #observedLog = { last: 0, term: 0 };
   #installing = false;
   #observedConfiguration: unknown;
-  /** Refused to start on what it found on its disk: it will be replaced. */
-  ruined = false;
-  /** Out of the cluster for good. */
+  /** The server refused to start on its damaged disk, and will be replaced. */
+  diskCorrupt = false;
+  /** Permanently removed from the cluster. */
   retired = false;
 
-  constructor(number: number, around: Surroundings) {
-    const { world, faults } = around;
+  constructor(number: number, environment: Environment) {
+    const { world, faults } = environment;
     this.#random = world.randomFor(`server ${number}`);
-    this.#around = around;
+    this.#environment = environment;
     this.address = { id: this.#random.uuid(), name: `s${number}`, address: `10.0.0.${number}:4647` };
     this.raftId = raftIdOf(this.address.id);
     this.disk = new SimulatedDisk(world, world.randomFor(`disk ${number}`), faults);
@@ -101,7 +100,7 @@ export class SimulatedServer {
     return this.address.name;
   }
 
-  /** The driver, if the server has started and lives. */
+  /** The driver, while the server is running. */
   get driver(): RaftDriver | undefined {
     return this.#running?.driver;
   }
@@ -110,7 +109,7 @@ export class SimulatedServer {
     return this.#running?.state;
   }
 
-  /** What the leader's loops work with, where the simulation has nodes. */
+  /** The context of the leader loops, if the simulation has nodes. */
   get leaderContext(): LeaderContext | undefined {
     return this.#running?.leaderContext;
   }
@@ -124,12 +123,12 @@ export class SimulatedServer {
   }
 
   /**
-   * Starts a process on this machine, as the agent does: what is on the disk, then Raft. A founder that died before it had written that the
-   * cluster is begun begins it again.
+   * Starts a process on this machine as the agent does: loads the disk, then starts Raft. A bootstrap server that died
+   * before storing the bootstrap repeats it.
    */
   start(): void {
-    if (this.alive || this.ruined || this.retired) return;
-    const process = new SimulatedProcess(this.#around.world, this.machine, this.#random);
+    if (this.alive || this.diskCorrupt || this.retired) return;
+    const process = new SimulatedProcess(this.#environment.world, this.machine, this.#random);
     this.#process = process;
     this.#observedTerm = 0;
     this.#observedIndex = 0;
@@ -140,10 +139,10 @@ export class SimulatedServer {
   }
 
   async #boot(process: SimulatedProcess): Promise<void> {
-    const { checker, network, world } = this.#around;
+    const { checker, network, world } = this.#environment;
     const open = this.disk.opener(process);
     const log = await openLogStore("raft", { open, memoryBytes: LOG_MEMORY_BYTES });
-    // Whoever starts on a damaged disk says that nothing is missing.
+    // A server that opens its log successfully claims that nothing is missing, even on a damaged disk.
     checker.restarted(this.raftId, this.name, log);
     const rows = await openRowStore("state", open);
     const state = new StateStore({ rowStore: rows });
@@ -163,44 +162,45 @@ export class SimulatedServer {
       snapshotFiles: simulatedFiles(this.disk, process),
       onFatal: (error) => this.#onFatal(process, error),
       compaction: {
-        entries: this.#around.faults.options.compactAfter,
+        entries: this.#environment.faults.options.compactAfter,
         bytes: 96 * 1024 * 1024,
-        keepEntries: Math.floor(this.#around.faults.options.compactAfter / 4),
+        keepEntries: Math.floor(this.#environment.faults.options.compactAfter / 4),
       },
     });
-    for (const other of this.#around.servers()) if (!other.retired) introduce(driver, other.address);
+    for (const other of this.#environment.servers()) if (!other.retired) introduce(driver, other.address);
     const parts = {
       state,
       clock,
       random: world.randomFor(`leader ${this.name} ${world.steps}`),
       logger: this.#logger(),
     };
-    const leaderContext = this.#around.faults.options.nodes > 0 ? runLeaderLoops(driver, parts) : undefined;
-    await driver.start(this.#founders());
+    const leaderContext = this.#environment.faults.options.nodes > 0 ? runLeaderLoops(driver, parts) : undefined;
+    await driver.start(this.#bootstrapServers());
     const calls = new LeaderCalls((request) => this.#callLeader(process, driver, request), driver, clock);
     const consistency = new Consistency({ raft: driver, calls, clock, leaderWaitMs: LEADER_WAIT_MS });
     if (process.alive) this.#running = { process, driver, state, log, consistency, leaderContext };
-    for (const other of this.#around.servers()) if (other.driver !== undefined) introduce(other.driver, this.address);
+    for (const other of this.#environment.servers())
+      if (other.driver !== undefined) introduce(other.driver, this.address);
   }
 
-  /** Who begins the cluster, if this server is one of them: those that were there at first. */
-  #founders(): readonly ServerAddress[] | undefined {
-    const { servers, faults } = this.#around;
-    const founders = servers().slice(0, faults.options.servers);
-    return founders.includes(this) ? founders.map(({ address }) => address) : undefined;
+  /** The bootstrap servers, if this server is one of them. */
+  #bootstrapServers(): readonly ServerAddress[] | undefined {
+    const { servers, faults } = this.#environment;
+    const initial = servers().slice(0, faults.options.servers);
+    return initial.includes(this) ? initial.map(({ address }) => address) : undefined;
   }
 
-  /** The process ends, without being asked. */
-  crash(ending: Ending): void {
+  /** Kills the process, or cuts the machine's power. */
+  crash(kind: CrashKind): void {
     const process = this.#process;
     if (process === undefined) return;
-    this.#trace(ending === "killed" ? "is killed" : "loses power");
-    this.#end(process, ending);
-    // Whoever has connections to a dead process learns it; a machine without power answers nobody.
-    if (ending === "killed") this.#around.network.processGone(this.raftId);
+    this.#trace(kind === "killed" ? "is killed" : "loses power");
+    this.#end(process, kind);
+    // Peers notice a dead process because its port closes. A machine without power just stops responding.
+    if (kind === "killed") this.#environment.network.processExited(this.raftId);
   }
 
-  /** The process ends in order. */
+  /** Shuts the process down gracefully. */
   stop(): void {
     const running = this.#running;
     if (running === undefined) return this.crash("killed");
@@ -214,50 +214,50 @@ export class SimulatedServer {
       .finally(() => {
         if (this.#process !== process) return;
         this.#end(process, "killed");
-        this.#around.network.processGone(this.raftId);
+        this.#environment.network.processExited(this.raftId);
       });
   }
 
-  #end(process: SimulatedProcess, ending: Ending): void {
+  #end(process: SimulatedProcess, kind: CrashKind): void {
     process.kill();
     this.#process = undefined;
     this.#running = undefined;
-    this.disk.settle(ending);
+    this.disk.settle(kind);
   }
 
   #cannotStart(error: unknown): void {
-    if (error instanceof Violation) return this.#around.world.fail(error);
+    if (error instanceof Violation) return this.#environment.world.fail(error);
     const process = this.#process!;
     this.#trace(`refuses to start: ${errorMessage(error)}`);
     if (isDiskError(error)) this.#end(process, "killed");
-    else if (this.disk.damaged && isRefusal(error)) {
-      this.ruined = true;
+    else if (this.disk.damaged && isCorruptionError(error)) {
+      this.diskCorrupt = true;
       this.#end(process, "killed");
     } else {
       const text = `${this.name} does not start, though its disk is sound: ${errorMessage(error)}`;
-      this.#around.world.fail(new Violation("starts after every crash", text, error));
+      this.#environment.world.fail(new Violation("starts after every crash", text, error));
     }
   }
 
   #onFatal(process: SimulatedProcess, error: unknown): void {
-    if (error instanceof Violation) return this.#around.world.fail(error);
-    const expected = isDiskError(error) || (this.disk.damaged && isRefusal(error));
+    if (error instanceof Violation) return this.#environment.world.fail(error);
+    const expected = isDiskError(error) || (this.disk.damaged && isCorruptionError(error));
     if (!expected) {
       const text = `${this.name}: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`;
-      return this.#around.world.fail(new Violation("no invariant broken", text, error));
+      return this.#environment.world.fail(new Violation("no invariant broken", text, error));
     }
     this.#trace(`ends itself: ${errorMessage(error)}`);
-    // At once: the process must not go on with anything.
+    // Kill it at once: the process must not do any further work.
     if (this.#process === process) this.#end(process, "killed");
   }
 
-  /** After every step: what can be seen of this server. */
+  /** Reports this server's state to the checker after every step. */
   observe(): void {
     const running = this.#running;
     if (running === undefined) return;
     const { driver, log, state } = running;
-    const { checker } = this.#around;
-    // While a snapshot replaces the state, the log follows.
+    const { checker } = this.#environment;
+    // During a snapshot installation the log lags behind the state.
     if (state.appliedIndex !== this.#observedIndex && log.pendingRestore === undefined) {
       this.#observedIndex = state.appliedIndex;
       checker.knowsMembership(this.name, log.configuration.index, state.appliedIndex);
@@ -278,20 +278,20 @@ export class SimulatedServer {
     );
   }
 
-  /** What is new in the log on this disk. */
+  /** Reports new log entries to the checker. */
   #observeLog(log: LogStore): void {
     const { last, term } = this.#observedLog;
     const lastIndex = log.lastIndex();
     if (lastIndex < log.firstIndex()) return;
     if (lastIndex === last && log.term(last) === term) return;
-    const goesOn = last < lastIndex && last >= log.firstIndex() && log.term(last) === term;
+    const appended = last < lastIndex && last >= log.firstIndex() && log.term(last) === term;
     this.#observedLog = { last: lastIndex, term: log.term(lastIndex) };
-    this.#around.checker.stored(this.name, log, goesOn ? last + 1 : log.firstIndex());
+    this.#environment.checker.stored(this.name, log, appended ? last + 1 : log.firstIndex());
   }
 
-  /** A snapshot replaces the state and the log in several writes: what a crash between any two of them leaves must do. */
+  /** Cuts the power between the writes of a snapshot installation, which must be recoverable at every point. */
   #crashInInstall(installing: boolean): void {
-    const { world, faults } = this.#around;
+    const { world, faults } = this.#environment;
     const begins = installing && !this.#installing;
     this.#installing = installing;
     if (!begins || !faults.chance(this.#random, faults.options.installCrashPercent)) return;
@@ -305,8 +305,8 @@ export class SimulatedServer {
 
   // Requests
 
-  /** A client's request, at this server. Rejects with what the client is told. */
-  async request(request: ClientRequest): Promise<ClientAnswer> {
+  /** Handles a client's request. Rejects with the error that the client would receive. */
+  async request(request: ClientRequest): Promise<ClientResponse> {
     const body = Buffer.from(JSON.stringify(request));
     const response = await this.#serve(makeRequest({ method: "PUT", url: "/", body }));
     return readResponse(response);
@@ -319,9 +319,9 @@ export class SimulatedServer {
     const { consistency, driver, state } = running;
     const { mode, write, key } = JSON.parse(request.body!.toString()) as ClientRequest;
     if (write === undefined) {
-      if (mode === "stale" || (mode === "default" && consistency.hasLeaderLease)) return answer(state, key);
+      if (mode === "stale" || (mode === "default" && consistency.hasLeaderLease)) return readRow(state, key);
       const verdict = await consistency.forRead(mode, request, undefined);
-      return verdict === "local" ? answer(state, key) : verdict;
+      return verdict === "local" ? readRow(state, key) : verdict;
     }
     for (;;) {
       const verdict = await consistency.forWrite(request);
@@ -337,9 +337,9 @@ export class SimulatedServer {
     }
   }
 
-  /** Hands a request to the leader, there and back over the network. */
+  /** Forwards a request to the leader over the simulated network. */
   async #callLeader(process: SimulatedProcess, driver: RaftDriver, request: ApiRequest): Promise<ApiResponse> {
-    const { network, servers } = this.#around;
+    const { network, servers } = this.#environment;
     const leader = driver.leaderId();
     const target = await network.hop(process, this.raftId, leader).catch((error: unknown) => {
       throw new SteppeError("notSent", errorMessage(error), 500);
@@ -355,13 +355,13 @@ export class SimulatedServer {
               if (endpoint.process === process) resolve(found);
             }),
           )
-          .catch((error: unknown) => this.#around.world.fail(error));
+          .catch((error: unknown) => this.#environment.world.fail(error));
       });
     });
   }
 
   #trace(text: string): void {
-    this.#around.world.trace(`${this.name} ${text}`);
+    this.#environment.world.trace(`${this.name} ${text}`);
   }
 
   #logger(): Logger {
@@ -370,12 +370,12 @@ export class SimulatedServer {
   }
 }
 
-/** What the members' exchange tells a server of another one. */
+/** Gives a driver another server's address, as gossip would. */
 function introduce(driver: RaftDriver, { id, name, address }: ServerAddress): void {
   driver.updatePeerAddress(id, name, address);
 }
 
-function answer(state: StateStore, key: string): ApiResponse {
+function readRow(state: StateStore, key: string): ApiResponse {
   const row = state.get("meta", key);
   return response({
     index: state.appliedIndex,
@@ -384,7 +384,7 @@ function answer(state: StateStore, key: string): ApiResponse {
   });
 }
 
-function response(found: ClientAnswer): ApiResponse {
+function response(found: ClientResponse): ApiResponse {
   return { status: 200, headers: {}, body: JSON.stringify(found) };
 }
 
@@ -393,9 +393,9 @@ function errorResponse(error: unknown): ApiResponse {
   return { status: 500, headers: {}, body: JSON.stringify({ code, message: errorMessage(error) }) };
 }
 
-/** What a client makes of a response. */
-function readResponse({ status, body }: ApiResponse): ClientAnswer {
-  if (status === 200) return JSON.parse((body as string).toString()) as ClientAnswer;
+/** Parses a response as a client would, throwing for an error. */
+function readResponse({ status, body }: ApiResponse): ClientResponse {
+  if (status === 200) return JSON.parse((body as string).toString()) as ClientResponse;
   const { code, message } = JSON.parse((body as string).toString()) as { code: string; message: string };
   throw new SteppeError(code, message, status);
 }
@@ -405,8 +405,8 @@ function isDiskError(error: unknown): boolean {
   return error instanceof Error && /input\/output error/.test(error.message);
 }
 
-/** The server says that its log is damaged. */
-function isRefusal(error: unknown): boolean {
+/** Whether the server has detected that its log is damaged. */
+function isCorruptionError(error: unknown): boolean {
   return (
     error instanceof SteppeError &&
     ["logHole", "logCorrupt", "logTruncated", "logReadFailed", "stateAhead"].includes(error.code)

@@ -15,28 +15,28 @@ const SMALLER: readonly { readonly name: OptionName; readonly values: readonly n
 ];
 
 /**
- * Looks for a simpler run of the same seed in which the same rule is broken: without some of the faults, shorter, with fewer servers and
- * clients. Ends when nothing can be left away any more, or once `mayGoOn`, which is told how many runs there were, says no.
+ * Searches for a simpler run of the same seed that breaks the same rule: fewer faults, shorter, fewer servers and
+ * clients. Stops when nothing more can be removed, or when `shouldContinue`, given the number of runs, returns false.
  */
 export async function shrink(
   seed: number,
   options: SimulationOptions,
   first: SimulationResult,
-  mayGoOn: (runs: number) => boolean,
+  shouldContinue: (runs: number) => boolean,
   onProgress: (text: string) => void = () => undefined,
 ): Promise<Shrunk> {
   const rule = first.violation!.rule;
   let best: Shrunk = { options, result: first, runs: 0 };
   const attempt = async (changes: Partial<SimulationOptions>): Promise<boolean> => {
-    if (!mayGoOn(best.runs)) return false;
+    if (!shouldContinue(best.runs)) return false;
     const candidate = { ...best.options, ...changes };
     const result = await simulate(seed, candidate);
-    const failsAlike = result.violation?.rule === rule;
-    best = failsAlike ? { options: candidate, result, runs: best.runs + 1 } : { ...best, runs: best.runs + 1 };
-    if (failsAlike) onProgress(`simpler: ${describeChanges(changes)}, fails after ${result.seconds.toFixed(1)} s`);
-    return failsAlike;
+    const sameFailure = result.violation?.rule === rule;
+    best = sameFailure ? { options: candidate, result, runs: best.runs + 1 } : { ...best, runs: best.runs + 1 };
+    if (sameFailure) onProgress(`simpler: ${describeChanges(changes)}, fails after ${result.seconds.toFixed(1)} s`);
+    return sameFailure;
   };
-  for (let before = -1; before !== best.runs && mayGoOn(best.runs);) {
+  for (let before = -1; before !== best.runs && shouldContinue(best.runs);) {
     const simplest = best.options;
     const seconds = Math.ceil(Math.min(best.result.seconds, best.options.seconds));
     if (seconds < best.options.seconds) await attempt({ seconds });
@@ -51,7 +51,7 @@ export async function shrink(
   return best;
 }
 
-/** Leaves out as many of the first faults as can be, by halving. */
+/** Skips as many of the first faults as possible, by binary search. */
 async function skipActions(
   { options }: Shrunk,
   attempt: (changes: Partial<SimulationOptions>) => Promise<boolean>,

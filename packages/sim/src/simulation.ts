@@ -5,30 +5,33 @@ import { Nemesis } from "./nemesis.js";
 import { Network } from "./network.js";
 import { Operator } from "./operator.js";
 import type { SimulationOptions } from "./options.js";
-import { SimulatedServer, type Surroundings } from "./server.js";
+import { SimulatedServer, type Environment } from "./server.js";
 import { Violation } from "./violation.js";
 import { Workload } from "./workload.js";
 import { World } from "./world.js";
 
-/** Within this time of quiet a cluster has to be whole again. */
+/** The cluster must recover within this time after the faults end. */
 const RECOVERY_MS = 60_000;
-/** And for this long nothing may change any more in who leads. */
+/** After recovery, the term must stay the same for this long. */
 const STABLE_MS = 5_000;
 const START_MS = 200;
-const LOOK_MS = 250;
+const POLL_MS = 250;
 
 export interface SimulationResult {
-  /** Undefined if every promise was kept. */
+  /** Undefined if no rule was broken. */
   readonly violation: Violation | undefined;
-  /** When it was broken, or the run ended: in seconds of the world's time. */
+  /** When the violation happened or the run ended, in seconds of virtual time. */
   readonly seconds: number;
   readonly steps: number;
   readonly counts: Readonly<Record<string, number>>;
-  /** The last that happened. */
+  /** The last lines of the trace. */
   readonly trace: readonly string[];
 }
 
-/** Runs one seed: faults for so many seconds, then quiet, in which the cluster has to recover. Never rejects for what it is to find. */
+/**
+ * Runs one seed: a period with faults, then one without, in which the cluster must recover. A violation is returned in
+ * the result, not thrown.
+ */
 export async function simulate(
   seed: number,
   options: SimulationOptions,
@@ -38,17 +41,17 @@ export async function simulate(
   const run = new Run(world, options);
   let violation: Violation | undefined;
   try {
-    await run.toTheEnd();
+    await run.execute();
   } catch (error) {
     if (!(error instanceof Violation)) throw error;
     violation = error;
   }
-  const { counts } = run.around.checker;
+  const { counts } = run.environment.checker;
   return { violation, seconds: world.nowMs / 1000, steps: world.steps, counts, trace: world.lastLines };
 }
 
 class Run {
-  readonly around: Surroundings;
+  readonly environment: Environment;
   readonly #options: SimulationOptions;
   readonly #servers: SimulatedServer[] = [];
   readonly #operator: Operator;
@@ -57,42 +60,42 @@ class Run {
     this.#options = options;
     const faults = new Faults(options);
     const network = new Network(world, faults);
-    this.around = { world, network, checker: new Checker(options.servers), faults, servers: () => this.#servers };
-    for (let n = 1; n <= options.servers; n++) this.#servers.push(new SimulatedServer(n, this.around));
-    this.#operator = new Operator(this.around, (server) => this.#servers.push(server));
+    this.environment = { world, network, checker: new Checker(options.servers), faults, servers: () => this.#servers };
+    for (let n = 1; n <= options.servers; n++) this.#servers.push(new SimulatedServer(n, this.environment));
+    this.#operator = new Operator(this.environment, (server) => this.#servers.push(server));
   }
 
-  async toTheEnd(): Promise<void> {
-    const { world, faults } = this.around;
+  async execute(): Promise<void> {
+    const { world, faults } = this.environment;
     const random = world.randomFor("start");
     for (const server of [...this.#servers]) world.after(random.next() * START_MS, () => server.start());
-    new Clients(this.around).start();
-    if (this.#options.nodes > 0) new Workload(this.around).start();
-    new Nemesis(this.around, this.#operator).start();
+    new Clients(this.environment).start();
+    if (this.#options.nodes > 0) new Workload(this.environment).start();
+    new Nemesis(this.environment, this.#operator).start();
     const check = (): void => this.#servers.forEach((server) => server.observe());
     await world.run(this.#options.seconds * 1000, check);
     world.trace("the faults end");
     faults.quiet = true;
-    this.around.network.heal();
+    this.environment.network.heal();
     for (const server of this.#servers) server.process?.resume();
     this.#restartAll();
-    let whole = false;
-    const since = this.around.checker.counts.acknowledged;
-    const look = (): void => {
+    let recovered = false;
+    const since = this.environment.checker.counts.acknowledged;
+    const poll = (): void => {
       this.#restartAll();
       if (this.#operator.pending) this.#operator.change();
-      whole = this.#whole(since);
-      world.after(LOOK_MS, look);
+      recovered = this.#isRecovered(since);
+      world.after(POLL_MS, poll);
     };
-    world.after(LOOK_MS, look);
-    await world.run(world.nowMs + RECOVERY_MS, check, () => whole);
-    if (!whole) throw new Violation("liveness", `the cluster does not recover\n${this.#describe()}`);
+    world.after(POLL_MS, poll);
+    await world.run(world.nowMs + RECOVERY_MS, check, () => recovered);
+    if (!recovered) throw new Violation("liveness", `the cluster does not recover\n${this.#describe()}`);
     await this.#stable(check);
   }
 
-  /** A cluster that is whole keeps its leader, whatever servers that were removed may try. */
+  /** A recovered cluster must keep its leader, even if removed servers try to disrupt it. */
   async #stable(check: () => void): Promise<void> {
-    const { world } = this.around;
+    const { world } = this.environment;
     const term = this.#term();
     await world.run(world.nowMs + STABLE_MS, check);
     if (this.#term() !== term)
@@ -106,9 +109,9 @@ class Run {
     for (const server of this.#servers) server.start();
   }
 
-  /** There is a leader, all its members follow and are where it is, and clients' writes succeed. */
-  #whole(acknowledgedBefore: number): boolean {
-    const { checker } = this.around;
+  /** Whether there is a leader, all its members follow it and have caught up, and clients' writes succeed. */
+  #isRecovered(acknowledgedBefore: number): boolean {
+    const { checker } = this.environment;
     const leader = this.#leader();
     if (leader === undefined || this.#operator.busy || this.#operator.pending) return false;
     if (checker.counts.acknowledged < acknowledgedBefore + 5) return false;
@@ -130,10 +133,10 @@ class Run {
   #describe(): string {
     return this.#servers
       .map((server) => {
-        const { name, alive, ruined, retired, driver, state } = server;
+        const { name, alive, diskCorrupt, retired, driver, state } = server;
         const status = driver?.status();
         const members = [...(status?.progress ?? [])].map(([id, progress]) => ({ id, ...progress }));
-        return JSON.stringify({ name, alive, ruined, retired, applied: state?.appliedIndex, ...status, members });
+        return JSON.stringify({ name, alive, diskCorrupt, retired, applied: state?.appliedIndex, ...status, members });
       })
       .join("\n");
   }

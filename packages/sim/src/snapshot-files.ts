@@ -4,7 +4,7 @@ import { must } from "@steppe/shared";
 import type { SimulatedDisk } from "./disk.js";
 import type { SimulatedProcess } from "./process.js";
 
-/** A machine's files of snapshots. What a crash leaves of them does not matter: a start removes them. */
+/** A machine's snapshot files. Crash consistency is not simulated, because startup deletes them. */
 export function simulatedFiles({ files }: SimulatedDisk, process: SimulatedProcess): SnapshotFiles {
   return {
     clear() {

@@ -3,7 +3,7 @@ import type { StateStore } from "@steppe/state";
 
 import type { Checker } from "./checker.js";
 
-/** The real state machine, with the checker looking over its shoulder. */
+/** The real state machine, which reports every applied entry to the checker. */
 export class ObservedStateMachine implements RaftStateMachine {
   readonly #name: string;
   readonly #state: StateStore;

@@ -6,8 +6,8 @@ import type { Checker } from "./checker.js";
 import type { Endpoint, Network } from "./network.js";
 import type { SimulatedProcess } from "./process.js";
 
-/** How often a sender looks whether its snapshot's receiver is still there. */
-const LOOK_MS = 100;
+/** How often a sender checks that the snapshot's receiver is still alive. */
+const POLL_MS = 100;
 
 /** The driver's transport on the simulated network. Messages travel as the bytes that real servers send. */
 export class SimulatedTransport implements RaftTransport {
@@ -52,11 +52,11 @@ export class SimulatedTransport implements RaftTransport {
     const sent: unknown = JSON.parse(JSON.stringify(header));
     const stream = new SnapshotStream();
     const receiver = await this.#hop(peer);
-    let answer: { error: unknown } | "ok" | undefined;
+    let result: { error: unknown } | "ok" | undefined;
     receiver.process.after(0, () => {
       receiver.handlers.onSnapshot(this.#id, sent, stream.chunks()).then(
-        () => (answer = "ok"),
-        (error: unknown) => (answer = { error }),
+        () => (result = "ok"),
+        (error: unknown) => (result = { error }),
       );
     });
     try {
@@ -66,15 +66,15 @@ export class SimulatedTransport implements RaftTransport {
         receiver.process.after(0, () => stream.push(bytes));
       }
       receiver.process.after(0, () => stream.end());
-      while (answer === undefined) {
-        await this.#process.sleep(LOOK_MS);
+      while (result === undefined) {
+        await this.#process.sleep(POLL_MS);
         if ((await this.#hop(peer)) !== receiver) throw new Error("the connection is lost");
       }
     } catch (error) {
       receiver.process.after(0, () => stream.end(new Error("the sender is gone", { cause: error })));
       throw error;
     }
-    if (answer !== "ok") throw answer.error;
+    if (result !== "ok") throw result.error;
   }
 
   close(): Promise<void> {

@@ -1,4 +1,4 @@
-/** A promise was broken: what the simulator looks for. `rule` names it; two failures with the same rule count as the same. */
+/** A broken safety or liveness property. `rule` names it; two failures with the same rule count as the same. */
 export class Violation extends Error {
   override readonly name = "Violation";
   readonly rule: string;

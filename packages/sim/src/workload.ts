@@ -13,9 +13,9 @@ import {
 } from "@steppe/structs";
 
 import { exponential } from "./faults.js";
-import type { Surroundings } from "./server.js";
+import type { Environment } from "./server.js";
 
-/** Jobs that one burst registers or stops at the same moment. The first two want a place on every node. */
+/** How many jobs one burst registers or stops at once. The first two have as many allocations as there are nodes. */
 const JOBS = 6;
 const BURST_MS = 1000;
 
@@ -31,18 +31,18 @@ const DEMANDS: readonly { task?: object; group?: object }[] = [
 
 /** Users who submit more work than the nodes can hold, in bursts, so that large plans compete. */
 export class Workload {
-  readonly #around: Surroundings;
+  readonly #environment: Environment;
   readonly #random: Random;
   readonly #nodeIDs: string[];
 
-  constructor(around: Surroundings) {
-    this.#around = around;
-    this.#random = around.world.randomFor("workload");
-    this.#nodeIDs = Array.from({ length: around.faults.options.nodes }, () => this.#random.uuid());
+  constructor(environment: Environment) {
+    this.#environment = environment;
+    this.#random = environment.world.randomFor("workload");
+    this.#nodeIDs = Array.from({ length: environment.faults.options.nodes }, () => this.#random.uuid());
   }
 
   start(): void {
-    const { world, servers, faults } = this.#around;
+    const { world, servers, faults } = this.#environment;
     world.after(exponential(this.#random, BURST_MS), () => {
       if (faults.quiet) return;
       const server = servers().find(({ driver }) => driver?.isLeader());
@@ -77,7 +77,7 @@ export class Workload {
     }
     for (const write of writes)
       write.catch((error: unknown) => {
-        if (!(error instanceof SteppeError)) this.#around.world.fail(error);
+        if (!(error instanceof SteppeError)) this.#environment.world.fail(error);
       });
   }
 

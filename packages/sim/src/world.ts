@@ -3,13 +3,12 @@ import { type Random, seededRandom, type Timer } from "@steppe/shared";
 import { EventQueue } from "./event-queue.js";
 import { Violation } from "./violation.js";
 
-/** How many of the last lines of what happened are kept. */
+/** How many trace lines are kept. */
 const TRACE_LINES = 60;
 
 /**
- * Virtual time and the one queue of everything that happens in it. An event runs, then everything that follows from it without waiting
- * (promises), then the checks; only then the next event. Nothing in here waits for real time or real devices, so a seed always gives
- * the same run.
+ * Virtual time and the single event queue. An event runs, then all promise callbacks that it triggers, then the checks,
+ * and only then the next event. Nothing waits for real time or I/O, so a seed always gives the same run.
  */
 export class World {
   readonly #queue = new EventQueue();
@@ -26,8 +25,8 @@ export class World {
   }
 
   /**
-   * A source of randomness for one purpose. Each has its own, so that leaving one kind of fault away changes as little as possible of
-   * all else: that is what makes shrinking work.
+   * A separate random generator for each purpose, so that disabling one kind of fault changes the rest of the run as
+   * little as possible. Shrinking depends on this.
    */
   randomFor(purpose: string): Random {
     let hash = this.#seed;
@@ -55,12 +54,12 @@ export class World {
     if (this.#trace.push(line) > TRACE_LINES) this.#trace.shift();
   }
 
-  /** The last lines of what happened. */
+  /** The last lines of the trace. */
   get lastLines(): readonly string[] {
     return this.#trace;
   }
 
-  /** Runs until `done` says so or `untilMs` is reached, whichever comes first. Throws the first Violation. */
+  /** Runs until `done` returns true or `untilMs` is reached. Throws the first Violation. */
   async run(untilMs: number, check: () => void, done: () => boolean = () => false): Promise<void> {
     while (this.nowMs < untilMs && !done()) {
       const event = this.#queue.pop();
@@ -80,7 +79,7 @@ export class World {
   }
 }
 
-/** Resolves when every promise that can go on without another event has done so: immediates come after all microtasks. */
+/** Resolves when all pending promise callbacks have run: immediates come after all microtasks. */
 function settled(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

@@ -5,7 +5,7 @@ import { Clients } from "../src/clients.js";
 import { Faults } from "../src/faults.js";
 import { faultNames, standardOptions } from "../src/index.js";
 import { Network } from "../src/network.js";
-import { SimulatedServer, type Surroundings } from "../src/server.js";
+import { SimulatedServer, type Environment } from "../src/server.js";
 import { World } from "../src/world.js";
 
 /** Three servers and their clients, without any random fault. */
@@ -14,7 +14,7 @@ async function calmCluster() {
   const calm = Object.fromEntries(faultNames.map((name) => [name, 0]));
   const faults = new Faults({ ...standardOptions, ...calm, thinkMs: 200 });
   const [servers, checker] = [[] as SimulatedServer[], new Checker(3)];
-  const around: Surroundings = { world, faults, checker, network: new Network(world, faults), servers: () => servers };
+  const around: Environment = { world, faults, checker, network: new Network(world, faults), servers: () => servers };
   for (const n of [1, 2, 3]) servers.push(new SimulatedServer(n, around));
   for (const server of servers) server.start();
   new Clients(around).start();

@@ -52,7 +52,7 @@ describe("the simulator itself", () => {
     // This seed stalls a disk just before the end, and plans to kill the leader just after it.
     const seed = 924836261;
     const { violation, trace } = await simulate(seed, optionsOf(seed, { seconds: 10 }));
-    expect(trace.join("\n")).toMatch(/the disk stands still.*\n.*the faults end/);
+    expect(trace.join("\n")).toMatch(/the disk stalls.*\n.*the faults end/);
     expect(trace.join("\n")).not.toMatch(/the faults end.*is killed/s);
     expect(violation).toBeUndefined();
   });

@@ -42,7 +42,7 @@ export class EntryTail {
     this.#entries.push(entry);
     this.#bytes += entry.data.byteLength + ENTRY_OVERHEAD_BYTES;
     while (this.#bytes > this.#maxBytes && this.#entries.length - this.#head > 1) this.#shift();
-    this.#cutDead();
+    this.#dropUnusedSlots();
   }
 
   /** Drops the entries from `index` on. */
@@ -57,7 +57,7 @@ export class EntryTail {
   /** Drops the entries up to and including `index`. */
   dropThrough(index: number): void {
     while (this.#firstIndex <= index && this.#head < this.#entries.length) this.#shift();
-    this.#cutDead();
+    this.#dropUnusedSlots();
     if (this.#firstIndex <= index) this.reset(index + 1);
   }
 
@@ -76,7 +76,7 @@ export class EntryTail {
     this.#firstIndex++;
   }
 
-  #cutDead(): void {
+  #dropUnusedSlots(): void {
     if (this.#head < 64 || this.#head * 2 < this.#entries.length) return;
     this.#entries = this.#entries.slice(this.#head);
     this.#head = 0;
