@@ -151,8 +151,8 @@ export const mutations: readonly Mutation[] = [
   {
     name: "lease read under a paused leader",
     file: `${DRIVER}/driver.ts`,
-    before: "this.#node?.leaseReadIndex(this.#ticker.missed)",
-    after: "this.#node?.leaseReadIndex(0)",
+    before: "this.#loop.node?.leaseReadIndex(this.#ticker.missed)",
+    after: "this.#loop.node?.leaseReadIndex(0)",
   },
   {
     name: "lease read of a state that followers are ahead of",
