@@ -8,6 +8,13 @@ const unlinted = readFileSync(new URL("test/unlinted.txt", import.meta.url), "ut
   .trim()
   .split("\n");
 
+const NO_LITERAL_SPREAD = {
+  selector: "SpreadElement > :matches(ObjectExpression, ArrayExpression)",
+  message: "Write the items in place: spreading a literal turns off the compiler's check for unknown properties.",
+};
+/** Prettier does not wrap comments. */
+const COMMENT_WIDTH = ["error", { code: Number.MAX_SAFE_INTEGER, comments: 120, ignoreUrls: true }];
+
 export default tseslint.config(
   { ignores: ["**/dist/**", "dist-packages/**", "**/node_modules/**", "coverage/**", ...unlinted] },
   {
@@ -26,6 +33,20 @@ export default tseslint.config(
       "max-lines-per-function": ["error", { max: 70, skipComments: true, skipBlankLines: true }],
       eqeqeq: "error",
       "no-console": "error",
+      "max-len": COMMENT_WIDTH,
+      "no-restricted-syntax": ["error", NO_LITERAL_SPREAD],
+    },
+  },
+  {
+    // In an agent, work without a caller goes through the error boundary of `shared`: `inBackground`, or a `Clock`.
+    files: ["packages/*/src/**/*.ts"],
+    ignores: ["packages/{cli,sim,testing,ui}/**", "packages/shared/src/clock.ts"],
+    rules: {
+      "@typescript-eslint/no-floating-promises": ["error", { ignoreVoid: false }],
+      "no-restricted-globals": [
+        "error",
+        ...["setTimeout", "setInterval", "setImmediate"].map((name) => ({ name, message: "Use a Clock." })),
+      ],
     },
   },
   {
@@ -56,6 +77,7 @@ export default tseslint.config(
     rules: {
       "no-restricted-syntax": [
         "error",
+        NO_LITERAL_SPREAD,
         {
           selector:
             "CallExpression[callee.property.name=/^(push|unshift|splice|concat|max|min|from(CharCode|CodePoint))$/] > SpreadElement",
@@ -74,6 +96,8 @@ export default tseslint.config(
       "@typescript-eslint/no-misused-promises": "error",
       "@typescript-eslint/no-unused-vars": ["error", { argsIgnorePattern: "^_", varsIgnorePattern: "^_" }],
       "max-lines": ["error", { max: 500 }],
+      "max-len": COMMENT_WIDTH,
+      "no-restricted-syntax": ["error", NO_LITERAL_SPREAD],
       eqeqeq: "error",
     },
   },

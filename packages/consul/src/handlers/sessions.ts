@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import type { HandlersOf } from "@steppe/server-context";
 import type { ParsedRequest } from "@steppe/pipeline";
 import { formatDuration, parseDuration } from "@steppe/shared";
-import type { Session } from "@steppe/structs";
+import { LOCK_DELAY_MAX_MS, type Session } from "@steppe/structs";
 
 import { requirePermission, filterByAcl } from "../acl/identity.js";
 import { SERF_HEALTH } from "../catalog-names.js";
@@ -11,7 +11,6 @@ import type { sessionEndpoints } from "../endpoints/sessions.js";
 import { errors } from "../errors.js";
 import { Fields } from "../fields.js";
 import type { ConsulDependencies } from "../dependencies.js";
-import { LOCK_DELAY_MAX_MS } from "../leader/session-timers.js";
 import { canonicalNodeName } from "./service-instances.js";
 
 const SECOND_NS = 1e9;

@@ -1,7 +1,7 @@
 import type { ServerContext } from "@steppe/server-context";
 import { Deadlines } from "@steppe/leader";
 import { errorMessage, MonotonicDeadline, parseDuration, type Timer } from "@steppe/shared";
-import type { Session } from "@steppe/structs";
+import { LOCK_DELAY_MAX_MS, type Session } from "@steppe/structs";
 
 /**
  * A session expires twice its TTL after its last renewal. The documentation guarantees only one TTL, but clients rely
@@ -10,8 +10,6 @@ import type { Session } from "@steppe/structs";
 const GRACE = 2;
 const SESSIONS_PER_COMMAND = 64;
 const COLLECT_INTERVAL_MS = 30_000;
-/** The longest lock delay that a session can have. */
-export const LOCK_DELAY_MAX_MS = 60_000;
 /** How long watchers of a prefix can see that a key was deleted. */
 const TOMBSTONE_MS = 15 * 60_000;
 

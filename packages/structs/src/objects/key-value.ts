@@ -52,3 +52,6 @@ export interface Session {
   CreateIndex: number;
   ModifyIndex: number;
 }
+
+/** The longest lock delay that a session can have. */
+export const LOCK_DELAY_MAX_MS = 60_000;

@@ -1,0 +1,31 @@
+import { spawnSync } from "node:child_process";
+import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+
+import { expect, test } from "@jest/globals";
+
+/** Checks one package whose files each import one other file. */
+function check(imports) {
+  const packages = mkdtempSync(join(tmpdir(), "folders-"));
+  for (const [path, specifier] of Object.entries(imports)) {
+    const file = join(packages, "p/src", path);
+    mkdirSync(dirname(file), { recursive: true });
+    writeFileSync(file, `import type { T } from "${specifier}";\n`);
+  }
+  const script = join(import.meta.dirname, "../../scripts/check-folders.mjs");
+  return spawnSync(process.execPath, [script, packages], { encoding: "utf8" });
+}
+
+test("imports in one direction pass, and so do those between a folder and its parent", () => {
+  expect(check({ "a/x.ts": "../b/y.js", "b/y.ts": "../errors.js", "index.ts": "./a/x.js" }).status).toBe(0);
+});
+
+test.each([
+  ["two folders", { "a/x.ts": "../b/y.js", "b/z.ts": "../a/w.js" }],
+  ["three folders", { "a/x.ts": "../b/y.js", "b/y.ts": "../c/z.js", "c/z.ts": "../a/w.js" }],
+  ["a subfolder", { "a/x.ts": "../b/y.js", "b/deep/z.ts": "../../a/w.js" }],
+])("a cycle through %s fails, and names its imports", (_, imports) => {
+  const { status, stderr } = check(imports);
+  expect([status, stderr]).toEqual([1, expect.stringContaining("p/src/a/x.ts imports p/src/b/y.js")]);
+});
