@@ -1,7 +1,7 @@
 /* Which package may import which. docs/architecture.md has a line about each. */
 const MAY_IMPORT = {
   shared: "",
-  probes: "",
+  probes: "shared",
   template: "shared",
   "raft-ts": "",
   storage: "raft-ts shared",

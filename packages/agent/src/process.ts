@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setFlagsFromString } from "node:v8";
 
-import { errorMessage, onBackgroundError, systemClock } from "@steppe/shared";
+import { errorMessage, inBackground, onBackgroundError, systemClock } from "@steppe/shared";
 
 import { type RunningAgent, startAgent } from "./agent.js";
 import {
@@ -68,9 +68,9 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
       requestLeave: () => leave(),
     });
     const onHangUp = (): void =>
-      void reload().catch((error: unknown) => logger.error(`Nothing was reloaded: ${errorMessage(error)}`));
+      inBackground(reload().catch((error: unknown) => logger.error(`Nothing was reloaded: ${errorMessage(error)}`)));
     process.on("SIGHUP", onHangUp);
-    process.on("SIGUSR1", () => void printMetrics(agent));
+    process.on("SIGUSR1", () => inBackground(printMetrics(agent)));
     boundHeapGrowth();
     logger.info(`Steppe agent ${configuration.name} (${agent.roles.join(" and ")}) listens on ${address}`);
     serviceManager.ready(`listens on ${address}`);
@@ -108,7 +108,7 @@ function untilSignal(): Promise<"SIGINT" | "SIGTERM"> {
 }
 
 async function stopWithin(agent: RunningAgent, leave: boolean): Promise<number> {
-  const timeout = new Promise<number>((resolve) => setTimeout(() => resolve(1), STOP_TIMEOUT_MS).unref());
+  const timeout = new Promise<number>((resolve) => systemClock.after(STOP_TIMEOUT_MS, () => resolve(1), true));
   return Promise.race([agent.stop({ leave }).then(() => 0), timeout]);
 }
 

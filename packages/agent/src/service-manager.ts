@@ -1,6 +1,7 @@
 import { execFile } from "node:child_process";
 
 import type { Logger } from "winston";
+import { systemClock, type Timer } from "@steppe/shared";
 
 /** The timeout for sending one notification. */
 const SEND_MAX_MS = 5_000;
@@ -13,7 +14,7 @@ const SEND_MAX_MS = 5_000;
 export class ServiceManager {
   readonly #environment: NodeJS.ProcessEnv | undefined;
   readonly #logger: Logger;
-  #watchdog: NodeJS.Timeout | undefined;
+  #watchdog: Timer | undefined;
 
   /** Removes the service manager's variables from the environment, parts of which tasks inherit. */
   constructor(environment: NodeJS.ProcessEnv, logger: Logger) {
@@ -26,7 +27,7 @@ export class ServiceManager {
     const isForThisProcess = WATCHDOG_PID === undefined || Number(WATCHDOG_PID) === process.pid;
     // Half of the interval, as sd_watchdog_enabled(3) recommends.
     if (watchdogMs > 0 && isForThisProcess)
-      this.#watchdog = setInterval(() => this.#send("WATCHDOG=1"), watchdogMs / 2).unref();
+      this.#watchdog = systemClock.every(watchdogMs / 2, () => this.#send("WATCHDOG=1"), true);
   }
 
   ready(status: string): void {
@@ -38,7 +39,7 @@ export class ServiceManager {
   }
 
   stopping(): void {
-    clearInterval(this.#watchdog);
+    this.#watchdog?.clear();
     this.#send("STOPPING=1");
   }
 

@@ -3,7 +3,7 @@ import * as path from "node:path";
 
 import { createJsonTransport, type JsonTransport, NODE_PROOF_HEADER, nodeProof } from "@steppe/api";
 import { createDrivers, describeDrivers } from "@steppe/drivers";
-import { type Clock, errorMessage, type Logger, must, sleep } from "@steppe/shared";
+import { type Clock, errorMessage, inBackground, type Logger, must, sleep } from "@steppe/shared";
 import { type Node, USAGE_SLOT_MS } from "@steppe/structs";
 
 import type { Client, ClientOptions, ClientStats } from "./client-interface.js";
@@ -149,10 +149,12 @@ class NodeAgent implements Client {
     parts.contact.start();
     parts.history.start();
     // The servers return assignments only for a registered node.
-    void parts.registration.ready.then(() => {
-      this.#markReady();
-      parts.watch.start();
-    });
+    inBackground(
+      parts.registration.ready.then(() => {
+        this.#markReady();
+        parts.watch.start();
+      }),
+    );
   }
 
   async drain(): Promise<void> {
@@ -270,7 +272,7 @@ class NodeAgent implements Client {
       hostVariables: inheritedVariables(config, process.env),
       rotator,
     };
-    const onDiskFull = (): void => void guards.disk.check();
+    const onDiskFull = (): void => inBackground(guards.disk.check());
     const allocations = new AllocationSet({ context, queue, keepTerminal: settings.gc_max_allocs, onDiskFull });
     const watch = this.#followServers(identity, contact, allocations);
     const shared = { config, allocations, allocationsDirectory, clock, logger };

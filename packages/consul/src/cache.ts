@@ -10,7 +10,7 @@ import {
   type ReadMeta,
   type WaitSpec,
 } from "@steppe/pipeline";
-import { type Clock, type Random, sleep } from "@steppe/shared";
+import { type Clock, inBackground, type Random, sleep } from "@steppe/shared";
 
 import { cacheKindOf } from "./endpoints/caching.js";
 import { errors } from "./errors.js";
@@ -120,7 +120,7 @@ export class AgentCache {
       if (entry === undefined) {
         first = true;
         entry = this.#store(key, response);
-        void this.#refresh(key, request, match, entry);
+        inBackground(this.#refresh(key, request, match, entry));
       }
     }
     if (wait !== undefined) {

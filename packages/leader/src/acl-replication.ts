@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 
-import { Backoff, defineErrors, errorMessage, pause } from "@steppe/shared";
+import { Backoff, defineErrors, errorMessage, inBackground, pause } from "@steppe/shared";
 
 import { REPLICATED_TABLES, type ReplicatedTable, type ReplicationResponse, type Row } from "@steppe/access";
 import type { ServerContext } from "@steppe/server-context";
@@ -54,7 +54,7 @@ export class AclReplication implements LeaderLoop {
     this.#reasons.clear();
     // One signal for each table: Node warns of a leak when one signal has more than ten listeners.
     for (const [name, replicated] of Object.entries(REPLICATED_TABLES))
-      void this.#follow(name, replicated, AbortSignal.any([stop.signal]));
+      inBackground(this.#follow(name, replicated, AbortSignal.any([stop.signal])));
   }
 
   stop(): void {

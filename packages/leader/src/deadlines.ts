@@ -1,4 +1,4 @@
-import { errorMessage, type Timer } from "@steppe/shared";
+import { errorMessage, inBackground, type Timer } from "@steppe/shared";
 import type { LeaderContext } from "./leader-context.js";
 
 const RETRY_MS = 1000;
@@ -133,7 +133,7 @@ export class Deadlines {
         this.#due.delete(key);
         if (batch.set(key, this.#entries.get(key)).size === (this.#options.batchSize ?? 1)) break;
       }
-      void this.#expire(batch);
+      inBackground(this.#expire(batch));
     }
   }
 

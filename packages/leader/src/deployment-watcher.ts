@@ -1,4 +1,4 @@
-import { MonotonicDeadline, type Timer, timestampNs } from "@steppe/shared";
+import { inBackground, MonotonicDeadline, type Timer, timestampNs } from "@steppe/shared";
 import type { Change } from "@steppe/state";
 import {
   type Deployment,
@@ -106,8 +106,8 @@ export class DeploymentWatcher implements LeaderLoop {
       if (!deployment || !deploymentActive(deployment) || this.#busy.has(id)) continue;
       const mustFail =
         failsWithoutDeadline(state, deployment) || cannotSucceed(state, deployment, this.#context.clock.nowMs());
-      if (mustFail) void this.#fail(deployment, DeploymentStatusDescription.failedAllocations);
-      else if (readyToAutoPromote(state, deployment)) void this.#promote(deployment);
+      if (mustFail) inBackground(this.#fail(deployment, DeploymentStatusDescription.failedAllocations));
+      else if (readyToAutoPromote(state, deployment)) inBackground(this.#promote(deployment));
       else evaluations.push(deploymentEvaluation(this.#context, deployment));
     }
     this.#changed.clear();
@@ -128,7 +128,7 @@ export class DeploymentWatcher implements LeaderLoop {
         const deployment = state.get("deployments", id);
         const group = deployment?.TaskGroups[name];
         if (deployment?.Status === DeploymentStatus.running && group && !waitsForOperator(state, group))
-          void this.#fail(deployment, DeploymentStatusDescription.progressDeadline);
+          inBackground(this.#fail(deployment, DeploymentStatusDescription.progressDeadline));
       }
     }
   }

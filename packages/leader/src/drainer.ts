@@ -1,4 +1,4 @@
-import { MonotonicDeadline, type Timer } from "@steppe/shared";
+import { inBackground, MonotonicDeadline, type Timer } from "@steppe/shared";
 import { parseTimestampMs } from "@steppe/scheduler";
 import { type Change, jobKey } from "@steppe/state";
 import { type Allocation, EvalTrigger, findGroup, JobType, type Node, terminalStatus } from "@steppe/structs";
@@ -34,7 +34,7 @@ export class Drainer implements LeaderLoop {
 
   start(): void {
     for (const node of this.#context.state.scan("nodes")) this.#track(node.ID, node.DrainStrategy);
-    this.#checkTimer = this.#context.clock.every(CHECK_MS, () => void this.#check(), true);
+    this.#checkTimer = this.#context.clock.every(CHECK_MS, () => inBackground(this.#check()), true);
     if (this.#draining.size > 0) this.#checkSoon();
   }
 
@@ -68,7 +68,7 @@ export class Drainer implements LeaderLoop {
       COALESCE_MS,
       () => {
         this.#soonTimer = undefined;
-        void this.#check();
+        inBackground(this.#check());
       },
       true,
     );

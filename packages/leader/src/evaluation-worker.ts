@@ -1,5 +1,5 @@
 import { schedule, SchedulerCache, type SchedulerResult, type UsageCache } from "@steppe/scheduler";
-import { EventLoopSlices, timestampNs } from "@steppe/shared";
+import { EventLoopSlices, inBackground, timestampNs } from "@steppe/shared";
 import { type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import { type Evaluation, EvalStatus, EvalTrigger, nextEvaluation } from "@steppe/structs";
 import { DELIVERY_LIMIT, type EvaluationBroker } from "./evaluation-broker.js";
@@ -55,7 +55,7 @@ export class EvaluationWorker implements LeaderLoop {
   notify(): void {
     if (this.#running) return;
     this.#running = true;
-    this.#context.clock.immediate(() => void this.#work());
+    this.#context.clock.immediate(() => inBackground(this.#work()));
   }
 
   async #work(): Promise<void> {
@@ -78,7 +78,7 @@ export class EvaluationWorker implements LeaderLoop {
       const view = this.#context.state.snapshotView();
       const result = await this.#compute(view, evaluation);
       if (generation !== this.#generation) return;
-      if (result) void this.#apply(evaluation, result, generation);
+      if (result) inBackground(this.#apply(evaluation, result, generation));
       else await this.#retryLater(evaluation);
     }
   }

@@ -1,5 +1,5 @@
 import type { Membership, Raft } from "@steppe/peers";
-import { errorMessage, type Timer } from "@steppe/shared";
+import { errorMessage, inBackground, type Timer } from "@steppe/shared";
 import type { ReadView } from "@steppe/state";
 import { deepEqual } from "@steppe/structs";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
@@ -29,8 +29,8 @@ export class LogVersions implements LeaderLoop {
   }
 
   start(): void {
-    this.#timer = this.#context.clock.every(INTERVAL_MS, () => void this.#record(), true);
-    void this.#record();
+    this.#timer = this.#context.clock.every(INTERVAL_MS, () => inBackground(this.#record()), true);
+    inBackground(this.#record());
   }
 
   stop(): void {

@@ -1,4 +1,4 @@
-import { errorMessage, type Timer, timestampNs } from "@steppe/shared";
+import { errorMessage, inBackground, type Timer, timestampNs } from "@steppe/shared";
 import { jobKey } from "@steppe/state";
 import {
   type Deployment,
@@ -62,7 +62,7 @@ export class MultiregionWatcher implements LeaderLoop {
 
   start(): void {
     const { intervalMs = POLL_INTERVAL_MS } = this.#options;
-    this.#timer = this.#context.clock.every(intervalMs, () => void this.#poll(), true);
+    this.#timer = this.#context.clock.every(intervalMs, () => inBackground(this.#poll()), true);
   }
 
   stop(): void {

@@ -1,4 +1,4 @@
-import { ClockJumps, type Timer, WALL_CLOCK_CHECK_MS } from "@steppe/shared";
+import { ClockJumps, inBackground, type Timer, WALL_CLOCK_CHECK_MS } from "@steppe/shared";
 import { type Change, jobKey } from "@steppe/state";
 import { deepEqual, type Job, JobStatus, hasActiveSchedule, nextPeriodicLaunch } from "@steppe/structs";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
@@ -106,7 +106,7 @@ export class PeriodicDispatcher implements LeaderLoop {
     const nowMs = this.#context.clock.nowMs();
     for (const [key, atMs] of this.#due) {
       if (this.#launching.size >= MAX_CONCURRENT) break;
-      if (atMs <= nowMs && !this.#launching.has(key)) void this.#launch(key, atMs);
+      if (atMs <= nowMs && !this.#launching.has(key)) inBackground(this.#launch(key, atMs));
     }
     this.#schedule();
   }

@@ -1,5 +1,5 @@
 import { type PlanFit, planFits, QuotaBudget, quotaOf, type SchedulerResult, type UsageCache } from "@steppe/scheduler";
-import { SteppeError, timestampNs, yieldToEventLoop } from "@steppe/shared";
+import { inBackground, SteppeError, timestampNs, yieldToEventLoop } from "@steppe/shared";
 import type { PlanPayload } from "@steppe/state";
 import {
   addAmounts,
@@ -249,7 +249,7 @@ export class PlanApplier {
     this.#flushQueued = true;
     this.#context.clock.immediate(() => {
       this.#flushQueued = false;
-      if (this.#parts.length > 0 && this.#commandsInFlight < MAX_IN_FLIGHT) void this.#send(this.#nextBatch());
+      if (this.#parts.length > 0 && this.#commandsInFlight < MAX_IN_FLIGHT) inBackground(this.#send(this.#nextBatch()));
       if (this.#parts.length > 0 && this.#commandsInFlight < MAX_IN_FLIGHT) this.#queueFlush();
     });
   }

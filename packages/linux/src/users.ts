@@ -1,6 +1,8 @@
 import { execFile } from "node:child_process";
 import { readFile } from "node:fs/promises";
 
+import { systemClock } from "@steppe/shared";
+
 import { errors } from "./errors.js";
 
 /** The user that a task runs as. */
@@ -28,7 +30,7 @@ export async function findUser(user: string): Promise<TaskUser> {
   cache.set(user, found);
   const evict = (): boolean => cache.delete(user);
   // A failure is not cached, because the user may be created at any moment.
-  found.then(() => setTimeout(evict, CACHE_MS).unref(), evict);
+  found.then(() => systemClock.after(CACHE_MS, evict, true), evict);
   return await found;
 }
 

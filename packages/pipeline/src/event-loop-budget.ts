@@ -1,4 +1,4 @@
-import { type Clock, EVENT_LOOP_BUDGET_MS } from "@steppe/shared";
+import { type Clock, EVENT_LOOP_BUDGET_MS, systemClock } from "@steppe/shared";
 
 /** The number of waiting tasks that are resumed per iteration. Each makes at least some progress. */
 const RESUMED_PER_ITERATION = 8;
@@ -23,7 +23,7 @@ export class EventLoopBudget {
   untilMs(): number {
     if (this.#untilMs === undefined) {
       this.#untilMs = this.#clock.monotonicMs() + this.#budgetMs;
-      setImmediate(() => (this.#untilMs = undefined));
+      systemClock.immediate(() => (this.#untilMs = undefined));
     }
     return this.#untilMs;
   }
@@ -42,7 +42,7 @@ export class EventLoopBudget {
   #schedule(): void {
     if (this.#scheduled) return;
     this.#scheduled = true;
-    setImmediate(() => {
+    systemClock.immediate(() => {
       this.#scheduled = false;
       for (const resume of this.#waiting.splice(0, RESUMED_PER_ITERATION)) resume();
       if (this.#waiting.length > 0) this.#schedule();

@@ -1,6 +1,8 @@
 import * as http from "node:http";
 import * as https from "node:https";
 
+import { systemClock } from "@steppe/shared";
+
 import { type ProbeFinding, unreachable } from "./finding.js";
 import { tlsOptions, type TlsProbe } from "./tls.js";
 
@@ -42,9 +44,9 @@ export function probeHttp(probe: HttpProbe, timeoutMs: number, signal: AbortSign
       // The URL or a header is invalid.
       return resolve(unreachable((error as Error).message));
     }
-    const timer = setTimeout(() => request.destroy(new Error(`no answer within ${timeoutMs} ms`)), timeoutMs);
+    const timer = systemClock.after(timeoutMs, () => request.destroy(new Error(`no answer within ${timeoutMs} ms`)));
     const finish = (result: ProbeFinding | Promise<ProbeFinding>): void => {
-      clearTimeout(timer);
+      timer.clear();
       resolve(result);
     };
     request.on("error", (error) => finish(unreachable(error.message)));

@@ -1,5 +1,7 @@
 import { connect } from "node:http2";
 
+import { systemClock } from "@steppe/shared";
+
 import { responded, type ProbeFinding, unreachable } from "./finding.js";
 import { tlsOptions, type TlsProbe } from "./tls.js";
 
@@ -16,13 +18,13 @@ export function probeHttp2(probe: Http2Probe, timeoutMs: number, signal: AbortSi
     const url = new URL(`${tls ? "https" : "http"}://${address}`);
     const session = connect(url, tls ? tlsOptions(probe, url.hostname.replace(/^\[|\]$/g, "")) : {});
     const finish = (result: ProbeFinding): void => {
-      clearTimeout(timer);
+      timer.clear();
       signal.removeEventListener("abort", stop);
       session.destroy();
       resolve(result);
     };
     const stop = (): void => finish(unreachable("the check was stopped"));
-    const timer = setTimeout(() => finish(unreachable(`no answer within ${timeoutMs} ms`)), timeoutMs);
+    const timer = systemClock.after(timeoutMs, () => finish(unreachable(`no answer within ${timeoutMs} ms`)));
     signal.addEventListener("abort", stop, { once: true });
     session.on("error", (error: Error) => finish(unreachable(error.message)));
     session.once("close", () => finish(unreachable("the connection was closed")));

@@ -1,6 +1,8 @@
 import * as net from "node:net";
 import * as tls from "node:tls";
 
+import { systemClock } from "@steppe/shared";
+
 import { responded, type ProbeFinding, unreachable } from "./finding.js";
 import { tlsOptions, type TlsProbe } from "./tls.js";
 
@@ -16,11 +18,11 @@ export function probeTcp(
     const target = { host, port, ...(signal && { signal }) };
     const socket = secure === undefined ? net.connect(target) : tls.connect({ ...target, ...tlsOptions(secure, host) });
     const finish = (result: ProbeFinding): void => {
-      clearTimeout(timer);
+      timer.clear();
       socket.destroy();
       resolve(result);
     };
-    const timer = setTimeout(() => finish(unreachable(`no connection within ${timeoutMs} ms`)), timeoutMs);
+    const timer = systemClock.after(timeoutMs, () => finish(unreachable(`no connection within ${timeoutMs} ms`)));
     socket.once(secure === undefined ? "connect" : "secureConnect", () => finish(responded("passing")));
     socket.on("error", (error: Error) => finish(unreachable(error.message)));
   });

@@ -1,6 +1,8 @@
 import { createSocket } from "node:dgram";
 import { isIPv6 } from "node:net";
 
+import { systemClock } from "@steppe/shared";
+
 import { responded, type ProbeFinding, unreachable } from "./finding.js";
 
 /**
@@ -16,10 +18,10 @@ export function probeUdp(host: string, port: number, timeoutMs: number, signal: 
       found = result;
       socket.close();
     };
-    const timer = setTimeout(() => end(responded("passing")), timeoutMs);
+    const timer = systemClock.after(timeoutMs, () => end(responded("passing")));
     // The signal closes the socket too.
     socket.once("close", () => {
-      clearTimeout(timer);
+      timer.clear();
       resolve(found ?? unreachable("the check was stopped"));
     });
     socket.once("message", () => end(responded("passing")));

@@ -1,6 +1,6 @@
 import { crc32 } from "node:zlib";
 
-import { errorMessage, must, SteppeError } from "@steppe/shared";
+import { errorMessage, must, SteppeError, yieldToEventLoop } from "@steppe/shared";
 
 import type { Database, DatabaseTuning, OpenDatabase } from "./database.js";
 import { storageErrors } from "./errors.js";
@@ -204,7 +204,7 @@ export class RowStore {
       if (value === null) batch.del(stored, TEXT_KEY);
       else batch.put(stored, value, TEXTS);
       checksums.set(table, key, value);
-      if (++count % SLICE_ROWS === 0) await new Promise((resolve) => setImmediate(resolve));
+      if (++count % SLICE_ROWS === 0) await yieldToEventLoop();
     }
     if (meta !== undefined) batch.put(META_KEY, encodeMeta(meta, checksums));
     await batch.write();

@@ -1,7 +1,7 @@
 import { readdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
 
-import { errorMessage } from "@steppe/shared";
+import { errorMessage, yieldToEventLoop } from "@steppe/shared";
 
 import { ByteReader } from "./byte-reader.js";
 import { maskedChecksum } from "./crc32c.js";
@@ -131,7 +131,7 @@ async function checkTable(bytes: Buffer): Promise<void> {
     end += block.size + TRAILER_BYTES;
     if (end < sliceEnd) continue;
     sliceEnd = end + SLICE_BYTES;
-    await new Promise((resolve) => setImmediate(resolve));
+    await yieldToEventLoop();
   }
   if (end !== footerAt) throw new RangeError(`the footer is not at byte ${end}`);
 }

@@ -3,6 +3,8 @@ import { Readable, Writable } from "node:stream";
 import type { LogStreamOptions } from "@steppe/server-context";
 import winston from "winston";
 
+import { systemClock, type Timer } from "@steppe/shared";
+
 import { lineFormat, LOG_LEVELS } from "./logger.js";
 
 /** The buffer for a slow reader of the log. Further lines are dropped and counted. */
@@ -31,13 +33,13 @@ export function followLog(logger: winston.Logger, { level, format }: LogStreamOp
 /** Log lines as text, or in Nomad's frames: `{"Data": BASE64}`, with `{}` as a heartbeat. */
 class LogStream extends Readable {
   readonly #frames: boolean;
-  readonly #heartbeat: NodeJS.Timeout | undefined;
+  readonly #heartbeat: Timer | undefined;
   #dropped = 0;
 
   constructor(format: LogStreamOptions["format"]) {
     super();
     this.#frames = format === "frames";
-    if (this.#frames) this.#heartbeat = setInterval(() => this.#beat(), HEARTBEAT_MS).unref();
+    if (this.#frames) this.#heartbeat = systemClock.every(HEARTBEAT_MS, () => this.#beat(), true);
   }
 
   offer(line: Buffer): void {
@@ -55,7 +57,7 @@ class LogStream extends Readable {
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
-    clearInterval(this.#heartbeat);
+    this.#heartbeat?.clear();
     done(error);
   }
 

@@ -20,6 +20,8 @@ import {
   withChanges,
 } from "@steppe/pipeline";
 
+import { inBackground } from "@steppe/shared";
+
 import type { AgentParts } from "../parts.js";
 import { startNodeConsulApi } from "../apis/consul.js";
 import { isWebInterface, webInterface } from "../apis/web-interface.js";
@@ -74,7 +76,7 @@ export class ClientGateway implements RequestServer {
     const gateway = new ClientGateway(parts, client);
     const { host, port } = parts.configuration.bind.http;
     await listen(gateway.#server, host, port);
-    void client.ready.then(() => gateway.#access.warnIfOpen()).catch(() => undefined);
+    inBackground(client.ready.then(() => gateway.#access.warnIfOpen()).catch(() => undefined));
     return gateway;
   }
 

@@ -3,7 +3,7 @@ import * as https from "node:https";
 import { isIPv6 } from "node:net";
 import type { Readable } from "node:stream";
 
-import { SteppeError } from "@steppe/shared";
+import { SteppeError, systemClock } from "@steppe/shared";
 
 import { aborted, badAnswer, type RequestLine, timedOut, unexpectedResponse, unreachable } from "./errors.js";
 import { NO_RESUMPTION, type PeerTls, withoutDelay } from "./peer-tls.js";
@@ -98,15 +98,15 @@ function send<T>(open: Open, request: JsonRequest): Promise<JsonResponse<T>> {
       finish(() => reject(aborted(line)));
       outgoing.destroy();
     };
-    const timer = setTimeout(() => {
+    const timer = systemClock.after(timeoutMs, () => {
       finish(() => reject(timedOut(line, timeoutMs)));
       outgoing.destroy();
-    }, timeoutMs);
+    });
     let finished = false;
     const finish = (settlePromise: () => void): void => {
       if (finished) return;
       finished = true;
-      clearTimeout(timer);
+      timer.clear();
       signal?.removeEventListener("abort", onAbort);
       settlePromise();
     };

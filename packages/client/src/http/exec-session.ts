@@ -1,7 +1,7 @@
 import type { Readable } from "node:stream";
 
 import type { ExecProcess } from "@steppe/drivers";
-import { errorMessage, type Logger } from "@steppe/shared";
+import { errorMessage, type Logger, systemClock } from "@steppe/shared";
 import type { WebSocket } from "ws";
 
 import type { NodeRequest } from "./message.js";
@@ -58,9 +58,9 @@ class ExecSession {
     socket.on("message", (data: Buffer) => this.#receive(data));
     socket.on("pong", () => (this.#alive = true));
     socket.on("error", (error) => this.#options.logger.debug("an exec connection failed", { error: error.message }));
-    const ping = setInterval(() => this.#ping(), PING_INTERVAL_MS);
+    const ping = systemClock.every(PING_INTERVAL_MS, () => this.#ping());
     socket.on("close", () => {
-      clearInterval(ping);
+      ping.clear();
       this.#process?.kill();
     });
     const started = await this.#options.start();

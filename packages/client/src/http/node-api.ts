@@ -1,6 +1,6 @@
 import * as path from "node:path";
 
-import { type Clock, formatDuration, type Logger, must, pause } from "@steppe/shared";
+import { type Clock, formatDuration, inBackground, type Logger, must, pause } from "@steppe/shared";
 import type { Node } from "@steppe/structs";
 
 import { packDisk } from "../directory/disk-transfer.js";
@@ -245,10 +245,12 @@ export class NodeApi {
     const beganMs = clock.monotonicMs();
     const start = async () => {
       const started = await must(handle.exec?.({ command, tty }), "the driver can: it has been looked at");
-      void started.exited.then((code) => {
-        const took = formatDuration(Math.round(clock.monotonicMs() - beganMs) * 1e6);
-        logger.info("a command beside a task ended", { allocation: runner.id, task: name, code, took });
-      });
+      inBackground(
+        started.exited.then((code) => {
+          const took = formatDuration(Math.round(clock.monotonicMs() - beganMs) * 1e6);
+          logger.info("a command beside a task ended", { allocation: runner.id, task: name, code, took });
+        }),
+      );
       return started;
     };
     await serveExec(request.upgrade, { start, handshake, logger });

@@ -1,5 +1,5 @@
 import { killOrphans } from "@steppe/drivers";
-import { type Clock, errorMessage, type Timer } from "@steppe/shared";
+import { type Clock, errorMessage, inBackground, type Timer, yieldToEventLoop } from "@steppe/shared";
 import {
   type Allocation,
   AllocClientStatus,
@@ -193,7 +193,7 @@ export class AllocationSet {
       const runner = new AllocationRunner(this.#context, allocation);
       this.#runners.set(runner.id, runner);
       this.#start(runner);
-      if (i % STARTS_PER_SLICE === STARTS_PER_SLICE - 1) await new Promise((resolve) => setImmediate(resolve));
+      if (i % STARTS_PER_SLICE === STARTS_PER_SLICE - 1) await yieldToEventLoop();
     }
   }
 
@@ -209,11 +209,11 @@ export class AllocationSet {
 
   #start(runner: AllocationRunner): void {
     runner.start();
-    void runner.done.then(() => this.#onDone(runner));
+    inBackground(runner.done.then(() => this.#onDone(runner)));
   }
 
   #syncStatus(runner: AllocationRunner, assignment: Assignment): void {
-    if (serverTerminal(assignment) && !runner.terminal) void runner.stop();
+    if (serverTerminal(assignment) && !runner.terminal) inBackground(runner.stop());
     // The servers' status is out of date if an earlier agent died before reporting the exit, if they were restored from
     // a snapshot, or if they marked the allocation unknown just as the node reconnected.
     const lagging =
@@ -227,7 +227,7 @@ export class AllocationSet {
     if (runner.terminal || this.#withdrawn.has(runner.id)) return;
     this.#withdrawn.add(runner.id);
     this.#context.logger.info("an allocation was removed by the servers", { allocation: runner.id });
-    void runner.stop().then(() => this.#forget(runner));
+    inBackground(runner.stop().then(() => this.#forget(runner)));
   }
 
   #changed(runner: AllocationRunner): void {

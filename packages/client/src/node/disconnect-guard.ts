@@ -1,4 +1,4 @@
-import type { Clock, Logger, Timer } from "@steppe/shared";
+import { type Clock, inBackground, type Logger, type Timer } from "@steppe/shared";
 
 import type { AllocationRunner } from "../runners/allocation-runner.js";
 
@@ -48,7 +48,7 @@ export class DisconnectGuard {
         allocation: runner.id,
         silentMs: Math.round(silence),
       });
-      void runner.stop();
+      inBackground(runner.stop());
     }
   }
 }

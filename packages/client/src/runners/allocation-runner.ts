@@ -1,5 +1,5 @@
 import type { Driver } from "@steppe/drivers";
-import { type Clock, errorMessage, type Logger, must, nowNs, type Random } from "@steppe/shared";
+import { type Clock, errorMessage, inBackground, type Logger, must, nowNs, type Random } from "@steppe/shared";
 import {
   type Allocation,
   AllocClientStatus,
@@ -146,8 +146,8 @@ export class AllocationRunner implements AllocationContext {
   start(): void {
     this.#watchHealth();
     this.#limitRun();
-    void this.#runTasks();
-    void this.#prepare();
+    inBackground(this.#runTasks());
+    inBackground(this.#prepare());
     if (this.#tasks.size === 0) this.#context.onChange(this);
   }
 
@@ -217,7 +217,7 @@ export class AllocationRunner implements AllocationContext {
     this.#runLimit.stop();
     this.#abort.abort();
     this.#health?.stop();
-    void this.#hooks.stop("detached");
+    inBackground(this.#hooks.stop("detached"));
     for (const task of this.#tasks.values()) task.detach();
   }
 
@@ -349,7 +349,7 @@ export class AllocationRunner implements AllocationContext {
   /** The limit applies to the whole allocation, so poststop tasks are killed too, or never start. */
   #timeOut(limitNs: number): void {
     for (const task of this.#tasks.values()) task.kill(events.runLimitExceeded(limitNs));
-    void this.stop();
+    inBackground(this.stop());
   }
 
   /** Opens the gates of the phases that may start, and kills tasks if the exit of a sibling requires it. */

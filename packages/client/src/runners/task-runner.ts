@@ -1,5 +1,5 @@
 import { type ExitResult, isRecoverable, type TaskHandle } from "@steppe/drivers";
-import { type Clock, errorMessage, type Random } from "@steppe/shared";
+import { type Clock, errorMessage, inBackground, type Random } from "@steppe/shared";
 import { type Task, type TaskState, TaskStateName } from "@steppe/structs";
 
 import type { LogRotator } from "../directory/log-files.js";
@@ -76,7 +76,7 @@ export class TaskRunner {
     this.#state = options.stored?.state ?? NEW_TASK_STATE;
     this.#setup = new TaskSetup(options, {
       emit: (draft) => this.emit(draft),
-      applyChangeMode: (change) => void this.#applyChangeMode(change),
+      applyChangeMode: (change) => inBackground(this.#applyChangeMode(change)),
       fail: (reason) => this.fail(reason),
     });
     this.#stored = { handle: options.stored?.handle ?? null, ended: options.stored?.ended ?? false };
@@ -199,7 +199,7 @@ export class TaskRunner {
     if ((this.#state.Events ?? []).length === 0) this.#change({}, events.received());
     try {
       this.#handle = await this.#recover();
-      if (this.#handle) void this.#setup.restore();
+      if (this.#handle) inBackground(this.#setup.restore());
       else await this.#until(this.#options.phaseOpened);
       while (!(await this.#runOnce()));
     } catch (error) {

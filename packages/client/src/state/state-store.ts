@@ -2,7 +2,7 @@ import { type FileHandle, mkdir, open, readFile, rename, rm } from "node:fs/prom
 import * as path from "node:path";
 
 import type { HandleState } from "@steppe/drivers";
-import { errorMessage, type Logger, must } from "@steppe/shared";
+import { errorMessage, type Logger, must, yieldToEventLoop } from "@steppe/shared";
 import type { Allocation, AllocDeploymentStatus, AllocNetworkStatus, Job, TaskState } from "@steppe/structs";
 
 import { errors } from "../errors/index.js";
@@ -167,7 +167,7 @@ export class StateStore {
 
   async #write(): Promise<void> {
     // Callers in the same event-loop iteration share one write.
-    await new Promise((resolve) => setImmediate(resolve));
+    await yieldToEventLoop();
     const wasteful = this.#bytes > COMPACTION_MIN_BYTES && this.#bytes > 2 * this.#liveBytes;
     if (this.#damaged || wasteful) return await this.#compact();
     const removed = [...this.#removed];

@@ -1,4 +1,4 @@
-import { type Clock, errorMessage, type Logger, type Timer } from "@steppe/shared";
+import { type Clock, errorMessage, inBackground, type Logger, type Timer } from "@steppe/shared";
 import {
   type AllocUsageHistory,
   sumUsageHistories,
@@ -76,7 +76,7 @@ export class UsageHistory {
   }
 
   start(): void {
-    void this.#run();
+    inBackground(this.#run());
   }
 
   stop(): void {
@@ -122,7 +122,7 @@ export class UsageHistory {
     const { clock } = this.#options;
     // Aim for the middle of the next slot, so that a timer that is slightly early or late still hits it.
     const delayMs = 1.5 * USAGE_SLOT_MS - (clock.nowMs() % USAGE_SLOT_MS);
-    this.#timer = clock.after(delayMs, () => void this.#run(), true);
+    this.#timer = clock.after(delayMs, () => inBackground(this.#run()), true);
   }
 
   async #sampleTask(runner: AllocationRunner, task: TaskRunner, slot: number): Promise<void> {

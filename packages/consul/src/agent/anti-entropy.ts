@@ -1,4 +1,4 @@
-import { type Clock, errorMessage, type Logger, type Timer } from "@steppe/shared";
+import { type Clock, errorMessage, inBackground, type Logger, type Timer } from "@steppe/shared";
 import type { CatalogService } from "@steppe/structs";
 
 import { CONSUL_SERVICE, isJobService, SERF_HEALTH } from "../catalog-names.js";
@@ -76,7 +76,7 @@ export class AntiEntropy {
       this.#runAgain = true;
       return;
     }
-    this.#timer ??= this.#options.clock.after(BATCH_DELAY_MS, () => void this.#run(), true);
+    this.#timer ??= this.#options.clock.after(BATCH_DELAY_MS, () => inBackground(this.#run()), true);
   }
 
   async #run(): Promise<void> {
@@ -94,7 +94,7 @@ export class AntiEntropy {
     this.#busy = false;
     if (this.#stopped || !(failed || this.#runAgain)) return;
     this.#runAgain = false;
-    this.#timer = this.#options.clock.after(failed ? RETRY_MS : BATCH_DELAY_MS, () => void this.#run(), true);
+    this.#timer = this.#options.clock.after(failed ? RETRY_MS : BATCH_DELAY_MS, () => inBackground(this.#run()), true);
   }
 
   /**

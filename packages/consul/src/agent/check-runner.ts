@@ -1,4 +1,4 @@
-import { type Clock, errorMessage, type Random, type Timer } from "@steppe/shared";
+import { type Clock, errorMessage, inBackground, type Random, type Timer } from "@steppe/shared";
 import { CheckStatus } from "@steppe/structs";
 
 import type { CheckDefinition } from "./check-definition.js";
@@ -70,7 +70,7 @@ export class CheckRunner {
       }
       if (!stopped) listener(result.status, result.output);
     };
-    const timer = this.#options.clock.every(ALIAS_INTERVAL_MS, () => void poll(), true);
+    const timer = this.#options.clock.every(ALIAS_INTERVAL_MS, () => inBackground(poll()), true);
     return {
       report: () => undefined,
       stop: () => {
@@ -97,9 +97,9 @@ export class CheckRunner {
       }
       if (stopped) return;
       listener(threshold.next(result.status), result.output);
-      timer = clock.after(intervalMs, () => void run(), true);
+      timer = clock.after(intervalMs, () => inBackground(run()), true);
     };
-    timer = clock.after(Math.min(intervalMs, 1000) * random.next(), () => void run(), true);
+    timer = clock.after(Math.min(intervalMs, 1000) * random.next(), () => inBackground(run()), true);
     return {
       report: () => undefined,
       stop: () => {

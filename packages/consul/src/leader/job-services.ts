@@ -1,5 +1,5 @@
 import type { ServerContext } from "@steppe/server-context";
-import { errorMessage, sleep, type Timer } from "@steppe/shared";
+import { errorMessage, inBackground, sleep, type Timer } from "@steppe/shared";
 import {
   catalogServiceKey,
   type CatalogDeregistration,
@@ -51,10 +51,10 @@ export class JobServices {
     this.#epoch = ++this.#epochCount;
     const subscriptions = [
       state.subscribe((changes) => this.#observe(changes)),
-      state.onRestore(() => void this.#compare()),
+      state.onRestore(() => inBackground(this.#compare())),
     ];
     this.#unsubscribe = () => subscriptions.forEach((unsubscribe) => unsubscribe());
-    void this.#compare();
+    inBackground(this.#compare());
   }
 
   stop(): void {
@@ -75,12 +75,13 @@ export class JobServices {
     }
     if (this.#changed.size > 0) this.#schedule(BATCH_DELAY_MS);
     // Deleting a catalog node also deletes its services, whose jobs may still be running.
-    if (changes.some(({ table, after }) => table === "catalogNodes" && after === undefined)) void this.#compare();
+    if (changes.some(({ table, after }) => table === "catalogNodes" && after === undefined))
+      inBackground(this.#compare());
   }
 
   #schedule(delayMs: number): void {
     if (this.#busy || this.#epoch === 0) return;
-    this.#timer ??= this.#context.clock.after(delayMs, () => void this.#run(), true);
+    this.#timer ??= this.#context.clock.after(delayMs, () => inBackground(this.#run()), true);
   }
 
   async #run(): Promise<void> {

@@ -1,6 +1,6 @@
 import type { Member } from "@steppe/peers";
 import type { ServerContext } from "@steppe/server-context";
-import { errorMessage, type Timer } from "@steppe/shared";
+import { errorMessage, inBackground, type Timer } from "@steppe/shared";
 import {
   type CatalogDeregistration,
   type CatalogRegistration,
@@ -37,8 +37,8 @@ export class NodePresence {
   }
 
   start(): void {
-    this.#timer = this.#context.clock.every(INTERVAL_MS, () => void this.#sync(), true);
-    void this.#sync();
+    this.#timer = this.#context.clock.every(INTERVAL_MS, () => inBackground(this.#sync()), true);
+    inBackground(this.#sync());
   }
 
   stop(): void {

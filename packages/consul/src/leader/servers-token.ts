@@ -1,5 +1,5 @@
 import type { ServerContext } from "@steppe/server-context";
-import { errorMessage, type Timer } from "@steppe/shared";
+import { errorMessage, inBackground, type Timer } from "@steppe/shared";
 
 import { SERVERS_TOKEN_KEY } from "../acl/agent-tokens.js";
 
@@ -20,8 +20,8 @@ export class ServersToken {
     if (!this.#context.acl.enabled) return;
     this.#leading = true;
     // A restored snapshot may lack the token.
-    this.#unsubscribe = this.#context.state.onRestore(() => void this.#ensure());
-    void this.#ensure();
+    this.#unsubscribe = this.#context.state.onRestore(() => inBackground(this.#ensure()));
+    inBackground(this.#ensure());
   }
 
   stop(): void {
@@ -37,7 +37,7 @@ export class ServersToken {
       await this.#context.propose("metaSet", { key: SERVERS_TOKEN_KEY, value: random.uuid(), onlyIfMissing: true });
     } catch (error) {
       logger.debug(`consul: the servers have no token of their own yet: ${errorMessage(error)}`);
-      this.#timer = clock.after(RETRY_MS, () => void this.#ensure(), true);
+      this.#timer = clock.after(RETRY_MS, () => inBackground(this.#ensure()), true);
     }
   }
 }

@@ -1,6 +1,6 @@
 import type { ConnectionOptions } from "node:tls";
 
-import { type Clock, errorMessage } from "@steppe/shared";
+import { type Clock, errorMessage, inBackground } from "@steppe/shared";
 
 import type { HostAction, HostActionLaunch } from "../schemas/hosts.js";
 import { ControllerClient } from "./controller-client.js";
@@ -156,7 +156,7 @@ export class HostAgent {
 
   /** Starts the ordered actions without awaiting them: a launch can take longer than a heartbeat interval. */
   #act({ launchContainer, terminateContainer, mode }: HostAction): void {
-    for (const { dockerContainerId } of terminateContainer ?? []) void this.#terminate(dockerContainerId);
+    for (const { dockerContainerId } of terminateContainer ?? []) inBackground(this.#terminate(dockerContainerId));
     if (mode !== "continue") return;
     for (const launch of launchContainer ?? []) {
       if (this.#launching.has(launch.launchId)) continue;

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { mkdir, readdir, rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
 
-import { errorMessage } from "@steppe/shared";
+import { errorMessage, systemClock } from "@steppe/shared";
 
 import type { HostActionLaunch } from "../schemas/hosts.js";
 import { errors } from "./errors.js";
@@ -75,7 +75,7 @@ export class ProcessRunner implements Runner {
       signalGroup(child.pid, "SIGKILL");
       const end = (): void => void (running.end ??= exitOf(code, signal));
       child.once("close", end);
-      setTimeout(end, OUTPUT_DRAIN_MS).unref();
+      systemClock.after(OUTPUT_DRAIN_MS, end, true);
     });
   }
 
@@ -112,9 +112,9 @@ async function stop(child: ChildProcess): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return;
   const exited = once(child, "exit");
   signalGroup(child.pid, "SIGTERM");
-  const timer = setTimeout(() => signalGroup(child.pid, "SIGKILL"), STOP_TIMEOUT_MS);
+  const timer = systemClock.after(STOP_TIMEOUT_MS, () => signalGroup(child.pid, "SIGKILL"));
   await exited;
-  clearTimeout(timer);
+  timer.clear();
 }
 
 function exitOf(code: number | null, signal: NodeJS.Signals | null): Exit {

@@ -1,6 +1,6 @@
 import type { LeaderLoop } from "@steppe/leader";
 import type { ServerContext } from "@steppe/server-context";
-import { errorMessage } from "@steppe/shared";
+import { errorMessage, inBackground } from "@steppe/shared";
 
 export type { LeaderLoop };
 
@@ -32,7 +32,7 @@ export function repeat(context: LoopContext, intervalMs: number, task: () => Pro
     () => {
       if (busy) return;
       busy = true;
-      void task().finally(() => (busy = false));
+      inBackground(task().finally(() => (busy = false)));
     },
     true,
   );

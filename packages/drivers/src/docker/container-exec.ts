@@ -1,6 +1,6 @@
 import { PassThrough } from "node:stream";
 
-import { sleep, systemClock } from "@steppe/shared";
+import { inBackground, sleep, systemClock } from "@steppe/shared";
 
 import type { ExecProcess, ExecRequest } from "../contract/driver.js";
 import type { Engine } from "../engine/engine.js";
@@ -46,7 +46,7 @@ export async function startContainerExec(
   const stdout = new PassThrough();
   const stderr = tty ? undefined : new PassThrough();
   if (stderr === undefined) socket.pipe(stdout);
-  else void demultiplex(socket, stdout, stderr);
+  else inBackground(demultiplex(socket, stdout, stderr));
   const closed = new Promise<void>((resolve) => {
     socket.once("end", resolve);
     socket.once("close", resolve);
@@ -60,7 +60,7 @@ export async function startContainerExec(
     resize: async ({ height, width }) => {
       await engine.json({ method: "POST", path: `/exec/${id}/resize?h=${height}&w=${width}` });
     },
-    kill: () => void killCommand(inspect, containerId).finally(() => socket.destroy()),
+    kill: () => inBackground(killCommand(inspect, containerId).finally(() => socket.destroy())),
   };
 }
 

@@ -1,6 +1,6 @@
 import { Worker } from "node:worker_threads";
 
-import { defineErrors } from "@steppe/shared";
+import { defineErrors, inBackground, systemClock, type Timer } from "@steppe/shared";
 import { findPackageFile } from "@steppe/shared/package-file";
 
 import type { Values } from "./block.js";
@@ -58,7 +58,7 @@ export class JobParser {
   #worker: Worker | undefined;
   #current: PendingParse | undefined;
   readonly #queue: PendingParse[] = [];
-  #timer: NodeJS.Timeout | undefined;
+  #timer: Timer | undefined;
   #nextId = 1;
   #closed = false;
 
@@ -79,7 +79,7 @@ export class JobParser {
 
   async close(): Promise<void> {
     this.#closed = true;
-    clearTimeout(this.#timer);
+    this.#timer?.clear();
     for (const pending of this.#queue.splice(0)) pending.reject(parserErrors.closed());
     this.#current?.reject(parserErrors.closed());
     this.#current = undefined;
@@ -88,18 +88,19 @@ export class JobParser {
 
   #next(): void {
     if (this.#current !== undefined) return;
-    clearTimeout(this.#timer);
+    this.#timer?.clear();
     this.#current = this.#queue.shift();
     if (this.#current === undefined) {
-      this.#timer = setTimeout(() => this.#stopWorker(), IDLE_MS).unref();
+      this.#timer = systemClock.after(IDLE_MS, () => this.#stopWorker(), true);
       return;
     }
     this.#worker ??= this.#start();
     this.#worker.postMessage(this.#current.task);
-    this.#timer = setTimeout(
-      () => this.#settle(({ reject }) => reject(parserErrors.starved())),
+    this.#timer = systemClock.after(
       STARVED_MAX_MS,
-    ).unref();
+      () => this.#settle(({ reject }) => reject(parserErrors.starved())),
+      true,
+    );
   }
 
   /**
@@ -107,7 +108,7 @@ export class JobParser {
    * has also used that much CPU time, because on a busy machine a thread may not be scheduled for a long time.
    */
   #startTimeLimit(): void {
-    clearTimeout(this.#timer);
+    this.#timer?.clear();
     const before = process.cpuUsage();
     const [beginMs, pending] = [performance.now(), this.#current];
     const check = (): void => {
@@ -115,12 +116,12 @@ export class JobParser {
       const { user, system } = process.cpuUsage(before);
       const overCpuLimit = (user + system) / 1000 >= PARSE_MAX_MS;
       const starved = performance.now() - beginMs >= STARVED_MAX_MS;
-      if (!overCpuLimit && !starved) return void (this.#timer = setTimeout(check, PARSE_MAX_MS / 10).unref());
+      if (!overCpuLimit && !starved) return void (this.#timer = systemClock.after(PARSE_MAX_MS / 10, check, true));
       this.#stopWorker();
       const error = overCpuLimit ? parserErrors.tooSlow({ seconds: PARSE_MAX_MS / 1000 }) : parserErrors.starved();
       this.#settle(({ reject }) => reject(error));
     };
-    this.#timer = setTimeout(check, PARSE_MAX_MS).unref();
+    this.#timer = systemClock.after(PARSE_MAX_MS, check, true);
   }
 
   #start(): Worker {
@@ -154,6 +155,6 @@ export class JobParser {
   #stopWorker(): void {
     const worker = this.#worker;
     this.#worker = undefined;
-    void worker?.terminate();
+    inBackground(worker?.terminate());
   }
 }

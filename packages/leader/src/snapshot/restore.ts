@@ -1,6 +1,6 @@
 import type { Readable } from "node:stream";
 
-import { errorMessage } from "@steppe/shared";
+import { errorMessage, yieldToEventLoop } from "@steppe/shared";
 import { CLUSTER_KEY } from "@steppe/peers";
 import { checkSnapshot } from "@steppe/state";
 
@@ -12,7 +12,7 @@ import { archiveErrors } from "./errors.js";
 const PART_BYTES = 256 * 1024;
 const NEWLINE = 10;
 
-const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const nextTurn = (): Promise<void> => yieldToEventLoop();
 
 /**
  * Replaces the state of the cluster by an archive's; on the leader. Before anything is proposed the archive is

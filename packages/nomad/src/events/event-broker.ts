@@ -121,7 +121,7 @@ export class EventBroker {
   #scheduleWake(): void {
     if (this.#wakeScheduled || this.#waiting.size === 0) return;
     this.#wakeScheduled = true;
-    setImmediate(() => {
+    systemClock.immediate(() => {
       this.#wakeScheduled = false;
       const waiting = [...this.#waiting];
       this.#waiting.clear();

@@ -1,4 +1,4 @@
-import { type Clock, defineErrors, errorMessage, type Random, type Timer } from "@steppe/shared";
+import { type Clock, defineErrors, errorMessage, inBackground, type Random, type Timer } from "@steppe/shared";
 
 import type { PeerConnections } from "../tls/agent-tls.js";
 import {
@@ -282,15 +282,17 @@ export class Membership {
     const { clock, random, retryIntervalMs, logger } = this.#options;
     const addresses = this.#joinAddresses;
     if (addresses.length === 0 || this.#stopped) return;
-    void this.join(addresses).then(({ joined, errors }) => {
-      if (this.#stopped) return;
-      // At startup the others may be only milliseconds behind, so quick first retries save a second of waiting.
-      const complete = joined === addresses.length || attempt > 20;
-      if (joined > 0 && complete) return;
-      if (joined === 0 && attempt === 20) logger.warn(`No server could be joined yet: ${errors.join("; ")}`);
-      const delayMs = attempt < 20 ? 50 + random.next() * 50 : retryIntervalMs * (0.75 + random.next() / 2);
-      this.#timers.push(clock.after(delayMs, () => this.#retryJoin(attempt + 1), true));
-    });
+    inBackground(
+      this.join(addresses).then(({ joined, errors }) => {
+        if (this.#stopped) return;
+        // At startup the others may be only milliseconds behind, so quick first retries save a second of waiting.
+        const complete = joined === addresses.length || attempt > 20;
+        if (joined > 0 && complete) return;
+        if (joined === 0 && attempt === 20) logger.warn(`No server could be joined yet: ${errors.join("; ")}`);
+        const delayMs = attempt < 20 ? 50 + random.next() * 50 : retryIntervalMs * (0.75 + random.next() / 2);
+        this.#timers.push(clock.after(delayMs, () => this.#retryJoin(attempt + 1), true));
+      }),
+    );
   }
 
   #others(): Member[] {
@@ -303,12 +305,12 @@ export class Membership {
     for (const member of this.#others()) {
       if (this.#probing.has(member.name)) continue;
       this.#probing.add(member.name);
-      void this.#probe(member).finally(() => this.#probing.delete(member.name));
+      inBackground(this.#probe(member).finally(() => this.#probing.delete(member.name)));
     }
     for (const address of this.#conflicts.addresses()) {
       if (this.#probing.has(address)) continue;
       this.#probing.add(address);
-      void this.join([address]).finally(() => this.#probing.delete(address));
+      inBackground(this.join([address]).finally(() => this.#probing.delete(address)));
     }
     const failed = this.#list.expire(clock.monotonicMs(), failAfterMs);
     for (const name of failed) logger.warn(`Server ${name} does not answer`);

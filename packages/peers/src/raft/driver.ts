@@ -1,4 +1,4 @@
-import { assert, must, type SteppeError } from "@steppe/shared";
+import { assert, inBackground, must, type SteppeError } from "@steppe/shared";
 import {
   decodeConfChange,
   type Entry,
@@ -475,7 +475,7 @@ export class RaftDriver implements Raft {
     logger.error(`raft: this server stops: ${explain(error)}`);
     this.#failed = true;
     this.#halt();
-    void transport.close();
+    inBackground(transport.close());
     onFatal(error);
   }
 }

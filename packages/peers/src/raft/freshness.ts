@@ -1,6 +1,6 @@
 import { type Message, MessageType } from "raft-ts";
 
-import type { Clock } from "@steppe/shared";
+import { type Clock, inBackground } from "@steppe/shared";
 
 /** After this long without a message from the leader, this server may have missed commits. */
 const SILENCE_MS = 300;
@@ -48,7 +48,7 @@ export class Freshness {
     const nowMs = this.#options.clock.monotonicMs();
     if (this.#lastMessageMs === undefined || nowMs - this.#lastMessageMs > SILENCE_MS) this.#confirmed = false;
     this.#lastMessageMs = nowMs;
-    if (!this.#confirmed) return void this.#confirm(nowMs);
+    if (!this.#confirmed) return inBackground(this.#confirm(nowMs));
     this.#settle();
     if (type !== MessageType.msgSnap) this.#mark ??= { index: commit, receivedMs: nowMs };
   }

@@ -1,5 +1,7 @@
 import type { Socket } from "node:net";
 
+import { systemClock } from "@steppe/shared";
+
 /** Frames up to this total are joined into one write; larger ones go as they are. */
 const JOIN_BYTES_MAX = 128 * 1024;
 
@@ -29,7 +31,7 @@ export class FrameWriter {
     }
     if (this.#scheduled) return;
     this.#scheduled = true;
-    setImmediate(() => {
+    systemClock.immediate(() => {
       this.#scheduled = false;
       this.flush();
     });

@@ -2,7 +2,7 @@ import type { Server as HttpServer } from "node:http";
 import type { Socket } from "node:net";
 import { Readable } from "node:stream";
 
-import { type Clock, errorMessage, type Logger, type Timer } from "@steppe/shared";
+import { type Clock, errorMessage, inBackground, type Logger, type Timer } from "@steppe/shared";
 
 import { serveRpcConnection } from "./serve-connection.js";
 import type { PeerConnections } from "../tls/agent-tls.js";
@@ -215,7 +215,7 @@ export class InboundConnection {
     const call = new PendingCall();
     this.#calls.set(id, call);
     const request: RpcRequest = { method, url, headers, body: body ?? undefined, remoteAddress };
-    void this.#respond(id, call, request);
+    inBackground(this.#respond(id, call, request));
   }
 
   async #respond(id: number, call: PendingCall, request: RpcRequest): Promise<void> {

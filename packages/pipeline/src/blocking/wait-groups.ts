@@ -1,4 +1,4 @@
-import { type Clock, errorMessage } from "@steppe/shared";
+import { type Clock, errorMessage, systemClock } from "@steppe/shared";
 import { type ReadView, type StateStore, tracked } from "@steppe/state";
 
 import { httpErrors } from "../errors.js";
@@ -143,7 +143,7 @@ export class WaitGroups<F extends IndexedResult> {
   #schedule(): void {
     if (this.#scheduled) return;
     this.#scheduled = true;
-    setImmediate(() => this.#flush());
+    systemClock.immediate(() => this.#flush());
   }
 
   #flush(): void {

@@ -2,7 +2,7 @@ import type { Duplex } from "node:stream";
 import { Readable } from "node:stream";
 
 import { type Match, Router, type TargetSources } from "@steppe/api";
-import { errorMessage, InvariantError, SteppeError } from "@steppe/shared";
+import { errorMessage, inBackground, InvariantError, SteppeError } from "@steppe/shared";
 
 import { type AccessControl, openAccess } from "../messages/access.js";
 import {
@@ -313,7 +313,7 @@ export class Pipeline implements RequestServer {
       );
       if (!valid) longLived.destroy();
     };
-    const timer = this.#context.clock.every(PERMISSION_CHECK_MS, () => void check(), true);
+    const timer = this.#context.clock.every(PERMISSION_CHECK_MS, () => inBackground(check()), true);
     longLived.once("close", () => timer.clear());
   }
 

@@ -4,6 +4,8 @@ import { type Duplex, pipeline as pipeStream, type Readable } from "node:stream"
 
 import { NO_RESUMPTION, type OutboundTls, type PeerName, splitAddress, withoutDelay } from "@steppe/api";
 
+import { systemClock } from "@steppe/shared";
+
 import { type ApiRequest, type ApiResponse, TAKEN_OVER, type Upgrade } from "../messages/api-message.js";
 import { httpErrors } from "../errors.js";
 
@@ -74,16 +76,13 @@ export class HttpHop {
       let connected = false;
       let responded = false;
       const startMs = performance.now();
-      const timer = setInterval(
-        () => {
-          const waitedMs = performance.now() - startMs;
-          if (!connected && waitedMs >= this.#connectTimeoutMs)
-            outgoing.destroy(new Error(`${address} does not accept a connection`));
-          else if (connected && (!isAlive() || waitedMs >= RESPONSE_TIMEOUT_MS))
-            outgoing.destroy(new Error(`${address} does not answer`));
-        },
-        Math.min(CHECK_INTERVAL_MS, this.#connectTimeoutMs),
-      );
+      const timer = systemClock.every(Math.min(CHECK_INTERVAL_MS, this.#connectTimeoutMs), () => {
+        const waitedMs = performance.now() - startMs;
+        if (!connected && waitedMs >= this.#connectTimeoutMs)
+          outgoing.destroy(new Error(`${address} does not accept a connection`));
+        else if (connected && (!isAlive() || waitedMs >= RESPONSE_TIMEOUT_MS))
+          outgoing.destroy(new Error(`${address} does not answer`));
+      });
       outgoing.once("socket", (socket) => {
         const proceed = (): void => {
           connected = true;
@@ -95,18 +94,18 @@ export class HttpHop {
       });
       outgoing.once("response", (incoming) => {
         responded = true;
-        clearInterval(timer);
+        timer.clear();
         toApiResponse(incoming).then(resolve, reject);
       });
       outgoing.once("upgrade", (incoming, socket, head) => {
         responded = true;
-        clearInterval(timer);
+        timer.clear();
         if (upgrade === undefined) return void socket.destroy();
         joinConnections(upgrade, incoming, socket, head);
         resolve(TAKEN_OVER);
       });
       outgoing.on("error", (error) => {
-        clearInterval(timer);
+        timer.clear();
         if (responded) return;
         if (signal?.aborted === true) reject(httpErrors.canceled());
         else

@@ -1,4 +1,4 @@
-import { EVENT_LOOP_BUDGET_MS } from "@steppe/shared";
+import { EVENT_LOOP_BUDGET_MS, systemClock } from "@steppe/shared";
 
 /**
  * Limits the time that one event-loop iteration spends on starting requests. Under load, each iteration would otherwise
@@ -23,7 +23,7 @@ export class Admission {
   #endOfSlice(): number {
     if (this.#sliceEndsMs === undefined) {
       this.#sliceEndsMs = performance.now() + EVENT_LOOP_BUDGET_MS.requests;
-      setImmediate(() => this.#next());
+      systemClock.immediate(() => this.#next());
     }
     return this.#sliceEndsMs;
   }

@@ -3,7 +3,7 @@ import { Server as HttpsServer } from "node:https";
 import type { Socket } from "node:net";
 import { Readable } from "node:stream";
 
-import { errorMessage, type Logger } from "@steppe/shared";
+import { errorMessage, type Logger, systemClock, type Timer } from "@steppe/shared";
 
 import type { HttpLimiter } from "../limits/http-limiter.js";
 import { type ApiResponse, bufferResponse } from "../messages/api-message.js";
@@ -57,7 +57,7 @@ export function closeGathered(server: Server, all: boolean): void {
 class Gatherer {
   readonly #connections = new Set<GatheredConnection>();
   #due: GatheredConnection[] = [];
-  #timer: NodeJS.Timeout | undefined;
+  #timer: Timer | undefined;
   /** What Node says of a connection that stays open. */
   readonly keptAlive: string;
   /** The headers of every answer. */
@@ -84,7 +84,7 @@ class Gatherer {
   /** Has something to be read. */
   enter(connection: GatheredConnection): void {
     this.#due.push(connection);
-    this.#timer ??= setTimeout(() => this.#run(), GATHER_MS);
+    this.#timer ??= systemClock.after(GATHER_MS, () => this.#run());
   }
 
   close(all: boolean): void {
@@ -95,7 +95,7 @@ class Gatherer {
     this.#timer = undefined;
     const begun = this.#due.slice(0, BEGUN_PER_TURN);
     this.#due = this.#due.slice(BEGUN_PER_TURN);
-    if (this.#due.length > 0) this.#timer = setTimeout(() => this.#run());
+    if (this.#due.length > 0) this.#timer = systemClock.after(0, () => this.#run());
     for (const connection of begun) connection.begin();
   }
 }

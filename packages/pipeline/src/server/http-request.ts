@@ -3,6 +3,8 @@ import type { Readable, Writable } from "node:stream";
 
 import { certifiedNames } from "@steppe/peers";
 
+import { inBackground, systemClock } from "@steppe/shared";
+
 import type { ApiRequest, Upgrade } from "../messages/api-message.js";
 import { httpErrors } from "../errors.js";
 import type { Query } from "../messages/query.js";
@@ -97,7 +99,7 @@ export class HttpRequest implements ApiRequest {
           // Remove the listener, or the end of the rejected body would resolve with an empty one.
           message.removeListener("end", readEnd);
           chunks.length = 0;
-          void this.#discardBody().then(() => reject(tooLarge()));
+          inBackground(this.#discardBody().then(() => reject(tooLarge())));
         } else chunks.push(chunk);
       });
       message.on("end", readEnd);
@@ -116,10 +118,10 @@ export class HttpRequest implements ApiRequest {
     const message = this.#message;
     return new Promise((resolve) => {
       const end = (): void => {
-        clearTimeout(timer);
+        timer.clear();
         resolve();
       };
-      const timer = setTimeout(end, DISCARD_MS);
+      const timer = systemClock.after(DISCARD_MS, end);
       message.once("end", end);
       message.once("close", end);
       message.resume();

@@ -4,7 +4,7 @@ import type { AddressInfo, Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 
 import compression from "compression";
-import { assert, errorMessage } from "@steppe/shared";
+import { assert, errorMessage, systemClock } from "@steppe/shared";
 import express, { type Express, type NextFunction } from "express";
 
 import type { ServerTls } from "@steppe/peers";
@@ -95,13 +95,13 @@ export function listen(server: Server, host: string, port: number): Promise<Addr
 /** Stops listening, waits `graceMs` for running requests, and then closes the rest (blocking queries, streams). */
 export function closeServer(server: Server, graceMs = 500): Promise<void> {
   return new Promise((resolve) => {
-    const timer = setTimeout(() => {
+    const timer = systemClock.after(graceMs, () => {
       server.closeAllConnections();
       closeUpgraded(server);
       closeGathered(server, true);
-    }, graceMs);
+    });
     server.close(() => {
-      clearTimeout(timer);
+      timer.clear();
       resolve();
     });
     server.closeIdleConnections();

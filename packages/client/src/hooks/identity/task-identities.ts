@@ -2,7 +2,7 @@ import * as path from "node:path";
 
 import type { TaskDirectories } from "@steppe/drivers";
 import { findUser, joinInside, writeTaskFile } from "@steppe/linux";
-import { Backoff, type Clock, errorMessage, type Logger, type Random, type Timer } from "@steppe/shared";
+import { Backoff, type Clock, errorMessage, inBackground, type Logger, type Random, type Timer } from "@steppe/shared";
 import type { Allocation, Task } from "@steppe/structs";
 
 import type { IdentitySigner, SignedIdentity } from "../../servers/identity-signer.js";
@@ -128,7 +128,7 @@ export class TaskIdentities {
     this.#timers.get(name)?.clear();
     this.#timers.set(
       name,
-      this.#options.clock.after(delayMs, () => void this.#renew(name, identity), true),
+      this.#options.clock.after(delayMs, () => inBackground(this.#renew(name, identity)), true),
     );
   }
 

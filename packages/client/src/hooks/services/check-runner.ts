@@ -1,4 +1,4 @@
-import { type Clock, DELAY_MAX_MS, errorMessage, type Random, type Timer } from "@steppe/shared";
+import { type Clock, DELAY_MAX_MS, errorMessage, inBackground, type Random, type Timer } from "@steppe/shared";
 import type { ServiceCheck } from "@steppe/structs";
 
 import type { CheckResult } from "../../tasks/check-result.js";
@@ -49,7 +49,7 @@ export class CheckRunner {
   }
 
   start(): void {
-    void this.#probe();
+    inBackground(this.#probe());
   }
 
   stop(): void {
@@ -120,7 +120,7 @@ export class CheckRunner {
     this.#record(result);
     const intervalMs = Math.max(MIN_INTERVAL_MS, check.Interval / 1e6);
     // Jitter spreads out checks that started together.
-    this.#timer = clock.after(intervalMs * (0.95 + 0.1 * random.next()), () => void this.#probe(), true);
+    this.#timer = clock.after(intervalMs * (0.95 + 0.1 * random.next()), () => inBackground(this.#probe()), true);
   }
 
   #record({ status, output, code }: ProbeResult): void {

@@ -4,7 +4,7 @@ import * as https from "node:https";
 import * as path from "node:path";
 
 import { type JsonTransportOptions, splitAddress } from "@steppe/api";
-import { errorMessage } from "@steppe/shared";
+import { errorMessage, inBackground } from "@steppe/shared";
 
 import type { ServerPool } from "../../servers/server-pool.js";
 
@@ -56,7 +56,7 @@ export async function openTaskApi(secretsDirectory: string, options: TaskApiOpti
   server.unref();
   return () => {
     server.closeAllConnections();
-    server.close(() => void directory.close());
+    server.close(() => inBackground(directory.close()));
   };
 }
 

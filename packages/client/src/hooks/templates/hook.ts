@@ -1,5 +1,7 @@
 import type { TaskOwner } from "@steppe/linux";
 
+import { inBackground } from "@steppe/shared";
+
 import * as events from "../../tasks/task-events.js";
 import type { HookProvider, TaskContext, TaskHook } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
@@ -81,7 +83,7 @@ class TemplatesHook implements TaskHook {
       settings: this.#settings,
       pool,
       token: () => credentials.token,
-      onDenied: () => void credentials.renewRevoked(),
+      onDenied: () => inBackground(credentials.renewRevoked()),
       notify: (message) => context.emit(events.templateMessage(message)),
       onChange: (change) => context.applyChangeMode(change),
       onFailure: (reason) => context.fail(reason),

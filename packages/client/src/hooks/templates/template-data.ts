@@ -1,5 +1,5 @@
 import { CONSUL_PREFIX } from "@steppe/api";
-import { Backoff, type Clock, errorMessage, type Logger, pause, type Random } from "@steppe/shared";
+import { Backoff, type Clock, errorMessage, inBackground, type Logger, pause, type Random } from "@steppe/shared";
 import type { ServiceRegistration } from "@steppe/structs";
 
 import { errors } from "../../errors/index.js";
@@ -70,7 +70,7 @@ export class TemplateData {
     if (watched === undefined) {
       watched = { dependency, stop: new AbortController(), known: false, value: null, text: "", failure: "" };
       this.#watched.set(dependency.path, watched);
-      void this.#watch(watched);
+      inBackground(this.#watch(watched));
     }
     return watched;
   }
