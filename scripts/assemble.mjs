@@ -18,6 +18,7 @@ if (process.env.npm_package_resolved !== undefined) {
     filter: (path) => !path.endsWith(".map"),
   });
   cpSync(join(cli, "bin/program.js"), join(out, "program.js"));
+  cpSync(join(cli, "bin/heap-size.sh"), join(out, "heap-size.sh"));
   cpSync(join(cli, "bin/installed.js"), join(out, "steppe.js"));
   chmodSync(join(out, "steppe.js"), 0o755);
 }

@@ -52,7 +52,8 @@ async function destroy(...names: string[]): Promise<void> {
   }
 }
 
-const steps = PAGES.machines.flatMap(stepsOf);
+// test/cluster/recovery-drill.test.ts types the section that needs all servers destroyed.
+const steps = PAGES.machines.flatMap(stepsOf).filter(({ heading }) => heading !== "Into a new cluster");
 const typed = new Set<Block>();
 
 function section(page: string, heading: string): Block[] {
@@ -235,6 +236,7 @@ unlessMissing(missing).describe("the manual", () => {
 
     test("backup.md: what is saved comes back", async () => {
       await at("desk").type("steppe var put nomad/jobs/example user=admin");
+      await follow("backup.md", "Create the recovery key");
       await follow("backup.md", "Save");
       await at("desk").type("steppe var put -force nomad/jobs/example user=other; steppe job stop -purge example");
       await follow("backup.md", "Restore");

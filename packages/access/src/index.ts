@@ -15,8 +15,9 @@ export { admitToken, checkedBootstrapSecret, expirationOf, newToken } from "./ac
 export { activeFromMs, retiredAtMs, signaturesEndMs } from "./keyring/key-periods.js";
 export { keyringErrors } from "./keyring/errors.js";
 export { awaitActiveKey } from "./keyring/key-wait.js";
-export { Keyring, KeyState } from "./keyring/keyring.js";
+export { Keyring, KeyState, openRootKey } from "./keyring/keyring.js";
 export { NodeIdentities } from "./keyring/node-identities.js";
+export { isSecretNeeded, neededRootKeys, RECOVERY_KEY, recoveryKeyOf, recoveryStatus } from "./keyring/recovery-key.js";
 export { sealingKeys } from "./keyring/recipients.js";
 export { openServerKeys, type ServerKeys } from "./keyring/server-keys.js";
 export { decryptItems, encryptItems, type Items, variableContext } from "./keyring/variable-cipher.js";

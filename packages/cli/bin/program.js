@@ -2,6 +2,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname } from "node:path";
+import { setFlagsFromString } from "node:v8";
 import { compileFunction } from "node:vm";
 import { crc32 } from "node:zlib";
 
@@ -12,6 +13,8 @@ export function runProgram(path) {
   const require = createRequire(path);
   // Node looks for the source maps only of what it loads itself.
   if (process.sourceMapsEnabled) return void require(path);
+  // V8 rejects cached code if any flag differs from when it was compiled. The heap keeps the size that it has by now.
+  setFlagsFromString("--max-old-space-size=0");
   const source = readFileSync(path);
   const module = { exports: {} };
   const run = compile(path, source, { cachedData: readCompiled(path, source) });

@@ -1,4 +1,7 @@
-#!/usr/bin/env node
+#!/bin/sh
+// 2>/dev/null; [ "$1" = agent ] || exec node "$0" "$@"; . "$(dirname "$(readlink -f "$0")")/heap-size.sh"
+// 2>/dev/null; steppe_size_heap ""; exec node $steppe_heap "$0" "$@"
+// The lines above are a shell script that sizes an agent's heap. To Node they are comments.
 // Starts the program from its bundles (`npm run build` makes them; they load in a fifth of the time), or from the compiled packages
 // where any of them was compiled after the bundles were made, as by `tsc -b` alone: what runs is never older than what was compiled.
 import { readdirSync, statSync } from "node:fs";

@@ -100,7 +100,7 @@ export class Connection {
   /** Like `request`, but returns the response body as a stream. */
   stream<N extends EndpointName>(
     name: N,
-    ...[request]: RequestArgument<N, Pick<HttpRequest, "raw">>
+    ...[request]: RequestArgument<N, Pick<HttpRequest, "raw" | "headers">>
   ): Promise<IncomingMessage> {
     const { method, path } = route(name, request);
     return this.open(method, path, request);

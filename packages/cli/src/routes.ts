@@ -190,6 +190,8 @@ export const ROUTES: Readonly<Record<string, readonly [method: HttpMethod, path:
   listRootKeys: ["GET", "/v1/operator/keyring/keys"],
   rotateRootKey: ["PUT", "/v1/operator/keyring/rotate"],
   deleteRootKey: ["DELETE", "/v1/operator/keyring/key/:id"],
+  getRecoveryKey: ["GET", "/v1/operator/keyring/recovery"],
+  setRecoveryKey: ["PUT", "/v1/operator/keyring/recovery"],
   getSigningKeys: ["GET", "/.well-known/jwks.json"],
   getOidcConfiguration: ["GET", "/.well-known/openid-configuration"],
   listAgentServers: ["GET", "/v1/agent/servers"],

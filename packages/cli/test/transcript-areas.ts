@@ -514,6 +514,12 @@ async function operator({ transcript: t, cluster }: Stage): Promise<void> {
   await gossipKeys(t);
   await t.do("operator snapshot save state.snap");
   await t.do("operator snapshot inspect state.snap");
+  await t.do("operator recovery-key status");
+  await t.do("operator recovery-key create recovery.key");
+  await t.do("operator recovery-key create other.key");
+  await t.do("operator recovery-key set spec.hcl");
+  await t.do("operator snapshot save state.snap");
+  await t.do("operator snapshot inspect -key recovery.key state.snap");
   await t.do("operator snapshot restore state.snap");
   await t.do("operator snapshot inspect spec.hcl");
   await t.do("operator snapshot restore nope.snap");

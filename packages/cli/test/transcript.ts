@@ -57,6 +57,8 @@ export class Transcript {
       ...masks,
       [/[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}/g, "00000000-0000-0000-0000-000000000000"],
       [/\b(?!f{8})(?=[0-9a-f]*[a-f])[0-9a-f]{8}\b|\b\d{8}\b(?!-|T)/g, "00000000"],
+      [/\b[0-9a-f]{32}\b/g, "0".repeat(32)],
+      [/(HeapBytes *= )\d+/g, "$142"],
       [/eyJ[\w-]+\.[\w-]+\.[\w-]+/g, "JSON.WEB.TOKEN"],
       [/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)/g, "2006-01-02T15:04:05Z"],
       // In a narrow column the day and the hour stand below each other.

@@ -1,9 +1,17 @@
 import { errorMessage, nowNs, type Timer, yieldToEventLoop } from "@steppe/shared";
 import type { EncryptedVariable, RootKey } from "@steppe/structs";
 
-import { activeFromMs, keyringErrors, KeyState, sealingKeys, signaturesEndMs, variableContext } from "@steppe/access";
+import {
+  activeFromMs,
+  keyringErrors,
+  KeyState,
+  neededRootKeys,
+  sealingKeys,
+  signaturesEndMs,
+  variableContext,
+} from "@steppe/access";
 import type { ServerContext } from "@steppe/server-context";
-import { fingerprintOf } from "@steppe/peers";
+import { fingerprintOf, type Member } from "@steppe/peers";
 import type { LeaderLoop } from "./leader-context.js";
 
 type KeeperContext = Pick<
@@ -51,8 +59,8 @@ export class KeyringKeeper implements LeaderLoop {
     const keys = [...this.#context.state.scan("rootKeys")];
     const active = keys.find((key) => key.State === KeyState.active);
     if (active === undefined) return this.#makeFirst();
-    if (!this.#context.keyring.canOpen(active)) return this.#handOver(active);
-    await this.#share(keys);
+    await shareRootKeys(this.#context);
+    if ((await this.#transferIfUnable()) || !this.#context.keyring.canOpen(active)) return;
     const nowMs = this.#context.clock.nowMs();
     const rotationMs = this.#context.config.settings.root_key_rotation_threshold;
     const waiting = keys.filter((key) => key.State === KeyState.prepublished);
@@ -77,33 +85,25 @@ export class KeyringKeeper implements LeaderLoop {
     if (result.written) logger.info("keyring: the cluster's first root key was made", { key: key.KeyID });
   }
 
-  /** A leader that cannot open the active key is of no use to variables: another server leads, if one can. */
-  async #handOver(active: RootKey): Promise<void> {
-    const { raft, members, operations, logger, config } = this.#context;
+  /**
+   * Only the leader can seal keys for the others. If it cannot open a needed key, it transfers leadership to a server
+   * that can. Returns whether it did.
+   */
+  async #transferIfUnable(): Promise<boolean> {
+    const { raft, members, operations, logger, config, keyring, state } = this.#context;
+    const sealed = neededRootKeys(state).filter((key) => !keyring.canOpen(key));
+    const [first] = sealed;
+    if (first === undefined) return false;
+    if (this.#warnedKeyId !== first.KeyID)
+      logger.warn(`keyring: ${keyringErrors.keyUnavailable({ id: first.KeyID }).message}`);
+    this.#warnedKeyId = first.KeyID;
     const voters = new Set(raft.configuration().flatMap((peer) => (peer.voter ? [peer.id] : [])));
     const able = members
       .members()
-      .find(
-        (member) => voters.has(member.id) && member.id !== config.id && member.status === "alive" && isAble(member),
-      );
-    function isAble({ sealingKey = "" }: { sealingKey?: string }): boolean {
-      return sealingKey !== "" && Object.hasOwn(active.Wrapped, fingerprintOf(sealingKey));
-    }
-    if (this.#warnedKeyId !== active.KeyID)
-      logger.warn(`keyring: ${keyringErrors.keyUnavailable({ id: active.KeyID }).message}`);
-    this.#warnedKeyId = active.KeyID;
+      .filter((member) => voters.has(member.id) && member.id !== config.id && member.status === "alive")
+      .find((member) => sealed.some((key) => canOpen(member, key)));
     if (able !== undefined) await operations.transferLeadership(able.id);
-  }
-
-  async #share(keys: readonly RootKey[]): Promise<void> {
-    const { keyring } = this.#context;
-    const recipients = sealingKeys(this.#context);
-    const wrapped: Record<string, Record<string, string>> = {};
-    for (const key of keys) {
-      const missing = keyring.canOpen(key) ? keyring.missing(key, recipients) : undefined;
-      if (missing !== undefined) wrapped[key.KeyID] = missing;
-    }
-    if (Object.keys(wrapped).length > 0) await this.#context.propose("rootKeyWrap", { wrapped });
+    return able !== undefined;
   }
 
   async #activate(key: RootKey): Promise<void> {
@@ -154,4 +154,20 @@ export class KeyringKeeper implements LeaderLoop {
     if (this.#context.state.byIndex("variables", "byKey", key.KeyID).length > 0) return;
     await this.#context.propose("rootKeyDelete", { keyIDs: [key.KeyID], force: false });
   }
+}
+
+/** Seals the root keys that this server can open for every server that lacks them, and for the recovery key. */
+export async function shareRootKeys(context: KeeperContext): Promise<void> {
+  const { state, keyring, propose } = context;
+  const recipients = sealingKeys(context);
+  const wrapped: Record<string, Record<string, string>> = {};
+  for (const key of state.scan("rootKeys")) {
+    const missing = keyring.canOpen(key) ? keyring.missing(key, recipients) : undefined;
+    if (missing !== undefined) wrapped[key.KeyID] = missing;
+  }
+  if (Object.keys(wrapped).length > 0) await propose("rootKeyWrap", { wrapped });
+}
+
+function canOpen({ sealingKey = "", importedKeys = "" }: Member, key: RootKey): boolean {
+  return [fingerprintOf(sealingKey), ...importedKeys.split(",")].some((name) => Object.hasOwn(key.Wrapped, name));
 }

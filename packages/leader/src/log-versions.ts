@@ -4,12 +4,12 @@ import type { ReadView } from "@steppe/state";
 import { deepEqual } from "@steppe/structs";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
 
-const KEY = "log-versions";
+export const LOG_VERSIONS_KEY = "log-versions";
 const INTERVAL_MS = 1000;
 
 /** The version of the log that each server, by ID, could apply when a leader last heard from it. */
 export const rememberedLogVersions = (view: Pick<ReadView, "get">): Readonly<Record<string, number>> =>
-  (view.get("meta", KEY)?.Value ?? {}) as Record<string, number>;
+  (view.get("meta", LOG_VERSIONS_KEY)?.Value ?? {}) as Record<string, number>;
 
 /**
  * Records the servers' log versions in the state. Otherwise a leader that starts while a server is down would have to
@@ -47,7 +47,7 @@ export class LogVersions implements LeaderLoop {
     if (deepEqual(value, remembered)) return;
     this.#busy = true;
     try {
-      await propose("metaSet", { key: KEY, value });
+      await propose("metaSet", { key: LOG_VERSIONS_KEY, value });
     } catch (error) {
       logger.debug(`cannot record the servers' versions yet: ${errorMessage(error)}`);
     } finally {

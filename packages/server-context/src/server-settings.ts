@@ -85,6 +85,11 @@ export const SERVER_SETTINGS = block({
   root_key_gc_interval: unused("duration", NO_SUCH_SETTING),
   root_key_gc_threshold: unused("duration", NO_SUCH_SETTING),
   root_key_rotation_threshold: duration("720h", "When to replace the key for variables and identities"),
+  snapshots: block({
+    interval: duration(undefined, "How often this server saves a snapshot", { otherwise: "never" }),
+    retain: integer(24, "How many of its snapshots it keeps", { minimum: 1 }),
+    directory: text("", "Where it saves them", { otherwise: "`DATA_DIR/backups`" }),
+  }),
   default_scheduler_config: SCHEDULER,
   job_max_priority: unused("integer", NO_SUCH_SETTING),
   job_default_priority: unused("integer", NO_SUCH_SETTING),

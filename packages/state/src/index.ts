@@ -104,3 +104,4 @@ export { SEED_INDEX } from "./seed.js";
 export type { TableChecksums } from "./content-hash.js";
 export { RetainedBytes } from "./retained-bytes.js";
 export { isUnusedCatalogIndex } from "./commands/consul/catalog.js";
+export { rowHeapBytes, stateHeapBytes } from "./heap-size.js";

@@ -129,7 +129,9 @@ export interface SnapshotRow {
 }
 
 /** Yields the rows of a snapshot, one batch for each chunk, and retains none. Throws `snapshotInvalid` (400). */
-export async function* snapshotRows(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<SnapshotRow[]> {
+export async function* snapshotRows(
+  chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+): AsyncGenerator<SnapshotRow[]> {
   const batch: SnapshotRow[] = [];
   const parser = new SnapshotParser((table, text) => {
     const row: unknown = JSON.parse(text);

@@ -60,6 +60,7 @@ export class StateStore implements ReadView {
   private readonly watchers = new Watchers();
   private readonly listeners = new Set<ChangeListener>();
   private readonly restoreListeners = new Set<() => void>();
+  private readonly historyListeners = new Set<() => void>();
   private readonly persistence: Persistence;
   private readonly yieldNow: () => Promise<void>;
   private readonly freezeMode: FreezeMode;
@@ -131,9 +132,11 @@ export class StateStore implements ReadView {
     return result;
   }
 
-  /** An entry that replaces the whole state: `apply` would be at it for long, so `prepare` it first. */
+  /** Whether the entry is part of a restore, and the caller should `prepare` it before `apply`. */
   isLong({ data }: AppliedEntry): boolean {
-    return data.length > 0 && commandById(commandIdOf(data)).replacement !== undefined;
+    if (data.length === 0) return false;
+    const { replacement, bulk } = commandById(commandIdOf(data));
+    return replacement !== undefined || bulk === true;
   }
 
   /**
@@ -141,9 +144,24 @@ export class StateStore implements ReadView {
    */
   async prepare(entry: AppliedEntry): Promise<void> {
     if (entry.index <= this.live.appliedIndex) return;
+    if (commandById(commandIdOf(entry.data)).bulk) {
+      if (this.live.count("restoreParts") === 0) this.dropHistory();
+      return this.flush();
+    }
     const { id, payload } = decodeCommand(entry.data);
     const staged = commandById(id).replacement?.(this.live, payload);
     if (staged) this.prepared = await this.inSlices(replacementTables(this.live, staged, entry.index, this.freezeMode));
+  }
+
+  /** Frees the old rows that recent changes and listeners hold, to make room for a restore. */
+  dropHistory(): void {
+    this.recent = new RecentChanges(this.live);
+    for (const listener of this.historyListeners) listener();
+  }
+
+  /** Calls the listener at `dropHistory`. */
+  onDropHistory(listener: () => void): void {
+    this.historyListeners.add(listener);
   }
 
   private replaceWhole(index: number, staged: StagedSnapshot): void {

@@ -34,6 +34,7 @@ export const METRICS = {
   "steppe.runtime.event_loop_hold_ms": agent("ms", "longest block of the event loop since the last report"),
   "steppe.runtime.event_loop_hold_max_ms": agent("ms", "longest block of the event loop since the start"),
   "steppe.runtime.event_loop_probe_ms": agent("ms", "time between probes of the event loop; only in JSON"),
+  "steppe.tls.certificate_remaining_seconds": agent("s", "time until the agent's certificate expires; only with TLS"),
   "steppe.runtime.reports": agentCounter("reports", "metrics reports that were requested"),
 
   "nomad.raft.peers": server("servers", "Raft servers in the region"),
@@ -50,6 +51,9 @@ export const METRICS = {
     "log entry at which the state was last compared with another server's",
   ),
   "steppe.state.differing_servers": server("servers", "servers whose state differs from this server's"),
+  "steppe.state.size_bytes": server("bytes", "estimated heap of the state"),
+  "steppe.state.limit_bytes": server("bytes", "largest state that this server can replace by a snapshot of that size"),
+  "steppe.snapshot.age_seconds": server("s", "age of this server's newest scheduled snapshot; without one, its uptime"),
   "steppe.http.blocking_queries": server("queries", "blocking queries waiting on this server"),
 
   "nomad.nomad.broker.total_ready": leader("evaluations", "evaluations waiting for the scheduler"),

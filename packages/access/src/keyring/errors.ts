@@ -5,8 +5,13 @@ export const keyringErrors = defineErrors({
   noActiveKey: { message: "keyring has not been initialized yet", status: 503 },
   keyUnavailable: {
     message:
-      "root key {id} is not sealed for this server. A new server gets it from the leader within seconds. After a restore into a new cluster, copy an old server's keystore/server.key to keystore/old.key here, and restart this server",
+      "root key {id} is not sealed for this server. A new server gets it from the leader within seconds. After a restore into a new cluster, restore again with -key, or copy an old server's key to keystore/old.key on one server and restart it",
     status: 503,
+  },
+  recoveryKeyInvalid: { message: "the recovery key must be an X25519 key", status: 400 },
+  recoveryKeyExists: {
+    message: "the cluster already has the recovery key {fingerprint}. To use another one from now on, add -replace",
+    status: 409,
   },
   keyNotFound: { message: "root key not found", status: 404 },
   keyActive: { message: "active root key cannot be deleted - call rotate first", status: 400 },

@@ -1,4 +1,4 @@
-import { createPrivateKey, generateKeyPair, type KeyObject, randomBytes } from "node:crypto";
+import { createPrivateKey, createPublicKey, generateKeyPair, type KeyObject, randomBytes } from "node:crypto";
 import { promisify } from "node:util";
 
 import { type Clock, errorMessage, nowNs } from "@steppe/shared";
@@ -6,7 +6,7 @@ import type { ReadView } from "@steppe/state";
 import type { RootKey } from "@steppe/structs";
 
 import { keyringErrors } from "./errors.js";
-import { decrypt, encrypt, fingerprintOf, importKey, seal, unseal } from "@steppe/peers";
+import { decrypt, encrypt, exportKey, fingerprintOf, importKey, seal, unseal } from "@steppe/peers";
 import type { ServerKeys } from "./server-keys.js";
 
 export const KeyState = {
@@ -28,8 +28,8 @@ interface Material {
 const generateKeys = promisify(generateKeyPair);
 
 /**
- * The root keys of the cluster as this server can use them. State holds them sealed for each server's own key and in no other form: what
- * is in the log, in snapshots and on the wire can be opened only with a file that never leaves its machine.
+ * The cluster's root keys, as far as this server can use them. The state holds them only in sealed form, for each
+ * server's key and for the recovery key, so the log, snapshots and the network never carry them in the clear.
  */
 export class Keyring {
   readonly #view: Pick<ReadView, "get" | "scan">;
@@ -92,6 +92,15 @@ export class Keyring {
     return sealForAll(key.KeyID, this.#material(key.KeyID).sealed, missing);
   }
 
+  /**
+   * Seals a key from a snapshot for `recipients` too. Returns undefined if neither this server's private keys nor
+   * `privateKeys` open it.
+   */
+  reseal(key: RootKey, privateKeys: readonly KeyObject[], recipients: readonly string[]): RootKey | undefined {
+    const secret = openRootKey(key, [...this.#keys.privateKeys.values(), ...privateKeys]);
+    return secret && { ...key, Wrapped: { ...key.Wrapped, ...sealForAll(key.KeyID, secret, recipients) } };
+  }
+
   /** This server can use the key. */
   canOpen(key: RootKey): boolean {
     return this.#materials.has(key.KeyID) || Object.keys(key.Wrapped).some((name) => this.#keys.privateKeys.has(name));
@@ -134,6 +143,19 @@ export class Keyring {
       throw keyringErrors.keyUnavailable({ id: keyID }, errorMessage(error));
     }
   }
+}
+
+/** The secret of a root key, or undefined if none of these private keys opens it. */
+export function openRootKey(key: RootKey, privateKeys: readonly KeyObject[]): Buffer | undefined {
+  for (const privateKey of privateKeys) {
+    const box = key.Wrapped[fingerprintOf(exportKey(createPublicKey(privateKey)))];
+    try {
+      if (box !== undefined) return unseal(privateKey, box, key.KeyID);
+    } catch {
+      // This seal is damaged. Another one may be intact.
+    }
+  }
+  return undefined;
 }
 
 function sealForAll(keyID: string, sealed: Uint8Array, recipients: readonly string[]): Record<string, string> {

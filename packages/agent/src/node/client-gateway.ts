@@ -25,6 +25,7 @@ import { inBackground } from "@steppe/shared";
 import type { AgentParts } from "../parts.js";
 import { startNodeConsulApi } from "../apis/consul.js";
 import { isWebInterface, webInterface } from "../apis/web-interface.js";
+import { showCertificateExpiry } from "../apis/certificate-metric.js";
 import { showClientGauges } from "./client-report.js";
 import { ClusterAccess } from "./cluster-access.js";
 import { hasNodeSecret, serveOnNode } from "./local-node.js";
@@ -55,6 +56,7 @@ export class ClientGateway implements RequestServer {
     this.#client = client;
     this.metrics = new MetricsRegistry(clock);
     showClientGauges(this.metrics, () => this.#client, parts.configuration.settings.telemetry);
+    showCertificateExpiry(this.metrics, parts);
     this.#forwarder = new RegionForwarder({
       region: configuration.region,
       regionServers: () => this.#servers().map((address) => ({ address })),

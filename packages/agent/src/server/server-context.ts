@@ -4,6 +4,7 @@ import type { ClusterOperations, ServerContext } from "@steppe/server-context";
 import { makePropose, type Membership, type RaftDriver, type StateComparison } from "@steppe/peers";
 import { EventBroker, type MetricsRegistry, type NodeForwarder, type NomadContext } from "@steppe/nomad";
 import {
+  AbandonedRestores,
   AclReplication,
   KeyringKeeper,
   LeaderLoops,
@@ -126,6 +127,7 @@ function makeLoops(
     failoverHeartbeatTTLMs: server.failover_heartbeat_ttl,
     more: [
       new KeyringKeeper(context),
+      new AbandonedRestores(context),
       new LogVersions(context, raft, membership),
       new MultiregionWatcher(context, {
         regions,

@@ -2,7 +2,7 @@ import type { IncomingMessage, Server as HttpServer } from "node:http";
 
 import { CONSUL_AGENT_PREFIX, CONSUL_PREFIX } from "@steppe/api";
 import type { Client } from "@steppe/client";
-import type { LeaderLoops } from "@steppe/leader";
+import { heapBudgetBytes, type LeaderLoops } from "@steppe/leader";
 import {
   type ApiRequest,
   Apis,
@@ -45,8 +45,10 @@ import { CONTROLLER_PREFIX } from "@steppe/controller";
 import { makeAccess } from "./access.js";
 import type { SharedApiDependencies } from "../apis/optional-api.js";
 import type { AgentParts, StopOptions } from "../parts.js";
+import { showStateSize, startSnapshotSchedule } from "./backups.js";
 import { Bootstrap } from "./bootstrap.js";
 import { Duties, PauseWatch } from "./pause-watch.js";
+import { showCertificateExpiry } from "../apis/certificate-metric.js";
 import { makeConsulApi, startConsulApi } from "../apis/consul.js";
 import { makeControllerApi, startControllerApi } from "../apis/controller.js";
 import type { ServerConfiguration } from "../configuration/index.js";
@@ -123,6 +125,8 @@ export async function startServer(given: AgentParts, client: () => Client | unde
     });
     await bootstrap.start();
     reconciler.start();
+    const snapshots = startSnapshotSchedule(context, metrics, parts.directory.path);
+    stops.push(() => snapshots?.stop());
     return { context, middleware, stop };
   } catch (error) {
     await stop({ leave: false });
@@ -248,6 +252,8 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
   const jobSummaries = { withoutDispatched: telemetry.disable_dispatched_job_summary_metrics };
   registerServerGauges(metrics, { context, raft, loops, jobSummaries, waitingQueries: () => apis.waiting });
   showClientGauges(metrics, client, telemetry);
+  showStateSize(context, metrics);
+  showCertificateExpiry(metrics, parts);
   late.apis = apis;
   late.http = http;
   const own = { context, raft, stateComparison, membership, metrics, loops, operations, reconciler };
@@ -299,6 +305,9 @@ function makeMembership(
   raft: RaftDriver,
 ): Membership {
   const cluster = clusterOf(state);
+  const fingerprints = [...keys.privateKeys.keys()].filter((name) => name !== keys.fingerprint);
+  // A text in a member's record has room for seven.
+  const importedKeys = fingerprints.slice(0, 7).join(",");
   return new Membership({
     self: {
       name: `${configuration.name}.${configuration.region}`,
@@ -312,6 +321,8 @@ function makeMembership(
       expect: settings.bootstrapExpect,
       bootstrapped: log.lastIndex() > 0,
       sealingKey: keys.publicKey,
+      ...(importedKeys && { importedKeys }),
+      heapBudgetBytes: heapBudgetBytes(),
       ...(cluster && { cluster }),
     },
     cluster: () => clusterOf(state),

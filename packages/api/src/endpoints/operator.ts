@@ -109,6 +109,7 @@ export const operatorEndpoints = defineEndpoints({
     kind: "stream",
     capability: "management",
     responseTypes: [],
-    summary: "Replaces the state with the snapshot in the body.",
+    summary:
+      "Replaces the state with the snapshot in the body. `X-Steppe-Keys` has recovery keys (PKCS #8, base64); `force` accepts keys that open only a part.",
   },
 });

@@ -3,6 +3,8 @@ import { type Command, flag, OUTPUT_FLAGS, PAGE_FLAGS, VERBOSE } from "../comman
 const cluster = () => import("../handlers/cluster.js");
 const agent = () => import("../handlers/agent.js");
 const offline = () => import("../handlers/raft-offline.js");
+const snapshots = () => import("../handlers/snapshots.js");
+const recoveryKey = () => import("../handlers/recovery-key.js");
 const gossip = () => import("../handlers/gossip-keys.js");
 const GOSSIP_CHANGES = [
   ["install", "installs a gossip key on all servers"],
@@ -24,6 +26,7 @@ const NOT_COLLECTED = Object.fromEntries(
       /^log-/.test(name) ? flag.switch("accepted for compatibility") : flag.text("accepted for compatibility"),
     ]),
 );
+const REPLACE = { replace: flag.switch("replace the cluster's recovery key") };
 const STALE = { stale: flag.switch("works without a leader") };
 
 /** Commands for servers, operators and the agent. */
@@ -98,20 +101,44 @@ export const clusterCommands: readonly Command[] = [
     arguments: "[FILE]",
     summary: "saves the state to a file",
     flags: { ...STALE, redact: flag.switch("accepted for compatibility: keys in a snapshot are always encrypted") },
-    run: async (invocation) => (await cluster()).saveSnapshot(invocation),
+    run: async (invocation) => (await snapshots()).saveSnapshot(invocation),
   },
   {
     name: "operator snapshot restore",
     arguments: "FILE",
     summary: "replaces the state with a saved one",
-    run: async (invocation) => (await cluster()).restoreSnapshot(invocation),
+    flags: {
+      key: flag.list("the file of the recovery key, or an old server's keystore/server.key"),
+      force: flag.switch("restore even if -key leaves variables unreadable"),
+    },
+    run: async (invocation) => (await snapshots()).restoreSnapshot(invocation),
   },
   {
     name: "operator snapshot inspect",
     arguments: "FILE",
     summary: "checks a snapshot and shows its contents",
+    flags: { ...OUTPUT_FLAGS, key: flag.list("check that the key in this file opens the snapshot") },
+    run: async (invocation) => (await snapshots()).inspectSnapshot(invocation),
+  },
+  {
+    name: "operator recovery-key create",
+    arguments: "FILE",
+    summary: "creates the key that opens snapshots when all servers are lost",
+    flags: REPLACE,
+    run: async (invocation) => (await recoveryKey()).createRecoveryKey(invocation),
+  },
+  {
+    name: "operator recovery-key set",
+    arguments: "FILE",
+    summary: "uses an existing key as the recovery key",
+    flags: REPLACE,
+    run: async (invocation) => (await recoveryKey()).setRecoveryKey(invocation),
+  },
+  {
+    name: "operator recovery-key status",
+    summary: "shows the recovery key's fingerprint; fails if there is none",
     flags: OUTPUT_FLAGS,
-    run: async (invocation) => (await cluster()).inspectSnapshot(invocation),
+    run: async (invocation) => (await recoveryKey()).showRecoveryKey(invocation),
   },
   {
     name: "operator autopilot get-config",

@@ -1,12 +1,6 @@
-import { createReadStream, createWriteStream, lstatSync, renameSync, rmSync } from "node:fs";
-import { open } from "node:fs/promises";
-import { pipeline, type Readable } from "node:stream";
-import { pipeline as finished } from "node:stream/promises";
-
 import type { BodyOf, RowOf } from "@steppe/api";
-import { errorMessage } from "@steppe/shared";
 
-import { errors, fileReason } from "../errors.js";
+import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
 import { idText, timeText } from "../formatting.js";
 import { printRow, splitCamelCase } from "./object-output.js";
@@ -114,79 +108,6 @@ async function successor({ api }: Invocation): Promise<string> {
     .sort((a, b) => b.LastIndex - a.LastIndex);
   if (best !== undefined) return best.ID;
   throw errors.invalid({ reason: "no other voting server is healthy; see `operator autopilot health`" });
-}
-
-export async function saveSnapshot(invocation: Invocation): Promise<number> {
-  const { api, flags, out } = invocation;
-  const path = invocation.args[0] ?? `nomad-state-${new Date().toISOString().replace(/[-:]|\.\d+/g, "")}.snap`;
-  const answer = await api.stream("saveSnapshot", {
-    query: { stale: flags.switch("stale") || undefined },
-    timeoutMs: 0,
-  });
-  await writeWhole(path, answer);
-  out.line(`State file written to ${path}`);
-  return 0;
-}
-
-/** Under another name until it is whole: a back-up that breaks off leaves the one before it as it was. What is no file (/dev/stdout) has no other name. */
-async function writeWhole(path: string, source: Readable): Promise<void> {
-  const isFile = lstatSync(path, { throwIfNoEntry: false })?.isFile() ?? true;
-  const unfinished = isFile ? `${path}.unfinished` : path;
-  try {
-    await finished(source, createWriteStream(unfinished, { mode: 0o600 }));
-    if (isFile) renameSync(unfinished, path);
-  } catch (error) {
-    if (isFile) rmSync(unfinished, { force: true });
-    throw errors.unwritten({ path, reason: fileReason(error) }, error);
-  }
-}
-
-export async function restoreSnapshot(invocation: Invocation): Promise<number> {
-  const { api, out } = invocation;
-  const path = invocation.arg(0);
-  const file = await open(path).catch((error: unknown) => {
-    throw errors.file({ path, reason: fileReason(error) }, error);
-  });
-  const answer = await api.stream("restoreSnapshot", { raw: file.createReadStream(), timeoutMs: 0 });
-  answer.resume();
-  out.line("Snapshot Restored");
-  return 0;
-}
-
-/** What the metadata of an archive is within. */
-const HEAD_BYTES = 64 * 1024;
-
-interface SnapshotMetadata extends Row {
-  readonly Configuration: { readonly Servers: readonly { readonly Address: string }[] };
-}
-
-/** What the archive says of itself: its first member, which stands before the state. The rest is read for its check sum, so that no damage is missed. */
-export async function inspectSnapshot(invocation: Invocation): Promise<number> {
-  const { createGunzip } = await import("node:zlib");
-  const chunks: Buffer[] = [];
-  let length = 0;
-  const path = invocation.arg(0);
-  try {
-    const unpacked = pipeline(createReadStream(path), createGunzip(), () => undefined);
-    for await (const chunk of unpacked as AsyncIterable<Buffer>) {
-      if (length < HEAD_BYTES) chunks.push(chunk);
-      length += chunk.length;
-    }
-  } catch (error) {
-    const ofTheFile = (error as NodeJS.ErrnoException).syscall !== undefined;
-    const whatItIs = length === 0 ? "it is not a snapshot" : "the snapshot is damaged";
-    const reason = ofTheFile ? fileReason(error) : `${whatItIs} (${errorMessage(error)})`;
-    throw errors.file({ path, reason }, error);
-  }
-  const head = Buffer.concat(chunks);
-  const name = head.subarray(0, 100).toString().replace(/\0.*$/s, "");
-  const size = parseInt(head.subarray(124, 136).toString(), 8);
-  if (name !== "metadata.json") throw errors.file({ path, reason: "it is not a snapshot" });
-  const metadata = JSON.parse(head.subarray(512, 512 + size).toString()) as SnapshotMetadata;
-  if (await invocation.printed(metadata)) return 0;
-  const { Configuration, ...rest } = metadata;
-  printRow(invocation, { ...rest, Servers: Configuration.Servers.map((server) => server.Address) });
-  return 0;
 }
 
 /** Maps the flags of a `set-config` command to the fields of its request. */

@@ -1,3 +1,4 @@
+import { createPrivateKey, type KeyObject } from "node:crypto";
 import { Readable } from "node:stream";
 
 import { sleep } from "@steppe/shared";
@@ -13,71 +14,71 @@ import {
   type StreamResult,
   withChanges,
 } from "@steppe/pipeline";
-import { createArchive } from "../snapshot/archive.js";
+import { archiveErrors } from "../snapshot/errors.js";
 import { restoreArchive } from "../snapshot/restore.js";
+import { saveState } from "../snapshot/save.js";
 
-/** Set on a request that another server of the region took this one to lead for: it is not passed on again. */
+/** Private keys for a restore, separated by commas. The leader uses them once and never stores them. */
+const KEYS_HEADER = "x-steppe-keys";
+/** Marks a request that a follower has forwarded, so that it is not forwarded again. */
 const TO_LEADER_HEADER = "x-steppe-to-leader";
 const LEADER_WAIT_MS = 5000;
 const RETRY_MS = 50;
 
-/** The whole state, from the leader unless `stale`. */
+/** Responds with a snapshot: the leader's, or this server's own if the request is `stale`. */
 export async function saveSnapshot(
   context: ServerContext,
   request: ParsedRequest,
 ): Promise<StreamResult | ApiResponse> {
-  const { raft, state, clock, random, operations } = context;
+  const { raft } = context;
   if (request.mode !== "stale") {
-    const elsewhere = await passedToLeader(context, request.source);
-    if (elsewhere !== undefined) return elsewhere;
+    const forwarded = await forwardUnlessLeader(context, request.source);
+    if (forwarded !== undefined) return forwarded;
     await raft.readIndex();
   }
-  const chunks = state.snapshotChunks();
-  const term = raft.term();
-  const archive = await createArchive({
-    directory: operations.archiveDirectory,
-    id: random.uuid(),
-    chunks,
-    metadata: {
-      Version: 1,
-      ID: `${term}-${chunks.index}-${clock.nowMs()}`,
-      Index: chunks.index,
-      Term: term,
-      Configuration: {
-        Servers: raft.configuration().map(({ id, address, voter }) => ({
-          Suffrage: voter ? "Voter" : "Nonvoter",
-          ID: id,
-          Address: address,
-        })),
-      },
-    },
-    nowMs: clock.nowMs(),
-  });
+  const { stream, digest, sizeBytes, index, recoveryKey = "none" } = await saveState(context);
   const { knownLeader, lastContactMs } = staleMeta(raft);
   return {
-    stream: archive.stream,
+    stream,
     contentType: "application/x-gzip",
     headers: {
-      Digest: `sha-256=${archive.digest}`,
-      "Content-Length": String(archive.sizeBytes),
-      "X-Nomad-Index": String(chunks.index),
+      Digest: `sha-256=${digest}`,
+      "Content-Length": String(sizeBytes),
+      "X-Nomad-Index": String(index),
       "X-Nomad-Knownleader": String(knownLeader),
       "X-Nomad-Lastcontact": String(lastContactMs),
+      "X-Steppe-Recovery-Key": recoveryKey,
     },
   };
 }
 
-/** Replaces the whole state, on the leader. */
-export async function restoreSnapshot(context: ServerContext, { source }: ParsedRequest): Promise<ApiResponse> {
-  const elsewhere = await passedToLeader(context, source);
-  if (elsewhere !== undefined) return elsewhere;
+/** Replaces the whole state by the snapshot in the request's body. */
+export async function restoreSnapshot(context: ServerContext, { source, query }: ParsedRequest): Promise<ApiResponse> {
+  const forwarded = await forwardUnlessLeader(context, source);
+  if (forwarded !== undefined) return forwarded;
   const body = source.bodyStream ?? Readable.from(source.body === undefined ? [] : [source.body]);
-  const { index } = await restoreArchive(context, body, context.operations.archiveDirectory);
-  return bodyResponse(200, Buffer.alloc(0), "", { "X-Nomad-Index": String(index) });
+  const options = { keys: parseKeys(source.header(KEYS_HEADER) ?? ""), force: query.bool("force") ?? false };
+  const { index, unreadable } = await restoreArchive(context, body, options);
+  return bodyResponse(200, Buffer.alloc(0), "", {
+    "X-Nomad-Index": String(index),
+    "X-Steppe-Unreadable-Keys": String(unreadable.keys),
+    "X-Steppe-Unreadable-Variables": String(unreadable.variables),
+  });
 }
 
-/** The leader's answer; undefined where this server leads. @throws `noLeader` */
-async function passedToLeader(context: ServerContext, source: ApiRequest): Promise<ApiResponse | undefined> {
+function parseKeys(header: string): KeyObject[] {
+  const parse = (text: string): KeyObject =>
+    createPrivateKey({ key: Buffer.from(text, "base64"), type: "pkcs8", format: "der" });
+  try {
+    return header === "" ? [] : header.split(",").map(parse);
+  } catch {
+    // Without the cause, which could quote the key.
+    throw archiveErrors.keyInvalid();
+  }
+}
+
+/** Returns the leader's response, or undefined if this server is the leader. @throws `noLeader` */
+async function forwardUnlessLeader(context: ServerContext, source: ApiRequest): Promise<ApiResponse | undefined> {
   const { raft, clock, operations } = context;
   const deadlineMs = clock.monotonicMs() + LEADER_WAIT_MS;
   while (!raft.isLeader()) {

@@ -9,19 +9,16 @@ import { archiveErrors } from "./errors.js";
 import { openScratchFile, readFileHandle } from "./scratch-file.js";
 import { readTar, TAR_END, tarEntry, type TarFile } from "./tar.js";
 
-/** The names in an archive are those of Nomad's; its state is Steppe's own. */
+/** The file names are the same as in Nomad's snapshots, but the format of the state is not. */
 const METADATA = "metadata.json";
-const STATE = "state.bin";
+export const STATE = "state.bin";
 const SUMS = "SHA256SUMS";
 
-/**
- * The largest state that is saved, and restored: what is saved beyond it would be found useless on the day it is
- * needed. It goes through the log in parts, and each server reads it into memory.
- */
-const STATE_BYTES_MAX = 4 * 1024 * 1024 * 1024;
+/** The largest state that is restored. A larger one is not saved either, so that the operator finds out in time. */
+export const STATE_BYTES_MAX = 4 * 1024 * 1024 * 1024;
 const SMALL_BYTES_MAX = 1024 * 1024;
 
-/** What an archive says of itself. */
+/** The content of an archive's `metadata.json`. */
 export interface ArchiveMetadata {
   readonly Version: 1;
   readonly ID: string;
@@ -29,6 +26,8 @@ export interface ArchiveMetadata {
   readonly Term: number;
   readonly Configuration: { readonly Servers: readonly { Suffrage: string; ID: string; Address: string }[] };
   readonly Size: number;
+  /** The fingerprint of the recovery key that opens its root keys; absent if none does. */
+  readonly RecoveryKey?: string;
 }
 
 export interface Archive {
@@ -39,8 +38,8 @@ export interface Archive {
 }
 
 /**
- * Writes the state into a gzipped tar. It is made on disk, never in memory: a tar says a file's size before its
- * content, and an answer its digest. `id` tells apart the files of archives that are made at the same time.
+ * Writes the state into a gzipped tar. It goes through scratch files, because a tar needs a file's size before its
+ * content, and the HTTP response needs the digest. `id` distinguishes the files of concurrent calls.
  */
 export async function createArchive(options: {
   readonly directory: string;
@@ -58,10 +57,10 @@ export async function createArchive(options: {
     const archive = await openScratchFile(directory, `${id}.archive`);
     try {
       const described: ArchiveMetadata = { ...metadata, Size: written.sizeBytes };
-      // An error of the pieces destroys what is read here, and so is thrown.
+      // An error in the source destroys the gzip stream, so reading that stream throws it.
       const zipped = pipeline(tarPieces(state, written, described, nowMs), createGzip(), () => undefined);
       const { sizeBytes, hash } = await writeHashed(archive, zipped);
-      // Its end closes the file, also that of a request whose sender went away before the first piece was read.
+      // The stream closes the file when it ends or is destroyed, also if the client disconnects before reading.
       const stream = archive.createReadStream({ start: 0 });
       return { stream, sizeBytes, digest: hash.digest("base64") };
     } catch (error) {
@@ -114,7 +113,7 @@ function smallFile(name: string, content: Buffer, nowMs: number): AsyncGenerator
   return tarEntry({ name, sizeBytes: content.byteLength, content: [content] }, nowMs);
 }
 
-/** An archive whose sums are right. */
+/** An archive whose checksums have been verified. */
 export interface OpenArchive {
   readonly metadata: ArchiveMetadata;
   state(): AsyncIterable<Buffer>;
@@ -123,7 +122,7 @@ export interface OpenArchive {
 
 /**
  * Receives an archive onto the disk and checks its sums. Rejects with `archiveInvalid`, `archiveTooLarge` or
- * `archiveCanceled`. What is left of `source` then is read and thrown away, so that the sender can finish and hear why.
+ * `archiveCanceled`. It then discards the rest of `source`, so that the client can finish and read the error.
  */
 export async function openArchive(source: Readable, directory: string, id: string): Promise<OpenArchive> {
   const state = await openScratchFile(directory, `${id}.restore`);
@@ -145,7 +144,7 @@ export async function openArchive(source: Readable, directory: string, id: strin
   }
 }
 
-/** zlib's own errors; a SteppeError says what it is, anything else is this server's trouble. */
+/** Whether zlib rejected the data. Any other error is already specific, or is a fault of this server. */
 function isDamage(error: unknown): boolean {
   return !(error instanceof SteppeError) && String((error as NodeJS.ErrnoException).code).startsWith("Z_");
 }
@@ -198,7 +197,7 @@ function parseMetadata(content: Buffer): ArchiveMetadata {
     const metadata = JSON.parse(content.toString()) as ArchiveMetadata;
     if (metadata.Version === 1 && Number.isSafeInteger(metadata.Index)) return metadata;
   } catch {
-    // Said below: its sum was right, so it was made so.
+    // The checksum matched, so the file was written this way. The error below covers it.
   }
   throw archiveErrors.archiveInvalid({ reason: `${METADATA} has another format` });
 }

@@ -1,6 +1,6 @@
 import { defineErrors } from "@steppe/shared";
 
-/** Why an archive of the state was refused. Nothing has changed then. */
+/** Reasons to refuse a snapshot. The state is unchanged after each of them. */
 export const archiveErrors = defineErrors({
   archiveInvalid: { message: "failed to restore from snapshot: failed to read snapshot file: {reason}", status: 400 },
   archiveTooLarge: {
@@ -10,6 +10,18 @@ export const archiveErrors = defineErrors({
   stateTooLarge: {
     message: "no snapshot was made: the state has {bytes} bytes, and more than {limitBytes} cannot be restored",
     status: 507,
+  },
+  restoreTooLarge: {
+    message:
+      "failed to restore from snapshot: it needs about {neededMiB} MiB of heap beside the current state's {liveMiB} MiB, and server {server} has {budgetMiB} MiB for both. Give the servers more memory, or restore into a new cluster",
+    status: 507,
+  },
+  restoreRunning: { message: "failed to restore from snapshot: another restore is running", status: 409 },
+  keyInvalid: { message: "failed to restore from snapshot: a key is not an X25519 private key", status: 400 },
+  keyDoesNotFit: {
+    message:
+      "failed to restore from snapshot: the key does not open {keys} of its root keys, with {variables} variables. Give the right key, or add -force to restore without them",
+    status: 400,
   },
   archiveCanceled: { message: "failed to restore from snapshot: the client has gone", status: 499 },
 });

@@ -1,68 +1,145 @@
+import type { KeyObject } from "node:crypto";
 import type { Readable } from "node:stream";
 
-import { errorMessage, yieldToEventLoop } from "@steppe/shared";
-import { CLUSTER_KEY } from "@steppe/peers";
-import { checkSnapshot } from "@steppe/state";
-
 import type { ServerContext } from "@steppe/server-context";
-import { openArchive } from "./archive.js";
-import { archiveErrors } from "./errors.js";
+import { errorMessage, EventLoopSlices, SteppeError, yieldToEventLoop } from "@steppe/shared";
+import { checkSnapshot, stateHeapBytes } from "@steppe/state";
 
-/** About how much of the snapshot goes into one entry of the log. */
-const PART_BYTES = 256 * 1024;
+import type { LeaderContext, LeaderLoop } from "../leader-context.js";
+import { type OpenArchive, openArchive } from "./archive.js";
+import { archiveErrors } from "./errors.js";
+import { heapBudgetBytes } from "./heap-budget.js";
+import {
+  isOwnSnapshot,
+  PART_BYTES,
+  resealedRootKeys,
+  restoredIndex,
+  restoredMeta,
+  restoredParts,
+  type RowsPart,
+} from "./restored-rows.js";
+import { type SnapshotSummary, summarize, type Unreadable } from "./summary.js";
+
 const NEWLINE = 10;
 
-const nextTurn = (): Promise<void> => yieldToEventLoop();
+export interface RestoreOptions {
+  /** Recovery keys, or keys of the servers that saved the snapshot. */
+  readonly keys: readonly KeyObject[];
+  /** Restore even if `keys` leave variables unreadable. Without any key that is not refused either. */
+  readonly force: boolean;
+}
+
+export interface RestoreResult {
+  readonly index: number;
+  readonly unreadable: Unreadable;
+}
+
+/** The servers that are running a restore. A second one at the same time would need a third copy of the state. */
+const restoring = new WeakSet<ServerContext["state"]>();
 
 /**
- * Replaces the state of the cluster by an archive's; on the leader. Before anything is proposed the archive is
- * received, its sums are checked, and its state is read to the end: a damaged one changes nothing. The parts then go
- * through the log, and one last entry puts them in the place of the state, on every server at the same index. Whatever
- * fails before that entry leaves the state as it was; if its own fate is unknown the error says so.
+ * Replaces the cluster's state by that of an archive. Runs on the leader.
+ *
+ * Nothing is proposed until the checksums, the size, the rows and the keys have been checked. The rows then go through
+ * the log in parts, and one last entry swaps them in on every server. A failure before that entry leaves the state as
+ * it was. If the outcome of that entry is unknown, the error says so.
  */
 export async function restoreArchive(
   context: ServerContext,
   source: Readable,
-  directory: string,
-): Promise<{ index: number }> {
-  const { random, logger } = context;
-  const restoreID = random.uuid();
-  const archive = await openArchive(source, directory, restoreID);
+  options: RestoreOptions,
+): Promise<RestoreResult> {
+  const restoreID = context.random.uuid();
+  const archive = await openArchive(source, context.operations.archiveDirectory, restoreID);
   try {
-    const { index } = await checkSnapshot(archive.state(), nextTurn);
-    if (index !== archive.metadata.Index)
-      throw archiveErrors.archiveInvalid({ reason: `its state is of index ${index}, not ${archive.metadata.Index}` });
-    logger.warn(`restoring the snapshot of index ${index}`);
-    const parts = await stage(context, restoreID, archive.state());
-    const restored = await context.propose("restoreSnapshot", { restoreID, parts });
-    // It is still the same cluster, and the one that the snapshot is from may live beside it.
-    const { cluster: value } = context.members.self();
-    if (value !== undefined) await context.propose("metaSet", { key: CLUSTER_KEY, value });
-    logger.warn(`the state of index ${index} was restored at index ${restored.index}`);
-    return restored;
+    if (restoring.has(context.state)) throw archiveErrors.restoreRunning();
+    restoring.add(context.state);
+    return await restore(context, restoreID, archive, options).finally(() => restoring.delete(context.state));
   } finally {
     await archive.close();
   }
 }
 
-async function stage(context: ServerContext, restoreID: string, state: AsyncIterable<Buffer>): Promise<number> {
-  let number = 0;
+async function restore(
+  context: ServerContext,
+  restoreID: string,
+  archive: OpenArchive,
+  { keys, force }: RestoreOptions,
+): Promise<RestoreResult> {
+  const { logger, state } = context;
+  const summary = await summarize(archive.state());
+  await checkFits(context, summary.heapBytes);
+  const { rootKeys, unreadable } = resealedRootKeys(context, summary, keys);
+  if (unreadable.keys > 0 && keys.length > 0 && !force) throw archiveErrors.keyDoesNotFit({ ...unreadable });
+  // The check builds the second copy of the state.
+  state.dropHistory();
+  const saved = await checkSnapshot(archive.state(), yieldToEventLoop);
+  if (saved.index !== archive.metadata.Index)
+    throw archiveErrors.archiveInvalid({ reason: `its state has index ${saved.index}, not ${archive.metadata.Index}` });
+  logger.warn(`restoring the snapshot of index ${saved.index}`);
+  const replaced: RowsPart[] = [
+    { table: "rootKeys", rows: rootKeys },
+    { table: "meta", rows: restoredMeta(context, summary) },
+  ];
+  let index: number;
   try {
-    for await (const lines of wholeLines(state)) {
-      await context.propose("restoreStage", { restoreID, number, lines });
-      number++;
-    }
-    return number;
-  } catch (error) {
-    context.propose("restoreAbandon", { restoreID }).catch((reason: unknown) => {
-      // They do no harm: the next restore throws them away.
-      context.logger.warn(`parts of a snapshot that was not restored are left: ${errorMessage(reason)}`);
+    index = await proposeRows(context, restoreID, archive, { summary, replaced }).catch((error: unknown) => {
+      const hasOlderServer = error instanceof SteppeError && error.code === "olderServer";
+      if (!hasOlderServer || keys.length > 0 || !isOwnSnapshot(context, summary)) throw error;
+      return proposeText(context, restoreID, archive, summary);
     });
+  } catch (error) {
+    if (state.count("restoreParts") > 0) abandon(context, restoreID);
     throw error;
+  }
+  logger.warn(`the state of index ${saved.index} was restored at index ${index}`);
+  return { index, unreadable };
+}
+
+/** Every server holds the live state and the snapshot at once. One that ran out of heap would do so at every start. */
+async function checkFits({ state, clock, members, raft, config }: ServerContext, neededBytes: number): Promise<void> {
+  const liveBytes = await new EventLoopSlices(clock).run(stateHeapBytes(state.snapshotView()));
+  const peers = new Set(raft.configuration().map(({ id }) => id));
+  const servers = [
+    { name: config.name, heapBudgetBytes: heapBudgetBytes() },
+    ...members.members().filter(({ id }) => peers.has(id)),
+  ];
+  const inMiB = (bytes: number): number => Math.round(bytes / 2 ** 20);
+  for (const { name, heapBudgetBytes: budget = Infinity } of servers) {
+    if (liveBytes + neededBytes <= budget) continue;
+    const sizes = { neededMiB: inMiB(neededBytes), liveMiB: inMiB(liveBytes), budgetMiB: inMiB(budget) };
+    throw archiveErrors.restoreTooLarge({ ...sizes, server: name });
   }
 }
 
-/** The text in pieces of about PART_BYTES that end at the end of a line. */
+async function proposeRows(
+  context: ServerContext,
+  restoreID: string,
+  archive: OpenArchive,
+  { summary, replaced }: { summary: SnapshotSummary; replaced: readonly RowsPart[] },
+): Promise<number> {
+  const index = restoredIndex(context, summary);
+  let parts = 0;
+  for await (const { table, rows } of restoredParts(archive.state(), replaced, index))
+    await context.propose("restoreStageRows", { restoreID, number: parts++, table, rows });
+  return (await context.propose("restoreCommit", { restoreID, parts, index })).result.index;
+}
+
+/** Restores with the commands that older servers know, during an upgrade. Their staged text is one more copy. */
+async function proposeText(
+  context: ServerContext,
+  restoreID: string,
+  archive: OpenArchive,
+  summary: SnapshotSummary,
+): Promise<number> {
+  await checkFits(context, summary.heapBytes + archive.metadata.Size);
+  let parts = 0;
+  for await (const lines of wholeLines(archive.state()))
+    await context.propose("restoreStage", { restoreID, number: parts++, lines });
+  return (await context.propose("restoreSnapshot", { restoreID, parts })).index;
+}
+
+/** Splits the text into pieces of about `PART_BYTES` at line ends. */
 async function* wholeLines(chunks: AsyncIterable<Buffer>): AsyncGenerator<string> {
   let waiting: Buffer[] = [];
   let bytes = 0;
@@ -76,4 +153,30 @@ async function* wholeLines(chunks: AsyncIterable<Buffer>): AsyncGenerator<string
     bytes += chunk.byteLength - end;
   }
   if (bytes > 0) yield Buffer.concat(waiting).toString();
+}
+
+function abandon({ propose, logger }: LeaderContext, restoreID: string): void {
+  propose("restoreAbandon", { restoreID }).catch((error: unknown) => {
+    // The next leader or the next restore deletes them.
+    logger.warn(`cannot delete the parts of a failed restore yet: ${errorMessage(error)}`);
+  });
+}
+
+/** Frees the memory of a restore that ended with its leader's term. */
+export class AbandonedRestores implements LeaderLoop {
+  readonly #context: LeaderContext;
+
+  constructor(context: LeaderContext) {
+    this.#context = context;
+  }
+
+  start(): void {
+    const { state } = this.#context;
+    const [part] = state.scan("restoreParts");
+    if (part !== undefined && !restoring.has(state)) abandon(this.#context, part.RestoreID);
+  }
+
+  stop(): void {
+    // Nothing runs after `start`.
+  }
 }

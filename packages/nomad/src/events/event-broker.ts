@@ -5,7 +5,7 @@ import { type Change, type CommandName, RetainedBytes, type StateStore } from "@
 import { EventBatch } from "./event-batch.js";
 
 export interface EventBrokerOptions {
-  readonly state: Pick<StateStore, "subscribe" | "onRestore" | "get">;
+  readonly state: Pick<StateStore, "subscribe" | "onRestore" | "onDropHistory" | "get">;
   /** How many log entries are buffered for late or slow subscribers. Default: 1024. */
   readonly entriesMax?: number;
 }
@@ -42,6 +42,7 @@ export class EventBroker {
     this.#entriesMax = entriesMax;
     state.subscribe((changes, index, command) => this.#add(changes, index, command));
     state.onRestore(() => this.#clear());
+    state.onDropHistory(() => this.#clear());
   }
 
   /**

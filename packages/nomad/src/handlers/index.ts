@@ -41,6 +41,7 @@ import { quotaHandlers } from "./quotas.js";
 import { referenceHandlers } from "./reference.js";
 import { volumeHandlers } from "./volumes.js";
 import { nodeAdoptionHandlers } from "./node-adoption.js";
+import { recoveryKeyHandlers } from "./recovery-key.js";
 import { searchHandlers } from "./search.js";
 import { scalingHandlers } from "./scaling.js";
 
@@ -88,6 +89,7 @@ export const handlers: Handlers = {
   ...identityHandlers,
   ...variableHandlers,
   ...keyringHandlers,
+  ...recoveryKeyHandlers,
   ...aclPolicyHandlers,
   ...aclPermissionHandlers,
 };

@@ -55,7 +55,7 @@ export class MetricsRegistry implements Metrics {
   readonly #lists = new Map<string, readonly LabelledGauge[]>();
   /** The counters' totals since the start, for Prometheus. */
   readonly #totals = new Map<string, Value>();
-  readonly #collectors = new Set<() => Promise<void>>();
+  readonly #collectors = new Set<() => Promise<void> | void>();
   /** prom-client's process metrics. They are set up at the first scrape, because the library is slow to load. */
   #process: Registry | undefined;
   readonly #eventLoop: IntervalHistogram;
@@ -73,7 +73,7 @@ export class MetricsRegistry implements Metrics {
   }
 
   /** Registers a function that runs before every report, to update gauges on demand. */
-  onCollect(collector: () => Promise<void>): void {
+  onCollect(collector: () => Promise<void> | void): void {
     this.#collectors.add(collector);
   }
 

@@ -212,10 +212,10 @@ export class TestServer {
   }
 
   apply<N extends CommandName>(name: N, payload: PayloadOf<N>): { index: number; result: ResultOf<N> } {
-    const index = this.state.index + 1;
+    const index = this.state.appliedIndex + 1;
     const [result] = this.state.apply([{ index, term: 1, data: encodeCommand(name, payload) }]);
     if (result instanceof SteppeError) throw result;
-    return { index, result: result as ResultOf<N> };
+    return { index: this.state.index, result: result as ResultOf<N> };
   }
 
   async ask(method: string, url: string, body?: unknown, headers: Record<string, string> = {}): Promise<Answer> {

@@ -26,6 +26,10 @@ export interface MemberRecord {
   readonly cluster?: string;
   /** The public key with which root keys are wrapped for this server; "" if it has none. */
   readonly sealingKey?: string;
+  /** The fingerprints of other servers' keys that an operator has put into its keystore, separated by commas. */
+  readonly importedKeys?: string;
+  /** How much of its heap the state may fill; absent from older versions. */
+  readonly heapBudgetBytes?: number;
   /** Raised by the server at every start and every change of its record. */
   readonly incarnation: number;
   /** The server has left gracefully, or an operator has forced it to leave. */
@@ -80,9 +84,10 @@ export function parseRecord(value: unknown): MemberRecord | undefined {
   const { name, id, region, datacenter, serfAddress, rpcAddress, httpAddress, build } =
     record as unknown as MemberRecord;
   const { expect, bootstrapped, incarnation, left } = record as unknown as MemberRecord;
-  const [sealingKey, cluster] = [record["sealingKey"], record["cluster"]].map((text) =>
-    typeof text === "string" && text.length <= TEXT_MAX ? text : "",
+  const [sealingKey, cluster, importedKeys] = [record["sealingKey"], record["cluster"], record["importedKeys"]].map(
+    (text) => (typeof text === "string" && text.length <= TEXT_MAX ? text : ""),
   );
+  const { heapBudgetBytes } = record;
   return {
     name,
     id,
@@ -96,6 +101,8 @@ export function parseRecord(value: unknown): MemberRecord | undefined {
     bootstrapped,
     ...(sealingKey && { sealingKey }),
     ...(cluster && { cluster }),
+    ...(importedKeys && { importedKeys }),
+    ...(Number.isSafeInteger(heapBudgetBytes) && { heapBudgetBytes: heapBudgetBytes as number }),
     incarnation,
     left,
   };

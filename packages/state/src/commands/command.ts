@@ -23,6 +23,11 @@ export interface Command<Payload, Result> {
    * must write nothing. Undefined if `apply` would refuse.
    */
   readonly replacement?: (read: Pick<ReadView, "get">, payload: Payload) => StagedSnapshot | undefined;
+  /**
+   * Many large entries of this kind come in a row. The state is flushed before each, because one batch of them all
+   * would be another copy in memory.
+   */
+  readonly bulk?: true;
   /** Reduces the payload to what is written to the log. By default, all of it is written. */
   readonly encode?: (payload: Payload) => unknown;
 }

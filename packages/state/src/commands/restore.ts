@@ -24,6 +24,7 @@ export interface RestoreStageRowsPayload extends PartPayload {
  */
 export const restoreStageRows = command<RestoreStageRowsPayload, { index: number }>({
   since: 4,
+  bulk: true,
   apply: (txn, { restoreID, number, table, rows }) =>
     putPart(txn, { RestoreID: restoreID, Number: number, Table: table, Rows: rows }),
 });

@@ -199,6 +199,9 @@ export const AutopilotHealthSchema = struct("OperatorHealthReply", {
   Warning: omit(str()),
 });
 
+/** The recovery key's fingerprint, empty without one. `Complete`: it opens every root key that is needed. */
+export const RecoveryKeyStatusSchema = struct("RecoveryKeyStatus", { Fingerprint: str(), Complete: bool() });
+
 export const KeyRotationSchema = struct("KeyringRotateResponse", { Key: RootKeyMetaSchema, Index: uint() });
 export const SigningKeysSchema = struct("JsonWebKeySet", { keys: always(list(map(any())), []) });
 export const OidcDiscoverySchema = struct("OIDCDiscoveryConfig", {

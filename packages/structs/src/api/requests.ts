@@ -93,6 +93,9 @@ export const NodeHeartbeatRequestSchema = struct("NodeHeartbeatRequest", {
   Drain: ptr(DrainSpecSchema),
 });
 
+/** Body of PUT /v1/operator/keyring/recovery. `PublicKey` is an X25519 key: SPKI in DER, as base64. */
+export const RecoveryKeyRequestSchema = struct("RecoveryKeyRequest", { PublicKey: str(), Replace: bool() });
+
 /** Body of PUT /v1/nodes/adopt: the cluster that the nodes' allocations came from. */
 export const NodeAdoptionRequestSchema = struct("NodeAdoptionRequest", { ClusterID: str() });
 

@@ -1,0 +1,37 @@
+import { fingerprintOf } from "@steppe/peers";
+import type { ReadView } from "@steppe/state";
+import type { RootKey } from "@steppe/structs";
+
+import { KeyState } from "./keyring.js";
+
+/**
+ * The key in table `meta` of the recovery key's public half. Servers seal every root key for it, as for a server. The
+ * operator keeps the private half, which therefore opens snapshots whichever servers and root keys have come since.
+ */
+export const RECOVERY_KEY = "recovery-key";
+
+/** The public half of the recovery key, if the cluster has one. */
+export function recoveryKeyOf(view: Pick<ReadView, "get">): string | undefined {
+  const publicKey = view.get("meta", RECOVERY_KEY)?.Value;
+  return typeof publicKey === "string" ? publicKey : undefined;
+}
+
+/** Whether a root key's secret is still needed. A retired key without variables only verifies old signatures. */
+export const isSecretNeeded = (key: RootKey, hasVariables: boolean): boolean =>
+  hasVariables || key.State === KeyState.active || key.State === KeyState.prepublished;
+
+/** The root keys of a state whose secrets are still needed. */
+export function neededRootKeys(view: Pick<ReadView, "scan" | "scanIndex">): RootKey[] {
+  return [...view.scan("rootKeys")].filter((key) => {
+    const [variable] = view.scanIndex("variables", "byKey", { prefix: key.KeyID });
+    return isSecretNeeded(key, variable !== undefined);
+  });
+}
+
+/** The recovery key's fingerprint, or "" without one, and whether it opens every root key that is needed. */
+export function recoveryStatus(view: ReadView): { Fingerprint: string; Complete: boolean } {
+  const publicKey = recoveryKeyOf(view);
+  if (publicKey === undefined) return { Fingerprint: "", Complete: false };
+  const Fingerprint = fingerprintOf(publicKey);
+  return { Fingerprint, Complete: neededRootKeys(view).every((key) => Object.hasOwn(key.Wrapped, Fingerprint)) };
+}

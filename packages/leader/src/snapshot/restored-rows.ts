@@ -1,0 +1,106 @@
+import type { KeyObject } from "node:crypto";
+
+import { RECOVERY_KEY, sealingKeys } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
+import { CLUSTER_KEY, clusterOf, ORIGIN_KEY, originOf } from "@steppe/peers";
+import { type MetaRow, snapshotRows, type TableName } from "@steppe/state";
+import type { RootKey } from "@steppe/structs";
+
+import { LOG_VERSIONS_KEY } from "../log-versions.js";
+import { countUnreadable, type SnapshotSummary, type Unreadable } from "./summary.js";
+
+/** The approximate size of one log entry of a restore. */
+export const PART_BYTES = 256 * 1024;
+/** More log entries than a cluster commits while a restore runs. */
+const INDEX_HEADROOM = 1_000_000;
+/** More log entries than any cluster commits in a millisecond. The result stays a safe integer until the year 4800. */
+const INDEXES_PER_MS = 100;
+
+/** Whether the snapshot is an earlier state of this cluster's own log. */
+export function isOwnSnapshot({ state }: ServerContext, { meta, highestIndex }: SnapshotSummary): boolean {
+  return meta.get(CLUSTER_KEY)?.Value === clusterOf(state) && highestIndex <= state.index;
+}
+
+/**
+ * The index of the restored state: above every index that a client can have seen. Another cluster went on writing after
+ * the snapshot, by an unknown amount, and so may the clusters that it was restored into before. The time of day bounds
+ * them all.
+ */
+export function restoredIndex(context: ServerContext, summary: SnapshotSummary): number {
+  const known = Math.max(context.state.index, summary.highestIndex) + INDEX_HEADROOM;
+  return isOwnSnapshot(context, summary) ? known : Math.max(known, Math.floor(context.clock.nowMs()) * INDEXES_PER_MS);
+}
+
+/** The snapshot's root keys, sealed for today's servers as far as they can be opened. */
+export function resealedRootKeys(
+  context: ServerContext,
+  summary: SnapshotSummary,
+  privateKeys: readonly KeyObject[],
+): { rootKeys: RootKey[]; unreadable: Unreadable } {
+  const recipients = sealingKeys(context);
+  const opened = new Set<string>();
+  const rootKeys = summary.rootKeys.map((saved) => {
+    // The live state may hold the same key, with seals for servers that joined after the snapshot.
+    const key = { ...saved, Wrapped: { ...saved.Wrapped, ...context.state.get("rootKeys", saved.KeyID)?.Wrapped } };
+    const resealed = context.keyring.reseal(key, privateKeys, recipients);
+    if (resealed !== undefined) opened.add(key.KeyID);
+    return resealed ?? key;
+  });
+  return { rootKeys, unreadable: countUnreadable(summary, (key) => opened.has(key.KeyID)) };
+}
+
+/** The snapshot's table `meta`, with the rows that describe the servers and not the data taken from the live state. */
+export function restoredMeta({ state }: ServerContext, summary: SnapshotSummary): MetaRow[] {
+  const rows = new Map(summary.meta);
+  const origin = originOf({ get: (_table, key) => rows.get(key) as never }) || originOf(state);
+  rows.set(ORIGIN_KEY, { Key: ORIGIN_KEY, Value: origin, CreateIndex: state.index, ModifyIndex: 0 });
+  // The servers stay the Raft cluster that they are: the snapshot's cluster may still be running beside them.
+  rows.delete(CLUSTER_KEY);
+  rows.delete(LOG_VERSIONS_KEY);
+  // The live recovery key wins, because the operator may have replaced the snapshot's after a leak.
+  for (const key of [CLUSTER_KEY, LOG_VERSIONS_KEY, RECOVERY_KEY]) {
+    const live = state.get("meta", key);
+    if (live !== undefined) rows.set(key, { ...live });
+  }
+  return [...rows.values()];
+}
+
+export interface RowsPart {
+  readonly table: TableName;
+  readonly rows: readonly object[];
+}
+
+/** The rows to restore, stamped with `index`, in parts of one table each. `replaced` overrides whole tables. */
+export async function* restoredParts(
+  state: AsyncIterable<Uint8Array>,
+  replaced: readonly RowsPart[],
+  index: number,
+): AsyncGenerator<RowsPart> {
+  // A snapshot contains `restoreParts` if it was saved during a restore.
+  const skipped = new Set<TableName>(["restoreParts", ...replaced.map(({ table }) => table)]);
+  let part: { table: TableName; rows: object[]; length: number } | undefined;
+  for await (const batch of snapshotRows(state)) {
+    for (const { table, row, textLength } of batch) {
+      if (skipped.has(table)) continue;
+      if (part !== undefined && (part.table !== table || part.length >= PART_BYTES)) {
+        yield part;
+        part = undefined;
+      }
+      part ??= { table, rows: [], length: 0 };
+      part.rows.push(stamped(table, row, index));
+      part.length += textLength;
+    }
+  }
+  if (part !== undefined) yield part;
+  for (const { table, rows } of replaced) yield { table, rows: rows.map((row) => stamped(table, row, index)) };
+}
+
+/**
+ * Marks a row as written by the restore, which wakes every blocking query: a client may have seen a later value of it.
+ * Earlier versions of jobs are history. CreateIndex and JobModifyIndex stay too, because rows refer to each other by them.
+ */
+function stamped(table: TableName, row: object, index: number): object {
+  if (table === "jobVersions" || table === "allocJobs" || !("ModifyIndex" in row)) return row;
+  // Node agents detect a changed allocation by AllocModifyIndex.
+  return { ...row, ModifyIndex: index, ...(table === "allocations" && { AllocModifyIndex: index }) };
+}

@@ -1,0 +1,36 @@
+import { recoveryStatus } from "@steppe/access";
+import type { ServerContext } from "@steppe/server-context";
+
+import { type Archive, createArchive } from "./archive.js";
+
+export interface SavedState extends Archive {
+  readonly index: number;
+  /** The fingerprint of the recovery key that opens the snapshot; undefined if none does. */
+  readonly recoveryKey: string | undefined;
+}
+
+/** Archives this server's state as it is at the time of the call. The caller must consume or destroy the stream. */
+export async function saveState({ raft, state, clock, random, operations }: ServerContext): Promise<SavedState> {
+  const chunks = state.snapshotChunks();
+  const { index } = chunks;
+  const { Fingerprint, Complete } = recoveryStatus(state);
+  const term = raft.term();
+  const servers = raft
+    .configuration()
+    .map(({ id, address, voter }) => ({ Suffrage: voter ? "Voter" : "Nonvoter", ID: id, Address: address }));
+  const archive = await createArchive({
+    directory: operations.archiveDirectory,
+    id: random.uuid(),
+    chunks,
+    metadata: {
+      Version: 1,
+      ID: `${term}-${index}-${clock.nowMs()}`,
+      Index: index,
+      Term: term,
+      Configuration: { Servers: servers },
+      ...(Complete && { RecoveryKey: Fingerprint }),
+    },
+    nowMs: clock.nowMs(),
+  });
+  return { ...archive, index, recoveryKey: Complete ? Fingerprint : undefined };
+}

@@ -1,0 +1,138 @@
+import { mkdir, open, readdir, rename, rm, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+
+import type { ServerContext } from "@steppe/server-context";
+import { clusterOf } from "@steppe/peers";
+import { errorMessage, type Timer } from "@steppe/shared";
+
+import { saveState } from "./save.js";
+
+/** The schedule polls the wall clock instead of setting one long timer, because the clock can jump. */
+const CHECK_MS = 1000;
+const RETRY_MS = 60_000;
+/** The end of a file's name: the time in UTC, and the state's index. */
+const NAME_SUFFIX = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z-(\d+)\.snap$/;
+
+export interface ScheduleSettings {
+  readonly intervalMs: number;
+  readonly retain: number;
+  readonly directory: string;
+}
+
+interface SnapshotFile {
+  readonly name: string;
+  readonly savedMs: number;
+  readonly index: number;
+}
+
+/**
+ * Saves this server's state into a directory at an interval, and deletes its oldest snapshots. Every server with the
+ * setting does so, not only the leader, so that any one machine that survives has a recent snapshot.
+ */
+export class SnapshotSchedule {
+  readonly #context: ServerContext;
+  readonly #settings: ScheduleSettings;
+  readonly #startedMs: number;
+  #timer: Timer | undefined;
+  #running: Promise<void> | undefined;
+  /** When the newest snapshot was saved: null if there is none, undefined until the directory has been read. */
+  #newestMs: number | null | undefined;
+  #failedMs = -Infinity;
+  #hasWarnedOfKey = false;
+
+  constructor(context: ServerContext, settings: ScheduleSettings) {
+    this.#context = context;
+    this.#settings = settings;
+    this.#startedMs = context.clock.monotonicMs();
+  }
+
+  /** The age of the newest snapshot. Without one it is the time since the start, so that an alert still fires. */
+  get ageMs(): number {
+    const { clock } = this.#context;
+    if (typeof this.#newestMs !== "number") return clock.monotonicMs() - this.#startedMs;
+    return Math.max(0, clock.nowMs() - this.#newestMs);
+  }
+
+  start(): void {
+    this.#timer = this.#context.clock.every(CHECK_MS, () => this.#tick(), true);
+  }
+
+  async stop(): Promise<void> {
+    this.#timer?.clear();
+    await this.#running;
+  }
+
+  #tick(): void {
+    const { clock, logger } = this.#context;
+    const retryMs = Math.min(RETRY_MS, this.#settings.intervalMs);
+    if (this.#running !== undefined || clock.monotonicMs() - this.#failedMs < retryMs) return;
+    this.#running = this.#saveIfDue()
+      .catch((error: unknown) => {
+        this.#failedMs = clock.monotonicMs();
+        logger.error(`cannot save a snapshot in ${this.#settings.directory}: ${errorMessage(error)}`);
+      })
+      .finally(() => (this.#running = undefined));
+  }
+
+  async #saveIfDue(): Promise<void> {
+    const { state, raft, clock, config } = this.#context;
+    const { intervalMs, retain, directory } = this.#settings;
+    const cluster = clusterOf(state);
+    if (cluster === "") return;
+    // With the cluster in the name, a new and empty cluster never deletes the snapshots that it is to be restored from.
+    const prefix = `steppe-${cluster.slice(0, 8)}-${encodeURIComponent(config.name)}-`;
+    if (this.#newestMs === undefined) this.#newestMs = (await this.#list(prefix))[0]?.savedMs ?? null;
+    // A snapshot from the future means that the clock was set back.
+    const isDue = this.#newestMs === null || Math.abs(clock.nowMs() - this.#newestMs) >= intervalMs;
+    if (!isDue || raft.leader() === undefined) return;
+    // A server that is cut off must not replace its snapshots by copies of an outdated state.
+    await raft.readIndex();
+    const saved = await this.#save(prefix);
+    const older = (await this.#list(prefix)).filter(({ name }) => name !== saved);
+    for (const { name } of older.slice(retain - 1)) await rm(join(directory, name), { force: true });
+  }
+
+  /** Returns the file's name. The file appears only when it is complete and on disk. */
+  async #save(prefix: string): Promise<string> {
+    const { clock, logger } = this.#context;
+    const { directory } = this.#settings;
+    await mkdir(directory, { recursive: true, mode: 0o700 });
+    const savedMs = clock.nowMs();
+    const { stream, index, recoveryKey } = await saveState(this.#context);
+    const name = `${prefix}${new Date(savedMs).toISOString().replace(/[-:]|\.\d+/g, "")}-${index}.snap`;
+    const unfinished = join(directory, `${prefix}unfinished`);
+    try {
+      await writeFile(unfinished, stream, { mode: 0o600 });
+      await sync(unfinished);
+      await rename(unfinished, join(directory, name));
+      await sync(directory);
+    } finally {
+      stream.destroy();
+      await rm(unfinished, { force: true });
+    }
+    this.#newestMs = savedMs;
+    logger.info("saved a snapshot", { file: join(directory, name) });
+    if (recoveryKey === undefined && !this.#hasWarnedOfKey)
+      logger.warn("no recovery key opens the snapshots: run `steppe operator recovery-key create FILE`");
+    this.#hasWarnedOfKey = recoveryKey === undefined;
+    return name;
+  }
+
+  /** This server's snapshots, newest first. The index decides, because the clock may have been wrong. */
+  async #list(prefix: string): Promise<SnapshotFile[]> {
+    const { directory } = this.#settings;
+    await mkdir(directory, { recursive: true, mode: 0o700 });
+    const files = (await readdir(directory)).flatMap((name) => {
+      const match = name.startsWith(prefix) ? NAME_SUFFIX.exec(name.slice(prefix.length)) : null;
+      if (match === null) return [];
+      const [year = 0, month = 1, day, hour, minute, second, index = 0] = match.slice(1).map(Number);
+      return [{ name, savedMs: Date.UTC(year, month - 1, day, hour, minute, second), index }];
+    });
+    return files.sort((a, b) => b.index - a.index || b.savedMs - a.savedMs);
+  }
+}
+
+async function sync(path: string): Promise<void> {
+  const handle = await open(path);
+  await handle.sync().finally(() => handle.close());
+}

@@ -1,0 +1,51 @@
+import { isSecretNeeded } from "@steppe/access";
+import { yieldToEventLoop } from "@steppe/shared";
+import { type MetaRow, rowHeapBytes, snapshotRows } from "@steppe/state";
+import type { EncryptedVariable, RootKey } from "@steppe/structs";
+
+/** What a restore must know about a snapshot before it loads the rows. */
+export interface SnapshotSummary {
+  /** The estimated heap of its state. */
+  readonly heapBytes: number;
+  /** The highest index in any row. */
+  readonly highestIndex: number;
+  readonly meta: ReadonlyMap<string, MetaRow>;
+  readonly rootKeys: readonly RootKey[];
+  /** The number of variables, by the ID of the root key that encrypts them. */
+  readonly variableCounts: ReadonlyMap<string, number>;
+}
+
+/** Reads a snapshot's state without holding it in memory. Rejects with `snapshotInvalid`. */
+export async function summarize(state: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<SnapshotSummary> {
+  let [heapBytes, highestIndex] = [0, 0];
+  const meta = new Map<string, MetaRow>();
+  const rootKeys: RootKey[] = [];
+  const variableCounts = new Map<string, number>();
+  for await (const batch of snapshotRows(state)) {
+    for (const { table, row } of batch) {
+      heapBytes += rowHeapBytes(table, row);
+      for (const index of [row.CreateIndex, row.ModifyIndex])
+        if (Number.isSafeInteger(index)) highestIndex = Math.max(highestIndex, index ?? 0);
+      if (table === "meta") meta.set((row as MetaRow).Key, row as MetaRow);
+      else if (table === "rootKeys") rootKeys.push(row as RootKey);
+      else if (table === "variables") {
+        const { KeyID } = row as EncryptedVariable;
+        variableCounts.set(KeyID, (variableCounts.get(KeyID) ?? 0) + 1);
+      }
+    }
+    await yieldToEventLoop();
+  }
+  return { heapBytes, highestIndex, meta, rootKeys, variableCounts };
+}
+
+/** How many needed root keys stay sealed, and how many variables are therefore unreadable. */
+export interface Unreadable {
+  readonly keys: number;
+  readonly variables: number;
+}
+
+export function countUnreadable(summary: SnapshotSummary, opens: (key: RootKey) => boolean): Unreadable {
+  const variablesOf = (key: RootKey): number => summary.variableCounts.get(key.KeyID) ?? 0;
+  const sealed = summary.rootKeys.filter((key) => isSecretNeeded(key, variablesOf(key) > 0) && !opens(key));
+  return { keys: sealed.length, variables: sealed.reduce((sum, key) => sum + variablesOf(key), 0) };
+}

@@ -1,0 +1,66 @@
+import type { ReadView } from "./read-view.js";
+import type { AnyRow } from "./table-data.js";
+import { type TableName, tableNames, tables, type TableSpec } from "./tables.js";
+
+// Estimates of the heap that rows occupy in a 64-bit V8. Measuring it would need a full garbage collection, which
+// blocks the event loop for too long.
+
+const WORD_BYTES = 8;
+const OBJECT_BYTES = 24;
+const ARRAY_BYTES = 48;
+/** The header of a string, with its average padding. */
+const STRING_BYTES = 20;
+/** V8 keeps one copy of each parsed string up to this length. */
+const SHARED_STRING_LENGTH = 10;
+/** A number that is not a 32-bit integer. */
+const BOXED_NUMBER_BYTES = 16;
+/** A row's key and its slot in a table or in a secondary index. */
+const TREE_ENTRY_BYTES = 80;
+const TWO_BYTE_CHARACTER = /[\u0100-\uffff]/;
+
+const specOf = (table: TableName): TableSpec<AnyRow> => tables[table] as unknown as TableSpec<AnyRow>;
+
+/** The approximate heap of one row as it is stored, with its entries in the table's indexes. */
+export function rowHeapBytes(table: TableName, row: object): number {
+  let bytes = TREE_ENTRY_BYTES * (1 + Object.keys(specOf(table).indexes).length);
+  // Rows can be nested too deeply for recursion.
+  const pending: object[] = [row];
+  for (let next = pending.pop(); next !== undefined; next = pending.pop()) {
+    bytes += Array.isArray(next) ? ARRAY_BYTES : OBJECT_BYTES;
+    for (const value of Object.values(next) as unknown[]) {
+      bytes += WORD_BYTES;
+      if (typeof value === "string") bytes += stringBytes(value);
+      else if (typeof value === "number") bytes += value === (value | 0) ? 0 : BOXED_NUMBER_BYTES;
+      else if (typeof value === "object" && value !== null) pending.push(value);
+    }
+  }
+  return bytes;
+}
+
+function stringBytes(text: string): number {
+  if (text.length <= SHARED_STRING_LENGTH) return 0;
+  return STRING_BYTES + text.length * (TWO_BYTE_CHARACTER.test(text) ? 2 : 1);
+}
+
+/**
+ * The approximate heap of a state, in steps of bounded work. Of a table with more than `samplesMax` rows, only that
+ * many evenly spaced rows are measured. The parts of a restore do not count.
+ */
+export function* stateHeapBytes(view: ReadView, samplesMax = Infinity): Generator<void, number> {
+  let total = 0;
+  for (const table of tableNames) {
+    const count = view.count(table);
+    if (count === 0 || table === "restoreParts") continue;
+    const { persisted } = specOf(table);
+    const stride = Math.max(1, Math.ceil(count / samplesMax));
+    let [position, samples, bytes] = [0, 0, 0];
+    for (const row of view.scan(table) as Iterable<AnyRow>) {
+      if (position++ % stride !== 0) continue;
+      samples++;
+      bytes += rowHeapBytes(table, persisted ? (persisted(row) as object) : row);
+      yield;
+    }
+    total += (bytes * count) / samples;
+  }
+  return Math.round(total);
+}
