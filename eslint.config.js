@@ -9,7 +9,7 @@ const unlinted = readFileSync(new URL("test/unlinted.txt", import.meta.url), "ut
   .split("\n");
 
 const NO_LITERAL_SPREAD = {
-  selector: "SpreadElement > :matches(ObjectExpression, ArrayExpression)",
+  selector: ":matches(SpreadElement, JSXSpreadAttribute) > :matches(ObjectExpression, ArrayExpression)",
   message: "Write the items in place: spreading a literal turns off the compiler's check for unknown properties.",
 };
 /** Prettier does not wrap comments. */

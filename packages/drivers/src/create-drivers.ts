@@ -5,7 +5,7 @@ import type { Driver } from "./contract/driver.js";
 import { createDockerDriver } from "./docker/index.js";
 import type { DriverName } from "./driver-fields.js";
 import { MockDriver } from "./mock/mock-driver.js";
-import { whyNotOffered } from "./offer.js";
+import { whyUnavailable } from "./availability.js";
 import { ExecDriver } from "./process/exec-driver.js";
 import type { IsolationRules } from "./process/isolation.js";
 import { JavaDriver } from "./process/java-driver.js";
@@ -22,18 +22,18 @@ export function createDrivers(options: {
   logger: Logger;
 }): ReadonlyMap<string, Driver> {
   const { config, devMode, owner, clock, logger } = options;
-  const offer = (driver: DriverName, byDefault: boolean): { enabled: boolean; reason?: string } => {
-    const reason = whyNotOffered(config, driver);
+  const availability = (driver: DriverName, byDefault: boolean): { enabled: boolean; reason?: string } => {
+    const reason = whyUnavailable(config, driver);
     if (reason === undefined) return { enabled: driverEnabled(config, driver) ?? byDefault };
     logger.warn("a driver is not offered", { driver, reason });
     return { enabled: false, reason };
   };
   const drivers: Driver[] = [
-    new RawExecDriver({ ...offer("raw_exec", devMode), rules: rawExecRules(config), clock, logger }),
-    new ExecDriver({ ...offer("exec", true), rules: isolationRules(config, "exec"), clock, logger }),
-    new JavaDriver({ ...offer("java", true), rules: isolationRules(config, "java"), clock, logger }),
-    createDockerDriver({ ...offer("docker", true), config, owner, clock, logger }),
-    new MockDriver({ ...offer("mock_driver", true), clock, logger }),
+    new RawExecDriver({ ...availability("raw_exec", devMode), rules: rawExecRules(config), clock, logger }),
+    new ExecDriver({ ...availability("exec", true), rules: isolationRules(config, "exec"), clock, logger }),
+    new JavaDriver({ ...availability("java", true), rules: isolationRules(config, "java"), clock, logger }),
+    createDockerDriver({ ...availability("docker", true), config, owner, clock, logger }),
+    new MockDriver({ ...availability("mock_driver", true), clock, logger }),
   ];
   return new Map(drivers.map((driver) => [driver.name, driver]));
 }

@@ -13,6 +13,6 @@ export {
 } from "./contract/driver.js";
 export { createDrivers } from "./create-drivers.js";
 export { DRIVER_FIELDS } from "./driver-fields.js";
-export { describeDrivers } from "./offer.js";
+export { describeDrivers } from "./availability.js";
 export { killOrphans } from "./process/orphans.js";
 export { unreadDriverSettings } from "./unread-settings.js";

@@ -4,7 +4,7 @@ import type { DriverInfo } from "@steppe/structs";
 
 import type { DriverSettings } from "../src/config/driver-settings.js";
 import { createDrivers } from "../src/create-drivers.js";
-import { describeDrivers } from "../src/offer.js";
+import { describeDrivers } from "../src/availability.js";
 import { quietLogger } from "./fixtures.js";
 
 async function descriptions(config: DriverSettings, names: readonly string[]): Promise<string[]> {

@@ -12,6 +12,7 @@ import {
   typeName,
   type Value,
 } from "./values.js";
+import { lookUp } from "./look-up.js";
 
 /** A variable's type: its name, and the conversion of a value to it. */
 export interface TypeConstraint {
@@ -89,20 +90,20 @@ export function typeOfValue(value: Value): TypeConstraint {
 /** Reads `string`, `list(number)`, `object({ name = string, size = optional(number, 1) })` and the like. */
 export function parseType(expression: Expression, scope: Scope): TypeConstraint {
   if (expression.kind === "reference") {
-    const simple = SIMPLE[expression.name];
+    const simple = lookUp(SIMPLE, expression.name);
     if (simple !== undefined) return simple;
     // Older files omit the element type.
-    const open = COLLECTIONS[expression.name];
+    const open = lookUp(COLLECTIONS, expression.name);
     if (open !== undefined) return open(ANY_TYPE);
   }
   // Even older files quote the type.
   if (expression.kind === "literal" && typeof expression.value === "string") {
-    const simple = SIMPLE[expression.value];
+    const simple = lookUp(SIMPLE, expression.value);
     if (simple !== undefined) return simple;
   }
   if (expression.kind === "call") {
     const [argument] = expression.arguments;
-    const make = COLLECTIONS[expression.name];
+    const make = lookUp(COLLECTIONS, expression.name);
     if (make !== undefined && argument !== undefined) return make(parseType(argument, scope));
     if (expression.name === "object" && argument?.kind === "object") return objectType(argument, scope);
     if (expression.name === "tuple" && argument?.kind === "tuple") return tupleType(argument.items, scope);

@@ -86,7 +86,7 @@ export async function openLogStore(path: string, options: LogStoreOptions = {}):
  * - Readers see only what is on disk: memory changes after the synced batch is written.
  * - `#chunks` are the first indexes of the stored chunks, ascending. A chunk reaches up to its own end or to the next
  *   chunk, whichever comes first: an overwritten suffix is hidden, not rewritten.
- * - The chunks cover all of (`#point.index`, `lastIndex()`].
+ * - The chunks cover all of (`#compactionPoint.index`, `lastIndex()`].
  * - Writes run one after another. After a failed one nothing more is written.
  */
 export class LogStore implements Storage {
@@ -96,7 +96,7 @@ export class LogStore implements Storage {
   readonly #chunks: number[];
   #hardState: HardState;
   #configuration: LogConfiguration;
-  #point: CompactionPoint;
+  #compactionPoint: CompactionPoint;
   #pendingRestore: PendingRestore | undefined;
   #writes: Promise<void> = Promise.resolve();
   #reclaiming: Promise<void> = Promise.resolve();
@@ -113,7 +113,7 @@ export class LogStore implements Storage {
     this.#chunks = stored.chunks;
     this.#hardState = stored.hardState ?? emptyHardState;
     this.#configuration = stored.configuration ?? { index: 0, confState: emptyConfState, context: null };
-    this.#point = stored.point;
+    this.#compactionPoint = stored.point;
     this.#pendingRestore = stored.pendingRestore;
     this.#appendedBytes = stored.bytes;
   }
@@ -123,7 +123,7 @@ export class LogStore implements Storage {
   }
 
   firstIndex(): number {
-    return this.#point.index + 1;
+    return this.#compactionPoint.index + 1;
   }
 
   lastIndex(): number {
@@ -131,14 +131,14 @@ export class LogStore implements Storage {
   }
 
   term(index: number): number {
-    if (index < this.#point.index) throw new RaftError("compacted");
-    if (index === this.#point.index) return this.#point.term;
+    if (index < this.#compactionPoint.index) throw new RaftError("compacted");
+    if (index === this.#compactionPoint.index) return this.#compactionPoint.term;
     if (index > this.lastIndex()) throw new RaftError("unavailable");
     return (this.#tail.get(index) ?? this.#storedEntry(index)).term;
   }
 
   entries(lo: number, hi: number, maxSizeBytes: number): Entry[] {
-    if (lo <= this.#point.index) throw new RaftError("compacted");
+    if (lo <= this.#compactionPoint.index) throw new RaftError("compacted");
     if (hi > this.lastIndex() + 1) throw new RaftError("unavailable");
     const found: Entry[] = [];
     let sizeBytes = 0;
@@ -153,7 +153,7 @@ export class LogStore implements Storage {
 
   /** The compacted prefix as a snapshot without data: the driver streams the state machine itself. */
   snapshot(): Snapshot {
-    return { data: EMPTY, metadata: { ...this.#point, confState: this.#configuration.confState } };
+    return { data: EMPTY, metadata: { ...this.#compactionPoint, confState: this.#configuration.confState } };
   }
 
   /** The membership as last stored. */
@@ -201,7 +201,7 @@ export class LogStore implements Storage {
    */
   #thenReclaim(dropped: Promise<void>): Promise<void> {
     const reclaimed = dropped.then(() =>
-      this.#database.compactRange(entryKey(0), entryKey(this.#point.index)).catch((error: unknown) => {
+      this.#database.compactRange(entryKey(0), entryKey(this.#compactionPoint.index)).catch((error: unknown) => {
         throw this.#recordFailure(error);
       }),
     );
@@ -255,7 +255,7 @@ export class LogStore implements Storage {
   }
 
   #adoptSnapshot(snapshot: SnapshotMetadata): void {
-    this.#point = { index: snapshot.index, term: snapshot.term };
+    this.#compactionPoint = { index: snapshot.index, term: snapshot.term };
     this.#chunks.length = 0;
     this.#tail.reset(snapshot.index + 1);
     this.#readChunk = undefined;
@@ -281,17 +281,17 @@ export class LogStore implements Storage {
   }
 
   #previousTerm(first: number): number {
-    assert(first > this.#point.index, `entry ${first} is compacted already`);
+    assert(first > this.#compactionPoint.index, `entry ${first} is compacted already`);
     assert(first <= this.lastIndex() + 1, `entry ${first} would leave a hole behind ${this.lastIndex()}`);
     return this.term(first - 1);
   }
 
   async #compact(index: number): Promise<void> {
-    if (index <= this.#point.index) return;
+    if (index <= this.#compactionPoint.index) return;
     assert(index <= this.lastIndex(), `cannot compact to ${index}, behind the last entry ${this.lastIndex()}`);
     const point = { index, term: this.term(index) };
     const bytesBefore = this.bytesSinceCompaction;
-    const entriesBefore = this.lastIndex() - this.#point.index;
+    const entriesBefore = this.lastIndex() - this.#compactionPoint.index;
     const kept = this.#lastChunkAtOrBefore(index + 1);
     const batch = this.#database.batch();
     batch.put(metaKeys.point, encodeJSON(point));
@@ -300,9 +300,9 @@ export class LogStore implements Storage {
     await batch.write({ sync: true });
     this.#chunks.splice(0, kept);
     // An estimate: every entry counts as the average one.
-    const compactedShare = (index - this.#point.index) / entriesBefore;
+    const compactedShare = (index - this.#compactionPoint.index) / entriesBefore;
     this.#compactedBytes += Math.round(bytesBefore * compactedShare);
-    this.#point = point;
+    this.#compactionPoint = point;
     this.#tail.dropThrough(index);
   }
 

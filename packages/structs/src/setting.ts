@@ -3,6 +3,8 @@ import { must, parseDuration } from "@steppe/shared";
 
 /** The metadata of a setting, besides its type. */
 export interface SettingNotes {
+  /** Checks a value that the schema accepts. An invalid one causes a warning, and the default applies. */
+  readonly isValid?: (written: unknown) => boolean;
   /** The description on the reference page. */
   readonly about: string;
   /** The value if the setting is unset. */
@@ -124,7 +126,8 @@ const SIZE = /^\s*(\d+(?:\.\d+)?)\s*([KMGT]?)(i?)B?\s*$/i;
 
 /** A size such as `100GB` or `1GiB`. Its effective value is in bytes. An invalid size falls back to the default. */
 export function size<Default extends string>(byDefault: Default, about: string, notes: Notes = {}) {
-  return measured(Text, byDefault, { about, ...notes }, (written) => {
+  const isValid = (written: unknown): boolean => SIZE.test(String(written));
+  return measured(Text, byDefault, { about, ...notes, isValid }, (written) => {
     const [, digits, unit = "", binary] = SIZE.exec(written) ?? must(SIZE.exec(byDefault), "defaults are sizes");
     return Math.floor(Number(digits) * ((binary ? BINARY_UNITS : SIZE_UNITS)[unit.toUpperCase()] ?? 1));
   });

@@ -11,8 +11,11 @@ import { isMap, writtenSettings } from "./written-settings.js";
 export function configurationWarnings(file: ConfigurationFile): string[] {
   const byAdvice = new Map<string, string[]>();
   const add = (name: string, instead: string) => byAdvice.set(instead, [...(byAdvice.get(instead) ?? []), name]);
-  for (const { name, row, value } of writtenSettings(file))
+  for (const { name, row, value } of writtenSettings(file)) {
     if (row.instead !== undefined) for (const each of namesWithoutEffect(name, row, value)) add(each, row.instead);
+    else if (row.isValid?.(value) === false)
+      add(name, `write a value like its default, ${JSON.stringify(row.byDefault)}`);
+  }
   const { options } = SETTINGS.properties.client.settle(file.client);
   for (const [name, reason] of unreadDriverSettings({ options, plugin: pluginBlocks(file.plugin) })) add(name, reason);
   return [...byAdvice].map(

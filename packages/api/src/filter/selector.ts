@@ -58,7 +58,7 @@ export class Selector {
       const { schema } = binding.collection;
       return this.walk(binding.element, typeof binding.key === "number" ? itemSchema(schema) : valueSchema(schema));
     }
-    if (this.parts.length > 0) throw this.plainBinding(binding);
+    if (this.parts.length > 0) throw this.keyHasNoFields(binding);
     this.schema = undefined;
     return binding.key;
   }
@@ -123,7 +123,7 @@ export class Selector {
     return evaluationError(`error finding value in datum: /${shown} at part ${place}: ${problem}`);
   }
 
-  private plainBinding(binding: Binding): Error {
+  private keyHasNoFields(binding: Binding): Error {
     const type = typeof binding.key === "number" ? "int" : "string";
     return evaluationError(`/${this.node.parts[0]} references a ${type} so /${this.node.parts.join("/")} is invalid`);
   }

@@ -10,7 +10,7 @@ export const POLL_MS = 200;
 const HEARTBEAT_MS = 1_000;
 
 /** One item of a file or log stream. An item with neither data nor event is a heartbeat. */
-export interface Piece {
+export interface StreamItem {
   readonly data?: Buffer;
   /** The file, relative to the allocation's directory. */
   readonly file?: string;
@@ -42,7 +42,7 @@ export async function* followFile(options: {
   follow: boolean;
   clock: Clock;
   signal: AbortSignal;
-}): AsyncGenerator<Piece> {
+}): AsyncGenerator<StreamItem> {
   const { open, file, offset, origin, follow, clock, signal } = options;
   let position: number | undefined;
   while (!signal.aborted) {
@@ -75,7 +75,7 @@ export async function* followFile(options: {
 }
 
 /** Encodes the items as JSON frames with `Data` in base64 and no separators. `{}` is a heartbeat. */
-export async function* jsonFrames(pieces: AsyncIterable<Piece>, clock: Clock): AsyncGenerator<Buffer> {
+export async function* jsonFrames(pieces: AsyncIterable<StreamItem>, clock: Clock): AsyncGenerator<Buffer> {
   let lastMs = clock.monotonicMs();
   for await (const { data, file, offset, event } of pieces) {
     if (data === undefined && event === undefined) {
@@ -95,6 +95,6 @@ export async function* jsonFrames(pieces: AsyncIterable<Piece>, clock: Clock): A
 }
 
 /** Yields only the items' data. */
-export async function* plainBytes(pieces: AsyncIterable<Piece>): AsyncGenerator<Buffer> {
+export async function* plainBytes(pieces: AsyncIterable<StreamItem>): AsyncGenerator<Buffer> {
   for await (const { data } of pieces) if (data !== undefined) yield data;
 }

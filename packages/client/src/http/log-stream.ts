@@ -3,7 +3,7 @@ import { type FileHandle, lstat } from "node:fs/promises";
 import { type Clock, pause, SteppeError } from "@steppe/shared";
 
 import { logFile, logFileIndexes, type LogStream } from "../directory/log-files.js";
-import { type Piece, POLL_MS, readToEnd } from "./file-stream.js";
+import { type StreamItem, POLL_MS, readToEnd } from "./file-stream.js";
 
 export interface LogStreamOptions {
   /** The allocation's log directory. */
@@ -31,7 +31,7 @@ interface Cursor {
  * Streams a task's output across its rotated files. Every poll opens the files by name, because rotation moves the
  * content to a new file under the old name, and the task's open file to the next index.
  */
-export async function* followLogs(options: LogStreamOptions): AsyncGenerator<Piece> {
+export async function* followLogs(options: LogStreamOptions): AsyncGenerator<StreamItem> {
   const { directory, task, type, follow, ended, clock, signal } = options;
   let cursor: Cursor | undefined;
   while (!signal.aborted) {
@@ -47,7 +47,7 @@ export async function* followLogs(options: LogStreamOptions): AsyncGenerator<Pie
 }
 
 /** Yields everything from the cursor on, and advances the cursor. */
-async function* readFrom(options: LogStreamOptions, cursor: Cursor): AsyncGenerator<Piece> {
+async function* readFrom(options: LogStreamOptions, cursor: Cursor): AsyncGenerator<StreamItem> {
   const { directory, task, type, signal } = options;
   for (;;) {
     const indexes = await logFileIndexes(directory, task, type);

@@ -16,7 +16,7 @@ import { sumUsage, type TaskStatistics, usageOfTask, type UsageSampler } from ".
 import type { HostVolumes } from "../volumes/host-volumes.js";
 import { ConfinedFiles } from "./confined-files.js";
 import { serveExec } from "./exec-session.js";
-import { followFile, jsonFrames, type Piece, plainBytes } from "./file-stream.js";
+import { followFile, jsonFrames, type StreamItem, plainBytes } from "./file-stream.js";
 import { followLogs } from "./log-stream.js";
 import {
   boolOf,
@@ -190,7 +190,7 @@ export class NodeApi {
   }
 
   /** Streams a file or logs as JSON frames or, with `plain`, as raw bytes. */
-  #pieces(request: NodeRequest, make: (signal: AbortSignal) => AsyncIterable<Piece>): Result {
+  #pieces(request: NodeRequest, make: (signal: AbortSignal) => AsyncIterable<StreamItem>): Result {
     const signal = request.signal ?? new AbortController().signal;
     if (boolOf(request, "plain")) return streamResponse("text/plain", plainBytes(make(signal)), SANDBOX);
     return streamResponse("application/json", jsonFrames(make(signal), this.#options.clock));

@@ -4,6 +4,7 @@ import { hashSync, truncates } from "bcryptjs";
 
 import type { FunctionTable } from "../function.js";
 import { define } from "./parameters.js";
+import { lookUp } from "../look-up.js";
 
 const hash = (algorithm: string, encoding: "hex" | "base64"): FunctionTable[string] =>
   define({ text: "string" }, ({ text }) => createHash(algorithm).update(text).digest(encoding));
@@ -17,7 +18,7 @@ const NAMESPACES: Readonly<Record<string, string>> = {
 };
 
 function uuidV5(namespace: string, name: string): string {
-  const hex = (NAMESPACES[namespace] ?? namespace).replaceAll("-", "");
+  const hex = (lookUp(NAMESPACES, namespace) ?? namespace).replaceAll("-", "");
   if (!/^[0-9a-f]{32}$/i.test(hex)) throw new Error("the name space is dns, url, oid, x500 or a UUID");
   const bytes = createHash("sha1").update(Buffer.from(hex, "hex")).update(name).digest().subarray(0, 16);
   bytes[6] = ((bytes[6] ?? 0) & 0x0f) | 0x50;

@@ -9,13 +9,14 @@ import { attributeValue } from "./attribute-value.js";
 import { type BlockSpec, type Child, type Field, MAP_TYPES, type Values } from "./block.js";
 import { expandedBlocks, type ScopedBlock } from "./dynamic-blocks.js";
 import { emptyValues } from "./empty.js";
+import { lookUp } from "../look-up.js";
 
 /** Decodes a block according to its spec. */
 export function decodeBlock(spec: BlockSpec, { block, scope }: ScopedBlock): Values {
   const values = emptyValues(spec);
   readLabels(spec, block, values);
   for (const attribute of block.body.attributes.values()) {
-    const field = spec.attributes?.[attribute.name];
+    const field = lookUp(spec.attributes, attribute.name);
     if (field === undefined) unknownAttribute(spec, block, attribute);
     const value = evaluate(attribute.value, scope);
     // Null is the same as omitting the attribute.
@@ -23,7 +24,7 @@ export function decodeBlock(spec: BlockSpec, { block, scope }: ScopedBlock): Val
   }
   const seen = new Map<string, Block>();
   for (const scoped of expandedBlocks(block.body, scope)) {
-    const child = spec.blocks?.[scoped.block.type];
+    const child = lookUp(spec.blocks, scoped.block.type);
     if (child === undefined || child.cardinality === "one") rejectDuplicate(scoped.block, seen);
     if (child !== undefined) addChild(child, scoped, values);
     else readMapBlock(spec, block, scoped, values);
@@ -81,7 +82,7 @@ function addChild(child: Child, scoped: ScopedBlock, values: Values): void {
 
 /** Decodes a map attribute that is written as a block, such as `meta { a = "b" }` or `config { ... }`. */
 function readMapBlock(spec: BlockSpec, parent: Block, { block, scope }: ScopedBlock, values: Values): void {
-  const field = spec.attributes?.[block.type];
+  const field = lookUp(spec.attributes, block.type);
   if (field === undefined || !MAP_TYPES.has(field.type)) unknownBlock(spec, parent, block, field);
   if (values[field.name] !== field.initial)
     fail(block.headRange, `Duplicate ${block.type}`, `"${block.type}" is already set as an attribute.`);
@@ -120,7 +121,7 @@ function freeformBody(body: Body, scope: Scope): Values {
 }
 
 function unknownAttribute(spec: BlockSpec, block: Block, { name, nameRange }: Attribute): never {
-  if (spec.blocks?.[name] !== undefined)
+  if (lookUp(spec.blocks, name) !== undefined)
     fail(
       nameRange,
       "Unsupported argument",

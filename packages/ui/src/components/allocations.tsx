@@ -20,7 +20,11 @@ interface AllocationsProps {
 export function Allocations({ rows, of, empty, fill = false }: AllocationsProps) {
   return (
     <Table
-      {...{ label: "Allocations", rows, columns: of === "job" ? JOB_PAGE_COLUMNS : NODE_PAGE_COLUMNS, fill, empty }}
+      label="Allocations"
+      rows={rows}
+      columns={of === "job" ? JOB_PAGE_COLUMNS : NODE_PAGE_COLUMNS}
+      fill={fill}
+      empty={empty}
       keyOf={(row) => row.ID}
       to={(row) => paths.allocation(row.ID)}
     />

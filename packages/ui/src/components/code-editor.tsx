@@ -66,7 +66,7 @@ export function CodeEditor({ label, value, onChange, onSubmit, faults = [], comp
         onKeyDown={press}
       />
       {completion !== undefined && field.current !== null && (
-        <CompletionList {...{ completion, chosen, accept }} field={field.current} />
+        <CompletionList completion={completion} chosen={chosen} accept={accept} field={field.current} />
       )}
     </div>
   );

@@ -19,7 +19,11 @@ interface EvaluationsProps {
 export function Evaluations({ rows, of, empty }: EvaluationsProps) {
   return (
     <Table
-      {...{ label: "Evaluations", rows, columns: of === "job" ? JOB_PAGE_COLUMNS : CLUSTER_COLUMNS, fill: true, empty }}
+      label="Evaluations"
+      rows={rows}
+      columns={of === "job" ? JOB_PAGE_COLUMNS : CLUSTER_COLUMNS}
+      fill
+      empty={empty}
       keyOf={(row) => row.ID}
       to={(row) => paths.evaluation(row.ID)}
     />

@@ -15,7 +15,10 @@ export function NamedValues({ values, onChange, shown }: NamedValuesProps) {
         {values.map(([name, value], at) => (
           <ItemFields
             key={at}
-            {...{ at, name, value, shown }}
+            at={at}
+            name={name}
+            value={value}
+            shown={shown}
             onChange={(item) => onChange(values.map((before, position) => (position === at ? item : before)))}
             onRemove={() => onChange(values.filter((_, position) => position !== at))}
           />

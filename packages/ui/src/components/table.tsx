@@ -107,7 +107,13 @@ export function Table<Row>(props: TableProps<Row>) {
       <div class="thead" role="rowgroup">
         <div class="tr" role="row" style={{ gridTemplateColumns: trackOf(columns) }} aria-rowindex={1}>
           {columns.map((column) => (
-            <HeadCell key={column.title} {...{ column, order, setOrder }} index={props.columns.indexOf(column)} />
+            <HeadCell
+              key={column.title}
+              column={column}
+              order={order}
+              setOrder={setOrder}
+              index={props.columns.indexOf(column)}
+            />
           ))}
         </div>
       </div>
@@ -115,7 +121,10 @@ export function Table<Row>(props: TableProps<Row>) {
         {sorted.slice(first, first + count).map((row, offset) => (
           <TableRow
             key={keyOf(row)}
-            {...{ row, columns, open: opens, at: first + offset }}
+            row={row}
+            columns={columns}
+            open={opens}
+            at={first + offset}
             select={selection && (() => toggle(selection, keyOf(row)))}
           />
         ))}

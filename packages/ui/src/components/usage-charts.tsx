@@ -55,11 +55,17 @@ export function UsageCharts({ source, cpuMaxMHz, memoryMaxBytes, actions, note }
     >
       <div class="inside columns">
         <Chart
-          {...{ title: "CPU", max: cpuMaxMHz, format: megahertz, color: "--busy" }}
+          title="CPU"
+          max={cpuMaxMHz}
+          format={megahertz}
+          color="--busy"
           values={valuesOf(({ cpuMHz }) => cpuMHz)}
         />
         <Chart
-          {...{ title: "Memory", max: memoryMaxBytes, format: bytes, color: "--accent" }}
+          title="Memory"
+          max={memoryMaxBytes}
+          format={bytes}
+          color="--accent"
           values={valuesOf(({ memoryBytes }) => memoryBytes)}
         />
       </div>
@@ -116,7 +122,7 @@ function Chart({ title, values, max, format, color }: ChartProps) {
         </span>
       </figcaption>
       <div class="chart" ref={box} aria-hidden="true" />
-      <Numbers {...{ title, values: known, format }} />
+      <Numbers title={title} values={known} format={format} />
     </figure>
   );
 }

@@ -77,7 +77,8 @@ export function JobEditor({ name }: { name?: string }) {
       {initial === undefined && failure === undefined && <Loading />}
       {initial !== undefined && (
         <Editor
-          {...{ initial, edited: job }}
+          initial={initial}
+          edited={job}
           draft={new JobDraft(name ?? "")}
           namespace={job?.namespace ?? (namespace === "*" ? "default" : namespace)}
         />
@@ -133,7 +134,8 @@ function Editor({ initial, draft, namespace, edited }: EditorProps) {
   return (
     <div class="editor-page">
       <CodeEditor
-        {...{ faults, complete }}
+        faults={faults}
+        complete={complete}
         label="Job definition, HCL or JSON"
         value={text.source}
         onChange={(source) => change({ source })}

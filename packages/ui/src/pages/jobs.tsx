@@ -125,7 +125,10 @@ function JobList({ rows }: { rows: readonly JobRow[] }) {
       </Filters>
       {selected.length > 0 && <SelectedJobs rows={selected} onClear={() => setKeys(NONE)} />}
       <Table
-        {...{ label: "Jobs", rows: shown, columns: several ? COLUMNS : SINGLE_NAMESPACE_COLUMNS, keyOf }}
+        label="Jobs"
+        rows={shown}
+        columns={several ? COLUMNS : SINGLE_NAMESPACE_COLUMNS}
+        keyOf={keyOf}
         selection={can("deregisterJob") || can("registerJob") ? selection : undefined}
         to={(row) => paths.job(row.ID, row.Namespace)}
         fill
@@ -159,7 +162,10 @@ function Choices({ label, name, current, options }: ChoicesProps) {
 export function JobTable({ rows, empty }: { rows: readonly JobRow[]; empty: ComponentChildren }) {
   return (
     <Table
-      {...{ label: "Jobs", rows, empty, columns: SINGLE_NAMESPACE_COLUMNS }}
+      label="Jobs"
+      rows={rows}
+      empty={empty}
+      columns={SINGLE_NAMESPACE_COLUMNS}
       keyOf={(row) => row.ID}
       to={(row) => paths.job(row.ID, row.Namespace)}
     />

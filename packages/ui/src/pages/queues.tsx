@@ -72,7 +72,9 @@ export function Queues() {
               <Filters of="the queues" by="engine or namespace" text={text} onText={setText} />
               <Table
                 rows={rows.filter((row) => matchesQuery(text, row.engineName, row.engineID, row.namespace))}
-                {...{ label: "Queues", columns: COLUMNS, fill: true }}
+                label="Queues"
+                columns={COLUMNS}
+                fill
                 keyOf={(row) => row.engineID}
                 to={(row) => paths.queue(row.engineID)}
                 empty={<Empty title="No queue matches" />}
@@ -204,7 +206,11 @@ function WorkOf({ queue }: { queue: QueueRow }) {
           <>
             {result.length < total && <p class="muted">{`The oldest ${number(result.length)} of ${number(total)}`}</p>}
             <Table
-              {...{ label: "Work", rows: result, columns: WORK_COLUMNS, fill: true, onOpen: setChosen }}
+              label="Work"
+              rows={result}
+              columns={WORK_COLUMNS}
+              fill
+              onOpen={setChosen}
               keyOf={(item) => item.workItem.internalTaskID}
               empty={<Empty title="No work has this status" />}
             />

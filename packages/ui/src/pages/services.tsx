@@ -42,7 +42,10 @@ export function Services() {
             <>
               <Filters of="the services" by="name or tag" text={text} onText={setText} />
               <Table
-                {...{ label: "Services", rows: shown, columns: COLUMNS, fill: true }}
+                label="Services"
+                rows={shown}
+                columns={COLUMNS}
+                fill
                 keyOf={(row) => `${row.namespace} ${row.name}`}
                 to={(row) => paths.service(row.name, row.namespace)}
                 empty={<Empty title="No service matches" />}
@@ -109,7 +112,10 @@ export function Service({ name: segment }: { name: string }) {
       <WhenLoaded live={instances}>
         {(rows) => (
           <Table
-            {...{ label: "Instances", rows, columns: INSTANCE_COLUMNS, fill: true }}
+            label="Instances"
+            rows={rows}
+            columns={INSTANCE_COLUMNS}
+            fill
             keyOf={(row) => row.ID}
             empty={<Empty title="This service has no instances now" />}
           />

@@ -48,7 +48,10 @@ export function Variables() {
             <>
               <Filters of="the variables" by="path" text={text} onText={setText} />
               <Table
-                {...{ label: "Variables", rows: shown, columns: COLUMNS, fill: true }}
+                label="Variables"
+                rows={shown}
+                columns={COLUMNS}
+                fill
                 keyOf={(row) => `${row.Namespace} ${row.Path}`}
                 to={(row) => paths.variable(row.Path, row.Namespace)}
                 empty={<Empty title="No variable matches" />}

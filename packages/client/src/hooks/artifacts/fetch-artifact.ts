@@ -23,7 +23,7 @@ interface Fetched {
   readonly isDirectory: boolean;
   readonly name: string;
   /** It was neither extracted from a tar or zip archive nor selected with `//`. */
-  readonly isPlain: boolean;
+  readonly isWholeDownload: boolean;
 }
 
 /**
@@ -44,7 +44,7 @@ export async function fetchArtifact(
   const workDirectory = await mkdtemp(path.join(taskDirectory, ".artifact-"));
   try {
     const source = readSource(artifact);
-    const fetched = await selectPart(source, await fetchWhole(source, artifact, settings, workDirectory));
+    const fetched = await selectPart(source, await fetchSource(source, artifact, settings, workDirectory));
     // Only the downloaded files change their owner, not those already in the destination.
     if (artifact.Chown && owner) await chownTree(owner, fetched.path);
     await install(fetched, target, artifact.GetterMode);
@@ -60,7 +60,7 @@ export async function fetchArtifact(
   }
 }
 
-async function fetchWhole(
+async function fetchSource(
   source: Source,
   artifact: Artifact,
   settings: ArtifactSettings,
@@ -68,7 +68,7 @@ async function fetchWhole(
 ): Promise<Fetched> {
   const { getter, name, address } = source;
   const file = path.join(workDirectory, "fetched");
-  const directory = { path: file, isDirectory: true, name, isPlain: true };
+  const directory = { path: file, isDirectory: true, name, isWholeDownload: true };
   if (getter === "git" || getter === "hg") {
     const isLocal = !/^(https?|ssh|git):\/\//i.test(address);
     if (isLocal) await assertAllowed(address, settings);
@@ -108,15 +108,15 @@ async function expectedSum({ checksum = "", address }: Source, options: Download
 async function unpacked(source: Source, file: string, mode: string, settings: ArtifactSettings): Promise<Fetched> {
   const { name, archive } = source;
   const kind = archiveKind(name, archive);
-  if (!kind) return { path: file, isDirectory: false, name, isPlain: true };
+  if (!kind) return { path: file, isDirectory: false, name, isWholeDownload: true };
   const target = `${file}.unpacked`;
   if (kind.content === "file" && kind.compression) {
     await decompress(file, kind.compression, target, settings.unpackedBytesMax);
-    return { path: target, isDirectory: false, name: name.replace(/\.(gz|bz2|xz|zst)$/, ""), isPlain: true };
+    return { path: target, isDirectory: false, name: name.replace(/\.(gz|bz2|xz|zst)$/, ""), isWholeDownload: true };
   }
   await mkdir(target);
   await unpack(file, kind, target, { bytesMax: settings.unpackedBytesMax, filesMax: settings.unpackedFilesMax });
-  const all = { path: target, isDirectory: true, name, isPlain: false };
+  const all = { path: target, isDirectory: true, name, isWholeDownload: false };
   if (mode !== "file" || source.subdirectory !== "") return all;
   const [only, ...others] = await readdir(target);
   if (only === undefined || others.length > 0 || !(await lstat(path.join(target, only))).isFile())
@@ -144,11 +144,16 @@ async function selectPart({ subdirectory }: Source, whole: Fetched): Promise<Fet
   if (only === undefined) throw new Error(`there is no ${subdirectory} in it`);
   if (others.length > 0) throw new Error(`${subdirectory} is more than one thing in it`);
   await assertRealPathInside(whole.path, only);
-  return { path: only, isDirectory: (await lstat(only)).isDirectory(), name: path.basename(only), isPlain: false };
+  return {
+    path: only,
+    isDirectory: (await lstat(only)).isDirectory(),
+    name: path.basename(only),
+    isWholeDownload: false,
+  };
 }
 
 async function install(
-  { path: from, isDirectory, name, isPlain }: Fetched,
+  { path: from, isDirectory, name, isWholeDownload }: Fetched,
   target: string,
   mode: string,
 ): Promise<void> {
@@ -157,7 +162,7 @@ async function install(
     return await moveInto(from, target);
   }
   const file = mode === "file" ? target : path.join(target, name);
-  if (isPlain && (await lstat(from)).isFile()) await chmod(from, 0o755);
+  if (isWholeDownload && (await lstat(from)).isFile()) await chmod(from, 0o755);
   await mkdir(path.dirname(file), { recursive: true });
   await rename(from, file);
 }

@@ -47,7 +47,10 @@ function List({ rows }: { rows: readonly PolicyRow[] }) {
     <>
       <Filters of="the policies" by="name, description" text={text} onText={setText} />
       <Table
-        {...{ label: "Policies", rows: shown, columns: COLUMNS, fill: true }}
+        label="Policies"
+        rows={shown}
+        columns={COLUMNS}
+        fill
         keyOf={(row) => row.Name}
         to={(row) => paths.policy(row.Name)}
         empty={<Empty title="No policy matches" />}

@@ -99,7 +99,7 @@ function Limit({ region, most, taken }: LimitProps) {
       <h3>In {region}</h3>
       {limited.length === 0 && <p class="muted">Neither processor nor memory is limited.</p>}
       {limited.map(([key, label, format]) => (
-        <Meter key={key} {...{ label, format }} used={taken?.[key] ?? 0} total={Math.max(0, most?.[key] ?? 0)} />
+        <Meter key={key} label={label} format={format} used={taken?.[key] ?? 0} total={Math.max(0, most?.[key] ?? 0)} />
       ))}
       {(most?.Devices ?? []).map(({ Name: name, Count: count }) => (
         <p key={name}>

@@ -35,7 +35,10 @@ export function Roles() {
       <WhenAclEnabled live={roles}>
         {(rows) => (
           <Table
-            {...{ label: "Roles", rows, columns, fill: true }}
+            label="Roles"
+            rows={rows}
+            columns={columns}
+            fill
             keyOf={(row) => row.ID}
             empty={
               <Empty title="There are no roles yet">

@@ -83,7 +83,7 @@ export function TokenDialog({ token, onClose }: TokenDialogProps) {
           </label>
         </>
       )}
-      {client && <Grants {...{ policies, setPolicies, roles, setRoles }} />}
+      {client && <Grants policies={policies} setPolicies={setPolicies} roles={roles} setRoles={setRoles} />}
     </ActionDialog>
   );
 }

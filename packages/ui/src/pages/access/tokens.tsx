@@ -65,7 +65,10 @@ function List({ rows }: { rows: readonly TokenRow[] }) {
     <>
       <Filters of="the tokens" by="name, accessor, policy" text={text} onText={setText} />
       <Table
-        {...{ label: "Tokens", rows: shown, columns, fill: true }}
+        label="Tokens"
+        rows={shown}
+        columns={columns}
+        fill
         keyOf={(row) => row.AccessorID}
         empty={<Empty title="No token matches" />}
       />

@@ -26,7 +26,7 @@ export function Logs({ allocation }: { allocation: Allocation }) {
       read={readSources(sources)}
       showsSource={false}
     >
-      <TaskChoice {...{ tasks, task }} onChange={setTask} />
+      <TaskChoice tasks={tasks} task={task} onChange={setTask} />
       <OutputChoice output={output} onChange={setOutput} />
       {sources.map(({ type }) => (
         <Download

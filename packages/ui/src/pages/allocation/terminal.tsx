@@ -38,7 +38,7 @@ export function TerminalTab({ allocation }: { allocation: Allocation }) {
           setSession({ run: (session?.run ?? 0) + 1, task, command: words(command), action });
         }}
       >
-        <TaskChoice {...{ tasks, task }} onChange={setTask} />
+        <TaskChoice tasks={tasks} task={task} onChange={setTask} />
         {actions.length > 0 && (
           <select aria-label="Action" value={action} onChange={(event) => setAction(event.currentTarget.value)}>
             <option value="">A command:</option>
@@ -67,7 +67,7 @@ export function TerminalTab({ allocation }: { allocation: Allocation }) {
           <p>The command has the task's rights and environment, and stops when you leave this page.</p>
         </Empty>
       ) : (
-        <Screen key={session.run} {...{ allocation, ...session }} onEnd={setEnded} />
+        <Screen key={session.run} allocation={allocation} {...session} onEnd={setEnded} />
       )}
     </>
   );

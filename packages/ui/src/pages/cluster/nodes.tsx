@@ -44,7 +44,10 @@ function NodeList({ rows }: { rows: readonly NodeRow[] }) {
     <>
       <Filters of="the nodes" by="name, datacenter, class, status" text={text} onText={(next) => setQuery("q", next)} />
       <Table
-        {...{ label: "Nodes", rows: shown, columns: COLUMNS, fill: true }}
+        label="Nodes"
+        rows={shown}
+        columns={COLUMNS}
+        fill
         keyOf={(row) => row.ID}
         to={(row) => paths.node(row.ID)}
         empty={<Empty title="No node matches">Remove a filter to see more.</Empty>}

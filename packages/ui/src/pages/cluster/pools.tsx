@@ -50,7 +50,9 @@ export function NodePools() {
       <WhenLoaded live={pools}>
         {(all) => (
           <Table
-            {...{ label: "Node pools", rows: rows(all), columns }}
+            label="Node pools"
+            rows={rows(all)}
+            columns={columns}
             keyOf={(row) => row.Name}
             empty={<Empty title="This token cannot see any pool" />}
           />

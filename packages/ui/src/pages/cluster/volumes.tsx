@@ -38,7 +38,9 @@ export function Volumes() {
                 rows={rows.filter((row) =>
                   matchesQuery(text, row.Name, row.ID, row.PluginID, row.State, row.Namespace, row.NodePool),
                 )}
-                {...{ label: "Volumes", columns: COLUMNS, fill: true }}
+                label="Volumes"
+                columns={COLUMNS}
+                fill
                 keyOf={(row) => row.ID}
                 empty={<Empty title="No volume matches" />}
               />

@@ -49,7 +49,12 @@ function Details({ evaluation }: { evaluation: Evaluation }) {
         <Card title="Why it was not placed">
           <div class="inside stack">
             {failed.map(([group, metric]) => (
-              <PlacementFailure key={group} {...{ group, metric }} queued={evaluation.QueuedAllocations?.[group]} />
+              <PlacementFailure
+                key={group}
+                group={group}
+                metric={metric}
+                queued={evaluation.QueuedAllocations?.[group]}
+              />
             ))}
             <WhatNext evaluation={evaluation} />
           </div>

@@ -65,7 +65,7 @@ export function Job({ name: segment, tab }: { name: string; tab: string }) {
                 paths.job(id, namespace, tabName),
               ])}
             />
-            <Tab {...{ tab, name, job: value, summary, health }} />
+            <Tab tab={tab} name={name} job={value} summary={summary} health={health} />
           </>
         )}
       </WhenLoaded>
@@ -88,7 +88,7 @@ function Tab({ tab, name, job, summary, health }: TabProps) {
   if (tab === "versions") return <Versions name={name} job={job} />;
   if (tab === "evaluations") return <JobEvaluations name={name} />;
   if (tab === "definition") return <Definition name={name} job={job} />;
-  return <Overview {...{ name, job, summary, health }} />;
+  return <Overview name={name} job={job} summary={summary} health={health} />;
 }
 
 function Aside({ job, health }: Pick<TabProps, "job" | "health">) {

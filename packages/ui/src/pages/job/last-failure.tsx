@@ -44,11 +44,11 @@ export function LastFailure({ job, health }: { job: Job; health: JobHealth }) {
 
 function OutOfMemory({ job, task }: { job: Job; task: string }) {
   const found = (job.TaskGroups ?? []).flatMap((group) => group.Tasks ?? []).find(({ Name }) => Name === task);
-  const { MemoryMB: memory = 0, MemoryMaxMB: most = 0 } = found?.Resources ?? {};
+  const { MemoryMB: memory = 0, MemoryMaxMB: memoryMax = 0 } = found?.Resources ?? {};
   return (
     <p>
-      The task may have {megabytes(Math.max(memory, most))}, and the kernel ended it when it took more. Give it more by{" "}
-      <code>memory</code> or <code>memory_max</code> in its resources, or have the program take less.
+      The task may have {megabytes(Math.max(memory, memoryMax))}, and the kernel ended it when it took more. Give it
+      more by <code>memory</code> or <code>memory_max</code> in its resources, or have the program take less.
     </p>
   );
 }

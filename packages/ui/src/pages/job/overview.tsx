@@ -50,7 +50,7 @@ export function Overview({ name, job, summary, health }: OverviewProps) {
           <div class="inside">
             <StatusBar wide counts={summary === undefined ? {} : countsOf(job, summary, health)} />
           </div>
-          <Groups {...{ name, job, summary, health }} />
+          <Groups name={name} job={job} summary={summary} health={health} />
         </Card>
       )}
       {newest !== undefined && <TaskActions job={job} rows={newest} />}

@@ -62,9 +62,9 @@ export function Versions({ name, job }: { name: JobName; job: Job }) {
               onTag={() => setTagged(version)}
             />
           ))}
-          {tagged !== undefined && <TagDialog {...{ name, version: tagged }} onClose={closeTag} />}
+          {tagged !== undefined && <TagDialog name={name} version={tagged} onClose={closeTag} />}
           {target !== undefined && (
-            <RevertDialog {...{ name, target, current: job.Version }} onClose={() => setTarget(undefined)} />
+            <RevertDialog name={name} target={target} current={job.Version} onClose={() => setTarget(undefined)} />
           )}
         </div>
       )}

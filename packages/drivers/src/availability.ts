@@ -9,7 +9,7 @@ import { DRIVER_FIELDS, type DriverName } from "./driver-fields.js";
  * Why the node's configuration disables a driver, or undefined. A `plugin` block with an unsupported field disables it,
  * because that field may be a restriction that the operator relies on.
  */
-export function whyNotOffered({ options = {}, plugin }: DriverSettings, driver: DriverName): string | undefined {
+export function whyUnavailable({ options = {}, plugin }: DriverSettings, driver: DriverName): string | undefined {
   const listed = (key: string): boolean | undefined => options[key]?.split(",").some((name) => name.trim() === driver);
   if (listed("driver.allowlist") === false) return "it is not in driver.allowlist";
   if (listed("driver.denylist")) return "it is in driver.denylist";
