@@ -104,13 +104,13 @@ export class AclReplication implements LeaderLoop {
     wait: string,
     signal: AbortSignal,
   ): Promise<{ data: ReplicationResponse; index: number }> {
-    const { send: ask, token, authoritativeRegion: region } = this.#options;
+    const { send, token, authoritativeRegion: region } = this.#options;
     const url = `/v1/acl/replication/${name}?index=${index}&wait=${wait}&after=${index}`;
     const headers: Record<string, string> = token === "" ? {} : { "x-nomad-token": token };
     // A signal for this request alone, so that its listeners are garbage-collected with it.
     const timeout = AbortSignal.timeout(RESPONSE_TIMEOUT_MS);
     const options = { signal: AbortSignal.any([signal, timeout]) };
-    const response = await ask(makeRequest({ url, headers }, options), region).catch((error: unknown) => {
+    const response = await send(makeRequest({ url, headers }, options), region).catch((error: unknown) => {
       throw timeout.aborted ? errors.replicationSilent({ region, seconds: RESPONSE_TIMEOUT_MS / 1000 }, error) : error;
     });
     const text = await bodyText(response, RESPONSE_BYTES_MAX);

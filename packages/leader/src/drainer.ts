@@ -85,7 +85,7 @@ export class Drainer implements LeaderLoop {
       }
       if (moves.size > 0) await moveAllocations(this.#context, [...moves.values()], EvalTrigger.nodeDrain);
     } catch (error) {
-      this.#context.logger.warn("drain did not go on", { error: String(error) });
+      this.#context.logger.warn("cannot advance a drain, will retry", { error: String(error) });
     } finally {
       this.#busy = false;
     }

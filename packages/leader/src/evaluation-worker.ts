@@ -155,7 +155,7 @@ export class EvaluationWorker implements LeaderLoop {
     try {
       await this.#context.propose("evalUpsert", { evaluations });
     } catch (error) {
-      this.#context.logger.warn("evaluation's end was not recorded", { evalID: evaluation.ID, error: String(error) });
+      this.#context.logger.warn("cannot mark an evaluation as failed", { evalID: evaluation.ID, error: String(error) });
     }
     if (generation === this.#generation) this.#finish(evaluation);
   }

@@ -123,7 +123,7 @@ export class LeaderLoops implements LeaderLoop {
   /** Follows `PauseEvalBroker`, which an operator sets in order to delete evaluations. */
   #pause(paused: boolean): void {
     if (paused === this.broker.paused) return;
-    this.#context.logger.warn(paused ? "The evaluation broker is paused" : "The evaluation broker goes on");
+    this.#context.logger.warn(paused ? "The evaluation broker is paused" : "The evaluation broker has resumed");
     this.broker.setPaused(paused);
     if (paused) return;
     for (const evaluation of this.#context.state.scan("evaluations")) this.#enqueue(evaluation);

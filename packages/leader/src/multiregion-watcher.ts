@@ -79,7 +79,7 @@ export class MultiregionWatcher implements LeaderLoop {
       );
       for (const deployment of waiting) if (this.#timer) await this.#advance(deployment);
     } catch (error) {
-      this.#context.logger.warn("multiregion deployment was not moved on", { error: errorMessage(error) });
+      this.#context.logger.warn("cannot advance a multiregion deployment", { error: errorMessage(error) });
     } finally {
       this.#polling = false;
     }

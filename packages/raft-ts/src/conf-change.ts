@@ -70,7 +70,7 @@ export function confChangeEntryType(change: ConfChange): EntryKind {
 }
 
 // The encoding: V1 is [type, node id, context...]; V2 is [transition, count, (type, node id)..., context...], with node
-// ids as 8 bytes, big-endian. The change that leaves a joint configuration is encoded as zero bytes, so that no limit
+// ids as 8 bytes, big-endian. The change that leaves a joint configuration is encoded as empty data, so that no limit
 // on the size of proposals can ever refuse it and strand the cluster in the joint configuration.
 
 const SINGLE_BYTES = 9;

@@ -32,7 +32,7 @@ export function releasePostponedReads(raft: Raft): void {
 export function acknowledgeRead(raft: Raft, from: number, context: string): void {
   const acks = raft.reads.acknowledge(from, context);
   if (acks === undefined || jointVoteResult(raft.tracker.config.voters, acks) !== VoteResult.won) return;
-  for (const read of raft.reads.release(context)) answerRead(raft, read.request, read.index);
+  for (const read of raft.reads.release(context)) respondToRead(raft, read.request, read.index);
 }
 
 export function committedInOwnTerm(raft: Raft): boolean {
@@ -45,14 +45,14 @@ function startRead(raft: Raft, request: Message): void {
     raft.tracker.isSingletonOf(raft.id) ||
     (raft.config.readOnlyOption === ReadOnlyOption.leaseBased && confirmedByLease(raft, 0));
   if (confirmed) {
-    answerRead(raft, request, committed);
+    respondToRead(raft, request, committed);
     return;
   }
   raft.reads.add(request, committed, raft.id);
   broadcastHeartbeat(raft);
 }
 
-function answerRead(raft: Raft, request: Message, index: number): void {
+function respondToRead(raft: Raft, request: Message, index: number): void {
   if (request.from === NONE || request.from === raft.id) {
     raft.readStates.push({ index, context: request.context ?? "" });
     return;

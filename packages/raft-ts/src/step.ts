@@ -76,7 +76,7 @@ export function step(raft: Raft, message: Message): void {
 /** Handles a message whose term differs from ours. Returns false if it needs no further handling. */
 function settleTerm(raft: Raft, message: Message): boolean {
   if (message.term < raft.term) {
-    answerOldTerm(raft, message);
+    handleOldTerm(raft, message);
     return false;
   }
   const { type } = message;
@@ -102,7 +102,7 @@ function votesBarredFor(raft: Raft, message: Message): boolean {
   return isPromised(raft) && message.context !== campaignTransfer;
 }
 
-function answerOldTerm(raft: Raft, message: Message): void {
+function handleOldTerm(raft: Raft, message: Message): void {
   const { type } = message;
   const { checkQuorum: checks, preVote } = raft.config;
   if ((checks || preVote) && (type === MessageType.msgHeartbeat || type === MessageType.msgApp)) {

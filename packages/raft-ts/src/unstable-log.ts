@@ -117,7 +117,7 @@ export class UnstableLog {
       this.offsetInProgress = first;
     } else if (first < this.nextIndex) {
       this.buffer.length = this.head + first - this.offset;
-      // What is rewritten has to be stored again.
+      // Overwritten entries must be stored again.
       this.offsetInProgress = Math.min(this.offsetInProgress, first);
     }
     for (let i = 0; i < entries.length; i++) this.buffer.push(entries[i]!);

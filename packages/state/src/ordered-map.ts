@@ -24,8 +24,8 @@ function prefixEnd(prefix: string): string {
 
 /**
  * A map in key order whose `clone` is O(1): clones share nodes and copy a node only when one of them writes to it. A
- * clone that nobody writes to is therefore an immutable snapshot of the map at that moment. Do not write to a map while
- * walking it; walk a clone.
+ * clone that is never written to is therefore an immutable snapshot of the map at that moment. Do not write to a map
+ * while walking it; walk a clone.
  */
 export class OrderedMap<V> {
   private readonly tree: Tree<V>;

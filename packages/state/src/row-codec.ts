@@ -8,7 +8,7 @@ import { freeze, type FreezeMode } from "./transaction.js";
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** The row's JSON text, without what memory only refers to. */
+/** The JSON text of the row's persisted form. */
 export function rowText(live: TableSet, table: TableName, row: AnyRow): string {
   const { persisted } = live.tables[table].spec;
   return jsonText(persisted ? persisted(row) : row);
@@ -17,26 +17,23 @@ export function rowText(live: TableSet, table: TableName, row: AnyRow): string {
 export const encodeText = (text: string): Uint8Array => encoder.encode(text);
 export const decodeText = (bytes: Uint8Array): string => decoder.decode(bytes);
 
-/** What tables that are loaded stand for. */
+/** The indexes and adjustments for the loaded tables. */
 export interface LoadTarget {
   readonly appliedIndex: number;
   readonly tableIndexes: Readonly<Record<string, number>>;
   /** A table whose rows are left out. */
   readonly without?: TableName;
-  /** Looks at each row before it is frozen, while an allocation's job still is the reference that is stored. */
+  /** Can modify each row before it is frozen, while an allocation's `Job` is still the stored reference. */
   readonly amend?: (table: TableName, row: AnyRow) => void;
 }
 
-/**
- * Builds tables from rows that come in any order. Allocations find the rows of their jobs in `finish`, when all are
- * there, and nothing is frozen before.
- */
+/** Builds tables from rows in any order. `finish` links allocations to their jobs and freezes the rows. */
 export class TableLoader {
   private readonly tables = new TableSet();
 
   constructor(private readonly freezeMode: FreezeMode) {}
 
-  /** Adds a row by its JSON text. Throws SyntaxError if it is none. */
+  /** Adds a row. Throws SyntaxError if the text is not JSON. */
   add(table: TableName, text: string): void {
     this.addRow(table, JSON.parse(text) as AnyRow);
   }
@@ -45,11 +42,11 @@ export class TableLoader {
   addRow(table: TableName, row: AnyRow): void {
     const data = this.tables.tables[table];
     const key = data.spec.key(row);
-    // A snapshot that somebody has put together may have one twice: the last counts, in the indexes too.
+    // A hand-edited snapshot may contain a row twice. The last one wins, in the indexes too.
     data.replace(key, data.get(key), row);
   }
 
-  /** Connects, freezes and stamps, in steps of bounded work; the last step returns the tables. */
+  /** Links, freezes and stamps the rows in steps of bounded work, and returns the tables. */
   *finish({ appliedIndex, tableIndexes, without, amend }: LoadTarget): Generator<void, TableSet> {
     let steps = 0;
     if (without !== undefined) this.empty(without);
@@ -73,7 +70,9 @@ export class TableLoader {
   }
 }
 
-/** The row of one version of a job, wherever it is now. `createIndex` undefined takes the job that has the ID now. */
+/**
+ * Finds a job version in `jobs`, `jobVersions` or `allocJobs`. Without `createIndex`, uses the current job of that ID.
+ */
 export function jobOfVersion(
   read: Pick<TableSet, "get">,
   namespace: string,

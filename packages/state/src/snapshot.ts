@@ -13,7 +13,7 @@ const FORMAT_VERSION = 1;
 /**
  * A snapshot is a stream of lines in UTF-8, cut into chunks anywhere: a header
  * `{"format","version","appliedIndex","tableIndexes"}`, then per table with rows `#name` and one line of JSON per row,
- * and last `#end COUNT`, by which a stream that was cut short is known.
+ * and last `#end COUNT`, which detects truncation.
  */
 interface Header {
   format: "steppe-state";
@@ -23,13 +23,13 @@ interface Header {
 }
 
 /**
- * Encodes a picture of the tables. Each step does about one chunk of work (1 to 2 ms); let the event loop run between
- * steps.
+ * Encodes an immutable view of the tables. Each step does about one chunk of work (1 to 2 ms); let the event loop run
+ * between steps.
  */
-export function* encodeSnapshot(picture: TableSet): Generator<Uint8Array> {
+export function* encodeSnapshot(view: TableSet): Generator<Uint8Array> {
   let count = 0;
   let text = "";
-  for (const line of lines(picture, () => count++)) {
+  for (const line of lines(view, () => count++)) {
     text += line;
     if (text.length < SNAPSHOT_CHUNK_BYTES / 2) continue;
     yield* pieces(encodeText(text));
@@ -38,21 +38,21 @@ export function* encodeSnapshot(picture: TableSet): Generator<Uint8Array> {
   yield* pieces(encodeText(`${text}#end ${count}\n`));
 }
 
-function* lines(picture: TableSet, counted: () => void): Generator<string> {
+function* lines(view: TableSet, counted: () => void): Generator<string> {
   const header: Header = {
     format: "steppe-state",
     version: FORMAT_VERSION,
-    appliedIndex: picture.appliedIndex,
-    tableIndexes: picture.tableIndexes(),
+    appliedIndex: view.appliedIndex,
+    tableIndexes: view.tableIndexes(),
   };
   yield `${JSON.stringify(header)}\n`;
   for (const name of tableNames) {
     // An older server refuses a table that it does not know. A new table stays empty until all servers are upgraded.
-    if (picture.count(name) === 0) continue;
+    if (view.count(name) === 0) continue;
     yield `#${name}\n`;
-    for (const [, row] of picture.tables[name].rows.entries()) {
+    for (const [, row] of view.tables[name].rows.entries()) {
       counted();
-      yield `${rowText(picture, name, row)}\n`;
+      yield `${rowText(view, name, row)}\n`;
     }
   }
 }

@@ -2,8 +2,8 @@ import { mkdir, open, unlink, type FileHandle } from "node:fs/promises";
 import { join } from "node:path";
 
 /**
- * A file without a name: whatever becomes of the process, the kernel frees its blocks with the last handle. `name` need
- * only differ from those of files that are being made at the same time.
+ * Opens a temporary file and unlinks it, so that the kernel frees it with the last handle even after a crash. `name`
+ * must be unique only among concurrent calls.
  */
 export async function openScratchFile(directory: string, name: string): Promise<FileHandle> {
   await mkdir(directory, { recursive: true });
@@ -23,7 +23,7 @@ const READ_BYTES = 256 * 1024;
 /** The file's content from its beginning; the handle stays open. */
 export async function* readFileHandle(handle: FileHandle): AsyncGenerator<Buffer> {
   for (let position = 0; ;) {
-    // A buffer of its own for each piece: whoever gets it may keep it.
+    // Allocate a new buffer for each chunk, because the consumer may retain it.
     const { bytesRead, buffer } = await handle.read(Buffer.allocUnsafe(READ_BYTES), 0, READ_BYTES, position);
     if (bytesRead === 0) return;
     position += bytesRead;

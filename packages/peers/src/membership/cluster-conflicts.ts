@@ -22,7 +22,7 @@ interface Refusal {
   readonly lastMs: number;
 }
 
-/** The join addresses at which a server of another cluster answers. Pure data: time is passed in. */
+/** The join addresses that lead to a server of another cluster. Pure data: time is passed in. */
 export class ClusterConflicts {
   readonly #refusals = new Map<string, Refusal>();
 

@@ -415,7 +415,7 @@ export class Membership {
   /** A server's certificate names its region. A peer that claims to be in a different region is rejected. */
   #isImpostor(name: unknown, refuses: RejectsRegion): boolean {
     if (typeof name !== "string" || !refuses(regionOf(name))) return false;
-    this.#warnOnce(name, "is not let in: its certificate is not for a server of its region");
+    this.#warnOnce(name, "was rejected: its certificate is not for a server of its region");
     return true;
   }
 

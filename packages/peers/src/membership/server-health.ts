@@ -28,7 +28,7 @@ export interface ServerHealth {
 
 /** The inputs of the health check, supplied by `RaftDriver` and `Membership`. */
 export interface HealthSources {
-  readonly raft: Pick<RaftDriver, "configuration" | "status" | "silenceOf" | "leader" | "term">;
+  readonly raft: Pick<RaftDriver, "configuration" | "status" | "msSinceContact" | "leader" | "term">;
   readonly members: () => readonly Member[];
   readonly clock: Clock;
 }
@@ -69,7 +69,7 @@ export class ServersHealth {
       const leads = peer.id === leader;
       const progress = status?.progress.get(raftIdOf(peer.id));
       const lastIndex = leads ? (status?.lastIndex ?? 0) : (progress?.match ?? 0);
-      const lastContactMs = leads ? 0 : raft.silenceOf(peer.id);
+      const lastContactMs = leads ? 0 : raft.msSinceContact(peer.id);
       const healthy =
         leads ||
         (member?.status === "alive" &&

@@ -18,7 +18,7 @@ export interface ServerReconcilerOptions {
     | "isLeader"
     | "leader"
     | "removePeer"
-    | "silenceOf"
+    | "msSinceContact"
     | "status"
     | "term"
   >;

@@ -31,7 +31,7 @@ import { ReadyLoop } from "./ready-loop.js";
 import { recoverRestore, Snapshots } from "./snapshots.js";
 import { makeFlusher, makeNode, reconcile, restedTicks } from "./startup.js";
 import type { StateFlusher } from "./state-flusher.js";
-import { Succession } from "./succession.js";
+import { FastElection } from "./fast-election.js";
 import { Ticker } from "./ticker.js";
 
 /**
@@ -59,7 +59,7 @@ export class RaftDriver implements Raft {
   readonly #flusher: StateFlusher;
   readonly #ticker: Ticker;
   readonly #machine: MachineWatch;
-  readonly #succession: Succession;
+  readonly #fastElection: FastElection;
   readonly #leadership: Leadership;
   readonly #changes: MembershipChanges;
   readonly #loop: ReadyLoop;
@@ -105,7 +105,7 @@ export class RaftDriver implements Raft {
       leader: () => (this.#loop.stopped || !this.isLeader() ? undefined : this.#loop.node),
       wake: () => this.#loop.schedule(),
     });
-    this.#succession = new Succession({
+    this.#fastElection = new FastElection({
       self: this.#self,
       promiseTicks: this.#timing.leaseTicks,
       forgetLeader: () => this.#loop.withNode((node) => node.forgetLeader()),
@@ -124,12 +124,12 @@ export class RaftDriver implements Raft {
     await recoverRestore(log, stateMachine.appliedIndex);
     this.#members.replace(log.configuration);
     await reconcile(log, stateMachine);
-    const rested = restedTicks(this.#timing, this.#options);
-    const node = makeNode(this.#self, this.#timing, rested, this.#options);
+    const downtimeTicks = restedTicks(this.#timing, this.#options);
+    const node = makeNode(this.#self, this.#timing, downtimeTicks, this.#options);
     await transport.start({
       onMessage: (message) => this.#onMessage(message),
       onSnapshot: (from, header, chunks) => this.#snapshots.receive(this.#self, from, header, chunks),
-      onRequest: this.#outbox.beforeAnswers(this.#options.onRequest),
+      onRequest: this.#outbox.flushBeforeResponses(this.#options.onRequest),
       onUnreachable: (peer) => this.#loop.withNode((raft) => raft.reportUnreachable(peer)),
       onRefused: (peer) => this.#onRefused(peer),
     });
@@ -145,7 +145,7 @@ export class RaftDriver implements Raft {
     const voters = hasState
       ? log.configuration.confState.voters
       : (bootstrap ?? []).map((server) => raftIdOf(server.id));
-    this.#succession.atStart(voters, hasState, rested);
+    this.#fastElection.atStart(voters, hasState, downtimeTicks);
     this.#ticker.start();
     this.#flusher.start();
     this.#loop.schedule();
@@ -227,8 +227,8 @@ export class RaftDriver implements Raft {
   }
 
   /** Milliseconds since the last message from that server; undefined if there was none. */
-  silenceOf(id: string): number | undefined {
-    return this.#leadership.silenceOf(raftIdOf(id));
+  msSinceContact(id: string): number | undefined {
+    return this.#leadership.msSinceContact(raftIdOf(id));
   }
 
   /**
@@ -396,7 +396,7 @@ export class RaftDriver implements Raft {
     } catch (error) {
       return this.#fail(error);
     }
-    this.#succession.tick(this.leaderId());
+    this.#fastElection.tick(this.leaderId());
     this.#reads.expire(this.#options.clock.monotonicMs());
     this.#loop.schedule();
   }
@@ -404,7 +404,7 @@ export class RaftDriver implements Raft {
   #onMessage(message: Message): void {
     if (this.#provesLostEntries(message))
       return this.#fail(raftErrors.logLost({ last: this.#options.log.lastIndex(), acknowledged: message.commit }));
-    this.#leadership.heard(message);
+    this.#leadership.recordMessage(message);
     if (message.from !== this.#self) this.#loop.withNode((node) => node.step(message));
   }
 
@@ -418,7 +418,7 @@ export class RaftDriver implements Raft {
     if (peer !== this.leaderId() || this.isLeader()) return;
     this.#options.logger.info(`raft: the leader's process is gone (server ${peer})`);
     const { voters } = this.#members.configuration.confState;
-    this.#succession.begin(peer, voters, Math.floor((this.#leadership.silentMs ?? 0) / this.#timing.tickMs));
+    this.#fastElection.begin(peer, voters, Math.floor((this.#leadership.silentMs ?? 0) / this.#timing.tickMs));
   }
 
   #onSoftState(lead: number, state: RaftState): void {

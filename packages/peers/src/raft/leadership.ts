@@ -52,7 +52,7 @@ export class Leadership {
   }
 
   /** Records the arrival of a message. */
-  heard(message: Message): void {
+  recordMessage(message: Message): void {
     const { type, from, term } = message;
     const nowMs = this.#clock.monotonicMs();
     this.#contactMs.set(from, nowMs);
@@ -63,7 +63,7 @@ export class Leadership {
   }
 
   /** Milliseconds since the last message from that server; undefined if there has been none. */
-  silenceOf(id: number): number | undefined {
+  msSinceContact(id: number): number | undefined {
     const contactMs = this.#contactMs.get(id);
     return contactMs === undefined ? undefined : this.#clock.monotonicMs() - contactMs;
   }

@@ -51,7 +51,7 @@ export class Outbox {
    * Wraps a request handler to flush commit notices before each response, so that the delay never hides a write from a
    * client that wrote through a follower and then reads there.
    */
-  beforeAnswers(onRequest: OnRequest): OnRequest {
+  flushBeforeResponses(onRequest: OnRequest): OnRequest {
     const flushNotices = <T>(response: T): T => {
       this.#flush();
       return response;

@@ -125,7 +125,7 @@ async function install({ log, stateMachine }: StateFetch, response: RpcResponse)
 async function prepareLog(log: LogStore, { index, term, configuration }: Position): Promise<void> {
   if (index > log.lastIndex() || log.term(index) !== term) {
     // The state is ahead of the log, or the log ends in entries that another leader has overwritten. As with an
-    // ordinary snapshot, the log starts anew after the state.
+    // ordinary snapshot, the log restarts after the state.
     const metadata = { index, term, confState: configuration.confState };
     return log.append({ pendingRestore: { metadata, configuration } });
   }

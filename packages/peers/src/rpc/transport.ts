@@ -118,7 +118,7 @@ export class RpcTransport {
     return link.sendSnapshot(header, chunks);
   }
 
-  /** Closes all connections, those handed to the HTTP server too. */
+  /** Closes all connections, including those passed to the HTTP server. */
   async close(): Promise<void> {
     for (const link of this.#links.values()) link.close();
     this.#links.clear();

@@ -35,7 +35,7 @@ class FakeCluster {
         leader: () => this.#peer(1),
         term: () => 5,
         configuration: () => numbers().map((n) => this.#peer(n)),
-        silenceOf: (id: string) => this.silentMs.get(Number(id[0])) ?? 10,
+        msSinceContact: (id: string) => this.silentMs.get(Number(id[0])) ?? 10,
         status: () => ({
           lastIndex: 100,
           progress: new Map(numbers().map((n) => [raftIdOf(uuid(n)), { state: "replicate", match: 100 }])),

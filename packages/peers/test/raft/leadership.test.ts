@@ -20,7 +20,7 @@ describe("Leadership: how long the leader is silent", () => {
     const { clock, pass } = at(1000);
     const leadership = new Leadership({ clock, ...alone });
     expect(leadership.silentMs).toBeUndefined();
-    leadership.heard(newMessage(MessageType.msgPreVote, 1, { from: 2, term: 1 }));
+    leadership.recordMessage(newMessage(MessageType.msgPreVote, 1, { from: 2, term: 1 }));
     pass(50);
     expect(leadership.silentMs).toBeUndefined();
   });
@@ -29,9 +29,9 @@ describe("Leadership: how long the leader is silent", () => {
     const { clock, pass } = at(1000);
     const leadership = new Leadership({ clock, ...alone });
     leadership.term = 3;
-    leadership.heard(newMessage(MessageType.msgHeartbeat, 1, { from: 2, term: 2 }));
+    leadership.recordMessage(newMessage(MessageType.msgHeartbeat, 1, { from: 2, term: 2 }));
     expect(leadership.silentMs).toBeUndefined();
-    leadership.heard(newMessage(MessageType.msgHeartbeat, 1, { from: 2, term: 3 }));
+    leadership.recordMessage(newMessage(MessageType.msgHeartbeat, 1, { from: 2, term: 3 }));
     pass(70);
     expect(leadership.silentMs).toBe(70);
     leadership.update(1, RaftState.leader);

@@ -69,7 +69,9 @@ describe("Outbox", () => {
   test("answers to a follower's requests go behind the commit index that they come from", async () => {
     const { sent, outbox } = setUp();
     const response = { status: 200, headers: {}, body: "" };
-    const serve = outbox.beforeAnswers(({ method }) => (method === "GET" ? response : Promise.resolve(response)));
+    const serve = outbox.flushBeforeResponses(({ method }) =>
+      method === "GET" ? response : Promise.resolve(response),
+    );
     const wire = { url: "/", headers: {}, body: undefined, remoteAddress: "" };
     const call = { signal: new AbortController().signal };
     for (const [round, method] of ["GET", "PUT"].entries()) {

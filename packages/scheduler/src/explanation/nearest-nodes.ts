@@ -85,14 +85,14 @@ export function* surveyNodes(view: ReadView, scope: ExaminationScope, maxNodes: 
     Nodes: nodes,
     Fitting: fitting,
     Filters: inOrder(filters, scope, nodes),
-    NearestMisses: nearest.map(({ node, obstacles: lacks, distance }) => ({
+    NearestMisses: nearest.map(({ node, obstacles, distance }) => ({
       NodeID: node.ID,
       NodeName: node.Name,
       NodeClass: node.NodeClass,
       Datacenter: node.Datacenter,
       NodePool: node.NodePool,
       Distance: Math.round(distance * 1000) / 1000,
-      Lacks: lacks.map((obstacle) => ({ ...obstacle, Text: obstacleText(obstacle) })),
+      Lacks: obstacles.map((obstacle) => ({ ...obstacle, Text: obstacleText(obstacle) })),
     })),
   };
 }

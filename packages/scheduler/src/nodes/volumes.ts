@@ -62,7 +62,7 @@ export class VolumeUsage {
   readonly #placed = new Map<string, Allocation[]>();
   #claims: ReadonlyMap<string, VolumeClaim> | undefined;
 
-  /** `stops` tells whether the plan stops an allocation. */
+  /** `stops` returns whether the plan stops an allocation. */
   constructor(view: ReadView, job: Job | undefined, stops: (alloc: Allocation) => boolean) {
     this.#view = view;
     this.#job = job;

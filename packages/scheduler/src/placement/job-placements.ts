@@ -3,8 +3,8 @@ import type { Node } from "@steppe/structs";
 import { resolveTarget } from "../nodes/constraints.js";
 
 /**
- * Where the allocations of the job under evaluation are, as the plan would leave them: the basis of distinct hosts,
- * distinct properties, spread and job anti-affinity. Counted up and down, never rescanned.
+ * Counts the job's allocations by node, as they will be after the plan, for distinct hosts, distinct properties, spread
+ * and job anti-affinity. Updated incrementally.
  */
 export class JobPlacements {
   readonly #view: ReadView;

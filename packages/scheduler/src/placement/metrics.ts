@@ -4,7 +4,7 @@ import type { NodeSet } from "../nodes/node-set.js";
 /** How many node scores are stored on an allocation. */
 const MAX_SCORED_NODES = 5;
 
-/** Why a node was passed over: filtered by a constraint, or exhausted in a dimension. */
+/** Why a node was rejected: filtered by a constraint, or exhausted in a dimension. */
 export interface Rejection {
   readonly kind: "filtered" | "exhausted";
   readonly reason: string;

@@ -165,7 +165,7 @@ function classifyDisconnected(
   } else lists.lost.push(alloc);
 }
 
-/** Whether an allocation runs exactly this version of the job. A purged and re-registered job counts versions anew. */
+/** Whether an allocation runs exactly this version of the job. A purged and re-registered job restarts at version 0. */
 export function isOfVersion(alloc: Allocation, job: Job): boolean {
   return alloc.Job.Version === job.Version && alloc.Job.CreateIndex === job.CreateIndex;
 }

@@ -4,9 +4,9 @@ import { command } from "../command.js";
 
 export interface RootKeyUpsertPayload {
   key: RootKey;
-  /** What the active key becomes when this one is active. */
+  /** The state that the currently active key gets when this one becomes active. */
   previous: "inactive" | "rekeying";
-  /** Leave it where there is an active key already: two leaders may both have found none. */
+  /** Do nothing if an active key exists: two successive leaders may both have found none. */
   onlyIfNone?: boolean;
 }
 
@@ -16,13 +16,13 @@ export const rootKeyUpsert = command<RootKeyUpsertPayload, { index: number; writ
     const actives = txn.list("rootKeys").filter((row) => row.State === "active" && row.KeyID !== key.KeyID);
     if (onlyIfNone && actives.length > 0) return { index: txn.index, written: false };
     if (key.State === "active") for (const row of actives) txn.put("rootKeys", { ...row, State: previous });
-    // Seals that were added meanwhile stay.
+    // Keep wrapped copies that were added in the meantime.
     txn.put("rootKeys", { ...key, Wrapped: { ...txn.get("rootKeys", key.KeyID)?.Wrapped, ...key.Wrapped } });
     return { index: txn.index, written: true };
   },
 });
 
-/** Adds seals to keys: by key, by the fingerprint of a server's public key. */
+/** Adds wrapped copies of root keys, by key ID and then by the fingerprint of a server's public key. */
 export const rootKeyWrap = command<{ wrapped: Record<string, Record<string, string>> }, { index: number }>({
   apply: (txn, { wrapped }) => {
     for (const [keyID, boxes] of Object.entries(wrapped)) {
@@ -33,7 +33,7 @@ export const rootKeyWrap = command<{ wrapped: Record<string, Record<string, stri
   },
 });
 
-/** The active key stays; so does one that variables are encrypted with, unless `force` gives them up. */
+/** The active key cannot be deleted, nor a key that still encrypts variables unless `force` is set. */
 export const rootKeyDelete = command<{ keyIDs: string[]; force: boolean }, { index: number }>({
   apply: (txn, { keyIDs, force }) => {
     for (const id of keyIDs) {

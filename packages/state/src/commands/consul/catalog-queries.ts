@@ -24,7 +24,7 @@ export const preparedQueryDelete = command<{ id: string }, { index: number }>({
   },
 });
 
-/** Stores a configuration entry; with `index`, only where its ModifyIndex is that one (0: where there is none). */
+/** Stores a configuration entry. With `index`, only if it has that ModifyIndex (0: only if it does not exist). */
 export const configEntrySet = command<{ entry: ConfigEntry; index?: number }, boolean>({
   apply: (txn, { entry, index }) => {
     const before = txn.get("configEntries", configEntryKey(entry.Kind, entry.Name));
@@ -43,7 +43,7 @@ export const configEntryDelete = command<{ kind: string; name: string; index?: n
   },
 });
 
-/** Where nodes are in the network's space; those of nodes that the catalog does not have are dropped. */
+/** Stores network coordinates. Those of nodes that are not in the catalog are dropped. */
 export const nodeCoordinatesSet = command<{ coordinates: NodeCoordinate[] }, { index: number }>({
   apply: (txn, { coordinates }) => {
     for (const row of coordinates) if (txn.get("catalogNodes", row.Node)) txn.put("nodeCoordinates", row);
@@ -53,7 +53,7 @@ export const nodeCoordinatesSet = command<{ coordinates: NodeCoordinate[] }, { i
 
 const EVENTS_KEPT = 256;
 
-/** Fires a user's event; the latest are kept. */
+/** Fires a user event. Only the latest events are kept. */
 export const userEventFire = command<{ event: UserEvent }, { index: number }>({
   apply: (txn, { event }) => {
     txn.put("userEvents", { ...event, LTime: txn.index });

@@ -1,11 +1,11 @@
 import { describe, expect, test } from "@jest/globals";
 
-import { Succession } from "../../src/raft/succession.js";
+import { FastElection } from "../../src/raft/fast-election.js";
 
 function ticksUntilCampaign(self: number, silentTicks: number, ticks = 40): number[] {
   const campaigns: number[] = [];
   let now = 0;
-  const succession = new Succession({
+  const succession = new FastElection({
     self,
     promiseTicks: 10,
     forgetLeader: () => undefined,
@@ -16,7 +16,7 @@ function ticksUntilCampaign(self: number, silentTicks: number, ticks = 40): numb
   return campaigns;
 }
 
-describe("Succession", () => {
+describe("FastElection", () => {
   test("waits for the promise to run out, then tries by rank and not for ever", () => {
     expect(ticksUntilCampaign(1, 0)).toEqual([11, 14, 17, 20, 23, 26]);
     expect(ticksUntilCampaign(3, 0)[0]).toBe(14);
@@ -30,7 +30,7 @@ describe("Succession", () => {
 
   test("ends when another one leads", () => {
     let campaigns = 0;
-    const succession = new Succession({
+    const succession = new FastElection({
       self: 1,
       promiseTicks: 2,
       forgetLeader: () => undefined,
@@ -44,13 +44,13 @@ describe("Succession", () => {
   });
 });
 
-describe("Succession at the start", () => {
+describe("FastElection at the start", () => {
   test("a server without a past campaigns at once, by rank; one with a past when its promise is over", () => {
     const campaigns: string[] = [];
     const forgotten: number[] = [];
     const start = (self: number, hasPast: boolean, restedTicks = 0) => {
       let now = 0;
-      const succession = new Succession({
+      const succession = new FastElection({
         self,
         promiseTicks: 8,
         forgetLeader: () => forgotten.push(now),

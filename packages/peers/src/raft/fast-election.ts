@@ -1,4 +1,4 @@
-export interface SuccessionOptions {
+export interface FastElectionOptions {
   readonly self: number;
   /** For how many ticks after a heartbeat a follower has promised not to vote; see the lease in raft-ts. */
   readonly promiseTicks: number;
@@ -17,15 +17,15 @@ const ATTEMPTS_MAX = 6;
  * the election timeout, and campaign in the order of their IDs to avoid a split vote. An unnecessary campaign is
  * harmless: it starts with a pre-vote, which servers that hear from a leader do not grant.
  */
-export class Succession {
-  readonly #options: SuccessionOptions;
+export class FastElection {
+  readonly #options: FastElectionOptions;
   #active = false;
   #leader = 0;
   #waitTicks = 0;
   #forgetTicks = 0;
   #attempts = 0;
 
-  constructor(options: SuccessionOptions) {
+  constructor(options: FastElectionOptions) {
     this.#options = options;
   }
 
