@@ -5,7 +5,7 @@ export { restoreSnapshot, saveSnapshot } from "./cluster/snapshots.js";
 export { awaitsPromotion, deploymentEvaluation, healthyCanaries } from "./rules/deployment-progress.js";
 export { rollbackOf } from "./rules/deployment-rollback.js";
 export { Deadlines } from "./deadlines.js";
-export { KeyringKeeper, shareRootKeys } from "./keyring-keeper.js";
+export { KeyringManager, shareRootKeys } from "./keyring-manager.js";
 export type { LeaderContext, LeaderLoop } from "./leader-context.js";
 export { LeaderLoops } from "./leader-loops.js";
 export { LogVersions, rememberedLogVersions } from "./log-versions.js";

@@ -6,7 +6,7 @@ import { EventBroker, type MetricsRegistry, type NodeForwarder, type NomadContex
 import {
   AbandonedRestores,
   AclReplication,
-  KeyringKeeper,
+  KeyringManager,
   LeaderLoops,
   LogVersions,
   MultiregionWatcher,
@@ -126,7 +126,7 @@ function makeLoops(
   return new LeaderLoops(context, {
     failoverHeartbeatTTLMs: server.failover_heartbeat_ttl,
     more: [
-      new KeyringKeeper(context),
+      new KeyringManager(context),
       new AbandonedRestores(context),
       new LogVersions(context, raft, membership),
       new MultiregionWatcher(context, {

@@ -14,7 +14,7 @@ import type { ServerContext } from "@steppe/server-context";
 import { fingerprintOf, type Member } from "@steppe/peers";
 import type { LeaderLoop } from "./leader-context.js";
 
-type KeeperContext = Pick<
+type KeyringContext = Pick<
   ServerContext,
   "state" | "clock" | "random" | "logger" | "propose" | "raft" | "members" | "keyring" | "operations" | "config"
 >;
@@ -23,18 +23,18 @@ const INTERVAL_MS = 2000;
 const VARIABLES_PER_COMMAND = 100;
 
 /**
- * Looks after the root keys: makes the first one, seals them for servers that have come, makes prepublished ones active
- * when it is time, publishes the next one halfway through the active one's period, encrypts variables anew after a full
- * rotation, and forgets keys that nothing needs.
+ * Manages the root keys: creates the first one, wraps them for new servers, activates prepublished keys on schedule,
+ * prepublishes the next key halfway through the active one's period, re-encrypts variables after a full rotation, and
+ * deletes unused keys.
  */
-export class KeyringKeeper implements LeaderLoop {
-  readonly #context: KeeperContext;
+export class KeyringManager implements LeaderLoop {
+  readonly #context: KeyringContext;
   #timer: Timer | undefined;
   /** The key that this server cannot open and has warned of. The warning would otherwise fill the log. */
   #warnedKeyId: string | undefined;
   #running: Promise<void> | undefined;
 
-  constructor(context: KeeperContext) {
+  constructor(context: KeyringContext) {
     this.#context = context;
   }
 
@@ -58,26 +58,26 @@ export class KeyringKeeper implements LeaderLoop {
   async #run(): Promise<void> {
     const keys = [...this.#context.state.scan("rootKeys")];
     const active = keys.find((key) => key.State === KeyState.active);
-    if (active === undefined) return this.#makeFirst();
+    if (active === undefined) return this.#createFirst();
     await shareRootKeys(this.#context);
     if ((await this.#transferIfUnable()) || !this.#context.keyring.canOpen(active)) return;
     const nowMs = this.#context.clock.nowMs();
     const rotationMs = this.#context.config.settings.root_key_rotation_threshold;
     const waiting = keys.filter((key) => key.State === KeyState.prepublished);
-    // An operator who rotates may fear that the keys have leaked: one that was waiting then must not sign later.
+    // An operator may rotate because keys have leaked, so a key that was prepublished before that must never sign.
     const superseded = waiting.find((key) => key.CreateTime < active.CreateTime);
-    if (superseded !== undefined) return this.#forget(superseded);
+    if (superseded !== undefined) return this.#delete(superseded);
     const due = waiting.find((key) => activeFromMs(key) <= nowMs);
     if (due !== undefined) return this.#activate(due);
     if (waiting.length === 0 && activeFromMs(active) + rotationMs / 2 <= nowMs) await this.#prepublish(rotationMs / 2);
     for (const key of keys) {
       if (key.State === KeyState.rekeying) await this.#rekey(key);
       else if (key.State === KeyState.inactive && signaturesEndMs(key, keys, rotationMs) <= nowMs)
-        await this.#forget(key);
+        await this.#delete(key);
     }
   }
 
-  async #makeFirst(): Promise<void> {
+  async #createFirst(): Promise<void> {
     const { keyring, random, clock, propose, logger } = this.#context;
     const key = await keyring.generate(random.uuid(), clock, sealingKeys(this.#context));
     if (this.#timer === undefined) return;
@@ -98,12 +98,12 @@ export class KeyringKeeper implements LeaderLoop {
       logger.warn(`keyring: ${keyringErrors.keyUnavailable({ id: first.KeyID }).message}`);
     this.#warnedKeyId = first.KeyID;
     const voters = new Set(raft.configuration().flatMap((peer) => (peer.voter ? [peer.id] : [])));
-    const able = members
+    const candidate = members
       .members()
       .filter((member) => voters.has(member.id) && member.id !== config.id && member.status === "alive")
       .find((member) => sealed.some((key) => canOpen(member, key)));
-    if (able !== undefined) await operations.transferLeadership(able.id);
-    return able !== undefined;
+    if (candidate !== undefined) await operations.transferLeadership(candidate.id);
+    return candidate !== undefined;
   }
 
   async #activate(key: RootKey): Promise<void> {
@@ -126,7 +126,7 @@ export class KeyringKeeper implements LeaderLoop {
     });
   }
 
-  /** Encrypts with the active key what is encrypted with another one. */
+  /** Re-encrypts all variables of `key` with the active key. */
   async #rekey(key: RootKey): Promise<void> {
     const { state, propose } = this.#context;
     for (;;) {
@@ -150,14 +150,14 @@ export class KeyringKeeper implements LeaderLoop {
     return { Namespace, Path, ModifyIndex, KeyID, Data };
   }
 
-  async #forget(key: RootKey): Promise<void> {
+  async #delete(key: RootKey): Promise<void> {
     if (this.#context.state.byIndex("variables", "byKey", key.KeyID).length > 0) return;
     await this.#context.propose("rootKeyDelete", { keyIDs: [key.KeyID], force: false });
   }
 }
 
 /** Seals the root keys that this server can open for every server that lacks them, and for the recovery key. */
-export async function shareRootKeys(context: KeeperContext): Promise<void> {
+export async function shareRootKeys(context: KeyringContext): Promise<void> {
   const { state, keyring, propose } = context;
   const recipients = sealingKeys(context);
   const wrapped: Record<string, Record<string, string>> = {};
