@@ -1,12 +1,12 @@
 import type { AnyRow, TableSet } from "./table-data.js";
 import { tableNames } from "./tables.js";
 
-/** A text that is hashed as it is: a key, or the end of a list or an object. */
+/** A string that is hashed literally: a key, or the closing bracket of a list or an object. */
 type Token = string;
 
 /**
- * A 64-bit hash (two 32-bit lanes) over JSON values that depends on content only: not on the order of an object's keys,
- * and not on keys whose value is undefined. For comparing servers, not against forgery.
+ * A 64-bit hash (two 32-bit lanes) of JSON values. It ignores the order of keys, and keys whose value is undefined. It
+ * is for comparing servers, and is not cryptographic.
  */
 class ContentHash {
   private low = 0x811c9dc5;
@@ -24,9 +24,7 @@ class ContentHash {
     this.high = Math.imul(high ^ value.length, 0x5bd1e995) ^ (high >>> 13);
   }
 
-  /**
-   * What is still to be hashed waits in a list, the next at its end, and not on the stack: values may be nested deeply.
-   */
+  /** Uses an explicit stack instead of recursion, because values may be nested deeply. */
   value(value: unknown): void {
     const waiting: (Token | { readonly value: unknown })[] = [{ value }];
     for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
@@ -49,7 +47,7 @@ class ContentHash {
     } else if (typeof value === "string") {
       this.text(`"${value}`);
     } else {
-      // As JSON has it: no difference between 0 and -0.
+      // As in JSON, 0 and -0 are the same.
       this.text(JSON.stringify(value) ?? "null");
     }
   }
@@ -64,20 +62,17 @@ export interface RowHash {
   readonly high: number;
 }
 
-/**
- * Rows never change, so each is hashed once in its life: a second look at the same state costs only what changed in
- * between.
- */
+/** Rows are immutable, so each is hashed once. Hashing the state again costs only the rows that have changed. */
 const rowHashes = new WeakMap<AnyRow, RowHash>();
 
-/** The hash of a row whose content is final; `tables` only says what is stored of it. */
+/** The cached hash of a row that no longer changes. `tables` only supplies the persisted form of the row. */
 export function rowHash(tables: TableSet, table: (typeof tableNames)[number], row: AnyRow): RowHash {
   let hash = rowHashes.get(row);
   if (!hash) rowHashes.set(row, (hash = freshRowHash(tables, table, row)));
   return hash;
 }
 
-/** The same for a row that may still change: nothing is remembered. */
+/** The hash of a row, without the cache. */
 export function freshRowHash(tables: TableSet, table: (typeof tableNames)[number], row: AnyRow): RowHash {
   const { persisted } = tables.tables[table].spec;
   const content = new ContentHash();

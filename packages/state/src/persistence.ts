@@ -10,8 +10,8 @@ const SLICE_CHARACTERS = 256 * 1024;
 type DirtyKeys = Map<TableName, Set<string>>;
 
 /**
- * Brings rows to disk behind the state. Only the keys of changed rows are remembered; a row that changes ten times
- * between two flushes is written once, as it is when the flush begins. One flush runs at a time.
+ * Writes changed rows to disk. It records only their keys, so a row that changes ten times between two flushes is
+ * written once, as it is when the flush begins. One flush runs at a time.
  */
 export class Persistence {
   durableIndex = 0;
@@ -30,59 +30,59 @@ export class Persistence {
     for (const { table, key } of changes) addKey(this.dirty, table, key);
   }
 
-  /** All rows are others now: the next flush writes them beside the old ones, which a crash leaves as they were. */
+  /** The whole state was replaced. The next flush writes all rows beside the old ones, which a crash leaves intact. */
   markReplaced(): void {
     this.dirty = new Map();
     this.replaced = true;
   }
 
-  flush(picture: () => TableSet): Promise<void> {
+  flush(snapshot: () => TableSet): Promise<void> {
     if (!this.running) {
-      this.running = this.writeDirty(picture()).finally(() => {
+      this.running = this.writeDirty(snapshot()).finally(() => {
         this.running = undefined;
       });
       return this.running;
     }
     this.next ??= this.afterRunning().then(() => {
       this.next = undefined;
-      return this.flush(picture);
+      return this.flush(snapshot);
     });
     return this.next;
   }
 
-  /** Resolves when no flush runs; whether the last one failed is for its own callers. */
+  /** Resolves when no flush runs. A failure of that flush is reported to its own callers. */
   private async afterRunning(): Promise<void> {
     await this.running?.then(undefined, () => undefined);
   }
 
-  private async writeDirty(picture: TableSet): Promise<void> {
+  private async writeDirty(snapshot: TableSet): Promise<void> {
     const { rowStore } = this;
     const dirty = this.dirty;
     const { replaced } = this;
     this.dirty = new Map();
     this.replaced = false;
-    if (rowStore && (replaced || dirty.size > 0 || this.durableIndex < picture.appliedIndex)) {
+    if (rowStore && (replaced || dirty.size > 0 || this.durableIndex < snapshot.appliedIndex)) {
       try {
-        if (replaced) await rowStore.replaceAll(this.allRows(picture), picture.appliedIndex, picture.tableIndexes());
-        else await rowStore.write(await this.encode(picture, dirty), picture.appliedIndex, picture.tableIndexes());
+        if (replaced) await rowStore.replaceAll(this.allRows(snapshot), snapshot.appliedIndex, snapshot.tableIndexes());
+        else await rowStore.write(await this.encode(snapshot, dirty), snapshot.appliedIndex, snapshot.tableIndexes());
       } catch (error) {
         this.replaced ||= replaced;
-        // Nothing of the batch was written: it is due again with the next flush.
+        // The batch is atomic, so none of it was written. The next flush writes these rows again.
         for (const [table, keys] of this.dirty) for (const key of keys) addKey(dirty, table, key);
         this.dirty = dirty;
         throw error;
       }
     }
-    this.durableIndex = picture.appliedIndex;
+    this.durableIndex = snapshot.appliedIndex;
   }
 
-  private async encode(picture: TableSet, dirty: DirtyKeys): Promise<RowWrite[]> {
+  private async encode(snapshot: TableSet, dirty: DirtyKeys): Promise<RowWrite[]> {
     const batch: RowWrite[] = [];
     let characters = 0;
     for (const [table, keys] of dirty) {
       for (const key of keys) {
-        const row = picture.tables[table].rows.get(key);
-        const text = row && rowText(picture, table, row);
+        const row = snapshot.tables[table].rows.get(key);
+        const text = row && rowText(snapshot, table, row);
         batch.push({ table, key, value: text ?? null });
         characters += text?.length ?? 0;
         if (characters > SLICE_CHARACTERS) {
@@ -94,7 +94,7 @@ export class Persistence {
     return batch;
   }
 
-  /** What is stored; undefined if nothing ever was. Once it is in memory, nothing waits for a flush. */
+  /** The stored rows, or undefined for a new store. They replace the rows in memory, so none is dirty. */
   load(): LoadedRows | undefined {
     const loaded = this.rowStore?.load();
     if (!loaded || loaded.appliedIndex === 0) return undefined;
@@ -103,12 +103,12 @@ export class Persistence {
     return loaded;
   }
 
-  /** Replaces everything on disk. Rows that were waiting for a flush are of the old state: they are dropped. */
+  /** Replaces all rows on disk. Dirty rows belong to the old state, and are dropped. */
   async replaceAll(tables: TableSet): Promise<void> {
     await this.afterRunning();
     const replacing =
       this.rowStore?.replaceAll(this.allRows(tables), tables.appliedIndex, tables.tableIndexes()) ?? Promise.resolve();
-    // A flush that is asked for meanwhile waits for this.
+    // A flush that is requested meanwhile waits for this.
     this.running = replacing.finally(() => {
       this.running = undefined;
     });

@@ -1,11 +1,10 @@
-/** A row on its way to or from disk. `value` is the row's JSON text; null deletes the row. */
+/** A row as it is stored. `value` is its JSON, and null deletes it. */
 export interface RowWrite {
   readonly table: string;
   readonly key: string;
   readonly value: string | null;
 }
 
-/** Everything a store holds. */
 export interface LoadedRows {
   /** The index of the last entry whose writes are all in the rows; 0 if nothing was ever stored. */
   readonly appliedIndex: number;
@@ -15,7 +14,7 @@ export interface LoadedRows {
   readonly rows: AsyncIterable<RowWrite[]>;
 }
 
-/** Where rows are kept between restarts: LevelDB in `@steppe/storage`, a map in tests. */
+/** Stores rows between restarts: LevelDB in `@steppe/storage`, a map in tests. */
 export interface RowStore {
   /**
    * Writes rows, index and tables' indexes as one atomic batch. It need not be synced: the Raft log is what makes
@@ -23,7 +22,7 @@ export interface RowStore {
    */
   write(batch: RowWrite[], appliedIndex: number, tableIndexes: Readonly<Record<string, number>>): Promise<void>;
   load(): LoadedRows;
-  /** Replaces everything: a crash leaves the old rows or the new ones. No write runs meanwhile. */
+  /** Atomically replaces all rows. No write may run meanwhile. */
   replaceAll(
     rows: AsyncIterable<RowWrite>,
     appliedIndex: number,

@@ -17,17 +17,11 @@ import { type Change, type FreezeMode, Transaction } from "./transaction.js";
 import { Watchers } from "./watchers.js";
 
 export interface StateStoreOptions {
-  /** Where rows are kept between restarts; without one, state lives in memory only. */
+  /** Stores the rows between restarts. Without it the state is in memory only. */
   rowStore?: RowStore;
-  /**
-   * Lets the event loop run, as `setImmediate` in a promise does: called between slices of long work. Nothing unless
-   * told.
-   */
+  /** Yields to the event loop between slices of long work. By default the store does not yield. */
   yieldNow?: () => Promise<void>;
-  /**
-   * `deep` freezes rows all the way down, for tests; `none` saves 2 us a row where every microsecond counts. `shallow`
-   * unless told.
-   */
+  /** `deep` freezes rows recursively, for tests. `none` saves 2 µs per row. Default: `shallow`. */
   freeze?: FreezeMode;
 }
 
@@ -38,22 +32,19 @@ export interface AppliedEntry {
   readonly data: Uint8Array;
 }
 
-/** What an entry changed, its index, and the name of its command. */
+/** Receives an entry's changes, its index, and the name of its command. */
 export type ChangeListener = (changes: readonly Change[], entryIndex: number, command: CommandName) => void;
 
 /**
- * The replicated state machine. Entries are applied in the order of the log, each in one transaction, synchronously and
- * in memory; the same entries give the same state on every server. Disk follows behind through `flush`: what is lost of
- * it in a crash is replayed from the log.
+ * The replicated state machine. Entries are applied in log order, each in one transaction, synchronously and in memory.
+ * The same entries give the same state on every server. `flush` writes the rows to disk later, and after a crash the
+ * log replays the entries that were not flushed.
  */
 export class StateStore implements ReadView {
   private live = new TableSet();
   private tally = new JobTally();
-  /**
-   * A picture of `live` that is handed out again until the next entry; making one costs a copied path per tree on the
-   * next write.
-   */
-  private picture: TableSet | undefined;
+  /** A snapshot of `live`, reused until the next entry. Each new one makes the next write copy a path in its tree. */
+  private cachedSnapshot: TableSet | undefined;
   /** Tables for an entry that is about to replace the state. */
   private prepared: Replacement | undefined;
   private recent: RecentChanges;
@@ -86,9 +77,9 @@ export class StateStore implements ReadView {
   }
 
   /**
-   * Applies entries in order and returns one result per entry: what the command returns, or the `SteppeError` it was
-   * refused with (nothing was written then). Entries that are applied already are skipped. Throws `InvariantError` (or
-   * any other error) where going on could make this server differ from others: the process must end.
+   * Applies entries in order, and returns one result for each: the command's return value, or the `SteppeError` with
+   * which it was refused and rolled back. Entries that are already applied are skipped. Throws if continuing could make
+   * this server differ from the others; the process must then exit.
    */
   apply(entries: readonly AppliedEntry[]): unknown[] {
     return entries.map((entry) => this.applyEntry(entry));
@@ -96,7 +87,7 @@ export class StateStore implements ReadView {
 
   private applyEntry(entry: AppliedEntry): unknown {
     if (entry.index <= this.live.appliedIndex) return undefined;
-    this.picture = undefined;
+    this.cachedSnapshot = undefined;
     if (entry.data.length === 0) {
       this.live.appliedIndex = entry.index;
       return undefined;
@@ -139,9 +130,7 @@ export class StateStore implements ReadView {
     return replacement !== undefined || bulk === true;
   }
 
-  /**
-   * Does most of a long entry's work, in slices. Everything before it must be applied, and nothing more until it is.
-   */
+  /** Does most of a long entry's work, in time slices. It must be the next entry to be applied. */
   async prepare(entry: AppliedEntry): Promise<void> {
     if (entry.index <= this.live.appliedIndex) return;
     if (commandById(commandIdOf(entry.data)).bulk) {
@@ -170,62 +159,58 @@ export class StateStore implements ReadView {
     const { tables, tally } =
       prepared?.tables.appliedIndex === index
         ? prepared
-        : allAtOnce(replacementTables(this.live, staged, index, this.freezeMode));
+        : runToCompletion(replacementTables(this.live, staged, index, this.freezeMode));
     this.persistence.markReplaced();
     this.replace(tables, tally);
   }
 
-  /** Calls the listener with what each entry changed, after it was applied. Returns a function that ends that. */
+  /** Calls the listener after each applied entry. Returns a function that unsubscribes. */
   subscribe(listener: ChangeListener): () => void {
     this.listeners.add(listener);
     return () => this.listeners.delete(listener);
   }
 
-  /** Calls the listener after a restore, when everything may be different. Returns a function that ends that. */
+  /** Calls the listener after the whole state has been replaced. Returns a function that unsubscribes. */
   onRestore(listener: () => void): () => void {
     this.restoreListeners.add(listener);
     return () => this.restoreListeners.delete(listener);
   }
 
   /**
-   * Calls `wake` once: at the end of the first entry that changes anything the keys name (see `tracked`), or with
-   * `abandoned` true when the state is replaced. Returns a function that stops waiting.
+   * Calls `wake` once: after the first entry that changes anything that the keys name (see `tracked`), or with
+   * `abandoned` set when the state is replaced. Returns a function that cancels the watch.
    */
   watch(keys: Iterable<string>, wake: (abandoned: boolean) => void): () => void {
     return this.watchers.add(keys, wake);
   }
 
   /**
-   * The changes of a table (one that keeps them: `changesKept`) by the entries after this index, in their order;
-   * undefined where not all of them are kept any more.
+   * The changes of a table after this index, in log order. Undefined if the table does not set `changesKept`, or if
+   * some of them have been dropped.
    */
   changesSince(table: TableName, index: number): readonly Change[] | undefined {
     return this.recent.since(table, index);
   }
 
-  /** How many watchers wait. */
   get watcherCount(): number {
     return this.watchers.size;
   }
 
-  /** An immutable picture of the state as it is now, at no cost. */
+  /** An immutable snapshot of the current state. No rows are copied. */
   snapshotView(): ReadView {
-    return this.freezePicture();
+    return this.takeSnapshot();
   }
 
-  private freezePicture(): TableSet {
-    return (this.picture ??= this.live.clone());
+  private takeSnapshot(): TableSet {
+    return (this.cachedSnapshot ??= this.live.clone());
   }
 
-  /**
-   * Writes what changed since the last flush, and the applied index, as one batch. Calls that come meanwhile share the
-   * next batch.
-   */
+  /** Writes the changed rows and the applied index as one batch. Calls during a flush share the next batch. */
   flush(): Promise<void> {
-    return this.persistence.flush(() => this.freezePicture());
+    return this.persistence.flush(() => this.takeSnapshot());
   }
 
-  /** Reads what the row store holds, for a start. Then replay the log from `appliedIndex + 1`. */
+  /** Loads the stored rows at a start. The caller then replays the log from `appliedIndex + 1`. */
   async load(): Promise<void> {
     const stored = this.persistence.load();
     if (!stored) return;
@@ -243,22 +228,22 @@ export class StateStore implements ReadView {
     this.replace(tables, await this.inSlices(JobTally.of(tables)));
   }
 
-  /** Encodes the state as it is now in chunks of at most 256 KiB; later entries do not change what comes out. */
+  /** Encodes the current state in chunks of at most 256 KiB. Later entries do not change the output. */
   snapshotChunks(): AsyncGenerator<Uint8Array> & { readonly index: number } {
-    const picture = this.freezePicture();
-    return Object.assign(this.slicedChunks(picture), { index: picture.index });
+    const snapshot = this.takeSnapshot();
+    return Object.assign(this.slicedChunks(snapshot), { index: snapshot.index });
   }
 
-  private async *slicedChunks(picture: TableSet): AsyncGenerator<Uint8Array> {
-    for (const chunk of encodeSnapshot(picture)) {
+  private async *slicedChunks(snapshot: TableSet): AsyncGenerator<Uint8Array> {
+    for (const chunk of encodeSnapshot(snapshot)) {
       yield chunk;
       await this.yieldNow();
     }
   }
 
   /**
-   * Replaces the whole state, on disk and then at once in memory, by a snapshot's chunks. Watchers are abandoned,
-   * restore listeners called. No entries may be applied until it resolves. If it rejects, memory is as before.
+   * Replaces the whole state with a snapshot, first on disk and then atomically in memory. Watches are abandoned, and
+   * the restore listeners are called. No entry may be applied until it resolves. If it rejects, memory is unchanged.
    */
   async restore(chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>): Promise<void> {
     const { appliedIndex } = this.live;
@@ -276,11 +261,11 @@ export class StateStore implements ReadView {
 
   private replace(tables: TableSet, tally: JobTally): void {
     this.live = tables;
-    this.picture = undefined;
+    this.cachedSnapshot = undefined;
     this.tally = tally;
     this.recent = new RecentChanges(tables);
     this.watchers.abandonAll();
-    // A copy: a listener may leave and come back while it is called, and would be called for ever.
+    // Iterate over a copy: a listener that subscribes again during its call would otherwise be called for ever.
     for (const listener of [...this.restoreListeners]) listener();
   }
 
@@ -291,22 +276,19 @@ export class StateStore implements ReadView {
     }
   }
 
-  /**
-   * Equal on all servers that have applied the same entries, whichever way they came by them. For tests and
-   * simulations.
-   */
+  /** A hash that is equal on all servers at the same index, whether they replayed the log or restored a snapshot. */
   hash(): string {
-    return allAtOnce(hashState(this.live));
+    return runToCompletion(hashState(this.live));
   }
 
-  /** The same in steps, between which entries may be applied: it is the hash of the state at the time of this call. */
+  /** The hash of the state as of this call. Entries may be applied between the steps. */
   hashInSteps(): Generator<void, string> {
-    return hashState(this.freezePicture());
+    return hashState(this.takeSnapshot());
   }
 
   /** The tables' checksums as of this call. Entries may be applied between the steps. */
   checksumsInSteps(): Generator<void, TableChecksums> {
-    return tableChecksums(this.freezePicture());
+    return tableChecksums(this.takeSnapshot());
   }
 
   get index(): number {
@@ -354,6 +336,6 @@ export class StateStore implements ReadView {
   }
 }
 
-function allAtOnce<T>(steps: Generator<void, T>): T {
+function runToCompletion<T>(steps: Generator<void, T>): T {
   for (let step = steps.next(); ; step = steps.next()) if (step.done) return step.value;
 }

@@ -11,24 +11,23 @@ import {
   type TableSpec,
 } from "./tables.js";
 
-/** Any row. Tables are generic; the types are put back at the edge, in `ReadView` and `Transaction`. */
+/** A row of any table. `ReadView` and `Transaction` restore the specific types. */
 export type AnyRow = { CreateIndex?: number; ModifyIndex?: number };
 
 /**
- * One secondary index: from `value NUL key`, or the value alone where values are unique, to the row's key. It does not
- * hold the rows, so a row that keeps its values can be replaced without touching any index: that is what most writes
- * do.
+ * A secondary index: a map from `value NUL key` (or the value alone, if values are unique) to the row's key. It does
+ * not hold the rows, so a write that changes no indexed value, which is the common case, touches no index.
  */
 class IndexData {
-  /** The index of the last entry that took a row out of this index, or from one value to another. */
+  /** The index of the last entry that removed a row from this index, or changed its value. */
   removedIndex = 0;
-  /** The transaction at work has done so. */
+  /** The current transaction has removed a row or changed its value. */
   private removing = false;
 
   constructor(
     readonly spec: IndexSpec<AnyRow>,
     private readonly keys: OrderedMap<string> = new OrderedMap(),
-    /** Where rows are counted: how many there are of each kind. */
+    /** The number of rows of each kind, for an index with `countedBy`. */
     private readonly counts: OrderedMap<number> | undefined = spec.countedBy && new OrderedMap(),
   ) {}
 
@@ -38,7 +37,7 @@ class IndexData {
     return copy;
   }
 
-  /** Moves a row from where `before` stood to where `after` stands. */
+  /** Updates the index for a row that changes from `before` to `after`. */
   replace(key: string, before: AnyRow | undefined, after: AnyRow | undefined): void {
     if (before && after && this.spec.fixed) return;
     const oldValue = before && this.spec.value(before);
@@ -81,9 +80,9 @@ class IndexData {
     return key === undefined ? [] : [key];
   }
 
-  /** `[entry, key of the row]` in order; the pair is used again for each step. */
+  /** `[index entry, row key]` in order. The same array is reused for each step. */
   range(options: RangeOptions = {}): Iterable<[string, string]> {
-    // Going down, entries of the value `from` itself come after it in key order: start above all of them.
+    // The entries of the value `from` sort after the bare value, so a reverse scan must start above all of them.
     if (options.reverse && options.from !== undefined && !this.spec.unique) {
       return this.keys.entries({ ...options, from: `${options.from}\x01` });
     }
@@ -95,7 +94,7 @@ class IndexData {
 export class TableData {
   /** The index of the last entry that changed the table; 0 if none did. */
   changedIndex = 0;
-  /** The row of the last look-up: a transaction asks for the same row several times in a row. */
+  /** Caches the last lookup: a transaction often reads the same row several times in succession. */
   private lastKey: string | undefined;
   private lastRow: AnyRow | undefined;
 
@@ -122,7 +121,7 @@ export class TableData {
     return (this.lastRow = this.rows.get(key));
   }
 
-  /** Puts `after` in the place of `before`. Either may be missing. A transaction then calls `settle`. */
+  /** Replaces `before` with `after`. Either may be undefined. A transaction must call `settle` afterwards. */
   replace(key: string, before: AnyRow | undefined, after: AnyRow | undefined): void {
     this.lastKey = key;
     this.lastRow = after;
@@ -131,7 +130,7 @@ export class TableData {
     for (const index of this.indexList) index.replace(key, before, after);
   }
 
-  /** Ends a transaction's writes: at the index of its entry, or at undefined if nothing changed in the end. */
+  /** Finishes a transaction's writes. `atIndex` is the index of its entry, or undefined if nothing has changed. */
   settle(atIndex: number | undefined): void {
     if (atIndex !== undefined) this.changedIndex = atIndex;
     for (const index of this.indexList) index.settle(atIndex);
@@ -151,7 +150,7 @@ export class TableData {
   }
 }
 
-/** All tables, live or as they were at an entry. */
+/** All tables: the live state, or a snapshot of it. */
 export class TableSet implements ReadView {
   /** The position in the Raft log of the last entry that is in these tables. */
   appliedIndex = 0;
@@ -171,7 +170,7 @@ export class TableSet implements ReadView {
     return this.appliedIndex + this.indexOffset;
   }
 
-  /** O(number of tables and indexes). Neither sees what is later written to the other. */
+  /** A copy-on-write clone, in O(number of tables and indexes). */
   clone(): TableSet {
     const copies = {} as Record<TableName, TableData>;
     for (const name of tableNames) copies[name] = this.tables[name].clone();

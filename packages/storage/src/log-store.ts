@@ -103,6 +103,7 @@ export class LogStore implements Storage {
   #failure: SteppeError | undefined;
   #appendedBytes = 0;
   #compactedBytes = 0;
+  #reclaimedBytes = 0;
   // The chunk that was read last. A lagging follower needs its entries one after another.
   #readChunk: { first: number; chunk: Chunk } | undefined;
 
@@ -180,10 +181,7 @@ export class LogStore implements Storage {
     return write.snapshot === undefined ? written : this.#thenReclaim(written);
   }
 
-  /**
-   * Drops the entries up to and including `index`, which the state machine must have on disk. Resolves when their disk
-   * space is free.
-   */
+  /** Drops the entries up to and including `index`, which the state machine must have on disk. */
   compact(index: number): Promise<void> {
     return this.#thenReclaim(this.#enqueue(() => this.#compact(index)));
   }
@@ -200,11 +198,14 @@ export class LogStore implements Storage {
    * reach the level of the data, which for ascending keys takes gigabytes. Appends continue meanwhile.
    */
   #thenReclaim(dropped: Promise<void>): Promise<void> {
-    const reclaimed = dropped.then(() =>
-      this.#database.compactRange(entryKey(0), entryKey(this.#compactionPoint.index)).catch((error: unknown) => {
+    const reclaimed = dropped.then(async () => {
+      // LevelDB rewrites the remaining entries too, so it is not worth it after a small compaction.
+      if (this.#compactedBytes - this.#reclaimedBytes < this.bytesSinceCompaction / 2) return;
+      this.#reclaimedBytes = this.#compactedBytes;
+      await this.#database.compactRange(entryKey(0), entryKey(this.#compactionPoint.index)).catch((error: unknown) => {
         throw this.#recordFailure(error);
-      }),
-    );
+      });
+    });
     this.#reclaiming = Promise.allSettled([this.#reclaiming, reclaimed]).then(() => undefined);
     return reclaimed;
   }

@@ -1,7 +1,10 @@
 import { defineErrors } from "@steppe/shared";
 
 export const keyringErrors = defineErrors({
-  unreadable: { message: "The key in {path} cannot be read: {reason}" },
+  unreadable: {
+    message:
+      "The key in {path} cannot be read: {reason}. Restore the file from a backup. If the region has other servers, you can delete it instead: the leader then seals the root keys for a new key",
+  },
   noActiveKey: { message: "keyring has not been initialized yet", status: 503 },
   keyUnavailable: {
     message:

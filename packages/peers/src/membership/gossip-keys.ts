@@ -21,7 +21,10 @@ export const gossipErrors = defineErrors({
   gossipKeyInUse: { message: "This gossip key is the one in use: use another one first", status: 400 },
   tooManyGossipKeys: { message: "There are {max} gossip keys: remove one first", status: 400 },
   gossipFailed: { message: "{failed}/{count} servers reported failure: {reasons}", status: 502 },
-  gossipKeyFile: { message: "The gossip keys in {path} cannot be read: {reason}" },
+  gossipKeyFile: {
+    message:
+      "The gossip keys in {path} cannot be read: {reason}. Copy the file from another server, or delete it to use server.encrypt",
+  },
 });
 
 /** An operation on one server's gossip keyring. */
@@ -127,7 +130,11 @@ export async function openGossipKeys(
   }
   if (isConfigured && !stored.includes(configured))
     warn(`server.encrypt is not among the gossip keys in ${path}, which are used in its place`);
-  return new GossipKeys(stored, save);
+  try {
+    return new GossipKeys(stored, save);
+  } catch (error) {
+    throw gossipErrors.gossipKeyFile({ path, reason: errorMessage(error) }, error);
+  }
 }
 
 async function readKeys(path: string): Promise<readonly string[] | undefined> {

@@ -3,24 +3,24 @@ import { type Entry, EntryType, type Message } from "raft-ts";
 
 import type { RaftStateMachine } from "./state-machine.js";
 
-/** How many entries are applied between two looks at the clock. */
+/** How many entries are applied between two checks of the time budget. */
 const SLICE_ENTRIES = 32;
 const NO_BYTES = new Uint8Array(0);
 
 export interface ApplyWorkerOptions {
   readonly stateMachine: RaftStateMachine;
   readonly clock: Clock;
-  /** An entry was applied. */
+  /** Called for each applied entry. */
   readonly onApplied: (entry: Entry, result: unknown) => void;
-  /** Some entries were applied. */
+  /** Called after each batch of applied entries. */
   readonly onAdvance: () => void;
-  /** Carries out a configuration change; until it resolves nothing more is applied. */
+  /** Applies a configuration change. No further entry is applied until it resolves. */
   readonly changeConfiguration: (entry: Entry) => Promise<unknown>;
   readonly deliver: (responses: readonly Message[]) => void;
   readonly fail: (error: unknown) => void;
 }
 
-/** Raft's apply thread: hands committed entries to the state machine, in order, without holding the event loop. */
+/** Raft's apply thread: applies committed entries to the state machine, in order and in time slices. */
 export class ApplyWorker {
   readonly #options: ApplyWorkerOptions;
   #queue: Message[] = [];
@@ -36,7 +36,7 @@ export class ApplyWorker {
     this.#queue.push(message);
     if (this.#busy) return;
     const running = this.#run();
-    // Mostly it has run to its end already, without waiting for anything.
+    // Usually the run has already finished synchronously.
     if (this.#busy) this.#running = running;
   }
 
@@ -45,7 +45,7 @@ export class ApplyWorker {
     while (this.#running !== undefined) await this.#running;
   }
 
-  /** Applies nothing more. */
+  /** Drops the queued entries, and stops applying. */
   stop(): void {
     this.#stopped = true;
     this.#queue = [];
@@ -87,7 +87,7 @@ export class ApplyWorker {
     }
   }
 
-  /** Applies normal entries from `at` on, at most a slice of them; returns where to go on. */
+  /** Applies up to `SLICE_ENTRIES` normal entries from `at` on, and returns the position of the next one. */
   #applyRun(entries: readonly Entry[], at: number): number {
     let end = at + 1;
     while (end < entries.length && end - at < SLICE_ENTRIES && entries[end]!.type === EntryType.normal) {
@@ -112,7 +112,7 @@ export class ApplyWorker {
   async #applyChange(entry: Entry): Promise<void> {
     const { stateMachine, changeConfiguration, onApplied, onAdvance } = this.#options;
     const result = await changeConfiguration(entry);
-    // The state machine only counts it.
+    // The state machine only advances its applied index.
     stateMachine.apply([{ index: entry.index, term: entry.term, data: NO_BYTES }]);
     onApplied(entry, result);
     onAdvance();

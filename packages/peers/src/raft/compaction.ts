@@ -5,15 +5,13 @@ import { ProgressState, type Status } from "raft-ts";
 import type { RaftStateMachine } from "./state-machine.js";
 
 export interface CompactionLimits {
-  /** The log is compacted when it holds more entries than this, */
+  /** The log is compacted when it holds more entries than this. */
   readonly entries: number;
-  /** or more bytes. */
+  /** The log is also compacted when it holds more bytes than this. */
   readonly bytes: number;
-  /**
-   * How many entries stay for followers that lag; no more than half of them where it is their bytes that are too many.
-   */
+  /** How many entries stay for lagging followers. If the limit in bytes was exceeded, at most half of them stay. */
   readonly keepEntries: number;
-  /** How often is looked; default: whenever the state has been brought to disk. */
+  /** How often the limits are checked. Default: after every flush of the state. */
   readonly intervalMs?: number;
 }
 
@@ -26,28 +24,28 @@ export const DEFAULT_COMPACTION: CompactionLimits = {
 export interface CompactionOptions {
   readonly log: LogStore;
   readonly stateMachine: RaftStateMachine;
-  /** Brings what the state machine has flushed through to the disk. */
+  /** Syncs the flushed state to disk. */
   readonly syncState: () => Promise<void>;
   readonly limits: CompactionLimits;
   readonly clock: Clock;
-  /** Entries from here on are still needed by somebody who follows closely. */
+  /** The first entry that an active follower still needs. */
   readonly neededFrom: () => number;
 }
 
 /**
- * Cuts the front off the log when it has become long. Invariant: the log never begins behind what the state has on
- * disk, really on disk, or a loss of power would leave a gap between the two.
+ * Drops the oldest entries of a long log. Invariant: an entry is dropped only after the state that includes it has been
+ * synced. Otherwise a power failure would leave a gap between the state and the log.
  */
 export class Compaction {
   readonly #options: CompactionOptions;
   #running = false;
-  #lookedMs = -Infinity;
+  #checkedMs = -Infinity;
 
   constructor(options: CompactionOptions) {
     this.#options = options;
   }
 
-  /** Compacts if it is time. */
+  /** Compacts if the log exceeds a limit. */
   async run(): Promise<void> {
     if (this.#running || !this.#due()) return;
     this.#running = true;
@@ -60,7 +58,7 @@ export class Compaction {
       const half = Math.floor(present / 2);
       const kept = present > limits.entries ? limits.keepEntries : Math.min(limits.keepEntries, half);
       let index = Math.min(durable, log.lastIndex() - kept);
-      // Somebody who is so far behind that the log grows without bound will get a snapshot.
+      // A follower can delay compaction up to four times the limits. After that it gets a snapshot.
       if (present < limits.entries * 4 && log.bytesSinceCompaction < limits.bytes * 4) {
         index = Math.min(index, neededFrom() - 1);
       }
@@ -73,13 +71,13 @@ export class Compaction {
   #due(): boolean {
     const { log, limits, clock } = this.#options;
     const nowMs = clock.monotonicMs();
-    if (nowMs - this.#lookedMs < (limits.intervalMs ?? 0)) return false;
-    this.#lookedMs = nowMs;
+    if (nowMs - this.#checkedMs < (limits.intervalMs ?? 0)) return false;
+    this.#checkedMs = nowMs;
     return log.lastIndex() - log.firstIndex() + 1 > limits.entries || log.bytesSinceCompaction > limits.bytes;
   }
 }
 
-/** The first entry that a follower which is being sent entries, or a snapshot at `oldestSending`, will need. */
+/** The first entry that an active follower needs, or the receiver of a snapshot at `oldestSending`. */
 export function firstNeeded({ id: self, progress }: Status, oldestSending: number): number {
   let needed = oldestSending + 1;
   for (const [id, { recentActive, state, match }] of progress) {

@@ -13,40 +13,40 @@ export interface RaftTiming {
   readonly heartbeatTicks: number;
   /** A follower campaigns after this many ticks without a leader, up to twice as many. */
   readonly electionTicks: number;
-  /** A follower votes for nobody for this many ticks after a heartbeat; the leader's lease lasts a little less. */
+  /** A follower grants no vote for this many ticks after a heartbeat. The leader's lease is a little shorter. */
   readonly leaseTicks: number;
 }
 
 /**
- * Elections are slow to start, for a leader that is merely busy is not to be replaced: one and a half to three seconds
- * of silence. With half a million jobs on a machine without a core to spare, V8's garbage collection has kept one from
- * speaking for 1.35 s. A leader whose process is dead is replaced as soon as its lease has run out; see Succession.
+ * An election starts only after 1.5 to 3 seconds of silence, so that a busy leader is not replaced. With half a million
+ * jobs and no spare core, V8's garbage collection has paused a leader for 1.35 s. A leader whose process has exited is
+ * replaced as soon as its lease expires: see Succession.
  */
 export const DEFAULT_TIMING: RaftTiming = { tickMs: 50, heartbeatTicks: 1, electionTicks: 30, leaseTicks: 6 };
 
 export interface RaftDriverOptions {
   /** The server's UUID; see `raftIdOf`. */
   readonly id: string;
-  /** Open; the caller closes it after `stop`. */
+  /** Already open. The caller closes it after `stop`. */
   readonly log: LogStore;
-  /** Loaded; its `appliedIndex` is what its disk holds. */
+  /** Already loaded from disk. */
   readonly stateMachine: RaftStateMachine;
-  /** Brings what the state machine has flushed through to the disk: `RowStore.sync`. */
+  /** Syncs the flushed state to disk: `RowStore.sync`. */
   readonly syncState: () => Promise<void>;
-  /** Not started yet: `start` does, and `stop` closes it. */
+  /** The driver starts and closes it. */
   readonly transport: RaftTransport;
   readonly onRequest: RpcHandlers["onRequest"];
   readonly clock: Clock;
   /**
-   * When the data directory was locked, by `clock`: whoever ran with it before had ended by then, and what it promised
-   * last is as old. Without it, it may have ended just now.
+   * When the data directory was locked, by `clock`. The previous process had exited by then, so its last promise not to
+   * vote is at least that old. Default: now.
    */
   readonly lockedAtMs?: number;
   readonly random: Random;
   readonly logger: Logger;
-  /** Where snapshots are kept while they are received; emptied at the start. */
+  /** Stores snapshots while they are received. It is emptied at the start. */
   readonly snapshotFiles: SnapshotFiles;
-  /** The disk failed, or an invariant is broken. The driver has stopped; the process must end. */
+  /** The disk has failed, or an invariant is broken. The driver has stopped, and the process must exit. */
   readonly onFatal: (error: unknown) => void;
   readonly timing?: RaftTiming;
   readonly compaction?: CompactionLimits;

@@ -10,41 +10,39 @@ export interface RaftPeer {
 }
 
 export interface ProposeOptions {
-  /**
-   * Nobody waits for it: it may wait for a few milliseconds for other proposals, and share their round through the log.
-   */
+  /** No client waits for this proposal, so it may be delayed by a few milliseconds to share a write with others. */
   readonly patient?: boolean;
 }
 
-/** What the pipeline, the handlers and the leader loops use of Raft; `RaftDriver` is the real one. */
+/** The part of Raft that the pipeline, the handlers and the leader loops use. `RaftDriver` implements it. */
 export interface Raft {
   /**
    * Resolves when this server has applied the entry. Rejects with code `noLeader` when the entry was never appended,
    * with `unknownOutcome` when it may or may not be committed.
    */
   propose(data: Uint8Array, options?: ProposeOptions): Promise<{ index: number; result: unknown }>;
-  /** Resolves when this server has applied whatever was committed in the cluster when it was called. */
+  /** Resolves when this server has applied all entries that were committed in the cluster at the time of the call. */
   readIndex(): Promise<void>;
   waitApplied(index: number): Promise<void>;
   /**
-   * A quorum confirmed this leader so recently that no other can exist, and it has applied all that is committed, an
-   * entry of its own term too: nobody has seen more than is here.
+   * Whether this leader can serve a linearizable read locally. A quorum has confirmed it so recently that no other
+   * leader can exist, and it has applied all committed entries, including one of its own term.
    */
   hasLease(): boolean;
   /** A write to the log has been in progress for seconds. */
   diskStalled(): boolean;
   isLeader(): boolean;
-  /** Raft's number of the leader, 0 for none. */
+  /** The leader's Raft ID, or 0 if there is none. */
   leaderId(): number;
   leader(): RaftPeer | undefined;
   term(): number;
-  /** Up to where the log is known to be committed; this server may have applied less. */
+  /** The last entry that is known to be committed. This server may not have applied it yet. */
   committedIndex(): number;
-  /** The first and the last entry that are kept here; what was before the first is in the stored state alone. */
+  /** The range of this server's log. Earlier entries have been compacted. */
   keptEntries(): { readonly first: number; readonly last: number };
   /**
-   * Milliseconds since the leader was heard and all that it had committed then was here; 0 on the leader, undefined
-   * where that never was so since the start. Readers take it for the greatest age of what they are shown.
+   * An upper bound on the staleness of local reads: milliseconds since the last message of the leader whose commit
+   * index this server has applied. 0 on the leader, and undefined if there was no such message since the start.
    */
   lastContactMs(): number | undefined;
   onLeadership(listener: (leading: boolean, term: number) => void): void;

@@ -7,7 +7,7 @@ import type { SnapshotFiles } from "./snapshot-files.js";
 import type { RaftStateMachine } from "./state-machine.js";
 import type { RaftTransport } from "./transport.js";
 
-/** What precedes the chunks on the wire. */
+/** Sent before the chunks. */
 interface SnapshotHeader {
   readonly term: number;
   readonly index: number;
@@ -21,16 +21,16 @@ export interface SnapshotsOptions {
   readonly members: Members;
   readonly transport: RaftTransport;
   readonly logger: Logger;
-  /** Where a snapshot is kept while it is received. */
+  /** Stores a snapshot between its arrival and its installation. */
   readonly files: SnapshotFiles;
   readonly report: (peer: number, ok: boolean) => void;
-  /** Gives a received snapshot to Raft. */
+  /** Passes a received snapshot to Raft. */
   readonly step: (message: Message) => void;
 }
 
 /**
- * Snapshots between servers: the state is streamed as it is when Raft asks for it, and received into a file before Raft
- * hears of it.
+ * Sends and receives snapshots. The sender streams its current state. The receiver writes it to a file, and passes it
+ * to Raft only when it is complete.
  */
 export class Snapshots {
   readonly #options: SnapshotsOptions;
@@ -44,19 +44,19 @@ export class Snapshots {
     this.#options = options;
   }
 
-  /** Removes what an earlier process left. */
+  /** Removes the files of an earlier process. */
   start(): Promise<void> {
     return this.#options.files.clear();
   }
 
-  /** The index of the oldest snapshot on its way: the entries behind it will be needed. */
+  /** The index of the oldest snapshot that is being sent. The receiver will need the entries after it. */
   get oldestSending(): number {
     return [...this.#sending.values()].reduce((least, each) => Math.min(least, each), Infinity);
   }
 
   /**
-   * Carries out a msgSnap. What is sent is the state of now: newer than what Raft asked for, which is safe, since all
-   * of it is committed, and saves keeping an old one.
+   * Handles a msgSnap by sending the current state. That is newer than Raft requested, which is safe because all of it
+   * is committed, and it saves storing an older snapshot.
    */
   send(message: Message): void {
     const { log, stateMachine, members, transport, report, logger } = this.#options;
@@ -85,7 +85,7 @@ export class Snapshots {
     );
   }
 
-  /** Receives a snapshot, and hands it to Raft once all of it is here. */
+  /** Receives a snapshot, and passes it to Raft once it is complete. */
   async receive(self: number, from: number, header: unknown, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     const { term, index, indexTerm, configuration } = checkHeader(header);
     const { files } = this.#options;
@@ -110,8 +110,8 @@ export class Snapshots {
   }
 
   /**
-   * Replaces the state machine and the log. The order makes a crash harmless: what is about to happen is noted in the
-   * log, the state is replaced, the log is; see `recoverRestore`.
+   * Replaces the state machine and the log. The order makes a crash harmless: first the log records the pending
+   * restore, then the state is replaced, then the log. See `recoverRestore`.
    */
   async install(message: Message, hardState: HardState | undefined): Promise<void> {
     const { log, stateMachine, members, logger, files } = this.#options;
@@ -134,8 +134,8 @@ export class Snapshots {
 }
 
 /**
- * Ends a restore that a crash interrupted: if the state had been replaced, the log follows; otherwise both stay as they
- * were.
+ * Resolves a restore that was interrupted. If the state has been replaced, the log is replaced too. Otherwise both stay
+ * as they were.
  */
 export async function recoverRestore(log: LogStore, durableIndex: number): Promise<void> {
   const pending = log.pendingRestore;
@@ -143,7 +143,7 @@ export async function recoverRestore(log: LogStore, durableIndex: number): Promi
   const { metadata, configuration } = pending;
   if (durableIndex < metadata.index) return log.append({ pendingRestore: null });
   const { hardState } = log.initialState();
-  // The leader's term may not have been stored yet; then no vote was given in it either.
+  // The leader's term may not have been stored yet. In that case this server has not voted in it either.
   const newer = hardState.term < metadata.term;
   const term = newer ? metadata.term : hardState.term;
   await log.append({

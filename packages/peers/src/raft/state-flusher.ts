@@ -3,10 +3,7 @@ import type { Clock, Timer } from "@steppe/shared";
 import type { Compaction } from "./compaction.js";
 import type { RaftStateMachine } from "./state-machine.js";
 
-/**
- * How often what was applied is handed to the state machine's disk. Only the length of a restart's replay depends on
- * it.
- */
+/** How often the applied state is written to disk. It affects only how many entries a restart replays. */
 const FLUSH_MS = 2000;
 
 export interface StateFlusherOptions {
@@ -16,7 +13,7 @@ export interface StateFlusherOptions {
   readonly fail: (error: unknown) => void;
 }
 
-/** Brings the state to disk behind the log, many entries at a time, and cuts the log where that is done. */
+/** Writes the state to disk in the background, many entries at a time, and then compacts the log. */
 export class StateFlusher {
   readonly #options: StateFlusherOptions;
   #timer: Timer | undefined;

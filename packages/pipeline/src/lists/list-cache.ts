@@ -5,9 +5,12 @@ import { type DeflatedPart, deflatePart, deflatePartAsync, joinParts, storedPart
 import type { ListShape } from "./list-shape.js";
 import type { AnyRow } from "./list-source.js";
 
-/** Rows per segment (up to twice as many): a write costs one segment's bytes and compression, a list the joining of all. */
+/**
+ * The rows per segment, which grows to twice as many before it is split. A write costs serializing and compressing one
+ * segment, and a read costs joining all of them.
+ */
 const SEGMENT_ROWS = 128;
-/** Segments that are compressed at once; more go to the thread pool. About 0.3 ms each. */
+/** Up to this many segments are compressed synchronously, at about 0.3 ms each. More go to the thread pool. */
 const DEFLATE_NOW_MAX = 8;
 
 const OPEN = storedPart("[");
@@ -17,39 +20,39 @@ const EMPTY_LIST: ListBytes = { pieces: [Buffer.from("[]")], lengthBytes: 2 };
 const OPEN_BYTES = Buffer.from("[");
 const COMMA_BYTE = 0x2c;
 const CLOSE_BYTES = Buffer.from("]");
-/** Lists up to this length are one piece. */
+/** Lists up to this length are joined into one buffer. */
 const ONE_PIECE_MAX = 64 * 1024;
 
-/** A list's bytes. A long list stays in pieces: to join megabytes after every write would cost more than all else. */
+/** A serialized list. A long one stays in pieces: joining megabytes after every write would dominate its cost. */
 export interface ListBytes {
   readonly pieces: readonly Buffer[];
   readonly lengthBytes: number;
 }
 
-/** The rows from `startKey` to the next segment's, and what is made of them. */
+/** The rows from `startKey` up to the next segment's, with their serialized and compressed form. */
 interface Segment {
   readonly startKey: string;
-  /** What was read changed since; nothing else below may be used then. */
+  /** A row of the segment has changed, so the fields below are stale. */
   dirty: boolean;
-  /** Rows in key order, those that are left out of the list as well. */
+  /** The rows in key order, including those that the list leaves out. */
   rows: readonly AnyRow[];
   joined: readonly (AnyRow | undefined)[];
-  /** The entry of each row within `block`: [start, end); equal where the row is left out. */
+  /** The range [start, end) of each row's entry in `block`. It is empty for a row that is left out. */
   bounds: Uint32Array;
-  /** A comma, and the entries with commas between them, in the order of the list; empty where there are none. */
+  /** The entries in list order, each preceded by a comma. */
   block: Buffer;
   part: DeflatedPart | undefined;
 }
 
 /**
- * A whole list as bytes, kept from one request to the next. It is cut into segments of about 128 rows; a write marks the one that
- * holds its row, and only that is read, serialized (row by row: bytes of rows that are the same are copied) and compressed again.
+ * Caches a whole list as bytes between requests, in segments of about 128 rows. A write marks the segment of its row as
+ * dirty, and only that segment is read, serialized and compressed again. The bytes of its unchanged rows are copied.
  *
- * Invariant: a segment that is not dirty holds exactly the rows of its range of keys, as they are in the state now.
+ * Invariant: a segment that is not dirty holds exactly the current rows of its key range.
  */
 export class ListCache {
   readonly shape: ListShape;
-  /** The entry up to which changes have marked their segments. */
+  /** All changes up to this index have marked their segments as dirty. */
   knownIndex: number;
   #segments: Segment[] = [dirtySegment("")];
   #dirtyCount = 1;
@@ -63,17 +66,17 @@ export class ListCache {
     this.knownIndex = knownIndex;
   }
 
-  /** The length of the entries with a comma before each, of the segments that were fresh at the last refresh. */
+  /** The total length of the segments that were up to date after the last refresh. */
   get lengthBytes(): number {
     return this.#lengthBytes;
   }
 
-  /** About how much memory it takes. */
+  /** The approximate memory use. */
   get sizeBytes(): number {
     return this.#lengthBytes + (this.#gzip?.length ?? 0) * 2 + this.#segments.length * 4096;
   }
 
-  /** The segment that holds this key of the list's order must be made again. */
+  /** Marks the segment that holds this sort key for rebuilding. */
   markDirty(orderKey: string): void {
     const segment = must(this.#segments[this.#find(orderKey)], "segments cover all keys");
     if (segment.dirty) return;
@@ -81,7 +84,7 @@ export class ListCache {
     this.#dirtyCount++;
   }
 
-  /** Nothing that is kept holds any more (state was restored, or too much has changed). */
+  /** Invalidates the whole cache, after a restore or after too many changes. */
   clear(): void {
     this.#segments = [dirtySegment("")];
     this.#dirtyCount = 1;
@@ -89,8 +92,8 @@ export class ListCache {
   }
 
   /**
-   * Makes dirty segments again, for at most about `untilMs` of the clock; false when some are left.
-   * @throws what a filter's evaluation throws; the segment stays dirty
+   * Rebuilds dirty segments until about `untilMs`. Returns false if some are left.
+   * @throws the error of a filter; the segment then stays dirty
    */
   refresh(view: ReadView, monotonicMs: () => number, untilMs: number): boolean {
     if (this.#dirtyCount === 0) return true;
@@ -99,7 +102,7 @@ export class ListCache {
       const segment = must(this.#segments[at], "position within segments");
       if (!segment.dirty) continue;
       const made = this.#remake(view, segment, this.#segments[at + 1]?.startKey, monotonicMs, untilMs);
-      // Almost always one takes the place of one.
+      // Usually a segment is replaced by exactly one.
       if (made.length === 1) this.#segments[at] = must(made[0], "one was made");
       else this.#segments = [...this.#segments.slice(0, at), ...made, ...this.#segments.slice(at + 1)];
       at += made.length - 1;
@@ -114,17 +117,17 @@ export class ListCache {
     return this.#dirtyCount === 0;
   }
 
-  /** The list as JSON; all segments must be fresh. */
+  /** The list as JSON. No segment may be dirty. */
   plain(): ListBytes {
     return (this.#plain ??= this.#join());
   }
 
-  /** The list as one gzip member: at once where little has to be compressed. All segments must be fresh. */
+  /** The list as one gzip member, synchronously if little has to be compressed. No segment may be dirty. */
   gzip(): Buffer | Promise<Buffer> {
     return this.#gzip ?? this.#gzipPending ?? this.#compress();
   }
 
-  /** The bytes of the segments that hold any, in the order of the list: for those who print it another way. */
+  /** The bytes of the non-empty segments in list order, for callers that format the list differently. */
   parts(): readonly Buffer[] {
     return this.#inOrder().map((segment) => segment.block.subarray(1));
   }
@@ -157,7 +160,7 @@ export class ListCache {
       for (const segment of missing) segment.part = deflatePart(segment.block.subarray(1));
       return (this.#gzip = joinSegments(segments));
     }
-    // While the thread pool works, the list may go on to another state: this answer is the one of now.
+    // The list may change while the thread pool works, so capture the bytes that this response is made of.
     const captured = segments.map((segment) => ({ segment, bytes: segment.block.subarray(1) }));
     const pending = Promise.all(
       captured.map(async ({ segment, bytes }) => {
@@ -185,7 +188,7 @@ export class ListCache {
     return low;
   }
 
-  /** Reads the range of a segment again, and cuts it where it has grown; what time does not allow stays dirty. */
+  /** Reads a segment's key range again, and splits it if it has grown. Rows that do not fit the time stay dirty. */
   #remake(
     view: ReadView,
     old: Segment,
@@ -194,7 +197,7 @@ export class ListCache {
     untilMs: number,
   ): Segment[] {
     const made: Segment[] = [];
-    // Twice a segment before it is cut: what has grown by one row is not cut again at the next.
+    // Split only at twice the size, so that a segment is not split again after every new row.
     let rows: AnyRow[] = [];
     let startKey = old.startKey;
     for (const row of this.shape.scan(view, old.startKey)) {
@@ -215,7 +218,7 @@ export class ListCache {
 
   #build(view: ReadView, old: Segment, startKey: string, rows: readonly AnyRow[]): Segment {
     const { shape } = this;
-    // A list that is made for the first time knows none of its rows, and need not look for any.
+    // A new segment has no old rows whose bytes could be reused.
     const known = old.rows.length === 0 ? undefined : new Map(old.rows.map((row, position) => [row, position]));
     const joined: (AnyRow | undefined)[] = [];
     const bounds = new Uint32Array(rows.length * 2);
@@ -236,7 +239,7 @@ export class ListCache {
     return { startKey, dirty: false, rows, joined, bounds, block: joinEntries(entries, length), part: undefined };
   }
 
-  /** The bytes of a row's entry: copied where row and joined row are those that they were made of. */
+  /** A row's entry. The old bytes are reused if neither the row nor its joined row has changed. */
   #entry(
     view: ReadView,
     row: AnyRow,
