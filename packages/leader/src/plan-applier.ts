@@ -272,11 +272,11 @@ export class PlanApplier {
     let applied = false;
     try {
       // The last queued command can wait to share a disk write with the next proposal. A backlog must not wait.
-      const patient = this.#parts.length === 0;
+      const deferrable = this.#parts.length === 0;
       const plans = batch.map((part) => part.payload);
       const nowNs = timestampNs(this.#context.clock.nowMs());
       const payload = { plans, nowNs, claimVolumes: true, keepNewerWrites: true };
-      await this.#context.propose("planApply", payload, { patient });
+      await this.#context.propose("planApply", payload, { deferrable });
       applied = true;
     } catch (error) {
       // A server that shuts down leaves its plans to the next leader.

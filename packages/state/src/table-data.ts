@@ -227,7 +227,7 @@ export class TableSet implements ReadView {
   }
 
   /**
-   * The numbers beside the rows that must survive a restart: `<table>` is the index of its last change,
+   * The table-level indexes, which are stored with the rows: `<table>` is the index of its last change,
    * `<table>/<index>` that of the last entry that took a row out of the index, and `indexOffset` is the field of that
    * name. Numbers of 0 are left out.
    */

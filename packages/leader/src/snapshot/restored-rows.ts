@@ -97,7 +97,8 @@ export async function* restoredParts(
 
 /**
  * Marks a row as written by the restore, which wakes every blocking query: a client may have seen a later value of it.
- * Earlier versions of jobs are history. CreateIndex and JobModifyIndex stay too, because rows refer to each other by them.
+ * Earlier versions of jobs are history. CreateIndex and JobModifyIndex stay too, because rows refer to each other by
+ * them.
  */
 function stamped(table: TableName, row: object, index: number): object {
   if (table === "jobVersions" || table === "allocJobs" || !("ModifyIndex" in row)) return row;

@@ -177,8 +177,8 @@ export class RaftDriver implements Raft {
   propose(data: Uint8Array, options?: ProposeOptions): Promise<ProposalResult> {
     if (this.#loop.stopped) return Promise.reject(raftErrors.stopped());
     if (!this.isLeader()) return Promise.reject(raftErrors.noLeader());
-    const result = this.#proposals.enqueue(data, options?.patient);
-    if (options?.patient !== true) this.#loop.schedule();
+    const result = this.#proposals.enqueue(data, options?.deferrable);
+    if (options?.deferrable !== true) this.#loop.schedule();
     return result;
   }
 

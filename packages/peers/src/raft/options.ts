@@ -20,7 +20,7 @@ export interface RaftTiming {
 /**
  * An election starts only after 1.5 to 3 seconds of silence, so that a busy leader is not replaced. With half a million
  * jobs and no spare core, V8's garbage collection has paused a leader for 1.35 s. A leader whose process has exited is
- * replaced as soon as its lease expires: see Succession.
+ * replaced as soon as its lease expires: see FastElection.
  */
 export const DEFAULT_TIMING: RaftTiming = { tickMs: 50, heartbeatTicks: 1, electionTicks: 30, leaseTicks: 6 };
 

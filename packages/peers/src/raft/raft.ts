@@ -11,7 +11,7 @@ export interface RaftPeer {
 
 export interface ProposeOptions {
   /** No client waits for this proposal, so it may be delayed by a few milliseconds to share a write with others. */
-  readonly patient?: boolean;
+  readonly deferrable?: boolean;
 }
 
 /** The part of Raft that the pipeline, the handlers and the leader loops use. `RaftDriver` implements it. */

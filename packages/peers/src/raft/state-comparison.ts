@@ -168,7 +168,9 @@ export class StateComparison {
     return own;
   }
 
-  /** A leader serves the default reads and sends its state to new servers, so a diverged one must not stay in office. */
+  /**
+   * A leader serves the default reads and sends its state to new servers, so a diverged one must not stay in office.
+   */
   #stepDown(): void {
     const { raft, logger } = this.#options;
     logger.warn("raft: transferring leadership, because this server's state differs from the majority's");

@@ -18,12 +18,12 @@ function setUp() {
     },
   } as unknown as RawNode;
   const proposals = new Proposals(clock, () => proposals.submit(node, true));
-  const propose = (text: string, patient?: boolean) => proposals.enqueue(Buffer.from(text), patient);
+  const propose = (text: string, deferrable?: boolean) => proposals.enqueue(Buffer.from(text), deferrable);
   return { clock, batches, node, proposals, propose };
 }
 
 describe("Proposals", () => {
-  test("a patient one waits for one that is not, and goes with it", async () => {
+  test("a deferrable one waits for one that is not, and goes with it", async () => {
     const { batches, node, proposals, propose } = setUp();
     const plan = propose("plan", true);
     proposals.submit(node, true);
@@ -62,7 +62,7 @@ describe("Proposals", () => {
     await expect(job).rejects.toMatchObject({ code });
   });
 
-  test("patient ones are rejected like all others when leadership is lost", async () => {
+  test("deferrable ones are rejected like all others when leadership is lost", async () => {
     const { clock, batches, proposals, propose } = setUp();
     const plan = propose("plan", true);
     proposals.rejectQueue(raftErrors.noLeader());
