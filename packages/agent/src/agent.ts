@@ -124,7 +124,7 @@ function reload({ configuration, tls, logger }: AgentParts, changed: Configurati
   logger.level = changed.logLevel === "OFF" ? "error" : changed.logLevel.toLowerCase();
   logger.info(`The configuration was read again; the log level is ${changed.logLevel}`);
   const pending = awaitingRestart(configuration.file, changed.file);
-  if (pending.length > 0) logger.warn(`Not in force before the agent is started again: ${pending.join(", ")}`);
+  if (pending.length > 0) logger.warn(`These changes take effect only after a restart: ${pending.join(", ")}`);
   return Promise.resolve();
 }
 
@@ -135,7 +135,7 @@ async function openAudit({ audit, advertise }: Configuration, logger: Logger): P
 }
 
 function makeClient({ configuration, logger, clock, random, chosenServers, tls }: AgentParts): Client {
-  const client = must(configuration.client, "the caller has looked");
+  const client = must(configuration.client, "the caller has checked");
   // A server in the same process comes first, whatever the configuration lists.
   const own = configuration.server === undefined ? [] : [configuration.advertise.http];
   return createClient({

@@ -11,7 +11,7 @@ const CONTENT =
   /^(env|environment|launchEnvVariables|EmbeddedTmpl|(task)?Payload|taskIOs|VariableFlags|headers?|GetterHeaders|GetterOptions|Lock|lines)$/i;
 
 /** Fields with a common name that are secret only if their object also has the second field. */
-const SECRET_BESIDE: ReadonlyMap<string, string> = new Map([
+const SECRET_WITH_FIELD: ReadonlyMap<string, string> = new Map([
   // A key of Consul's API, as a row and in a transaction.
   ["Value", "Flags"],
   ["value", "flags"],
@@ -41,6 +41,6 @@ export function withoutSecrets(value: unknown): unknown {
 }
 
 function isSecret(fields: object, key: string): boolean {
-  const companion = SECRET_BESIDE.get(key);
+  const companion = SECRET_WITH_FIELD.get(key);
   return CREDENTIAL.test(key) || (companion !== undefined && companion in fields);
 }

@@ -47,7 +47,9 @@ export class ServiceManager {
     if (this.#environment === undefined) return;
     execFile("systemd-notify", assignments, { env: this.#environment, timeout: SEND_MAX_MS }, (error) => {
       if (error === null) return;
-      this.#logger.warn(`The service manager was not told ${assignments[0]}: systemd-notify failed: ${error.message}`);
+      this.#logger.warn(
+        `Could not send the service manager ${assignments[0]}: systemd-notify failed: ${error.message}`,
+      );
     });
   }
 }

@@ -40,12 +40,12 @@ const number = (name: string, description: string): Json => ({
 
 /** The query parameters of lists. */
 const QUERIES: Readonly<Record<QueryKind, readonly Json[]>> = {
-  status: [text("status", "Only what has this status; a word that there is not is refused with the list.")],
+  status: [text("status", "Selects rows with this status. The error for an unknown status lists the valid ones.")],
   filter: [text("filter", 'An expression over the fields of the rows, such as `serverTypeID == "gold"`.')],
   page: [
-    number("limit", "Rows of a page: 1,000 at most, and unless given."),
-    text("next_token", "Where the page begins: `nextToken` of the one before."),
-    number("offset", "How many rows to pass over; for long lists `next_token` is cheaper."),
+    number("limit", "Rows per page. The default and maximum is 1,000."),
+    text("next_token", "The `nextToken` of the previous page."),
+    number("offset", "The number of rows to skip. For long lists, `next_token` is cheaper."),
   ],
 };
 

@@ -16,7 +16,7 @@ import {
 } from "@steppe/pipeline";
 import { AccessList } from "./access-list.js";
 import { aclErrors } from "./errors.js";
-import { ANONYMOUS_TOKEN, type GrantedList, PolicyIdentity, WorkloadIdentity } from "./identities.js";
+import { ANONYMOUS_TOKEN, type CompiledPolicies, PolicyIdentity, WorkloadIdentity } from "./identities.js";
 
 export interface AclSystemOptions {
   readonly state: StateStore;
@@ -47,7 +47,7 @@ const NEVER = Infinity;
 export class AclSystem implements AccessControl {
   readonly #options: AclSystemOptions;
   readonly #cache = new Map<string, CachedIdentity>();
-  readonly #lists = new Map<string, GrantedList>();
+  readonly #lists = new Map<string, CompiledPolicies>();
   #anonymous: Identity | undefined;
   #listCount = 0;
 
@@ -153,7 +153,7 @@ export class AclSystem implements AccessControl {
   }
 
   /** The compiled permissions of the named policies. Policies that do not exist grant nothing. */
-  #accessList(names: readonly string[]): GrantedList {
+  #accessList(names: readonly string[]): CompiledPolicies {
     const sorted = [...names].sort();
     const id = sorted.join("\0");
     let granted = this.#lists.get(id);

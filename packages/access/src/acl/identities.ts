@@ -13,7 +13,7 @@ export const ANONYMOUS_TOKEN = placeholderToken({
 });
 
 /** The compiled permissions of a set of policies. `key` is never reused for other rules. */
-export interface GrantedList {
+export interface CompiledPolicies {
   readonly key: string;
   readonly list: AccessList;
   readonly policies: readonly string[];
@@ -27,7 +27,7 @@ export class PolicyIdentity implements Identity {
   readonly #list: AccessList;
 
   constructor(
-    granted: GrantedList,
+    granted: CompiledPolicies,
     readonly token: AclToken | undefined,
     readonly caller: string,
   ) {
@@ -94,7 +94,7 @@ export class WorkloadIdentity extends PolicyIdentity {
   readonly #paths: ReadonlySet<string>;
 
   constructor(
-    granted: GrantedList,
+    granted: CompiledPolicies,
     readonly workload: WorkloadClaims,
   ) {
     const { namespace, jobID, group, task, allocationID } = workload;

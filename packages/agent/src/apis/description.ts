@@ -21,13 +21,13 @@ export function describeConfiguration(
   });
   const forEach = <T>(pick: (address: { host: string; port: number }) => T) =>
     pascal({ http: pick(bind.http), rpc: pick(bind.rpc), serf: pick(bind.serf) });
-  const shown = effectiveSettings(TEMPLATE, SETTINGS, file);
+  const effective = effectiveSettings(TEMPLATE, SETTINGS, file);
   return {
-    ...shown,
+    ...effective,
     Addresses: forEach(({ host }) => host),
     AdvertiseAddrs: pascal(advertise),
     BindAddr: settings.bind_addr ?? bind.http.host,
-    Client: { ...shown.Client, ...describeClient(configuration) },
+    Client: { ...effective.Client, ...describeClient(configuration) },
     ConfigPaths: paths,
     DataDir: configuration.devMode ? "" : configuration.dataDir,
     DevMode: configuration.devMode,
@@ -42,7 +42,7 @@ export function describeConfiguration(
       ? file.plugin.flatMap((plugin: object) => Object.keys(plugin).map((Name) => ({ Name, Args: null, Config: {} })))
       : [],
     Ports: forEach(({ port }) => port),
-    Server: { ...shown.Server, ...describeServer(configuration) },
+    Server: { ...effective.Server, ...describeServer(configuration) },
     TLSConfig: {
       ...effectiveSettings(TEMPLATE.TLSConfig, SETTINGS.properties.tls, file.tls),
       EnableHTTP: tls?.http ?? false,

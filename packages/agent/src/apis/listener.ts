@@ -34,7 +34,7 @@ export function watchCertificate(
 ): Timer {
   const check = (): void => {
     if (!tls.renewalDue) return;
-    logger.warn(`The certificate ends at ${tls.validUntil}: put a new one in its place, then send this process SIGHUP`);
+    logger.warn(`The certificate expires at ${tls.validUntil}: replace it, then send this process SIGHUP`);
   };
   check();
   return clock.every(DAY_MS, check, true);

@@ -26,7 +26,7 @@ import type { AgentParts } from "../parts.js";
 import { startNodeConsulApi } from "../apis/consul.js";
 import { isWebInterface, webInterface } from "../apis/web-interface.js";
 import { showCertificateExpiry } from "../apis/certificate-metric.js";
-import { showClientGauges } from "./client-report.js";
+import { registerClientGauges } from "./client-report.js";
 import { ClusterAccess } from "./cluster-access.js";
 import { hasNodeSecret, serveOnNode } from "./local-node.js";
 import { healthResponse, nodeHandlers } from "./node-handlers.js";
@@ -55,7 +55,7 @@ export class ClientGateway implements RequestServer {
     this.#parts = parts;
     this.#client = client;
     this.metrics = new MetricsRegistry(clock);
-    showClientGauges(this.metrics, () => this.#client, parts.configuration.settings.telemetry);
+    registerClientGauges(this.metrics, () => this.#client, parts.configuration.settings.telemetry);
     showCertificateExpiry(this.metrics, parts);
     this.#forwarder = new RegionForwarder({
       region: configuration.region,

@@ -13,7 +13,7 @@ export function clientHealth(client: Client | undefined): { ok: boolean; message
 }
 
 /** Samples the gauges of the tasks and of the machine before each metrics report, if `telemetry` enables them. */
-export function showClientGauges(
+export function registerClientGauges(
   metrics: MetricsRegistry,
   client: () => Client | undefined,
   { publish_allocation_metrics: forTasks, publish_node_metrics: forNode }: Settings["telemetry"],

@@ -95,7 +95,9 @@ export class Duties {
   renew(pausedMs: number): void {
     if (!this.#leading) return;
     const seconds = Math.round(pausedMs / 1000);
-    this.#logger.warn(`This server stood still for ${seconds} s: all who report to it get their time anew`);
+    this.#logger.warn(
+      `This server stood still for ${seconds} s: restarting the deadlines of nodes, hosts, sessions and locks`,
+    );
     for (const leading of [false, true]) this.lead(leading);
   }
 }

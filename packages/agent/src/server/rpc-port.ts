@@ -26,7 +26,7 @@ const NODE_AGENT_PATH =
 export class RpcPortGuard {
   readonly #state: Pick<ReadView, "get" | "scan" | "tableIndex">;
   /**
-   * The source addresses of agents that send no proof header, by node. Behind NAT, the node's row does not have them.
+   * The source addresses of agents that send no `NODE_PROOF_HEADER`, by node. Behind NAT, the row lacks them.
    */
   readonly #calledFrom = new Map<string, string>();
   #earlierAgents: { readonly index: number; readonly addresses: ReadonlySet<string> } | undefined;
@@ -62,7 +62,7 @@ export class RpcPortGuard {
     this.#earlierAgents = undefined;
   }
 
-  /** Agents of earlier versions send no proof. Until they are upgraded, they are recognized by their addresses. */
+  /** Older agents do not authenticate by `NODE_PROOF_HEADER`. Until upgraded, they are recognized by address. */
   #addressesOfEarlierAgents(): ReadonlySet<string> {
     const index = this.#state.tableIndex("nodes");
     if (this.#earlierAgents?.index === index) return this.#earlierAgents.addresses;

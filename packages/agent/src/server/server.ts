@@ -56,7 +56,7 @@ import { serveOnNode, withLocalNode } from "../node/local-node.js";
 import { makeOperations, makeReconciler } from "./operations.js";
 import { ForeignNodeGuard } from "./foreign-nodes.js";
 import { RpcPortGuard } from "./rpc-port.js";
-import { showClientGauges } from "../node/client-report.js";
+import { registerClientGauges } from "../node/client-report.js";
 
 import { version } from "../version.js";
 import { webInterface } from "../apis/web-interface.js";
@@ -117,7 +117,7 @@ export async function startServer(given: AgentParts, client: () => Client | unde
     await membership.start();
     stops.push(({ leave }) => membership.stop(leave));
     const { region } = configuration;
-    const expect = must(configuration.server, "the caller has looked").bootstrapExpect;
+    const expect = must(configuration.server, "the caller has checked").bootstrapExpect;
     const bootstrap = new Bootstrap({ raft, membership, region, expect, logger });
     stops.push(() => {
       bootstrap.stop();
@@ -134,14 +134,14 @@ export async function startServer(given: AgentParts, client: () => Client | unde
   }
 }
 
-interface Stopping {
+interface StopRaftOptions {
   readonly raft: RaftDriver;
   readonly loops: LeaderLoops;
   readonly logger: AgentParts["logger"];
   readonly handOver: boolean;
 }
 
-async function stopRaft({ raft, loops, logger, handOver }: Stopping): Promise<void> {
+async function stopRaft({ raft, loops, logger, handOver }: StopRaftOptions): Promise<void> {
   loops.stop();
   // Transfer leadership, so that the cluster need not wait for an election timeout. A failure is harmless.
   if (handOver && raft.isLeader() && raft.configuration().filter((peer) => peer.voter).length > 1)
@@ -211,7 +211,7 @@ function makeRaft(parts: AgentParts, disk: Disk, settings: ServerConfiguration, 
 /** Creates and connects the parts. Nothing listens or runs yet. */
 function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefined) {
   const { configuration, clock, random, tls } = parts;
-  const settings = must(configuration.server, "the caller has looked");
+  const settings = must(configuration.server, "the caller has checked");
   const metrics = new MetricsRegistry(clock);
   const late: LateBound = {};
   const { transport, raft, stateComparison } = makeRaft(parts, disk, settings, late);
@@ -251,7 +251,7 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
   const { telemetry } = parts.configuration.settings;
   const jobSummaries = { withoutDispatched: telemetry.disable_dispatched_job_summary_metrics };
   registerServerGauges(metrics, { context, raft, loops, jobSummaries, waitingQueries: () => apis.waiting });
-  showClientGauges(metrics, client, telemetry);
+  registerClientGauges(metrics, client, telemetry);
   showStateSize(context, metrics);
   showCertificateExpiry(metrics, parts);
   late.apis = apis;
@@ -291,7 +291,7 @@ function makeNodeForwarder({ configuration, tls }: AgentParts, client: () => Cli
   return new NodeForwarder({
     region: configuration.region,
     tls,
-    own: (node) => {
+    localHandler: (node) => {
       const own = client();
       return own !== undefined && nodeOf(own)?.ID === node.ID ? (request) => serveOnNode(own, request) : undefined;
     },

@@ -100,11 +100,11 @@ export function methodStub(method: AuthMethod): Record<string, unknown> {
 /** An auth method as clients see it: with its settings, without secrets. */
 export function methodView(method: AuthMethod): Record<string, unknown> {
   const { Config: stored } = withoutSecrets(method);
-  const shown: Record<string, unknown> = {};
-  for (const [theirs, ours] of SETTINGS) if (isSet(stored[ours])) shown[theirs] = stored[ours];
-  if (stored.BoundIssuer?.length) shown["BoundIssuer"] = stored.BoundIssuer[0];
-  if (stored.DiscoveryCaPem?.length) shown["OIDCDiscoveryCACert"] = stored.DiscoveryCaPem.join("\n");
-  return { ...methodStub(method), Config: shown };
+  const config: Record<string, unknown> = {};
+  for (const [theirs, ours] of SETTINGS) if (isSet(stored[ours])) config[theirs] = stored[ours];
+  if (stored.BoundIssuer?.length) config["BoundIssuer"] = stored.BoundIssuer[0];
+  if (stored.DiscoveryCaPem?.length) config["OIDCDiscoveryCACert"] = stored.DiscoveryCaPem.join("\n");
+  return { ...methodStub(method), Config: config };
 }
 
 const isSet = (value: unknown): boolean =>

@@ -14,7 +14,7 @@ import {
   builtInPolicy,
   GLOBAL_MANAGEMENT_ID,
   type GrantingPolicy,
-  ownPolicies,
+  directPolicies,
   policiesOf,
   rulesOf,
   taskRoleName,
@@ -121,7 +121,7 @@ export class ConsulAccess implements AccessControl {
     const { state, region } = this.#options;
     if (identity.workload !== undefined) {
       const role = this.#taskRole(identity.workload.namespace);
-      return role === undefined ? [] : ownPolicies(state, role, region);
+      return role === undefined ? [] : directPolicies(state, role, region);
     }
     const accessor = isAuthenticated(identity) ? identity.token?.AccessorID : ANONYMOUS_ACCESSOR;
     const grants = accessor === undefined ? undefined : state.get("consulTokenGrants", accessor);

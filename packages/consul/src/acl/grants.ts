@@ -51,7 +51,7 @@ export type GrantingPolicy = Pick<ConsulPolicy, "ID" | "Name" | "Description" | 
 /** All policies of a token, including those of its roles. Deleted policies and those of other regions are omitted. */
 export function policiesOf(view: ReadView, grants: ConsulTokenGrants, region: string): GrantingPolicy[] {
   const roles = grants.Roles.flatMap((id) => view.get("consulRoles", id) ?? []);
-  return [grants, ...roles].flatMap((one) => ownPolicies(view, one, region));
+  return [grants, ...roles].flatMap((one) => directPolicies(view, one, region));
 }
 
 /**
@@ -61,7 +61,7 @@ export function policiesOf(view: ReadView, grants: ConsulTokenGrants, region: st
 export const taskRoleName = (namespace: string): string => `nomad-tasks-${namespace}`;
 
 /** The policies that `grants` links directly, and the synthetic policies of its identities. */
-export function ownPolicies(view: ReadView, grants: ConsulGrants, region: string): GrantingPolicy[] {
+export function directPolicies(view: ReadView, grants: ConsulGrants, region: string): GrantingPolicy[] {
   const appliesHere = (datacenters: readonly string[] | null): boolean =>
     !datacenters?.length || datacenters.includes(region);
   const policies = grants.Policies.flatMap((id) => builtInPolicy(id) ?? view.get("consulPolicies", id) ?? []);

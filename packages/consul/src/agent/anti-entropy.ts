@@ -89,7 +89,7 @@ export class AntiEntropy {
       await this.#syncAll();
     } catch (error) {
       failed = true;
-      this.#options.logger.debug(`consul: the catalog cannot be told of this agent yet: ${errorMessage(error)}`);
+      this.#options.logger.debug(`consul: cannot sync this agent to the catalog yet: ${errorMessage(error)}`);
     }
     this.#busy = false;
     if (this.#stopped || !(failed || this.#runAgain)) return;

@@ -154,7 +154,7 @@ export class DnsServer {
   }
 
   #failed(error: unknown): void {
-    this.#options.logger.warn(`dns: a question got no answer: ${errorMessage(error)}`);
+    this.#options.logger.warn(`dns: a query failed: ${errorMessage(error)}`);
   }
 
   async #answer(query: DnsQuery): Promise<DnsAnswer> {

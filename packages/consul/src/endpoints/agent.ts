@@ -7,21 +7,21 @@ export const agentEndpoints = defineEndpoints({
     path: "/v1/agent/self",
     kind: "local",
     capability: "agent:read@agent",
-    summary: "Tells of the agent: its configuration and its member.",
+    summary: "Reads the agent's configuration and member information.",
   },
   readAgentHost: {
     method: "GET",
     path: "/v1/agent/host",
     kind: "local",
     capability: "operator:read",
-    summary: "Tells of the machine.",
+    summary: "Reads information about the agent's machine.",
   },
   readAgentVersion: {
     method: "GET",
     path: "/v1/agent/version",
     kind: "local",
     capability: "none",
-    summary: "Tells the version.",
+    summary: "Reads the agent's version.",
   },
   listAgentMembers: {
     method: "GET",
@@ -51,7 +51,7 @@ export const agentEndpoints = defineEndpoints({
     path: "/v1/agent/maintenance",
     kind: "local",
     capability: "node:write@agent",
-    summary: "Puts the agent's node into maintenance, or ends that.",
+    summary: "Enables or disables maintenance mode for the agent's node.",
   },
   listAgentServices: {
     method: "GET",
@@ -65,7 +65,7 @@ export const agentEndpoints = defineEndpoints({
     path: "/v1/agent/service/:id",
     kind: "local",
     capability: "service:read@body",
-    summary: "Reads one of the agent's services; with `hash` waits until it is another.",
+    summary: "Reads one of the agent's services. With `hash`, blocks until it changes.",
   },
   registerAgentService: {
     method: "PUT",
@@ -82,7 +82,7 @@ export const agentEndpoints = defineEndpoints({
     path: "/v1/agent/service/deregister/:id+",
     kind: "local",
     capability: "service:write@body",
-    summary: "Takes one of the agent's services away.",
+    summary: "Deregisters one of the agent's services.",
   },
   maintainAgentService: {
     method: "PUT",
@@ -90,7 +90,7 @@ export const agentEndpoints = defineEndpoints({
     path: "/v1/agent/service/maintenance/:id+",
     kind: "local",
     capability: "service:write@body",
-    summary: "Puts a service into maintenance, or ends that.",
+    summary: "Enables or disables maintenance mode for a service.",
   },
   readAgentServiceHealthById: {
     method: "GET",
@@ -104,7 +104,7 @@ export const agentEndpoints = defineEndpoints({
     path: "/v1/agent/health/service/name/:name+",
     kind: "local",
     capability: "service:read@name",
-    summary: "The health of the agent's services of a name; the worst is the status.",
+    summary: "The health of the agent's services with this name. The worst one decides the status.",
   },
   listAgentChecks: {
     method: "GET",
@@ -128,7 +128,7 @@ export const agentEndpoints = defineEndpoints({
     path: "/v1/agent/check/deregister/:id+",
     kind: "local",
     capability: "service:write@body",
-    summary: "Takes one of the agent's checks away.",
+    summary: "Deregisters one of the agent's checks.",
   },
   passAgentCheck: {
     method: "PUT",
@@ -136,7 +136,7 @@ export const agentEndpoints = defineEndpoints({
     path: "/v1/agent/check/pass/:id+",
     kind: "local",
     capability: "service:write@body",
-    summary: "A TTL check passes.",
+    summary: "Sets a TTL check to passing.",
   },
   warnAgentCheck: {
     method: "PUT",
@@ -144,7 +144,7 @@ export const agentEndpoints = defineEndpoints({
     path: "/v1/agent/check/warn/:id+",
     kind: "local",
     capability: "service:write@body",
-    summary: "A TTL check warns.",
+    summary: "Sets a TTL check to warning.",
   },
   failAgentCheck: {
     method: "PUT",
@@ -152,7 +152,7 @@ export const agentEndpoints = defineEndpoints({
     path: "/v1/agent/check/fail/:id+",
     kind: "local",
     capability: "service:write@body",
-    summary: "A TTL check fails.",
+    summary: "Sets a TTL check to critical.",
   },
   updateAgentCheck: {
     method: "PUT",

@@ -9,7 +9,7 @@ export const catalogEndpoints = defineEndpoints({
     body: "required",
     capability: "node:write@body",
     target: { region: ["Datacenter", "?dc"] },
-    summary: "Puts a node, with a service and checks, into the catalog.",
+    summary: "Registers a node, with a service and checks, in the catalog.",
   },
   deregisterEntity: {
     method: "PUT",
@@ -19,14 +19,14 @@ export const catalogEndpoints = defineEndpoints({
     body: "required",
     capability: "node:write@body",
     target: { region: ["Datacenter", "?dc"] },
-    summary: "Takes a node, a service or a check out of the catalog.",
+    summary: "Deregisters a node, a service or a check from the catalog.",
   },
   listDatacenters: {
     method: "GET",
     path: "/v1/catalog/datacenters",
     kind: "local",
     capability: "none",
-    summary: "Lists the datacenters: Steppe's regions, the own one first.",
+    summary: "Lists the datacenters, which are Steppe's regions, starting with the local one.",
   },
   listCatalogNodes: {
     method: "GET",

@@ -16,7 +16,7 @@ export const kvEndpoints = defineEndpoints({
     kind: "read",
     blocking: true,
     capability: "key:read@rows",
-    summary: "The same with the empty prefix: all keys, with `recurse` or `keys`.",
+    summary: "Reads all keys, with `recurse` or `keys`.",
   },
   deleteAllKeys: {
     method: "DELETE",
@@ -48,6 +48,6 @@ export const kvEndpoints = defineEndpoints({
     kind: "write",
     body: "raw",
     capability: "key:write@body",
-    summary: "Does up to 128 operations on keys and the catalog, all or none.",
+    summary: "Runs up to 128 operations on keys and the catalog atomically.",
   },
 });

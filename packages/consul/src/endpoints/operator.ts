@@ -7,7 +7,7 @@ export const operatorEndpoints = defineEndpoints({
     path: "/v1/snapshot",
     kind: "stream",
     capability: "management",
-    summary: "The whole state as an archive, the same as that of the main API; from the leader unless `stale`.",
+    summary: "Saves a snapshot, in the same format as the Nomad API. It comes from the leader unless `stale` is set.",
   },
   restoreConsulSnapshot: {
     method: "PUT",
@@ -15,7 +15,7 @@ export const operatorEndpoints = defineEndpoints({
     path: "/v1/snapshot",
     kind: "stream",
     capability: "management",
-    summary: "Replaces the whole state by that of an archive.",
+    summary: "Restores a snapshot, replacing the whole state.",
   },
   removeConsulPeer: {
     method: "DELETE",
@@ -36,7 +36,7 @@ export const operatorEndpoints = defineEndpoints({
     path: "/v1/operator/autopilot/configuration",
     kind: "read",
     capability: "operator:read",
-    summary: "Reads how the leader looks after the servers.",
+    summary: "Reads the autopilot configuration.",
   },
   setConsulAutopilot: {
     method: "PUT",
@@ -45,14 +45,14 @@ export const operatorEndpoints = defineEndpoints({
     kind: "write",
     body: "required",
     capability: "operator:write",
-    summary: "Sets how the leader looks after the servers.",
+    summary: "Sets the autopilot configuration.",
   },
   readConsulAutopilotHealth: {
     method: "GET",
     path: "/v1/operator/autopilot/health",
     kind: "write",
     capability: "operator:read",
-    summary: "The health of the servers, as the leader sees it; 429 where one is not healthy.",
+    summary: "The health of the servers, as the leader sees it. 429 if one is unhealthy.",
   },
   readConsulAutopilotState: {
     method: "GET",
@@ -67,7 +67,7 @@ export const operatorEndpoints = defineEndpoints({
     path: "/v1/agent/join/:address",
     kind: "local",
     capability: "agent:write@agent",
-    summary: "Joins the servers at an address of their exchange of members.",
+    summary: "Joins a server at its gossip address.",
   },
   leaveAgent: {
     method: "PUT",
@@ -75,7 +75,7 @@ export const operatorEndpoints = defineEndpoints({
     path: "/v1/agent/leave",
     kind: "local",
     capability: "agent:write@agent",
-    summary: "Takes the agent out of the cluster and stops it.",
+    summary: "Makes the agent leave the cluster and stop.",
   },
   forceLeaveAgent: {
     method: "PUT",
@@ -83,7 +83,7 @@ export const operatorEndpoints = defineEndpoints({
     path: "/v1/agent/force-leave/:node",
     kind: "local",
     capability: "operator:write",
-    summary: "Takes a server that has failed for one that has left; with `prune` forgets it.",
+    summary: "Marks a failed server as left. With `prune`, removes it from the member list.",
   },
   monitorAgent: {
     method: "GET",
@@ -99,7 +99,7 @@ export const operatorEndpoints = defineEndpoints({
     kind: "local",
     body: "required",
     capability: "agent:write@agent",
-    summary: "Gives the agent a token: `default` counts for requests that show none.",
+    summary: "Sets one of the agent's tokens. `default` is used for requests without a token.",
   },
   readConsulOpenApi: {
     method: "GET",

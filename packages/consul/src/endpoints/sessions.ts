@@ -8,7 +8,7 @@ export const sessionEndpoints = defineEndpoints({
     kind: "write",
     body: "optional",
     capability: "session:write@body",
-    summary: "Makes a session, which can hold locks.",
+    summary: "Creates a session, which can hold locks.",
   },
   destroySession: {
     method: "PUT",
@@ -16,7 +16,7 @@ export const sessionEndpoints = defineEndpoints({
     path: "/v1/session/destroy/:id",
     kind: "write",
     capability: "session:write@body",
-    summary: "Ends a session; its keys are released or deleted.",
+    summary: "Destroys a session. Its keys are released or deleted.",
   },
   renewSession: {
     method: "PUT",
@@ -24,7 +24,7 @@ export const sessionEndpoints = defineEndpoints({
     path: "/v1/session/renew/:id",
     kind: "write",
     capability: "session:write@body",
-    summary: "Starts a session's TTL anew.",
+    summary: "Renews a session's TTL.",
   },
   readSession: {
     method: "GET",

@@ -174,8 +174,8 @@ function agentHandlers({ tokens }: ConsulDependencies): Pick<HandlersOf<typeof o
 }
 
 const CACHED: Readonly<Record<string, string>> = {
-  refresh: "The agent answers, and keeps the answer up to date (background refresh).",
-  simple: "The agent answers with what it has, as old as the header Cache-Control allows (simple caching).",
+  refresh: "The agent serves the response from its cache, and refreshes it in the background.",
+  simple: "The agent serves a cached response, as old as Cache-Control allows (simple caching).",
 };
 
 const openApi = ({ endpoints }: ConsulDependencies) => {

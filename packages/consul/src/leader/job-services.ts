@@ -191,7 +191,9 @@ export class JobServices {
     if (deregistrations.length === 0) return;
     await this.#context
       .propose("catalogDeregister", { deregistrations, nowMs: clock.nowMs() })
-      .catch((error: unknown) => logger.debug(`consul: services that are gone stay for now: ${errorMessage(error)}`));
+      .catch((error: unknown) =>
+        logger.debug(`consul: cannot deregister orphaned services yet: ${errorMessage(error)}`),
+      );
   }
 }
 

@@ -50,7 +50,7 @@ export class NodePresence {
     if (this.#busy) return;
     this.#busy = true;
     try {
-      const wanted = this.#wanted();
+      const wanted = this.#desiredRegistrations();
       const { state, clock } = this.#context;
       const registrations = [...wanted.values()].filter((registration) => !isInCatalog(state, registration));
       if (registrations.length > 0)
@@ -80,7 +80,7 @@ export class NodePresence {
   }
 
   /** The desired registrations. An agent that is both server and node agent is one node, alive while either role is. */
-  #wanted(): Map<string, CatalogRegistration> {
+  #desiredRegistrations(): Map<string, CatalogRegistration> {
     const { config, members, state } = this.#context;
     const wanted = new Map<string, CatalogRegistration>();
     const ready = new Set<string>();

@@ -36,7 +36,7 @@ export class ServersToken {
     try {
       await this.#context.propose("metaSet", { key: SERVERS_TOKEN_KEY, value: random.uuid(), onlyIfMissing: true });
     } catch (error) {
-      logger.debug(`consul: the servers have no token of their own yet: ${errorMessage(error)}`);
+      logger.debug(`consul: cannot create the servers' token yet: ${errorMessage(error)}`);
       this.#timer = clock.after(RETRY_MS, () => inBackground(this.#ensure()), true);
     }
   }

@@ -105,6 +105,6 @@ export class SessionTimers {
     const nowMs = clock.nowMs();
     this.#context
       .propose("keyValueCollect", { deletedBeforeMs: nowMs - TOMBSTONE_MS, nowMs: this.#lockDelaysEndMs(nowMs) })
-      .catch((error: unknown) => logger.debug(`consul: tombstones stay for now: ${errorMessage(error)}`));
+      .catch((error: unknown) => logger.debug(`consul: cannot collect tombstones yet: ${errorMessage(error)}`));
   }
 }

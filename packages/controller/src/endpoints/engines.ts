@@ -23,7 +23,7 @@ export const engineEndpoints = defineControllerEndpoints({
     bodySchema: EngineDetailSchema,
     responseSchema: EngineDetailSchema,
     target: { namespace: ["namespace", "?namespace"] },
-    summary: "Makes an engine. 201.",
+    summary: "Creates an engine. 201.",
   },
   listEngines: {
     ...read,
@@ -55,14 +55,14 @@ export const engineEndpoints = defineControllerEndpoints({
     aliases: ["/engine/:id"],
     body: "required",
     bodySchema: EngineDetailSchema,
-    summary: "Changes what is given of an engine.",
+    summary: "Updates the given fields of an engine.",
   },
   pauseEngine: {
     ...write,
     ...engine,
     path: "/engine/:id/pause",
     body: "optional",
-    summary: "Holds an engine's work back; instances run on and wait.",
+    summary: "Pauses an engine's queue. Its instances keep running and wait.",
   },
   resumeEngine: {
     ...write,
@@ -77,7 +77,7 @@ export const engineEndpoints = defineControllerEndpoints({
     path: "/engine/:id/replace",
     body: "required",
     bodySchema: EngineReplaceSchema,
-    summary: "Gives an engine's work to instances of another one.",
+    summary: "Redirects an engine's work to the instances of another engine.",
   },
   deleteEngine: {
     ...remove,
@@ -107,7 +107,7 @@ export const buildEndpoints = defineControllerEndpoints({
     body: "required",
     bodySchema: BuildDetailSchema,
     responseSchema: BuildDetailSchema,
-    summary: "Makes a build: the engine's next version, which its instances are moved to. 201.",
+    summary: "Creates a build, the engine's next version, and moves its instances to it. 201.",
   },
   listBuilds: {
     ...read,
@@ -133,21 +133,21 @@ export const buildEndpoints = defineControllerEndpoints({
     aliases: ["/build/:id"],
     body: "required",
     bodySchema: BuildDetailSchema,
-    summary: "Changes what is given of a build.",
+    summary: "Updates the given fields of a build.",
   },
   pauseBuild: {
     ...write,
     ...build,
     path: "/build/:id/pause",
     body: "optional",
-    summary: "Takes a build out of use: the newest other active one runs, or nothing.",
+    summary: "Pauses a build. The newest remaining active build runs instead, if there is one.",
   },
   resumeBuild: {
     ...write,
     ...build,
     path: "/build/:id/resume",
     body: "optional",
-    summary: "Takes a build into use again.",
+    summary: "Activates a build again.",
   },
   replaceBuild: {
     ...write,
@@ -155,7 +155,7 @@ export const buildEndpoints = defineControllerEndpoints({
     path: "/build/:id/replace",
     body: "required",
     bodySchema: BuildReplaceSchema,
-    summary: "Takes another build of the engine into use in place of this one.",
+    summary: "Replaces this build with another build of the engine.",
   },
   deleteBuild: { ...remove, method: "DELETE", path: "/build/:id", idOf: "build", summary: "Deletes a build." },
   deleteBuildByAction: {

@@ -40,7 +40,7 @@ export const hostEndpoints = defineControllerEndpoints({
     capability: "none",
     bodySchema: HostRegisterRequestSchema,
     responseSchema: HostRegisterResponseSchema,
-    summary: "Registers a host, or a known one anew: 201 with its ID and its token.",
+    summary: "Registers a new or known host. 201 with its ID and its token.",
   },
   updateHostStatus: {
     method: "PUT",
@@ -50,19 +50,19 @@ export const hostEndpoints = defineControllerEndpoints({
     capability: "host",
     bodySchema: HostStatusSchema,
     responseSchema: HostActionSchema,
-    summary: "Takes what a host has left and runs; answers with what it is to launch and to terminate.",
+    summary: "Reports a host's free resources and containers. The response lists what to launch and to terminate.",
   },
   drainHost: { ...change, path: "/host/:id/drain", summary: "Drains a host: nothing on it gets new work." },
   terminateHost: {
     ...change,
     path: "/host/:id/terminate",
-    summary: "Marks a host for its end; it is told at its next report, and its work goes elsewhere.",
+    summary: "Terminates a host. It receives the order with its next report, and its work is placed elsewhere.",
   },
   pauseHost: { ...change, path: "/host/:id/pause", summary: "Pauses a host: it gets no launches and no work." },
   resumeHost: {
     ...change,
     path: "/host/:id/resume",
-    summary: "Ends a pause or a drain, and takes the order to terminate back.",
+    summary: "Cancels a host's pause, drain or termination.",
   },
   getHostDetail: {
     method: "GET",
@@ -70,7 +70,7 @@ export const hostEndpoints = defineControllerEndpoints({
     kind: "read",
     capability: "host|node:read",
     responseSchema: HostStateSchema,
-    summary: "What a host said of itself, and how it stands.",
+    summary: "A host's own description and its status.",
   },
   getHostStatus: {
     method: "GET",
@@ -79,7 +79,7 @@ export const hostEndpoints = defineControllerEndpoints({
     capability: "host|node:read",
     responseSchema: HostStatusSchema,
     summary:
-      "The last report of a host, which the leader keeps: a stale read elsewhere, and one before the first report, shows zeros.",
+      "A host's last report. Only the leader has it: a stale read on a follower, or a read before the first report, shows zeros.",
   },
   getHostLaunch: {
     method: "GET",
@@ -87,7 +87,7 @@ export const hostEndpoints = defineControllerEndpoints({
     kind: "read",
     capability: "host|node:read",
     responseSchema: HostLaunchSchema,
-    summary: "How the launch of the host itself went.",
+    summary: "The launch status of the host itself.",
   },
   listHosts: {
     method: "GET",
@@ -97,10 +97,14 @@ export const hostEndpoints = defineControllerEndpoints({
     blocking: true,
     query: ["status", "filter", "page"],
     responseSchema: HostsSchema,
-    summary: "Lists the hosts with how they stand.",
+    summary: "Lists the hosts with their status.",
   },
-  drainHosts: { ...changeAll, path: "/hosts/drain", summary: "Drains all hosts that are named or that a filter fits." },
-  terminateHosts: { ...changeAll, path: "/hosts/terminate", summary: "Marks many hosts for their end." },
+  drainHosts: { ...changeAll, path: "/hosts/drain", summary: "Drains the hosts that are named or match a filter." },
+  terminateHosts: { ...changeAll, path: "/hosts/terminate", summary: "Terminates many hosts." },
   pauseHosts: { ...changeAll, path: "/hosts/pause", summary: "Pauses many hosts." },
-  resumeHosts: { ...changeAll, path: "/hosts/resume", summary: "Ends pauses, drains and ends of many hosts." },
+  resumeHosts: {
+    ...changeAll,
+    path: "/hosts/resume",
+    summary: "Cancels the pause, drain or termination of many hosts.",
+  },
 });

@@ -24,7 +24,7 @@ export const instanceEndpoints = defineControllerEndpoints({
     ...registration,
     path: "/engine_instance/register",
     aliases: ["/engine/register", "/engine/instance/register"],
-    summary: "Registers an engine instance: its ID, its token, and whether it is to run at all.",
+    summary: "Registers an engine instance. Returns its ID, its token, and whether it should run.",
   },
   registerHostInstance: {
     ...registration,
@@ -39,7 +39,7 @@ export const instanceEndpoints = defineControllerEndpoints({
     capability: "instance",
     bodySchema: WorkRequestSchema,
     responseSchema: WorkResponseSchema,
-    summary: "Settles what has been done, and leases the next work item of the engines that are asked for.",
+    summary: "Settles finished work, and leases the next work item of the requested engines.",
   },
   updateInstanceStatus: {
     ...instancePaths("updatestatus"),
@@ -48,7 +48,7 @@ export const instanceEndpoints = defineControllerEndpoints({
     body: "required",
     capability: "instance",
     bodySchema: InstanceStatusSchema,
-    summary: "An instance checks in: its work stays leased to it. 201 without a body.",
+    summary: "An instance's check-in, which renews its leases. 201 without a body.",
   },
   terminateInstance: {
     ...instancePaths("terminate"),
@@ -56,7 +56,7 @@ export const instanceEndpoints = defineControllerEndpoints({
     kind: "write",
     body: "optional",
     capability: "instance|alloc-lifecycle",
-    summary: "Ends an instance; its work goes back into the queue. 204.",
+    summary: "Terminates an instance. Its work returns to the queue. 204.",
   },
   getInstanceStatus: {
     ...instancePaths("status"),
@@ -72,13 +72,13 @@ export const instanceEndpoints = defineControllerEndpoints({
     kind: "read",
     capability: "instance|read-job",
     responseSchema: WorkDetailSchema,
-    summary: "What an instance works on.",
+    summary: "The work items that an instance has leased.",
   },
   getInstanceLogs: {
     ...instancePaths("logs"),
     method: "GET",
     kind: "read",
     capability: "instance|read-logs",
-    summary: "What is known of an instance, as text files in a zip archive.",
+    summary: "An instance's details, status and log tail, as a zip archive.",
   },
 });

@@ -18,7 +18,7 @@ export const launchEndpoints = defineControllerEndpoints({
     path: "/engine/:id/launches",
     query: ["status", "filter", "page"],
     responseSchema: LaunchesSchema,
-    summary: "Lists the launches of an engine: what is to run, runs or has run.",
+    summary: "Lists an engine's pending, running and finished launches.",
   },
   listHostInstances: {
     ...ofHost,

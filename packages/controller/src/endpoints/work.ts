@@ -51,7 +51,7 @@ export const workEndpoints = defineControllerEndpoints({
     blocking: true,
     query: ["filter", "page"],
     responseSchema: QueuesSchema,
-    summary: "Lists the engines with what is in their queues: as quick for 100,000 items as for 100.",
+    summary: "Lists the engines with their queue counts. The cost does not depend on the length of a queue.",
   },
   countWork: {
     method: "GET",
@@ -71,7 +71,7 @@ export const workEndpoints = defineControllerEndpoints({
     capability: "read-job",
     blocking: true,
     responseSchema: WorkStateSchema,
-    summary: "A work item, with what has become of it; with `index`, once that has changed.",
+    summary: "A work item with its status and result. With `index`, blocks until it changes.",
   },
   abortWork: {
     method: "DELETE",
@@ -80,18 +80,18 @@ export const workEndpoints = defineControllerEndpoints({
     kind: "write",
     capability: "dispatch-job",
     responseSchema: WorkStateSchema,
-    summary: "Ends a work item that is not over yet.",
+    summary: "Aborts an unfinished work item.",
   },
   retryWork: {
     ...changeAll,
     path: "/engine/:id/work/retry",
     bodySchema: WorkRetrySchema,
-    summary: "Puts all failed work of an engine back into its queue, with all its attempts anew.",
+    summary: "Requeues all failed work of an engine, and resets its attempts.",
   },
   abortAllWork: {
     ...changeAll,
     path: "/engine/:id/work/abort",
-    summary: "Ends all work of an engine that is not over yet.",
+    summary: "Aborts all unfinished work of an engine.",
   },
   retryWorkItem: {
     method: "PUT",
@@ -101,6 +101,6 @@ export const workEndpoints = defineControllerEndpoints({
     body: "optional",
     capability: "dispatch-job",
     responseSchema: WorkStateSchema,
-    summary: "Puts a work item that has failed or was aborted back into the queue, with all its attempts anew.",
+    summary: "Requeues a failed or aborted work item, and resets its attempts.",
   },
 });

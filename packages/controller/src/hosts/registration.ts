@@ -39,7 +39,7 @@ export async function registerHost(
   authorizeHostRegistration(context, deps, request, named && { host: named, isAlive: isAlive && !isClone });
   if (isClone)
     context.logger.warn(
-      `controller: another machine has the identity of host ${named.ID}, which lives: it is a new host`,
+      `controller: another machine has the identity of host ${named.ID}, which is alive: registering it as a new host`,
     );
   const known = isClone ? undefined : named;
   const keepsToken = known !== undefined && actor?.id === known.ID && sentToken !== undefined;

@@ -78,7 +78,7 @@ export class WorkLeases implements LeaderLoop, RenewableDeadlines {
       dueIDs.push(item.ID);
     }
     if (dueIDs.length === 0) return;
-    await attempt(this.#context, "to let delayed work go on", () =>
+    await attempt(this.#context, "to release delayed work", () =>
       propose("workRelease", { expired: [], dueIDs, nowMs }),
     );
   }
@@ -91,7 +91,7 @@ export class WorkLeases implements LeaderLoop, RenewableDeadlines {
     if (itemIDs.length < ROWS_PER_COMMAND)
       for (const each of this.#orphans(ROWS_PER_COMMAND - itemIDs.length)) itemIDs.push(each);
     if (instanceIDs.length + itemIDs.length === 0) return;
-    await attempt(this.#context, "to forget what is over", () =>
+    await attempt(this.#context, "to delete finished work and instances", () =>
       propose("controllerCollect", { instanceIDs, itemIDs }),
     );
   }

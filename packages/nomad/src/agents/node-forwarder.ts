@@ -8,7 +8,7 @@ import { type ApiRequest, type ApiResponse, HttpHop, NODE_SECRET_HEADER } from "
 
 export interface NodeForwarderOptions {
   /** Returns an in-process handler if the node runs in this agent, and otherwise undefined. */
-  readonly own: (node: Node) => ((request: ApiRequest) => Promise<ApiResponse>) | undefined;
+  readonly localHandler: (node: Node) => ((request: ApiRequest) => Promise<ApiResponse>) | undefined;
   readonly region: string;
   readonly tls?: OutboundTls | undefined;
 }
@@ -20,17 +20,17 @@ export interface NodeForwarderOptions {
 export class NodeForwarder implements NodeAgents {
   readonly #hop: HttpHop;
   readonly #region: string;
-  readonly #own: (node: Node) => ((request: ApiRequest) => Promise<ApiResponse>) | undefined;
+  readonly #localHandler: (node: Node) => ((request: ApiRequest) => Promise<ApiResponse>) | undefined;
 
-  constructor({ own, region, tls }: NodeForwarderOptions) {
-    this.#own = own;
+  constructor({ localHandler, region, tls }: NodeForwarderOptions) {
+    this.#localHandler = localHandler;
     this.#region = region;
     this.#hop = new HttpHop({ tls });
   }
 
   async serve(node: Node, request: ApiRequest): Promise<ApiResponse> {
-    const own = this.#own(node);
-    if (own !== undefined) return await own(request);
+    const localHandler = this.#localHandler(node);
+    if (localHandler !== undefined) return await localHandler(request);
     // An empty address would connect to this machine.
     if (node.HTTPAddr === "") throw errors.nodeWithoutAgent({ name: node.Name });
     const peer = { role: "agent", region: this.#region } as const;

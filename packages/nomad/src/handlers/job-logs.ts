@@ -48,7 +48,7 @@ class MergedLogs {
   readonly #context: ServerContext;
   readonly #request: ParsedRequest<"id">;
   readonly #stream: PassThrough;
-  readonly #known = new Set<string>();
+  readonly #opened = new Set<string>();
   #open = 0;
 
   constructor(context: ServerContext, request: ParsedRequest<"id">, stream: PassThrough) {
@@ -93,8 +93,8 @@ class MergedLogs {
         for (const output of OUTPUTS) {
           const key = `${alloc.ID} ${name} ${output}`;
           const isWanted = (task === "" || name === task) && (type === "" || output === type);
-          if (!isWanted || this.#known.has(key) || this.#open + found.length >= OUTPUTS_MAX) continue;
-          this.#known.add(key);
+          if (!isWanted || this.#opened.has(key) || this.#open + found.length >= OUTPUTS_MAX) continue;
+          this.#opened.add(key);
           found.push({ alloc, task: name, type: output });
         }
       }

@@ -52,7 +52,7 @@ const DEPENDS_ON = {
 
 function statuses(view: ReadView, request: ParsedRequest, nowMs: number): CustomList {
   const { query, namespace, identity, endpoint } = request;
-  const wanted = wantedJobs(request);
+  const wanted = parseSelection(request);
   const text = query.get("filter");
   const filter = text ? compileFilter(text, filterRowSchemas["jobs"]) : undefined;
   const brief = query.bool("brief") ?? false;
@@ -103,7 +103,7 @@ function startKey(token: string | undefined, reverse: boolean): string | undefin
   return modifyKey({ ModifyIndex: Number(token), Namespace: reverse ? "\uffff" : "", ID: "" });
 }
 
-function wantedJobs({ body, query, namespace }: ParsedRequest): JobSelection {
+function parseSelection({ body, query, namespace }: ParsedRequest): JobSelection {
   const given = decode(JobStatusesRequestSchema, body ?? {});
   const keys = (given.Jobs ?? []).map(({ ID, Namespace }) => jobKey(Namespace || namespace, ID));
   return {

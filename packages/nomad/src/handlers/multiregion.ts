@@ -31,7 +31,7 @@ export function spansRegions(request: ParsedRequest, input: JobInput): boolean {
 }
 
 /** This region's copy of a multiregion job, or undefined if the job does not name this region. */
-export function ownCopy({ config }: ServerContext, input: JobInput): JobInput | undefined {
+export function localRegionCopy({ config }: ServerContext, input: JobInput): JobInput | undefined {
   const named = input.Multiregion?.Regions?.some(({ Name }) => Name === config.region) ?? false;
   return named ? regionCopy(input, config.region, hashOf(input)) : undefined;
 }

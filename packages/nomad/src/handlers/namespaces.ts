@@ -161,7 +161,7 @@ async function checkUnusedInOtherRegions(
   };
   const warnUnreachable = (region: string, error: unknown): undefined =>
     void logger.warn(
-      `namespace ${name} goes, though region ${region} does not say if it is in use: ${errorMessage(error)}`,
+      `namespace ${name} is deleted, although region ${region} did not report whether it is in use: ${errorMessage(error)}`,
     );
   const others = regions.names().filter((region) => region !== config.region);
   const conflicts = await Promise.all(

@@ -65,7 +65,7 @@ export async function checkIntroduction(
   // A node's certificate names no pool, so it is no proof for a reserved one.
   const isAgent = isServer || (certifiedNames.includes(`client.${config.region}.nomad`) && !isReserved(pool));
   if (isAgent && enforcement !== "strict") return;
-  logger.warn("a node without a good introduction token", { node: node.ID, name: node.Name, pool: node.NodePool });
+  logger.warn("a node has no valid introduction token", { node: node.ID, name: node.Name, pool: node.NodePool });
   if (enforcement !== "warn") throw errors.notIntroduced({ name: node.Name, pool: node.NodePool });
 }
 

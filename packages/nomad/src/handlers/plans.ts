@@ -21,7 +21,7 @@ import {
 import type { ServerContext } from "@steppe/server-context";
 import type { Handlers } from "./nomad-context.js";
 import { EventLoopSlices } from "@steppe/shared";
-import { ownCopy } from "./multiregion.js";
+import { localRegionCopy } from "./multiregion.js";
 import { jobEvaluation } from "@steppe/leader";
 import { admit, checkedInput, keepResources } from "./registration.js";
 
@@ -31,7 +31,7 @@ export const planHandlers = {
     const body = decodeInput(JobPlanRequestSchema, request.body ?? {});
     const input = checkedInput(body.Job, request.params.id);
     // For a multiregion job, plan this region's copy.
-    const own = ownCopy(context, input) ?? input;
+    const own = localRegionCopy(context, input) ?? input;
     const { job, warnings } = admit(context, request, own);
     const view = context.state.snapshotView();
     const existing = view.get("jobs", jobKey(job.Namespace, job.ID));

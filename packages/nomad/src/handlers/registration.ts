@@ -26,7 +26,7 @@ import { clusterWarnings } from "./cluster-warnings.js";
 import { errors } from "../errors.js";
 import { defaultPool, governanceErrors } from "./governance.js";
 import { checkDependencies } from "./job-dependencies.js";
-import { ownCopy, registerInOtherRegions, spansRegions } from "./multiregion.js";
+import { localRegionCopy, registerInOtherRegions, spansRegions } from "./multiregion.js";
 import { jobEvaluation } from "@steppe/leader";
 
 /** The response fields for a job that was registered only in other regions. */
@@ -39,7 +39,7 @@ export async function register(context: ServerContext, request: ParsedRequest, p
   const evalPriority = body.EvalPriority ?? 0;
   if (evalPriority > JOB_MAX_PRIORITY) throw errors.evalPriority();
   const spans = spansRegions(request, input);
-  const own = spans ? ownCopy(context, input) : input;
+  const own = spans ? localRegionCopy(context, input) : input;
   // Validate here first: this region's copy, or the job itself if it has none. Other regions validate their own copies.
   const { job, warnings } = admit(context, request, own ?? input);
   if (body.PreserveResources === true) keepResources(job, context.state.get("jobs", jobKey(job.Namespace, job.ID)));

@@ -235,10 +235,10 @@ function probes({ count, min, max, mean, stddev }: IntervalHistogram): Aggregate
 
 /** Memoizes a function of labels for one report, because several series share one labels object. */
 function memoize<T>(make: (labels: Labels) => T): (labels: Labels) => T {
-  const made = new Map<Labels, T>();
+  const cache = new Map<Labels, T>();
   return (labels) => {
-    let known = made.get(labels);
-    if (known === undefined) made.set(labels, (known = make(labels)));
+    let known = cache.get(labels);
+    if (known === undefined) cache.set(labels, (known = make(labels)));
     return known;
   };
 }

@@ -4,7 +4,7 @@ import { decode, NodeSchema } from "@steppe/structs";
 import { makeRequest } from "@steppe/pipeline";
 import { NodeForwarder } from "../../src/agents/node-forwarder.js";
 
-const forwarder = new NodeForwarder({ own: () => undefined, region: "global" });
+const forwarder = new NodeForwarder({ localHandler: () => undefined, region: "global" });
 afterAll(() => forwarder.close());
 
 test("a host of the Controller API has no agent to ask: no address is not this very machine", async () => {

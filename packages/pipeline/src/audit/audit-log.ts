@@ -152,7 +152,7 @@ export class AuditLog {
 
   #failed(error: unknown): string {
     const reason = errorMessage(error);
-    if (!this.#failing) this.#options.logger.error(`audit: events are lost: ${reason}`);
+    if (!this.#failing) this.#options.logger.error(`audit: cannot write events: ${reason}`);
     this.#failing = true;
     return reason;
   }

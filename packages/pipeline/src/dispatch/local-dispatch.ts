@@ -99,16 +99,19 @@ export interface LocalDispatch {
 }
 
 /** Authorizes and serves a request that the receiving agent handles itself. */
-export function serveLocally(road: LocalDispatch, request: Mutable<ParsedRequest>): ApiResponse | Promise<ApiResponse> {
-  const checked = checkAccess(road.access, request);
-  return checked instanceof Promise ? checked.then(() => withBody(road, request)) : withBody(road, request);
+export function serveLocally(
+  dispatch: LocalDispatch,
+  request: Mutable<ParsedRequest>,
+): ApiResponse | Promise<ApiResponse> {
+  const checked = checkAccess(dispatch.access, request);
+  return checked instanceof Promise ? checked.then(() => withBody(dispatch, request)) : withBody(dispatch, request);
 }
 
-function withBody(road: LocalDispatch, request: Mutable<ParsedRequest>): ApiResponse | Promise<ApiResponse> {
-  if (request.endpoint.body === undefined) return run(road, request);
+function withBody(dispatch: LocalDispatch, request: Mutable<ParsedRequest>): ApiResponse | Promise<ApiResponse> {
+  if (request.endpoint.body === undefined) return run(dispatch, request);
   return request.source.readBody().then((body) => {
     setBody(request, body);
-    return run(road, request);
+    return run(dispatch, request);
   });
 }
 

@@ -74,7 +74,7 @@ export class Pipeline implements RequestServer {
   readonly #router: Router;
   readonly #reads: Reads;
   readonly #consistency: Consistency;
-  readonly #road: LocalDispatch;
+  readonly #localDispatch: LocalDispatch;
 
   constructor(options: PipelineOptions) {
     const { context, dialect = nomadDialect, leaderWaitMs = 5000 } = options;
@@ -83,7 +83,7 @@ export class Pipeline implements RequestServer {
     this.#router = new Router(dialect.endpoints);
     this.#context = context;
     this.#access = options.access ?? openAccess;
-    this.#road = { access: this.#access, handlers: options.handlers, context };
+    this.#localDispatch = { access: this.#access, handlers: options.handlers, context };
     this.#reads = new Reads(context, options.handlers, dialect);
     const calls = new LeaderCalls(options.callLeader, context.raft, context.clock);
     this.#consistency = new Consistency({ raft: context.raft, calls, clock: context.clock, leaderWaitMs });
@@ -171,7 +171,7 @@ export class Pipeline implements RequestServer {
       case "write":
         return this.#write(request);
       case "local":
-        return serveLocally(this.#road, request);
+        return serveLocally(this.#localDispatch, request);
       case "stream":
         return this.#stream(request);
       case "unsupported":

@@ -80,8 +80,8 @@ export class Reads {
         : "table" in handled
           ? changingList(this.#lists.shape(handled, request), view)
           : undefined;
-    const isKnown = after > 0 && after <= index && list !== undefined;
-    const changes = isKnown ? readChanges(list, after, request, view, this.#context.state) : undefined;
+    const canDiff = after > 0 && after <= index && list !== undefined;
+    const changes = canDiff ? readChanges(list, after, request, view, this.#context.state) : undefined;
     // A server that is behind the client has no changes for it. If the wait times out, it sends the list that it has.
     if (changes === undefined) return { ...this.#findAll(request, handled, view), index, hasChanges: after <= index };
     const hasChanges = changes.Written.length + changes.Removed.length > 0;

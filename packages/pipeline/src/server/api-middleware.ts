@@ -136,7 +136,7 @@ function sendStream(response: ServerResponse, body: Readable, logger: Logger): v
   response.flushHeaders();
   pipeStream(body, response, (error) => {
     if (error?.code !== undefined && error.code !== "ERR_STREAM_PREMATURE_CLOSE")
-      logger.debug(`a streamed answer ended early: ${error.message}`);
+      logger.debug(`a streamed response ended early: ${error.message}`);
   });
 }
 
