@@ -32,3 +32,24 @@ test.each(["error", "errorDetail"])("why a pull failed is told whole, as an engi
   engine.close();
   rmSync(directory, { recursive: true });
 });
+
+test("a launch whose container another request is still creating waits for it, and does not start it again", async () => {
+  const directory = mkdtempSync(join(tmpdir(), "steppe-runner-"));
+  const socket = join(directory, "engine.sock");
+  const seen: string[] = [];
+  const engine = createServer(({ url = "" }, response) => {
+    if (!url.startsWith("/containers/")) return void response.end();
+    seen.push(url.split(/[/?]/).findLast((part) => !part.includes("=")) ?? "");
+    if (seen.length === 1) response.writeHead(500).end('{"message":"the container name is already in use"}');
+    else if (seen.length === 2) response.writeHead(404).end('{"message":"no such container"}');
+    else response.end('{"State":{"Status":"running"}}');
+  });
+  await new Promise<void>((resolve) => engine.listen(socket, resolve));
+  try {
+    await new ContainerRunner(socket).launch({ launchId: "l", dockerImage: "x" } as HostActionLaunch, {});
+    expect(seen).toEqual(["create", "json", "json"]);
+  } finally {
+    engine.close();
+    rmSync(directory, { recursive: true });
+  }
+});

@@ -6,7 +6,7 @@ import {
   progressFailure,
   progressLines,
 } from "@steppe/drivers/engine";
-import { errorMessage, SteppeError } from "@steppe/shared";
+import { errorMessage, sleep, SteppeError, systemClock } from "@steppe/shared";
 
 import type { HostActionLaunch } from "../schemas/hosts.js";
 import { errors } from "./errors.js";
@@ -18,6 +18,8 @@ const VCPU_UNITS = 1024;
 const LOG_TAIL_LINES = 20;
 const REQUEST_TIMEOUT_MS = 30_000;
 const PULL_TIMEOUT_MS = 30 * 60_000;
+const CREATION_POLLS = 50;
+const CREATION_POLL_MS = 200;
 const [NOT_FOUND, CONFLICT] = [404, 409];
 
 interface ListedContainer {
@@ -71,8 +73,7 @@ export class ContainerRunner implements Runner {
       failure = await create();
     }
     if (failure) {
-      // The container may exist already, which Podman reports with status 500.
-      const state = engineStatus(failure) === undefined ? undefined : await this.#stateOf(name);
+      const state = await this.#existingState(name, failure);
       if (state === undefined) return this.#rethrow(`a container of ${launch.dockerImage}`)(failure);
       // A launch runs once. It is started here only if an earlier agent exited between creating and starting it.
       if (!NEVER_STARTED.includes(state.Status)) return;
@@ -112,6 +113,20 @@ export class ContainerRunner implements Runner {
   /** Leaves the containers running: the next agent finds them by their labels. */
   close(): Promise<void> {
     return Promise.resolve();
+  }
+
+  /**
+   * After a failed creation: the state of the container with this name, if there is one. Docker reports a name in use
+   * with status 409, Podman with 500. Both reserve the name before the container can be inspected, so this polls.
+   */
+  async #existingState(name: string, failure: unknown): Promise<ContainerState | undefined> {
+    if (engineStatus(failure) === undefined) return undefined;
+    const isNameInUse = engineStatus(failure) === CONFLICT || errorMessage(failure).includes("already in use");
+    for (let polls = isNameInUse ? CREATION_POLLS : 0; ; polls--) {
+      const state = await this.#stateOf(name);
+      if (state !== undefined || polls === 0) return state;
+      await sleep(systemClock, CREATION_POLL_MS);
+    }
   }
 
   /** Looks a container up by name or ID. Undefined if the engine does not know it. */
