@@ -2,7 +2,7 @@ import type { RootKey } from "@steppe/structs";
 
 import { KeyState } from "./keyring.js";
 
-/** A verifier's clock may be behind ours, and accept an identity for that much longer. */
+/** A verifier's clock may be behind ours, so it may accept an identity for this much longer. */
 const CLOCK_SKEW_MS = 3600e3;
 
 /** When the key began to sign, or will begin. `PublishTime` is 0 for a key that was active from its creation. */
@@ -10,7 +10,7 @@ export const activeFromMs = ({ CreateTime, PublishTime }: RootKey): number => Ma
 
 /**
  * When a retired key stopped signing, which is when the next of `keys` began. If that one has been removed, the result
- * is later than the truth, which is the safe side. Infinity if no later key is known.
+ * is too late, which is safe. Infinity if no later key is known.
  */
 export function retiredAtMs(key: RootKey, keys: readonly RootKey[]): number {
   const others = keys.filter(({ KeyID, State }) => KeyID !== key.KeyID && State !== KeyState.prepublished);
@@ -18,7 +18,7 @@ export function retiredAtMs(key: RootKey, keys: readonly RootKey[]): number {
   return later.reduce((first, fromMs) => Math.min(first, fromMs), Infinity);
 }
 
-/** When the last identity that a retired key has signed is expired for every verifier. */
+/** When the last identity that a retired key signed has expired for every verifier. */
 export function signaturesEndMs(key: RootKey, keys: readonly RootKey[], lifetimeMaxMs: number): number {
   return retiredAtMs(key, keys) + lifetimeMaxMs + CLOCK_SKEW_MS;
 }

@@ -4,12 +4,12 @@ import type { StateStore } from "@steppe/state";
 import { keyringErrors } from "./errors.js";
 import type { Keyring } from "./keyring.js";
 
-/** The first leader of a cluster makes the first key within seconds; a machine that is starved takes longer. */
+/** A cluster's first leader creates the first key within seconds, or later on an overloaded machine. */
 const WAIT_MS = 10_000;
 
 /**
- * Resolves when there is a key to encrypt and sign with. A cluster that has just begun has none for a moment, in which a write waits rather than
- * fails. @throws `noActiveKey`, 503, when there is still none
+ * Waits until there is an active key. A new cluster has none for a moment, during which a write should wait rather than
+ * fail. @throws `noActiveKey` (503) on timeout
  */
 export async function awaitActiveKey({
   state,

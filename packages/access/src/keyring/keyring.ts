@@ -16,12 +16,12 @@ export const KeyState = {
   rekeying: "rekeying",
 } as const;
 
-/** What is secret of a root key. */
+/** The secret material of a root key. */
 interface Material {
-  /** 32 bytes: encrypts variables. */
+  /** The 32-byte key that encrypts variables. */
   readonly encryption: Buffer;
   readonly signing: KeyObject;
-  /** The same as it is sealed. */
+  /** Both keys, serialized as they are encrypted for each server. */
   readonly sealed: Buffer;
 }
 
@@ -49,14 +49,14 @@ export class Keyring {
     return this.#keys.fingerprint;
   }
 
-  /** The key that is in use. @throws `noActiveKey` */
+  /** The active key. @throws `noActiveKey` */
   active(): RootKey {
     const key = this.#findActive();
     if (key === undefined) throw keyringErrors.noActiveKey();
     return key;
   }
 
-  /** A cluster that has just begun has none for a moment. */
+  /** A new cluster has no active key for a moment. */
   hasActive(): boolean {
     return this.#findActive() !== undefined;
   }
@@ -66,7 +66,7 @@ export class Keyring {
     return undefined;
   }
 
-  /** A key of this id, sealed for these public keys. RSA is what verifiers elsewhere know best. */
+  /** Generates a key and seals it for these public keys. It signs with RSA, which external verifiers support best. */
   async generate(id: string, clock: Clock, recipients: readonly string[]): Promise<RootKey> {
     const { publicKey, privateKey } = await generateKeys("rsa", { modulusLength: 2048 });
     const signing = privateKey.export({ type: "pkcs8", format: "pem" }).toString();
@@ -85,7 +85,7 @@ export class Keyring {
     };
   }
 
-  /** What a key needs to be sealed for servers that it is not sealed for yet; undefined where nothing is missing. */
+  /** Seals a key for the recipients that do not have it yet. Undefined if all have it. */
   missing(key: RootKey, recipients: readonly string[]): Record<string, string> | undefined {
     const missing = recipients.filter((publicKey) => !Object.hasOwn(key.Wrapped, fingerprintOf(publicKey)));
     if (missing.length === 0) return undefined;
@@ -101,7 +101,7 @@ export class Keyring {
     return secret && { ...key, Wrapped: { ...key.Wrapped, ...sealForAll(key.KeyID, secret, recipients) } };
   }
 
-  /** This server can use the key. */
+  /** Whether this server can unseal the key. */
   canOpen(key: RootKey): boolean {
     return this.#materials.has(key.KeyID) || Object.keys(key.Wrapped).some((name) => this.#keys.privateKeys.has(name));
   }

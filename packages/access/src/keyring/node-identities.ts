@@ -2,7 +2,7 @@ import type { Node } from "@steppe/structs";
 
 import { DEFAULT_AUDIENCE, signClaims, type SigningOptions, verifyClaims } from "./signed-claims.js";
 
-/** Whom an introduction lets in: any name where `nodeName` is empty. */
+/** The node that an introduction token admits. An empty `nodeName` admits any name. */
 export interface Introduction {
   readonly nodeName: string;
   readonly nodePool: string;
@@ -13,8 +13,9 @@ const INTRODUCTION = "node-introduction";
 const NODE = "node";
 
 /**
- * What nodes prove themselves with (architecture, "Node identity"): an introduction, by which a new node is let in, and the identity that it gets
- * when it is, by which it is let in again after the servers have forgotten it. Neither is of any use as a token of this API.
+ * Signs and verifies the credentials of nodes (Nomad's documentation, "Node identity"). An introduction token lets a
+ * new node register. The node identity that it then receives lets it register again after it was purged. Neither works
+ * as an API token.
  */
 export class NodeIdentities {
   readonly #options: SigningOptions;
@@ -46,7 +47,7 @@ export class NodeIdentities {
     return jwt;
   }
 
-  /** Whether the token introduces this node. */
+  /** Whether the introduction token is valid for this node. */
   async introduces(jwt: string, node: Node): Promise<boolean> {
     const found = await this.#read(jwt, INTRODUCTION);
     if (found === undefined || found("nomad_node_pool") !== node.NodePool) return false;
@@ -60,10 +61,10 @@ export class NodeIdentities {
     return claim?.("nomad_node_id") === node.ID ? claim("nomad_node_pool") : undefined;
   }
 
-  /** The claims of a token of this kind and region that is good; undefined for any other. */
+  /** The claims of a valid token of this kind and region, or undefined for any other token. */
   async #read(jwt: string, kind: string): Promise<((name: string) => string) | undefined> {
     if (jwt === "") return undefined;
-    // Whatever is wrong with it: it proves nothing.
+    // The reason for a failure does not matter: an invalid token proves nothing.
     const read = await verifyClaims(this.#options, jwt).catch(() => undefined);
     return read?.subject.startsWith(`${kind}:${this.#options.region}:`) === true ? read.claim : undefined;
   }

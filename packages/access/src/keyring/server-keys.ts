@@ -10,25 +10,25 @@ import { exportKey, fingerprintOf } from "@steppe/peers";
 
 const OWN_KEY = "server.key";
 
-/** The keys that a server can open root keys with. */
+/** The keys with which a server can unseal root keys. */
 export interface ServerKeys {
-  /** The public half of its own, which others seal root keys for. */
+  /** The server's own public key, for which others seal root keys. */
   readonly publicKey: string;
   readonly fingerprint: string;
-  /** By fingerprint: its own, and those that an operator has put beside it (of a server whose snapshot was restored). */
+  /** By fingerprint: the server's own key, and any that an operator has added to restore another cluster's snapshot. */
   readonly privateKeys: ReadonlyMap<string, KeyObject>;
 }
 
 /**
- * Reads the key-encryption keys of a directory, and makes this server's own where there is none yet. Files are PKCS#8 in PEM and readable
- * by the owner only; they never leave the machine. Throws `unreadable` for a file that is no key.
+ * Reads a directory's key-encryption keys, and creates this server's own if it is missing. The files are PKCS#8 in PEM,
+ * readable only by their owner, and never leave the machine. @throws `unreadable` for an invalid key file
  */
 export async function openServerKeys(directory: string): Promise<ServerKeys> {
   await mkdir(directory, { recursive: true, mode: 0o700 });
   const names = (await readdir(directory)).filter((name) => name.endsWith(".key"));
   if (!names.includes(OWN_KEY)) {
     const { privateKey } = generateKeyPairSync("x25519");
-    // Durably: a key that is lost half-way would take everything with it that is sealed for it.
+    // Write durably: losing this key would lose everything that is sealed for it.
     await writeDurably(join(directory, OWN_KEY), privateKey.export({ type: "pkcs8", format: "pem" }).toString());
     names.push(OWN_KEY);
   }

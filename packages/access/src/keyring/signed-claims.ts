@@ -3,11 +3,11 @@ import type { ReadView } from "@steppe/state";
 
 import type { Keyring } from "./keyring.js";
 
-/** Whom a signed identity is meant for unless somebody says otherwise: this API, which accepts no other. */
+/** The default audience of signed identities, and the only one that this API accepts. */
 export const DEFAULT_AUDIENCE = "nomadproject.io";
 
-/** Whoever is asked goes by its own clock, which may be behind that of the server that signed. An end is an end all the same. */
-const CLOCKS_APART_SECONDS = 60;
+/** The verifying server's clock may be behind the signer's. The tolerance does not extend the expiration time. */
+const CLOCK_TOLERANCE_SECONDS = 60;
 
 export interface SigningOptions {
   readonly view: Pick<ReadView, "get">;
@@ -15,13 +15,13 @@ export interface SigningOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly region: string;
-  /** "" where none is set. */
+  /** "" if none is configured. */
   readonly issuer: string;
-  /** The longest that an identity is good for: until then its key is kept. */
+  /** The maximum lifetime of an identity. Its signing key is kept for that long. */
   readonly lifetimeMaxMs: number;
 }
 
-/** A proof of who somebody is, and until when. */
+/** A signed JWT and its expiration time. */
 export interface SignedIdentity {
   readonly jwt: string;
   readonly expiresAtMs: number;
@@ -35,7 +35,7 @@ interface Statement {
   readonly lifetimeMs: number;
 }
 
-/** Signs with the key that is in use. @throws `noActiveKey` */
+/** Signs claims with the active key. @throws `noActiveKey` */
 export async function signClaims(options: SigningOptions, statement: Statement): Promise<SignedIdentity> {
   const { keyring, clock, random, issuer, lifetimeMaxMs } = options;
   const { claims, subject, audience, lifetimeMs } = statement;
@@ -55,7 +55,7 @@ export async function signClaims(options: SigningOptions, statement: Statement):
   return { jwt: await jwt.sign(keyring.signingKey(key.KeyID)), expiresAtMs: expiresAt * 1000 };
 }
 
-/** What a token says that was signed here, for this API, and is in its time. Rejects any other. */
+/** Verifies that this cluster signed a token for this API and that it is valid now, and returns its claims. */
 export async function verifyClaims(
   { view, clock }: Pick<SigningOptions, "view" | "clock">,
   jwt: string,
@@ -70,7 +70,7 @@ export async function verifyClaims(
     algorithms: ["RS256"],
     audience: DEFAULT_AUDIENCE,
     currentDate: new Date(clock.nowMs()),
-    clockTolerance: CLOCKS_APART_SECONDS,
+    clockTolerance: CLOCK_TOLERANCE_SECONDS,
     requiredClaims: ["exp", "sub"],
   });
   const expiresAtMs = (payload.exp ?? 0) * 1000;

@@ -4,7 +4,7 @@ import type { Keyring } from "./keyring.js";
 
 export type Items = Readonly<Record<string, string>>;
 
-/** What is authenticated with a variable's ciphertext: it is of no use under another name. */
+/** The associated data of a variable's ciphertext, which binds it to its namespace and path. */
 export const variableContext = (namespace: string, path: string): string => `variable\0${namespace}\0${path}`;
 
 export function encryptItems(
@@ -17,7 +17,7 @@ export function encryptItems(
   return { KeyID, Data: keyring.encrypt(KeyID, JSON.stringify(items), variableContext(namespace, path)) };
 }
 
-/** The items of a stored variable; null for one that was never there. @throws `keyUnavailable` */
+/** Decrypts a variable's items. Null for a variable without data. @throws `keyUnavailable` */
 export function decryptItems(keyring: Keyring, { Namespace, Path, KeyID, Data }: EncryptedVariable): Items | null {
   if (Data === "") return null;
   return JSON.parse(keyring.decrypt(KeyID, Data, variableContext(Namespace, Path))) as Items;

@@ -11,7 +11,7 @@ import {
 
 export const DEFAULT_IDENTITY = "default";
 
-/** Signs what tasks prove themselves with (concepts, "Workload identity"), and checks it when it is shown here. */
+/** Signs and verifies the identities of tasks (Nomad's documentation, "Workload identity"). */
 export class WorkloadIdentities implements IdentityVerifier {
   readonly #options: SigningOptions;
 
@@ -19,7 +19,7 @@ export class WorkloadIdentities implements IdentityVerifier {
     this.#options = options;
   }
 
-  /** Undefined where the task has no identity of this name. */
+  /** Returns undefined if the task has no identity of this name. */
   async sign(alloc: Allocation, taskName: string, name: string): Promise<SignedIdentity | undefined> {
     const { region, lifetimeMaxMs } = this.#options;
     const group = alloc.Job.TaskGroups.find(({ Name }) => Name === alloc.TaskGroup);
@@ -41,7 +41,7 @@ export class WorkloadIdentities implements IdentityVerifier {
     return await signClaims(this.#options, { claims, subject, audience, lifetimeMs });
   }
 
-  /** Rejects unless it was signed here, for this API, is in its time, and its allocation is there. */
+  /** Rejects unless this cluster signed the token for this API, it is valid now, and its allocation exists. */
   async verify(jwt: string): Promise<{ workload: WorkloadClaims; expiresAtMs: number }> {
     const { claim, expiresAtMs } = await verifyClaims(this.#options, jwt);
     const allocationID = claim("nomad_allocation_id");

@@ -23,7 +23,7 @@ const CACHED_BYTES_MAX = 32 * 1024 * 1024;
  */
 export class EventBroker {
   /** All subscribers share one time budget, so that an event-loop iteration does not grow with their number. */
-  readonly turns = new EventLoopBudget(systemClock, EVENT_LOOP_BUDGET_MS.events);
+  readonly budget = new EventLoopBudget(systemClock, EVENT_LOOP_BUDGET_MS.events);
   readonly #state: EventBrokerOptions["state"];
   readonly #entriesMax: number;
   #batches: EventBatch[] = [];

@@ -72,7 +72,7 @@ export class EventStream extends Readable {
   }
 
   #pumpWithinBudget(): void {
-    if (this.#options.broker.turns.isOver()) this.#pumpLater();
+    if (this.#options.broker.budget.isOver()) this.#pumpLater();
     else this.#pump();
   }
 
@@ -83,7 +83,7 @@ export class EventStream extends Readable {
     if (this.destroyed) return;
     const { broker, subscription, clock, format, allowed } = this.#options;
     const startMs = clock.monotonicMs();
-    const outOfTime = (): boolean => broker.turns.isOver();
+    const outOfTime = (): boolean => broker.budget.isOver();
     for (;;) {
       const batch = this.#cursor.peek();
       if (batch === "lost") return void this.push(null);
@@ -106,7 +106,7 @@ export class EventStream extends Readable {
   /** Continues in a later event-loop iteration. */
   #pumpLater(): void {
     this.#pumping = true;
-    void this.#options.broker.turns.next().then(() => this.#pump());
+    void this.#options.broker.budget.next().then(() => this.#pump());
   }
 
   /**

@@ -9,7 +9,7 @@ import type { ServerContext } from "@steppe/server-context";
 const CACHE_SECONDS_MAX = 300;
 const COMMIT_MARGIN_MS = 100;
 
-/** Root keys: which there are, rotation, and the public halves that others verify identities with. */
+/** Root keys: list, rotate and delete them, and publish the public keys with which others verify identities. */
 export const keyringHandlers = {
   listRootKeys: (view) => ({
     rows: [...view.scan("rootKeys")],
@@ -23,9 +23,9 @@ export const keyringHandlers = {
     if (full && prepublish !== "") throw keyringErrors.fullAndPrepublish();
     const afterNs = prepublish === "" ? 0 : parseDuration(prepublish);
     if (afterNs === undefined || afterNs < 0) throw keyringErrors.publishTime({ value: prepublish });
-    const made = await context.keyring.generate(context.random.uuid(), context.clock, sealingKeys(context));
+    const generated = await context.keyring.generate(context.random.uuid(), context.clock, sealingKeys(context));
     const later = { State: KeyState.prepublished, PublishTime: nowNs(context.clock) + afterNs };
-    const key: RootKey = afterNs > 0 ? { ...made, ...later } : made;
+    const key: RootKey = afterNs > 0 ? { ...generated, ...later } : generated;
     const previous = full ? KeyState.rekeying : KeyState.inactive;
     const { index } = await context.propose("rootKeyUpsert", { key, previous });
     context.logger.info("keyring: a root key was made by an operator", { key: key.KeyID, full });
@@ -44,7 +44,7 @@ export const keyringHandlers = {
 
   getSigningKeys: (view, _request, { config }) => {
     const keys = [...view.scan("rootKeys")];
-    // A cached answer must expire well within the half period for which a key is published before it signs.
+    // A cached response must expire well within the half period for which a key is published before it signs.
     const maxAge = Math.min(CACHE_SECONDS_MAX, Math.floor(config.settings.root_key_rotation_threshold / 4000));
     return {
       data: { keys: keys.map((key) => key.PublicKey) },
@@ -69,8 +69,8 @@ export const keyringHandlers = {
 } satisfies Partial<Handlers>;
 
 /**
- * A key stays while a variable is encrypted with it, or a task may hold an identity that it signed. Servers do not
- * record which key signed what, so every live allocation that is older than the key's retirement counts.
+ * A key cannot be deleted while a variable is encrypted with it, or a task may hold an identity that it signed. Servers
+ * do not record which key signed what, so every live allocation from before the key's retirement counts.
  * @throws `keyInUse`, `keySigned`
  */
 function checkUnused({ state, clock, config }: ServerContext, key: RootKey): void {
@@ -79,7 +79,7 @@ function checkUnused({ state, clock, config }: ServerContext, key: RootKey): voi
   if (key.State === KeyState.prepublished) return;
   const keys = [...state.scan("rootKeys")];
   if (signaturesEndMs(key, keys, config.settings.root_key_rotation_threshold) <= clock.nowMs()) return;
-  // The successor's time is from before it was committed, and the old key signed until then.
+  // The successor's timestamp precedes its commit, and the old key kept signing until that commit.
   const signedUntilNs = (retiredAtMs(key, keys) + COMMIT_MARGIN_MS) * 1e6;
   const holders = [...state.scan("allocations")].filter(
     (alloc) => !clientTerminal(alloc) && alloc.CreateTime <= signedUntilNs,
@@ -88,7 +88,7 @@ function checkUnused({ state, clock, config }: ServerContext, key: RootKey): voi
   if (first !== undefined) throw keyringErrors.keySigned({ count: holders.length, id: first.ID });
 }
 
-/** What is no secret, not even sealed. */
+/** A root key without its key material, not even in encrypted form. */
 function keyMetadata({ KeyID, Algorithm, CreateTime, CreateIndex, ModifyIndex, State, PublishTime }: RootKey) {
   return { KeyID, Algorithm, CreateTime, CreateIndex, ModifyIndex, State, PublishTime };
 }

@@ -101,11 +101,11 @@ export class ListCache {
     for (let at = 0; at < this.#segments.length; at++) {
       const segment = must(this.#segments[at], "position within segments");
       if (!segment.dirty) continue;
-      const made = this.#remake(view, segment, this.#segments[at + 1]?.startKey, monotonicMs, untilMs);
+      const rebuilt = this.#rebuild(view, segment, this.#segments[at + 1]?.startKey, monotonicMs, untilMs);
       // Usually a segment is replaced by exactly one.
-      if (made.length === 1) this.#segments[at] = must(made[0], "one was made");
-      else this.#segments = [...this.#segments.slice(0, at), ...made, ...this.#segments.slice(at + 1)];
-      at += made.length - 1;
+      if (rebuilt.length === 1) this.#segments[at] = must(rebuilt[0], "one was made");
+      else this.#segments = [...this.#segments.slice(0, at), ...rebuilt, ...this.#segments.slice(at + 1)];
+      at += rebuilt.length - 1;
       if (monotonicMs() > untilMs) break;
     }
     this.#dirtyCount = 0;
@@ -147,7 +147,7 @@ export class ListCache {
     const blocks = this.#inOrder().map(({ block }) => block);
     const first = blocks[0];
     if (first === undefined) return EMPTY_LIST;
-    // The first block's comma gives way to the bracket.
+    // The opening bracket replaces the first block's comma.
     const pieces = [OPEN_BYTES, first.subarray(1), ...blocks.slice(1), CLOSE_BYTES];
     const lengthBytes = this.#lengthBytes + 1;
     return { pieces: lengthBytes <= ONE_PIECE_MAX ? [Buffer.concat(pieces, lengthBytes)] : pieces, lengthBytes };
@@ -189,14 +189,14 @@ export class ListCache {
   }
 
   /** Reads a segment's key range again, and splits it if it has grown. Rows that do not fit the time stay dirty. */
-  #remake(
+  #rebuild(
     view: ReadView,
     old: Segment,
     endKey: string | undefined,
     monotonicMs: () => number,
     untilMs: number,
   ): Segment[] {
-    const made: Segment[] = [];
+    const rebuilt: Segment[] = [];
     // Split only at twice the size, so that a segment is not split again after every new row.
     let rows: AnyRow[] = [];
     let startKey = old.startKey;
@@ -204,16 +204,16 @@ export class ListCache {
       if (endKey !== undefined && this.shape.orderKey(row) >= endKey) break;
       rows.push(row);
       if (rows.length < 2 * SEGMENT_ROWS) continue;
-      made.push(this.#build(view, old, startKey, rows.slice(0, SEGMENT_ROWS)));
+      rebuilt.push(this.#build(view, old, startKey, rows.slice(0, SEGMENT_ROWS)));
       rows = rows.slice(SEGMENT_ROWS);
       startKey = this.shape.orderKey(must(rows[0], "half of the rows is left"));
       if (monotonicMs() > untilMs) {
-        made.push(dirtySegment(startKey));
-        return made;
+        rebuilt.push(dirtySegment(startKey));
+        return rebuilt;
       }
     }
-    if (rows.length > 0 || startKey === "") made.push(this.#build(view, old, startKey, rows));
-    return made;
+    if (rows.length > 0 || startKey === "") rebuilt.push(this.#build(view, old, startKey, rows));
+    return rebuilt;
   }
 
   #build(view: ReadView, old: Segment, startKey: string, rows: readonly AnyRow[]): Segment {
@@ -264,8 +264,8 @@ export class ListCache {
 }
 
 /**
- * Writes entries into one block, a comma before each. They get no buffers of their own: V8 collects the whole heap after
- * every 64 MB of new buffers, and the heap is large where lists are long.
+ * Writes entries into one block, a comma before each. They get no buffers of their own: V8 collects the whole heap
+ * after every 64 MB of new buffers, and the heap is large where lists are long.
  */
 function joinEntries(entries: readonly (Buffer | string)[], lengthBytes: number): Buffer {
   const block = Buffer.allocUnsafe(lengthBytes);
