@@ -1,4 +1,4 @@
-// The bundled program and, beside it, what V8 has compiled of it: an agent spends 0.3 s of every start on compiling 5 MB otherwise.
+// Runs the agent's bundle with a V8 code cache. Without the cache, compiling 5 MB takes 0.3 s of every start.
 import { readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname } from "node:path";
@@ -11,7 +11,7 @@ const CHECKSUM_BYTES = 4;
 /** Runs the bundle at this path. */
 export function runProgram(path) {
   const require = createRequire(path);
-  // Node looks for the source maps only of what it loads itself.
+  // Node applies source maps only to files that it loads itself.
   if (process.sourceMapsEnabled) return void require(path);
   // V8 rejects cached code if any flag differs from when it was compiled. The heap keeps the size that it has by now.
   setFlagsFromString("--max-old-space-size=0");
@@ -21,7 +21,7 @@ export function runProgram(path) {
   run.call(module.exports, module.exports, require, module, path, dirname(path));
 }
 
-/** Writes what V8 makes of the bundle at this path. Another V8 does not take it, and compiles the bundle itself. */
+/** Writes the bundle's code cache. Another version of V8 rejects it, and compiles the bundle as usual. */
 export function writeCompiled(path) {
   const source = readFileSync(path);
   const compiled = compile(path, source, { produceCachedData: true }).cachedData;
@@ -31,14 +31,14 @@ export function writeCompiled(path) {
 }
 
 function compile(filename, source, options) {
-  // As texts that V8 does not have to copy: the bundle is ASCII.
+  // The bundle is ASCII, so it can be read as Latin-1, which V8 need not copy.
   return compileFunction(source.latin1Slice(), ["exports", "require", "module", "__filename", "__dirname"], {
     filename,
     ...options,
   });
 }
 
-/** V8 compares versions and lengths, and trusts the rest: so whether it belongs to this very source has to be seen here. */
+/** V8 checks only its version and the source's length. The checksum proves that the cache belongs to this source. */
 function readCompiled(path, source) {
   let stored;
   try {

@@ -2,8 +2,8 @@
 // 2>/dev/null; [ "$1" = agent ] || exec node "$0" "$@"; . "$(dirname "$(readlink -f "$0")")/heap-size.sh"
 // 2>/dev/null; steppe_size_heap ""; exec node $steppe_heap "$0" "$@"
 // The lines above are a shell script that sizes an agent's heap. To Node they are comments.
-// Starts the program from its bundles (`npm run build` makes them; they load in a fifth of the time), or from the compiled packages
-// where any of them was compiled after the bundles were made, as by `tsc -b` alone: what runs is never older than what was compiled.
+// The `steppe` command of a checkout. It runs the bundles of `npm run build`, which load five times faster. If a
+// package was compiled after them, as by `tsc -b` alone, it runs the compiled packages, so the code is never stale.
 import { readdirSync, statSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
@@ -20,7 +20,7 @@ if (bundledMs === 0 && compiledMs === 0) {
   );
   process.exit(1);
 }
-// An agent needs most of the program, at once; any other command a few chunks of it.
+// An agent needs most of the program at once. Any other command loads only a few chunks.
 if (bundledMs > compiledMs && process.argv[2] === "agent")
   runProgram(fileURLToPath(new URL("cli/dist/program/agent.cjs", packages)));
 else if (bundledMs > compiledMs) await import("../dist/program/steppe.js");

@@ -13,15 +13,15 @@ async function showRow(invocation: Invocation, row: Row): Promise<number> {
 
 export async function listMembers(invocation: Invocation): Promise<number> {
   const { api, out } = invocation;
-  const answer = await api.request("listMembers");
-  if (answer.Warning !== undefined) invocation.note(`Warning: ${answer.Warning}\n`);
-  if (await invocation.printed(answer.Members)) return 0;
+  const response = await api.request("listMembers");
+  if (response.Warning !== undefined) invocation.note(`Warning: ${response.Warning}\n`);
+  if (await invocation.printed(response.Members)) return 0;
   const leaders = new Map<string, string>();
-  for (const region of new Set(answer.Members.map((member) => member.Tags["region"] ?? "")))
+  for (const region of new Set(response.Members.map((member) => member.Tags["region"] ?? "")))
     leaders.set(region, await api.request("getLeader", { query: { region } }).catch(() => ""));
   out.table(
     ["Name", "Address", "Port", "Status", "Leader", "Raft Version", "Build", "Datacenter", "Region"],
-    answer.Members.map(({ Name, Addr, Port, Status, Tags }) => [
+    response.Members.map(({ Name, Addr, Port, Status, Tags }) => [
       Name,
       Addr,
       Port,
@@ -37,11 +37,11 @@ export async function listMembers(invocation: Invocation): Promise<number> {
 }
 
 export async function joinServers(invocation: Invocation): Promise<number> {
-  const answer = await invocation.api.request("joinServers", {
+  const response = await invocation.api.request("joinServers", {
     query: { address: invocation.args },
   });
-  if (answer.error) throw errors.invalid({ reason: answer.error });
-  invocation.out.line(`Joined ${answer.num_joined} servers successfully`);
+  if (response.error) throw errors.invalid({ reason: response.error });
+  invocation.out.line(`Joined ${response.num_joined} servers successfully`);
   return 0;
 }
 
@@ -53,13 +53,13 @@ export async function forceLeave(invocation: Invocation): Promise<number> {
 }
 
 export async function listPeers(invocation: Invocation): Promise<number> {
-  const answer = await invocation.api.request("getRaftConfiguration", {
+  const response = await invocation.api.request("getRaftConfiguration", {
     query: { stale: invocation.flags.switch("stale") || undefined },
   });
-  if (await invocation.printed(answer)) return 0;
+  if (await invocation.printed(response)) return 0;
   invocation.out.table(
     ["Node", "ID", "Address", "State", "Voter", "RaftProtocol"],
-    (answer.Servers ?? []).map((one) => [
+    (response.Servers ?? []).map((one) => [
       one.Node,
       idText(one.ID, invocation.verbose),
       one.Address,
@@ -120,17 +120,17 @@ const AUTOPILOT_FIELDS: FlagFields<BodyOf<"setAutopilotConfiguration">> = {
   "server-stabilization-time": "ServerStabilizationTime",
 };
 
-function changed({ flags }: Invocation, fields: Readonly<Record<string, string>>): Row {
+function fieldsFromFlags({ flags }: Invocation, fields: Readonly<Record<string, string>>): Row {
   const entries = Object.entries(fields).filter(([flag]) => flags.has(flag));
-  return Object.fromEntries(entries.map(([flag, field]) => [field, typed(flags.text(flag) ?? "")]));
+  return Object.fromEntries(entries.map(([flag, field]) => [field, parseFlagValue(flags.text(flag) ?? "")]));
 }
 
-function typed(text: string): unknown {
+function parseFlagValue(text: string): unknown {
   if (text === "true" || text === "false") return text === "true";
   return /^\d+$/.test(text) ? Number(text) : text;
 }
 
-const CHANGED_MEANWHILE = "somebody else has changed the configuration: nothing was written; try again";
+const CONFLICT_MESSAGE = "somebody else has changed the configuration: nothing was written; try again";
 
 export async function getAutopilot(invocation: Invocation): Promise<number> {
   return showRow(invocation, await invocation.api.request("getAutopilotConfiguration"));
@@ -138,24 +138,24 @@ export async function getAutopilot(invocation: Invocation): Promise<number> {
 
 export async function setAutopilot(invocation: Invocation): Promise<number> {
   const before = await invocation.api.request("getAutopilotConfiguration");
-  const body = { ...before, ...changed(invocation, AUTOPILOT_FIELDS) };
+  const body = { ...before, ...fieldsFromFlags(invocation, AUTOPILOT_FIELDS) };
   const updated = await invocation.api.request("setAutopilotConfiguration", {
     body,
     query: { cas: before.ModifyIndex },
   });
-  if (!updated) throw errors.invalid({ reason: CHANGED_MEANWHILE });
+  if (!updated) throw errors.invalid({ reason: CONFLICT_MESSAGE });
   invocation.out.line("Configuration updated!");
   return 0;
 }
 
 export async function autopilotHealth(invocation: Invocation): Promise<number> {
   const { out } = invocation;
-  const answer = await invocation.api.request("getAutopilotHealth");
-  if (answer.Warning !== undefined) invocation.note(`Warning: ${answer.Warning}\n`);
-  if (await invocation.printed(answer)) return 0;
+  const response = await invocation.api.request("getAutopilotHealth");
+  if (response.Warning !== undefined) invocation.note(`Warning: ${response.Warning}\n`);
+  if (await invocation.printed(response)) return 0;
   out.pairs([
-    ["Healthy", answer.Healthy],
-    ["FailureTolerance", answer.FailureTolerance],
+    ["Healthy", response.Healthy],
+    ["FailureTolerance", response.FailureTolerance],
   ]);
   out.line();
   const columns = [
@@ -171,7 +171,7 @@ export async function autopilotHealth(invocation: Invocation): Promise<number> {
   ] as const;
   out.table(
     columns.map(splitCamelCase),
-    (answer.Servers ?? []).map((server) =>
+    (response.Servers ?? []).map((server) =>
       columns.map((one) => (one === "ID" ? idText(server.ID, invocation.verbose) : server[one])),
     ),
   );
@@ -202,9 +202,9 @@ const SCHEDULER_TITLES: Readonly<Record<string, string>> = {
 };
 
 export async function getScheduler(invocation: Invocation): Promise<number> {
-  const answer = await invocation.api.request("getSchedulerConfiguration");
-  if (await invocation.printed(answer)) return 0;
-  const { PreemptionConfig, ...rest } = answer.SchedulerConfig;
+  const response = await invocation.api.request("getSchedulerConfiguration");
+  if (await invocation.printed(response)) return 0;
+  const { PreemptionConfig, ...rest } = response.SchedulerConfig;
   const shown = Object.entries({ ...rest, ...PreemptionConfig }).map(
     ([key, value]) => [SCHEDULER_TITLES[key] ?? splitCamelCase(key), value] as const,
   );
@@ -216,12 +216,12 @@ export async function setScheduler(invocation: Invocation): Promise<number> {
   const { SchedulerConfig } = await invocation.api.request("getSchedulerConfiguration");
   const body = {
     ...SchedulerConfig,
-    ...changed(invocation, SCHEDULER_FIELDS),
-    PreemptionConfig: { ...SchedulerConfig.PreemptionConfig, ...changed(invocation, PREEMPTION_FIELDS) },
+    ...fieldsFromFlags(invocation, SCHEDULER_FIELDS),
+    PreemptionConfig: { ...SchedulerConfig.PreemptionConfig, ...fieldsFromFlags(invocation, PREEMPTION_FIELDS) },
   };
   const cas = invocation.flags.number("check-index");
-  const answer = await invocation.api.request("setSchedulerConfiguration", { body, query: { cas } });
-  if (!answer.Updated) throw errors.invalid({ reason: CHANGED_MEANWHILE });
+  const response = await invocation.api.request("setSchedulerConfiguration", { body, query: { cas } });
+  if (!response.Updated) throw errors.invalid({ reason: CONFLICT_MESSAGE });
   invocation.out.line("Scheduler configuration updated!");
   return 0;
 }
@@ -230,10 +230,10 @@ export async function keyring(invocation: Invocation): Promise<number> {
   const { api, out, flags, command } = invocation;
   const verb = command.name.split(" ").at(-1);
   if (verb === "rotate") {
-    const answer = await api.request("rotateRootKey", {
+    const response = await api.request("rotateRootKey", {
       query: { full: flags.switch("full") || undefined, prepublish: flags.text("prepublish") },
     });
-    if (!(await invocation.printed(answer.Key))) printKeys(invocation, [answer.Key]);
+    if (!(await invocation.printed(response.Key))) printKeys(invocation, [response.Key]);
     return 0;
   }
   if (verb === "remove") {

@@ -110,6 +110,17 @@ async function tryKeys(path: string, keys: readonly KeyObject[]) {
   };
 }
 
+/** The size in the first tar header, or undefined unless that is the header of `metadata.json`. */
+async function metadataSize(head: Buffer): Promise<number | undefined> {
+  const { Header } = await import("tar");
+  try {
+    const { path, size } = new Header(head);
+    return path === "metadata.json" ? size : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
 /** Reads the whole file, so that gzip's checksum reveals any damage. */
 async function readMetadata(path: string): Promise<SnapshotMetadata> {
   const chunks: Buffer[] = [];
@@ -126,9 +137,7 @@ async function readMetadata(path: string): Promise<SnapshotMetadata> {
     throw errors.file({ path, reason }, error);
   }
   const head = Buffer.concat(chunks);
-  // A tar header has the file's name at offset 0, and its size in octal at offset 124.
-  const name = head.subarray(0, 100).toString().replace(/\0.*$/s, "");
-  const size = parseInt(head.subarray(124, 136).toString(), 8);
-  if (name !== "metadata.json") throw errors.file({ path, reason: "it is not a snapshot" });
+  const size = await metadataSize(head);
+  if (size === undefined) throw errors.file({ path, reason: "it is not a snapshot" });
   return JSON.parse(head.subarray(TAR_HEADER_BYTES, TAR_HEADER_BYTES + size).toString()) as SnapshotMetadata;
 }
