@@ -3,7 +3,7 @@ import type { MetricsRegistry } from "@steppe/nomad";
 import type { AgentParts } from "../parts.js";
 
 /** Reports how long the agent's TLS certificate is still valid. A reload may replace the certificate. */
-export function showCertificateExpiry(metrics: MetricsRegistry, { tls, wireClock }: AgentParts): void {
+export function registerCertificateGauge(metrics: MetricsRegistry, { tls, wireClock }: AgentParts): void {
   if (tls === undefined) return;
   metrics.onCollect(() => {
     const remainingMs = Date.parse(tls.validUntil) - wireClock.nowMs();

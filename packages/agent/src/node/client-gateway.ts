@@ -25,7 +25,7 @@ import { inBackground } from "@steppe/shared";
 import type { AgentParts } from "../parts.js";
 import { startNodeConsulApi } from "../apis/consul.js";
 import { isWebInterface, webInterface } from "../apis/web-interface.js";
-import { showCertificateExpiry } from "../apis/certificate-metric.js";
+import { registerCertificateGauge } from "../apis/certificate-metric.js";
 import { registerClientGauges } from "./client-report.js";
 import { ClusterAccess } from "./cluster-access.js";
 import { hasNodeSecret, serveOnNode } from "./local-node.js";
@@ -56,7 +56,7 @@ export class ClientGateway implements RequestServer {
     this.#client = client;
     this.metrics = new MetricsRegistry(clock);
     registerClientGauges(this.metrics, () => this.#client, parts.configuration.settings.telemetry);
-    showCertificateExpiry(this.metrics, parts);
+    registerCertificateGauge(this.metrics, parts);
     this.#forwarder = new RegionForwarder({
       region: configuration.region,
       regionServers: () => this.#servers().map((address) => ({ address })),

@@ -25,7 +25,7 @@ export function startSnapshotSchedule(
 }
 
 /** Reports how near the state is to the size at which a restore stops fitting into the heap. */
-export function showStateSize({ state, clock }: ServerContext, metrics: MetricsRegistry): void {
+export function registerStateSizeGauges({ state, clock }: ServerContext, metrics: MetricsRegistry): void {
   let measuredIndex = -1;
   metrics.onCollect(async () => {
     if (state.index === measuredIndex) return;

@@ -45,10 +45,10 @@ import { CONTROLLER_PREFIX } from "@steppe/controller";
 import { makeAccess } from "./access.js";
 import type { SharedApiDependencies } from "../apis/optional-api.js";
 import type { AgentParts, StopOptions } from "../parts.js";
-import { showStateSize, startSnapshotSchedule } from "./backups.js";
+import { registerStateSizeGauges, startSnapshotSchedule } from "./backups.js";
 import { Bootstrap } from "./bootstrap.js";
 import { Duties, PauseWatch } from "./pause-watch.js";
-import { showCertificateExpiry } from "../apis/certificate-metric.js";
+import { registerCertificateGauge } from "../apis/certificate-metric.js";
 import { makeConsulApi, startConsulApi } from "../apis/consul.js";
 import { makeControllerApi, startControllerApi } from "../apis/controller.js";
 import type { ServerConfiguration } from "../configuration/index.js";
@@ -252,8 +252,8 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
   const jobSummaries = { withoutDispatched: telemetry.disable_dispatched_job_summary_metrics };
   registerServerGauges(metrics, { context, raft, loops, jobSummaries, waitingQueries: () => apis.waiting });
   registerClientGauges(metrics, client, telemetry);
-  showStateSize(context, metrics);
-  showCertificateExpiry(metrics, parts);
+  registerStateSizeGauges(context, metrics);
+  registerCertificateGauge(metrics, parts);
   late.apis = apis;
   late.http = http;
   const own = { context, raft, stateComparison, membership, metrics, loops, operations, reconciler };
@@ -306,7 +306,7 @@ function makeMembership(
 ): Membership {
   const cluster = clusterOf(state);
   const fingerprints = [...keys.privateKeys.keys()].filter((name) => name !== keys.fingerprint);
-  // A text in a member's record has room for seven.
+  // Only seven fingerprints fit the length limit of a text field in a member's record.
   const importedKeys = fingerprints.slice(0, 7).join(",");
   return new Membership({
     self: {
