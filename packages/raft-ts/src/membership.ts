@@ -158,14 +158,8 @@ function finish(tracker: Tracker, lastIndex: number, draft: Draft): MembershipCh
   const progress = new Map<number, Progress>();
   for (const id of unionOfIds(config.voters.incoming, config.voters.outgoing, config.learners)) {
     const known = draft.dropped.has(id) ? undefined : tracker.progress.get(id);
-    const isLearner = draft.learners.has(id);
-    if (known === undefined) {
-      // Probing starts at the end of the log, which costs a rejection if it is too high, and nothing if it is right.
-      progress.set(id, tracker.newProgress(Math.max(lastIndex, 1), isLearner));
-    } else {
-      known.isLearner = isLearner;
-      progress.set(id, known);
-    }
+    // Probing starts at the end of the log, which costs a rejection if it is too high, and nothing if it is right.
+    progress.set(id, known ?? tracker.newProgress(Math.max(lastIndex, 1), draft.learners.has(id)));
   }
   return { config, progress };
 }

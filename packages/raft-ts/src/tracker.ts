@@ -58,6 +58,8 @@ export class Tracker {
   switchTo(config: TrackerConfig, progress: ProgressMap): void {
     this.config = config;
     this.progress = progress;
+    // Set only here: a change is also computed when it is proposed, and has no effect until it is applied.
+    for (const [id, each] of progress) each.isLearner = config.learners.includes(id);
     this.ids = unionOfIds([...progress.keys()]);
     this.voterIds = unionOfIds(config.voters.incoming, config.voters.outgoing);
   }
