@@ -38,7 +38,7 @@ const FIELDS_ELSEWHERE: Record<string, string> = {
   "Service.CheckRestart": DEFAULT_FOR_OTHERS,
   "Service.Namespace": "canonicalization sets it",
   "Service.OnUpdate": DEFAULT_FOR_OTHERS,
-  "Task.Vault": "groupWarnings and clusterWarnings warn",
+  "Vault.Policies": "vaultWarnings warns",
   "TaskGroup.RestartPolicy": DEFAULT_FOR_OTHERS,
   "UpdateStrategy.HealthyDeadline": "read as a MigrateStrategy",
   "VolumeRequest.Name": "repeats the key in Volumes",
@@ -126,8 +126,6 @@ test("every field of a job and of a volume is read, or has a row in FIELDS_WITHO
   const warned = Object.entries(FIELDS_WITHOUT_EFFECT).flatMap(([struct, rows]) =>
     Object.keys(rows).map((field) => `${struct}.${field}`),
   );
-  // The upgrade check reads the vault block, but only to list it.
-  unreadFields.add("Task.Vault");
   const isRead = (field: string) => !unreadFields.has(field);
   const fields = new Set(SCHEMAS.flatMap((schema) => [...fieldsOf(schema, isRead)]));
   const silent = [...fields].filter((field) => !isRead(field) && !warned.includes(field));

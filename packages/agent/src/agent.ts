@@ -139,7 +139,13 @@ function makeClient({ configuration, logger, clock, random, chosenServers, tls }
   // A server in the same process comes first, whatever the configuration lists.
   const own = configuration.server === undefined ? [] : [configuration.advertise.http];
   return createClient({
-    config: { ...client.file, plugin: client.plugin, options: { ...client.options }, meta: { ...client.meta } },
+    config: {
+      ...client.file,
+      plugin: client.plugin,
+      options: { ...client.options },
+      meta: { ...client.meta },
+      vault: configuration.settings.vault,
+    },
     servers: () => [...own, ...chosenServers.current, ...client.servers],
     dataDir: configuration.dataDir,
     clock,

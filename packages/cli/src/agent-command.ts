@@ -159,14 +159,14 @@ const FLAGS: Readonly<Record<string, Flag>> = {
   }),
 };
 
-/** Nomad's flags for Consul and Vault. They become settings, and the agent logs a warning with the alternative. */
+/** Nomad's flags for Consul and Vault. They become settings, and the agent warns about those without effect. */
 function compatibilityFlags(program: "consul" | "vault", names: Readonly<Record<"text" | "nothing", string>>) {
   const flags = (Object.keys(names) as (keyof typeof names)[]).flatMap((takes) =>
     names[takes].split(" ").map((name): [string, Flag] => [
       `${program}-${name}`,
       {
         takes,
-        help: "accepted for compatibility",
+        help: program === "vault" ? `sets vault.${name.replaceAll("-", "_")}` : "accepted for compatibility",
         set: (value: string | boolean) => ({ [program]: { [name.replaceAll("-", "_")]: value } }),
       },
     ]),

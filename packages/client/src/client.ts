@@ -22,6 +22,7 @@ import { AllocationSet } from "./node/allocation-set.js";
 import type { DisconnectGuard } from "./node/disconnect-guard.js";
 import type { DiskGuard } from "./node/disk-guard.js";
 import type { DriverWatch } from "./node/driver-watch.js";
+import type { HookAttributes } from "./node/hook-attributes.js";
 import { NodeMetadata } from "./node/node-metadata.js";
 import type { AllocationRunner } from "./runners/allocation-runner.js";
 import { AssignmentWatch } from "./servers/assignment-watch.js";
@@ -87,6 +88,7 @@ interface Parts {
   allocations: AllocationSet;
   api: NodeApi;
   drivers: DriverWatch;
+  attributes: HookAttributes;
   disk: DiskGuard;
   contact: DisconnectGuard;
   history: UsageHistory;
@@ -145,6 +147,7 @@ class NodeAgent implements Client {
     await parts.allocations.killOrphans();
     parts.registration.start();
     parts.drivers.start();
+    parts.attributes.start();
     parts.disk.start();
     parts.contact.start();
     parts.history.start();
@@ -277,7 +280,7 @@ class NodeAgent implements Client {
     const watch = this.#followServers(identity, contact, allocations);
     const shared = { config, allocations, allocationsDirectory, clock, logger };
     const http = makeNodeApi({ ...shared, node, metadata, proof, volumes });
-    const guards = createGuards({ ...shared, registration, drivers, node, changeNode });
+    const guards = createGuards({ ...shared, registration, drivers, hooks: context.hooks, node, changeNode });
     return { ...contact, identity, node, store, rotator, watch, allocations, ...http, ...guards };
   }
 
@@ -359,6 +362,7 @@ class NodeAgent implements Client {
   async #stop(parts: Parts, leaveTasksRunning: boolean): Promise<void> {
     const { registration, watch, queue, services, allocations, rotator, store, transport } = parts;
     parts.drivers.stop();
+    parts.attributes.stop();
     parts.contact.stop();
     parts.history.stop();
     await parts.disk.stop();

@@ -3,26 +3,29 @@ import type { Node } from "@steppe/structs";
 
 import type { ClientConfig } from "./config/config.js";
 import { CLIENT } from "./config/settings.js";
+import type { HookProvider } from "./hooks/hook.js";
 import type { AllocationSet } from "./node/allocation-set.js";
 import { DisconnectGuard } from "./node/disconnect-guard.js";
 import { DiskGuard, withDiskState } from "./node/disk-guard.js";
 import { DriverWatch } from "./node/driver-watch.js";
+import { HookAttributes } from "./node/hook-attributes.js";
 import type { RunnerContext } from "./runners/allocation-runner.js";
 import type { Registration } from "./servers/registration.js";
 import { diskStatistics } from "./usage/host-statistics.js";
 
-/** Creates the node agent's monitors for its disk, its connection to the servers, and its drivers. */
+/** Creates the node agent's monitors for its disk, its connection to the servers, its drivers and its hooks. */
 export function createGuards(options: {
   config: ClientConfig;
   allocations: AllocationSet;
   registration: Registration;
   allocationsDirectory: string;
   drivers: RunnerContext["drivers"];
-  node: { readonly row: Node };
+  hooks: readonly HookProvider[];
+  node: { row: Node };
   changeNode: (row: Node) => void;
   clock: Clock;
   logger: Logger;
-}): { disk: DiskGuard; contact: DisconnectGuard; drivers: DriverWatch } {
+}): { disk: DiskGuard; contact: DisconnectGuard; drivers: DriverWatch; attributes: HookAttributes } {
   const { config, allocations, registration, allocationsDirectory, node, changeNode, clock, logger } = options;
   const { DiskMB } = node.row.NodeResources.Disk;
   const settings = CLIENT.settle(config);
@@ -43,5 +46,5 @@ export function createGuards(options: {
     logger,
   });
   const drivers = new DriverWatch({ ...options, node: () => node.row, onChange: changeNode });
-  return { disk, contact, drivers };
+  return { disk, contact, drivers, attributes: new HookAttributes(options.hooks, node, changeNode) };
 }

@@ -8,6 +8,7 @@ import { secretsHook } from "./hooks/secrets/hook.js";
 import { servicesHook } from "./hooks/services/hook.js";
 import { taskApiHook } from "./hooks/task-api/hook.js";
 import { templatesHook } from "./hooks/templates/hook.js";
+import { vaultHook } from "./hooks/vault/hook.js";
 import { volumesHook } from "./hooks/volumes/hook.js";
 
 /**
@@ -22,6 +23,7 @@ export const HOOKS: readonly HookFactory[] = [
   directoryHook,
   taskApiHook,
   identityHook,
+  vaultHook,
   secretsHook,
   artifactsHook,
   templatesHook,

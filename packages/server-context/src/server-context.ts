@@ -32,6 +32,8 @@ export interface ServerConfig {
   /** The effective `server` block, with defaults filled in and durations in milliseconds. */
   readonly settings: ReturnType<typeof SERVER_SETTINGS.settle>;
   readonly introduction: IntroductionSettings;
+  /** `vault { enabled }`: tasks read secrets from Vault instead of variables. */
+  readonly vaultEnabled: boolean;
   /** The agent's whole configuration with secrets redacted, as `/v1/agent/self` shows it. */
   readonly agent: Readonly<Record<string, unknown>>;
 }

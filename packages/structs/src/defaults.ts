@@ -79,3 +79,6 @@ export const DEFAULT_MEMORY_MB = 300;
 /** The name and audience of the default identity that every task gets. */
 export const IDENTITY_NAME = "default";
 export const IDENTITY_AUDIENCE = "nomadproject.io";
+
+/** The identity with which a task logs in to Vault. Servers sign it even if the job does not declare it. */
+export const VAULT_IDENTITY_NAME = "vault_default";

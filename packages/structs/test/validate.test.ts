@@ -60,7 +60,8 @@ test("what would have no effect is said", () => {
     errors: [],
     warnings: [
       'volume "data" is of type csi, which no node has: use a host volume',
-      'the vault block of task "t" has no effect: keep its secrets in variables',
+      'vault.policies of task "t" is ignored, because the token gets the policies of its role: ' +
+        "list them in token_policies of a role in Vault, and set vault.role",
     ],
   });
 });

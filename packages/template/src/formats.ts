@@ -19,7 +19,8 @@ export function parseYaml(text: string): unknown {
   return toTemplateValue(data, (number) => (typeof number === "bigint" ? integerOf(number) : floatOf(number)));
 }
 
-function toTemplateValue(value: unknown, numberOf: (number: number | bigint) => unknown): unknown {
+/** Converts parsed JSON or YAML: objects become `Mapping`s. */
+export function toTemplateValue(value: unknown, numberOf: (number: number | bigint) => unknown): unknown {
   if (typeof value === "number" || typeof value === "bigint") return numberOf(value);
   if (Array.isArray(value)) return value.map((item) => toTemplateValue(item, numberOf));
   if (typeof value !== "object" || value === null) return value;

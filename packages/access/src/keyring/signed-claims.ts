@@ -28,7 +28,7 @@ export interface SignedIdentity {
 }
 
 interface Statement {
-  readonly claims: Readonly<Record<string, string>>;
+  readonly claims: Readonly<Record<string, unknown>>;
   /** The parts of `sub`. */
   readonly subject: readonly string[];
   readonly audience: readonly string[];

@@ -1,4 +1,4 @@
-import type { Allocation } from "@steppe/structs";
+import { type Allocation, VAULT_IDENTITY_NAME } from "@steppe/structs";
 
 import type { IdentityVerifier, WorkloadClaims } from "@steppe/pipeline";
 import {
@@ -8,25 +8,31 @@ import {
   type SigningOptions,
   verifyClaims,
 } from "./signed-claims.js";
+import { vaultClaims, type VaultIdentitySettings } from "./vault-identity.js";
 
 export const DEFAULT_IDENTITY = "default";
 
 /** Signs and verifies the identities of tasks (Nomad's documentation, "Workload identity"). */
 export class WorkloadIdentities implements IdentityVerifier {
   readonly #options: SigningOptions;
+  readonly #vault: VaultIdentitySettings;
 
-  constructor(options: SigningOptions) {
+  constructor(options: SigningOptions, vault: VaultIdentitySettings) {
     this.#options = options;
+    this.#vault = vault;
   }
 
   /** Returns undefined if the task has no identity of this name. */
   async sign(alloc: Allocation, taskName: string, name: string): Promise<SignedIdentity | undefined> {
-    const { region, lifetimeMaxMs } = this.#options;
+    const { region, lifetimeMaxMs, view } = this.#options;
     const group = alloc.Job.TaskGroups.find(({ Name }) => Name === alloc.TaskGroup);
     const task = group?.Tasks?.find(({ Name }) => Name === taskName);
     if (task === undefined) return undefined;
     const isDefault = name === "" || name === DEFAULT_IDENTITY;
-    const identity = isDefault ? task.Identity : task.Identities?.find(({ Name }) => Name === name);
+    const declared = isDefault ? task.Identity : task.Identities?.find(({ Name }) => Name === name);
+    // The identity for Vault is not stored in the job, so it also exists for jobs of earlier versions.
+    const vault = name === VAULT_IDENTITY_NAME ? task.Vault : null;
+    const identity = declared ?? (vault && { Audience: this.#vault.aud, TTL: this.#vault.ttl * 1e6 });
     if (!isDefault && !identity) return undefined;
     const audience = isDefault ? [DEFAULT_AUDIENCE] : (identity?.Audience ?? []);
     const jobID = alloc.Job.ParentID || alloc.JobID;
@@ -35,6 +41,7 @@ export class WorkloadIdentities implements IdentityVerifier {
       nomad_job_id: jobID,
       nomad_allocation_id: alloc.ID,
       nomad_task: taskName,
+      ...(vault && vaultClaims(this.#vault, { region, alloc, node: view.get("nodes", alloc.NodeID), task, vault })),
     };
     const subject = [region, alloc.Namespace, jobID, alloc.TaskGroup, taskName, isDefault ? DEFAULT_IDENTITY : name];
     const lifetimeMs = identity?.TTL ? identity.TTL / 1e6 : lifetimeMaxMs;

@@ -43,6 +43,7 @@ export function describeConfiguration(
       : [],
     Ports: forEach(({ port }) => port),
     Server: { ...effective.Server, ...describeServer(configuration) },
+    Vaults: settings.vault.enabled ? [{ Name: "default", Enabled: true, Addr: settings.vault.address }] : [],
     TLSConfig: {
       ...effectiveSettings(TEMPLATE.TLSConfig, SETTINGS.properties.tls, file.tls),
       EnableHTTP: tls?.http ?? false,

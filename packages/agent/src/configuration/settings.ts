@@ -1,5 +1,5 @@
 import { SERVER_SETTINGS } from "@steppe/server-context";
-import { CLIENT } from "@steppe/client";
+import { CLIENT, VAULT_SETTINGS } from "@steppe/client";
 import { CONTROLLER_API } from "@steppe/controller";
 import {
   anything,
@@ -205,7 +205,7 @@ export const SETTINGS = block({
   controller_api: CONTROLLER_API,
   plugin: anything('Settings of [drivers](drivers.md), such as `plugin "docker"`'),
   ui: unused("anything", "the web interface is always there", { always: { enabled: true } }),
-  vault: unused("anything", 'keep secrets in variables ("steppe var put"), which templates read with nomadVar'),
+  vault: VAULT_SETTINGS,
   consul: unused(
     "anything",
     "the servers keep the catalog of services themselves (consul_api { enabled = true } offers it as Consul's API), and find each other by server_join",

@@ -80,7 +80,7 @@ export function makeContext(options: ContextParts): { context: NomadContext; loo
     nodeAgents,
     regions: options.regions,
     keyring: options.keyring,
-    identities: new WorkloadIdentities(signing),
+    identities: new WorkloadIdentities(signing, configuration.settings.vault.default_identity),
     nodeIdentities: new NodeIdentities(signing),
     events: makeEvents(configuration, state),
     agent: makeAgentOperations(parts, membership),
@@ -113,6 +113,7 @@ function serverConfig(
     rpcAddress: configuration.advertise.rpc,
     settings: configuration.settings.server,
     introduction,
+    vaultEnabled: configuration.settings.vault.enabled,
     agent: describeConfiguration(configuration),
   };
 }

@@ -140,8 +140,8 @@ describe("loading", () => {
 
 test("settings of Nomad's that do nothing here are told, with what to use instead", () => {
   const consul = [{ address: "127.0.0.1:8500" }, { name: "other", address: "x" }];
-  expect(configurationWarnings({ vault: { enabled: true }, consul })).toEqual([
-    expect.stringMatching(/^vault\.enabled has no effect: keep secrets in variables/),
+  expect(configurationWarnings({ vault: { enabled: true, token: "old" }, consul })).toEqual([
+    expect.stringMatching(/^vault\.token has no effect: agents hold no Vault token/),
     expect.stringMatching(/^consul\.address, consul\.name have no effect: .*consul_api/),
   ]);
   expect(configurationWarnings({ vault: { enabled: false, address: "x" }, consul: {} })).toEqual([]);

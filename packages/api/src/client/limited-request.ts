@@ -20,7 +20,7 @@ export interface LimitedRequest {
   readonly bytesMax: number;
   /** By default, a redirect is returned as the response. `headers` are not sent to another host. */
   readonly redirectsMax?: number;
-  readonly tls?: Pick<https.RequestOptions, "ca" | "cert" | "key" | "rejectUnauthorized">;
+  readonly tls?: Pick<https.RequestOptions, "ca" | "cert" | "key" | "servername" | "rejectUnauthorized">;
   /** Ignores HTTP_PROXY and HTTPS_PROXY. */
   readonly direct?: boolean;
   readonly signal?: AbortSignal | undefined;

@@ -57,6 +57,20 @@ export const securityCommands: readonly Command[] = [
     run: async (invocation) => (await import("../handlers/audit.js")).verifyAuditLog(invocation),
   },
   {
+    name: "setup vault",
+    summary: "configures the Vault at VAULT_ADDR so that this cluster's tasks can log in",
+    flags: {
+      "jwks-url": flag.text("where Vault fetches this cluster's public keys (at -address)"),
+      "jwks-ca-file": flag.text("the CA certificate for that URL"),
+      "auth-path": flag.text("where to mount the auth method (jwt-nomad)"),
+      "kv-path": flag.text("the key/value mount that jobs can read (secret)"),
+      "dry-run": flag.switch("print the requests, and send none"),
+      destroy: flag.switch("delete the auth method, its roles and the policy"),
+      y: flag.switch("do not ask for confirmation"),
+    },
+    run: async (invocation) => (await import("../handlers/setup-vault.js")).setUpVault(invocation),
+  },
+  {
     name: "login",
     aliases: ["acl login"],
     summary: "logs in with an identity provider and prints a token",

@@ -1,4 +1,5 @@
 import type { CLIENT } from "./settings.js";
+import type { VaultSettings } from "./vault-settings.js";
 
 /**
  * The `client` block as the operator wrote it, with `plugin`, `meta` and `options` as the agent has normalized them.
@@ -9,6 +10,8 @@ export type ClientConfig = Omit<(typeof CLIENT)["static"], "meta" | "options"> &
   readonly options?: Readonly<Record<string, string>> | undefined;
   /** The agent's `plugin` blocks by name, e.g. `{"raw_exec": {"config": {"enabled": true}}}`. */
   readonly plugin?: Readonly<Record<string, { config?: Record<string, unknown> }>> | undefined;
+  /** The agent's `vault` block, with its defaults. */
+  readonly vault?: VaultSettings | undefined;
 };
 
 /** The agent's environment without the variables that the option `env.denylist` names. */

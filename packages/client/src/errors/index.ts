@@ -55,6 +55,8 @@ export const errors = defineErrors({
   noWebSocket: { message: "websocket connection not found in context", status: 400 },
   badMeta: { message: "Meta must be an object of texts and nulls", status: 400 },
   secretFailed: { message: "cannot read the secret {name}: {reason}" },
+  vaultLogin: { message: "Vault: failed to derive vault token at auth/{path}: {reason}" },
+  vaultUnusable: { message: "Vault: {reason}" },
   artifactFailed: { message: "failed to download artifact {source}: {reason}" },
   templateFailed: { message: "template: {reason}" },
   identityRefused: { message: 'the servers do not sign identity "{identity}" of task "{task}"' },

@@ -5,6 +5,7 @@ import type { Allocation, AllocNetworkStatus, Node, Task, TaskGroup, TaskState }
 
 import type { AllocationDirectory } from "../directory/allocation-directory.js";
 import type { CheckResult } from "../tasks/check-result.js";
+import type { SecretSource } from "../tasks/secret-source.js";
 import type { TaskChange } from "../tasks/task-change.js";
 import type { TaskEnvironment } from "../tasks/task-environment.js";
 import type { EventDraft } from "../tasks/task-events.js";
@@ -57,6 +58,10 @@ export interface HookProvider {
   forTask?(context: TaskContext): TaskHook | undefined;
   /** Called once when the agent starts, to remove what earlier agents left for allocations that no longer exist. */
   sweep?(isLive: (allocationId: string) => boolean): Promise<void>;
+  /** Attributes that the node has from its first registration on. The machine's own fingerprint overrides them. */
+  readonly nodeAttributes?: Readonly<Record<string, string>>;
+  /** Called once when the agent starts. `update` adds or changes attributes. `signal` is aborted when it stops. */
+  watchNodeAttributes?(update: (attributes: Readonly<Record<string, string>>) => void, signal: AbortSignal): void;
 }
 
 /** The runner reads the properties whenever it needs them, so they may be getters. */
@@ -85,6 +90,7 @@ export interface TaskHook extends Hook {
   /** The network namespace that the task joins. */
   readonly network?: TaskNetwork | undefined;
   readonly credentials?: TaskCredentials;
+  readonly secretSource?: SecretSource;
   /** The task event that reports a failure of `prepare`. The default is "Setup Failure". */
   readonly failureEvent?: (message: string) => EventDraft;
 }
@@ -155,6 +161,8 @@ export interface TaskContext {
   /** A hook will use `credentials`. */
   readonly needsCredentials: boolean;
   readonly credentials: TaskCredentials;
+  /** Serves the Vault functions of templates. */
+  readonly secretSource: SecretSource | undefined;
   /** Aborted when the task is killed or the agent exits. */
   readonly signal: AbortSignal;
   /** The user that should own the task's files. Undefined if that is the agent's user, or only the image knows. */

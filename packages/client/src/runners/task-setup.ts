@@ -7,6 +7,7 @@ import type { AllocationDirectory } from "../directory/allocation-directory.js";
 import { currentLogFile } from "../directory/log-files.js";
 import { taskOwner } from "../directory/task-owner.js";
 import type { StopReason, TaskContext, TaskCredentials, TaskHook } from "../hooks/hook.js";
+import type { SecretSource } from "../tasks/secret-source.js";
 import type { TaskChange } from "../tasks/task-change.js";
 import { type TaskEnvironment, taskEnvironment } from "../tasks/task-environment.js";
 import * as events from "../tasks/task-events.js";
@@ -87,6 +88,10 @@ export class TaskSetup implements TaskContext {
 
   get credentials(): TaskCredentials {
     return this.#hooks.all.find((hook) => hook.credentials)?.credentials ?? ANONYMOUS;
+  }
+
+  get secretSource(): SecretSource | undefined {
+    return this.#hooks.all.find((hook) => hook.secretSource)?.secretSource;
   }
 
   get environment(): TaskEnvironment {

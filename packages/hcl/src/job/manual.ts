@@ -248,12 +248,27 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
   },
   secret: {
     parentBlocks: "`job`, `group`, `task`",
-    about: "Reads a variable. Use its items as `${secret.NAME.ITEM}` in `config` and `env`.",
+    about: "Reads a variable or a secret in Vault. Use its items as `${secret.NAME.ITEM}` in `config` and `env`.",
     fields: {
-      provider: ["", "`nomad`, or a program in the node's `common_plugin_dir`."],
-      path: ["", "The variable's path."],
+      provider: ["", "`nomad`, `vault`, or a program in the node's `common_plugin_dir`."],
+      path: ["", "The path of the variable or secret."],
       config: ["", "Options, such as `namespace`."],
       env: ["", "Environment of the program."],
+    },
+  },
+  vault: {
+    parentBlocks: "`job`, `group`, `task`",
+    about: "Gives tasks a token for [Vault](../vault.md). The nearest block applies as a whole.",
+    fields: {
+      role: ["", "The role to log in with. The default is the node's `create_from_role`, then Vault's."],
+      namespace: ["", "The Vault namespace."],
+      env: ["`true`", "Set `VAULT_TOKEN`."],
+      disable_file: ["`false`", "Do not write `secrets/vault_token`."],
+      change_mode: ["`restart`", "What to do after the token was replaced: `noop`, `restart` or `signal`."],
+      change_signal: ["`SIGHUP`", "The signal."],
+      allow_token_expiration: ["`false`", "Never renew or replace the token."],
+      policies: ["", "No effect: the role has the policies."],
+      cluster: ["", "No effect: a cluster uses one Vault."],
     },
   },
   action: {
@@ -491,7 +506,6 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
 export const UNSUPPORTED_JOB_BLOCKS: Readonly<Record<string, string>> = {
   connect: "There is no service mesh.",
   csi_plugin: "There are no CSI plugins; `volume` takes host volumes.",
-  vault: "There is no Vault; `template` and `secret` read variables.",
   consul: "There is one catalog, this cluster's own.",
   schedule: "Tasks are not paused by a clock.",
   numa: "Processors are not chosen by their memory.",

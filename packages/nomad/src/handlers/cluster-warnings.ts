@@ -7,10 +7,7 @@ const VOLUMES_CHECKED = 16;
 /** Warnings about parts of a job that have no effect, or prevent placement, in this cluster's configuration. */
 export function clusterWarnings(state: ReadView, job: Job): string[] {
   const uses = job.TaskGroups.flatMap((group) => groupVolumeUses(group, 0)).slice(0, VOLUMES_CHECKED);
-  const warnings = [...oversubscriptionWarnings(state, job), ...uses.flatMap((use) => accessWarnings(state, job, use))];
-  if (job.TaskGroups.some(({ Tasks }) => Tasks.some(({ Vault }) => Vault)))
-    warnings.push("a group with a vault block is not placed, because no node has Vault: remove the block");
-  return warnings;
+  return [...oversubscriptionWarnings(state, job), ...uses.flatMap((use) => accessWarnings(state, job, use))];
 }
 
 function accessWarnings(state: ReadView, { Namespace }: Job, { name, request }: VolumeUse): string[] {

@@ -27,6 +27,7 @@ import type { Handlers } from "./nomad-context.js";
 import { type ListSource, listSource, type ParsedRequest } from "@steppe/pipeline";
 import { writeMeta } from "./response-meta.js";
 import { clusterWarnings } from "./cluster-warnings.js";
+import { checkVaultUse } from "./vault-checks.js";
 import { errors } from "../errors.js";
 import { deregisterInOtherRegions } from "./multiregion.js";
 import { jobEvaluation } from "@steppe/leader";
@@ -62,12 +63,18 @@ export const jobHandlers = {
     const input = body.Job.ID ? checkedInput(body.Job) : body.Job;
     const job = canonicalizeJob(input, { namespace: request.namespace, region: context.config.region });
     const { warnings, errors: found } = validateJob(job);
-    const problems = [...found, ...templateProblems(job)];
+    const vault = checkVaultUse(context, job);
+    const problems = [...found, ...templateProblems(job), ...vault.errors];
     const data: JobValidateResponse = {
       DriverConfigValidated: true,
       ValidationErrors: problems.length > 0 ? problems : null,
       Error: formatErrors(problems),
-      Warnings: formatWarnings([...warnings, ...inputWarnings(input), ...clusterWarnings(context.state, job)]),
+      Warnings: formatWarnings([
+        ...warnings,
+        ...inputWarnings(input),
+        ...clusterWarnings(context.state, job),
+        ...vault.warnings,
+      ]),
     };
     return { data };
   },

@@ -31,6 +31,7 @@ import { errors } from "../errors.js";
 import { parseID } from "./ids.js";
 import { drainStrategyOf } from "./nodes.js";
 import { checkIntroduction, newIdentity } from "./node-introductions.js";
+import { withoutVaultFallback } from "./vault-checks.js";
 
 /** The statuses that a node agent may report. Only the servers set others, such as `disconnected`. */
 const REPORTABLE_STATUSES: readonly string[] = [NodeStatus.initializing, NodeStatus.ready, NodeStatus.down];
@@ -39,7 +40,7 @@ const REPORTABLE_STATUSES: readonly string[] = [NodeStatus.initializing, NodeSta
 export const nodeAgentHandlers = {
   registerNode: async (context, request) => {
     const body = decode(NodeRegisterRequestSchema, request.body ?? {});
-    const node = checkedNode(request, body.Node);
+    const node = withoutVaultFallback(context, checkedNode(request, body.Node));
     const before = context.state.get("nodes", node.ID);
     if (before && !sameSecret(before.SecretID, node.SecretID)) throw errors.permissionDenied();
     await checkIntroduction(context, { node, before }, body, request.source.certifiedNames);

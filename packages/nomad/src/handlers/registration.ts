@@ -27,6 +27,7 @@ import { errors } from "../errors.js";
 import { defaultPool, governanceErrors } from "./governance.js";
 import { checkDependencies } from "./job-dependencies.js";
 import { localRegionCopy, registerInOtherRegions, spansRegions } from "./multiregion.js";
+import { checkVaultUse } from "./vault-checks.js";
 import { jobEvaluation } from "@steppe/leader";
 
 /** The response fields for a job that was registered only in other regions. */
@@ -107,7 +108,8 @@ export function admit(
   });
   resetServerFields(job, config.region);
   const verdict = validateJob(job);
-  const problems = [...verdict.errors, ...templateProblems(job)];
+  const vault = checkVaultUse(context, job);
+  const problems = [...verdict.errors, ...templateProblems(job), ...vault.errors];
   if (problems.length > 0) throw errors.invalidJob({ text: formatErrors(problems) });
   if (!governing) {
     throw errors.invalidJob({ text: formatErrors([`job "${job.ID}" is in nonexistent namespace "${namespace}"`]) });
@@ -119,7 +121,13 @@ export function admit(
   if (state.get("schedulerConfig", SCHEDULER_CONFIG_KEY)?.RejectJobRegistration) throw errors.registrationRejected();
   return {
     job,
-    warnings: [...verdict.warnings, ...inputWarnings(input), ...clusterWarnings(state, job), ...dependencyWarnings],
+    warnings: [
+      ...verdict.warnings,
+      ...inputWarnings(input),
+      ...clusterWarnings(state, job),
+      ...vault.warnings,
+      ...dependencyWarnings,
+    ],
   };
 }
 

@@ -23,6 +23,7 @@ import { EventLoopSlices } from "@steppe/shared";
 import { requireNamespace } from "./access.js";
 import { errors } from "../errors.js";
 import { parseID } from "./ids.js";
+import { checkVaultUse } from "./vault-checks.js";
 import { jobEvaluation } from "@steppe/leader";
 
 /** The default and the maximum of `?nodes=`: the number of near misses and placements to list. */
@@ -93,7 +94,9 @@ async function explainPlacement(
   const scope = { nowMs: clock.nowMs(), random, config, cache: new SchedulerCache() };
   const evaluation = jobEvaluation(context, job, EvalTrigger.jobRegister);
   const slices = new EventLoopSlices(clock);
-  return slices.run(explain(view, job, evaluation, scope, { maxNodes, whatIf, evalID, namesNodes }));
+  const explanation = await slices.run(explain(view, job, evaluation, scope, { maxNodes, whatIf, evalID, namesNodes }));
+  const vault = checkVaultUse(context, job);
+  return { ...explanation, Notes: [...explanation.Notes, ...vault.errors, ...vault.warnings] };
 }
 
 /** Parses `?what_if=`. @throws 400 if it is not JSON, names something unknown, or makes the job invalid */

@@ -105,7 +105,7 @@ export class TestServer {
     };
     const keyring = new Keyring(this.state, memoryKeys());
     const signing = { view: this.state, keyring, clock, random, region: "global", issuer: "", lifetimeMaxMs: 3600e3 };
-    const identities = new WorkloadIdentities(signing);
+    const identities = new WorkloadIdentities(signing, { aud: ["vault.io"], ttl: 3600e3, extra_claims: {} });
     const nodeIdentities = new NodeIdentities(signing);
     const context: NomadContext = {
       config: {

@@ -174,7 +174,7 @@ test("claims are listed by job, group and volume, and can be deleted", async () 
 test.each([
   [{ Source: "data", AccessMode: "single-node-single-writer" }, {}, "set access_mode to single-node-writer"],
   [{ Source: "static", AccessMode: "single-node-single-writer" }, {}, "no effect on a static host volume"],
-  [{ Source: "data" }, { Vault: {} }, "a group with a vault block is not placed"],
+  [{ Source: "data" }, { Vault: {} }, "this cluster has no Vault"],
 ])("registering a job with the volume %j and the task %j warns", async (request, task, warning) => {
   reportVolumes({ static: { Name: "static", Path: "/srv", ReadOnly: false, ID: "" } });
   const Tasks = [{ Name: "t", Driver: "mock_driver", ...task }];

@@ -48,7 +48,7 @@ const namesOtherCatalog = ({ Consul: consul }: { Consul: Consul | null }): boole
 export const FIELDS_WITHOUT_EFFECT = {
   Job: rows<Job>({
     ConsulNamespace: ["ConsulNamespace", ONE_CATALOG, (job) => isOtherThanDefault(job.ConsulNamespace)],
-    VaultNamespace: ["VaultNamespace", "keep secrets in variables"],
+    VaultNamespace: ["VaultNamespace", "set namespace in the vault block"],
   }),
   TaskGroup: rows<TaskGroup>({
     Consul: ["consul", ONE_CATALOG, namesOtherCatalog],
@@ -109,7 +109,7 @@ export const FIELDS_WITHOUT_EFFECT = {
     SecretsMB: ["resources.secrets", "the secrets directory is on the node's disk, and has no limit of its own"],
     NUMA: ["numa", "cores are not chosen by their memory", ({ NUMA }) => !["", "none"].includes(NUMA?.Affinity ?? "")],
   }),
-  Template: rows<Template>({ VaultGrace: ["template.vault_grace", "templates do not read from Vault"] }),
+  Template: rows<Template>({ VaultGrace: ["template.vault_grace", "secrets are renewed before they expire"] }),
   VolumeMount: rows<VolumeMount>({
     SELinuxLabel: ["selinux_label", "only docker relabels volumes", (_, { task }) => task?.Driver !== "docker"],
   }),

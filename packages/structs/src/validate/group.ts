@@ -5,6 +5,7 @@ import type { Service } from "../objects/service.js";
 import { JobType } from "../objects/status.js";
 import type { TaskGroup } from "../objects/task-group.js";
 import { validateTask } from "./task.js";
+import { vaultWarnings } from "./vault-warnings.js";
 import { validateConstraints } from "./constraint.js";
 import { NAME_CHARACTERS_MAX, nest } from "./text.js";
 import { volumeWarnings } from "./volume-warnings.js";
@@ -231,8 +232,6 @@ export function groupWarnings(job: Job, group: TaskGroup): string[] {
     );
   }
   for (const warning of volumeWarnings(job, group)) warnings.push(warning);
-  for (const { Name, Vault } of group.Tasks) {
-    if (Vault) warnings.push(`the vault block of task "${Name}" has no effect: keep its secrets in variables`);
-  }
+  for (const warning of group.Tasks.flatMap(vaultWarnings)) warnings.push(warning);
   return warnings;
 }

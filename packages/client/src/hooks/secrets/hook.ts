@@ -27,7 +27,9 @@ class SecretsHook implements TaskHook {
   }
 
   async prepare(): Promise<void> {
-    const blocks = this.#context.task.Secrets ?? [];
+    const { Secrets: all, Vault: vault } = this.#context.task;
+    // The vault hook reads those with the provider "vault". Without a vault block, that name means a plugin.
+    const blocks = (all ?? []).filter(({ Provider }) => Provider !== "vault" || !vault);
     if (blocks.length === 0) return;
     const { environment, allocation, credentials, signal } = this.#context;
     const { pool, providersDirectory } = this.#node;

@@ -65,7 +65,7 @@ class TemplatesHook implements TaskHook {
     const context = this.#context;
     const { pool, clock, random, logger } = this.#node;
     // This snapshot is taken before any template is rendered, so templates never see each other's variables.
-    const { task, allocation, node, directories, environment, credentials } = context;
+    const { task, allocation, node, directories, environment, credentials, secretSource } = context;
     // Only the paths are interpolated: `${...}` in a template's text belongs to the template.
     const templates = (task.Templates ?? []).map((template) => ({
       ...template,
@@ -79,7 +79,8 @@ class TemplatesHook implements TaskHook {
       namespace: allocation.Namespace,
       nodeName: node.Name,
       directories,
-      env: () => environment.known,
+      env: () => ({ ...environment.known, ...secretSource?.variables?.() }),
+      secretSource,
       settings: this.#settings,
       pool,
       token: () => credentials.token,

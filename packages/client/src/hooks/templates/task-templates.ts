@@ -4,7 +4,7 @@ import * as path from "node:path";
 
 import type { TaskDirectories } from "@steppe/drivers";
 import { assertResolvesInside, assertRealPathInside, joinInside, readRegularFile, writeTaskFile } from "@steppe/linux";
-import { type Clock, errorMessage, type Logger, pause, type Random, type Timer } from "@steppe/shared";
+import { type Clock, errorMessage, inBackground, type Logger, pause, type Random, type Timer } from "@steppe/shared";
 import { decodeText } from "@steppe/shared/text";
 import type { Template } from "@steppe/structs";
 import {
@@ -18,9 +18,10 @@ import {
 
 import { errors } from "../../errors/index.js";
 import type { ServerPool } from "../../servers/server-pool.js";
+import type { SecretSource } from "../../tasks/secret-source.js";
 import type { TaskChange } from "../../tasks/task-change.js";
 import { parseVariables } from "./env-file.js";
-import { type Dependency, TemplateData } from "./template-data.js";
+import { type ClusterData, type Dependency, TemplateData } from "./template-data.js";
 import { clusterFunctions, withoutDenied } from "./template-functions.js";
 import { type TemplateSettings, templateSettings, templateWait } from "./template-settings.js";
 
@@ -40,6 +41,7 @@ export interface TaskTemplatesOptions {
   readonly env: () => Readonly<Record<string, string>>;
   /** The node's template settings. The defaults apply if this is omitted. */
   readonly settings?: TemplateSettings;
+  readonly secretSource?: SecretSource | undefined;
   readonly pool: ServerPool;
   readonly token: () => string;
   /** Called when the servers reject the token. */
@@ -94,6 +96,10 @@ export class TaskTemplates {
       random,
       logger,
     });
+    options.secretSource?.subscribe?.({
+      onChange: () => this.#dataChanged(),
+      renderNow: () => (this.#settled ? this.#queueRender() : Promise.resolve()),
+    });
   }
 
   /** The variables from templates with `env = true`. */
@@ -114,7 +120,7 @@ export class TaskTemplates {
     this.#settled = false;
     while (!signal.aborted) {
       const changed = new Promise<void>((resolve) => (this.#wake = resolve));
-      const missing = await this.#pass(() => undefined);
+      const missing = await this.#pass(() => undefined).catch(this.#rethrowRedacted);
       if (missing.length === 0) break;
       const text = `Missing: ${this.#describe(missing)}`;
       if (text !== reported && clock.monotonicMs() - startedMs >= MISSING_REPORT_MS) notify((reported = text));
@@ -131,6 +137,12 @@ export class TaskTemplates {
     this.#data.stop();
   }
 
+  /** An error of a template may quote a secret, and it ends up in task events and the log. */
+  readonly #rethrowRedacted = (error: unknown): never => {
+    const message = this.#options.secretSource?.redact(errorMessage(error));
+    throw message === undefined || message === errorMessage(error) ? error : new Error(message);
+  };
+
   /** Renders once and returns the missing dependencies. No file is written unless all data is there. */
   async #pass(onWritten: (template: Template) => void): Promise<Dependency[]> {
     const used = new Set<string>();
@@ -144,6 +156,7 @@ export class TaskTemplates {
     }
     if (missing.length > 0) return missing;
     this.#data.retain(used);
+    this.#options.secretSource?.retain?.(used);
     for (const [template, text] of rendered) {
       const changed = await this.#write(template, text);
       this.#done.add(template);
@@ -155,13 +168,7 @@ export class TaskTemplates {
   async #render(template: Template, used: Set<string>): Promise<Rendered> {
     const { namespace, nodeName, env, clock } = this.#options;
     const missing: Dependency[] = [];
-    const functions = clusterFunctions({
-      namespace,
-      nodeName,
-      env: env(),
-      sockaddr: this.#settings.sockaddr,
-      fileOf: (file) => this.#readable(file),
-      nowMs: () => clock.nowMs(),
+    const data: ClusterData = {
       read: (dependency) => {
         used.add(dependency.path);
         const { known, value } = this.#data.read(dependency);
@@ -169,8 +176,19 @@ export class TaskTemplates {
         return known ? value : undefined;
       },
       require: (dependency) => missing.push(dependency),
+    };
+    const functions = clusterFunctions({
+      namespace,
+      nodeName,
+      env: env(),
+      sockaddr: this.#settings.sockaddr,
+      fileOf: (file) => this.#readable(file),
+      nowMs: () => clock.nowMs(),
+      ...data,
     });
-    const allowed = withoutDenied({ ...PURE_FUNCTIONS, ...functions }, this.#settings.denied);
+    const use = (key: string): unknown => used.add(key);
+    const secrets = this.#options.secretSource?.functions({ ...data, use, destination: template.DestPath });
+    const allowed = withoutDenied({ ...PURE_FUNCTIONS, ...functions, ...secrets }, this.#settings.denied);
     const options = { functions: allowed, missingKeyFails: template.ErrMissingKey };
     const parsed = await this.#parse(template);
     try {
@@ -273,16 +291,20 @@ export class TaskTemplates {
       Math.max(0, Math.min(Math.max(DEBOUNCE_MS, ...waits.map(({ minMs }) => minMs)), this.#renderByMs - nowMs)),
       () => {
         this.#timer = undefined;
-        this.#rendering = (this.#rendering ?? Promise.resolve()).then(() => this.#renderAgain());
+        inBackground(this.#queueRender());
       },
       true,
     );
   }
 
+  #queueRender(): Promise<void> {
+    return (this.#rendering = (this.#rendering ?? Promise.resolve()).then(() => this.#renderAgain()));
+  }
+
   async #renderAgain(): Promise<void> {
     if (this.#stopped) return;
     try {
-      await this.#pass((template) => this.#noteChange(template));
+      await this.#pass((template) => this.#noteChange(template)).catch(this.#rethrowRedacted);
     } catch (error) {
       const reason = errorMessage(error);
       this.#options.logger.warn("cannot render a template again", { error: reason });

@@ -1,0 +1,41 @@
+import { Mapping, toTemplateValue } from "@steppe/template";
+
+import type { VaultSecret } from "./secret-request.js";
+
+const fromJson = (value: unknown): unknown => toTemplateValue(value, (number) => number);
+
+/** The result of the template function `secret`. */
+export function secretValue(secret: VaultSecret, data: unknown = fromJson(secret.data ?? {})): object {
+  const { auth } = secret;
+  return {
+    RequestID: secret.request_id ?? "",
+    LeaseID: secret.lease_id ?? "",
+    LeaseDuration: secret.lease_duration ?? 0,
+    Renewable: secret.renewable ?? false,
+    Data: data,
+    Warnings: secret.warnings ?? [],
+    Auth: auth
+      ? {
+          ClientToken: auth.client_token,
+          Accessor: auth.accessor ?? "",
+          Policies: auth.policies ?? [],
+          LeaseDuration: auth.lease_duration,
+          Renewable: auth.renewable,
+        }
+      : null,
+    WrapInfo: null,
+  };
+}
+
+/** The result of `pkiCert`. Each PEM block ends with a newline, so that templates can concatenate them. */
+export function certificateValue({ data }: VaultSecret): object {
+  const pem = (value: unknown): string => (typeof value === "string" && value !== "" ? `${value.trimEnd()}\n` : "");
+  const chain = data?.["ca_chain"];
+  const parts = {
+    Cert: pem(data?.["certificate"]),
+    Key: pem(data?.["private_key"]),
+    CA: pem(data?.["issuing_ca"]),
+    CAChain: Array.isArray(chain) ? chain.map(pem) : [],
+  };
+  return { ...parts, Data: new Mapping(new Map(Object.entries(parts))) };
+}

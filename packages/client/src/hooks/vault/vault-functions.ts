@@ -1,0 +1,57 @@
+import { requireString, type TemplateFunction } from "@steppe/template";
+
+import type { TemplatePass } from "../../tasks/secret-source.js";
+import type { Redactor } from "./redactor.js";
+import { keyOf, type SecretCache } from "./secret-cache.js";
+import type { SecretQuery, VaultSecret } from "./secret-request.js";
+import { certificateValue, secretValue } from "./template-values.js";
+
+/** The template functions of a task that has a Vault token. */
+export function vaultFunctions(
+  cache: SecretCache,
+  redactor: Redactor,
+  pass: TemplatePass,
+): Record<string, TemplateFunction> {
+  const read = (query: SecretQuery): VaultSecret | undefined => {
+    // The path is empty while the data that it is computed from is missing.
+    if (query.path === "") return undefined;
+    const path = keyOf(query);
+    const { secret, failure } = cache.read(query);
+    pass.use(path);
+    if (secret === undefined) {
+      const label = `vault.${query.kind}(${query.path})${failure && ` (${failure})`}`;
+      pass.require({ path, label: redactor.redact(label) });
+    } else if (query.kind !== "list") redactor.add([secret.data, secret.auth?.client_token]);
+    return secret;
+  };
+  return {
+    secret: (path, ...pairs) => {
+      const query = pairs.length > 0 ? ({ kind: "write", data: parsePairs(pairs) } as const) : undefined;
+      const secret = read({ kind: "read", ...query, path: requireString(path) });
+      return secret ? secretValue(secret) : null;
+    },
+    secrets: (path) => {
+      const keys = read({ kind: "list", path: requireString(path) })?.data?.["keys"];
+      return Array.isArray(keys) ? keys.map(String).sort() : [];
+    },
+    pkiCert: (path, ...pairs) => {
+      const { destination } = pass;
+      const secret = read({ kind: "pki", path: requireString(path), data: parsePairs(pairs), destination });
+      return secret ? certificateValue(secret) : null;
+    },
+    pkiSign: () => {
+      throw new Error('pkiSign is not supported: use pkiCert, or secret "pki/sign/ROLE" with "csr=..."');
+    },
+  };
+}
+
+function parsePairs(pairs: readonly unknown[]): Record<string, string> {
+  const texts = pairs.map(requireString).filter((text) => text !== "");
+  return Object.fromEntries(
+    texts.map((text, position) => {
+      const at = text.indexOf("=");
+      if (at < 1) throw new Error(`argument ${position + 2} must have the form "KEY=VALUE"`);
+      return [text.slice(0, at).trim(), text.slice(at + 1).trim()];
+    }),
+  );
+}

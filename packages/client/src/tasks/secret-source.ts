@@ -1,0 +1,37 @@
+import type { TemplateFunction } from "@steppe/template";
+
+/** Data that a template uses. `path` identifies it, and `label` names it in the task's "Missing" event. */
+interface TemplateInput {
+  readonly path: string;
+  readonly label: string;
+}
+
+/** What a secret source can use while one template is rendered. */
+export interface TemplatePass {
+  readonly destination: string;
+  /** Watches a path of this cluster's API. Returns null if the object does not exist, undefined if not yet fetched. */
+  read(input: TemplateInput): unknown;
+  /** Records that the template uses data that the source watches itself. */
+  use(path: string): void;
+  /** Makes rendering wait for the data. */
+  require(input: TemplateInput): void;
+}
+
+export interface SecretSubscriber {
+  /** Schedules a render. */
+  onChange(): void;
+  /** Renders without the usual delay, and resolves when the files are written. */
+  renderNow(): Promise<void>;
+}
+
+/** Provides the template functions `secret`, `secrets` and `pkiCert` for one task. They never block. */
+export interface SecretSource {
+  functions(pass: TemplatePass): Record<string, TemplateFunction>;
+  /** Removes the secrets that the functions have returned from an error message. */
+  redact(message: string): string;
+  /** Values for the function `env`, which may change while the task runs. */
+  variables?(): Readonly<Record<string, string>>;
+  subscribe?(subscriber: SecretSubscriber): void;
+  /** Stops watching everything but these paths. */
+  retain?(paths: ReadonlySet<string>): void;
+}
