@@ -96,6 +96,8 @@ export function template(text: string, more: object = {}): object {
 
 /** One job with one task `t`, on the agent `node`. */
 export class TestJob {
+  #allocationId: string | undefined;
+
   constructor(
     readonly cluster: Processes,
     readonly id: string,
@@ -136,7 +138,8 @@ export class TestJob {
   }
 
   async path(file: string): Promise<string> {
-    return join(this.cluster.agent("node").dataDir, "alloc", (await this.allocation()).ID, "t", file);
+    this.#allocationId ??= (await this.allocation()).ID;
+    return join(this.cluster.agent("node").dataDir, "alloc", this.#allocationId, "t", file);
   }
 
   /** Waits until the task's file has content that passes the check. */

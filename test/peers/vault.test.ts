@@ -148,19 +148,22 @@ unlessMissing(missingPrograms("vault", "nomad", "consul")).describe("with the re
       run("signaled", { Vault: { Role: "short", ChangeMode: "signal" } }),
       run("quiet", { Vault: { Role: "short", ChangeMode: "noop", ...hidden }, Templates }),
     ]);
-    const [, , next] = await Promise.all(
+    const [, , revoked] = await Promise.all(
       [restarted, signaled, quiet].map(async (job) => {
         await job.file("local/starts");
-        const token = await job.file("private/vault_token");
-        await until(async () => (await vault.lookUp(token))?.last_renewal_time, "a renewal");
+        const token = await until(async () => {
+          const current = await job.file("private/vault_token");
+          return (await vault.lookUp(current))?.last_renewal_time ? current : undefined;
+        }, "a renewal");
         await vault.put("auth/token/revoke", { token });
-        return job.file("private/vault_token", (text) => text !== token);
+        await job.file("private/vault_token", (text) => text !== token);
+        return token;
       }),
     );
     await restarted.event(/Vault: new Vault token acquired/);
     await restarted.file("local/starts", (text) => new Set(lines(text)).size > 1);
     await signaled.file("local/signals");
-    await quiet.file("local/out", (text) => text === next);
+    await quiet.file("local/out", (text) => text.startsWith("hvs.") && text !== revoked);
     expect([await quiet.file("local/starts"), existsSync(await quiet.path("secrets/vault_token"))]).toEqual([
       "[]\n",
       false,
@@ -236,10 +239,11 @@ unlessMissing(missingPrograms("vault", "nomad", "consul")).describe("with the re
       await until(async () => (await consul.request("PUT /v1/acl/policy", { Name: "app" })).ok);
       await vault.put("sys/mounts/consul", { type: "consul" });
       await vault.put("consul/config/access", { address: new URL(consul.address).host, token: consul.token });
-      await vault.put("consul/roles/app", { consul_policies: ["app"], ttl: "20s" });
+      await vault.put("consul/roles/app", { consul_policies: ["app"], ttl: "30m" });
       await vault.put("consul/roles/brief", { consul_policies: ["app"], ttl: "4s", max_ttl: "5s" });
       const restart = { ChangeMode: "restart" };
       const job = await run("survivor", {
+        Identities: [{ Name: "vault_default", Audience: ["vault.io"], TTL: 3600e9 }],
         Templates: [
           template('{{ (secret "consul/creds/app").LeaseID }}', restart),
           template('{{ (secret "consul/creds/brief").LeaseID }}', { DestPath: "local/brief" }),
@@ -250,7 +254,8 @@ unlessMissing(missingPrograms("vault", "nomad", "consul")).describe("with the re
         Promise.all(["local/starts", "secrets/vault_token", "local/out", "local/cert"].map((name) => job.file(name)));
       const before = await read();
       await until(async () => (await job.state()).State === "running");
-      await cluster.kill("node", "SIGKILL");
+      // The new agent must not need the servers for this.
+      await Promise.all([cluster.kill("node", "SIGKILL"), cluster.kill("server", "SIGKILL")]);
       const brief = await job.file("local/brief");
       const lease = async () =>
         (
@@ -262,6 +267,7 @@ unlessMissing(missingPrograms("vault", "nomad", "consul")).describe("with the re
       cluster.start("node");
       await until(async () => (await vault.lookUp(before[1]))?.last_renewal_time, "the token's renewal");
       await until(async () => (await lease()).last_renewal !== renewal, "the lease's renewal");
+      cluster.start("server");
       await job.file("local/brief", (text) => text !== brief);
       expect(await read()).toEqual(before);
       expect(await job.state()).toMatchObject({ State: "running", Restarts: 0 });

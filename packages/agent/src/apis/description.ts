@@ -7,7 +7,7 @@ const SECOND_NS = 1e9;
 
 /**
  * The configuration for `/v1/agent/self`: Nomad's keys with the effective values, and no secrets. Features that Steppe
- * lacks (connections to Consul and Vault, Sentinel) show the value that disables them.
+ * lacks (a connection to Consul, Sentinel) show the value that disables them.
  */
 export function describeConfiguration(
   configuration: Configuration,

@@ -45,6 +45,8 @@ export class VaultError extends Error {
 
   /** Vault is unreachable, sealed, overloaded or behind its leader, so the same request may succeed later. */
   get isTemporary(): boolean {
+    // This is how Vault refuses to renew a token or lease at the end of its maximum lifetime.
+    if (this.status === 500 && this.message.includes("past the max TTL")) return false;
     return this.status < 400 || this.status === 412 || this.status === 429 || this.status >= 500;
   }
 }

@@ -54,8 +54,10 @@ class IdentityHook implements TaskHook {
     }
   }
 
-  restore(): Promise<void> {
-    return this.prepare();
+  /** The servers may be unreachable. The later hooks must be restored anyway, or a Vault token would expire. */
+  async restore(): Promise<void> {
+    if (!this.credentials.exposed && !this.#context.needsCredentials) return;
+    await this.credentials.acquireOrRetry();
   }
 
   stop(): void {

@@ -38,6 +38,7 @@ export class TaskIdentities {
   readonly #tokens = new Map<string, SignedIdentity>();
   readonly #timers = new Map<string, Timer>();
   readonly #retry: Backoff;
+  #acquireTimer: Timer | undefined;
   #stopped = false;
   #keysCheckedAtMs = -Infinity;
 
@@ -77,6 +78,20 @@ export class TaskIdentities {
     );
   }
 
+  /** Like `acquire`, but after a failure it resolves and keeps trying in the background. */
+  async acquireOrRetry(): Promise<void> {
+    const { clock, logger, allocation, task } = this.#options;
+    try {
+      await this.acquire();
+      this.#retry.reset();
+    } catch (error) {
+      const fields = { allocation: allocation.ID, task: task.Name, error: errorMessage(error) };
+      if (this.#retry.isNewReason(fields.error)) logger.warn("a task has no identity yet", fields);
+      if (this.#stopped) return;
+      this.#acquireTimer = clock.after(this.#retry.nextMs(), () => inBackground(this.acquireOrRetry()), true);
+    }
+  }
+
   /**
    * Call this when the servers reject the task's token. Renews only the identities whose signing key has been removed,
    * because the rejection may be due to a policy, and a renewal can restart the task. Never rejects.
@@ -101,6 +116,7 @@ export class TaskIdentities {
 
   stop(): void {
     this.#stopped = true;
+    this.#acquireTimer?.clear();
     for (const timer of this.#timers.values()) timer.clear();
   }
 

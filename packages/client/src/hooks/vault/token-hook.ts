@@ -37,6 +37,7 @@ export class TokenHook implements TaskHook {
   readonly #cache: SecretCache;
   readonly #redactor = new Redactor();
   #templates: SecretSubscriber | undefined;
+  #resuming: Promise<void> | undefined;
 
   constructor(node: NodeContext, settings: VaultSettings, context: TaskContext, block: Vault) {
     this.#node = node;
@@ -89,6 +90,8 @@ export class TokenHook implements TaskHook {
   async prepare(): Promise<void> {
     const problem = addressProblem(this.#settings);
     if (problem !== undefined) throw errors.vaultUnusable({ reason: problem });
+    // A recovered task can exit and restart before or during `restore`. Only one of the two may obtain the token.
+    await (this.#resuming ??= Promise.resolve());
     const { signal } = this.#context;
     signal.throwIfAborted();
     // Only a start is cancelled by a kill. A running task needs its token until it has exited.
@@ -105,10 +108,7 @@ export class TokenHook implements TaskHook {
   }
 
   async restore(): Promise<void> {
-    const saved = await this.#files.load();
-    this.#cache.restore(saved?.issued ?? {});
-    this.#redactor.add(saved?.auth.client_token);
-    this.#token.resume(saved?.auth);
+    await (this.#resuming ??= this.#resume());
     if (!hasVaultSecrets(this.#context)) return;
     // The running task has its values already, and a failure must not keep the later hooks from being restored.
     this.attributes = await readSecretBlocks(this.#context, (path) => this.#readItems(path)).catch(() => undefined);
@@ -129,6 +129,13 @@ export class TokenHook implements TaskHook {
       ...(this.#tokenText && { VAULT_TOKEN: this.#tokenText }),
       ...(this.#namespace && { VAULT_NAMESPACE: this.#namespace }),
     };
+  }
+
+  async #resume(): Promise<void> {
+    const saved = await this.#files.load();
+    this.#cache.restore(saved?.issued ?? {});
+    this.#redactor.add(saved?.auth.client_token);
+    this.#token.resume(saved?.auth);
   }
 
   async #store(auth: VaultAuth): Promise<void> {
