@@ -1,6 +1,7 @@
 import { mkdir, open, readdir, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
+import { recoveryStatus } from "@steppe/access";
 import type { ServerContext } from "@steppe/server-context";
 import { clusterOf } from "@steppe/peers";
 import { errorMessage, type Timer } from "@steppe/shared";
@@ -38,7 +39,8 @@ export class SnapshotSchedule {
   /** When the newest snapshot was saved: null if there is none, undefined until the directory has been read. */
   #newestMs: number | null | undefined;
   #failedMs = -Infinity;
-  #hasWarnedOfKey = false;
+  /** No recovery key opens the last snapshot. The next one is then due as soon as there is a key. */
+  #lacksKey = false;
 
   constructor(context: ServerContext, settings: ScheduleSettings) {
     this.#context = context;
@@ -83,8 +85,9 @@ export class SnapshotSchedule {
     const prefix = `steppe-${cluster.slice(0, 8)}-${encodeURIComponent(config.name)}-`;
     if (this.#newestMs === undefined) this.#newestMs = (await this.#list(prefix))[0]?.savedMs ?? null;
     // A snapshot from the future means that the clock was set back.
-    const isDue = this.#newestMs === null || Math.abs(clock.nowMs() - this.#newestMs) >= intervalMs;
-    if (!isDue || raft.leader() === undefined) return;
+    const isOld = this.#newestMs === null || Math.abs(clock.nowMs() - this.#newestMs) >= intervalMs;
+    const hasGainedKey = this.#lacksKey && recoveryStatus(state).Complete;
+    if (!(isOld || hasGainedKey) || raft.leader() === undefined) return;
     // A server that is cut off must not replace its snapshots by copies of an outdated state.
     await raft.readIndex();
     const saved = await this.#save(prefix);
@@ -112,9 +115,9 @@ export class SnapshotSchedule {
     }
     this.#newestMs = savedMs;
     logger.info("saved a snapshot", { file: join(directory, name) });
-    if (recoveryKey === undefined && !this.#hasWarnedOfKey)
+    if (recoveryKey === undefined && !this.#lacksKey)
       logger.warn("no recovery key opens the snapshots: run `steppe operator recovery-key create FILE`");
-    this.#hasWarnedOfKey = recoveryKey === undefined;
+    this.#lacksKey = recoveryKey === undefined;
     return name;
   }
 

@@ -1,0 +1,61 @@
+import { execFileSync } from "node:child_process";
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { fileURLToPath } from "node:url";
+
+import { afterEach, beforeEach, expect, test } from "@jest/globals";
+
+const bin = (name: string): string => fileURLToPath(new URL(`../bin/${name}`, import.meta.url));
+const GIB = 2 ** 30;
+const V1_UNLIMITED = "9223372036854771712";
+
+let root: string;
+beforeEach(() => void (root = mkdtempSync(join(tmpdir(), "steppe-heap-"))));
+afterEach(() => rmSync(root, { recursive: true }));
+
+function write(files: Record<string, string | number>): void {
+  for (const [path, content] of Object.entries(files)) {
+    mkdirSync(dirname(join(root, path)), { recursive: true });
+    writeFileSync(join(root, path), `${content}\n`, { mode: 0o755 });
+  }
+}
+
+function heapFlag(env: Record<string, string> = {}): string {
+  const script = '. "$0"; steppe_size_heap "$1"; printf %s "$steppe_heap"';
+  return execFileSync("/bin/sh", ["-c", script, bin("heap-size.sh"), root], { env, encoding: "utf8" });
+}
+
+test.each([
+  ["a machine of 16 GiB", "0::/", {}, 12_032],
+  ["a container", "0::/", { "memory.max": 4 * GIB }, 2816],
+  ["a small container", "0::/", { "memory.max": GIB / 2 }, 256],
+  ["a limit above the machine's memory", "0::/a", { "a/memory.max": 64 * GIB }, 12_032],
+  ["a limit on a parent", "0::/a b/c", { "a b/memory.max": 2 * GIB, "a b/c/memory.max": "max" }, 1280],
+  [
+    "cgroup v1",
+    "5:cpu:/x\n4:memory:/a\n0::/",
+    { "memory/memory.limit_in_bytes": V1_UNLIMITED, "memory/a/memory.limit_in_bytes": 8 * GIB },
+    5888,
+  ],
+  ["cgroup v1 in a container", "4:memory:/docker/abc", { "memory/memory.limit_in_bytes": GIB }, 512],
+])("the heap of %s", (_, cgroup, limits, mebibytes) => {
+  write({ "proc/meminfo": "MemTotal:       16777216 kB\nMemFree: 1 kB", "proc/self/cgroup": cgroup });
+  for (const [path, limit] of Object.entries(limits)) write({ [`sys/fs/cgroup/${path}`]: limit });
+  expect(heapFlag()).toBe(`--max-old-space-size=${mebibytes}`);
+  expect(heapFlag({ NODE_OPTIONS: "--no-warnings --max_old_space_size=100" })).toBe("");
+});
+
+test("without /proc, Node's default applies", () => {
+  expect(heapFlag()).toBe("");
+});
+
+test("the command sizes the heap of agents only, also when it is called through a link", () => {
+  write({ node: '#!/bin/sh\nprintf "%s|" "$@"' });
+  const link = join(root, "nomad");
+  symlinkSync(bin("steppe.js"), link);
+  const env = { PATH: `${root}:${process.env["PATH"]}` };
+  const run = (...args: string[]): string[] => execFileSync(link, args, { env, encoding: "utf8" }).split("|");
+  expect(run("agent", "a b")).toEqual([expect.stringMatching(/^--max-old-space-size=\d+$/), link, "agent", "a b", ""]);
+  expect(run("job", "")).toEqual([link, "job", "", ""]);
+});
