@@ -69,7 +69,7 @@ const errors = defineErrors({
     message:
       "the log in {path} has the entries {first} to {last}: entry {index} is not there, and nothing is to be done",
   },
-  entryNoCommand: { message: "entry {index} is no command, and cannot be passed over" },
+  entryNoCommand: { message: "entry {index} is not a command, and cannot be skipped" },
 });
 
 /**

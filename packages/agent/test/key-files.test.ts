@@ -78,5 +78,5 @@ test("what is wrong with key material names the file and the cause", () => {
   expect(complaint({ ca: new X509Certificate(good.ca).raw })).toContain("ca.pem is in DER: `openssl x509 -inform der");
   const der = createPrivateKey(good.key).export({ type: "pkcs8", format: "der" });
   expect(complaint({ key: der })).toContain("key.pem is in DER: `openssl pkey -inform der");
-  expect(complaint({ cert: good.ca + good.cert })).toContain("the key is not that of the certificate");
+  expect(complaint({ cert: good.ca + good.cert })).toContain("the private key does not match the certificate");
 });

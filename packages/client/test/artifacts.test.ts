@@ -169,7 +169,7 @@ describe("an artifact", () => {
     execFileSync("tar", ["-C", served, "-czf", path.join(served, "tree.tar.gz"), "d/b.txt"]);
     expect((await fetched(`${base}/tree.tar.gz//d`))("local/b.txt")).toBe("packed");
     expect((await fetched(`${base}/tree.tar.gz//*/b.txt`))("local/b.txt")).toBe("packed");
-    await expect(fetched(`${base}/tree.tar.gz//none`)).rejects.toThrow("there is no none in it");
+    await expect(fetched(`${base}/tree.tar.gz//none`)).rejects.toThrow("subdirectory none not found in the artifact");
   });
 
   test("is checked against a file of sums", async () => {
@@ -177,7 +177,7 @@ describe("an artifact", () => {
     writeFileSync(path.join(served, "SUMS"), `${"0".repeat(64)}  other\n${sum} *a.txt\n`);
     const GetterOptions = { checksum: `file:${base}/SUMS` };
     expect((await fetched(`${base}/a.txt`, { GetterOptions }))("local/a.txt")).toBe("hello");
-    await expect(fetched(`${base}/good.tar.gz`, { GetterOptions })).rejects.toThrow("has none for good.tar.gz");
+    await expect(fetched(`${base}/good.tar.gz`, { GetterOptions })).rejects.toThrow("has no entry for good.tar.gz");
     const renamed = { GetterOptions: { ...GetterOptions, filename: "b" } };
     expect((await fetched(`${base}/a.txt`, renamed))("local/b")).toBe("hello");
   });
@@ -191,7 +191,7 @@ describe("an artifact", () => {
     ].join("\n");
     expect(findChecksum(sums, "/dist/v24/win-x64/node.exe")).toBe(intel);
     expect(findChecksum(sums, "/dist/v24/node.pkg")).toBe(own);
-    expect(() => findChecksum(sums, "/dist/v24/node.tar.gz")).toThrow("has none for node.tar.gz");
+    expect(() => findChecksum(sums, "/dist/v24/node.tar.gz")).toThrow("has no entry for node.tar.gz");
     expect(findChecksum(`SHA256 (node.pkg) = ${own}\n`, "/node.pkg")).toBe(`SHA256:${own}`);
   });
 
@@ -305,6 +305,6 @@ test("what is wrong in the file of a Google account has a place, before anybody 
   const settings = { ...artifactSettings({}), environment: { GOOGLE_APPLICATION_CREDENTIALS: file } };
   const source = { address: `${base}/storage/v1/b/o`, options: {} } as unknown as Source;
   await expect(fetchFromGcs(source, "", settings, {} as Download)).rejects.toThrow(
-    `${file}:2,1: this is not valid JSON: "}" cannot stand here`,
+    `${file}:2,1: this is not valid JSON: "}" is not allowed here`,
   );
 });

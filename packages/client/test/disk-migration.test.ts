@@ -152,6 +152,6 @@ describe("a disk on another node", () => {
   test("is given up when the allocation is to end", async () => {
     const aborter = new AbortController();
     answers = [() => aborter.abort()];
-    expect((await migrate(aborter.signal)).failed).toBe("the allocation is to end");
+    expect((await migrate(aborter.signal)).failed).toBe("the allocation is stopping");
   });
 });

@@ -20,11 +20,11 @@ describe("variables from a template", () => {
 
   test.each([
     ["A=1\nnothing", "line 2: there is no ="],
-    ["\uFEFF# none\nA=1", "line 1: a byte-order mark (U+FEFF) stands in front"],
+    ["\uFEFF# none\nA=1", "line 1: the file begins with a byte-order mark (U+FEFF)"],
     ['A="open', 'line 1: a " is not closed'],
     ["1A=b", "line 1: a name begins with a letter"],
     ["A-B=c", 'not "-"'],
-    ['A="\\a"', "\\a means nothing"],
+    ['A="\\a"', "\\a is not a valid escape sequence"],
     ['A="\\ud83d"', "half of a"],
   ])("%j is refused", (text, reason) => expect(() => parseVariables(text)).toThrow(reason));
 

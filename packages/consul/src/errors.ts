@@ -43,7 +43,7 @@ export const errors = defineErrors({
   invalidCheck: { message: "Invalid check: {reason}", status: 400 },
   scriptsDisabled: {
     message:
-      "Scripts are disabled on this agent, for whoever may register a check could run any program: set consul_api.enable_script_checks",
+      "Scripts are disabled on this agent, because anyone who can register a check could run any program: set consul_api.enable_script_checks",
     status: 403,
   },
   missingEnable: { message: 'Missing value for enable: use "true" or "false"', status: 400 },
@@ -51,7 +51,7 @@ export const errors = defineErrors({
   catalogRefused: { message: "The catalog refused {path} with {status}: {answer}" },
   noPath: { message: "No path to datacenter", status: 500 },
   serversOnly: {
-    message: "{path} concerns servers, and this agent is none: ask the Consul API of a server",
+    message: "{path} is served only by servers: send the request to the Consul API of a server",
     status: 501,
   },
   serversUnreachable: { message: "{reason}", status: 500 },
@@ -76,7 +76,7 @@ export const errors = defineErrors({
   },
   globalToken: {
     message:
-      "Invalid token: tokens for all regions are made in {region}: ask there (?dc={region}), or make one that is Local",
+      "Invalid token: global tokens are created in {region}: send the request with ?dc={region}, or create a Local token",
     status: 400,
   },
   tokenUnknown: { message: "ACL not found", status: 403 },
@@ -90,7 +90,7 @@ export const errors = defineErrors({
   noOtherServer: { message: "There is no other server with a vote that could lead", status: 400 },
   joinFailed: { message: "No server of {address} could be joined: {reason}", status: 500 },
   memberUnknown: { message: "No node is found with name {name}", status: 404 },
-  memberAlive: { message: "{name} is alive: stop it, or ask itself to leave", status: 400 },
+  memberAlive: { message: "{name} is alive: stop it, or send the leave request to that agent", status: 400 },
   unknownLogLevel: { message: "Unknown log level: {level}", status: 400 },
   unknownAgentToken: { message: "Token {type} is unknown", status: 404 },
   invalidRules: { message: "Failed to parse ACL rules: {reason}", status: 400 },

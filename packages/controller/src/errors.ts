@@ -14,7 +14,7 @@ export const errors = defineErrors({
     status: 401,
   },
   hostTaken: {
-    message: "Host {id} is registered, and lives: show the token that it got, or leave its ID out",
+    message: "Host {id} is already registered and alive: send its token, or omit the host ID",
     status: 403,
   },
   launchUnproven: {
@@ -36,7 +36,7 @@ export const errors = defineErrors({
   instanceNotFound: { message: "There is no engine instance {id}: it was removed, or never registered", status: 404 },
   workNotFound: { message: "There is no work item {id}", status: 404 },
   workNotOver: {
-    message: "Work item {id} is {status}: only what has failed or was aborted is tried again",
+    message: "Work item {id} is {status}: only failed or aborted items can be retried",
     status: 409,
   },
   foreignEngine: { message: "The instance is not registered for engine {id}", status: 403 },

@@ -28,7 +28,7 @@ test("a node does not offer a driver whose configuration asks for what it cannot
     exec: { config: { allow_caps: ["chown"], no_pivot_root: false } },
   };
   const [docker, rawExec, exec] = await descriptions({ plugin }, ["docker", "raw_exec", "exec"]);
-  expect(docker).toBe('plugin "docker": config: allow_runtime is no field of the docker driver');
+  expect(docker).toBe('plugin "docker": config: allow_runtime is not a field of the docker driver');
   expect(rawExec).toBe('plugin "raw_exec": config: denied_envvars must be a list of strings');
   expect(exec).not.toContain("plugin");
 });

@@ -7,5 +7,5 @@ export const errors = defineErrors({
   escapesDirectory: { message: "path {path} escapes the allocation directory" },
   notRegularFile: { message: "{path} is not a regular file: pipes, sockets, devices and directories cannot be read" },
   fileTooLarge: { message: "{path} is larger than {bytesMax} bytes" },
-  replacedByTask: { message: "{path} is not what the agent made: the task has put something else in its place" },
+  replacedByTask: { message: "{path} was created by the agent, but the task has replaced it" },
 });

@@ -156,7 +156,7 @@ function reasonOf(metric: AllocMetric): string {
   const reasons = { ...metric.ConstraintFiltered, ...metric.ClassFiltered, ...metric.DimensionExhausted };
   const [most] = Object.entries(reasons).sort(([, a], [, b]) => b - a);
   if ((metric.QuotaExhausted ?? []).length > 0) return "the quota of the namespace is used up";
-  if (most === undefined) return "no node that is ready is where the job may run";
+  if (most === undefined) return "no node is ready in the job's datacenters and node pool";
   return `${most[0]} on ${most[1] === 1 ? "1 node" : `${most[1]} nodes`}`;
 }
 

@@ -46,7 +46,7 @@ export function failureIn({ Events }: TaskState): TaskEvent | undefined {
 
 function describeFailure(task: string, event: TaskEvent): string {
   if (event.Type !== "Terminated") return `${task}: ${event.DisplayMessage || event.Type}`;
-  if (isOutOfMemory(event)) return `${task} took more memory than it may have, and was killed`;
+  if (isOutOfMemory(event)) return `${task} exceeded its memory limit, and was killed`;
   if (event.Signal !== 0) return `${task} was ended by signal ${event.Signal}`;
   return `${task} has ended with exit code ${event.ExitCode}`;
 }

@@ -25,7 +25,7 @@ export const httpErrors = defineErrors({
   },
   invalidMethod: { message: "Invalid method", status: 405 },
   foreignOrigin: {
-    message: "A page of another site may change nothing here; a proxy in front must hand on `Host` as it came",
+    message: "Cross-origin writes are not allowed; a reverse proxy must forward the `Host` header unchanged",
     status: 403,
   },
   permissionDenied: { message: "Permission denied", status: 403 },
@@ -52,7 +52,10 @@ export const httpErrors = defineErrors({
   canceled: { message: "The client has gone", status: 499 },
   noRegionPath: { message: "No path to region", status: 404 },
   regionUnreachable: { message: "No server of region {region} answers: {reason}", status: 502 },
-  regionLoop: { message: "Region {region} was asked through another region, which also forwards it", status: 508 },
+  regionLoop: {
+    message: "Region {region} cannot be reached: another region has already forwarded this request",
+    status: 508,
+  },
   portInUse: {
     message:
       "Cannot listen on {host}:{port} for HTTP: the port is in use. Stop the program that holds it, or set ports.http",

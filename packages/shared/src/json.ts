@@ -18,11 +18,11 @@ export function readJson(bytes: Uint8Array, name: string): unknown {
     return JSON.parse(text);
   } catch {
     const fault = findJsonFault(text);
-    if (fault === undefined) throw jsonErrors.invalid({ place: name, reason: "a character in it cannot stand there" });
+    if (fault === undefined) throw jsonErrors.invalid({ place: name, reason: "it contains an unexpected character" });
     const before = text.slice(0, fault).split("\n");
     const place = `${name}:${before.length},${(before.at(-1) ?? "").length + 1}`;
     const character = String.fromCodePoint(text.codePointAt(fault) ?? 0);
-    const reason = fault === text.length ? "it ends too early" : `${describeCharacter(character)} cannot stand here`;
+    const reason = fault === text.length ? "it ends too early" : `${describeCharacter(character)} is not allowed here`;
     throw jsonErrors.invalid({ place, reason });
   }
 }

@@ -3,10 +3,13 @@ import { decodeText } from "./text.js";
 
 const pemErrors = defineErrors({
   der: {
-    message: "{name} is in DER: `openssl {tool} -inform der -in {name}` writes the PEM that is wanted",
+    message: "{name} is in DER: `openssl {tool} -inform der -in {name}` converts it to PEM",
     status: 400,
   },
-  locked: { message: "{name} is locked with a passphrase: `openssl pkey -in {name}` writes an open key", status: 400 },
+  locked: {
+    message: "{name} is locked with a passphrase: `openssl pkey -in {name}` writes an unencrypted key",
+    status: 400,
+  },
   other: { message: "{name} holds {found}, and no {wanted}", status: 400 },
 });
 
@@ -33,6 +36,6 @@ export function readPem(bytes: Uint8Array, wanted: keyof typeof KINDS, name: str
   if (labels.includes("ENCRYPTED PRIVATE KEY") || /^Proc-Type: .*ENCRYPTED/m.test(text))
     throw pemErrors.locked({ name });
   if (!labels.some((one) => label.test(one)))
-    throw pemErrors.other({ name, wanted, found: labels.join(" and ").toLowerCase() || "nothing in PEM" });
+    throw pemErrors.other({ name, wanted, found: labels.join(" and ").toLowerCase() || "no PEM block" });
   return text;
 }

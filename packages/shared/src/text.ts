@@ -7,9 +7,12 @@ const textErrors = defineErrors({
     message: "{name}:{line},{column}: this byte is not UTF-8: 0x{byte}{meaning}; save it as UTF-8",
     status: 400,
   },
-  brokenUtf16: { message: "{name} begins as UTF-16 and does not go on so; save it as UTF-8", status: 400 },
+  brokenUtf16: {
+    message: "{name} has a UTF-16 byte-order mark, but is not valid UTF-16; save it as UTF-8",
+    status: 400,
+  },
   unmarkedUtf16: {
-    message: "{name} is not UTF-8: it looks like UTF-16 without its mark; save it as UTF-8",
+    message: "{name} is not UTF-8: it looks like UTF-16 without a byte-order mark; save it as UTF-8",
     status: 400,
   },
 });

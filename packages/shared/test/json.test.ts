@@ -15,9 +15,9 @@ test.each([
 ])("JSON with %s is read", (_name, bytes) => expect(readJson(bytes, "a.json")).toEqual({ a: "é" }));
 
 test.each([
-  ['{\n\u00a0 "a": 1}', "a.json:2,1: this is not valid JSON: a no-break space (U+00A0) cannot stand here"],
-  ["[1, 2,]", 'a.json:1,7: this is not valid JSON: "]" cannot stand here'],
-  ['{"a": 1} // one', 'a.json:1,10: this is not valid JSON: "/" cannot stand here'],
+  ['{\n\u00a0 "a": 1}', "a.json:2,1: this is not valid JSON: a no-break space (U+00A0) is not allowed here"],
+  ["[1, 2,]", 'a.json:1,7: this is not valid JSON: "]" is not allowed here'],
+  ['{"a": 1} // one', 'a.json:1,10: this is not valid JSON: "/" is not allowed here'],
   ['{"a":\n', "a.json:2,1: this is not valid JSON: it ends too early"],
   ["", "a.json:1,1: this is not valid JSON: it ends too early"],
 ])("%j is refused with its place", (text, message) => {

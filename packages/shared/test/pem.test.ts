@@ -25,7 +25,7 @@ test.each([
     Buffer.from(publicKey.export({ type: "spki", format: "pem" })),
     "key.pem holds public key, and no key",
   ],
-  ["nothing", Buffer.alloc(0), "key.pem holds nothing in PEM, and no key"],
+  ["nothing", Buffer.alloc(0), "key.pem holds no PEM block, and no key"],
 ])("what is no key says which file, and why: %s", (_, bytes, message) => {
   expect(() => readPem(bytes, "key", "key.pem")).toThrow(message);
 });

@@ -17,7 +17,7 @@ test.each([
 
 test.each([
   ['\nname = "José"', "latin1", 'a.hcl:2,12: this byte is not UTF-8: 0xE9 ("é" in Windows-1252); save it as UTF-8'],
-  ["aé", "utf16le", "a.hcl is not UTF-8: it looks like UTF-16 without its mark"],
+  ["aé", "utf16le", "a.hcl is not UTF-8: it looks like UTF-16 without a byte-order mark"],
 ] as const)("%j in %s is refused", (text, encoding, message) => {
   expect(() => decodeText(Buffer.from(text, encoding), "a.hcl")).toThrow(message);
 });

@@ -15,7 +15,7 @@ export const storageErrors = defineErrors({
   },
   databaseInUse: { message: "database {path} is in use by another process: stop it, or use another data directory" },
   directoryUnusable: { message: "data directory {path} cannot be used: {reason}" },
-  directoryMissing: { message: "{path} is no data directory: it has no format.json" },
+  directoryMissing: { message: "{path} is not a data directory: it has no format.json" },
   directoryForeign: {
     message: "data directory {path} belongs to the user with ID {owner}: run this command as that user",
   },

@@ -13,17 +13,17 @@ export function decompressSnappy(source: Buffer): Buffer {
     const tag = reader.take(1)[0] as number;
     if ((tag & 3) === 0) {
       const literal = reader.take(literalLength(reader, tag >> 2));
-      if (at + literal.byteLength > size) throw new RangeError("it is longer than it says");
+      if (at + literal.byteLength > size) throw new RangeError("the data is longer than its declared length");
       target.set(literal, at);
       at += literal.byteLength;
       continue;
     }
     const { length, offset } = copyOf(reader, tag);
-    if (offset === 0 || offset > at || at + length > size) throw new RangeError("it copies what is not there");
+    if (offset === 0 || offset > at || at + length > size) throw new RangeError("a back-reference is out of range");
     // Byte by byte: a copy may overlap with itself.
     for (let i = 0; i < length; i++, at++) target[at] = target[at - offset] as number;
   }
-  if (at !== size) throw new RangeError("it is shorter than it says");
+  if (at !== size) throw new RangeError("the data is shorter than its declared length");
   return target;
 }
 

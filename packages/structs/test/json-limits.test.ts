@@ -23,7 +23,7 @@ describe("JSON from outside", () => {
 
   test("has a bounded number of values", () => {
     const text = `{"a":[1],"b":{"many":[${"0,".repeat(1_000_000)}0]}}`;
-    expect(() => parseUntrustedJson(text)).toThrow(/the last that counts in b\.many\[99\d+\]: it may have 1000000/);
+    expect(() => parseUntrustedJson(text)).toThrow(/counted up to b\.many\[99\d+\]: the limit is 1000000/);
   });
 
   test("brackets in texts do not count, and a text without an end is left to the parser", () => {

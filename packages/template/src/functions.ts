@@ -16,7 +16,7 @@ import { writeYaml } from "./yaml-writer.js";
 const LOOPS_MAX = 100_000;
 
 const listOf = (value: unknown): unknown[] => {
-  if (!Array.isArray(value)) throw new Error(`${textOf(value)} is no list`);
+  if (!Array.isArray(value)) throw new Error(`${textOf(value)} is not a list`);
   return value;
 };
 /** Like `listOf`, but nil counts as an empty list, as it does in Go. */
@@ -37,7 +37,7 @@ function isIn(list: unknown, item: unknown): boolean {
 function integerIn(value: unknown): bigint {
   const number = asNumber(value);
   if (number?.kind === "int") return number.value;
-  if (typeOf(value) !== "string") throw new Error(`${requireString(value)} is no integer`);
+  if (typeOf(value) !== "string") throw new Error(`${requireString(value)} is not an integer`);
   return parseInteger(requireString(value), -(2n ** 63n), 2n ** 63n - 1n, "ParseInt");
 }
 

@@ -36,7 +36,7 @@ export const GROUPING_FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
 
 function itemsOf(list: unknown): unknown[] {
   if (list === null) return [];
-  if (!Array.isArray(list)) throw new Error(`${textOf(list)} is no list of keys or services`);
+  if (!Array.isArray(list)) throw new Error(`${textOf(list)} is not a list of keys or services`);
   return list;
 }
 

@@ -7,7 +7,7 @@ export function scratchFunctions(): Record<string, TemplateFunction> {
   const mapAt = (name: unknown): Map<string, unknown> => {
     const key = textOf(name);
     const found = values.get(key) ?? new Mapping(new Map());
-    if (!(found instanceof Mapping)) throw new Error(`${JSON.stringify(key)} is no map`);
+    if (!(found instanceof Mapping)) throw new Error(`${JSON.stringify(key)} is not a map`);
     values.set(key, found);
     return found.entries as Map<string, unknown>;
   };

@@ -99,7 +99,7 @@ describe("functions", () => {
     expect(render("{{ . | explode | toJSON }}", { data })).toBe('{"a":"1","b":{"c":{"d":"2"}}}');
     const clash = [...data, { Key: "a/x", Value: "3" }];
     expect(() => render("{{ . | explode }}", { data: clash })).toThrow('"a" is both a value and a folder');
-    expect(() => render('{{ explode "text" }}')).toThrow("is no list of keys");
+    expect(() => render('{{ explode "text" }}')).toThrow("is not a list of keys");
   });
 });
 

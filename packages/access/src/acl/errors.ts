@@ -11,7 +11,7 @@ export const aclErrors = defineErrors({
   tokenImmutable: { message: "token 0 cannot change its {field}", status: 400 },
   tokensMissing: { message: "Cannot delete nonexistent tokens: {ids}", status: 400 },
   globalToken: {
-    message: "global tokens are made in the authoritative region {region}: ask there (?region={region})",
+    message: "global tokens are created in the authoritative region {region}: send the request with ?region={region}",
     status: 400,
   },
   bootstrapSecret: { message: "invalid acl token: the secret of the first token must be a UUID", status: 400 },
@@ -37,6 +37,6 @@ export const aclErrors = defineErrors({
     status: 403,
   },
   loginProvider: { message: "the identity provider of auth method {name} does not answer: {reason}", status: 502 },
-  notReplicated: { message: "no region copies {table}", status: 404 },
-  upstreamUnreachable: { message: "no server answers whether the token may do this: {reason}", status: 500 },
+  notReplicated: { message: "table {table} is not replicated between regions", status: 404 },
+  upstreamUnreachable: { message: "cannot reach a server to check the token's permissions: {reason}", status: 500 },
 });

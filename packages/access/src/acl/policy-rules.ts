@@ -34,7 +34,7 @@ export function parsePolicyRules(source: string): PolicyRules {
     Sentinel: null,
   };
   const empty = Object.entries(rules).every(([key, value]) => key === "Raw" || value === null);
-  if (empty) refuse("a policy needs a rule at least");
+  if (empty) refuse("a policy needs at least one rule");
   return rules;
 }
 

@@ -48,7 +48,7 @@ export function admitToken(
 /** Validates the IDs of a token that is imported from elsewhere. @throws 400 */
 function importedIDs({ view }: TokenAdmission, request: AclTokenRequest): Pick<AclToken, "AccessorID" | "SecretID"> {
   const { AccessorID, SecretID, Type } = request;
-  if (Type === TokenType.management) throw refuse("management tokens cannot be brought along: make a new one");
+  if (Type === TokenType.management) throw refuse("management tokens cannot be imported: create a new one");
   if (!UUID.test(AccessorID) || !UUID.test(SecretID)) throw refuse("AccessorID and SecretID must be UUIDs");
   if (view.byIndex("aclTokens", "bySecret", SecretID).length > 0) throw refuse("another token has this secret");
   return { AccessorID, SecretID };

@@ -166,7 +166,7 @@ export function unusableKeys({ JWTValidationPubKeys: keys }: AuthMethodConfig): 
     try {
       createPublicKey(pem);
     } catch (error) {
-      return `JWTValidationPubKeys[${at}] is no public key in PEM: ${errorMessage(error)}`;
+      return `JWTValidationPubKeys[${at}] is not a PEM public key: ${errorMessage(error)}`;
     }
   }
   return undefined;
@@ -184,7 +184,8 @@ function checkOidcConfig(config: AuthMethodConfig): void {
 }
 
 function checkUrl(text: string): void {
-  if (!URL.canParse(text) || !/^https?:$/.test(new URL(text).protocol)) throw refuse(`'${text}' is no URL`);
+  if (!URL.canParse(text) || !/^https?:$/.test(new URL(text).protocol))
+    throw refuse(`'${text}' is not an http or https URL`);
 }
 
 const refuseRule = (reason: string, cause?: unknown): Error => aclErrors.ruleInvalid({ reason }, cause);

@@ -8,7 +8,7 @@ import { providerFetch } from "./provider-fetch.js";
 
 const errors = defineErrors({
   keysRefused: { message: "{url} answers {status}" },
-  noIssuer: { message: "{url} is no issuer of OIDC" },
+  noIssuer: { message: "{url} is not an OIDC issuer" },
 });
 
 const KEY_MISMATCH_CODES: ReadonlySet<string> = new Set([
@@ -60,7 +60,7 @@ function checkValidityPeriod(
   { nowMs, skewMs }: { readonly nowMs: number; readonly skewMs: number },
 ): void {
   const [first, last] = [Math.max(iat ?? 0, nbf ?? 0) * 1000, (exp ?? 0) * 1000];
-  if (first === 0 && last === 0) throw aclErrors.loginRefused({ reason: "the token says none of exp, nbf and iat" });
+  if (first === 0 && last === 0) throw aclErrors.loginRefused({ reason: "the token has no exp, nbf or iat claim" });
   const untilMs = last || first + leewayMs(config.ExpirationLeeway, DEFAULT_LIFETIME_MS);
   const fromMs = first || last - leewayMs(config.NotBeforeLeeway, DEFAULT_LIFETIME_MS);
   if (nowMs + skewMs < fromMs) throw aclErrors.loginRefused({ reason: "the token is not valid yet" });

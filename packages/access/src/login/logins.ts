@@ -68,7 +68,7 @@ export async function logInByOidc(context: LoginContext, callback: OidcCallback,
   const request = context.oidcRequests.end(state);
   const same = request?.methodName === method.Name && request.nonce === nonce;
   if (!same || (redirectUri !== undefined && request.redirectUri !== redirectUri))
-    throw aclErrors.loginRefused({ reason: "no login with this state has begun, or it has ended: begin again" });
+    throw aclErrors.loginRefused({ reason: "the OIDC login state is unknown or has expired: log in again" });
   const provider = await callProvider(method, () => OidcProvider.discover(method.Config));
   const claims = await verifyOrRefuse(() => provider.complete(request, state, code));
   return makeToken(context, method, claims, name);

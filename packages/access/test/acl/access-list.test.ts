@@ -132,7 +132,7 @@ describe("scopes", () => {
     ["node { policy = 3 }", "string"],
     ['nodes { policy = "read" }', 'unknown rule "nodes"'],
     ['namespace "a" { polcy = "read" }', "polcy"],
-    ["", "a policy needs a rule"],
+    ["", "a policy needs at least one rule"],
     ["namespace {", ""],
     ["{", ""],
     ["[]", ""],

@@ -157,5 +157,5 @@ function entry<T>(table: Readonly<Record<string, T>>, name: unknown, what: strin
 function known(names: readonly string[], name: unknown, what: string): string {
   const found = String(name).toLowerCase();
   if (names.includes(found)) return found;
-  throw new Error(`"${String(name)}" is no ${what}: choose from ${names.join(", ")}`);
+  throw new Error(`"${String(name)}" is not a known ${what}: choose from ${names.join(", ")}`);
 }

@@ -8,13 +8,13 @@ import { type ConfigurationFile, SETTINGS } from "./settings.js";
 import { settingsIn } from "./written-settings.js";
 
 const errors = defineErrors({
-  failed: { message: '"{key}": {template} cannot be made: {reason}' },
+  failed: { message: '"{key}": {template} cannot be evaluated: {reason}' },
   nothing: { message: '"{key}": {template} gives no address. This machine has {addresses}' },
-  noAddress: { message: '"{key}": {template} gives "{text}", which is no address: end it with | attr "address"' },
+  noAddress: { message: '"{key}": {template} gives "{text}", which is not an address: end it with | attr "address"' },
   several: { message: '"{key}" takes one address, and {given} gives {text}: put | limit 1 before | attr "address"' },
   cloud: {
     message:
-      '"{key}": Steppe does not ask clouds or programs for servers ({value}): list their addresses, or names that DNS knows',
+      '"{key}": cloud auto-join and exec= discovery are not supported ({value}): list the addresses or DNS names of the servers',
   },
 });
 

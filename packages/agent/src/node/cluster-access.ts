@@ -43,7 +43,7 @@ export class ClusterAccess {
     const { configuration, logger } = this.#parts;
     if (configuration.file.acl?.enabled !== false || !(await this.#aclEnabledOnServers())) return;
     logger.warn(
-      `Whoever reaches ${configuration.advertise.http} may read and run commands in this node's tasks: the servers ask for tokens, but this agent has acl { enabled = false }. Take that out`,
+      `Anyone who can connect to ${configuration.advertise.http} can read files and run commands in this node's tasks: the servers require tokens, but this agent has acl { enabled = false }. Remove that setting`,
     );
   }
 

@@ -182,7 +182,7 @@ function makeRaft(parts: AgentParts, disk: Disk, settings: ServerConfiguration, 
     syncState: () => disk.rows.sync(),
     transport,
     onRequest: routePeerRequests(peerRoutes, (request, call) =>
-      must(late.apis, "requests come after the start").handle(fromWireRequest(request, call)),
+      must(late.apis, "a request arrived before the server started").handle(fromWireRequest(request, call)),
     ),
     clock: wireClock,
     lockedAtMs,

@@ -74,10 +74,10 @@ test.each([
   ['{{ GetInterfaceIP "wg0" }}', /^"bind_addr": .* gives no address\. This machine has 127\.0\.0\.1 \(lo\), /],
   ['{{ GetInterfaceIP "wg0" }}:4646', /gives no address/],
   ["{{ GetPrivateIPs }}", /takes one address, and .* gives 10\.1\.2\.3 172\.17\.0\.1 10\.9\.0\.2/],
-  ["{{ GetAllInterfaces }}", /which is no address/],
-  ["{{ GetPirvateIP }}", /cannot be made: function "GetPirvateIP" not defined$/],
-  ['{{ GetAllInterfaces | include "colour" "red" }}', /"colour" is no filter: choose from address, name/],
-  ["{{ GetPrivateIP", /cannot be made/],
+  ["{{ GetAllInterfaces }}", /which is not an address/],
+  ["{{ GetPirvateIP }}", /cannot be evaluated: function "GetPirvateIP" not defined$/],
+  ['{{ GetAllInterfaces | include "colour" "red" }}', /"colour" is not a known filter: choose from address, name/],
+  ["{{ GetPrivateIP", /cannot be evaluated/],
 ])("%s is refused", (template, text) => {
   expect(() => bindAddress(template)).toThrow(text);
 });
@@ -87,7 +87,7 @@ test.each(["provider=aws tag_key=x tag_value=secret", "exec=list-servers --all"]
   (value) => {
     const file = { server: { server_join: { retry_join: ["10.0.0.1", value] } } };
     expect(() => renderAddresses(file, () => MACHINE)).toThrow(
-      /"server\.server_join\.retry_join": Steppe does not ask/,
+      /"server\.server_join\.retry_join": cloud auto-join and exec= discovery are not supported/,
     );
     expect(() => renderAddresses(file, () => MACHINE)).not.toThrow(/secret|--all/);
   },

@@ -91,7 +91,7 @@ function send<T>(open: Open, request: JsonRequest): Promise<JsonResponse<T>> {
       incoming.on("error", (error) => finish(() => reject(unreachable(line, error))));
       incoming.on("end", () => finish(() => settle(request, incoming, Buffer.concat(chunks), resolve, reject)));
       incoming.on("aborted", () =>
-        finish(() => reject(unreachable(line, new Error("connection closed within the answer")))),
+        finish(() => reject(unreachable(line, new Error("connection closed before the response was complete")))),
       );
     });
     const onAbort = (): void => {

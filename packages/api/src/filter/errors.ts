@@ -12,7 +12,8 @@ export const filterErrors = defineErrors({
     status: 400,
   },
   filterTooLarge: {
-    message: "the filter's regular expressions repeat too much: their repetitions may stand for {max} characters",
+    message:
+      "the filter's regular expressions repeat too much: the limit is {max} characters with all repetitions expanded",
     status: 400,
   },
   /** The expression cannot be evaluated on a row: raised while rows are read, so an empty list never raises it. */

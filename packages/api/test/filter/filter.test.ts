@@ -464,7 +464,7 @@ describe("the filter as a whole", () => {
 
 test("patterns that repeat too much are refused before they cost anything", () => {
   const text = `Name matches "${"x{1000}".repeat(300)}"`;
-  expect(() => compileFilter(text)).toThrow("their repetitions may stand for 10000 characters");
+  expect(() => compileFilter(text)).toThrow("the limit is 10000 characters with all repetitions expanded");
   expect(() => compileFilter('Name matches "((ab){10}c){1000}"')).toThrow("repeat too much");
   expect(compileFilter('Name matches "^(a{1,20}-){3}[0-9]{4}$"').matches({ Name: "a-aa-a-2026" })).toBe(true);
 });

@@ -62,7 +62,7 @@ function apiValue(value: unknown, { block: fields, many, label, unit }: Field, k
     return apiBody(block, fields, path);
   });
   if (many === true) return bodies;
-  if (bodies.length > 1) throw errors.file({ path, reason: `"${key}" stands there ${bodies.length} times` });
+  if (bodies.length > 1) throw errors.file({ path, reason: `"${key}" is given ${bodies.length} times` });
   return bodies[0];
 }
 

@@ -89,7 +89,7 @@ class ExecSession {
     try {
       frame = JSON.parse(data.toString()) as InputFrame;
     } catch {
-      this.#socket.close(INTERNAL_ERROR, "a message is no JSON");
+      this.#socket.close(INTERNAL_ERROR, "a message is not valid JSON");
       return;
     }
     if (typeof frame !== "object" || frame === null) return;

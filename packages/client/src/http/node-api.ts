@@ -244,11 +244,14 @@ export class NodeApi {
     const handshake = boolOf(request, "ws_handshake");
     const beganMs = clock.monotonicMs();
     const start = async () => {
-      const started = await must(handle.exec?.({ command, tty }), "the driver can: it has been looked at");
+      const started = await must(
+        handle.exec?.({ command, tty }),
+        "the caller has checked that the driver supports exec",
+      );
       inBackground(
         started.exited.then((code) => {
           const took = formatDuration(Math.round(clock.monotonicMs() - beganMs) * 1e6);
-          logger.info("a command beside a task ended", { allocation: runner.id, task: name, code, took });
+          logger.info("an exec command exited", { allocation: runner.id, task: name, code, took });
         }),
       );
       return started;

@@ -16,7 +16,7 @@ export async function missingForIPv6(subnet: string, interfaces = os.networkInte
   if (subnet === "") return "client.bridge_network_subnet_ipv6 is empty";
   const [address = "", bits = ""] = subnet.split("/");
   if (!isIPv6(address) || !/^\d+$/.test(bits) || Number(bits) > 126)
-    return `client.bridge_network_subnet_ipv6 is no IPv6 subnet: ${subnet}`;
+    return `client.bridge_network_subnet_ipv6 is not an IPv6 subnet: ${subnet}`;
   const addresses = Object.values(interfaces).flatMap((found = []) => found);
   if (!addresses.some(({ family, internal, address: own }) => family === "IPv6" && !internal && !/^fe80:/i.test(own)))
     return "the node has no IPv6 address";

@@ -216,7 +216,7 @@ function parseResult(output: string, plugin: string): AttachmentResult {
   try {
     return JSON.parse(output) as AttachmentResult;
   } catch (error) {
-    throw errors.networkPlugin({ plugin, operation: "ADD", reason: "its answer is no JSON" }, error);
+    throw errors.networkPlugin({ plugin, operation: "ADD", reason: "its output is not valid JSON" }, error);
   }
 }
 

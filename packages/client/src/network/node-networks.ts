@@ -116,10 +116,10 @@ async function missingForBridge(
   if (typeof iptables === "string") return iptables;
   const { bridge_network_name: name, bridge_network_subnet: subnet } = CLIENT.settle(config);
   if (name.length > INTERFACE_NAME_MAX || /[\s/]/.test(name))
-    return `client.bridge_network_name is no name of an interface: ${name}`;
+    return `client.bridge_network_name is not a valid interface name: ${name}`;
   const [address = "", bits = ""] = subnet.split("/");
   if (!isIPv4(address) || !/^\d+$/.test(bits) || Number(bits) > 30)
-    return `client.bridge_network_subnet is no IPv4 subnet: ${subnet}`;
+    return `client.bridge_network_subnet is not an IPv4 subnet: ${subnet}`;
   return "";
 }
 

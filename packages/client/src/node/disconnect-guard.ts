@@ -44,7 +44,7 @@ export class DisconnectGuard {
       const limitMs = runner.stopAfterDisconnectMs;
       if (limitMs === undefined || silence < limitMs || runner.terminal || this.#stopped.has(runner.id)) continue;
       this.#stopped.add(runner.id);
-      logger.warn("no server has answered for too long: an allocation is stopped, as its job wants it", {
+      logger.warn("the servers have been unreachable for too long: stopping an allocation, as its job specifies", {
         allocation: runner.id,
         silentMs: Math.round(silence),
       });

@@ -60,7 +60,8 @@ export class DiskGuard {
         const use = await measure();
         const { UsedPercent: disk, InodesUsedPercent: inodes } = use;
         if ((disk <= diskThreshold && inodes <= inodeThreshold) || !(await collectOldest())) return this.#report(use);
-        if (collected === 0) logger.info("the disk of the allocations fills: ended ones are removed", { disk, inodes });
+        if (collected === 0)
+          logger.info("the allocation disk is filling up: removing terminal allocations", { disk, inodes });
       }
     } catch (error) {
       logger.warn("cannot make room on the disk of the allocations", { error: errorMessage(error) });

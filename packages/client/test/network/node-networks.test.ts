@@ -36,9 +36,9 @@ test("the bridge has a range for each family that the node has", () => {
 
 test.each([
   ["", "is empty"],
-  ["10.0.0.0/8", "is no IPv6 subnet"],
+  ["10.0.0.0/8", "is not an IPv6 subnet"],
   ["fd00:1::/64", "has no IPv6 address"],
-])("there is no IPv6 on the bridge with %j and only link-local addresses", async (subnet, reason) => {
+])("there is not an IPv6 on the bridge with %j and only link-local addresses", async (subnet, reason) => {
   const address = { ...LOCAL, address: "fe80::1", family: "IPv6" as const, scopeid: 2 };
   expect(await missingForIPv6(subnet, { eth0: [address] })).toContain(reason);
 });

@@ -142,7 +142,7 @@ export class NodeConsulApi implements RequestServer {
     const url = `/v1/health/node/${encodeURIComponent(node || this.#options.nodeName)}?cached`;
     const { status, data } = await getJsonFrom(this, url, this.#ownToken());
     if (status === 200) return aliasResult(data as CatalogCheck[], service);
-    return { status: CheckStatus.critical, output: `the catalog cannot be asked (status ${status})` };
+    return { status: CheckStatus.critical, output: `the catalog query failed (status ${status})` };
   }
 
   #self(): unknown {

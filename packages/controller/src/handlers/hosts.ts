@@ -94,7 +94,7 @@ const bulkModeHandler =
     const { state } = context;
     const request = decode(HostsRequestSchema, body);
     const { hostIDs: ids, filter: text } = request;
-    if (ids === null && text === "") throw errors.missing({ what: "hostIDs or filter: which hosts are meant" });
+    if (ids === null && text === "") throw errors.missing({ what: "hostIDs or filter: the hosts to select" });
     if ((ids?.length ?? 0) > HOSTS_MAX)
       throw errors.tooMany({ what: "hostIDs", count: ids?.length ?? 0, limit: HOSTS_MAX });
     const matches = filterFrom(text);

@@ -65,7 +65,7 @@ async function reinstate(context: HostContext, hostID: string, mayHaveExited: bo
   const node = state.get("nodes", hostID);
   const evaluations = node === undefined ? [] : nodeEvaluations(context, node);
   if (mayHaveExited && node !== undefined && node.Status !== NodeStatus.down) {
-    const message = "Host resumed, and to be heard of";
+    const message = "Host resumed, waiting for its next report";
     await propose("nodeStatusUpdate", { nodeID: hostID, status: NodeStatus.down, nowMs, message, evaluations });
   }
   await propose("hostReinstate", { hostID, nowMs, evaluations });

@@ -15,7 +15,8 @@ const MIB = 1024 * 1024;
 export function unlaunchable(alloc: Allocation): string | undefined {
   const tasks = tasksOf(alloc);
   if (tasks.length !== 1) return `A host runs groups of one task: ${alloc.TaskGroup} has ${tasks.length}`;
-  if (tasks[0]?.Driver !== "docker") return `A host runs containers: task ${tasks[0]?.Name} wants ${tasks[0]?.Driver}`;
+  if (tasks[0]?.Driver !== "docker")
+    return `A host runs only containers: task ${tasks[0]?.Name} uses driver ${tasks[0]?.Driver}`;
   return undefined;
 }
 

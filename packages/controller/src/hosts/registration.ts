@@ -82,7 +82,7 @@ function checkedRequest(body: unknown): {
   status: HostStatus;
 } {
   const { info, launchConfig, status } = decode(HostRegisterRequestSchema, body);
-  if (!info) throw errors.missing({ what: "info: what the host says of itself" });
+  if (!info) throw errors.missing({ what: "info: the host's description" });
   if (!status) throw errors.missing({ what: "status: what the host has" });
   if (status.numCPU < 1) throw errors.invalid({ field: "status.numCPU", expected: "at least 1" });
   checkStatus(status);

@@ -101,7 +101,7 @@ export async function reportStatus(
 
 const LATE = {
   reason: "late",
-  detail: "The host missed its reports, and goes on. What was placed elsewhere meanwhile is to be terminated.",
+  detail: "The host is back after missing its reports. Launches that were replaced in the meantime must be terminated.",
 };
 
 /** Marks the node of a late host as ready again. Returns whether the host was late. */

@@ -48,7 +48,8 @@ export async function registerInstance(
   const info = alloc === undefined ? given : withoutLaunchSecret(given, alloc.ID);
   const sentToken = tokenOf(request.source);
   const actor = sentToken === undefined ? undefined : actorOf(request.identity);
-  if (info.launchID === "" && context.acl.enabled) throw errors.missing({ what: "launchID: the launch that this is" });
+  if (info.launchID === "" && context.acl.enabled)
+    throw errors.missing({ what: "launchID: the ID of this instance's launch" });
   if (
     info.launchID === "" &&
     requiresRegistrationAuth(context, deps) &&

@@ -47,7 +47,7 @@ export class ConfigReader {
   /** Reads a map of strings, given as an object or as an HCL block, which is a list of objects. */
   map(field: string): Record<string, string> {
     const merged: Record<string, string> = {};
-    for (const values of this.#objects(field, "an object of texts")) {
+    for (const values of this.#objects(field, "an object of strings")) {
       const reader = new ConfigReader(values, `${this.#path}${field}.`);
       for (const name of Object.keys(values)) merged[name] = reader.string(name);
     }

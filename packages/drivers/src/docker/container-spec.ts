@@ -88,7 +88,7 @@ function publishedPorts(
   const publish = (label: string, to: number): void => {
     const port = task.ports.find((other) => other.label === label);
     if (port === undefined)
-      throw errors.badConfig({ field: "ports", expected: `labels of the group's ports: ${label} is none` });
+      throw errors.badConfig({ field: "ports", expected: `labels of the group's ports: ${label} is not one of them` });
     const target = to > 0 ? to : port.to > 0 ? port.to : port.hostPort;
     for (const protocol of ["tcp", "udp"])
       (published[`${target}/${protocol}`] ??= []).push({ HostIp: port.hostIP, HostPort: String(port.hostPort) });

@@ -76,7 +76,8 @@ export class Images {
       throw error;
     }
     const id = await this.#idOf(image);
-    if (id === undefined) throw recoverable(errors.imageFailed({ image, reason: "it is not there after its pull" }));
+    if (id === undefined)
+      throw recoverable(errors.imageFailed({ image, reason: "the image is missing after the pull" }));
     return id;
   }
 
@@ -290,7 +291,7 @@ export async function credentialsFromHelper(name: string, image: string): Promis
     if (username === TOKEN_USER) return { ...common, username: "", password: "", identityToken: secret };
     return username === "" && secret === "" ? undefined : { ...common, username, password: secret };
   } catch {
-    throw errors.imageFailed({ image, reason: `the answer of ${program} is no JSON` });
+    throw errors.imageFailed({ image, reason: `the output of ${program} is not valid JSON` });
   }
 }
 

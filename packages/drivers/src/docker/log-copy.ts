@@ -105,7 +105,7 @@ export class LogCopy {
       return "complete";
     } catch (error) {
       if (this.#stop.signal.aborted) return "broken";
-      logger.debug("a container's output broke off", { container: containerId, error: errorMessage(error) });
+      logger.debug("a container's log stream was interrupted", { container: containerId, error: errorMessage(error) });
       const status = engineStatus(error);
       if (status !== undefined) this.#refusals++;
       return PERMANENT_STATUSES.includes(status) || this.#refusals > REFUSALS_MAX ? "impossible" : "broken";

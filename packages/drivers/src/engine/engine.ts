@@ -129,7 +129,7 @@ export class Engine {
     if ("socket" in found && "head" in found) return found;
     await this.#checkStatus(found);
     found.destroy();
-    throw errors.engineUnreachable({ endpoint: this.endpoint, reason: "it does not hand its connection over" });
+    throw errors.engineUnreachable({ endpoint: this.endpoint, reason: "it did not upgrade the connection" });
   }
 
   #send(
@@ -227,7 +227,7 @@ async function readJson<T>(response: http.IncomingMessage, endpoint: string): Pr
   try {
     return (text === "" ? {} : JSON.parse(text)) as T;
   } catch (error) {
-    throw errors.engineUnreachable({ endpoint, reason: "its answer is no JSON" }, error);
+    throw errors.engineUnreachable({ endpoint, reason: "its response is not valid JSON" }, error);
   }
 }
 

@@ -26,7 +26,7 @@ export async function killOrphans(options: {
   const { driversDirectory, isKnown, clock, logger } = options;
   const orphans = (await findSupervisors(driversDirectory)).filter(({ allocation }) => !isKnown(allocation));
   for (const { allocation, task } of orphans)
-    logger.warn("a task runs whose allocation is not known here: it is ended", { allocation, task });
+    logger.warn("killing an orphaned task whose allocation is unknown to this node", { allocation, task });
   await Promise.all(orphans.map(({ supervisor }) => killTree(supervisor, clock)));
 }
 

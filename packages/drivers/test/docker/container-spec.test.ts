@@ -155,10 +155,10 @@ test("labels that tell whose a container is are those that the node names", () =
 });
 
 test.each([
-  [{ colour: "red" }, "colour is no field of the docker driver"],
-  [{ mount: [{ volume_options: [{ nocopy: true }] }] }, "mount.volume_options.nocopy is no field"],
+  [{ colour: "red" }, "colour is not a field of the docker driver"],
+  [{ mount: [{ volume_options: [{ nocopy: true }] }] }, "mount.volume_options.nocopy is not a field"],
   [{ isolation: "hyperv" }, "isolation has no effect with the docker driver"],
-  [{ logging: [{ config: "x" }] }, "logging.config must be an object of texts"],
+  [{ logging: [{ config: "x" }] }, "logging.config must be an object of strings"],
   [{ oom_score_adj: -5 }, "oom_score_adj must be a number from 0 to 1000"],
 ])("%j is refused by name", (config, message) => {
   expect(() => specOf(config)).toThrow(message);

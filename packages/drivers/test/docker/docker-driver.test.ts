@@ -190,7 +190,7 @@ withEngine("a container engine", () => {
     const linked = await prepare("true", { config: { volumes: ["local/link:/host-etc"] } });
     await symlink("/etc", path.join(linked.directories.local, "link"));
     await expect(driver.start(linked)).rejects.toMatchObject({ code: "escapesDirectory" });
-    await expect(failing({ colour: "red" })).rejects.toThrow("colour is no field of the docker driver");
+    await expect(failing({ colour: "red" })).rejects.toThrow("colour is not a field of the docker driver");
     await expect(failing({ ports: ["nope"] })).rejects.toMatchObject({ code: "badConfig" });
     await expect(failing({ image: "" })).rejects.toMatchObject({ code: "imageMissing" });
     await expect(failing({ command: "/no/such/program" })).rejects.toMatchObject({ recoverable: true });
@@ -345,7 +345,7 @@ describe("pulling an image", () => {
     await expect(credentialsFromFile(file, "r.example/app")).rejects.toThrow(`${file}:1,39: this byte is not UTF-8`);
     await writeFile(file, text.replace("}}}", "},}}"));
     await expect(credentialsFromFile(file, "r.example/app")).rejects.toThrow(
-      `Failed to pull \`r.example/app\`: ${file}:1,65: this is not valid JSON: "}" cannot stand here`,
+      `Failed to pull \`r.example/app\`: ${file}:1,65: this is not valid JSON: "}" is not allowed here`,
     );
   });
 

@@ -12,7 +12,7 @@ function parseCsv(text: string): string[][] {
   const field = /(?:"((?:[^"]|"")*)"|([^",\n\r]*))(,|\r?\n|$)/y;
   while (field.lastIndex < text.length) {
     const match = field.exec(text);
-    if (match === null) throw new Error(`line ${rows.length + 1} is no CSV`);
+    if (match === null) throw new Error(`line ${rows.length + 1} is not valid CSV`);
     row.push(match[1]?.replaceAll('""', '"') ?? match[2] ?? "");
     if (match[3] === ",") continue;
     if (row.length > 1 || row[0] !== "") rows.push(row);

@@ -16,7 +16,7 @@ export const numberFunctions: FunctionTable = {
       !Number.isSafeInteger(number) ||
       ![...text.toLowerCase().replace(/^[+-]/, "")].every((one) => digits.includes(one))
     )
-      throw new Error(`"${text}" is no whole number of base ${base}`);
+      throw new Error(`"${text}" is not a whole number of base ${base}`);
     return number;
   }),
   pow: define({ number: "number", power: "number" }, ({ number, power }) => number ** power),

@@ -18,7 +18,7 @@ export function checkDependencies(state: ReadView, request: ParsedRequest, job: 
   const cycle = dependencyCycle(job, (namespace, id) => state.get("jobs", jobKey(namespace, id)));
   if (cycle !== undefined)
     throw errors.invalidJob({
-      text: formatErrors([`depends_on goes in a circle, in which nothing would start: ${cycle}`]),
+      text: formatErrors([`depends_on has a cycle, so nothing would start: ${cycle}`]),
     });
   return all
     .filter(({ Job: id, Namespace }) => id !== job.ID || Namespace !== job.Namespace)

@@ -136,9 +136,9 @@ const AMOUNTS: readonly string[] = ["CPU", "Cores", "MemoryMB", "MemoryMaxMB", "
 function checkAmounts({ Count, Resources }: WhatIf): void {
   if (Count !== undefined && Count < 0) throw errors.whatIf({ reason: "Count is negative" });
   if (Resources !== undefined && (typeof Resources !== "object" || Array.isArray(Resources)))
-    throw errors.whatIf({ reason: "Resources is no object" });
+    throw errors.whatIf({ reason: "Resources must be an object" });
   for (const [key, value] of Object.entries(Resources ?? {})) {
-    if (!AMOUNTS.includes(key)) throw errors.whatIf({ reason: `Resources knows ${AMOUNTS.join(", ")}, not ${key}` });
-    if (!Number.isInteger(value)) throw errors.whatIf({ reason: `${key} is no whole number` });
+    if (!AMOUNTS.includes(key)) throw errors.whatIf({ reason: `Resources accepts ${AMOUNTS.join(", ")}, not ${key}` });
+    if (!Number.isInteger(value)) throw errors.whatIf({ reason: `${key} must be a whole number` });
   }
 }

@@ -57,7 +57,7 @@ describe("quotas", () => {
     const namespace = await server.ask("PUT", "/v1/namespace/default", { Name: "default", Quota: "gone" });
     expect([namespace.status, namespace.text]).toEqual([
       400,
-      'namespace "default" wants quota "gone", which does not exist',
+      'namespace "default" refers to quota "gone", which does not exist',
     ]);
   });
 

@@ -165,7 +165,7 @@ describe("why", () => {
     ["{}", /it changes none of Count/],
     [JSON.stringify({ Group: "nope", Count: 1 }), /names the group "nope"/],
     [JSON.stringify({ Count: -1 }), /Count is negative/],
-    [JSON.stringify({ Resources: { Memory: 3 } }), /Resources knows CPU/],
+    [JSON.stringify({ Resources: { Memory: 3 } }), /Resources accepts CPU/],
     [JSON.stringify({ Resources: { MemoryMB: 1 } }), /minimum MemoryMB value is 10/],
   ])("what_if=%s is refused", async (text, reason) => {
     const server = await registered(job(), {});

@@ -14,7 +14,7 @@ const errors = defineErrors({
   memberAddress: { message: "The address {address} of a server is not host:port" },
   memberFailed: { message: "No connection to {address}: {reason}" },
   memberClosed: { message: "{address} closed the connection (have both the same server.encrypt and tls.rpc?)" },
-  memberNotSealed: { message: "This line is not sealed with any of the gossip keys" },
+  memberNotSealed: { message: "The message is not encrypted with any of the gossip keys" },
 });
 
 /** Encryption contexts. They differ so that a request that is reflected back cannot pass as a reply. */

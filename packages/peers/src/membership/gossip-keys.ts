@@ -148,5 +148,5 @@ async function readKeys(path: string): Promise<readonly string[] | undefined> {
   } catch {
     // Invalid JSON is reported below.
   }
-  throw gossipErrors.gossipKeyFile({ path, reason: "it is no list of keys" });
+  throw gossipErrors.gossipKeyFile({ path, reason: "it is not a list of keys" });
 }

@@ -18,7 +18,7 @@ export const raftErrors = defineErrors({
   transferFailed: { message: "Leadership was not handed over within {timeoutMs} ms" },
   stopped: { message: "This server is shutting down" },
   stateAhead: {
-    message: `The state on disk stands at entry {durable}, but the Raft log ends at {last}: the log lost entries; ${REFUSAL_ADVICE}`,
+    message: `The state on disk is at entry {durable}, but the Raft log ends at {last}: the log lost entries; ${REFUSAL_ADVICE}`,
   },
   logLost: {
     message: `The Raft log ends at entry {last}, but this server has acknowledged entry {acknowledged}: the log lost entries; ${REFUSAL_ADVICE}`,
@@ -28,7 +28,7 @@ export const raftErrors = defineErrors({
       "This server has lost its state, and no other server sent one ({reasons}); refusing to start (start the other servers, then this one again; if they are lost too, restore a snapshot into a new cluster: docs/on-call.md)",
   },
   stateBehind: {
-    message: `The state on disk stands at entry {durable}, but the Raft log begins behind {first}: the state lost entries; ${REFUSAL_ADVICE}`,
+    message: `The state on disk is at entry {durable}, but the Raft log begins after {first}: the state lost entries; ${REFUSAL_ADVICE}`,
   },
 });
 

@@ -57,8 +57,9 @@ export async function recoverFromPeersFile(recovery: PeersRecovery): Promise<voi
   const { log, logger, id } = recovery;
   const peers = parsePeers(file, bytes);
   if (!peers.some((peer) => peer.id === id))
-    throw raftErrors.peersFile({ file, reason: `this server, ${id}, is not in it` });
-  if (log.lastIndex() === 0) throw raftErrors.peersFile({ file, reason: "this server has no log to go on with" });
+    throw raftErrors.peersFile({ file, reason: `this server, ${id}, is not listed` });
+  if (log.lastIndex() === 0)
+    throw raftErrors.peersFile({ file, reason: "this server has no Raft log to recover from" });
   const committed = await applyCommitted(recovery);
   const configuration = configurationOf(peers, log.configuration, committed);
   await log.append({ entries: withoutChanges(entriesAfter(log, committed)), configuration });
@@ -89,7 +90,7 @@ function parsePeers(file: string, bytes: Uint8Array): Peer[] {
     throw raftErrors.peersFile({ file, reason: 'it must be [{"id": "UUID", "address": "HOST:RPC-PORT"}, ...]' });
   const peers = parsed as Peer[];
   if (new Set(peers.map((peer) => raftIdOf(peer.id))).size < peers.length)
-    throw raftErrors.peersFile({ file, reason: "a server is in it twice" });
+    throw raftErrors.peersFile({ file, reason: "a server is listed twice" });
   if (peers.every((peer) => peer.non_voter === true))
     throw raftErrors.peersFile({ file, reason: "it names no server that votes" });
   return peers;

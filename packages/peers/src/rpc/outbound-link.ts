@@ -161,8 +161,8 @@ export class OutboundLink {
 
   #problem(): string | undefined {
     if (!this.#ready || this.#writer === undefined) return this.#lastReason || "not connected yet";
-    if (this.#calls.size >= CALLS_MAX) return "too many requests wait for it";
-    if (this.#writer.bufferedBytes > QUEUED_CALL_BYTES_MAX) return "too much waits to be sent to it";
+    if (this.#calls.size >= CALLS_MAX) return "too many requests to it are pending";
+    if (this.#writer.bufferedBytes > QUEUED_CALL_BYTES_MAX) return "its send buffer is full";
     return undefined;
   }
 
@@ -250,7 +250,7 @@ export class OutboundLink {
 
   #dispatch(kind: number, payload: Buffer): void {
     if (!this.#ready) {
-      if (kind !== FrameKind.hello) throw new RangeError("the first frame is no hello");
+      if (kind !== FrameKind.hello) throw new RangeError("the first frame is not a hello frame");
       return this.#onHello(payload);
     }
     switch (kind) {

@@ -60,7 +60,7 @@ export function readKeyMaterial(settings: TlsSettings, nowMs: number): KeyMateri
 
 /** Replaces OpenSSL's unhelpful "key values mismatch". */
 const NO_PAIR =
-  "the key is not that of the certificate; where the file has several certificates, the agent's own stands first";
+  "the private key does not match the certificate; if the file has several certificates, the agent's own must be first";
 
 function readFile(key: string, path: string, kind: "certificate" | "key" = "certificate"): string {
   if (path === "") throw tlsErrors.fileMissing({ key });

@@ -54,7 +54,7 @@ export class RegionForwarder {
     const mark: Record<string, string> = addsRegionHeader
       ? { [FORWARDED_REGION_HEADER]: [...passed, own].join(",") }
       : {};
-    let failure: unknown = new Error("all that are known have failed");
+    let failure: unknown = new Error("all its known servers have failed");
     // A random order spreads the load, and keeps a failing server from being every request's first choice.
     for (const { address } of shuffle([...known], random)) {
       if (hasFailed(address)) continue;

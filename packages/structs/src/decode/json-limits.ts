@@ -11,7 +11,7 @@ const PATH_SEGMENTS_MAX = 12;
 const limitErrors = defineErrors({
   jsonTooDeep: { message: "{place} is nested too deeply: a request may be nested {max} levels deep", status: 400 },
   jsonTooMany: {
-    message: "the request has too many values, the last that counts in {place}: it may have {max}",
+    message: "the request has too many values, counted up to {place}: the limit is {max}",
     status: 400,
   },
 });

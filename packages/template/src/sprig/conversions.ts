@@ -41,7 +41,7 @@ export function textsFrom(value: unknown): string[] {
 export function entriesFrom(value: unknown): Map<string, unknown> {
   if (value instanceof Mapping) return value.entries as Map<string, unknown>;
   const entries = mapEntries(value);
-  if (!entries) throw new Error(`${textOf(value)} is no dict`);
+  if (!entries) throw new Error(`${textOf(value)} is not a dict`);
   return new Map(entries);
 }
 

@@ -118,7 +118,7 @@ async function* runXz(program: string, packed: Readable): AsyncGenerator<Buffer>
   try {
     yield* child.stdout as AsyncIterable<Buffer>;
     const [[code], reason] = await result;
-    if (code !== 0) throw new Error(reason.trim() || `xz has ended with ${code}`);
+    if (code !== 0) throw new Error(reason.trim() || `xz exited with code ${code}`);
   } finally {
     child.kill("SIGKILL");
     await fed;
@@ -131,7 +131,7 @@ export async function* readXz(packed: Readable): AsyncGenerator<Uint8Array> {
   try {
     yield* Readable.fromWeb(new XzReadableStream(Readable.toWeb(packed) as never)) as AsyncIterable<Uint8Array>;
   } catch (error) {
-    const reason = "it is broken, or of a kind that takes the program xz: install the package xz-utils on this node";
+    const reason = "the archive is damaged, or needs the xz program: install the package xz-utils on this node";
     throw new Error(reason, { cause: error });
   }
 }

@@ -135,7 +135,8 @@ export async function fetchFromGcs(
 ): Promise<"file" | "directory"> {
   const named = new URL(source.address);
   const [, bucket, object = ""] = /^\/storage\/v1\/([^/]+)\/(.+)$/.exec(named.pathname) ?? [];
-  if (bucket === undefined) throw new Error("an object of GCS is www.googleapis.com/storage/v1/BUCKET/OBJECT");
+  if (bucket === undefined)
+    throw new Error("a GCS source must have the form www.googleapis.com/storage/v1/BUCKET/OBJECT");
   const token = await googleToken(settings);
   const headers = { ...options.headers, ...(token !== undefined && { Authorization: `Bearer ${token}` }) };
   const origin = named.hostname === "www.googleapis.com" ? GOOGLE_STORAGE : named.origin;

@@ -15,7 +15,7 @@ function readChecksum(text: string): Checksum {
   const digits = text.slice(colon + 1).toLowerCase();
   const type = colon < 0 ? LENGTHS[digits.length] : text.slice(0, colon).toLowerCase();
   if (type === undefined || !Object.values(LENGTHS).includes(type))
-    throw new Error(`checksum ${text} is of no known type`);
+    throw new Error(`checksum ${text} has an unknown type`);
   return { type, digits };
 }
 
@@ -35,7 +35,7 @@ export function findChecksum(text: string, artifactPath: string): string {
   const base = path.basename(artifactPath);
   const found =
     longest ?? sums.find(({ name }) => path.basename(name) === base) ?? sums.find(({ name }) => name === "");
-  if (!found) throw new Error(`the file of checksums has none for ${base}`);
+  if (!found) throw new Error(`the checksum file has no entry for ${base}`);
   return found.sum;
 }
 

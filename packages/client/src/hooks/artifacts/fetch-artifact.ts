@@ -98,7 +98,8 @@ async function fetchSource(
 async function expectedSum({ checksum = "", address }: Source, options: Download): Promise<string> {
   if (!checksum.startsWith("file:")) return checksum;
   const url = new URL(checksum.slice("file:".length));
-  if (!/^https?:$/.test(url.protocol)) throw new Error("a file of checksums has an address that begins with http");
+  if (!/^https?:$/.test(url.protocol))
+    throw new Error("the URL of a checksum file must begin with http:// or https://");
   return findChecksum(
     await downloadText(url, { ...options, bytesMax: SUMS_BYTES_MAX }),
     decodeURIComponent(new URL(address).pathname),
@@ -127,7 +128,7 @@ async function unpacked(source: Source, file: string, mode: string, settings: Ar
 /** Selects the path after `//`. It may contain `*`, but must match exactly one entry. */
 async function selectPart({ subdirectory }: Source, whole: Fetched): Promise<Fetched> {
   if (subdirectory === "") return whole;
-  if (!whole.isDirectory) throw new Error(`there is no ${subdirectory} in it: it is one file`);
+  if (!whole.isDirectory) throw new Error(`subdirectory ${subdirectory} not found: the artifact is a single file`);
   let found = [whole.path];
   for (const part of subdirectory.split("/")) {
     const pattern = new Glob(part);
@@ -141,8 +142,8 @@ async function selectPart({ subdirectory }: Source, whole: Fetched): Promise<Fet
     found = below.flat();
   }
   const [only, ...others] = found;
-  if (only === undefined) throw new Error(`there is no ${subdirectory} in it`);
-  if (others.length > 0) throw new Error(`${subdirectory} is more than one thing in it`);
+  if (only === undefined) throw new Error(`subdirectory ${subdirectory} not found in the artifact`);
+  if (others.length > 0) throw new Error(`subdirectory ${subdirectory} matches more than one path in the artifact`);
   await assertRealPathInside(whole.path, only);
   return {
     path: only,

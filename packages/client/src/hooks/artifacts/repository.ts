@@ -18,8 +18,8 @@ interface Clone {
 export async function cloneGit({ address, options }: Source, clone: Clone): Promise<void> {
   const { directory, timeoutMs, workDirectory, isLocal } = clone;
   const { ref, depth, sshkey } = options;
-  if (ref?.startsWith("-")) throw new Error(`${ref} is no ref`);
-  if (depth !== undefined && !/^\d+$/.test(depth)) throw new Error(`depth ${depth} is no number`);
+  if (ref?.startsWith("-")) throw new Error(`invalid ref ${ref}: it must not begin with "-"`);
+  if (depth !== undefined && !/^\d+$/.test(depth)) throw new Error(`depth ${depth} is not a whole number`);
   const environment = {
     ...process.env,
     // Git must not prompt. Protocols are limited, because `ext::` would run commands and `file` would read the node's
@@ -50,7 +50,7 @@ export async function cloneGit({ address, options }: Source, clone: Clone): Prom
 
 /** Clones a Mercurial repository. Option: `rev`. */
 export async function cloneMercurial({ address, options: { rev } }: Source, clone: Clone): Promise<void> {
-  if (rev?.startsWith("-")) throw new Error(`${rev} is no revision`);
+  if (rev?.startsWith("-")) throw new Error(`invalid revision ${rev}: it must not begin with "-"`);
   const revision = rev ? ["--updaterev", rev] : [];
   await run(
     "hg",

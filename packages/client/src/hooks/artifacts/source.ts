@@ -94,5 +94,5 @@ function detect(
   if (address.startsWith("www.googleapis.com/storage/"))
     return { getter: "gcs", address: `https://${address}`, subdirectory };
   if (/^[./~]/.test(address)) return { getter: "file", address: `file://${path.resolve("/", address)}`, subdirectory };
-  throw new Error("it is no address: begin it with https://, git::, s3:: or gcs::");
+  throw new Error("the source is not a URL: begin it with https://, git::, s3:: or gcs::");
 }

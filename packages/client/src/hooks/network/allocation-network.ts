@@ -179,7 +179,10 @@ export async function reviewNetworks(
         // The network may have been torn down meanwhile.
         if (store.network(id) !== stored) return;
         const fields = { allocation: id, reason: errorMessage(error) };
-        logger.warn("an allocation's network is not as it was made: stop the allocation to have a new one", fields);
+        logger.warn(
+          "an allocation's network has changed since it was created: stop the allocation to replace it",
+          fields,
+        );
       });
   }
 }

@@ -38,8 +38,8 @@ export async function migrateDisk(options: {
       await unpackDisk(stream, directory, tasks, signal);
       return {};
     } catch (error) {
-      if (signal.aborted) return { failed: "the allocation is to end" };
-      logger.debug("an allocation's disk does not come yet", { previous, error: errorMessage(error) });
+      if (signal.aborted) return { failed: "the allocation is stopping" };
+      logger.debug("cannot migrate an allocation's disk yet", { previous, error: errorMessage(error) });
       if (began && ++transfers >= TRANSFERS_MAX) return { failed: errorMessage(error) };
       if (!began && isFinal(error)) return { failed: errorMessage(error) };
     }

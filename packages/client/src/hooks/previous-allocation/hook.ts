@@ -22,7 +22,7 @@ async function prepare(node: NodeContext, context: AllocationContext): Promise<v
   const reason = await inheritDisk(node, context, previousId);
   if (reason === undefined) return;
   node.logger.warn("cannot take over a disk", { allocation: context.allocation.ID, previous: previousId, reason });
-  const text = `Starting with an empty disk: that of allocation ${previousId} cannot be had: ${reason}`;
+  const text = `Starting with an empty disk: cannot migrate the disk of allocation ${previousId}: ${reason}`;
   context.emit(events.diskMigration(text));
 }
 

@@ -64,7 +64,7 @@ function forward(request: http.IncomingMessage, response: http.ServerResponse, {
   const refuse = (status: number, text: string): void => void response.writeHead(status).end(text);
   const { authorization, "x-nomad-token": token } = request.headers;
   if (!authorization && !token)
-    return refuse(403, "Permission denied: the task API wants a token, such as NOMAD_TOKEN");
+    return refuse(403, "Permission denied: the task API requires a token, such as NOMAD_TOKEN");
   const [address] = pool.addresses();
   if (address === undefined) return refuse(503, "No server is known");
   const { host, port } = splitAddress(address);

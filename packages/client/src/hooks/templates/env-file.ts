@@ -44,7 +44,9 @@ function linesOf(text: string): string[] {
   // A source file's BOM was already removed. One from a value is rejected as in go-envparse, and named since it is
   // invisible.
   if (text.startsWith("\uFEFF"))
-    throw errors.templateFailed({ reason: "variables, line 1: a byte-order mark (U+FEFF) stands in front; delete it" });
+    throw errors.templateFailed({
+      reason: "variables, line 1: the file begins with a byte-order mark (U+FEFF); delete it",
+    });
   let known: string;
   try {
     known = decodeText(bytesOf(text), "variables");
@@ -111,7 +113,7 @@ class Value {
     const letter = this.#next();
     if (letter !== "u") {
       const found = ESCAPES[letter];
-      if (found === undefined) throw new Error(`\\${letter} means nothing`);
+      if (found === undefined) throw new Error(`\\${letter} is not a valid escape sequence`);
       return found;
     }
     const code = this.#hex();

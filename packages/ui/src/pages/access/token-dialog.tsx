@@ -8,7 +8,7 @@ import { request } from "../../data/request.js";
 import { CheckboxList } from "./checkbox-list.js";
 
 const LIFETIMES = [
-  ["", "it has no end"],
+  ["", "never"],
   ["1h", "in an hour"],
   ["24h", "in a day"],
   ["168h", "in a week"],
@@ -72,7 +72,7 @@ export function TokenDialog({ token, onClose }: TokenDialogProps) {
             </select>
           </label>
           <label class="field">
-            Ends
+            Expires
             <select value={lifetime} onChange={(event) => setLifetime(event.currentTarget.value)}>
               {LIFETIMES.map(([value, label]) => (
                 <option key={value} value={value}>

@@ -48,7 +48,7 @@ export function ClusterUsage({ cpuMaxMHz, memoryMaxMB }: { cpuMaxMHz: number; me
       note={
         silent > 0 && (
           <p class="inside muted">
-            {plural(silent, "node")} did not answer, and {silent === 1 ? "is" : "are"} not in it.
+            {plural(silent, "node")} did not answer, and {silent === 1 ? "is" : "are"} not included.
           </p>
         )
       }

@@ -47,8 +47,8 @@ function OutOfMemory({ job, task }: { job: Job; task: string }) {
   const { MemoryMB: memory = 0, MemoryMaxMB: memoryMax = 0 } = found?.Resources ?? {};
   return (
     <p>
-      The task may have {megabytes(Math.max(memory, memoryMax))}, and the kernel ended it when it took more. Give it
-      more by <code>memory</code> or <code>memory_max</code> in its resources, or have the program take less.
+      The task exceeded its memory limit of {megabytes(Math.max(memory, memoryMax))}, and the kernel killed it. Raise{" "}
+      <code>memory</code> or <code>memory_max</code> in its resources, or make the program use less.
     </p>
   );
 }

@@ -168,7 +168,7 @@ function Scale({ name, group, count, disabled }: ScaleProps) {
       {failure !== undefined && <Problem failure={failure} title="The group was not scaled" />}
       {emptying && (
         <ActionDialog
-          title={`Scale ${group} to nothing?`}
+          title={`Scale ${group} to zero?`}
           action="Scale to 0"
           danger
           run={() => scaleGroup(name, group, 0)}

@@ -56,7 +56,7 @@ export function LogView({ label, name, read, showsSource, children }: LogViewPro
           Wrap lines
         </label>
         <span class="muted" role="status">
-          {text !== "" ? `${plural(found, "line")} with it` : LABELS[state]}
+          {text !== "" ? `${plural(found, "matching line")}` : LABELS[state]}
         </span>
       </div>
       {failure !== undefined && <Problem failure={failure} title="The log is not available" />}
