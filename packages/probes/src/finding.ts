@@ -15,6 +15,6 @@ export function unreachable(detail: string): ProbeFinding {
   return { status: "critical", reached: false, code: 0, message: "", detail };
 }
 
-export function responded(status: ProbeFinding["status"], detail = ""): ProbeFinding {
+export function respondedFinding(status: ProbeFinding["status"], detail = ""): ProbeFinding {
   return { status, reached: true, code: 0, message: "", detail };
 }

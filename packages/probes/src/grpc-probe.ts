@@ -1,4 +1,4 @@
-import { responded, type ProbeFinding, unreachable } from "./finding.js";
+import { respondedFinding, type ProbeFinding, unreachable } from "./finding.js";
 import type { TlsProbe } from "./tls.js";
 
 export interface GrpcProbe extends TlsProbe {
@@ -29,8 +29,8 @@ export async function probeGrpc(probe: GrpcProbe, timeoutMs: number): Promise<Pr
         { deadline: Date.now() + timeoutMs },
         (error, status) => {
           if (error) resolve(unreachable(error.message));
-          else if (status === SERVING) resolve(responded("passing"));
-          else resolve(responded("critical", `the service answers status ${status}`));
+          else if (status === SERVING) resolve(respondedFinding("passing"));
+          else resolve(respondedFinding("critical", `the service answers status ${status}`));
         },
       );
     });

@@ -2,7 +2,7 @@ import { connect } from "node:http2";
 
 import { systemClock } from "@steppe/shared";
 
-import { responded, type ProbeFinding, unreachable } from "./finding.js";
+import { respondedFinding, type ProbeFinding, unreachable } from "./finding.js";
 import { tlsOptions, type TlsProbe } from "./tls.js";
 
 export interface Http2Probe extends TlsProbe {
@@ -29,7 +29,7 @@ export function probeHttp2(probe: Http2Probe, timeoutMs: number, signal: AbortSi
     session.on("error", (error: Error) => finish(unreachable(error.message)));
     session.once("close", () => finish(unreachable("the connection was closed")));
     session.once("connect", () => {
-      session.ping((error) => finish(error === null ? responded("passing") : unreachable(error.message)));
+      session.ping((error) => finish(error === null ? respondedFinding("passing") : unreachable(error.message)));
     });
   });
 }

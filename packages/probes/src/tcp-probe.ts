@@ -3,7 +3,7 @@ import * as tls from "node:tls";
 
 import { systemClock } from "@steppe/shared";
 
-import { responded, type ProbeFinding, unreachable } from "./finding.js";
+import { respondedFinding, type ProbeFinding, unreachable } from "./finding.js";
 import { tlsOptions, type TlsProbe } from "./tls.js";
 
 /** Passes if the connection is accepted and, with `secure`, the certificate is valid. */
@@ -23,7 +23,7 @@ export function probeTcp(
       resolve(result);
     };
     const timer = systemClock.after(timeoutMs, () => finish(unreachable(`no connection within ${timeoutMs} ms`)));
-    socket.once(secure === undefined ? "connect" : "secureConnect", () => finish(responded("passing")));
+    socket.once(secure === undefined ? "connect" : "secureConnect", () => finish(respondedFinding("passing")));
     socket.on("error", (error: Error) => finish(unreachable(error.message)));
   });
 }

@@ -3,7 +3,7 @@ import { isIPv6 } from "node:net";
 
 import { systemClock } from "@steppe/shared";
 
-import { responded, type ProbeFinding, unreachable } from "./finding.js";
+import { respondedFinding, type ProbeFinding, unreachable } from "./finding.js";
 
 /**
  * Sends an empty datagram. A reply passes, and so does silence, because few services reply to one. The probe fails if
@@ -18,13 +18,13 @@ export function probeUdp(host: string, port: number, timeoutMs: number, signal: 
       found = result;
       socket.close();
     };
-    const timer = systemClock.after(timeoutMs, () => end(responded("passing")));
+    const timer = systemClock.after(timeoutMs, () => end(respondedFinding("passing")));
     // The signal closes the socket too.
     socket.once("close", () => {
       timer.clear();
       resolve(found ?? unreachable("the check was stopped"));
     });
-    socket.once("message", () => end(responded("passing")));
+    socket.once("message", () => end(respondedFinding("passing")));
     socket.on("error", (error) => end(unreachable(error.message)));
     socket.once("connect", () => socket.send(""));
     socket.connect(port, host);

@@ -17,7 +17,7 @@ export interface BlockedInfo {
   readonly failed: Record<string, AllocMetric>;
   readonly classEligibility: Record<string, boolean>;
   readonly escapedComputedClass: boolean;
-  readonly awaited: readonly AwaitedJob[];
+  readonly awaitedJobs: readonly AwaitedJob[];
   /** The name of the quota that rejected a placement; "" if none did. */
   readonly quotaReached: string;
 }
@@ -42,7 +42,7 @@ export function blockedFields(info: BlockedInfo): Partial<Evaluation> {
   return {
     ...(Object.keys(info.failed).length > 0 ? { FailedTGAllocs: info.failed } : {}),
     ...(info.quotaReached === "" ? {} : { QuotaLimitReached: info.quotaReached }),
-    ...(info.awaited.length > 0 ? { AwaitedJobs: [...info.awaited] } : {}),
+    ...(info.awaitedJobs.length > 0 ? { AwaitedJobs: [...info.awaitedJobs] } : {}),
     ...(Object.keys(info.classEligibility).length > 0 ? { ClassEligibility: info.classEligibility } : {}),
     ...(info.escapedComputedClass ? { EscapedComputedClass: true } : {}),
   };

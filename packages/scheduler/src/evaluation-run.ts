@@ -51,7 +51,7 @@ export class EvaluationRun {
   #failures = 0;
   #placed = 0;
   #unfinished = false;
-  readonly #awaited = new Map<string, readonly AwaitedJob[]>();
+  readonly #awaitedJobs = new Map<string, readonly AwaitedJob[]>();
   readonly #feasibility = new Map<string, GroupFeasibility>();
   readonly #placers = new Map<string, GroupPlacer>();
   /** The remaining quota of the namespace, if it has one. */
@@ -221,10 +221,11 @@ export class EvaluationRun {
   }
 
   /** The unmet job dependencies that block the group; empty if there are none or the group has already started. */
-  awaited(job: Job, group: TaskGroup): readonly AwaitedJob[] {
-    let awaited = this.#awaited.get(group.Name);
-    if (!awaited) this.#awaited.set(group.Name, (awaited = unmetDependencies(this.view, job, group, this.allocs)));
-    return awaited;
+  awaitedJobs(job: Job, group: TaskGroup): readonly AwaitedJob[] {
+    let awaitedJobs = this.#awaitedJobs.get(group.Name);
+    if (!awaitedJobs)
+      this.#awaitedJobs.set(group.Name, (awaitedJobs = unmetDependencies(this.view, job, group, this.allocs)));
+    return awaitedJobs;
   }
 
   /** Builds the result. The evaluation is complete, unless it was a blocked one and still cannot place everything. */
@@ -237,9 +238,9 @@ export class EvaluationRun {
     const createdEvaluations = [...created, ...evictions];
     const done = this.#completed();
     const plan = this.builder.empty ? null : this.builder.plan;
-    const awaited = [...this.#awaited.values()].flat();
-    if (this.#failures + awaited.length === 0) return { plan, evaluation: done, createdEvaluations };
-    const info = this.#blockedInfo(awaited);
+    const awaitedJobs = [...this.#awaitedJobs.values()].flat();
+    if (this.#failures + awaitedJobs.length === 0) return { plan, evaluation: done, createdEvaluations };
+    const info = this.#blockedInfo(awaitedJobs);
     if (evaluation.Status === EvalStatus.blocked) {
       const { StatusDescription = "" } = evaluation;
       const blockedAgain = { ...done, Status: EvalStatus.blocked, StatusDescription, ...blockedFields(info) };
@@ -285,7 +286,7 @@ export class EvaluationRun {
     };
   }
 
-  #blockedInfo(awaited: readonly AwaitedJob[]): BlockedInfo {
+  #blockedInfo(awaitedJobs: readonly AwaitedJob[]): BlockedInfo {
     const classEligibility: Record<string, boolean> = {};
     let escapedComputedClass = false;
     for (const { feasibility } of this.#placers.values()) {
@@ -294,7 +295,13 @@ export class EvaluationRun {
       for (const [name, eligible] of Object.entries(feasibility.classEligibility()))
         classEligibility[name] ||= eligible;
     }
-    return { failed: this.#failed, classEligibility, escapedComputedClass, awaited, quotaReached: this.#quotaReached };
+    return {
+      failed: this.#failed,
+      classEligibility,
+      escapedComputedClass,
+      awaitedJobs,
+      quotaReached: this.#quotaReached,
+    };
   }
 }
 

@@ -37,7 +37,7 @@ interface GroupWork {
   readonly lists: ClassifiedAllocations;
   readonly changes: GroupChanges;
   /** The group waits for other jobs, so nothing is placed. */
-  readonly waits: boolean;
+  readonly waitsForJobs: boolean;
 }
 
 /** Evaluates a service or batch job. */
@@ -57,9 +57,9 @@ export function* scheduleService(run: EvaluationRun): Generator<void, SchedulerR
   decideDeployment(run, job, works, deployments);
   for (const work of works) trackPlacements(run, work);
   for (const work of works) applyChanges(run, job, work);
-  if (works.some(({ changes, waits }) => !waits && placesAny(changes))) yield* run.loadNodes();
-  for (const { group, changes, waits } of works) {
-    if (waits) queueBlockedGroup(run, group, changes);
+  if (works.some(({ changes, waitsForJobs }) => !waitsForJobs && placesAny(changes))) yield* run.loadNodes();
+  for (const { group, changes, waitsForJobs } of works) {
+    if (waitsForJobs) queueBlockedGroup(run, group, changes);
     else yield* placeAll(run, job, group, changes);
   }
   return run.finish();
@@ -94,8 +94,8 @@ function* reconcile(
   const changes = yield* reconcileGroup(job, group, lists, rollout, updateClassifier(run, job, group));
   run.builder.countUpdates(group.Name, changes.updates);
   yield;
-  const waits = placesAny(changes) && run.awaited(job, group).length > 0;
-  return { group, allocs, lists: present, changes, waits };
+  const waitsForJobs = placesAny(changes) && run.awaitedJobs(job, group).length > 0;
+  return { group, allocs, lists: present, changes, waitsForJobs };
 }
 
 const placesAny = ({ placements, missing }: GroupChanges): boolean => placements.length + missing > 0;
@@ -158,8 +158,8 @@ function decideDeployment(
     if (idle) endDeployment(run, current);
     return;
   }
-  const begins = works.some(({ group, allocs, changes, waits }) => {
-    if (waits) return false;
+  const begins = works.some(({ group, allocs, changes, waitsForJobs }) => {
+    if (waitsForJobs) return false;
     const changed = changes.inPlace.length + changes.updates.DestructiveUpdate + changes.waiting > 0;
     return beginsDeployment(job, group, allocs, changed);
   });

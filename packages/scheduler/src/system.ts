@@ -57,7 +57,7 @@ interface GroupWork {
   readonly total: number;
   readonly canaries: number;
   /** The group waits for other jobs, so nothing is placed. */
-  readonly waits: boolean;
+  readonly waitsForJobs: boolean;
 }
 
 /** Evaluates a system or sysbatch job: one allocation of each group on every feasible node. */
@@ -74,10 +74,10 @@ export function* scheduleSystem(run: EvaluationRun): Generator<void, SchedulerRe
   for (const group of job.TaskGroups)
     works.push(yield* examineGroup(run, job, group, byGroup.get(group.Name) ?? [], deployments));
   decideDeployment(run, job, works, deployments);
-  for (const { group, updates, inPlace, work, waits } of works) {
+  for (const { group, updates, inPlace, work, waitsForJobs } of works) {
     for (const alloc of inPlace)
       run.builder.updateInPlace(job, alloc, usesDeployments(job, group) ? run.deploymentID : "");
-    if (waits) {
+    if (waitsForJobs) {
       run.queued[group.Name] = work.length;
       continue;
     }
@@ -133,8 +133,18 @@ function* examineGroup(
   ];
   for (const { previous } of outdated.slice(due.length)) run.placements.add(group.Name, previous.NodeID);
   updates.Ignore += outdated.length - due.length;
-  const waits = work.length > 0 && run.awaited(job, group).length > 0;
-  return { group, allocs, updates, inPlace, work, waiting: outdated.length - due.length, total, canaries, waits };
+  const waitsForJobs = work.length > 0 && run.awaitedJobs(job, group).length > 0;
+  return {
+    group,
+    allocs,
+    updates,
+    inPlace,
+    work,
+    waiting: outdated.length - due.length,
+    total,
+    canaries,
+    waitsForJobs,
+  };
 }
 
 interface Outdated {
@@ -225,8 +235,8 @@ function decideDeployment(
     return;
   }
   const rolling = works.filter(({ group, total }) => usesDeployments(job, group) && total > 0);
-  const begins = rolling.some(({ group, allocs, inPlace, work, waiting, waits }) => {
-    if (waits) return false;
+  const begins = rolling.some(({ group, allocs, inPlace, work, waiting, waitsForJobs }) => {
+    if (waitsForJobs) return false;
     const changed = inPlace.length + waiting > 0 || work.some(({ previous }) => previous !== null);
     return beginsDeployment(job, group, allocs, changed);
   });

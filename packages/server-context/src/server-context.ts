@@ -42,7 +42,7 @@ export interface ServerConfig {
  * The calls from handlers into the leader's loops. All but the scheduler kinds belong to writes, so they are made only
  * on the leader.
  */
-export interface LeaderDuties {
+export interface LeaderLoopControls {
   /** Resets a node's heartbeat deadline. Returns the heartbeat TTL in milliseconds. */
   heartbeat(nodeID: string): number;
   /** Resets the TTL of a variable's lock. */
@@ -125,7 +125,7 @@ export interface ServerContext extends PipelineContext {
   readonly members: Members;
   /** Absent in a context that runs without Raft. */
   readonly stateComparison?: Pick<StateComparison, "result">;
-  readonly duties: LeaderDuties;
+  readonly duties: LeaderLoopControls;
   readonly operations: ClusterOperations;
   readonly acl: AclSettings;
   /** OIDC logins that are waiting for the user's browser to return. */

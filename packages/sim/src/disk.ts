@@ -21,7 +21,7 @@ export class SimulatedDisk implements Device {
   readonly #faults: Faults;
   #open: SimulatedDatabase[] = [];
   #stalledUntilMs = 0;
-  #awaited: { writes: number; readonly fn: () => void } | undefined;
+  #writeTrigger: { writes: number; readonly fn: () => void } | undefined;
   readonly files = new Map<string, Uint8Array[]>();
   /** The log was deliberately corrupted, and the server must detect that. */
   damaged = false;
@@ -54,19 +54,19 @@ export class SimulatedDisk implements Device {
 
   /** Calls `fn` after this many further writes, before the last one's writer is notified. */
   afterWrites(writes: number, fn: () => void): void {
-    this.#awaited = { writes, fn };
+    this.#writeTrigger = { writes, fn };
   }
 
   onWritten(): void {
-    if (this.#awaited === undefined || --this.#awaited.writes > 0) return;
-    const { fn } = this.#awaited;
-    this.#awaited = undefined;
+    if (this.#writeTrigger === undefined || --this.#writeTrigger.writes > 0) return;
+    const { fn } = this.#writeTrigger;
+    this.#writeTrigger = undefined;
     fn();
   }
 
   /** Decides which writes survive the death of the process. */
   settle(kind: CrashKind): void {
-    this.#awaited = undefined;
+    this.#writeTrigger = undefined;
     for (const database of this.#open) database.abandon();
     this.#open = [];
     for (const stored of this.#stored.values()) {

@@ -1,7 +1,7 @@
 import { faultNames, type OptionName, type SimulationOptions } from "./options.js";
 import { simulate, type SimulationResult } from "./simulation.js";
 
-export interface Shrunk {
+export interface ShrinkResult {
   readonly options: SimulationOptions;
   readonly result: SimulationResult;
   readonly runs: number;
@@ -24,9 +24,9 @@ export async function shrink(
   first: SimulationResult,
   shouldContinue: (runs: number) => boolean,
   onProgress: (text: string) => void = () => undefined,
-): Promise<Shrunk> {
+): Promise<ShrinkResult> {
   const rule = first.violation!.rule;
-  let best: Shrunk = { options, result: first, runs: 0 };
+  let best: ShrinkResult = { options, result: first, runs: 0 };
   const attempt = async (changes: Partial<SimulationOptions>): Promise<boolean> => {
     if (!shouldContinue(best.runs)) return false;
     const candidate = { ...best.options, ...changes };
@@ -53,7 +53,7 @@ export async function shrink(
 
 /** Skips as many of the first faults as possible, by binary search. */
 async function skipActions(
-  { options }: Shrunk,
+  { options }: ShrinkResult,
   attempt: (changes: Partial<SimulationOptions>) => Promise<boolean>,
 ): Promise<void> {
   let low = options.skipActions;

@@ -56,23 +56,23 @@ export class DerivedChanges {
   /**
    * Writes the derived rows. A job's new status changes its parent's summary, so this loops until nothing is pending.
    */
-  finish(txn: Txn, tally: JobTally): void {
+  finish(txn: Txn, jobTally: JobTally): void {
     updateDeployments(txn, this.deployments);
     updateQuotas(txn, this.quotas);
     while (this.pending.size > 0) {
       const keys = [...this.pending].sort();
       this.pending = new Set();
-      for (const key of keys) this.finishJob(key, txn, tally);
+      for (const key of keys) this.finishJob(key, txn, jobTally);
     }
     for (const key of [...this.released].sort()) dropAllocJob(txn, key);
   }
 
-  private finishJob(key: string, txn: Txn, tally: JobTally): void {
+  private finishJob(key: string, txn: Txn, jobTally: JobTally): void {
     const delta = this.jobs.get(key) as JobDelta;
     updateSummary(txn, key, delta);
     const job = txn.get("jobs", key);
     if (!job) return;
-    const status = jobStatus(job, tally, key, delta);
+    const status = jobStatus(job, jobTally, key, delta);
     if (status === job.Status) return;
     txn.put("jobs", { ...job, Status: status });
     // The write above marked the job as pending again, which is unnecessary.
@@ -94,10 +94,10 @@ const sameVersion = (a: Job, b: Job): boolean => a.Version === b.Version && a.Cr
  * Periodic, parameterized and system jobs run until they are stopped; for others it follows from allocations and
  * evaluations.
  */
-function jobStatus(job: Job, tally: JobTally, key: string, delta: JobDelta): string {
+function jobStatus(job: Job, jobTally: JobTally, key: string, delta: JobDelta): string {
   if (job.Type === JobType.system || isPeriodic(job) || isParameterized(job))
     return job.Stop ? JobStatus.dead : JobStatus.running;
-  const counts = tally.get(key);
+  const counts = jobTally.get(key);
   if (counts.liveAllocs + delta.liveAllocs > 0) return JobStatus.running;
   if (counts.liveEvals + delta.liveEvals > 0) return JobStatus.pending;
   // A job without allocations or evaluations (garbage-collected earlier, or never created) keeps its status.

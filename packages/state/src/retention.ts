@@ -14,7 +14,7 @@ export const hasTaggedVersion = (job: Job, superseded: readonly Job[]): boolean 
   Boolean(job.VersionTag) || superseded.some((version) => Boolean(version.VersionTag));
 
 /** Part of a payload that deletes or overwrites rows which the leader has chosen. */
-export interface Decided {
+export interface LeaderDecision {
   /** The index of the state on which the leader decided. A row that was written after it is kept. */
   decidedAt?: number;
 }

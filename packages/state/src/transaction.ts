@@ -37,7 +37,7 @@ export class Transaction implements Txn {
     /** The index of the entry that is applied. */
     readonly index: number,
     private readonly live: TableSet,
-    private readonly tally: JobTally,
+    private readonly jobTally: JobTally,
     private readonly freezeMode: FreezeMode = "shallow",
   ) {}
 
@@ -85,14 +85,14 @@ export class Transaction implements Txn {
 
   /** Brings derived rows up to date, stamps the tables, and returns what changed. No writes may follow. */
   finish(): Change[] {
-    this.derived.finish(this, this.tally);
+    this.derived.finish(this, this.jobTally);
     const changes: MutableChange[] = [];
     for (const [table, byKey] of this.changes) {
       const before = changes.length;
       for (const change of byKey.values()) if (change.before !== change.after) changes.push(change);
       this.live.tables[table].settle(changes.length > before ? this.index : undefined);
     }
-    this.tally.add(this.derived.jobs);
+    this.jobTally.add(this.derived.jobs);
     return changes as Change[];
   }
 

@@ -105,13 +105,13 @@ const selectNumber =
   };
 
 /** Deep-merges two maps. Values of `from` fill missing or empty keys, and replace the others if `overrides` is set. */
-export function merged(into: unknown, from: unknown, overrides: boolean): Mapping {
+export function deepMerge(into: unknown, from: unknown, overrides: boolean): Mapping {
   const [target, source] = [mapEntries(into), isNil(from) ? [] : mapEntries(from)];
   if (!target || !source) throw new Error("only maps can be merged");
   const result = new Map(target);
   for (const [key, value] of source) {
     const known = result.get(key);
-    if (mapEntries(known) && mapEntries(value)) result.set(key, merged(known, value, overrides));
+    if (mapEntries(known) && mapEntries(value)) result.set(key, deepMerge(known, value, overrides));
     else if (overrides || !isTrue(known)) result.set(key, value);
   }
   return new Mapping(result);
@@ -171,8 +171,8 @@ const HELPERS: Readonly<Record<string, TemplateFunction>> = {
     if (size.value < 0) throw new Error("indent value must be a positive integer");
     return texts.indented(requireString(value), Number(size.value));
   },
-  mergeMap: (into, from) => merged(into, from, false),
-  mergeMapWithOverride: (into, from) => merged(into, from, true),
+  mergeMap: (into, from) => deepMerge(into, from, false),
+  mergeMapWithOverride: (into, from) => deepMerge(into, from, true),
   toJSON: (value) => writeJson(value, { escapesHtml: true }),
   toJSONPretty: (value) => writeJson(value, { escapesHtml: true, indent: "  " }),
   toUnescapedJSON: (value) => writeJson(value, { escapesHtml: false }),

@@ -2,7 +2,18 @@ import { bytesOf, textOfBytes } from "./bytes.js";
 import type { TemplateFunction } from "./evaluator.js";
 import { asNumber } from "./numbers.js";
 import { print, printf } from "./printf.js";
-import { entriesOf, fieldOf, isNil, isTrue, mapEntries, MISSING, Stringer, printed, textOf, typeOf } from "./values.js";
+import {
+  entriesOf,
+  fieldOf,
+  isNil,
+  isTrue,
+  mapEntries,
+  MISSING,
+  Stringer,
+  formatGoValue,
+  textOf,
+  typeOf,
+} from "./values.js";
 
 /** A value that Go can compare. Its kind is part of the comparison, so a string never equals a number. */
 type Basic = {
@@ -22,7 +33,7 @@ function equal(first: unknown, others: readonly unknown[]): boolean {
     if (isNil(first) || isNil(other)) return isNil(first) && isNil(other);
     const [a, b] = [basicOf(first), basicOf(other)];
     if (a?.kind !== b?.kind) throw incompatible(first, other);
-    if (!a || !b) throw new Error(`non-comparable type ${printed(first)}: ${typeOf(first)}`);
+    if (!a || !b) throw new Error(`non-comparable type ${formatGoValue(first)}: ${typeOf(first)}`);
     return a.value === b.value;
   });
 }
@@ -145,7 +156,7 @@ export const GO_FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
   slice,
   len: length,
   print: (...values) => print(values),
-  println: (...values) => `${values.map(printed).join(" ")}\n`,
+  println: (...values) => `${values.map(formatGoValue).join(" ")}\n`,
   printf: (format, ...values) => {
     if (typeOf(format) !== "string") throw new Error(`wrong type for value; expected string; got ${typeOf(format)}`);
     return printf(textOf(format), values);

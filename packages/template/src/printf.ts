@@ -1,6 +1,6 @@
 import { bytesOf, isRawByte } from "./bytes.js";
 import { formatFloat, type GoNumber, asNumber } from "./numbers.js";
-import { isNil, mapEntries, printed, textOf, typeOf } from "./values.js";
+import { isNil, mapEntries, formatGoValue, textOf, typeOf } from "./values.js";
 
 const WIDTH_MAX = 1_000;
 
@@ -27,7 +27,7 @@ export function printf(format: string, values: readonly unknown[]): string {
 export function print(values: readonly unknown[]): string {
   const isText = (value: unknown): boolean => typeOf(value) === "string";
   return values
-    .map((value, i) => (i > 0 && !isText(value) && !isText(values[i - 1]) ? " " : "") + printed(value))
+    .map((value, i) => (i > 0 && !isText(value) && !isText(values[i - 1]) ? " " : "") + formatGoValue(value))
     .join("");
 }
 
@@ -55,7 +55,7 @@ class Format {
     }
     if (this.#reordered || this.#next >= this.#values.length) return text;
     const extra = this.#values.slice(this.#next);
-    return `${text}%!(EXTRA ${extra.map((value) => (isNil(value) ? "<nil>" : `${typeOf(value)}=${printed(value)}`)).join(", ")})`;
+    return `${text}%!(EXTRA ${extra.map((value) => (isNil(value) ? "<nil>" : `${typeOf(value)}=${formatGoValue(value)}`)).join(", ")})`;
   }
 
   #verb(): string {
@@ -146,7 +146,7 @@ function formatValue(verb: string, value: unknown, flags: Flags): string {
   return text(verb, textOf(value), flags) ?? badVerb(verb, value);
 }
 
-const badVerb = (verb: string, value: unknown): string => `%!${verb}(${typeOf(value)}=${printed(value)})`;
+const badVerb = (verb: string, value: unknown): string => `%!${verb}(${typeOf(value)}=${formatGoValue(value)})`;
 
 const BASES: Readonly<Record<string, readonly [number, string]>> = {
   d: [10, ""],
@@ -261,7 +261,7 @@ export function quoted(value: string, mark = '"', asciiOnly = false): string {
 function goSyntaxOf(value: unknown): string {
   if (isNil(value)) return "interface {}(nil)";
   const number: GoNumber | undefined = asNumber(value);
-  if (number) return printed(value);
+  if (number) return formatGoValue(value);
   if (typeof value === "boolean") return String(value);
   if (Array.isArray(value)) return `[]interface {}{${value.map(goSyntaxOf).join(", ")}}`;
   const entries = mapEntries(value);

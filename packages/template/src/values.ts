@@ -90,7 +90,7 @@ export function isTrue(value: unknown): boolean {
 }
 
 /** Formats a value as an action prints it. */
-export const textOf = (value: unknown): string => (isNil(value) ? "<no value>" : printed(value));
+export const textOf = (value: unknown): string => (isNil(value) ? "<no value>" : formatGoValue(value));
 
 /** Returns an argument that must be a string, or throws Go's type error. */
 export function requireString(value: unknown): string {
@@ -99,15 +99,15 @@ export function requireString(value: unknown): string {
 }
 
 /** Formats a value as Go's `%v` does. */
-export function printed(value: unknown): string {
+export function formatGoValue(value: unknown): string {
   if (isNil(value)) return "<nil>";
   if (typeof value === "string") return value;
   if (value instanceof Stringer) return value.toString();
   const number = asNumber(value);
   if (number) return number.kind === "int" ? String(number.value) : formatFloat(number.value, "g");
-  if (Array.isArray(value)) return `[${value.map(printed).join(" ")}]`;
+  if (Array.isArray(value)) return `[${value.map(formatGoValue).join(" ")}]`;
   const entries = mapEntries(value);
-  if (entries) return `map[${entries.map(([key, item]) => `${key}:${printed(item)}`).join(" ")}]`;
+  if (entries) return `map[${entries.map(([key, item]) => `${key}:${formatGoValue(item)}`).join(" ")}]`;
   return JSON.stringify(value);
 }
 

@@ -103,7 +103,7 @@ export function matchesQuery(query: string, ...texts: readonly string[]): boolea
 }
 
 /** `DestructiveUpdate` as `destructive update`. */
-export const spaced = (name: string): string => name.replace(/([a-z])([A-Z])/g, "$1 $2").toLowerCase();
+export const camelCaseToWords = (name: string): string => name.replace(/([a-z])([A-Z])/g, "$1 $2").toLowerCase();
 
 const ESCAPE = String.fromCharCode(27);
 const TERMINAL_CODES = new RegExp(`${ESCAPE}\\[[0-9;:?]*[ -/]*[@-~]`, "g");

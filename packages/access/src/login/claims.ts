@@ -72,7 +72,7 @@ export function bindingsOf(view: ReadView, method: AuthMethod, claims: MappedCla
   const roles = new Map<string, RoleLink>();
   let management = false;
   for (const rule of view.byIndex("bindingRules", "byMethod", method.Name)) {
-    if (!selects(rule, claims)) continue;
+    if (!bindingRuleMatches(rule, claims)) continue;
     const name = interpolate(rule.BindName, claims.value);
     // Skip a rule whose claim is missing, because the partial name could match another policy or role.
     if (name === undefined) continue;
@@ -86,7 +86,10 @@ export function bindingsOf(view: ReadView, method: AuthMethod, claims: MappedCla
   return { management, policies: [...policies].sort(), roles: [...roles.values()] };
 }
 
-export function selects({ Selector: selector }: Pick<BindingRule, "Selector">, claims: MappedClaims): boolean {
+export function bindingRuleMatches(
+  { Selector: selector }: Pick<BindingRule, "Selector">,
+  claims: MappedClaims,
+): boolean {
   if (selector === "") return true;
   try {
     return compileFilter(selector, CLAIMS_SCHEMA).matches(claims);

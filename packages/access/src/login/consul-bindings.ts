@@ -1,7 +1,7 @@
 import type { ReadView } from "@steppe/state";
 import { type AuthMethod, CONSUL_MANAGEMENT_POLICY, type ConsulTokenGrants } from "@steppe/structs";
 
-import { interpolate, type MappedClaims, selects } from "./claims.js";
+import { interpolate, type MappedClaims, bindingRuleMatches } from "./claims.js";
 
 /** The permissions that a login receives in the Consul-compatible API. */
 export interface ConsulBindings {
@@ -26,7 +26,7 @@ export function consulBindingsOf(
     policy: new Set<string>(),
   };
   for (const rule of view.byIndex("consulBindingRules", "byMethod", method.Name)) {
-    const name = selects(rule, claims) ? interpolate(rule.BindName, claims.value) : undefined;
+    const name = bindingRuleMatches(rule, claims) ? interpolate(rule.BindName, claims.value) : undefined;
     if (name !== undefined) names[rule.BindType as keyof typeof names].add(name);
   }
   const identities = (kind: "service" | "node"): string[] =>

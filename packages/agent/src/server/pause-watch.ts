@@ -74,7 +74,7 @@ export class PauseWatch implements Clock {
  * The work that only the leader does. After a pause it restarts, so that nodes, hosts, sessions and locks get the same
  * fresh deadlines as from a new leader.
  */
-export class Duties {
+export class LeaderOnlyServices {
   readonly #logger: Logger;
   readonly #duties: ((leading: boolean) => void)[] = [];
   #leading = false;

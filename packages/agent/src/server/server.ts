@@ -47,7 +47,7 @@ import type { SharedApiDependencies } from "../apis/optional-api.js";
 import type { AgentParts, StopOptions } from "../parts.js";
 import { registerStateSizeGauges, startSnapshotSchedule } from "./backups.js";
 import { Bootstrap } from "./bootstrap.js";
-import { Duties, PauseWatch } from "./pause-watch.js";
+import { LeaderOnlyServices, PauseWatch } from "./pause-watch.js";
 import { registerCertificateGauge } from "../apis/certificate-metric.js";
 import { makeConsulApi, startConsulApi } from "../apis/consul.js";
 import { makeControllerApi, startControllerApi } from "../apis/controller.js";
@@ -76,7 +76,7 @@ export interface RunningServer {
  */
 export async function startServer(given: AgentParts, client: () => Client | undefined): Promise<RunningServer> {
   const { configuration, logger } = given;
-  const duties = new Duties(logger);
+  const duties = new LeaderOnlyServices(logger);
   const clock = new PauseWatch(given.clock, given.wireClock, (pausedMs) => duties.renew(pausedMs));
   const parts = { ...given, clock };
   warmRequestChecks();

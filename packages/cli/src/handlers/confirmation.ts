@@ -1,7 +1,7 @@
 import type { Invocation } from "../invocation.js";
 
 /** Prompts for confirmation on a terminal. With -yes or without a terminal it returns true at once. */
-export async function confirmed({ flags, out }: Invocation, question: string): Promise<boolean> {
+export async function askForConfirmation({ flags, out }: Invocation, question: string): Promise<boolean> {
   if (flags.switch("yes") || !out.live || process.stdin.isTTY !== true) return true;
   return prompt(question);
 }

@@ -2,7 +2,7 @@ import type { BodyOf } from "@steppe/api";
 
 import { idText, timeText } from "../formatting.js";
 import type { Invocation } from "../invocation.js";
-import { confirmed } from "./confirmation.js";
+import { askForConfirmation } from "./confirmation.js";
 import { printAllocations, printDeployment, printDeployments } from "./job-status.js";
 import { failureLines, monitorDeployment } from "./monitor.js";
 import { listPage } from "./paging.js";
@@ -125,7 +125,7 @@ export async function deleteEvaluations(invocation: Invocation): Promise<number>
   const filter = flags.text("filter");
   const EvalIDs = await Promise.all(invocation.args.map((prefix) => resolveId(api, "evaluation", prefix)));
   const what = filter === undefined ? `${EvalIDs.length} evaluation(s)` : "all evaluations that match the filter";
-  if (!(await confirmed(invocation, `Delete ${what}?`))) return 1;
+  if (!(await askForConfirmation(invocation, `Delete ${what}?`))) return 1;
   const body = filter === undefined ? { EvalIDs } : { Filter: filter };
   const { Count } = await api.request("deleteEvaluations", { body });
   out.line(`Successfully deleted ${Count} evaluation(s)`);

@@ -7,7 +7,7 @@ import { keyAndValue } from "../flags.js";
 import { idText, timeText } from "../formatting.js";
 import type { Invocation } from "../invocation.js";
 import { byId, type NamespacedId } from "../request.js";
-import { confirmed } from "./confirmation.js";
+import { askForConfirmation } from "./confirmation.js";
 import { followEvaluation, printDiff } from "./job-run.js";
 import { monitorDeployment } from "./monitor.js";
 import { resolveJob } from "./resolve.js";
@@ -27,7 +27,7 @@ export async function stopJob(invocation: Invocation): Promise<number> {
   let worst = 0;
   for (const prefix of invocation.args) {
     const name = await resolveJob(api, prefix);
-    if (name.ID !== prefix && !(await confirmed(invocation, `Stop the job "${name.ID}"?`))) continue;
+    if (name.ID !== prefix && !(await askForConfirmation(invocation, `Stop the job "${name.ID}"?`))) continue;
     const query = {
       purge: flags.switch("purge"),
       global: flags.switch("global") || undefined,

@@ -6,7 +6,7 @@ import { errors } from "../errors.js";
 import { idText } from "../formatting.js";
 import type { Invocation } from "../invocation.js";
 import { byId, type NamespacedId } from "../request.js";
-import { prompt, confirmed } from "./confirmation.js";
+import { prompt, askForConfirmation } from "./confirmation.js";
 import { resolveJob } from "./resolve.js";
 
 /**
@@ -22,7 +22,8 @@ export async function restartJob(invocation: Invocation): Promise<number> {
   const name = await resolveJob(api, invocation.arg(0));
   const running = await runningAllocations(invocation, name);
   const size = batchSize(flags.text("batch-size") ?? "1", running.length);
-  if (!(await confirmed(invocation, `Restart ${running.length} allocation(s) of the job "${name.ID}"?`))) return 1;
+  if (!(await askForConfirmation(invocation, `Restart ${running.length} allocation(s) of the job "${name.ID}"?`)))
+    return 1;
   const canPrompt = onError === "ask" && !flags.switch("yes") && process.stdin.isTTY === true;
   let failures = 0;
   for (let at = 0; at < running.length; at += size) {

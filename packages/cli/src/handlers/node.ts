@@ -8,7 +8,7 @@ import { ageText, idText, nowText } from "../formatting.js";
 import type { ApiResponse, Connection } from "../connection.js";
 import type { Invocation } from "../invocation.js";
 import type { Cell } from "../output.js";
-import { confirmed } from "./confirmation.js";
+import { askForConfirmation } from "./confirmation.js";
 import { printAllocations } from "./job-status.js";
 import { printAllocated, printHostStatistics, TERMINAL_STATUSES } from "./node-resources.js";
 import { listPage } from "./paging.js";
@@ -164,7 +164,7 @@ export async function drainNode(invocation: Invocation): Promise<number> {
         MarkEligible: false,
       }
     : { NodeID: id, DrainSpec: null, MarkEligible: !keep };
-  if (enable && id !== invocation.args[0] && !(await confirmed(invocation, `Drain the node ${id}?`))) return 1;
+  if (enable && id !== invocation.args[0] && !(await askForConfirmation(invocation, `Drain the node ${id}?`))) return 1;
   const message = flags.text("m");
   const Meta = {
     ...Object.fromEntries(flags.list("meta").map((pair) => keyAndValue("meta", pair))),

@@ -1,5 +1,5 @@
 import type { Endpoint } from "@steppe/api";
-import type { HostVolumeOrder } from "@steppe/structs";
+import type { HostVolumeOperation } from "@steppe/structs";
 
 import { errors } from "../errors/index.js";
 import type { HostVolumes } from "../volumes/host-volumes.js";
@@ -24,17 +24,17 @@ export const VOLUME_ENDPOINTS = {
 
 export function volumeOperations(volumes: HostVolumes): Record<keyof typeof VOLUME_ENDPOINTS, Operation> {
   const handler =
-    (run: (order: HostVolumeOrder) => Promise<unknown>): Operation =>
+    (run: (volume: HostVolumeOperation) => Promise<unknown>): Operation =>
     async (request) =>
-      jsonResponse(await run(orderOf(await objectBody(request))));
+      jsonResponse(await run(parseOperation(await objectBody(request))));
   return {
-    createNodeVolume: handler((order) => volumes.create(order)),
-    registerNodeVolume: handler((order) => volumes.register(order)),
-    deleteNodeVolume: handler((order) => volumes.delete(order)),
+    createNodeVolume: handler((volume) => volumes.create(volume)),
+    registerNodeVolume: handler((volume) => volumes.register(volume)),
+    deleteNodeVolume: handler((volume) => volumes.delete(volume)),
   };
 }
 
-function orderOf(body: ReadonlyMap<string, unknown>): HostVolumeOrder {
+function parseOperation(body: ReadonlyMap<string, unknown>): HostVolumeOperation {
   const text = (name: string): string => {
     const value = body.get(name.toLowerCase()) ?? "";
     if (typeof value !== "string") throw errors.volumeParameter({ name, expected: "a text" });

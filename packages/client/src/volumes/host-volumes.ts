@@ -2,7 +2,7 @@ import { mkdir, stat } from "node:fs/promises";
 import * as path from "node:path";
 
 import { writeDurably } from "@steppe/shared/small-file";
-import type { HostVolume, HostVolumeOrder, HostVolumeReport, Node } from "@steppe/structs";
+import type { HostVolume, HostVolumeOperation, HostVolumeReport, Node } from "@steppe/structs";
 
 import { errors } from "../errors/index.js";
 import { readState } from "../state/state-file.js";
@@ -67,16 +67,16 @@ export class HostVolumes {
     };
   }
 
-  create(order: HostVolumeOrder): Promise<HostVolumeReport> {
-    return this.#serialized(() => this.#create(order));
+  create(volume: HostVolumeOperation): Promise<HostVolumeReport> {
+    return this.#serialized(() => this.#create(volume));
   }
 
-  register(order: HostVolumeOrder): Promise<HostVolumeReport> {
-    return this.#serialized(() => this.#register(order));
+  register(volume: HostVolumeOperation): Promise<HostVolumeReport> {
+    return this.#serialized(() => this.#register(volume));
   }
 
-  delete(order: HostVolumeOrder): Promise<Record<string, never>> {
-    return this.#serialized(() => this.#delete(order));
+  delete(volume: HostVolumeOperation): Promise<Record<string, never>> {
+    return this.#serialized(() => this.#delete(volume));
   }
 
   #serialized<T>(change: () => Promise<T>): Promise<T> {
@@ -85,26 +85,26 @@ export class HostVolumes {
     return done;
   }
 
-  async #create(order: HostVolumeOrder): Promise<HostVolumeReport> {
-    if (order.PluginID !== MKDIR_PLUGIN.id)
-      throw errors.volumePlugin({ plugin: order.PluginID, known: MKDIR_PLUGIN.id });
-    const known = this.#volumes.get(order.ID);
-    if (known && known.Path !== this.#plugin.pathOf(order.ID))
+  async #create(volume: HostVolumeOperation): Promise<HostVolumeReport> {
+    if (volume.PluginID !== MKDIR_PLUGIN.id)
+      throw errors.volumePlugin({ plugin: volume.PluginID, known: MKDIR_PLUGIN.id });
+    const known = this.#volumes.get(volume.ID);
+    if (known && known.Path !== this.#plugin.pathOf(volume.ID))
       throw errors.volumeMoves({ name: known.Name, path: known.Path });
-    const report = await this.#plugin.create(order);
-    await this.#save(order, report.HostPath, MKDIR_PLUGIN.id);
+    const report = await this.#plugin.create(volume);
+    await this.#save(volume, report.HostPath, MKDIR_PLUGIN.id);
     return report;
   }
 
-  async #register(order: HostVolumeOrder): Promise<HostVolumeReport> {
-    const { HostPath } = order;
+  async #register(volume: HostVolumeOperation): Promise<HostVolumeReport> {
+    const { HostPath } = volume;
     const found = path.isAbsolute(HostPath) ? await stat(HostPath).catch(() => undefined) : undefined;
     if (found?.isDirectory() !== true) throw errors.volumePath({ path: HostPath });
-    await this.#save(order, HostPath, "");
+    await this.#save(volume, HostPath, "");
     return { HostPath, CapacityBytes: await freeBytes(HostPath) };
   }
 
-  async #delete({ ID }: HostVolumeOrder): Promise<Record<string, never>> {
+  async #delete({ ID }: HostVolumeOperation): Promise<Record<string, never>> {
     const volume = this.#volumes.get(ID);
     if (volume === undefined) return {};
     // The servers may count an allocation as lost or failed while its tasks still run.
@@ -116,7 +116,7 @@ export class HostVolumes {
     return {};
   }
 
-  async #save({ ID, Name }: HostVolumeOrder, Path: string, PluginID: string): Promise<void> {
+  async #save({ ID, Name }: HostVolumeOperation, Path: string, PluginID: string): Promise<void> {
     const others = [...this.#volumes.values()].filter((volume) => volume.ID !== ID);
     if (others.some((volume) => volume.Name === Name)) throw errors.volumeNameTaken({ name: Name });
     await this.#store([...others, { ID, Name, Path, ReadOnly: false, PluginID }]);

@@ -1,7 +1,7 @@
 import { chmod, chown, mkdir, rm, stat, statfs } from "node:fs/promises";
 import * as path from "node:path";
 
-import type { HostVolumeOrder, HostVolumeReport } from "@steppe/structs";
+import type { HostVolumeOperation, HostVolumeReport } from "@steppe/structs";
 
 import { errors } from "../errors/index.js";
 
@@ -16,7 +16,7 @@ export class MkdirPlugin {
   }
 
   /** Creates the directory. Succeeds if it exists, because the request may be a retry. @throws `volumeParameter` */
-  async create({ ID: id, Parameters: parameters }: HostVolumeOrder): Promise<HostVolumeReport> {
+  async create({ ID: id, Parameters: parameters }: HostVolumeOperation): Promise<HostVolumeReport> {
     const { mode = "0700", uid = "", gid = "", ...unknown } = parameters ?? {};
     const [first] = Object.keys(unknown);
     if (first !== undefined) throw errors.volumeParameter({ name: first, expected: "mode, uid or gid" });

@@ -17,7 +17,7 @@ import { Fields } from "../fields.js";
 import type { ConsulDependencies } from "../dependencies.js";
 import { checkView, serviceRow, serviceView, statusOf } from "../catalog-rows.js";
 import { memberView, nodeNameOf } from "./members.js";
-import { filtered } from "./query-filters.js";
+import { applyQueryFilter } from "./query-filters.js";
 import { TTL_MIN_NS } from "./sessions.js";
 
 const HASH_WAIT_MAX_MS = 600_000;
@@ -96,7 +96,10 @@ function serviceHandlers(deps: AgentDependencies): Part<ServiceNames> {
         permissions.allows("service", "read", row.ServiceName),
       );
       const views = rows.map((service) => agentServiceView(service, deps));
-      return { data: Object.fromEntries(filtered(request.query, views).map((view) => [view["ID"], view])), headers };
+      return {
+        data: Object.fromEntries(applyQueryFilter(request.query, views).map((view) => [view["ID"], view])),
+        headers,
+      };
     },
     readAgentService: (context, request) => hashedService(context, request, deps),
     registerAgentService: (_, request) => {
@@ -155,7 +158,7 @@ function checkHandlers(deps: AgentDependencies): Part<CheckNames> {
           ? permissions.allows("node", "read", Node)
           : permissions.allows("service", "read", ServiceName),
       );
-      const views = filtered(request.query, rows.map(checkView));
+      const views = applyQueryFilter(request.query, rows.map(checkView));
       return { data: Object.fromEntries(views.map((view) => [view["CheckID"], view])), headers };
     },
     registerAgentCheck: (_, request) => {

@@ -19,7 +19,7 @@ import {
   serviceView,
   statusOf,
 } from "../catalog-rows.js";
-import { filtered, nodeFilter, tagFilter } from "./query-filters.js";
+import { applyQueryFilter, nodeFilter, tagFilter } from "./query-filters.js";
 import { otherRegions } from "./members.js";
 import { requireDeregistration, requireRegistration } from "./write-permissions.js";
 import {
@@ -78,7 +78,11 @@ export const catalogHandlers: HandlersOf<typeof catalogEndpoints> = {
       permissions.allows("node", "read", row.Node),
     );
     const sorted = byDistance(view, request, rows, (row) => row.Node);
-    return { data: filtered(request.query, sorted.map(nodeView)), index: view.tableIndex("catalogNodes"), headers };
+    return {
+      data: applyQueryFilter(request.query, sorted.map(nodeView)),
+      index: view.tableIndex("catalogNodes"),
+      headers,
+    };
   },
 
   listCatalogServices: (view, request) => {
@@ -88,7 +92,7 @@ export const catalogHandlers: HandlersOf<typeof catalogEndpoints> = {
       permissions.allows("service", "read", row.ServiceName),
     );
     const placed = allowed.filter((row) => onNodes?.has(row.Node) ?? true);
-    const rows = filtered(query, placed, (row) => {
+    const rows = applyQueryFilter(query, placed, (row) => {
       const node = view.get("catalogNodes", row.Node);
       return node === undefined ? row : serviceNodeView(node, row);
     });
@@ -108,7 +112,7 @@ export const catalogHandlers: HandlersOf<typeof catalogEndpoints> = {
       .filter(({ service }) => tagFilter(query)(service.ServiceTags))
       .filter(nodeFilter(query, ({ node }) => node));
     const sorted = byDistance(view, request, instances, ({ node }) => node.Node);
-    const data = filtered(
+    const data = applyQueryFilter(
       query,
       sorted.map(({ node, service }) => serviceNodeView(node, service)),
     );
@@ -131,7 +135,7 @@ export const catalogHandlers: HandlersOf<typeof catalogEndpoints> = {
     const { query, params } = request;
     const node = canonicalNodeName(view, params.node);
     const { rows, headers } = filterByAcl(request, view.byIndex("catalogChecks", "byNode", node), canReadCheck);
-    return { data: filtered(query, rows.map(checkView)), index: nodeIndex(view, params.node), headers };
+    return { data: applyQueryFilter(query, rows.map(checkView)), index: nodeIndex(view, params.node), headers };
   },
 
   listServiceChecks: (view, request) => {
@@ -140,7 +144,7 @@ export const catalogHandlers: HandlersOf<typeof catalogEndpoints> = {
     const { rows, headers } = filterByAcl(request, checks, canReadCheck);
     const matching = rows.filter(nodeFilter(query, (check) => view.get("catalogNodes", check.Node)));
     const sorted = byDistance(view, request, matching, (check) => check.Node);
-    return { data: filtered(query, sorted.map(checkView)), index: serviceIndex(view, params.name), headers };
+    return { data: applyQueryFilter(query, sorted.map(checkView)), index: serviceIndex(view, params.name), headers };
   },
 
   readServiceHealth: (view, request) => {
@@ -157,7 +161,7 @@ export const catalogHandlers: HandlersOf<typeof catalogEndpoints> = {
       Service: serviceView(service),
       Checks: checks.map(checkView),
     }));
-    return { data: filtered(query, data), index: serviceIndex(view, params.name), headers };
+    return { data: applyQueryFilter(query, data), index: serviceIndex(view, params.name), headers };
   },
 
   listChecksInState: (view, request) => {
@@ -172,7 +176,7 @@ export const catalogHandlers: HandlersOf<typeof catalogEndpoints> = {
     const index = any
       ? view.tableIndex("catalogChecks")
       : view.valueIndex("catalogChecks", "byStatus", params.state.toLowerCase());
-    return { data: filtered(query, sorted.map(checkView)), index, headers };
+    return { data: applyQueryFilter(query, sorted.map(checkView)), index, headers };
   },
 };
 

@@ -23,7 +23,11 @@ const CATALOG_SCHEMA: RowSchema = {
 };
 
 /** Applies `?filter=` to the client's view of each row. @throws `invalidFilter` */
-export function filtered<T extends object>(query: Query, rows: T[], viewOf: (row: T) => object = (row) => row): T[] {
+export function applyQueryFilter<T extends object>(
+  query: Query,
+  rows: T[],
+  viewOf: (row: T) => object = (row) => row,
+): T[] {
   const text = query.get("filter");
   if (text === undefined || text === "") return rows;
   try {

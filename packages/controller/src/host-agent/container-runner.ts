@@ -10,7 +10,7 @@ import { errorMessage, sleep, SteppeError, systemClock } from "@steppe/shared";
 
 import type { HostActionLaunch } from "../schemas/hosts.js";
 import { errors } from "./errors.js";
-import { type Exit, LOG_TAIL_CHARS, type Runner, type Running, STOP_TIMEOUT_MS } from "./runner.js";
+import { type Exit, LOG_TAIL_CHARS, type Runner, type RunningLaunch, STOP_TIMEOUT_MS } from "./runner.js";
 
 const LAUNCH_LABEL = "steppe.launch";
 const ENGINE_LABEL = "steppe.engine";
@@ -87,7 +87,7 @@ export class ContainerRunner implements Runner {
     }
   }
 
-  async list(): Promise<readonly Running[]> {
+  async list(): Promise<readonly RunningLaunch[]> {
     const filters = encodeURIComponent(JSON.stringify({ label: [LAUNCH_LABEL] }));
     const path = `/containers/json?all=true&filters=${filters}`;
     const containers = await this.#request<ListedContainer[]>({ path }).catch(this.#rethrow("a list"));

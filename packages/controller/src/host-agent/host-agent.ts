@@ -7,7 +7,7 @@ import { ControllerClient } from "./controller-client.js";
 import { errors } from "./errors.js";
 import { addresses, HostFacts, machineID } from "./host-facts.js";
 import { type HostIdentity, IdentityFile } from "./identity-file.js";
-import type { Exit, Runner, Running } from "./runner.js";
+import type { Exit, Runner, RunningLaunch } from "./runner.js";
 
 export interface HostAgentOptions {
   /** `http://HOST:9000` of one or more controllers. */
@@ -184,7 +184,7 @@ export class HostAgent {
    * Lists the running instances. An exited one is reported before it is removed, because the controller orders its
    * launch again until it has learned of the exit.
    */
-  async #running(): Promise<readonly Running[]> {
+  async #running(): Promise<readonly RunningLaunch[]> {
     const found = await this.#options.runner.list();
     try {
       for (const each of found) if (each.end !== undefined) await this.#handleExit(each, each.end);
@@ -195,7 +195,7 @@ export class HostAgent {
     return found.filter(({ end }) => end === undefined);
   }
 
-  async #handleExit({ id, launchID, engineID, logTail }: Running, { succeeded, how }: Exit): Promise<void> {
+  async #handleExit({ id, launchID, engineID, logTail }: RunningLaunch, { succeeded, how }: Exit): Promise<void> {
     if (this.#launching.has(launchID)) return;
     const lastLine = logTail.trimEnd().split("\n").at(-1) ?? "";
     const reason = `It ended with ${how}${lastLine === "" ? "" : `: ${lastLine.slice(0, REASON_MAX_CHARS)}`}`;
@@ -233,7 +233,7 @@ export class HostAgent {
   }
 
   async #terminateAll(): Promise<void> {
-    const running: readonly Running[] = await this.#options.runner.list();
+    const running: readonly RunningLaunch[] = await this.#options.runner.list();
     await Promise.all(running.map(({ id }) => this.#options.runner.terminate(id)));
   }
 

@@ -2,7 +2,7 @@ import { readFile, statfs } from "node:fs/promises";
 import { cpus, freemem, networkInterfaces, totalmem } from "node:os";
 
 import type { HostStatus } from "../schemas/hosts.js";
-import type { Running } from "./runner.js";
+import type { RunningLaunch } from "./runner.js";
 
 const VCPU_UNITS = 1024;
 
@@ -10,7 +10,7 @@ const VCPU_UNITS = 1024;
 export class HostFacts {
   #times: { idle: number; total: number } | undefined;
 
-  async status(hostID: string, containers: readonly Running[]): Promise<HostStatus> {
+  async status(hostID: string, containers: readonly RunningLaunch[]): Promise<HostStatus> {
     const [disk, memoryAvailable] = await Promise.all([statfs("/"), availableMemory()]);
     const diskAvailableRoot = disk.bavail * disk.bsize;
     const idle = this.#idleFraction();

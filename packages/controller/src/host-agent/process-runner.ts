@@ -8,7 +8,7 @@ import { errorMessage, systemClock } from "@steppe/shared";
 import type { HostActionLaunch } from "../schemas/hosts.js";
 import { errors } from "./errors.js";
 import { groupsIn, OWNER_VARIABLE, ownerOf } from "./process-groups.js";
-import { type Exit, LOG_TAIL_CHARS, type Runner, type Running, STOP_TIMEOUT_MS } from "./runner.js";
+import { type Exit, LOG_TAIL_CHARS, type Runner, type RunningLaunch, STOP_TIMEOUT_MS } from "./runner.js";
 
 interface Process {
   readonly child: ChildProcess;
@@ -79,7 +79,7 @@ export class ProcessRunner implements Runner {
     });
   }
 
-  list(): Promise<readonly Running[]> {
+  list(): Promise<readonly RunningLaunch[]> {
     const running = [...this.#processes].map(([id, { launch, logTail, end }]) => ({
       id,
       launchID: launch.launchId,

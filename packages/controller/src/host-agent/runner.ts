@@ -1,7 +1,7 @@
 import type { HostActionLaunch } from "../schemas/hosts.js";
 
 /** The container or process of one launch. */
-export interface Running {
+export interface RunningLaunch {
   /** The container's ID, or a made-up ID for a process. */
   readonly id: string;
   readonly launchID: string;
@@ -29,7 +29,7 @@ export interface Runner {
   /**
    * Includes launches that have exited by themselves. They stay listed, and are not started again, until `terminate`.
    */
-  list(): Promise<readonly Running[]>;
+  list(): Promise<readonly RunningLaunch[]>;
   /** Stops a launch, kills it after `STOP_TIMEOUT_MS`, and removes it. Succeeds if it no longer exists. */
   terminate(id: string): Promise<void>;
   /** Called when the agent exits. Stops launches that cannot outlive it. */

@@ -12,7 +12,7 @@ export const RUNTIME_META = "controller.runtime_ttl";
 const MIB = 1024 * 1024;
 
 /** The reason why a host cannot run an allocation, or undefined if it can. A host runs one container per allocation. */
-export function unlaunchable(alloc: Allocation): string | undefined {
+export function whyUnlaunchable(alloc: Allocation): string | undefined {
   const tasks = tasksOf(alloc);
   if (tasks.length !== 1) return `A host runs groups of one task: ${alloc.TaskGroup} has ${tasks.length}`;
   if (tasks[0]?.Driver !== "docker")

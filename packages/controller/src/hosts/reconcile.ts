@@ -15,7 +15,7 @@ import type { HostAction, HostActionLaunch, HostStatusContainer } from "../schem
 import { allocUpdate, healthUpdate } from "./alloc-updates.js";
 import { hasBecomeHealthy } from "./health.js";
 import { modeOf } from "./host-modes.js";
-import { launchOf, unlaunchable } from "./launches.js";
+import { launchOf, whyUnlaunchable } from "./launches.js";
 
 export interface Reconciliation {
   readonly action: HostAction;
@@ -121,7 +121,7 @@ class Reconciler {
   #absent(alloc: Allocation, mode: HostMode): void {
     const { view, host, useLaunchSecrets, orderedAtMs, launchTimeoutMs, nowMs } = this.#options;
     if (alloc.ClientStatus === AllocClientStatus.pending) {
-      const reason = unlaunchable(alloc);
+      const reason = whyUnlaunchable(alloc);
       if (reason !== undefined) this.#update(alloc, AllocClientStatus.failed, reason);
       else if (mode !== HostMode.continue) this.#move(alloc);
       else if (nowMs < (orderedAtMs(alloc.ID) ?? nowMs) + launchTimeoutMs)

@@ -6,7 +6,14 @@ import { changeMode, drainFor, forcedDrain } from "../hosts/host-modes.js";
 import type { HostReports } from "../hosts/host-reports.js";
 import type { RenewableDeadlines } from "../dependencies.js";
 import type { ControllerSettings } from "../settings.js";
-import { attempt, type LeaderLoop, type LoopContext, repeat, resolutionOf, ROWS_PER_COMMAND } from "./loop-context.js";
+import {
+  runAndLogFailure,
+  type LeaderLoop,
+  type LoopContext,
+  repeat,
+  resolutionOf,
+  ROWS_PER_COMMAND,
+} from "./loop-context.js";
 
 /**
  * A leader loop for the deadlines of hosts. A new leader restarts all timers.
@@ -119,7 +126,7 @@ export class HostTimers implements LeaderLoop, RenewableDeadlines {
       if (!expired && (host.Mode === HostMode.drain || host.Mode === HostMode.terminate)) continue;
       const drainStrategy = expired ? forcedDrain(clock) : drainFor(clock, host.ExpiresAtMs - nowMs);
       const mode = expired ? HostMode.terminate : HostMode.drain;
-      await attempt(this.#context, `to ${mode} host ${host.ID}`, () =>
+      await runAndLogFailure(this.#context, `to ${mode} host ${host.ID}`, () =>
         changeMode(this.#context, this.#reports, host, { mode, ...reason, drainStrategy }),
       );
     }

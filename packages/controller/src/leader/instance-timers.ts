@@ -14,7 +14,14 @@ import { runtimeSeconds } from "../hosts/launches.js";
 import { lossEvaluations } from "../hosts/status-report.js";
 import type { RenewableDeadlines } from "../dependencies.js";
 import type { ControllerSettings } from "../settings.js";
-import { attempt, type LeaderLoop, type LoopContext, repeat, resolutionOf, ROWS_PER_COMMAND } from "./loop-context.js";
+import {
+  runAndLogFailure,
+  type LeaderLoop,
+  type LoopContext,
+  repeat,
+  resolutionOf,
+  ROWS_PER_COMMAND,
+} from "./loop-context.js";
 
 const RUNTIME_CHECKS_PER_GRACE = 20;
 const RUNTIME_CHECK_MAX_MS = 30_000;
@@ -131,7 +138,7 @@ export class InstanceTimers implements LeaderLoop, RenewableDeadlines {
     }
     if (overdue.length === 0) return;
     const stopped = overdue.slice(0, ROWS_PER_COMMAND);
-    await attempt(this.#context, "to stop launches whose time is over", () =>
+    await runAndLogFailure(this.#context, "to stop launches whose time is over", () =>
       moveAllocations(this.#context, stopped, EvalTrigger.allocStop),
     );
   }

@@ -14,7 +14,11 @@ export const ROWS_PER_COMMAND = 500;
 export const resolutionOf = (spanMs: number): number => Math.min(1000, Math.max(20, Math.round(spanMs / 50)));
 
 /** Runs a step and logs a failure instead of throwing. The next iteration, or the next leader, retries it. */
-export async function attempt(context: LoopContext, what: string, run: () => Promise<unknown>): Promise<boolean> {
+export async function runAndLogFailure(
+  context: LoopContext,
+  what: string,
+  run: () => Promise<unknown>,
+): Promise<boolean> {
   try {
     await run();
     return true;

@@ -4,7 +4,14 @@ import { type WorkItem, WorkStatus } from "@steppe/structs";
 
 import type { RenewableDeadlines } from "../dependencies.js";
 import type { ControllerSettings } from "../settings.js";
-import { attempt, type LeaderLoop, type LoopContext, repeat, resolutionOf, ROWS_PER_COMMAND } from "./loop-context.js";
+import {
+  runAndLogFailure,
+  type LeaderLoop,
+  type LoopContext,
+  repeat,
+  resolutionOf,
+  ROWS_PER_COMMAND,
+} from "./loop-context.js";
 
 const DUE_CHECK_MS = 200;
 const COLLECT_MS = 10_000;
@@ -78,7 +85,7 @@ export class WorkLeases implements LeaderLoop, RenewableDeadlines {
       dueIDs.push(item.ID);
     }
     if (dueIDs.length === 0) return;
-    await attempt(this.#context, "to release delayed work", () =>
+    await runAndLogFailure(this.#context, "to release delayed work", () =>
       propose("workRelease", { expired: [], dueIDs, nowMs }),
     );
   }
@@ -91,7 +98,7 @@ export class WorkLeases implements LeaderLoop, RenewableDeadlines {
     if (itemIDs.length < ROWS_PER_COMMAND)
       for (const each of this.#orphans(ROWS_PER_COMMAND - itemIDs.length)) itemIDs.push(each);
     if (instanceIDs.length + itemIDs.length === 0) return;
-    await attempt(this.#context, "to delete finished work and instances", () =>
+    await runAndLogFailure(this.#context, "to delete finished work and instances", () =>
       propose("controllerCollect", { instanceIDs, itemIDs }),
     );
   }

@@ -1,6 +1,6 @@
 import { timestampNs } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
-import { type Deployment, type Job, jobSpecEqual, uncoordinated } from "@steppe/structs";
+import { type Deployment, type Job, jobSpecEqual, withoutRolloutCoordination } from "@steppe/structs";
 
 /** The job version that a failed deployment reverts to, and the deployment's status description. */
 export interface Rollback {
@@ -26,7 +26,7 @@ export function rollbackOf(view: ReadView, deployment: Deployment, reason: strin
         `${reason} - not rolling back to stable job version ${stable.Version} as current job has same specification`,
       );
     // The revert is local: it does not wait for the other regions, which may not revert.
-    const job = { ...uncoordinated(stable), SubmitTime: timestampNs(nowMs), VersionTag: null };
+    const job = { ...withoutRolloutCoordination(stable), SubmitTime: timestampNs(nowMs), VersionTag: null };
     return { job, version: stable.Version, description: `${reason} - rolling back to job version ${stable.Version}` };
   }
   return none(`${reason} - no stable job version to auto revert to`);

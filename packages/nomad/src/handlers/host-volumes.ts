@@ -7,7 +7,7 @@ import {
   formatWarnings,
   HostVolumeState,
   nodeVolume,
-  type HostVolumeOrder,
+  type HostVolumeOperation,
   type HostVolumeReport,
   HostVolumeRequestSchema,
   type Node,
@@ -174,7 +174,7 @@ async function callNodeAgent<T>(
   verb: "create" | "register" | "delete",
   { ID, Name, PluginID, Parameters, HostPath }: DynamicHostVolume,
 ): Promise<T> {
-  const wanted: HostVolumeOrder = { ID, Name, PluginID, Parameters, HostPath };
+  const wanted: HostVolumeOperation = { ID, Name, PluginID, Parameters, HostPath };
   const body = Buffer.from(JSON.stringify(wanted));
   const headers = { "content-type": "application/json", "content-length": String(body.length) };
   const response = await context.nodeAgents.serve(

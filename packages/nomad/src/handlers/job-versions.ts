@@ -11,7 +11,7 @@ import {
   JobStabilityRequestSchema,
   JobTagRequestSchema,
   needsEvaluation,
-  uncoordinated,
+  withoutRolloutCoordination,
   validateJob,
 } from "@steppe/structs";
 
@@ -51,7 +51,7 @@ export const jobVersionHandlers = {
     requireHostVolumes(request, target);
     // A revert applies to this region only, so it does not wait for the other regions.
     const job = {
-      ...uncoordinated(target),
+      ...withoutRolloutCoordination(target),
       Stop: false,
       SubmitTime: nowNs(context.clock),
       VersionTag: null,

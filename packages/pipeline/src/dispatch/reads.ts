@@ -50,7 +50,7 @@ export class Reads {
   readonly #rows = new RowBodies();
   readonly #budget: EventLoopBudget;
   readonly #lists: Lists;
-  readonly #waits: WaitGroups<ReadOutcome>;
+  readonly #waitGroups: WaitGroups<ReadOutcome>;
 
   constructor(context: PipelineContext, handlers: AnyHandlers, dialect: Dialect) {
     this.#context = context;
@@ -58,12 +58,12 @@ export class Reads {
     this.#dialect = dialect;
     this.#budget = new EventLoopBudget(context.clock);
     this.#lists = new Lists(context.state, context.clock, this.#budget);
-    this.#waits = new WaitGroups(context.state, context.clock);
+    this.#waitGroups = new WaitGroups(context.state, context.clock);
   }
 
   /** How many blocking queries are waiting. */
   get waiting(): number {
-    return this.#waits.size;
+    return this.#waitGroups.size;
   }
 
   /** Runs the request's handler on the state. */
@@ -102,7 +102,7 @@ export class Reads {
   /** Blocks until the result's index exceeds the client's, or until the timeout. */
   wait(request: ParsedRequest, { minIndex, waitMs }: WaitSpec): ReadOutcome | Promise<ReadOutcome> {
     const jitterMs = (waitMs / 16) * this.#context.random.next();
-    return this.#waits.wait({
+    return this.#waitGroups.wait({
       key: waitKey(request),
       minIndex,
       timeoutMs: waitMs + jitterMs,

@@ -120,7 +120,7 @@ export function* explain(
     if (!namesNodes) for (const filter of survey.Filters) filter.Examples.length = 0;
     const live = run.allocs.filter((alloc) => alloc.TaskGroup === group.Name && !terminalStatus(alloc));
     const missing = run.queued[group.Name] ?? 0;
-    const awaits = run.awaited(wanted, group);
+    const awaits = run.awaitedJobs(wanted, group);
     const quota = run.quotaFailure(group);
     const ideas =
       missing > 0 && awaits.length === 0 && !quota ? changeIdeas(wanted, group, missing, survey.NearestMisses) : [];

@@ -49,7 +49,7 @@ function count(counts: Record<string, number>, key: string): void {
 }
 
 /** The scores of one node. */
-export interface Scored {
+export interface ScoredNode {
   readonly nodeID: string;
   readonly binpack: number;
   readonly antiAffinity: number;
@@ -64,7 +64,7 @@ export interface Scored {
 }
 
 /** The highest scores, best first, in the API's format. */
-export function topScores(scored: readonly Scored[]): NodeScore[] {
+export function topScores(scored: readonly ScoredNode[]): NodeScore[] {
   const best = [...scored].sort((a, b) => b.norm - a.norm).slice(0, MAX_SCORED_NODES);
   return best.map(({ nodeID, binpack, antiAffinity, penalty, affinity, spread, devices, preemption, norm }) => {
     const Scores: Record<string, number> = {

@@ -10,7 +10,7 @@ import {
 } from "@steppe/structs";
 import type { GroupFeasibility } from "../nodes/feasibility.js";
 import type { JobPlacements, PropertyCounter } from "./job-placements.js";
-import { countRejection, newMetric, type Rejection, type Scored, topScores } from "./metrics.js";
+import { countRejection, newMetric, type Rejection, type ScoredNode, topScores } from "./metrics.js";
 import type { NodeSet } from "../nodes/node-set.js";
 import { type Eviction, findEviction } from "./preemption.js";
 import { type Demand, type Grant, groupDemand } from "../nodes/resources.js";
@@ -115,7 +115,7 @@ export class GroupPlacer {
     // A node that was rejected for one allocation's volumes may have those of the next.
     if (this.feasibility.perAllocation) for (const position of [...this.#rejections.keys()]) this.#reactivate(position);
     const metric = newMetric(nodeSet, job.NodePool);
-    const scored: Scored[] = [];
+    const scored: ScoredNode[] = [];
     let best: { node: Node; grant: Grant; score: number } | undefined;
     let counted = 0;
     let visits = this.#activeCount;
@@ -238,7 +238,7 @@ export class GroupPlacer {
   }
 
   /** Scores that do not apply to the node are left out of the mean. */
-  #score(node: Node, grant: Grant, penalized: boolean): Scored & { readonly counted: number } {
+  #score(node: Node, grant: Grant, penalized: boolean): ScoredNode & { readonly counted: number } {
     const { usage, placements, algorithm, job } = this.#scope;
     const binpack = fitScore(usage.of(node), this.demand, algorithm);
     const antiAffinity = antiAffinityScore(placements.onNode(node.ID, this.#group.Name), this.#group.Count);

@@ -2,7 +2,7 @@ import { type Random, timestampNs } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
   type Allocation,
-  coordinated,
+  isRolloutCoordinated,
   type Deployment,
   deploymentActive,
   type DeploymentState,
@@ -85,7 +85,7 @@ export function groupRollout(
     promoted: state?.Promoted ?? false,
   };
   // A multiregion version places nothing until its deployment exists and has been started.
-  const begins = rolls && !current && coordinated(job) && !allocs.some((alloc) => isOfVersion(alloc, job));
+  const begins = rolls && !current && isRolloutCoordinated(job) && !allocs.some((alloc) => isOfVersion(alloc, job));
   if (begins) return { ...base, mayPlace: false, replacements: 0 };
   if (!rolls || !current) return base;
   if (HALTED.has(current.Status)) return { ...base, mayPlace: false, replacements: 0 };
@@ -155,10 +155,12 @@ export function newDeployment(
     JobModifyIndex: job.ModifyIndex,
     JobSpecModifyIndex: job.JobModifyIndex,
     JobCreateIndex: job.CreateIndex,
-    IsMultiregion: coordinated(job),
+    IsMultiregion: isRolloutCoordinated(job),
     TaskGroups: Object.fromEntries(goals.map((goal) => [goal.group.Name, newDeploymentState(goal)])),
-    Status: coordinated(job) ? DeploymentStatus.pending : DeploymentStatus.running,
-    StatusDescription: coordinated(job) ? DeploymentStatusDescription.pending : runningDescription(promotesItself),
+    Status: isRolloutCoordinated(job) ? DeploymentStatus.pending : DeploymentStatus.running,
+    StatusDescription: isRolloutCoordinated(job)
+      ? DeploymentStatusDescription.pending
+      : runningDescription(promotesItself),
     EvalPriority: evaluation.Priority,
     CreateIndex: 0,
     ModifyIndex: 0,

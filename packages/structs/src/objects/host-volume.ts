@@ -57,7 +57,7 @@ export interface VolumeClaim extends Static<typeof VolumeClaimSchema> {}
 export const HostVolumeRequestSchema = struct("HostVolumeRequest", { Volume: DynamicHostVolumeSchema });
 
 /** A server's request to a node agent to create, register or delete a volume. The response is a `HostVolumeReport`. */
-export interface HostVolumeOrder {
+export interface HostVolumeOperation {
   readonly ID: string;
   readonly Name: string;
   readonly PluginID: string;

@@ -4,11 +4,11 @@ import type { Job, JobInput, Multiregion } from "../objects/job.js";
 export const OnFailure = { default: "", failAll: "fail_all", failLocal: "fail_local" } as const;
 
 /** Whether the regions coordinate this version's rollout. They all received the same job, identified by `Hash`. */
-export const coordinated = (job: Pick<Job, "Multiregion">): boolean => Boolean(job.Multiregion?.Hash);
+export const isRolloutCoordinated = (job: Pick<Job, "Multiregion">): boolean => Boolean(job.Multiregion?.Hash);
 
 /** Removes the job from coordination, for a version that only this region has, as after a revert. */
-export function uncoordinated(job: Job): Job {
-  if (!job.Multiregion || !coordinated(job)) return job;
+export function withoutRolloutCoordination(job: Job): Job {
+  if (!job.Multiregion || !isRolloutCoordinated(job)) return job;
   const { Hash: _, ...multiregion } = job.Multiregion;
   return { ...job, Multiregion: multiregion };
 }

@@ -1,9 +1,9 @@
 import type { TemplateFunction } from "../evaluator.js";
 import { parseJson, writeJson } from "../formats.js";
-import { isNil, isTrue, mapEntries, MISSING, printed, typeOf } from "../values.js";
+import { isNil, isTrue, mapEntries, MISSING, formatGoValue, typeOf } from "../values.js";
 import { dictOf, entriesFrom, identityOf, listFrom, sizeFrom } from "./conversions.js";
 
-const text = printed;
+const text = formatGoValue;
 
 function mergeInto(target: unknown, sources: readonly unknown[], overrides: boolean): unknown {
   const entries = entriesFrom(target);

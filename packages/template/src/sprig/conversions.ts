@@ -1,5 +1,5 @@
 import { asNumber } from "../numbers.js";
-import { isNil, mapEntries, Mapping, printed, textOf, typeOf } from "../values.js";
+import { isNil, mapEntries, Mapping, formatGoValue, textOf, typeOf } from "../values.js";
 
 /** Coerces a value to an integer. As in sprig, a value that cannot be converted becomes 0. */
 export function integerFrom(value: unknown): bigint {
@@ -7,7 +7,7 @@ export function integerFrom(value: unknown): bigint {
   if (number?.kind === "int") return number.value;
   if (number) return Number.isFinite(number.value) ? BigInt(Math.trunc(number.value)) : 0n;
   if (typeof value === "boolean") return value ? 1n : 0n;
-  const [, sign = "", digits = ""] = /^([+-]?)(\d\w*)(?:\.0*)?$/.exec(printed(value)) ?? [];
+  const [, sign = "", digits = ""] = /^([+-]?)(\d\w*)(?:\.0*)?$/.exec(formatGoValue(value)) ?? [];
   try {
     const size = BigInt(/^0\d/.test(digits) ? `0o${digits.slice(1)}` : digits);
     return sign === "-" ? -size : size;
@@ -20,7 +20,7 @@ export function floatFrom(value: unknown): number {
   const number = asNumber(value);
   if (number) return Number(number.value);
   if (typeof value === "boolean") return value ? 1 : 0;
-  const text = printed(value);
+  const text = formatGoValue(value);
   return /^[+-]?(\d+\.?\d*|\.\d+)(e[+-]?\d+)?$/i.test(text) ? Number(text) : 0;
 }
 
@@ -34,7 +34,7 @@ export function listFrom(value: unknown): unknown[] {
 /** Converts a list to strings, without its nil items. A scalar gives one string, and nil gives none. */
 export function textsFrom(value: unknown): string[] {
   if (isNil(value)) return [];
-  return Array.isArray(value) ? value.filter((item) => !isNil(item)).map(printed) : [printed(value)];
+  return Array.isArray(value) ? value.filter((item) => !isNil(item)).map(formatGoValue) : [formatGoValue(value)];
 }
 
 /** Returns a map's entries. Those of a `Mapping` are not copied, because sprig changes dicts in place. */
@@ -54,5 +54,5 @@ export const identityOf = (value: unknown): string =>
     : `${typeOf(value)}:${
         mapEntries(value)
           ?.map(([key, item]) => `${JSON.stringify(key)}${identityOf(item)}`)
-          .join() ?? JSON.stringify(printed(value))
+          .join() ?? JSON.stringify(formatGoValue(value))
       }`;

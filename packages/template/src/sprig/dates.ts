@@ -2,7 +2,7 @@ import { formatDuration, parseDuration } from "@steppe/shared";
 
 import type { TemplateFunction } from "../evaluator.js";
 import { formatTime, parseTime } from "../time-format.js";
-import { Stringer, printed, textOf } from "../values.js";
+import { Stringer, formatGoValue, textOf } from "../values.js";
 import { integerFrom } from "./conversions.js";
 
 const NS_PER_MS = 1e6;
@@ -81,7 +81,7 @@ function durationRound(value: unknown): string {
   const isTime = value instanceof Stringer;
   const ns = isTime
     ? (Date.now() - timeOf(value)) * NS_PER_MS
-    : (parseDuration(printed(value)) ?? Number(integerFrom(value)));
+    : (parseDuration(formatGoValue(value)) ?? Number(integerFrom(value)));
   const seconds = Math.abs(ns) / 1e9;
   const [unit, size] = UNITS.find(([, length]) => seconds >= length) ?? ["s", 1];
   return `${Math.floor(seconds / size)}${unit}`;

@@ -7,10 +7,10 @@ import { bytesOf, textOfBytes } from "../bytes.js";
 import type { TemplateFunction } from "../evaluator.js";
 import { escapedForQuery } from "../go-functions.js";
 import { fromBase64, toBase64 } from "../texts.js";
-import { Stringer, printed } from "../values.js";
+import { Stringer, formatGoValue } from "../values.js";
 import { dictOf, entriesFrom, sizeFrom } from "./conversions.js";
 
-const text = printed;
+const text = formatGoValue;
 const digest =
   (type: string): TemplateFunction =>
   (value) =>

@@ -6,7 +6,7 @@ import { bytesOf, textOfBytes } from "../bytes.js";
 import type { TemplateFunction } from "../evaluator.js";
 import { quoted } from "../printf.js";
 import { matchesOf, regexOf, replaceMatches, trimmed, trimSpace } from "../texts.js";
-import { isNil, printed, requireString } from "../values.js";
+import { isNil, formatGoValue, requireString } from "../values.js";
 import { dictOf, integerFrom, sizeFrom, textsFrom } from "./conversions.js";
 
 const text = requireString;
@@ -172,23 +172,23 @@ export const STRING_FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
   quote: (...values) =>
     values
       .filter((value) => !isNil(value))
-      .map((value) => quoted(printed(value)))
+      .map((value) => quoted(formatGoValue(value)))
       .join(" "),
   squote: (...values) =>
     values
       .filter((value) => !isNil(value))
-      .map((value) => `'${printed(value)}'`)
+      .map((value) => `'${formatGoValue(value)}'`)
       .join(" "),
   cat: (...values) =>
     values
       .filter((value) => !isNil(value))
-      .map(printed)
+      .map(formatGoValue)
       .join(" "),
   indent,
   nindent: (spaces, value) => `\n${indent(spaces, value)}`,
   replace: (from, to, value) => text(value).replaceAll(text(from), () => text(to)),
   plural: (one, many, count) => (integerFrom(count) === 1n ? one : many),
-  toString: (value: unknown) => printed(value),
+  toString: (value: unknown) => formatGoValue(value),
   toStrings: textsFrom,
   join: (separator, value) => textsFrom(value).join(text(separator)),
   sortAlpha: (value) => textsFrom(value).sort((a, b) => Buffer.compare(bytesOf(a), bytesOf(b))),

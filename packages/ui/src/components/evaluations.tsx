@@ -1,7 +1,7 @@
 import type { Evaluation } from "@steppe/structs";
 import type { ComponentChildren } from "preact";
 
-import { shortId, spaced, withLocalTimes } from "../format.js";
+import { shortId, camelCaseToWords, withLocalTimes } from "../format.js";
 import { Link, paths } from "../router.js";
 import { Status } from "./status.js";
 import { type Column, Table } from "./table.js";
@@ -40,7 +40,7 @@ export function outcomeOf(row: Evaluation): string {
   const parts = updates.flatMap(([group, counts]) =>
     Object.entries(counts as unknown as Record<string, number>)
       .filter(([kind, count]) => count > 0 && kind !== "Ignore")
-      .map(([kind, count]) => `${spaced(kind)} ${count} of ${group}`),
+      .map(([kind, count]) => `${camelCaseToWords(kind)} ${count} of ${group}`),
   );
   return parts.join(", ") || withLocalTimes(row.StatusDescription ?? "");
 }

@@ -1,16 +1,16 @@
 import type { AclPolicy, AclRole, AclToken, AuthMethod, BindingRule, OneTimeToken } from "@steppe/structs";
 import { errors } from "../../errors.js";
-import { changedSince, type Decided } from "../../retention.js";
+import { changedSince, type LeaderDecision } from "../../retention.js";
 import type { RowOf } from "../../tables.js";
 import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
 
-export interface Written {
+export interface AclWriteResult {
   index: number;
 }
 
 /** Includes the rows as this entry wrote them. A handler that read them from the state could see later writes. */
-export interface WrittenRows<Row> extends Written {
+export interface WrittenRows<Row> extends AclWriteResult {
   rows: Row[];
 }
 
@@ -52,7 +52,7 @@ export function putTokens(txn: Txn, tokens: readonly AclToken[], checkIndex?: nu
   }
 }
 
-export const aclTokenDelete = command<{ accessorIDs: string[] }, Written>({
+export const aclTokenDelete = command<{ accessorIDs: string[] }, AclWriteResult>({
   apply: (txn, { accessorIDs }) => deleteTokens(txn, accessorIDs),
 });
 
@@ -60,7 +60,7 @@ export const aclPolicyUpsert = command<{ policies: AclPolicy[] }, WrittenRows<Ac
   apply: (txn, { policies }) => putAll(txn, "aclPolicies", policies),
 });
 
-export const aclPolicyDelete = command<{ names: string[] }, Written>({
+export const aclPolicyDelete = command<{ names: string[] }, AclWriteResult>({
   apply: (txn, { names }) => deleteAll(txn, "aclPolicies", names),
 });
 
@@ -78,7 +78,7 @@ export const aclRoleUpsert = command<{ roles: AclRole[]; checkPolicies?: boolean
   },
 });
 
-export const aclRoleDelete = command<{ ids: string[] }, Written>({
+export const aclRoleDelete = command<{ ids: string[] }, AclWriteResult>({
   apply: (txn, { ids }) => deleteAll(txn, "aclRoles", ids),
 });
 
@@ -97,7 +97,7 @@ export const authMethodUpsert = command<{ methods: AuthMethod[] }, WrittenRows<A
 });
 
 /** Also deletes the method's Consul binding rules, so that they cannot apply to a later method of the same name. */
-export const authMethodDelete = command<{ names: string[] }, Written>({
+export const authMethodDelete = command<{ names: string[] }, AclWriteResult>({
   apply: (txn, { names }) => {
     for (const name of names)
       for (const { ID } of txn.byIndex("consulBindingRules", "byMethod", name)) txn.delete("consulBindingRules", ID);
@@ -114,17 +114,17 @@ export const bindingRuleUpsert = command<{ rules: BindingRule[] }, WrittenRows<B
   },
 });
 
-export const bindingRuleDelete = command<{ ids: string[] }, Written>({
+export const bindingRuleDelete = command<{ ids: string[] }, AclWriteResult>({
   apply: (txn, { ids }) => deleteAll(txn, "bindingRules", ids),
 });
 
 /** A token has at most one one-time token: a new one replaces the previous one. */
-export const oneTimeTokenUpsert = command<{ token: OneTimeToken }, Written>({
+export const oneTimeTokenUpsert = command<{ token: OneTimeToken }, AclWriteResult>({
   apply: (txn, { token }) => putAll(txn, "oneTimeTokens", [token]),
 });
 
 /** Consumes a one-time token. It is rejected if already used, so only one of two concurrent exchanges succeeds. */
-export const oneTimeTokenExchange = command<{ accessorID: string; secretID: string }, Written>({
+export const oneTimeTokenExchange = command<{ accessorID: string; secretID: string }, AclWriteResult>({
   apply: (txn, { accessorID, secretID }) => {
     if (txn.get("oneTimeTokens", accessorID)?.OneTimeSecretID !== secretID) throw errors.aclDenied();
     txn.delete("oneTimeTokens", accessorID);
@@ -133,7 +133,10 @@ export const oneTimeTokenExchange = command<{ accessorID: string; secretID: stri
 });
 
 /** Deletes expired tokens. The leader lists them, because commands cannot read a clock. */
-export const aclExpire = command<{ accessorIDs: string[]; oneTimeAccessorIDs: string[] } & Decided, Written>({
+export const aclExpire = command<
+  { accessorIDs: string[]; oneTimeAccessorIDs: string[] } & LeaderDecision,
+  AclWriteResult
+>({
   later: { decidedAt: 3 },
   apply: (txn, { accessorIDs, oneTimeAccessorIDs, decidedAt }) => {
     // A new one-time token has the key of the expired one that it replaces.
@@ -144,7 +147,7 @@ export const aclExpire = command<{ accessorIDs: string[]; oneTimeAccessorIDs: st
 });
 
 /** Deletes tokens together with their Consul grants. */
-export function deleteTokens(txn: Txn, accessorIDs: readonly string[]): Written {
+export function deleteTokens(txn: Txn, accessorIDs: readonly string[]): AclWriteResult {
   for (const id of accessorIDs) txn.delete("consulTokenGrants", id);
   return deleteAll(txn, "aclTokens", accessorIDs);
 }
@@ -155,7 +158,7 @@ function putAll<T extends AclTable>(txn: Txn, table: T, rows: RowOf<T>[]): Writt
   return { index: txn.index, rows: rows.map((row) => txn.put(table, row)) };
 }
 
-function deleteAll(txn: Txn, table: AclTable, keys: readonly string[]): Written {
+function deleteAll(txn: Txn, table: AclTable, keys: readonly string[]): AclWriteResult {
   for (const key of keys) txn.delete(table, key);
   return { index: txn.index };
 }

@@ -7,7 +7,7 @@ import {
   NodeStatus,
 } from "@steppe/structs";
 import { errors } from "../../errors.js";
-import { changedSince, type Decided } from "../../retention.js";
+import { changedSince, type LeaderDecision } from "../../retention.js";
 import type { Evaluation, Node } from "../../rows.js";
 import { formatTimestamp } from "../../timestamp.js";
 import type { Txn } from "../../txn.js";
@@ -145,7 +145,7 @@ export const nodeEligibility = command<NodeEligibilityPayload, NodeWriteResult>(
   },
 });
 
-export interface NodeDrainPayload extends Decided {
+export interface NodeDrainPayload extends LeaderDecision {
   nodeID: string;
   /** Null ends the drain. */
   drainStrategy: DrainStrategy | null;
@@ -203,7 +203,7 @@ function lastDrain(node: Node, payload: NodeDrainPayload): DrainMetadata | null 
   };
 }
 
-export interface NodeDeletePayload extends Decided {
+export interface NodeDeletePayload extends LeaderDecision {
   nodeIDs: string[];
   evaluations?: Evaluation[];
 }

@@ -1,6 +1,6 @@
 import type { EncryptedVariable } from "@steppe/structs";
 import { errors } from "../../errors.js";
-import { changedSince, type Decided } from "../../retention.js";
+import { changedSince, type LeaderDecision } from "../../retention.js";
 import { jobKey } from "../../rows.js";
 import { checkVariableQuota } from "../../quota-usage.js";
 import type { Txn } from "../../txn.js";
@@ -98,7 +98,7 @@ export const variableLockAcquire = command<VariableLockPayload, VariableResult>(
 
 /** Releases a lock, either for its holder (`freeAtMs` is 0) or for the leader when the TTL has expired. */
 export const variableLockRelease = command<
-  { namespace: string; path: string; lockID: string; freeAtMs: number } & Decided,
+  { namespace: string; path: string; lockID: string; freeAtMs: number } & LeaderDecision,
   VariableResult & { released: boolean }
 >({
   later: { decidedAt: 3 },

@@ -1,7 +1,7 @@
 import type { AclToken, ConsulBindingRule, ConsulPolicy, ConsulRole, ConsulTokenGrants } from "@steppe/structs";
 import { errors } from "../../errors.js";
 import type { RowOf } from "../../tables.js";
-import { deleteTokens, type Written, type WrittenRows, putTokens } from "../cluster/acl.js";
+import { deleteTokens, type AclWriteResult, type WrittenRows, putTokens } from "../cluster/acl.js";
 import { command } from "../command.js";
 
 /** Policy names must be unique. @throws `aclNameTaken` */
@@ -14,7 +14,7 @@ export const consulPolicySet = command<{ policy: ConsulPolicy }, WrittenRows<Con
 });
 
 /** Tokens and roles that refer to the policy lose its permissions. */
-export const consulPolicyDelete = command<{ id: string }, Written>({
+export const consulPolicyDelete = command<{ id: string }, AclWriteResult>({
   apply: (txn, { id }) => {
     txn.delete("consulPolicies", id);
     return { index: txn.index };
@@ -30,7 +30,7 @@ export const consulRoleSet = command<{ role: ConsulRole }, WrittenRows<ConsulRol
   },
 });
 
-export const consulRoleDelete = command<{ id: string }, Written>({
+export const consulRoleDelete = command<{ id: string }, AclWriteResult>({
   apply: (txn, { id }) => {
     txn.delete("consulRoles", id);
     return { index: txn.index };
@@ -46,7 +46,7 @@ export interface ConsulTokenSetPayload {
 }
 
 /** Writes a token and its Consul grants atomically. @throws `aclChanged`, `aclSecretTaken` */
-export const consulTokenSet = command<ConsulTokenSetPayload, Written>({
+export const consulTokenSet = command<ConsulTokenSetPayload, AclWriteResult>({
   apply: (txn, { token, grants, checkIndex }) => {
     if (token) putTokens(txn, [token], checkIndex);
     txn.put("consulTokenGrants", grants);
@@ -62,7 +62,7 @@ export const consulBindingRuleSet = command<{ rule: ConsulBindingRule }, Written
   },
 });
 
-export const consulBindingRuleDelete = command<{ id: string }, Written>({
+export const consulBindingRuleDelete = command<{ id: string }, AclWriteResult>({
   apply: (txn, { id }) => {
     txn.delete("consulBindingRules", id);
     return { index: txn.index };
@@ -70,7 +70,7 @@ export const consulBindingRuleDelete = command<{ id: string }, Written>({
 });
 
 /** Deletes an auth method, its binding rules of both APIs, and every Consul token that a login with it created. */
-export const consulAuthMethodDelete = command<{ name: string }, Written>({
+export const consulAuthMethodDelete = command<{ name: string }, AclWriteResult>({
   apply: (txn, { name }) => {
     for (const table of ["bindingRules", "consulBindingRules"] as const)
       for (const { ID } of txn.byIndex(table, "byMethod", name)) txn.delete(table, ID);
@@ -93,7 +93,7 @@ export interface ConsulAclCopyPayload<T extends ConsulAclTable = ConsulAclTable>
 }
 
 /** Replicates rows from the authoritative region. Policy and role names must be unique. @throws `aclNameTaken` */
-export const consulAclCopy = command<ConsulAclCopyPayload, Written>({
+export const consulAclCopy = command<ConsulAclCopyPayload, AclWriteResult>({
   apply: (txn, { table, rows, keys }) => {
     for (const key of keys) txn.delete(table, key);
     for (const row of rows) {

@@ -7,7 +7,7 @@ import {
   ZERO_TIME,
 } from "@steppe/structs";
 import { errors } from "../../errors.js";
-import type { Decided } from "../../retention.js";
+import type { LeaderDecision } from "../../retention.js";
 import { type Allocation, type Deployment, type Evaluation, type Job, jobKey } from "../../rows.js";
 import { formatTimestamp } from "../../timestamp.js";
 import type { Txn } from "../../txn.js";
@@ -71,7 +71,7 @@ function putJobAndEvaluation(
   if (evaluation) putEvaluations(txn, [evaluation]);
 }
 
-export interface DeploymentStatusUpdatePayload extends VersionRetention, Decided {
+export interface DeploymentStatusUpdatePayload extends VersionRetention, LeaderDecision {
   update: DeploymentStatusUpdate;
   /** The job version to revert to if the deployment has failed. */
   job?: Job | null;
@@ -91,7 +91,7 @@ export const deploymentStatusUpdate = command<DeploymentStatusUpdatePayload, { i
   },
 });
 
-export interface DeploymentAllocHealthPayload extends VersionRetention, Decided {
+export interface DeploymentAllocHealthPayload extends VersionRetention, LeaderDecision {
   deploymentID: string;
   healthyAllocIDs: string[];
   unhealthyAllocIDs: string[];

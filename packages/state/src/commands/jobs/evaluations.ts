@@ -1,4 +1,4 @@
-import { changedSince, type Decided } from "../../retention.js";
+import { changedSince, type LeaderDecision } from "../../retention.js";
 import type { Evaluation } from "../../rows.js";
 import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
@@ -7,7 +7,7 @@ export interface EvalUpsertPayload {
   evaluations: Evaluation[];
 }
 
-export interface EvalDeletePayload extends Decided {
+export interface EvalDeletePayload extends LeaderDecision {
   evalIDs: string[];
   allocIDs: string[];
 }

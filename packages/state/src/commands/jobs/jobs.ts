@@ -9,7 +9,7 @@ import {
   type ScalingPolicy,
 } from "@steppe/structs";
 import { errors } from "../../errors.js";
-import { changedSince, type Decided } from "../../retention.js";
+import { changedSince, type LeaderDecision } from "../../retention.js";
 import { type Evaluation, type Job, jobKey, type JobSubmission, versionKey } from "../../rows.js";
 import type { Txn } from "../../txn.js";
 import { deleteVolumeClaims } from "../../volume-claims.js";
@@ -162,7 +162,7 @@ function deleteJob(txn: Txn, job: Job, cause: "purge" | "collection"): void {
   for (const table of ["scalingEvents", "periodicLaunches", "jobs"] as const) txn.delete(table, key);
 }
 
-export interface JobsGarbageCollectPayload extends Decided {
+export interface JobsGarbageCollectPayload extends LeaderDecision {
   jobs: { namespace: string; jobID: string }[];
 }
 
