@@ -10,7 +10,7 @@ import type { FreezeMode } from "./transaction.js";
 /** The state that a restore installs. */
 export interface Replacement {
   readonly tables: TableSet;
-  readonly tally: JobTally;
+  readonly jobTally: JobTally;
 }
 
 interface StagedRows {
@@ -35,7 +35,7 @@ export function* replacementTables(
   const tables = yield* "texts" in staged
     ? tablesFromText(live, staged.texts, appliedIndex, freezeMode)
     : tablesFromRows(live, staged, appliedIndex, freezeMode);
-  return { tables, tally: yield* JobTally.of(tables) };
+  return { tables, jobTally: yield* JobTally.of(tables) };
 }
 
 function* tablesFromRows(
@@ -77,7 +77,7 @@ function* tablesFromText(
 /** Marks a row as written at `index` if it is new or differs from the live one. */
 function stampIfChanged(live: TableSet, table: TableName, row: AnyRow, index: number): void {
   const { spec } = live.tables[table];
-  if (!spec.stamped) return;
+  if (!spec.setsRowIndexes) return;
   const present = live.tables[table].rows.get(spec.key(row));
   if (present) {
     const [before, after] = [rowHash(live, table, present), freshRowHash(live, table, row)];

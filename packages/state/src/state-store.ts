@@ -42,7 +42,7 @@ export type ChangeListener = (changes: readonly Change[], entryIndex: number, co
  */
 export class StateStore implements ReadView {
   private live = new TableSet();
-  private tally = new JobTally();
+  private jobTally = new JobTally();
   /** A snapshot of `live`, reused until the next entry. Each new one makes the next write copy a path in its tree. */
   private cachedSnapshot: TableSet | undefined;
   /** Tables for an entry that is about to replace the state. */
@@ -60,7 +60,7 @@ export class StateStore implements ReadView {
     this.yieldNow = options.yieldNow ?? (() => Promise.resolve());
     this.freezeMode = options.freeze ?? "shallow";
     this.persistence = new Persistence(options.rowStore, this.yieldNow);
-    const txn = new Transaction(SEED_INDEX, this.live, this.tally, this.freezeMode);
+    const txn = new Transaction(SEED_INDEX, this.live, this.jobTally, this.freezeMode);
     seed(txn);
     this.persistence.markDirty(txn.finish());
     this.recent = new RecentChanges(this.live);
@@ -94,7 +94,7 @@ export class StateStore implements ReadView {
     }
     const { id, payload } = decodeCommand(entry.data);
     const command = commandById(id);
-    const txn = new Transaction(entry.index + this.live.indexOffset, this.live, this.tally, this.freezeMode);
+    const txn = new Transaction(entry.index + this.live.indexOffset, this.live, this.jobTally, this.freezeMode);
     let result: unknown;
     try {
       result = command.apply(txn, payload);
@@ -156,12 +156,12 @@ export class StateStore implements ReadView {
   private replaceWhole(index: number, staged: StagedSnapshot): void {
     const { prepared } = this;
     this.prepared = undefined;
-    const { tables, tally } =
+    const { tables, jobTally } =
       prepared?.tables.appliedIndex === index
         ? prepared
         : runToCompletion(replacementTables(this.live, staged, index, this.freezeMode));
     this.persistence.markReplaced();
-    this.replace(tables, tally);
+    this.replace(tables, jobTally);
   }
 
   /** Calls the listener after each applied entry. Returns a function that unsubscribes. */
@@ -253,16 +253,16 @@ export class StateStore implements ReadView {
       await this.yieldNow();
     }
     const restored = await this.inSlices(decoder.finish());
-    const tally = await this.inSlices(JobTally.of(restored));
+    const jobTally = await this.inSlices(JobTally.of(restored));
     await this.persistence.replaceAll(restored);
     assert(this.live.appliedIndex === appliedIndex, "Entries were applied while a snapshot was restored.");
-    this.replace(restored, tally);
+    this.replace(restored, jobTally);
   }
 
-  private replace(tables: TableSet, tally: JobTally): void {
+  private replace(tables: TableSet, jobTally: JobTally): void {
     this.live = tables;
     this.cachedSnapshot = undefined;
-    this.tally = tally;
+    this.jobTally = jobTally;
     this.recent = new RecentChanges(tables);
     this.watchers.abandonAll();
     // Iterate over a copy: a listener that subscribes again during its call would otherwise be called for ever.

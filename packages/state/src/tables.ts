@@ -88,7 +88,7 @@ export interface TableSpec<Row, Indexes extends string = string> {
   readonly key: (row: Row) => string;
   readonly indexes: Readonly<Record<Indexes, IndexSpec<Row>>>;
   /** Whether a write sets the row's CreateIndex and ModifyIndex. */
-  readonly stamped: boolean;
+  readonly setsRowIndexes: boolean;
   /** The form of the row on disk, in snapshots and in the hash. By default, the row itself. */
   readonly persisted?: (row: Row) => unknown;
   /** How many recent changes are kept in memory for `StateStore.changesSince`; none by default. */
@@ -106,8 +106,8 @@ const table = <Row, Indexes extends string = never>(
   name: string,
   key: (row: Row) => string,
   indexes: Record<Indexes, IndexSpec<Row>>,
-  options: Pick<Partial<TableSpec<Row>>, "stamped" | "persisted" | "changesKept" | "addedLater"> = {},
-): TableSpec<Row, Indexes> => ({ name, key, indexes, stamped: true, ...options });
+  options: Pick<Partial<TableSpec<Row>>, "setsRowIndexes" | "persisted" | "changesKept" | "addedLater"> = {},
+): TableSpec<Row, Indexes> => ({ name, key, indexes, setsRowIndexes: true, ...options });
 
 const byJob = { value: (row: { Namespace: string; JobID: string }) => jobKey(row.Namespace, row.JobID), fixed: true };
 const byCreate = { value: createKey, unique: true, fixed: true };
@@ -142,7 +142,7 @@ export const tables = {
     "jobVersions",
     (row: Job) => versionKey(row.Namespace, row.ID, row.Version),
     {},
-    { stamped: false },
+    { setsRowIndexes: false },
   ),
   jobSummaries: table(
     "jobSummaries",
@@ -154,10 +154,10 @@ export const tables = {
     "jobSubmissions",
     (row: JobSubmission) => versionKey(row.Namespace, row.JobID, row.Version),
     {},
-    { stamped: false },
+    { setsRowIndexes: false },
   ),
   /** Versions that were deleted from `jobs` and `jobVersions` while allocations still refer to them. */
-  allocJobs: table("allocJobs", (row: Job) => allocJobKey(row), {}, { stamped: false }),
+  allocJobs: table("allocJobs", (row: Job) => allocJobKey(row), {}, { setsRowIndexes: false }),
   nodes: table(
     "nodes",
     (row: Node) => row.ID,
@@ -213,7 +213,7 @@ export const tables = {
   periodicLaunches: table("periodicLaunches", (row: PeriodicLaunch) => jobKey(row.Namespace, row.ID), {}),
   scalingEvents: table("scalingEvents", (row: JobScalingEvents) => jobKey(row.Namespace, row.JobID), {}),
   /** The scaling blocks of all jobs' groups, by their IDs; written with the jobs. */
-  scalingPolicies: table("scalingPolicies", (row: ScalingPolicy) => row.ID, {}, { stamped: false }),
+  scalingPolicies: table("scalingPolicies", (row: ScalingPolicy) => row.ID, {}, { setsRowIndexes: false }),
   aclTokens: table(
     "aclTokens",
     (row: AclToken) => row.AccessorID,
@@ -268,7 +268,7 @@ export const tables = {
     bySecret: { value: (row: OneTimeToken) => row.OneTimeSecretID, unique: true },
   }),
   rootKeys: table("rootKeys", (row: RootKey) => row.KeyID, {}),
-  /** Not stamped: the commands set the indexes, because re-encryption must not count as a change. */
+  /** The commands set the indexes, because re-encryption must not count as a change. */
   variables: table(
     "variables",
     (row: EncryptedVariable) => jobKey(row.Namespace, row.Path),
@@ -279,7 +279,7 @@ export const tables = {
         unique: true,
       },
     },
-    { stamped: false, changesKept: LONG_CHANGES_KEPT },
+    { setsRowIndexes: false, changesKept: LONG_CHANGES_KEPT },
   ),
   /** Instances of services, as node agents register them. */
   serviceRegistrations: table("serviceRegistrations", (row: ServiceRegistration) => serviceKey(row), {
@@ -329,7 +329,7 @@ export const tables = {
     "restoreParts",
     (row: RestorePart) => restorePartKey(row.RestoreID, row.Number),
     {},
-    { stamped: false },
+    { setsRowIndexes: false },
   ),
   meta: table("meta", (row: MetaRow) => row.Key, {}),
 } as const;

@@ -67,7 +67,7 @@ export class Transaction implements Txn {
     const key = data.spec.key(row as AnyRow);
     const before = data.get(key);
     assert(before !== (row as AnyRow), `Row ${key} of ${table} is written in place.`);
-    if (data.spec.stamped) {
+    if (data.spec.setsRowIndexes) {
       (row as AnyRow).CreateIndex = before?.CreateIndex ?? this.index;
       (row as AnyRow).ModifyIndex = this.index;
     }

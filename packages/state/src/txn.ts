@@ -13,8 +13,8 @@ export interface Txn {
   first<T extends TableName>(table: T, index: IndexOf<T>, prefix: string): RowOf<T> | undefined;
   count(table: TableName): number;
   /**
-   * Writes a row and takes ownership of it. The row is frozen, and in a stamped table its CreateIndex and ModifyIndex
-   * are set. Pass a fresh object (from the payload, or a copy), never a stored row.
+   * Writes a row and takes ownership of it. The row is frozen, and with `setsRowIndexes` its CreateIndex and
+   * ModifyIndex are set. Pass a fresh object (from the payload, or a copy), never a stored row.
    */
   put<T extends TableName>(table: T, row: RowOf<T>): RowOf<T>;
   /** Deletes a row; true if there was one. */
