@@ -1,8 +1,10 @@
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 import { seededRandom } from "@steppe/shared";
 
+import { makeExtremeQuery, resolve, sendQuery, TYPES } from "./extremes/dns.js";
 import { EXAMPLES } from "./extremes/examples.js";
 import { Objects, type Send } from "./extremes/objects.js";
+import { readBack, type Reader } from "./extremes/read-back.js";
 import {
   listInheritedNames,
   listLargest,
@@ -20,6 +22,8 @@ import { IS_SOAK, SEARCH_SECONDS, SEED } from "../search.js";
 const REQUESTS = 300;
 /** How soon a small job must have its place, in the soak tier. */
 const PLACED_WITHIN_MS = 5_000;
+const DNS_QUERIES = 600;
+const ANONYMOUS_TOKEN = "00000000-0000-0000-0000-000000000002";
 const SERVERS = ["one", "two", "three"] as const;
 
 /** Half of the stack that Node has, and code that V8 has not optimized, which needs more of it: what is applied must pass everywhere. */
@@ -47,6 +51,14 @@ beforeAll(async () => {
   for (const name of SERVERS) cluster.start(name, { flags: NARROW });
   await cluster.waitForLeader("global");
   cluster.token = (await cluster.json<{ SecretID: string }>("one", "/v1/acl/bootstrap", { method: "PUT" })).SecretID;
+  // DNS queries carry no token.
+  const Rules = ["node", "service", "query"].map((kind) => `${kind}_prefix "" { policy = "read" }`).join("\n");
+  const grants = {
+    "/v1/acl/policy": { Name: "dns", Rules },
+    [`/v1/acl/token/${ANONYMOUS_TOKEN}`]: { Policies: [{ Name: "dns" }] },
+  };
+  for (const [path, body] of Object.entries(grants))
+    expect(await send({ ...makeRequest("consul createConsulPolicy"), path, body })).toMatchObject({ status: 200 });
   for (const name of ["node", "quiet"]) cluster.start(name);
   await cluster.waitForNodes("one", 2);
 });
@@ -68,6 +80,17 @@ const send: Send = async ({ api, method, path, body, capability }, secret = clus
     ...(body === undefined ? {} : { body: textOf(body) }),
   });
   return { status: response.status, text: (await response.text()).slice(0, 20_000) };
+};
+
+const reader: Reader = {
+  dnsAddress: () => cluster.agent(SERVERS[sent % SERVERS.length] as string).dns,
+  get: (api, path) =>
+    until(async () => {
+      const url = `http://${cluster.agent(SERVERS[sent % SERVERS.length] as string)[api]}${path}`;
+      const response = await fetch(url, { headers: { Authorization: `Bearer ${cluster.token}` } });
+      const text = await response.text();
+      return !(response.status >= 500 && /leader/i.test(text)) && { status: response.status, text };
+    }, path),
 };
 
 /** A fault of the program, and no refusal. */
@@ -103,24 +126,28 @@ interface Outcome {
   readonly status: number;
   readonly text: string;
   readonly placedMs: number;
+  /** What was wrong when the write was read back. */
+  readonly misread: readonly string[];
 }
 
-const isFailure = ({ text, placedMs }: Outcome): boolean =>
-  FAULT.test(text) || (IS_SOAK && placedMs >= PLACED_WITHIN_MS);
+const isFailure = ({ text, placedMs, misread }: Outcome): boolean =>
+  FAULT.test(text) || misread.length > 0 || (IS_SOAK && placedMs >= PLACED_WITHIN_MS);
 
 /** Sends one request about fresh objects. Afterwards all agents must run, and a small job is placed. */
-async function attempt(ordinary: Request, change = (request: Request) => request): Promise<Outcome> {
+async function attempt(ordinary: Request, change = (request: Request) => request, readsBack = true): Promise<Outcome> {
   const objects = new Objects(send);
   const request = change(await objects.fill(ordinary));
   const { title } = request;
   // Sent twice, a deep value is compared with the stored one.
   if (title.includes(": depth")) await objects.send(request).catch(() => undefined);
   const { status, text } = await objects.send(request).catch((error: unknown) => ({ status: 0, text: String(error) }));
+  const isWritten = status >= 200 && status < 300 && request.method !== "GET";
+  const misread = isWritten && readsBack ? await readBack(reader, request, text) : [];
   const placedMs = await placeSmallJob().catch((cause: unknown) => Promise.reject(new Error(title, { cause })));
   const stopped = cluster.agents.filter(({ name }) => !cluster.isRunning(name));
   expect(stopped.map(({ name }) => `${name} stopped after ${title}: ${cluster.log(name).slice(-2000)}`)).toEqual([]);
   await clear();
-  const outcome = { title, status, text: text.slice(0, 300), placedMs };
+  const outcome = { title, status, text: text.slice(0, 300), placedMs, misread };
   // A search of an hour says at once what it finds.
   if (isFailure(outcome)) process.stdout.write(`${JSON.stringify(outcome)}\n`);
   return outcome;
@@ -146,6 +173,24 @@ test("the examples are accepted as they are", async () => {
   const outcomes: Outcome[] = [];
   for (const title of Object.keys(EXAMPLES)) outcomes.push(await attempt(makeRequest(title)));
   expect(outcomes.filter(({ status }) => status < 200 || status >= 300)).toEqual([]);
+  expect(outcomes.flatMap(({ misread }) => misread)).toEqual([]);
+});
+
+test(`extreme DNS queries stop no server (seed ${SEED})`, async () => {
+  await attempt(makeRequest("consul registerEntity"));
+  const random = seededRandom(SEED);
+  for (let n = 0; n < DNS_QUERIES; n++)
+    await sendQuery(
+      cluster.agent(SERVERS[n % SERVERS.length] as string).dns,
+      makeExtremeQuery(() => random.next()),
+    );
+  for (const name of SERVERS) {
+    const isListed = async () =>
+      (await resolve(cluster.agent(name).dns, "s.service.consul", TYPES.SRV)).answers.some(
+        ({ data }) => data.port === 80,
+      );
+    await until(isListed, `${name} to resolve the example's service`);
+  }
 });
 
 test(
@@ -168,7 +213,7 @@ test("names that every JavaScript object has are stored or refused like others",
   for (const [title, body] of Object.entries(EXAMPLES))
     for (const change of listInheritedNames(body)) outcomes.push(await attempt(makeRequest(title), change));
   report("inherited names", outcomes);
-  expect(outcomes.filter(({ text }) => FAULT.test(text))).toEqual([]);
+  expect(outcomes.filter(({ text, misread }) => FAULT.test(text) || misread.length > 0)).toEqual([]);
   const catalog = {
     ...makeRequest("consul registerEntity"),
     method: "GET",
@@ -213,11 +258,12 @@ test("each list and map of the examples, at its longest and deepest, is applied 
   for (const [title, body] of Object.entries(EXAMPLES))
     for (const changes of listLargest(body))
       for (const change of changes) {
-        const outcome = await attempt(makeRequest(title), change);
+        // Reading lists of this size back would double the time of this file.
+        const outcome = await attempt(makeRequest(title), change, IS_SOAK);
         outcomes.push(outcome);
         if (outcome.status === 400 || outcome.status === 413) break;
       }
   report("largest inputs", outcomes);
-  expect(outcomes.filter(({ text }) => FAULT.test(text))).toEqual([]);
+  expect(outcomes.filter(({ text, misread }) => FAULT.test(text) || misread.length > 0)).toEqual([]);
   await restartAll();
 });

@@ -1,3 +1,5 @@
+import { rmSync } from "node:fs";
+
 import { expect, test } from "@jest/globals";
 import { seededRandom } from "@steppe/shared";
 
@@ -25,6 +27,8 @@ test(
             const { refused, log } = await server.startAfter(() => {
               if (files.length > 0) damage(files[nth % files.length], random);
             });
+            // A changed gossip key is still a key. The server warns, and the operator deletes the file.
+            if (!refused && log.includes("server.encrypt is not among the gossip keys")) rmSync(files[0]);
             const returned = /rebuilt the state/.test(log) ? "rebuilt" : "returned";
             outcomes.push(files.length === 0 ? "no such file" : refused ? "refused" : returned);
             process.stdout.write(`${kind} ${name}: ${outcomes.at(-1)}\n`);

@@ -131,6 +131,12 @@ export function makeRequest(title: string, random: Random = () => 0): Request {
   return { api, method, path, capability, body, title };
 }
 
+/** The reads of all APIs that name no object. */
+export const listReads = (): Request[] =>
+  TARGETS.filter(({ endpoint }) => endpoint.method === "GET" && !/:|\/client\/|health$/.test(endpoint.path)).map(
+    ({ title }) => makeRequest(title),
+  );
+
 /** Any endpoint's ordinary request. Every second one is an example, because those reach the log. */
 export const pickRequest = (random: Random): Request =>
   makeRequest(random() < 0.5 ? pick(Object.keys(EXAMPLES), random) : pick(TARGETS, random).title, random);
