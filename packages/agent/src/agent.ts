@@ -7,6 +7,7 @@ import type { Logger } from "winston";
 
 import { ClientGateway } from "./node/client-gateway.js";
 import { awaitingRestart, type Configuration, renderAddressExpression } from "./configuration/index.js";
+import { externalConsul } from "./configuration/external-consul.js";
 import { makeListener, openTls, watchCertificate } from "./apis/listener.js";
 import type { AgentParts, StopOptions } from "./parts.js";
 import { type RunningServer, startServer } from "./server/server.js";
@@ -158,6 +159,7 @@ function makeClient({ configuration, logger, clock, random, chosenServers, tls }
     devMode: configuration.devMode,
     sockaddr: renderAddressExpression,
     ...(tls && { tls: (address) => tls.optionsFor(address, { role: "server", region: configuration.region }) }),
+    consul: externalConsul(configuration.file),
     tlsEnabled: tls?.settings.http === true,
     // Report a Consul version, so that jobs with Consul services can be placed here. The servers provide the catalog.
     versions: { nomad: NOMAD_VERSION, consul: CONSUL_API_VERSION, steppe: version() },

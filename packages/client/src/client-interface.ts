@@ -3,6 +3,7 @@ import type { Clock, Logger, Random } from "@steppe/shared";
 import type { Node } from "@steppe/structs";
 
 import type { ClientConfig } from "./config/config.js";
+import type { ConsulSettings } from "./config/consul-settings.js";
 import type { HookFactory } from "./hooks/node-context.js";
 import type { NodeRequest, NodeResponse, UPGRADED } from "./http/message.js";
 import type { AllocationRunner } from "./runners/allocation-runner.js";
@@ -32,6 +33,8 @@ export interface ClientOptions {
   sockaddr?: (expression: string) => string;
   /** Attributes `NAME.version`, e.g. `{nomad: "1.10.5", steppe: "0.1.0"}`. */
   versions?: Readonly<Record<string, string>>;
+  /** An external Consul for services and templates. Without it they use the built-in catalog. */
+  consul?: ConsulSettings | undefined;
   /** Replaces the built-in hook list. */
   hooks?: readonly HookFactory[];
 }

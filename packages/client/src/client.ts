@@ -9,6 +9,7 @@ import { type Node, USAGE_SLOT_MS } from "@steppe/structs";
 import type { Client, ClientOptions, ClientStats } from "./client-interface.js";
 import { type ClientConfig, inheritedVariables } from "./config/config.js";
 import { CLIENT } from "./config/settings.js";
+import { ExternalConsul } from "./consul/external-consul.js";
 import { LogRotator } from "./directory/log-files.js";
 import { computedClass } from "./fingerprint/computed-class.js";
 import { fingerprintNode, hostVolumes, type NodeDescription } from "./fingerprint/node.js";
@@ -85,6 +86,7 @@ interface Parts {
   watch: AssignmentWatch;
   queue: UpdateQueue;
   services: ServiceRegistrar;
+  consul: ExternalConsul | undefined;
   allocations: AllocationSet;
   api: NodeApi;
   drivers: DriverWatch;
@@ -144,6 +146,7 @@ class NodeAgent implements Client {
     parts.rotator.start();
     // Restore before contacting a server, because the allocations that it assigns may be running already.
     parts.allocations.restore(parts.store.entries());
+    parts.consul?.start(parts.node, () => parts.registration.renew());
     await parts.allocations.killOrphans();
     parts.registration.start();
     parts.drivers.start();
@@ -224,12 +227,12 @@ class NodeAgent implements Client {
     const allocationsDirectory = settings.alloc_dir || path.join(dataDir, "alloc");
     // Tasks can run as any user, and must be able to traverse this directory but not to list it.
     await mkdir(allocationsDirectory, { recursive: true, mode: 0o711 });
+    // Unlike the node's ID, this survives the loss of the data directory, so containers and services are still found.
+    const owner = `${this.#options.nodeName}:${allocationsDirectory}`;
+    const consul = await ExternalConsul.open({ ...this.#options, directory: clientDirectory, owner });
     const identity = await loadIdentity(clientDirectory, random);
     const proof = await openProof(config, path.join(clientDirectory, "state"), clock);
     const store = await StateStore.open(path.join(clientDirectory, "state"), logger);
-    // Unlike the node's ID, its name and directory survive the loss of the data directory, so containers are still
-    // found.
-    const owner = `${this.#options.nodeName}:${allocationsDirectory}`;
     const drivers = createDrivers({ config, devMode, owner, clock, logger });
     const providersDirectory = path.join(settings.common_plugin_dir || path.join(dataDir, "common_plugins"), "secrets");
     const machine = { allocationsDirectory, drivers, providersDirectory, networks: findNodeNetworks(config, logger) };
@@ -250,11 +253,12 @@ class NodeAgent implements Client {
     };
     const described = { ...config, meta: metadata.meta };
     const node: LiveNode = { row: await this.#describe(described, identity, machine, volumes) };
+    consul?.describe(node);
     const contact = await this.#connect(identity, node, proof, clientDirectory);
     const { pool, registration, queue, services } = contact;
     const rotator = new LogRotator({ clock, logger });
     const { region, tls, sockaddr, hooks = HOOKS } = this.#options;
-    const common = { node: () => node.row, region, drivers, store, clock, random, logger };
+    const common = { node: () => node.row, region, drivers, store, consul, clock, random, logger };
     const nodeContext: NodeContext = {
       ...common,
       config,
@@ -281,7 +285,7 @@ class NodeAgent implements Client {
     const shared = { config, allocations, allocationsDirectory, clock, logger };
     const http = makeNodeApi({ ...shared, node, metadata, proof, volumes });
     const guards = createGuards({ ...shared, registration, drivers, hooks: context.hooks, node, changeNode });
-    return { ...contact, identity, node, store, rotator, watch, allocations, ...http, ...guards };
+    return { ...contact, identity, node, store, consul, rotator, watch, allocations, ...http, ...guards };
   }
 
   /** Creates the watch on assignments, and resends the node's state after every reconnect. */
@@ -369,7 +373,7 @@ class NodeAgent implements Client {
     await watch.stop();
     if (leaveTasksRunning) allocations.detachAll();
     else await allocations.stopAll();
-    await Promise.all([queue.drain(FINAL_FLUSH_MS), services.drain(FINAL_FLUSH_MS)]);
+    await Promise.all([queue.drain(FINAL_FLUSH_MS), services.drain(FINAL_FLUSH_MS), parts.consul?.stop(FINAL_FLUSH_MS)]);
     await Promise.all([registration.stop(), queue.stop(), services.stop()]);
     rotator.stop();
     await allocations.close();

@@ -1,5 +1,5 @@
 import { SERVER_SETTINGS } from "@steppe/server-context";
-import { CLIENT, VAULT_SETTINGS } from "@steppe/client";
+import { CLIENT, CONSUL, VAULT_SETTINGS } from "@steppe/client";
 import { CONTROLLER_API } from "@steppe/controller";
 import {
   anything,
@@ -200,16 +200,13 @@ export const SETTINGS = block({
     },
     "For a new cluster. Later use `steppe operator autopilot set-config`",
   ),
+  consul: CONSUL,
   consul_api: CONSUL_API,
   audit: AUDIT,
   controller_api: CONTROLLER_API,
   plugin: anything('Settings of [drivers](drivers.md), such as `plugin "docker"`'),
   ui: unused("anything", "the web interface is always there", { always: { enabled: true } }),
   vault: VAULT_SETTINGS,
-  consul: unused(
-    "anything",
-    "the servers keep the catalog of services themselves (consul_api { enabled = true } offers it as Consul's API), and find each other by server_join",
-  ),
   sentinel: unused("anything", "there is no Sentinel"),
   rpc: unused("anything", "the connections of servers need no settings"),
   reporting: unused("anything", NO_PHONE_HOME),

@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from "node:util";
 import { unreadDriverSettings } from "@steppe/drivers";
 import type { Setting } from "@steppe/structs/setting";
 
+import { ignoredConsulSettings } from "./external-consul.js";
 import { pluginBlocks } from "./resolve.js";
 import { type ConfigurationFile, SETTINGS } from "./settings.js";
 import { isMap, writtenSettings } from "./written-settings.js";
@@ -18,6 +19,7 @@ export function configurationWarnings(file: ConfigurationFile): string[] {
   }
   const { options } = SETTINGS.properties.client.settle(file.client);
   for (const [name, reason] of unreadDriverSettings({ options, plugin: pluginBlocks(file.plugin) })) add(name, reason);
+  for (const [name, reason] of ignoredConsulSettings(file)) add(name, reason);
   return [...byAdvice].map(
     ([instead, names]) => `${names.join(", ")} ${names.length === 1 ? "has" : "have"} no effect: ${instead}`,
   );

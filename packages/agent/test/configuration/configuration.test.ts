@@ -139,10 +139,11 @@ describe("loading", () => {
 });
 
 test("settings of Nomad's that do nothing here are told, with what to use instead", () => {
-  const consul = [{ address: "127.0.0.1:8500" }, { name: "other", address: "x" }];
+  const blocks = [{ address: "127.0.0.1:8500" }, { name: "other", address: "x" }];
+  const { consul } = validateConfiguration({ consul: blocks }, "FILE");
   expect(configurationWarnings({ vault: { enabled: true, token: "old" }, consul })).toEqual([
     expect.stringMatching(/^vault\.token has no effect: agents hold no Vault token/),
-    expect.stringMatching(/^consul\.address, consul\.name have no effect: .*consul_api/),
+    expect.stringMatching(/^consul\.address, consul\.name have no effect: .*one Consul/),
   ]);
   expect(configurationWarnings({ vault: { enabled: false, address: "x" }, consul: {} })).toEqual([]);
   expect(

@@ -30,7 +30,7 @@ export function responseMeta(headers: Readonly<Record<string, string | string[] 
   };
   return {
     index: Number(text("x-nomad-index") || text("x-consul-index")) || 0,
-    knownLeader: text("x-nomad-knownleader") === "true",
+    knownLeader: (text("x-nomad-knownleader") || text("x-consul-knownleader")) === "true",
     lastContactMs: Number(text("x-nomad-lastcontact")) || 0,
     nextToken: text("x-nomad-nexttoken"),
   };

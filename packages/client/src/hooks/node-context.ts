@@ -4,6 +4,7 @@ import type { Clock, Logger, Random } from "@steppe/shared";
 import type { Node, ServiceRegistration } from "@steppe/structs";
 
 import type { ClientConfig } from "../config/config.js";
+import type { ExternalConsul } from "../consul/external-consul.js";
 import type { NodeNetworks } from "../network/node-networks.js";
 import type { IdentitySigner } from "../servers/identity-signer.js";
 import type { ServerPool } from "../servers/server-pool.js";
@@ -27,6 +28,8 @@ export interface NodeContext {
   readonly signer: IdentitySigner;
   /** Replaces an allocation's service registrations on the servers. */
   readonly registerServices: (allocationId: string, rows: readonly ServiceRegistration[]) => void;
+  /** Undefined if services and templates use the built-in catalog. */
+  readonly consul: ExternalConsul | undefined;
   /** Evaluates a go-sockaddr template, such as `GetPrivateIP`, on this machine. */
   readonly sockaddr: ((expression: string) => string) | undefined;
   readonly clock: Clock;

@@ -1,3 +1,4 @@
+import { existsSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
 import * as path from "node:path";
 
@@ -23,6 +24,9 @@ export async function loadIdentity(directory: string, random: Random): Promise<N
     secretId: await loadId(path.join(directory, "secret-id"), random),
   };
 }
+
+/** Whether a node has run with this directory before. */
+export const hasIdentity = (directory: string): boolean => existsSync(path.join(directory, "client-id"));
 
 async function loadId(file: string, random: Random): Promise<string> {
   const text = (await readIdentityFile(file))?.trim();

@@ -16,10 +16,12 @@ import {
   TaskStateName,
 } from "@steppe/structs";
 
+import { checkDefinition } from "../../consul/definitions.js";
 import type { CheckResult } from "../../tasks/check-result.js";
 import type { TaskEnvironment } from "../../tasks/task-environment.js";
 import { type ProbeResult, probeResult, probeScript } from "./check-probes.js";
-import { CheckRunner } from "./check-runner.js";
+import { CheckRunner, type CheckRunnerOptions } from "./check-runner.js";
+import { ConsulCheck, type ConsulServices } from "./consul-services.js";
 
 export interface AllocationServicesOptions {
   readonly allocation: Allocation;
@@ -32,6 +34,8 @@ export interface AllocationServicesOptions {
   readonly handle: (task: string) => TaskHandle | undefined;
   /** Replaces the allocation's registrations on the servers. */
   readonly register: (rows: readonly ServiceRegistration[]) => void;
+  /** Takes the services with the provider `consul` instead of the servers, if the node has an external Consul. */
+  readonly consul: ConsulServices | undefined;
   /** Called when a check's state has changed, which may change the allocation's health. */
   readonly onCheckChange: () => void;
   /** Called when `check_restart` triggers. An undefined task means all long-running tasks. */
@@ -58,6 +62,8 @@ export class AllocationServices {
   readonly #registered = new Map<string, RegisteredService>();
   #group: TaskGroup;
   #withdrawn = false;
+  /** The next `observe` must publish the services, even if none is left to register. */
+  #outdated = true;
   /** Running tasks that are about to be stopped. */
   readonly #stoppingTasks = new Set<string>();
 
@@ -69,13 +75,15 @@ export class AllocationServices {
   /** Applies an in-place update. The next `observe` registers the services again. */
   update(group: TaskGroup): void {
     this.#group = group;
+    this.#outdated = true;
     for (const [key, registered] of this.#registered) this.#stopService(key, registered);
   }
 
   /** Call this after every change of a task's state. */
   observe(states: ReadonlyMap<string, TaskState>): void {
     if (this.#withdrawn) return;
-    let changed = false;
+    let changed = this.#outdated;
+    this.#outdated = false;
     for (const name of this.#stoppingTasks)
       if (states.get(name)?.State !== TaskStateName.running) this.#stoppingTasks.delete(name);
     for (const { service, task, tasks } of this.#services()) {
@@ -109,14 +117,14 @@ export class AllocationServices {
   withdraw(): void {
     if (this.#withdrawn) return;
     this.#withdrawn = true;
-    const any = this.#registered.size > 0;
     for (const [key, registered] of this.#registered) this.#stopService(key, registered);
-    if (any) this.#options.register([]);
+    this.#register();
   }
 
   /** Called when the agent exits: stops the checks and keeps the registrations. */
   detach(): void {
     this.#withdrawn = true;
+    this.#options.consul?.detach();
     for (const { checks } of this.#registered.values()) for (const check of checks) check.stop();
   }
 
@@ -126,6 +134,7 @@ export class AllocationServices {
       (service.Checks ?? []).some((check) => check.OnUpdate !== "ignore"),
     );
     if (expected.length > 0 && this.#registered.size === 0) return false;
+    if (this.#options.consul?.registered === false) return false;
     return [...this.#registered.values()].every(({ checks }) => checks.every((check) => check.healthy));
   }
 
@@ -151,7 +160,9 @@ export class AllocationServices {
   }
 
   #register(): void {
-    const rows = [...this.#registered.values()].map(({ row, checks }) => ({
+    const all = [...this.#registered.values()];
+    this.#options.consul?.set(all.filter(({ row }) => this.#consulOf(row)));
+    const rows = all.filter(({ row }) => !this.#consulOf(row)).map(({ row, checks }) => ({
       ...row,
       Checks: checks.map((check) => ({
         ID: check.id,
@@ -164,6 +175,11 @@ export class AllocationServices {
       })),
     }));
     this.#options.register(rows);
+  }
+
+  /** Undefined if the service belongs in the built-in catalog. */
+  #consulOf(row: ServiceRegistration): ConsulServices | undefined {
+    return row.Provider === "consul" ? this.#options.consul : undefined;
   }
 
   #stopService(key: string, { checks }: RegisteredService): void {
@@ -260,7 +276,7 @@ export class AllocationServices {
       check.AddressMode || "host",
       env,
     );
-    return new CheckRunner({
+    const options: CheckRunnerOptions = {
       id: createHash("md5").update(identity).digest("hex"),
       check,
       service: row.ServiceName,
@@ -274,6 +290,14 @@ export class AllocationServices {
       onLimit: () => onUnhealthy(task || undefined, check.Name),
       clock,
       random,
+    };
+    const consul = this.#consulOf(row);
+    if (!consul) return new CheckRunner(options);
+    return new ConsulCheck(consul.registrar, checkDefinition(row.ID, check, target), {
+      ...options,
+      // After a restart of the agent, a script must not fail only because its task has not been recovered yet.
+      probe: async (timeoutMs, signal) => (this.#options.handle(task) ? await options.probe(timeoutMs, signal) : undefined),
+      onChange: onCheckChange,
     });
   }
 

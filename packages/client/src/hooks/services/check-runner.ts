@@ -12,7 +12,10 @@ export interface CheckRunnerOptions {
   readonly service: string;
   readonly group: string;
   readonly task: string;
-  readonly probe: (timeoutMs: number, signal: AbortSignal) => Promise<ProbeResult>;
+  /** Resolves with undefined if the status is unknown, which makes the check pending. */
+  readonly probe: (timeoutMs: number, signal: AbortSignal) => Promise<ProbeResult | undefined>;
+  /** Called after every probe. */
+  readonly onResult?: (state: CheckState, output: string) => void;
   /** Called when the check's state has changed. */
   readonly onChange: () => void;
   /** Called when the check has reached the limit of consecutive failures of its `check_restart`. */
@@ -21,6 +24,7 @@ export interface CheckRunnerOptions {
   readonly random: Random;
 }
 
+const WAITING = "nomad: waiting to run";
 const MIN_INTERVAL_MS = 1_000;
 const MIN_TIMEOUT_MS = 1_000;
 
@@ -30,7 +34,7 @@ export class CheckRunner {
   readonly #stop = new AbortController();
   #timer: Timer | undefined;
   #state: CheckState;
-  #output = "nomad: waiting to run";
+  #output = WAITING;
   #code = 0;
   #atMs: number;
   #successes = 0;
@@ -110,36 +114,39 @@ export class CheckRunner {
   async #probe(): Promise<void> {
     const { check, probe, clock, random } = this.#options;
     const timeoutMs = Math.min(DELAY_MAX_MS, Math.max(MIN_TIMEOUT_MS, check.Timeout / 1e6));
-    let result: ProbeResult;
+    let result: ProbeResult | undefined;
     try {
       result = await probe(timeoutMs, this.#stop.signal);
     } catch (error) {
       result = { status: "critical", output: `nomad: ${errorMessage(error)}`, code: 0 };
     }
     if (this.#stop.signal.aborted) return;
-    this.#record(result);
+    this.record(result);
+    this.#options.onResult?.(this.#state, this.#output);
+    this.#count(result?.status);
     const intervalMs = Math.max(MIN_INTERVAL_MS, check.Interval / 1e6);
     // Jitter spreads out checks that started together.
     this.#timer = clock.after(intervalMs * (0.95 + 0.1 * random.next()), () => inBackground(this.#probe()), true);
   }
 
-  #record({ status, output, code }: ProbeResult): void {
+  protected record(result: ProbeResult | undefined): void {
     const { check, clock, onChange } = this.#options;
+    const { status, output = WAITING, code = 0 } = result ?? {};
     const passing = status === "passing";
     this.#successes = passing ? this.#successes + 1 : 0;
-    this.#failures = passing ? 0 : this.#failures + 1;
+    this.#failures = passing || status === undefined ? 0 : this.#failures + 1;
     this.#atMs = clock.nowMs();
     const before = this.#state;
+    if (status === undefined) this.#state = "pending";
     if (passing && this.#successes > check.SuccessBeforePassing) this.#state = status;
     if (status === "warning" && this.#failures > check.FailuresBeforeWarning) this.#state = status;
     if (status === "critical" && this.#failures > check.FailuresBeforeCritical) this.#state = status;
     this.#output = output;
     this.#code = code;
     if (before !== this.#state) onChange();
-    this.#count(status);
   }
 
-  #count(status: ProbeResult["status"]): void {
+  #count(status: ProbeResult["status"] | undefined): void {
     const restart = this.#options.check.CheckRestart;
     if (!restart || restart.Limit <= 0) return;
     const bad = status === "critical" || (status === "warning" && !restart.IgnoreWarnings);

@@ -5,6 +5,7 @@ import type { CheckResult } from "../../tasks/check-result.js";
 import type { AllocationContext, AllocationHook, HookChange, HookProvider, StopReason } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
 import { AllocationServices } from "./allocation-services.js";
+import { ConsulServices } from "./consul-services.js";
 
 /** Registers an allocation's services while their tasks run, and runs their health checks. */
 export function servicesHook(node: NodeContext): HookProvider {
@@ -21,17 +22,21 @@ class ServicesHook implements AllocationHook {
   readonly #context: AllocationContext;
   readonly #services: AllocationServices;
 
-  constructor({ node, registerServices, clock, random }: NodeContext, context: AllocationContext) {
+  constructor({ node, registerServices, consul, clock, random }: NodeContext, context: AllocationContext) {
     this.#context = context;
     const { allocation, group } = context;
     this.#services = new AllocationServices({
-      allocation,
+      // The promotion of a canary changes its tags.
+      get allocation() {
+ return context.allocation;
+},
       group,
       node,
       network: () => context.networkStatus,
       environment: (task) => must(context.tasks.get(task.Name), "every task has a runner").environment,
       handle: (task) => context.tasks.get(task)?.handle,
       register: (rows) => registerServices(allocation.ID, rows),
+      consul: consul && new ConsulServices(consul.registrar, context),
       onCheckChange: () => context.onHealthChange(),
       onUnhealthy: (task, check) => this.#failUnhealthy(task, check),
       clock,

@@ -61,7 +61,7 @@ interface Options extends ClusterData {
   readonly nodeName: string;
 }
 
-/** Functions that read the servers' Consul-compatible API (consul-template's documentation, "API Functions"). */
+/** Functions that read Consul's API (consul-template's documentation, "API Functions"). */
 export function consulFunctions(options: Options): Record<string, TemplateFunction> {
   return { ...keyFunctions(options), ...catalogFunctions(options) };
 }
@@ -137,8 +137,8 @@ function catalogFunctions({ nodeName, read }: Options): Record<string, TemplateF
       const { name, parameters } = parseTarget(target, CATALOG, nodeName);
       const path = `catalog/node-services/${encodeURIComponent(name || nodeName)}`;
       const wanted = dependency(path, parameters, `catalog.node(${textOf(target)})`);
-      const found = read(wanted) as { Node: NodeResponse; Services: NodeServiceResponse[] } | null | undefined;
-      return found ? { Node: nodeOf(found.Node), Services: found.Services.map(nodeServiceOf) } : null;
+      const found = read(wanted) as { Node: NodeResponse | null; Services: NodeServiceResponse[] | null } | null | undefined;
+      return found?.Node ? { Node: nodeOf(found.Node), Services: (found.Services ?? []).map(nodeServiceOf) } : null;
     },
     nodes: (target = "") => {
       const { parameters } = parseTarget(target, CATALOG, nodeName);

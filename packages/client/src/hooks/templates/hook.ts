@@ -2,6 +2,7 @@ import type { TaskOwner } from "@steppe/linux";
 
 import { inBackground } from "@steppe/shared";
 
+import { AGENT_NODE } from "../../consul/template-queries.js";
 import * as events from "../../tasks/task-events.js";
 import type { HookProvider, TaskContext, TaskHook } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
@@ -63,7 +64,7 @@ class TemplatesHook implements TaskHook {
 
   #create(owner: TaskOwner | undefined): TaskTemplates {
     const context = this.#context;
-    const { pool, clock, random, logger } = this.#node;
+    const { pool, consul, clock, random, logger } = this.#node;
     // This snapshot is taken before any template is rendered, so templates never see each other's variables.
     const { task, allocation, node, directories, environment, credentials, secretSource } = context;
     // Only the paths are interpolated: `${...}` in a template's text belongs to the template.
@@ -77,12 +78,12 @@ class TemplatesHook implements TaskHook {
     return new TaskTemplates({
       templates,
       namespace: allocation.Namespace,
-      nodeName: node.Name,
+      nodeName: consul ? AGENT_NODE : node.Name,
       directories,
       env: () => ({ ...environment.known, ...secretSource?.variables?.() }),
       secretSource,
       settings: this.#settings,
-      pool,
+      pool: consul?.queries.inFrontOf(pool) ?? pool,
       token: () => credentials.token,
       onDenied: () => inBackground(credentials.renewRevoked()),
       notify: (message) => context.emit(events.templateMessage(message)),

@@ -42,7 +42,7 @@ export interface TaskTemplatesOptions {
   /** The node's template settings. The defaults apply if this is omitted. */
   readonly settings?: TemplateSettings;
   readonly secretSource?: SecretSource | undefined;
-  readonly pool: ServerPool;
+  readonly pool: Pick<ServerPool, "request">;
   readonly token: () => string;
   /** Called when the servers reject the token. */
   readonly onDenied?: () => void;

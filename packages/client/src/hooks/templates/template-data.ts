@@ -42,7 +42,7 @@ interface Watch {
 }
 
 export interface TemplateDataOptions {
-  readonly pool: ServerPool;
+  readonly pool: Pick<ServerPool, "request">;
   /** The token for the requests, which is the task's workload identity. */
   readonly token: () => string;
   /** Called when the servers reject the token. */

@@ -1,0 +1,50 @@
+import { block, duration, text, toggle, unused } from "@steppe/structs/setting";
+
+const NO_ADVERTISING = "agents do not register themselves in Consul, and find each other by server_join";
+const NO_MESH = "there is no service mesh";
+const NODE_TOKEN = "a node uses consul.token for all services and templates";
+
+const ROWS = block(
+  {
+    address: text(undefined, "The node's Consul agent: `HOST:PORT`, or a URL with `http` or `https`", {
+      otherwise: "none; jobs use the built-in catalog",
+    }),
+    enabled: toggle(undefined, "Use the Consul at `address` instead of the built-in catalog", {
+      otherwise: "`true`, [unless the agent already uses the built-in catalog](../existing-consul.md#which-catalog)",
+    }),
+    token: text(undefined, "The ACL token for services and templates", {
+      secret: true,
+      otherwise: "`CONSUL_HTTP_TOKEN`",
+    }),
+    auth: text("", "`USER:PASSWORD` for HTTP basic authentication", { secret: true }),
+    ssl: toggle(false, "Use HTTPS if `address` has no scheme"),
+    verify_ssl: toggle(true, "Verify Consul's certificate"),
+    ca_file: text(undefined, "The CA certificate", { otherwise: "Node's trusted CAs" }),
+    cert_file: text(undefined, "The node's client certificate"),
+    key_file: text(undefined, "The certificate's key", { secret: true }),
+    tls_server_name: text(undefined, "The name in Consul's certificate", { otherwise: "the host of `address`" }),
+    timeout: duration("5s", "Time limit for a request, except blocking queries"),
+    name: text("default", "The Consul cluster. A block with another name is not used"),
+    namespace: unused("anything", "only Consul's default namespace is used", { always: "default" }),
+    auto_advertise: unused("anything", NO_ADVERTISING),
+    checks_use_advertise: unused("anything", NO_ADVERTISING),
+    client_auto_join: unused("anything", NO_ADVERTISING),
+    client_service_name: unused("anything", NO_ADVERTISING),
+    server_auto_join: unused("anything", NO_ADVERTISING),
+    server_service_name: unused("anything", NO_ADVERTISING),
+    tags: unused("anything", NO_ADVERTISING),
+    grpc_address: unused("anything", NO_MESH),
+    grpc_ca_file: unused("anything", NO_MESH),
+    share_ssl: unused("anything", NO_MESH),
+    service_auth_method: unused("anything", NODE_TOKEN),
+    service_identity: unused("anything", NODE_TOKEN),
+    task_auth_method: unused("anything", NODE_TOKEN),
+    task_identity: unused("anything", NODE_TOKEN),
+  },
+  "A [Consul that already exists](../existing-consul.md)",
+);
+
+/** The agent's `consul` block. Released versions accepted any key in it, so an unknown key only causes a warning. */
+export const CONSUL: typeof ROWS = { ...ROWS, additionalProperties: true };
+
+export type ConsulSettings = ReturnType<typeof CONSUL.settle>;
