@@ -8,7 +8,7 @@ import { join } from "node:path";
 
 import { killProcessesOf, unmountAllIn } from "../../scripts/test/leaks.mjs";
 import { freePorts } from "../ports.js";
-import { until, witnesses } from "../until.js";
+import { notYet, until, witnesses } from "../until.js";
 import { Target, waitForConsulNode } from "./target.js";
 
 interface Program {
@@ -74,11 +74,18 @@ const PROGRAMS = {
   },
 } satisfies Record<string, Program>;
 
-/** Starts the program, and waits until it takes requests. `config` is merged into the settings above by the program. */
-export async function startPeer(name: keyof typeof PROGRAMS, config: object = {}): Promise<Target> {
+/**
+ * Starts the program, and waits until it takes requests. `config` is merged into the settings above by the program.
+ * `options.port` is the first of three free ports, and `options.token` a token that `config` defines.
+ */
+export async function startPeer(
+  name: keyof typeof PROGRAMS,
+  config: object = {},
+  options: { port?: number; token?: string } = {},
+): Promise<Target> {
   const program: Program = PROGRAMS[name];
   const directory = mkdtempSync(join(tmpdir(), `${name}-`));
-  const port = await freePorts(3);
+  const port = options.port ?? (await freePorts(3));
   const flags = [program.configure(directory, port), config].map((content, index) => {
     const file = join(directory, `${index}.json`);
     writeFileSync(file, JSON.stringify(content));
@@ -103,6 +110,9 @@ export async function startPeer(name: keyof typeof PROGRAMS, config: object = {}
     unmountAllIn(directory);
     rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
   });
+  target.token = options.token ?? "";
+  // Consul denies its initial token until it has a leader.
+  if (options.token) await until(() => target.json("GET /v1/acl/token/self").catch(notYet), "a valid token");
   await program.waitUntilReady(target);
   return target;
 }

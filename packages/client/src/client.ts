@@ -373,7 +373,11 @@ class NodeAgent implements Client {
     await watch.stop();
     if (leaveTasksRunning) allocations.detachAll();
     else await allocations.stopAll();
-    await Promise.all([queue.drain(FINAL_FLUSH_MS), services.drain(FINAL_FLUSH_MS), parts.consul?.stop(FINAL_FLUSH_MS)]);
+    await Promise.all([
+      queue.drain(FINAL_FLUSH_MS),
+      services.drain(FINAL_FLUSH_MS),
+      parts.consul?.stop(FINAL_FLUSH_MS),
+    ]);
     await Promise.all([registration.stop(), queue.stop(), services.stop()]);
     rotator.stop();
     await allocations.close();

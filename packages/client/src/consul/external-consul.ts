@@ -100,9 +100,9 @@ export class ExternalConsul {
   start(node: { row: Node }, onChange: () => void): void {
     this.registrar.start();
     this.#watching = this.#watch(() => {
- this.describe(node);
- onChange();
-});
+      this.describe(node);
+      onChange();
+    });
   }
 
   /** Waits up to `timeoutMs` for the last deregistrations. */

@@ -65,7 +65,11 @@ export class TemplateQueries {
 
   #start(path: string, timeoutMs: number): SharedQuery {
     const abort = new AbortController();
-    const query = { response: this.#query(path.slice(CONSUL_PREFIX.length), timeoutMs, abort.signal), abort, callers: 0 };
+    const query = {
+      response: this.#query(path.slice(CONSUL_PREFIX.length), timeoutMs, abort.signal),
+      abort,
+      callers: 0,
+    };
     this.#pending.set(path, query);
     return query;
   }
@@ -73,7 +77,9 @@ export class TemplateQueries {
   async #query(wanted: string, timeoutMs: number, signal: AbortSignal): Promise<JsonResponse<unknown>> {
     const { connection, nodeName, clock } = this.#options;
     const ownNode = `/v1/catalog/node-services/${AGENT_NODE}?`;
-    const named = wanted.startsWith(ownNode) ? wanted.replace(AGENT_NODE, encodeURIComponent(await nodeName())) : wanted;
+    const named = wanted.startsWith(ownNode)
+      ? wanted.replace(AGENT_NODE, encodeURIComponent(await nodeName()))
+      : wanted;
     const request = { method: "GET", path: `${named}&stale=`, timeoutMs, signal, nullIfMissing: true } as const;
     const send = async (): Promise<JsonResponse<unknown>> => {
       const response = await connection.request(request);

@@ -162,18 +162,20 @@ export class AllocationServices {
   #register(): void {
     const all = [...this.#registered.values()];
     this.#options.consul?.set(all.filter(({ row }) => this.#consulOf(row)));
-    const rows = all.filter(({ row }) => !this.#consulOf(row)).map(({ row, checks }) => ({
-      ...row,
-      Checks: checks.map((check) => ({
-        ID: check.id,
-        Name: check.check.Name,
-        Type: check.check.Type,
-        Status: check.state,
-        // A passing check's output is omitted: it is of no interest, and a changing text would cause needless writes.
-        Output: check.state === "passing" ? "" : check.output.slice(0, 512),
-        ...(check.check.Notes ? { Notes: check.check.Notes } : {}),
-      })),
-    }));
+    const rows = all
+      .filter(({ row }) => !this.#consulOf(row))
+      .map(({ row, checks }) => ({
+        ...row,
+        Checks: checks.map((check) => ({
+          ID: check.id,
+          Name: check.check.Name,
+          Type: check.check.Type,
+          Status: check.state,
+          // A passing check's output is omitted: it is of no interest, and a changing text would cause needless writes.
+          Output: check.state === "passing" ? "" : check.output.slice(0, 512),
+          ...(check.check.Notes ? { Notes: check.check.Notes } : {}),
+        })),
+      }));
     this.#options.register(rows);
   }
 
@@ -296,7 +298,8 @@ export class AllocationServices {
     return new ConsulCheck(consul.registrar, checkDefinition(row.ID, check, target), {
       ...options,
       // After a restart of the agent, a script must not fail only because its task has not been recovered yet.
-      probe: async (timeoutMs, signal) => (this.#options.handle(task) ? await options.probe(timeoutMs, signal) : undefined),
+      probe: async (timeoutMs, signal) =>
+        this.#options.handle(task) ? await options.probe(timeoutMs, signal) : undefined,
       onChange: onCheckChange,
     });
   }

@@ -17,19 +17,24 @@ export function servicesHook(node: NodeContext): HookProvider {
   };
 }
 
+const revisionOf = ({ allocation, group }: AllocationContext): string =>
+  JSON.stringify([allocation.DeploymentStatus?.Canary === true, allocation.Job.JobModifyIndex, group.Services, group.Tasks.map(({ Services }) => Services)]);
+
 class ServicesHook implements AllocationHook {
   readonly name = "services";
   readonly #context: AllocationContext;
   readonly #services: AllocationServices;
+  #revision: string;
 
   constructor({ node, registerServices, consul, clock, random }: NodeContext, context: AllocationContext) {
     this.#context = context;
+    this.#revision = revisionOf(context);
     const { allocation, group } = context;
     this.#services = new AllocationServices({
       // The promotion of a canary changes its tags.
       get allocation() {
- return context.allocation;
-},
+        return context.allocation;
+      },
       group,
       node,
       network: () => context.networkStatus,
@@ -55,6 +60,9 @@ class ServicesHook implements AllocationHook {
   update(change: HookChange): void {
     switch (change.kind) {
       case "job":
+        // Registering again restarts the checks, so it is skipped if the services cannot have changed.
+        if (this.#revision === revisionOf(this.#context)) return;
+        this.#revision = revisionOf(this.#context);
         this.#services.update(this.#context.group);
         return this.#services.observe(this.#states());
       case "taskState":

@@ -137,7 +137,8 @@ function catalogFunctions({ nodeName, read }: Options): Record<string, TemplateF
       const { name, parameters } = parseTarget(target, CATALOG, nodeName);
       const path = `catalog/node-services/${encodeURIComponent(name || nodeName)}`;
       const wanted = dependency(path, parameters, `catalog.node(${textOf(target)})`);
-      const found = read(wanted) as { Node: NodeResponse | null; Services: NodeServiceResponse[] | null } | null | undefined;
+      const found = read(wanted) as
+        { Node: NodeResponse | null; Services: NodeServiceResponse[] | null } | null | undefined;
       return found?.Node ? { Node: nodeOf(found.Node), Services: (found.Services ?? []).map(nodeServiceOf) } : null;
     },
     nodes: (target = "") => {

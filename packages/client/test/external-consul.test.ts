@@ -1,0 +1,119 @@
+// What needs no real Consul. test/peers/external-consul.test.ts has the rest.
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer, type RequestListener, type Server } from "node:http";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { afterEach, beforeEach, expect, test } from "@jest/globals";
+import { CONSUL_PREFIX } from "@steppe/api";
+import { systemClock } from "@steppe/shared";
+
+import { until } from "../../../test/until.js";
+import { CONSUL } from "../src/config/consul-settings.js";
+import { ExternalConsul } from "../src/consul/external-consul.js";
+import { quietLogger, random } from "./fixtures.js";
+
+const SELF = { Config: { Datacenter: "legacy", NodeName: "agent", Version: "1.21.3+ent" } };
+const LEADER = { "X-Consul-Index": "7", "X-Consul-KnownLeader": "true" };
+
+let directory: string;
+let server: Server;
+let address: string;
+let requests: string[];
+let respond: RequestListener;
+let opened: ExternalConsul[];
+
+beforeEach(async () => {
+  directory = mkdtempSync(join(tmpdir(), "consul-"));
+  [requests, opened] = [[], []];
+  respond = (_, response) => response.end(JSON.stringify(SELF));
+  server = createServer((request, response) => {
+    requests.push(request.url);
+    respond(request, response);
+  });
+  await new Promise((resolve) => server.listen(0, "127.0.0.1", resolve));
+  address = `127.0.0.1:${server.address().port}`;
+});
+afterEach(async () => {
+  for (const consul of opened) await consul.stop(0);
+  server.closeAllConnections();
+  await new Promise((resolve) => server.close(resolve));
+  rmSync(directory, { recursive: true });
+});
+
+/** Starts a node with this `consul` block. */
+async function open(block?: object) {
+  const options = { directory, owner: "node", clock: systemClock, random, logger: quietLogger };
+  const consul = await ExternalConsul.open({ ...options, consul: block && CONSUL.settle(block) });
+  writeFileSync(join(directory, "client-id"), "id");
+  if (consul) opened.push(consul);
+  return consul;
+}
+
+const query = (consul, signal?: AbortSignal) =>
+  consul.queries
+    .inFrontOf(undefined)
+    .request({ method: "GET", path: `${CONSUL_PREFIX}/v1/kv/a?index=1`, token: "of-task", timeoutMs: 60_000, signal });
+
+test("an upgraded node ignores the address that it ignored before, until it is enabled", async () => {
+  writeFileSync(join(directory, "client-id"), "id");
+  expect(await open({ address })).toBeUndefined();
+  expect(await open({ address })).toBeUndefined();
+  expect(requests).toEqual([]);
+  expect(await open({ address, enabled: true })).toBeDefined();
+  expect(await open({ address })).toBeDefined();
+});
+
+test("a block that is added later has its effect", async () => {
+  expect(await open()).toBeUndefined();
+  expect(await open({ address })).toBeDefined();
+});
+
+test("the attributes outlast a restart during an outage", async () => {
+  await open({ address });
+  respond = (request) => request.socket.destroy();
+  const node = { row: { Attributes: { "consul.datacenter": "global", "os.name": "linux" }, Meta: {} } };
+  (await open({ address })).describe(node);
+  const expected = {
+    "consul.datacenter": "legacy",
+    "consul.version": "1.21.3",
+    "consul.sku": "ent",
+    "os.name": "linux",
+  };
+  expect(node.row.Attributes).toMatchObject(expected);
+});
+
+test("invalid settings are refused without repeating a password", async () => {
+  await open();
+  for (const invalid of [`http://user:password@${address}`, "unix:///consul.sock", "127.0.0.1:99999", `${address}/v1`])
+    await expect(open({ address: invalid })).rejects.toThrow(/^The consul block is not valid: address must be [^@]*$/);
+  await expect(open({ address, ssl: true, cert_file: "a" })).rejects.toThrow("both cert_file and key_file");
+  await expect(open({ address, ssl: true, ca_file: join(directory, "none") })).rejects.toThrow("ENOENT");
+});
+
+test("a query carries only the node's credentials, which an error page cannot reveal", async () => {
+  const consul = await open({ address, token: "of-node", auth: "user:password" });
+  respond = ({ headers }, response) =>
+    response.writeHead(502).end(`${headers["x-consul-token"]} ${headers.authorization}`);
+  await expect(query(consul)).rejects.toThrow("502 (<redacted> Basic <redacted>)");
+});
+
+test("a response without a leader is not used", async () => {
+  const consul = await open({ address });
+  respond = (_, response) => response.writeHead(404, { ...LEADER, "X-Consul-KnownLeader": "false" }).end();
+  await expect(query(consul)).rejects.toThrow("it has no leader");
+});
+
+test("tasks share a blocking query, and one that stops does not cancel it for the others", async () => {
+  const consul = await open({ address });
+  const pending = [];
+  respond = (_, response) => pending.push(response);
+  const abort = new AbortController();
+  const [first, second] = [query(consul, abort.signal), query(consul)];
+  await until(() => pending.length > 0);
+  abort.abort();
+  await expect(first).rejects.toThrow("aborted");
+  pending[0].writeHead(200, LEADER).end("[1]");
+  expect(await second).toMatchObject({ data: [1], index: 7 });
+  expect(requests).toEqual(["/v1/agent/self", "/v1/kv/a?index=1&stale="]);
+});
