@@ -81,7 +81,7 @@ export const nodeAgentHandlers = {
 
   listNodeAssignments: (view, request) => {
     const node = authenticatedNode(view, request);
-    const all = view.byIndex("allocations", "byNode", node.ID);
+    const all = view.byIndex("allocations", "byNode", node.ID).map(withPromotionIndex);
     // Use AllocModifyIndex. The agent's own updates change only ModifyIndex, and must not wake its blocking query.
     const index = all.reduce((highest, alloc) => Math.max(highest, alloc.AllocModifyIndex), 1);
     // Send only stubs of allocations that the agent already has, so that a placement on a full node stays cheap.
@@ -135,6 +135,20 @@ function wasDrainedByItself({ SchedulingEligibility: eligibility, LastDrain: dra
 async function restoreEligibility(context: ServerContext, node: Node): Promise<void> {
   const change = { nodeID: node.ID, drainStrategy: null, markEligible: true, nowMs: context.clock.nowMs(), meta: null };
   await context.propose("nodeDrain", { ...change, evaluations: nodeEvaluations(context, node) });
+}
+
+/**
+ * A promotion does not advance the stored AllocModifyIndex, but the node must learn of it to replace a service's
+ * `canary_tags` and `canary_meta`.
+ */
+function withPromotionIndex(alloc: Allocation): Allocation {
+  const { Canary = true, ModifyIndex: index = 0 } = alloc.DeploymentStatus ?? {};
+  // After a restore, the index can be one of the former cluster.
+  if (Canary || index <= alloc.AllocModifyIndex || index > alloc.ModifyIndex) return alloc;
+  const group = alloc.Job.TaskGroups?.find(({ Name }) => Name === alloc.TaskGroup);
+  const services = group ? [group, ...group.Tasks].flatMap(({ Services }) => Services ?? []) : [];
+  const differs = services.some(({ CanaryTags, CanaryMeta }) => CanaryTags?.length || CanaryMeta);
+  return differs ? { ...alloc, AllocModifyIndex: index } : alloc;
 }
 
 const assignmentStub = ({ ID, AllocModifyIndex, DesiredStatus }: Allocation) => ({
