@@ -18,7 +18,12 @@ export function servicesHook(node: NodeContext): HookProvider {
 }
 
 const revisionOf = ({ allocation, group }: AllocationContext): string =>
-  JSON.stringify([allocation.DeploymentStatus?.Canary === true, allocation.Job.JobModifyIndex, group.Services, group.Tasks.map(({ Services }) => Services)]);
+  JSON.stringify([
+    allocation.DeploymentStatus?.Canary === true,
+    allocation.Job.JobModifyIndex,
+    group.Services,
+    group.Tasks.map(({ Services }) => Services),
+  ]);
 
 class ServicesHook implements AllocationHook {
   readonly name = "services";
