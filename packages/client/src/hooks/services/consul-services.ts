@@ -29,8 +29,8 @@ export class ConsulCheck extends CheckRunner {
       check: { ...options.check, CheckRestart: null },
       onChange: () => undefined,
       onResult: (state, output) => {
-        const text = output === "" && state === "critical" ? "the script failed without output" : output;
-        registrar.report(id, state === "pending" ? undefined : state, text);
+        if (state === "pending") registrar.report(id, undefined, "");
+        else registrar.report(id, state, output || (state === "critical" ? "the script failed without output" : ""));
       },
     });
   }
@@ -54,8 +54,9 @@ export class ConsulCheck extends CheckRunner {
 function resultIn(registrar: ConsulRegistrar, id: string): ProbeResult | undefined {
   const { Status: status, Output: output = "" } = registrar.resultOf(id) ?? {};
   if (status === "passing" || status === "warning") return { status, output, code: 0 };
-  // Consul shows a check that has not run yet as critical, without output.
-  return output === "" ? undefined : { status: "critical", output, code: 0 };
+  // Consul shows a check that has not run yet as critical, without output. A TTL expires while Consul or the node
+  // agent is down, which says nothing about the task.
+  return output === "" || output.startsWith("TTL expired") ? undefined : { status: "critical", output, code: 0 };
 }
 
 /** The services of one allocation in an external Consul. */
