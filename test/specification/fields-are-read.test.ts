@@ -55,7 +55,6 @@ const SETTINGS_ELSEWHERE: Record<string, string> = {
   "CONSUL_API.address": AS_LISTENER,
   "CONSUL_API.dns.enabled": AS_LISTENER,
   "CONSUL_API.dns.port": AS_LISTENER,
-  "CONSUL_API.enabled": AS_LISTENER,
   "CONSUL_API.port": AS_LISTENER,
   "CONTROLLER_API.address": AS_LISTENER,
   "CONTROLLER_API.enabled": AS_LISTENER,
