@@ -145,7 +145,7 @@ test("a backup is saved after two key rotations and a replaced server", async ()
   await json("/v1/jobs", jobOf("agent", "system", "1"));
   await json("/v1/jobs", jobOf("web", "service", "1"));
   await until(async () => (allocations = await running()).length === 3, "three running allocations");
-  starts = await until(() => allocations.map((one) => readOf(one, "alloc/data/starts")));
+  await until(() => (starts = allocations.map((one) => readOf(one, "alloc/data/starts"))).every(Boolean));
 
   await json("/v1/operator/keyring/rotate", {});
   await putVariable("second", "second");
@@ -173,9 +173,9 @@ test("nodes keep their tasks while empty servers run at the old addresses", asyn
   for (const name of [...SERVERS, "n2"]) cluster.start(name);
   for (const name of NODES) {
     await until(async () => (await send(name, "/v1/agent/health")).text.includes("steppe node adopt"));
-    expect(cluster.log(name)).toContain("the servers belong to another cluster");
+    await until(() => cluster.log(name).includes("the servers belong to another cluster"));
   }
-  expect(SERVERS.map((name) => cluster.log(name)).join()).toContain("refusing nodes that run the tasks of another");
+  await until(() => SERVERS.some((name) => cluster.log(name).includes("refusing nodes that run the tasks")));
   await until(() => readdirSync(file("scheduled")).filter((name) => name.endsWith(".snap")).length > scheduled.length);
   expect(readdirSync(file("scheduled"))).toEqual(expect.arrayContaining(scheduled));
 });

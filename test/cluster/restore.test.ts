@@ -138,5 +138,6 @@ test("a state of 40% of the heap is restored, and one above the limit is refused
   await fillTo((await gauge("steppe.state.limit_bytes")) + 2 ** 20);
   const lastIndex = await gauge("nomad.raft.lastIndex");
   expect(await saveAndRestore()).toEqual([507, expect.stringContaining("Give the servers more memory")]);
-  expect(await gauge("nomad.raft.lastIndex")).toBe(lastIndex);
+  // The leader writes a few entries of its own after a start. The snapshot would be more than a hundred.
+  expect(await gauge("nomad.raft.lastIndex")).toBeLessThan(lastIndex + 20);
 });
