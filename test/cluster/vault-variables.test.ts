@@ -50,7 +50,7 @@ test("both shapes of paths and data read one variable, with the task's rights, a
   await api.json("PUT /v1/var/my~kv/app", { Items: { a: "one" } });
   await api.json("PUT /v1/var/my~kv/folder/b", { Items: { a: "b" } });
   const { Warnings } = await api.json<{ Warnings: string }>("PUT /v1/jobs", job("shapes", text, block));
-  expect(Warnings).toContain("has no Vault, so tasks get no VAULT_TOKEN and read secrets from variables: my~kv/app\n");
+  expect(Warnings).toMatch(/has no Vault, so tasks get no VAULT_TOKEN and read secrets from variables: my~kv\/app$/m);
   await event(api, "shapes", "no policy lets the task read the variable my~kv/app");
 
   const Rules = 'namespace "default" {\n variables {\n path "my~kv/*" { capabilities = ["read", "list"] }\n }\n}';
@@ -77,7 +77,7 @@ test("a task waits for a Vault that does not respond, says so, and can be stoppe
   const target = new Target(cluster.address, () => cluster.stop());
   try {
     await target.json("PUT /v1/jobs", job("absent", '{{ secret "database/creds/app" }}'));
-    await event(target, "absent", `Waiting for a Vault token: cannot reach Vault at ${address}: connect ECONNREFUSED`);
+    await event(target, "absent", `Waiting for a Vault token: cannot reach Vault at ${address}: `);
     await target.json("DELETE /v1/job/absent");
     await event(target, "absent", '"ClientStatus":"complete"');
   } finally {

@@ -1,6 +1,7 @@
 // Every field of a job or volume, and every setting, is read by code that gives it an effect, or users are warned.
-// The check follows types, so a comment or another property of the same name does not count as a read. Its limit: rows that one
-// helper makes for several blocks, such as `wait` and `wait_bounds`, have one declaration, and a read of either counts for both.
+// The check follows types, so a comment or another property of the same name does not count as a read. Its limit:
+// rows that one helper makes for several blocks, such as `wait` and `wait_bounds`, have one declaration, and a read of
+// either counts for both.
 import { beforeAll, expect, test } from "@jest/globals";
 import { DynamicHostVolumeSchema, FIELDS_WITHOUT_EFFECT, JobSchema } from "@steppe/structs";
 import type TypeScript from "typescript";
@@ -26,7 +27,6 @@ const FIELDS_ELSEWHERE: Record<string, string> = {
   "Job.Migrate": DEFAULT_FOR_OTHERS,
   "Job.NomadTokenID": FOR_CLIENTS,
   "Job.Reschedule": DEFAULT_FOR_OTHERS,
-  "Job.StatusDescription": FOR_CLIENTS,
   "Job.UI": FOR_CLIENTS,
   "Job.Update": DEFAULT_FOR_OTHERS,
   "JobVersionTag.Description": FOR_CLIENTS,
@@ -47,11 +47,13 @@ const FIELDS_ELSEWHERE: Record<string, string> = {
 const ONE_VALUE = "has one possible value";
 const AS_LISTENER = "read by a function that takes any listener's block";
 const AS_A_WHOLE = "initialAutopilot passes the block on";
+const BY_THE_SIGNER = "WorkloadIdentities reads the block as VaultIdentitySettings";
 
 const SETTINGS_ELSEWHERE: Record<string, string> = {
   "AUDIT.filter.type": ONE_VALUE,
   "AUDIT.sink.format": ONE_VALUE,
   "AUDIT.sink.type": ONE_VALUE,
+  "CLIENT.chroot_env": "the drivers package reads it through a type of its own",
   "CONSUL_API.address": AS_LISTENER,
   "CONSUL_API.dns.enabled": AS_LISTENER,
   "CONSUL_API.dns.port": AS_LISTENER,
@@ -64,6 +66,9 @@ const SETTINGS_ELSEWHERE: Record<string, string> = {
   "SETTINGS.autopilot.max_trailing_logs": AS_A_WHOLE,
   "SETTINGS.autopilot.min_quorum": AS_A_WHOLE,
   "SETTINGS.autopilot.server_stabilization_time": AS_A_WHOLE,
+  "VAULT_SETTINGS.default_identity.aud": BY_THE_SIGNER,
+  "VAULT_SETTINGS.default_identity.extra_claims": BY_THE_SIGNER,
+  "VAULT_SETTINGS.default_identity.ttl": BY_THE_SIGNER,
 };
 
 /** Proves that the check can fail: other blocks have an `enabled` that is read, and this one is only mentioned. */

@@ -579,6 +579,7 @@ async function help({ transcript: t }: Stage): Promise<void> {
   await t.do("operator client-state");
   await t.do("sentinel apply policy.sentinel");
   await t.do("setup consul");
+  await t.do("setup vault -dry-run -jwks-url https://steppe.example.com/.well-known/jwks.json");
   writeFileSync("agent.hcl", 'server {\n  enabled = true\n}\ndata_dir = "/var/lib/steppe"\n');
   await t.do("config validate agent.hcl");
   writeFileSync("agent.hcl", "servr {\n  enabled = true\n}\n");
