@@ -135,6 +135,7 @@ unlessMissing(missingPrograms("vault", "nomad", "consul")).describe("with the re
       at: "default:g:dc1",
     });
 
+    await until(async () => (await job.state()).State === "running");
     const restart = { method: "PUT", body: {} };
     await cluster.json("server", `/v1/client/allocation/${(await job.allocation()).ID}/restart`, restart);
     expect(lines(await job.file("local/starts", (all) => lines(all).length === 2))[1]).toBe(`[${token}]`);
@@ -213,10 +214,12 @@ unlessMissing(missingPrograms("vault", "nomad", "consul")).describe("with the re
       run("tokenless", { Vault: null, Templates: reading("secret/app/db") }),
       run("quoting", { Templates: [template('{{ (secret "secret/app/db").Data.data.password.inner }}')] }),
     ]);
-    expect(await missing.event(/Missing/)).toBe(
+    // On a busy machine, an event can come before Vault's response.
+    const withReason = /^Missing: \S+ \(/;
+    expect(await missing.event(withReason)).toBe(
       "Missing: vault.read(secret/app/late) (no secret exists at secret/data/app/late)",
     );
-    expect(await denied.event(/Missing/)).toBe(
+    expect(await denied.event(withReason)).toBe(
       "Missing: vault.read(secret/data/other) (Vault responded 403: permission denied)",
     );
     expect(await block.event(/Waiting/)).toBe('Waiting for secret "a": no secret exists at secret/data/app/late');
