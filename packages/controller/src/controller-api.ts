@@ -13,6 +13,7 @@ import { InstanceTimers } from "./leader/instance-timers.js";
 import { WorkLeases } from "./leader/work-leases.js";
 import type { InstanceStatus } from "./schemas/work.js";
 import type { ControllerSettings } from "./settings.js";
+import { batchRequests } from "./report-server/batched-requests.js";
 
 /** The path prefix under which servers forward this API's requests to each other. */
 export const CONTROLLER_PREFIX = "/controller";
@@ -73,7 +74,11 @@ export class ControllerApi {
     const { context, host, port, listener, audit } = this.#options;
     const { logger } = context;
     const pipeline = audit?.wrap(this.middleware, this.#access) ?? this.middleware;
-    const http = createHttpServer({ ...listener, pipeline, logger, bodyBytesMax: BODY_BYTES_MAX, gathers: isReport });
+    const options = { ...listener, pipeline, logger, bodyBytesMax: BODY_BYTES_MAX };
+    const http = createHttpServer({
+      ...options,
+      fastPath: (server) => batchRequests(server, { ...options, accepts: isReport }),
+    });
     await listen(http, host, port);
     this.#http = http;
     this.#unsubscribe = context.state.onRestore(() => this.lead(this.#leading));

@@ -26,7 +26,7 @@ export const CONTROLLER_API = block({
   work_attempts: integer(4, "Attempts for a work item that does not say otherwise", { minimum: 1, maximum: 1000 }),
   retention: duration("1h", "How long to keep removed hosts and finished work"),
   body_timeout: duration("30s", "Time limit for a request's body"),
-  max_requests: integer(4096, "Requests at a time; others get 503", { minimum: 1 }),
+  max_requests: integer(4096, "Requests at a time; others get 429", { minimum: 1 }),
   registration_token: text("", "The token that new hosts must present", {
     secret: true,
     otherwise: "none: any host can register",

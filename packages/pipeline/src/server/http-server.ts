@@ -10,7 +10,6 @@ import express, { type Express, type NextFunction } from "express";
 import type { ServerTls } from "@steppe/peers";
 import { type ApiOptions, createApiMiddleware, fail, type Middleware, send } from "./api-middleware.js";
 import { httpErrors } from "../errors.js";
-import { closeGathered, gatherRequests } from "./gathered-requests.js";
 import { acceptUpgrades, closeUpgraded, UPGRADE_OPTIONS } from "./upgrades.js";
 
 export interface HttpServerOptions extends ApiOptions {
@@ -18,9 +17,16 @@ export interface HttpServerOptions extends ApiOptions {
   readonly mounts?: Readonly<Record<string, Middleware>>;
   /** The certificates for HTTPS. Without them the server uses plain HTTP. */
   readonly tls?: ServerTls | undefined;
-  /** Connections that begin like this send small requests so often that they are served together. */
-  readonly gathers?: (start: string) => boolean;
+  /** Takes over the server's new connections, and serves some of them without Node's parser. */
+  readonly fastPath?: (server: Server) => FastPath;
 }
+
+export interface FastPath {
+  /** Closes the idle connections that it serves. With `all`, also those that wait for a response. */
+  close(all: boolean): void;
+}
+
+const fastPaths = new WeakMap<Server, FastPath>();
 
 /** Longer than the idle timeout of common clients and load balancers, so that the server is not the one to close. */
 const KEEP_ALIVE_MS = 75_000;
@@ -29,8 +35,7 @@ const HEADERS_TIMEOUT_MS = 30_000;
 /** The HTTP server of the API. `listen` starts it. */
 export function createHttpServer(options: HttpServerOptions): Server {
   const server = createServer(createApp(options), options.tls);
-  const { gathers } = options;
-  if (gathers !== undefined) gatherRequests(server, { ...options, gathers, keepAliveMs: KEEP_ALIVE_MS });
+  if (options.fastPath !== undefined) fastPaths.set(server, options.fastPath(server));
   // After that, so that it counts every connection first, and once.
   options.limiter?.watch(server);
   acceptUpgrades(server, options);
@@ -98,14 +103,14 @@ export function closeServer(server: Server, graceMs = 500): Promise<void> {
     const timer = systemClock.after(graceMs, () => {
       server.closeAllConnections();
       closeUpgraded(server);
-      closeGathered(server, true);
+      fastPaths.get(server)?.close(true);
     });
     server.close(() => {
       timer.clear();
       resolve();
     });
     server.closeIdleConnections();
-    closeGathered(server, false);
+    fastPaths.get(server)?.close(false);
   });
 }
 

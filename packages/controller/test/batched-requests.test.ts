@@ -5,10 +5,11 @@ import { afterEach, describe, expect, test } from "@jest/globals";
 import { type Logger, systemClock } from "@steppe/shared";
 import fc from "fast-check";
 
-import { closeServer, createHttpServer, listen } from "../../src/server/http-server.js";
-import type { RequestServer, Responder } from "../../src/messages/request-server.js";
-import { bodyResponse } from "../../src/messages/response.js";
-import { HttpLimiter } from "../../src/limits/http-limiter.js";
+import { closeServer, createHttpServer, listen } from "../../pipeline/src/server/http-server.js";
+import type { RequestServer, Responder } from "../../pipeline/src/messages/request-server.js";
+import { bodyResponse } from "../../pipeline/src/messages/response.js";
+import { batchRequests } from "../src/report-server/batched-requests.js";
+import { HttpLimiter } from "../../pipeline/src/limits/http-limiter.js";
 
 /** Says what it has been asked, so that two roads to it can be compared. */
 const echo: Responder = async (request) => {
@@ -31,10 +32,11 @@ const servers: http.Server[] = [];
 afterEach(() => Promise.all(servers.splice(0).map((server) => closeServer(server, 0))));
 
 async function start(gathers?: (start: string) => boolean, limiter?: HttpLimiter): Promise<number> {
-  const server = createHttpServer({
+  const options = {
     ...{ pipeline: echoes, logger, limiter },
-    ...(gathers === undefined ? {} : { gathers }),
-  });
+  };
+  const fastPath = gathers && ((http: http.Server) => batchRequests(http, { ...options, accepts: gathers }));
+  const server = createHttpServer({ ...options, ...(fastPath && { fastPath }) });
   servers.push(server);
   return ((await listen(server, "127.0.0.1", 0)) as AddressInfo).port;
 }
@@ -65,7 +67,7 @@ function talk(port: number, conversation: readonly (readonly string[])[]): Promi
     };
     socket.on("data", (chunk) => {
       answer += chunk.toString("latin1");
-      if (!/(\}|there|came)$/.test(answer)) return;
+      if (!/(\}|there|unchanged)$/.test(answer)) return;
       answers++;
       next();
     });
@@ -189,7 +191,11 @@ test("a fault in one request is nobody else's", async () => {
       };
     },
   };
-  const server = createHttpServer({ pipeline: faulty, logger, gathers: isReport });
+  const server = createHttpServer({
+    pipeline: faulty,
+    logger,
+    fastPath: (http) => batchRequests(http, { pipeline: faulty, logger, accepts: isReport }),
+  });
   servers.push(server);
   const { port } = (await listen(server, "127.0.0.1", 0)) as AddressInfo;
   const faults = ["/report/fault", "/report/late", "/report/split"].map((path) => sayAll(port, post(path, "{}")));

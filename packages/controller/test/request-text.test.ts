@@ -4,7 +4,7 @@ import net, { type AddressInfo } from "node:net";
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 import fc from "fast-check";
 
-import { parsePlainRequest } from "../../src/server/request-text.js";
+import { parsePlainRequest } from "../src/report-server/request-text.js";
 
 interface Read {
   readonly method: string;

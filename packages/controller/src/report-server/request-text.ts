@@ -1,19 +1,20 @@
 import { STATUS_CODES, validateHeaderValue } from "node:http";
 
+import { type ApiRequest, type ApiResponse, EMPTY_QUERY, type Query } from "@steppe/pipeline";
 import { makeRecord } from "@steppe/structs";
-
-import type { ApiRequest, ApiResponse } from "../messages/api-message.js";
-import { EMPTY_QUERY, type Query } from "../messages/query.js";
 
 const HEAD_END = "\r\n\r\n";
 const REQUEST_LINE = /^(POST|PUT) (\/[!-~]*) HTTP\/1\.1$/;
 const HEADER = /^([!#$%&'*+.^_`|~0-9A-Za-z-]+):[ \t]*([\x21-\x7e](?:[\x20-\x7e\t]*[\x21-\x7e])?)?$/;
 const LENGTH = /^\d{1,8}$/;
 const BARE_LINE_FEED = /(^|[^\r])\n/;
-/** Well below what Node takes (`--max-http-header-size`): whether it is too long is for Node to say. */
+/** Well below Node's `--max-http-header-size`, so that Node decides whether a header is too long. */
 const HEAD_BYTES_MAX = 8 * 1024;
 
-/** Nothing that is read here: the first change how the rest of the connection is read, the last two are for the guard against other sites' pages. */
+/**
+ * Headers that need Node's server. The first ones change how the connection is read. The last two are for the
+ * cross-origin check.
+ */
 const NOT_PLAIN = [
   "transfer-encoding",
   "expect",
@@ -26,7 +27,7 @@ const NOT_PLAIN = [
   "sec-fetch-site",
 ];
 
-/** A request that has come as a whole. */
+/** A request that has been received completely, with its body. */
 export class PlainRequest implements ApiRequest {
   readonly query: Query = EMPTY_QUERY;
   readonly forwarded = false;
@@ -57,9 +58,9 @@ export class PlainRequest implements ApiRequest {
 }
 
 /**
- * Reads a request that is as plain as most are: these bytes and no others, no query, a body with a length, every header once. Undefined for
- * everything else, right or wrong: that is for Node's parser to say. What passes here, Node would read in the same way. "incomplete" where
- * more bytes may make it plain.
+ * Parses a plain request: exactly one request, without a query, with a Content-Length, and with each header once. Node
+ * would parse it in the same way. Returns "incomplete" if more bytes could make it plain, and undefined for anything
+ * else, valid or not, which is left to Node's parser.
  */
 export function parsePlainRequest(bytes: Buffer, remoteAddress: string): PlainRequest | "incomplete" | undefined {
   const end = bytes.indexOf(HEAD_END);
@@ -87,8 +88,8 @@ export function parsePlainRequest(bytes: Buffer, remoteAddress: string): PlainRe
 }
 
 /**
- * The head of an answer as it goes on the wire.
- * @throws `ERR_INVALID_CHAR` as Node does: a value must not become a header of its own, whoever it comes from
+ * Formats the status line and the headers of a response.
+ * @throws `ERR_INVALID_CHAR`, as Node does, to prevent header injection
  */
 export function responseHead({ status, headers }: ApiResponse, extra: string): string {
   let text = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ""}\r\n`;
