@@ -23,6 +23,7 @@ describe("node agents", () => {
     expect(beat.json).toEqual({
       ...{ HeartbeatTTL: 12e9, Servers: ["127.0.0.1:4646"], Index: server.state.index },
       SchedulingEligibility: "eligible",
+      ClusterID: "",
     });
     expect(server.state.get("nodes", N)).toMatchObject({ Status: "ready", SecretID: `secret-of-${N}` });
     const index = server.state.index;
