@@ -83,3 +83,15 @@ test.each([
 test("the option env.denylist hides variables of the agent from tasks", () => {
   expect(inheritedVariables({ options: { "env.denylist": "A, B" } }, { A: "1", B: "2", C: "3" })).toEqual({ C: "3" });
 });
+
+test("the first service of a group is registered when an in-place update adds it", async () => {
+  const server = await startServer();
+  await startClient(() => [server.address], await temporaryDirectory());
+  const row = allocation([mockTask({ run_for: "1h" })], { type: "service" });
+  server.assign(row);
+  await server.status(row.ID, "running");
+  const Services = [{ Name: "web", PortLabel: "80", Address: "" }] as never;
+  const { Job } = allocation([mockTask({ run_for: "1h" }, { Services })], { type: "service" });
+  server.assign({ ...row, Job: { ...Job, Version: 1, JobModifyIndex: row.Job.JobModifyIndex + 1 } });
+  expect(await until(() => server.upserts[0], "the service")).toMatchObject({ ServiceName: "web", AllocID: row.ID });
+});

@@ -34,7 +34,7 @@ export class TaskEnvironment {
   }
 
   /** The variables together with the other values for `${...}`: `node.unique.name`, `attr.kernel.name`, `meta.rack`. */
-  get known(): Readonly<Record<string, string>> {
+  get interpolationValues(): Readonly<Record<string, string>> {
     return { ...Object.fromEntries(this.#attributes), ...this.variables };
   }
 

@@ -1,6 +1,6 @@
 import { Readable } from "node:stream";
 
-import type { Clock, Timer } from "@steppe/shared";
+import { type Clock, inBackground, type Timer } from "@steppe/shared";
 
 import type { EventBroker, EventCursor } from "./event-broker.js";
 import type { Subscription } from "./subscription.js";
@@ -106,7 +106,7 @@ export class EventStream extends Readable {
   /** Continues in a later event-loop iteration. */
   #pumpLater(): void {
     this.#pumping = true;
-    void this.#options.broker.budget.next().then(() => this.#pump());
+    inBackground(this.#options.broker.budget.next().then(() => this.#pump()));
   }
 
   /**

@@ -29,7 +29,7 @@ import { raftIdOf } from "./raft-id.js";
 import { ReadRequests } from "./read-requests.js";
 import { ReadyLoop } from "./ready-loop.js";
 import { recoverRestore, Snapshots } from "./snapshots.js";
-import { makeFlusher, makeNode, reconcile, restedTicks } from "./startup.js";
+import { makeFlusher, makeNode, reconcile, knownDowntimeTicks } from "./startup.js";
 import type { StateFlusher } from "./state-flusher.js";
 import { FastElection } from "./fast-election.js";
 import { Ticker } from "./ticker.js";
@@ -107,7 +107,7 @@ export class RaftDriver implements Raft {
     });
     this.#fastElection = new FastElection({
       self: this.#self,
-      promiseTicks: this.#timing.leaseTicks,
+      leaseTicks: this.#timing.leaseTicks,
       forgetLeader: () => this.#loop.withNode((node) => node.forgetLeader()),
       campaign: () => this.#loop.withNode((node) => node.campaign()),
     });
@@ -124,7 +124,7 @@ export class RaftDriver implements Raft {
     await recoverRestore(log, stateMachine.appliedIndex);
     this.#members.replace(log.configuration);
     await reconcile(log, stateMachine);
-    const downtimeTicks = restedTicks(this.#timing, this.#options);
+    const downtimeTicks = knownDowntimeTicks(this.#timing, this.#options);
     const node = makeNode(this.#self, this.#timing, downtimeTicks, this.#options);
     await transport.start({
       onMessage: (message) => this.#onMessage(message),

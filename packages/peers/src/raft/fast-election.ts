@@ -1,7 +1,7 @@
 export interface FastElectionOptions {
   readonly self: number;
   /** For how many ticks after a heartbeat a follower has promised not to vote; see the lease in raft-ts. */
-  readonly promiseTicks: number;
+  readonly leaseTicks: number;
   /** Forgets the leader, so that this server may vote for another. */
   readonly forgetLeader: () => void;
   readonly campaign: () => void;
@@ -29,14 +29,14 @@ export class FastElection {
     this.#options = options;
   }
 
-  /** Called at startup. A server with Raft state may have made a lease promise, but at least `restedTicks` ago. */
-  atStart(voters: readonly number[], hasState: boolean, restedTicks: number): void {
-    this.#begin(0, voters, hasState ? Math.max(0, this.#options.promiseTicks - restedTicks) + 1 : 1);
+  /** Called at startup. A server with Raft state may have made a lease promise, but at least `downtimeTicks` ago. */
+  atStart(voters: readonly number[], hasState: boolean, downtimeTicks: number): void {
+    this.#begin(0, voters, hasState ? Math.max(0, this.#options.leaseTicks - downtimeTicks) + 1 : 1);
   }
 
   /** Called when the leader's process has exited. Its last message arrived `silentTicks` ago. */
   begin(leader: number, voters: readonly number[], silentTicks: number): void {
-    this.#begin(leader, voters, Math.max(0, this.#options.promiseTicks - silentTicks) + 1);
+    this.#begin(leader, voters, Math.max(0, this.#options.leaseTicks - silentTicks) + 1);
   }
 
   #begin(leader: number, voters: readonly number[], forgetTicks: number): void {

@@ -56,12 +56,12 @@ export async function replayCommitted(
 }
 
 /** The number of whole ticks that have certainly passed since this server's previous process exited. */
-export function restedTicks({ tickMs }: RaftTiming, { clock, lockedAtMs }: RaftDriverOptions): number {
+export function knownDowntimeTicks({ tickMs }: RaftTiming, { clock, lockedAtMs }: RaftDriverOptions): number {
   return lockedAtMs === undefined ? 0 : Math.floor((clock.monotonicMs() - lockedAtMs) / tickMs);
 }
 
 /** Creates the Raft node. All servers of a cluster must use the same options. */
-export function makeNode(id: number, timing: RaftTiming, rested: number, options: RaftDriverOptions): RawNode {
+export function makeNode(id: number, timing: RaftTiming, downtimeTicks: number, options: RaftDriverOptions): RawNode {
   const { log, stateMachine, random, logger } = options;
   return new RawNode({
     id,
@@ -70,7 +70,7 @@ export function makeNode(id: number, timing: RaftTiming, rested: number, options
     random: () => random.next(),
     electionTick: timing.electionTicks,
     leaseTick: timing.leaseTicks,
-    restedTicks: rested,
+    restedTicks: downtimeTicks,
     heartbeatTick: timing.heartbeatTicks,
     asyncStorageWrites: true,
     preVote: true,

@@ -7,7 +7,7 @@ function ticksUntilCampaign(self: number, silentTicks: number, ticks = 40): numb
   let now = 0;
   const succession = new FastElection({
     self,
-    promiseTicks: 10,
+    leaseTicks: 10,
     forgetLeader: () => undefined,
     campaign: () => campaigns.push(now),
   });
@@ -32,7 +32,7 @@ describe("FastElection", () => {
     let campaigns = 0;
     const succession = new FastElection({
       self: 1,
-      promiseTicks: 2,
+      leaseTicks: 2,
       forgetLeader: () => undefined,
       campaign: () => campaigns++,
     });
@@ -52,7 +52,7 @@ describe("FastElection at the start", () => {
       let now = 0;
       const succession = new FastElection({
         self,
-        promiseTicks: 8,
+        leaseTicks: 8,
         forgetLeader: () => forgotten.push(now),
         campaign: () => campaigns.push(`${self} at ${now}`),
       });

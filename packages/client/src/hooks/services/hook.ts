@@ -9,12 +9,8 @@ import { ConsulServices } from "./consul-services.js";
 
 /** Registers an allocation's services while their tasks run, and runs their health checks. */
 export function servicesHook(node: NodeContext): HookProvider {
-  return {
-    forAllocation(context) {
-      const hasServices = [context.group, ...context.group.Tasks].some(({ Services }) => (Services ?? []).length > 0);
-      return hasServices ? new ServicesHook(node, context) : undefined;
-    },
-  };
+  // Also for a group without services, because an in-place update can add the first one.
+  return { forAllocation: (context) => new ServicesHook(node, context) };
 }
 
 const revisionOf = ({ allocation, group }: AllocationContext): string =>

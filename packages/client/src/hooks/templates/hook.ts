@@ -80,7 +80,7 @@ class TemplatesHook implements TaskHook {
       namespace: allocation.Namespace,
       nodeName: consul ? AGENT_NODE : node.Name,
       directories,
-      env: () => ({ ...environment.known, ...secretSource?.variables?.() }),
+      env: () => ({ ...environment.interpolationValues, ...secretSource?.variables?.() }),
       secretSource,
       settings: this.#settings,
       pool: consul?.queries.inFrontOf(pool) ?? pool,

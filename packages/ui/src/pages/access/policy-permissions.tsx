@@ -39,7 +39,7 @@ const named = (kind: string, rules: readonly Rule[] | null): [string, readonly s
   (rules ?? []).map((rule) => [`${kind} ${rule.Name}`, rule.Capabilities ?? [rule.Policy]]);
 
 function linesOf(rules: PolicyRules): [subject: string, rights: readonly string[]][] {
-  const whole = [
+  const clusterWide = [
     ["nodes", rules.Node],
     ["agents", rules.Agent],
     ["servers", rules.Operator],
@@ -57,11 +57,11 @@ function linesOf(rules: PolicyRules): [subject: string, rights: readonly string[
     ...variables,
     ...named("node pool", rules.NodePools),
     ...named("host volume", rules.HostVolumes),
-    ...whole.flatMap(([subject, rule]): [string, readonly string[]][] =>
-      rule === null ? [] : [[subject, rightsOf(rule)]],
+    ...clusterWide.flatMap(([subject, rule]): [string, readonly string[]][] =>
+      rule === null ? [] : [[subject, permissionsOf(rule)]],
     ),
   ];
 }
 
-const rightsOf = (rule: { Policy: string; Capabilities?: readonly string[] | null }): readonly string[] =>
+const permissionsOf = (rule: { Policy: string; Capabilities?: readonly string[] | null }): readonly string[] =>
   [rule.Policy, ...(rule.Capabilities ?? [])].filter((right) => right !== "");
