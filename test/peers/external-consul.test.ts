@@ -157,6 +157,7 @@ unlessMissing(missingPrograms("consul")).describe("nodes with an external Consul
         "consul.grpc": "-1",
         "consul.dns.port": "-1",
         "consul.sku": "oss",
+        "consul.source": "external",
         "unique.consul.name": "old-agent",
       });
     }
@@ -240,6 +241,16 @@ unlessMissing(missingPrograms("consul")).describe("nodes with an external Consul
     expect((await deploymentOf("denied")).Status).toBe("running");
     for (const job of ["deaf", "unreadable"]) await steppe(`/v1/job/${job}`, undefined, "DELETE");
     await until(async () => !(await serviceOf("deaf")));
+  });
+
+  test("follow in-place updates that add the first service and remove the last", async () => {
+    await run("inplace", "a", {});
+    await deployed("inplace");
+    await run("inplace", "a", { Services: [{ Name: "added" }] });
+    await until(() => serviceOf("added"));
+    await run("inplace", "a", {});
+    await until(async () => !(await serviceOf("added")));
+    expect(await steppe("/v1/job/inplace/allocations")).toHaveLength(1);
   });
 
   test("change the tags of a promoted canary", async () => {

@@ -34,6 +34,8 @@ export interface ServerConfig {
   readonly introduction: IntroductionSettings;
   /** `vault { enabled }`: tasks read secrets from Vault instead of variables. */
   readonly vaultEnabled: boolean;
+  /** This server offers the built-in catalog as Consul's API. */
+  readonly consulApiEnabled: boolean;
   /** The agent's whole configuration with secrets redacted, as `/v1/agent/self` shows it. */
   readonly agent: Readonly<Record<string, unknown>>;
 }

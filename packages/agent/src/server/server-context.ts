@@ -113,6 +113,7 @@ function serverConfig(
     rpcAddress: configuration.advertise.rpc,
     settings: configuration.settings.server,
     introduction,
+    consulApiEnabled: configuration.consulApi !== undefined,
     vaultEnabled: configuration.settings.vault.enabled,
     agent: describeConfiguration(configuration),
   };

@@ -36,6 +36,11 @@ export function consulAttributes({ Config: config, DebugConfig: debug = {} }: Ag
  */
 export function withConsulAttributes(node: Node, attributes: Readonly<Record<string, string>>): Node {
   const others = Object.entries(node.Attributes).filter(([key]) => !/^(unique\.)?consul\./.test(key));
-  const Attributes = { ...Object.fromEntries(others), "consul.version": CONSTRAINT_VERSION, ...attributes };
+  const Attributes = {
+    ...Object.fromEntries(others),
+    "consul.source": "external",
+    "consul.version": CONSTRAINT_VERSION,
+    ...attributes,
+  };
   return { ...node, Attributes, ComputedClass: computedClass({ ...node, Attributes }) };
 }

@@ -469,7 +469,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
 export const UNSUPPORTED_JOB_BLOCKS: Readonly<Record<string, string>> = {
   connect: "There is no service mesh.",
   csi_plugin: "There are no CSI plugins; `volume` takes host volumes.",
-  consul: "There is one catalog, this cluster's own.",
+  consul: "There is one catalog, without namespaces or partitions.",
   schedule: "Tasks are not paused by a clock.",
   numa: "Processors are not chosen by their memory.",
   mount_options: "They are for CSI volumes.",

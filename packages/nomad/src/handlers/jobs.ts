@@ -27,6 +27,7 @@ import type { Handlers } from "./nomad-context.js";
 import { type ListSource, listSource, type ParsedRequest } from "@steppe/pipeline";
 import { writeMeta } from "./response-meta.js";
 import { clusterWarnings } from "./cluster-warnings.js";
+import { consulWarnings } from "./consul-checks.js";
 import { checkVaultUse } from "./vault-checks.js";
 import { errors } from "../errors.js";
 import { deregisterInOtherRegions } from "./multiregion.js";
@@ -73,6 +74,7 @@ export const jobHandlers = {
         ...warnings,
         ...inputWarnings(input),
         ...clusterWarnings(context.state, job),
+        ...consulWarnings(context, job),
         ...vault.warnings,
       ]),
     };

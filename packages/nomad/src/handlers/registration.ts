@@ -27,6 +27,7 @@ import { errors } from "../errors.js";
 import { defaultPool, governanceErrors } from "./governance.js";
 import { checkDependencies } from "./job-dependencies.js";
 import { localRegionCopy, registerInOtherRegions, spansRegions } from "./multiregion.js";
+import { consulWarnings } from "./consul-checks.js";
 import { checkVaultUse } from "./vault-checks.js";
 import { jobEvaluation } from "@steppe/leader";
 
@@ -125,6 +126,7 @@ export function admit(
       ...verdict.warnings,
       ...inputWarnings(input),
       ...clusterWarnings(state, job),
+      ...consulWarnings(context, job),
       ...vault.warnings,
       ...dependencyWarnings,
     ],

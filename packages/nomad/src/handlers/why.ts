@@ -23,6 +23,7 @@ import { EventLoopSlices } from "@steppe/shared";
 import { requireNamespace } from "./access.js";
 import { errors } from "../errors.js";
 import { parseID } from "./ids.js";
+import { consulWarnings } from "./consul-checks.js";
 import { checkVaultUse } from "./vault-checks.js";
 import { jobEvaluation } from "@steppe/leader";
 
@@ -96,7 +97,10 @@ async function explainPlacement(
   const slices = new EventLoopSlices(clock);
   const explanation = await slices.run(explain(view, job, evaluation, scope, { maxNodes, whatIf, evalID, namesNodes }));
   const vault = checkVaultUse(context, job);
-  return { ...explanation, Notes: [...explanation.Notes, ...vault.errors, ...vault.warnings] };
+  return {
+    ...explanation,
+    Notes: [...explanation.Notes, ...vault.errors, ...vault.warnings, ...consulWarnings(context, job)],
+  };
 }
 
 /** Parses `?what_if=`. @throws 400 if it is not JSON, names something unknown, or makes the job invalid */

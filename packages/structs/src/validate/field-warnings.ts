@@ -30,7 +30,7 @@ type Rows<T> = {
 
 const rows = <T>(table: Rows<T>): Rows<T> => table;
 
-const ONE_CATALOG = "there is one catalog, this cluster's own";
+const ONE_CATALOG = "there is one catalog, without namespaces or partitions";
 const NO_MESH = "there is no service mesh";
 const EVERY_NODE = "a system job runs once on every node";
 const NODE_CHOOSES = "select an address with host_network in a port block";
