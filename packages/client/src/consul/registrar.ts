@@ -152,6 +152,8 @@ export class ConsulRegistrar {
         if (signal.aborted) return;
         this.#comparedAtMs = -Infinity;
         this.#outage = errorMessage(error);
+        // A Consul that has just started refuses valid tokens until it has a leader, which is part of the outage.
+        this.#options.connection.unavailableAtMs = clock.monotonicMs();
         if (retry.isNewReason(this.#outage)) logger.warn("cannot sync services with Consul", { error: this.#outage });
       }
       this.#comparing = false;
