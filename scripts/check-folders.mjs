@@ -1,6 +1,6 @@
 #!/usr/bin/env node
-// Fails if folders of one package import each other, directly or through a third folder. A folder counts with everything
-// below it. dependency-cruiser checks the imports between packages and between files.
+// Fails if folders of one package import each other, directly or through a third folder. A folder counts with
+// everything below it. dependency-cruiser checks the imports between packages and between files.
 import { readdirSync, readFileSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 

@@ -10,8 +10,8 @@ let unused = { first: 0, count: 0 };
 afterAll(() => Promise.all(reservations.map((ports) => ports.release())));
 
 /**
- * Returns the first of `count` consecutive ports that are this test file's until it ends. It is for programs that must be
- * told their port: a server of the test itself listens on port 0.
+ * Returns the first of `count` consecutive ports that are this test file's until it ends. It is for programs that must
+ * be told their port: a server of the test itself listens on port 0.
  */
 export async function freePorts(count = 1): Promise<number> {
   if (unused.count < count) {

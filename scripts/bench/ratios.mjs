@@ -1,7 +1,10 @@
 // Steppe's figures beside Nomad's from the same run, as tables for the terminal, docs/benchmarks.md and the README.
 import { formatFigure, median } from "./statistics.mjs";
 
-/** @typedef {{ id: string, label: string, unit: string, steppe: number[], nomad: number[] }} Row one value for each round */
+/**
+ * @typedef {{ id: string, label: string, unit: string, steppe: number[], nomad: number[] }} Row one value for each
+ * round
+ */
 
 const ORDER = "read list.few list filter register watch failover start memory.empty memory".split(" ");
 const HEADLINES = ["read", "list.many", "register.64", "failover", "memory.many"];

@@ -1,6 +1,7 @@
-// How tests load code. Jest needs about 2 ms for each module and loads all of them again for each test file, and a server
-// has 1,000 modules. So the sources are bundled once for a run, and V8 compiles that bundle once for each worker. A test
-// file still gets fresh instances, of only those modules that it imports. Each test file is a small bundle of its own.
+// How tests load code. Jest needs about 2 ms for each module and loads all of them again for each test file, and a
+// server has 1,000 modules. So the sources are bundled once for a run, and V8 compiles that bundle once for each
+// worker. A test file still gets fresh instances, of only those modules that it imports. Each test file is a small
+// bundle of its own.
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
@@ -77,7 +78,9 @@ const ownLocations = {
   },
 };
 
-/** A real `import()` would load an external package outside of the test's sandbox, where it fails `instanceof` checks. */
+/**
+ * A real `import()` would load an external package outside of the test's sandbox, where it fails `instanceof` checks.
+ */
 const externalsInSandbox = {
   name: "externals-in-sandbox",
   setup({ onResolve, onLoad }) {

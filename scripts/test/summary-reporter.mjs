@@ -10,8 +10,8 @@ const REASON = / \[skipped: (.*)\]/s;
 export const readResults = (file) => (existsSync(file) ? JSON.parse(readFileSync(file, "utf8")) : {});
 
 /**
- * Records the result of every test in the file that STEPPE_TEST_RESULTS names. A run adds to what the file has, so a test
- * that runs several times counts once: a failure is final, and a pass replaces a skip.
+ * Records the result of every test in the file that STEPPE_TEST_RESULTS names. A run adds to what the file has, so a
+ * test that runs several times counts once: a failure is final, and a pass replaces a skip.
  */
 export default class SummaryReporter {
   #isFiltered;

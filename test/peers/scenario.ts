@@ -1,8 +1,8 @@
 import type { Target } from "./target.js";
 
 /**
- * Steps that are sent to Steppe and to a real peer. `npm test` runs them on Steppe alone, and `npm run test:system` on the
- * peer too. All scenarios of an API share one agent, so each uses names of its own.
+ * Steps that are sent to Steppe and to a real peer. `npm test` runs them on Steppe alone, and `npm run test:system` on
+ * the peer too. All scenarios of an API share one agent, so each uses names of its own.
  */
 export interface Scenario {
   readonly name: string;

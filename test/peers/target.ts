@@ -38,7 +38,9 @@ export class Target {
   }
 }
 
-/** Starts Steppe in this process, as the counterpart of one Nomad that is server and client, or of one Consul server. */
+/**
+ * Starts Steppe in this process, as the counterpart of one Nomad that is server and client, or of one Consul server.
+ */
 export async function startSteppe(api: "nomad" | "consul"): Promise<Target> {
   if (api === "nomad") {
     const cluster = await createCluster();

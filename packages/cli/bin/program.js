@@ -2,11 +2,28 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname } from "node:path";
+import { fileURLToPath } from "node:url";
 import { setFlagsFromString } from "node:v8";
 import { compileFunction } from "node:vm";
 import { crc32 } from "node:zlib";
 
 const CHECKSUM_BYTES = 4;
+
+/**
+ * Replaces this process with one whose heap follows the machine's memory, unless the user has chosen a size. Node 20
+ * cannot replace a process, so its default applies there. The launcher of the packages passes the size itself.
+ */
+export async function resizeHeap() {
+  const { execPath, execArgv, argv, platform, connected } = process;
+  // The channel to a parent that forked this process would not survive.
+  if (process.execve === undefined || platform !== "linux" || connected) return;
+  if (execArgv.some((flag) => /^--max[-_]old[-_]space[-_]size/.test(flag))) return;
+  const { spawnSync } = await import("node:child_process");
+  const script = '. "$0"; steppe_size_heap ""; printf %s "$steppe_heap"';
+  const file = fileURLToPath(new URL("heap-size.sh", import.meta.url));
+  const { stdout: flag } = spawnSync("/bin/sh", ["-c", script, file], { encoding: "utf8" });
+  if (flag) process.execve(execPath, [execPath, flag, ...execArgv, ...argv.slice(1)], process.env);
+}
 
 /** Runs the bundle at this path. */
 export function runProgram(path) {

@@ -1,13 +1,12 @@
-#!/bin/sh
-// 2>/dev/null; [ "$1" = agent ] || exec node "$0" "$@"; . "$(dirname "$(readlink -f "$0")")/heap-size.sh"
-// 2>/dev/null; steppe_size_heap ""; exec node $steppe_heap "$0" "$@"
-// The lines above are a shell script that sizes an agent's heap. To Node they are comments.
+#!/usr/bin/env node
 // The `steppe` command of a checkout. It runs the bundles of `npm run build`, which load five times faster. If a
 // package was compiled after them, as by `tsc -b` alone, it runs the compiled packages, so the code is never stale.
 import { readdirSync, statSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
-import { runProgram } from "./program.js";
+import { resizeHeap, runProgram } from "./program.js";
+
+if (process.argv[2] === "agent") await resizeHeap();
 
 const packages = new URL("../../", import.meta.url);
 const writtenMs = (path) => statSync(new URL(path, packages), { throwIfNoEntry: false })?.mtimeMs ?? 0;

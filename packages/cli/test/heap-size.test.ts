@@ -1,4 +1,4 @@
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -50,12 +50,31 @@ test("without /proc, Node's default applies", () => {
   expect(heapFlag()).toBe("");
 });
 
-test("the command sizes the heap of agents only, also when it is called through a link", () => {
-  write({ node: '#!/bin/sh\nprintf "%s|" "$@"' });
-  const link = join(root, "nomad");
+/** Runs the command through a link. A stand-in for `process.execve`, which Node 20 lacks, prints its arguments. */
+function restartsWith(flags, ...args) {
+  write({
+    "execve.cjs": "process.execve = (_, args) => { console.log(JSON.stringify(args.slice(1))); process.exit(); };",
+  });
+  const link = join(mkdtempSync(join(root, "bin-")), "nomad");
   symlinkSync(bin("steppe.js"), link);
-  const env = { PATH: `${root}:${process.env["PATH"]}` };
-  const run = (...args: string[]): string[] => execFileSync(link, args, { env, encoding: "utf8" }).split("|");
-  expect(run("agent", "a b")).toEqual([expect.stringMatching(/^--max-old-space-size=\d+$/), link, "agent", "a b", ""]);
-  expect(run("job", "")).toEqual([link, "job", "", ""]);
+  const env = { NODE_OPTIONS: `--require=${join(root, "execve.cjs")}` };
+  const { stdout } = spawnSync(process.execPath, [...flags, link, ...args], { env, encoding: "utf8" });
+  return stdout.startsWith("[") ? JSON.parse(stdout.replaceAll(link, "LINK")) : undefined;
+}
+
+test("the command restarts an agent with a sized heap, unless the user has chosen a size", () => {
+  const flag = expect.stringMatching(/^--max-old-space-size=\d+$/);
+  expect(restartsWith([], "agent", "-help", "a b")).toEqual([flag, "LINK", "agent", "-help", "a b"]);
+  expect(restartsWith(["--max-old-space-size=300"], "agent", "-help")).toBeUndefined();
+  expect(restartsWith([], "version")).toBeUndefined();
+});
+
+test("the command is run by Node itself: a shell would drop variables such as NOMAD_VAR_my-name", () => {
+  write({ "show.cjs": 'console.log(process.env["NOMAD_VAR_my-name"]); process.exit();' });
+  const env = {
+    PATH: dirname(process.execPath),
+    NODE_OPTIONS: `--require=${join(root, "show.cjs")}`,
+    "NOMAD_VAR_my-name": "x",
+  };
+  expect(execFileSync(bin("steppe.js"), ["version"], { env, encoding: "utf8" })).toBe("x\n");
 });

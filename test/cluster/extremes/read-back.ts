@@ -79,8 +79,8 @@ const LISTS = listReads();
 let reads = 0;
 
 /**
- * Reads what an accepted write has stored: at its own paths, by DNS, and in the next few of all lists of the three APIs.
- * Returns the error responses and the values that differ.
+ * Reads what an accepted write has stored: at its own paths, by DNS, and in the next few of all lists of the three
+ * APIs. Returns the error responses and the values that differ.
  */
 export async function readBack(reader: Reader, request: Request, responseText: string): Promise<string[]> {
   const [endpoint] = request.title.split(":");

@@ -176,7 +176,7 @@ export class MetricsRegistry implements Metrics {
     this.gauge("steppe.runtime.event_loop_hold_max_ms", this.#eventLoopMaxMs);
     this.#eventLoopSample = [this.#renderAggregate(probes(this.#eventLoop))];
     this.#eventLoop.reset();
-    await Promise.all([...this.#collectors].map((collector) => collector()));
+    await Promise.all([...this.#collectors].map(async (collector) => collector()));
   }
 
   *#allGauges(): Generator<LabelledGauge, void> {

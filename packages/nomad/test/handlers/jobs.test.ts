@@ -61,7 +61,7 @@ describe("registering", () => {
     });
     const db = await register(server, "db", { DependsOn: [{ Job: "web" }] });
     expect(db.status).toBe(400);
-    expect(db.text).toMatch(/circle.*db\/g -> web\/g -> db\/g/);
+    expect(db.text).toMatch(/cycle.*db\/g -> web\/g -> db\/g/);
     const { Groups } = (await server.get("/v1/job/web/why")).json as {
       Groups: { Awaits: object[]; Summary: string }[];
     };
