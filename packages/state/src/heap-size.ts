@@ -5,7 +5,7 @@ import { type TableName, tableNames, tables, type TableSpec } from "./tables.js"
 // Estimates of the heap that rows occupy in a 64-bit V8. Measuring it would need a full garbage collection, which
 // blocks the event loop for too long.
 
-const WORD_BYTES = 8;
+export const WORD_BYTES = 8;
 const OBJECT_BYTES = 24;
 const ARRAY_BYTES = 48;
 /** The header of a string, with its average padding. */
@@ -22,12 +22,16 @@ const specOf = (table: TableName): TableSpec<AnyRow> => tables[table] as unknown
 
 /** The approximate heap of one row as it is stored, with its entries in the table's indexes. */
 export function rowHeapBytes(table: TableName, row: object): number {
-  let bytes = TREE_ENTRY_BYTES * (1 + Object.keys(specOf(table).indexes).length);
-  // Rows can be nested too deeply for recursion.
-  const pending: object[] = [row];
+  return TREE_ENTRY_BYTES * (1 + Object.keys(specOf(table).indexes).length) + objectBytes(row);
+}
+
+/** The approximate heap of a JSON value. It is not recursive, because a client can nest values deeply. */
+export function objectBytes(root: object): number {
+  let bytes = 0;
+  const pending = [root];
   for (let next = pending.pop(); next !== undefined; next = pending.pop()) {
     bytes += Array.isArray(next) ? ARRAY_BYTES : OBJECT_BYTES;
-    for (const value of Object.values(next) as unknown[]) {
+    for (const value of (Array.isArray(next) ? next : Object.values(next)) as unknown[]) {
       bytes += WORD_BYTES;
       if (typeof value === "string") bytes += stringBytes(value);
       else if (typeof value === "number") bytes += value === (value | 0) ? 0 : BOXED_NUMBER_BYTES;
@@ -37,7 +41,7 @@ export function rowHeapBytes(table: TableName, row: object): number {
   return bytes;
 }
 
-function stringBytes(text: string): number {
+export function stringBytes(text: string): number {
   if (text.length <= SHARED_STRING_LENGTH) return 0;
   return STRING_BYTES + text.length * (TWO_BYTE_CHARACTER.test(text) ? 2 : 1);
 }

@@ -1,10 +1,8 @@
+import { objectBytes, stringBytes, WORD_BYTES } from "./heap-size.js";
 import type { Change } from "./transaction.js";
 
-/** Rough sizes on V8's heap. */
-const CHANGE_BYTES = 64;
-const OBJECT_BYTES = 24;
-const FIELD_BYTES = 8;
-const STRING_BYTES = 16;
+/** The record of a change, with the header of its old row. */
+const CHANGE_BYTES = 88;
 
 /**
  * Estimates how much memory a history of changes keeps alive beyond the state itself. Use one instance per log entry.
@@ -19,12 +17,12 @@ export class RetainedBytes {
   of({ table, before, after }: Change): number {
     if (before === undefined) return CHANGE_BYTES;
     const [oldRow, newRow] = [before, after] as unknown as [Record<string, unknown>, Record<string, unknown>?];
-    let bytes = CHANGE_BYTES + OBJECT_BYTES;
+    let bytes = CHANGE_BYTES;
     for (const field in oldRow) {
       const value = oldRow[field];
-      bytes += FIELD_BYTES;
+      bytes += WORD_BYTES;
       // Equal strings may be separate copies, so they always count.
-      if (typeof value === "string") bytes += STRING_BYTES + value.length;
+      if (typeof value === "string") bytes += stringBytes(value);
       if (typeof value !== "object" || value === null || value === newRow?.[field]) continue;
       if (table !== "allocations" || field !== "Job" || this.#isNewJob(value)) bytes += objectBytes(value);
     }
@@ -35,19 +33,4 @@ export class RetainedBytes {
     this.#countedJobs ??= new Set();
     return this.#countedJobs.size < this.#countedJobs.add(job).size;
   }
-}
-
-/** Not recursive, because a client can nest values deeply. */
-function objectBytes(root: object): number {
-  let bytes = 0;
-  const pending = [root];
-  for (let next = pending.pop(); next !== undefined; next = pending.pop()) {
-    bytes += OBJECT_BYTES;
-    for (const value of (Array.isArray(next) ? next : Object.values(next)) as unknown[]) {
-      bytes += FIELD_BYTES;
-      if (typeof value === "string") bytes += STRING_BYTES + value.length;
-      else if (typeof value === "object" && value !== null) pending.push(value);
-    }
-  }
-  return bytes;
 }

@@ -32,7 +32,7 @@ afterEach(() => rmSync(directory, { recursive: true, force: true }));
 async function order(operation: string, body: object): Promise<HostVolumeReport> {
   const bytes = Buffer.from(JSON.stringify(body));
   const request = { readBody: () => Promise.resolve(bytes) } as unknown as NodeRequest;
-  const answer = await volumeOperations(volumes)[`PUT host-volume-${operation}`]?.(request);
+  const answer = await volumeOperations(volumes)[`${operation}NodeVolume`]?.(request);
   return JSON.parse(String(answer?.body)) as HostVolumeReport;
 }
 

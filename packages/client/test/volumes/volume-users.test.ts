@@ -32,7 +32,7 @@ async function openVolumes(dataDir: string, users: VolumeUser[] = []) {
   return (operation: string, fields: object = {}) => {
     const bytes = Buffer.from(JSON.stringify({ ID, Name: "data", PluginID: "mkdir", ...fields }));
     const request = { readBody: () => Promise.resolve(bytes) } as unknown as NodeRequest;
-    return volumeOperations(volumes)[`PUT host-volume-${operation}`]!(request);
+    return volumeOperations(volumes)[`${operation}NodeVolume`]!(request);
   };
 }
 

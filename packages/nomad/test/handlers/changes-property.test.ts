@@ -195,7 +195,7 @@ class Follower {
     if (answer && answer.status !== 200) return false;
     if (answer) {
       if (!Array.isArray(answer.json)) this.changes++;
-      this.#rows = this.#list.take(answer.json as never).rows;
+      this.#rows = this.#list.apply(answer.json as never).rows;
       this.#index = answer.headers["X-Nomad-Index"] ?? "";
     }
     if (this.#waiting) return false;
@@ -210,7 +210,7 @@ class Follower {
   async check(): Promise<void> {
     const whole = await this.#ask("");
     if (whole.status === 403) return;
-    const { rows } = new FollowedList(this.#rowKey).take(whole.json as object[]);
+    const { rows } = new FollowedList(this.#rowKey).apply(whole.json as object[]);
     expect({ [this.name]: Object.fromEntries(this.#rows) }).toEqual({ [this.name]: Object.fromEntries(rows) });
   }
 }
