@@ -41,8 +41,6 @@ export interface ClientOptions {
 
 export interface ClientStats {
   nodeId: string;
-  /** The cluster that the node belongs to; empty until a server has sent it. */
-  clusterId: string;
   /** Set while the servers belong to another cluster: what the operator can do. */
   clusterConflict?: string | undefined;
   knownServers: string[];

@@ -45,7 +45,6 @@ import { HostVolumes } from "./volumes/host-volumes.js";
 /** The agent serves HTTP requests before its client has started. */
 const STATS_BEFORE_START: ClientStats = {
   nodeId: "",
-  clusterId: "",
   knownServers: [],
   lastContactMs: undefined,
   heartbeatTtlMs: 0,
@@ -203,7 +202,6 @@ class NodeAgent implements Client {
     }
     return {
       nodeId: identity.nodeId,
-      clusterId: cluster.clusterId,
       clusterConflict: cluster.conflict,
       knownServers: pool.addresses(),
       lastContactMs: registration.lastContactMs,

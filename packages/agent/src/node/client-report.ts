@@ -30,10 +30,9 @@ export function registerClientGauges(
 /** The section `client` of the statistics in `/v1/agent/self`. All values are strings, as in Nomad. */
 export function clientStatistics(client: Client | undefined): Record<string, string> {
   if (client === undefined) return {};
-  const { nodeId, clusterId, knownServers, lastContactMs, heartbeatTtlMs, allocations } = client.stats();
+  const { nodeId, knownServers, lastContactMs, heartbeatTtlMs, allocations } = client.stats();
   return {
     node_id: nodeId,
-    cluster_id: clusterId,
     known_servers: knownServers.join(","),
     num_allocations: String(allocations),
     last_heartbeat: lastContactMs === undefined ? "never" : formatDuration(Math.round(lastContactMs) * 1e6),

@@ -39,11 +39,6 @@ export class ClusterBinding {
     return new ClusterBinding(options, isUUID(text) ? text : "");
   }
 
-  /** Empty until a server has sent it. */
-  get clusterId(): string {
-    return this.#clusterId;
-  }
-
   /** While the servers belong to another cluster: a message that tells the operator what to do. */
   get conflict(): string | undefined {
     return this.#conflict;

@@ -174,7 +174,7 @@ function agentHandlers({ tokens }: ConsulDependencies): Pick<HandlersOf<typeof o
 }
 
 const CACHED: Readonly<Record<string, string>> = {
-  refresh: "The agent serves the response from its cache, and refreshes it in the background.",
+  refresh: "The agent serves the response from its cache, with background refresh.",
   simple: "The agent serves a cached response, as old as Cache-Control allows (simple caching).",
 };
 
