@@ -1,5 +1,5 @@
 import type { KeyObject } from "node:crypto";
-import { createReadStream, createWriteStream, lstatSync, renameSync, rmSync } from "node:fs";
+import { createReadStream, createWriteStream, lstatSync, openSync, renameSync, rmSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { pipeline, type Readable } from "node:stream";
 import { pipeline as pipeToEnd } from "node:stream/promises";
@@ -42,9 +42,12 @@ async function writeAtomically(path: string, source: Readable): Promise<void> {
   const isFile = lstatSync(path, { throwIfNoEntry: false })?.isFile() ?? true;
   const unfinished = isFile ? `${path}.unfinished` : path;
   try {
-    await pipeToEnd(source, createWriteStream(unfinished, { mode: 0o600 }));
+    // A stream opens its file later, which could be after a failed download has tried to delete it.
+    const target = isFile ? { fd: openSync(unfinished, "w", 0o600) } : { mode: 0o600 };
+    await pipeToEnd(source, createWriteStream(unfinished, target));
     if (isFile) renameSync(unfinished, path);
   } catch (error) {
+    source.destroy();
     if (isFile) rmSync(unfinished, { force: true });
     throw errors.unwritten({ path, reason: fileReason(error) }, error);
   }
