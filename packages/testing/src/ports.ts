@@ -3,12 +3,13 @@ import { createServer, type Server } from "node:net";
 import { errors } from "./errors.js";
 
 /**
- * Ports come in blocks from 10000 to 19799. That is below the dynamic ports of tasks and below the kernel's ephemeral
- * ports, so no outgoing connection and no `listen(0)` takes one while an agent starts or restarts.
+ * Ports come in blocks from 10100 to 19799. That is below the dynamic ports of tasks and below the kernel's ephemeral
+ * ports, so no outgoing connection and no `listen(0)` takes one while an agent starts or restarts. It is above 10080,
+ * the highest port that `fetch` and browsers refuse to connect to.
  */
-const FIRST_PORT = 10_000;
+const FIRST_PORT = 10_100;
 const BLOCK_SIZE = 50;
-const BLOCKS = 196;
+const BLOCKS = 194;
 /**
  * A process owns a block while it listens on the block's lock port. The kernel releases the lock if the process dies.
  */

@@ -34,3 +34,14 @@ test("a port that another program listens on is not reserved", async () => {
 test("more ports than there are get an error that says what to do", async () => {
   await expect(reservePorts(20_000)).rejects.toThrow("stop clusters that are not needed");
 });
+
+test("fetch accepts every port that can be reserved", async () => {
+  const lowest = new Set<number>();
+  for (let round = 0; round < 250; round++) {
+    const ports = await reservePorts(1);
+    lowest.add(ports.first);
+    await ports.release();
+  }
+  // The Fetch standard blocks a list of ports, of which 10080 is the highest.
+  expect(Math.min(...lowest)).toBeGreaterThan(10_080);
+});
