@@ -21,12 +21,14 @@ export function rollbackOf(view: ReadView, deployment: Deployment, reason: strin
   if (!current || current.Version !== deployment.JobVersion || current.Stop) return none(reason);
   for (const stable of view.scan("jobVersions", { prefix: `${key}\0`, reverse: true })) {
     if (!stable.Stable || stable.CreateIndex !== current.CreateIndex) continue;
-    if (jobSpecEqual(stable, current))
+    // Before log version 4, a stop marked the version that had been running.
+    const running = { ...stable, Stop: false };
+    if (jobSpecEqual(running, current))
       return none(
         `${reason} - not rolling back to stable job version ${stable.Version} as current job has same specification`,
       );
     // The revert is local: it does not wait for the other regions, which may not revert.
-    const job = { ...withoutRolloutCoordination(stable), SubmitTime: timestampNs(nowMs), VersionTag: null };
+    const job = { ...withoutRolloutCoordination(running), SubmitTime: timestampNs(nowMs), VersionTag: null };
     return { job, version: stable.Version, description: `${reason} - rolling back to job version ${stable.Version}` };
   }
   return none(`${reason} - no stable job version to auto revert to`);

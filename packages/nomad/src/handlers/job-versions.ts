@@ -8,6 +8,7 @@ import {
   type Job,
   type JobDiff,
   JobRevertRequestSchema,
+  jobSpecEqual,
   JobStabilityRequestSchema,
   JobTagRequestSchema,
   needsEvaluation,
@@ -45,14 +46,18 @@ export const jobVersionHandlers = {
     if (!current) throw errors.namedJobNotFound({ jobID: JobID });
     if (EnforcePriorVersion !== null && EnforcePriorVersion !== current.Version)
       throw errors.priorVersion({ version: current.Version, enforced: EnforcePriorVersion });
-    if (JobVersion === current.Version) throw errors.revertToCurrent();
-    const target = context.state.get("jobVersions", versionKey(namespace, JobID, JobVersion));
+    const target =
+      JobVersion === current.Version
+        ? current
+        : context.state.get("jobVersions", versionKey(namespace, JobID, JobVersion));
     if (!target) throw errors.jobVersionNotFound({ jobID: JobID, namespace, version: JobVersion });
+    const Stop = recordsStop(context.state, target);
+    if (target === current && Stop === current.Stop) throw errors.revertToCurrent();
     requireHostVolumes(request, target);
     // A revert applies to this region only, so it does not wait for the other regions.
     const job = {
       ...withoutRolloutCoordination(target),
-      Stop: false,
+      Stop,
       SubmitTime: nowNs(context.clock),
       VersionTag: null,
       Stable: false,
@@ -115,6 +120,22 @@ export const jobVersionHandlers = {
     return { row, index: row.JobModifyIndex };
   },
 } satisfies Partial<Handlers>;
+
+/**
+ * Whether a version was made by stopping the one before it. Before log version 4, a stop marked the running version
+ * itself. A revert to such a version must run it: otherwise a rollback after an upgrade would stop the job.
+ */
+function recordsStop(view: Pick<ReadView, "get">, version: Job): boolean {
+  const withoutStop = (job: Job): Job => ({
+    ...job,
+    Stop: false,
+    TaskGroups: job.TaskGroups.map((group) => ({ ...group, Scaling: null })),
+  });
+  if (!version.Stop || version.Version === 0) return false;
+  const previous = view.get("jobVersions", versionKey(version.Namespace, version.ID, version.Version - 1));
+  if (!previous || !jobSpecEqual(withoutStop(previous), withoutStop(version))) return false;
+  return !previous.Stop || recordsStop(view, previous);
+}
 
 /** The retained versions, newest first. */
 function versionsOf(view: ReadView, key: string): Job[] {

@@ -76,7 +76,7 @@ function nextLaunch(job: Job, nowMs: number): string | null {
 /** The job as it would be stored: a new version, unless it is unchanged. */
 function nextVersion(job: Job, existing: Job | undefined): Job {
   if (!existing) return job;
-  if (!existing.Stop && jobSpecEqual(existing, job)) return existing;
+  if (jobSpecEqual(existing, job)) return existing;
   const { CreateIndex, ModifyIndex, JobModifyIndex } = existing;
   const TaskGroups = job.TaskGroups.map((group) => {
     const before = findGroup(existing, group.Name)?.Scaling;

@@ -136,7 +136,6 @@ export function admit(
 /** Resets the fields that only the server may set. A job that a client has read and sends back contains them. */
 function resetServerFields(job: Job, region: string): void {
   job.Region = region;
-  job.Stop = false;
   job.Status = "";
   job.StatusDescription = "";
   job.Stable = false;

@@ -93,7 +93,7 @@ describe("registering", () => {
 
   test("what the server decides is not taken from the client", async () => {
     const server = new TestServer();
-    await register(server, "web", { Status: "dead", Stop: true, Version: 7, CreateIndex: 9, Stable: true });
+    await register(server, "web", { Status: "dead", Version: 7, CreateIndex: 9, Stable: true });
     expect((await server.get("/v1/job/web")).json).toMatchObject({ Status: "pending", Stop: false, Version: 0 });
   });
 
@@ -176,7 +176,7 @@ describe("stopping and evaluating", () => {
     await register(server, "web");
     const stopped = await server.ask("DELETE", "/v1/job/web");
     expect(stopped.json).toMatchObject({ VolumeEvalID: "", VolumeEvalIndex: 0, JobModifyIndex: expect.any(Number) });
-    expect((await server.get("/v1/job/web")).json).toMatchObject({ Stop: true, Version: 0 });
+    expect((await server.get("/v1/job/web")).json).toMatchObject({ Stop: true, Version: 1 });
     await server.ask("DELETE", "/v1/job/web?purge=true");
     expect((await server.get("/v1/job/web")).status).toBe(404);
     const nothing = await server.ask("DELETE", "/v1/job/web");

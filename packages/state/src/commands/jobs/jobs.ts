@@ -43,6 +43,8 @@ export interface JobDeregisterPayload {
   purge: boolean;
   evaluation: Evaluation | null;
   submitTimeNs: number;
+  /** Store the stop as a new version. Entries before log version 4 lack it, and mark the current version as stopped. */
+  asVersion?: boolean;
 }
 
 export const jobRegister = command<JobRegisterPayload, JobWriteResult>({
@@ -71,6 +73,11 @@ export const jobRegister = command<JobRegisterPayload, JobWriteResult>({
 export function upsertJob(txn: Txn, job: Job, submission?: JobSubmission | null, keepStable = false): Job {
   const existing = txn.get("jobs", jobKey(job.Namespace, job.ID));
   if (existing && existing.Stop === job.Stop && jobSpecEqual(existing, job)) return existing;
+  return putNextVersion(txn, job, submission, keepStable);
+}
+
+function putNextVersion(txn: Txn, job: Job, submission: JobSubmission | null | undefined, keepStable: boolean): Job {
+  const existing = txn.get("jobs", jobKey(job.Namespace, job.ID));
   job.JobModifyIndex = txn.index;
   job.Stable = false;
   job.VersionTag = null;
@@ -129,12 +136,17 @@ function stampScaling(index: number, job: Job, existing: Job | undefined): void 
 }
 
 export const jobDeregister = command<JobDeregisterPayload, JobWriteResult>({
-  apply: (txn, { namespace, jobID, purge, evaluation, submitTimeNs }) => {
+  later: { asVersion: 4 },
+  apply: (txn, { namespace, jobID, purge, evaluation, submitTimeNs, asVersion }) => {
     const existing = txn.get("jobs", jobKey(namespace, jobID));
     // Deleting a missing job succeeds.
     if (!existing) return { index: txn.index, jobModifyIndex: 0, evalCreateIndex: 0 };
     if (purge) deleteJob(txn, existing, "purge");
-    else syncScalingPolicies(txn, existing, txn.put("jobs", stoppedJob(existing, txn.index, submitTimeNs)));
+    else if (asVersion) {
+      // The source is carried over, because `job start` reads it from the current version.
+      const submission = txn.get("jobSubmissions", versionKey(namespace, jobID, existing.Version));
+      putNextVersion(txn, stoppedJob(existing, txn.index, submitTimeNs), submission, true);
+    } else syncScalingPolicies(txn, existing, txn.put("jobs", stoppedJob(existing, txn.index, submitTimeNs)));
     if (evaluation) {
       evaluation.JobModifyIndex = txn.index;
       putEvaluations(txn, [evaluation]);
@@ -143,7 +155,7 @@ export const jobDeregister = command<JobDeregisterPayload, JobWriteResult>({
   },
 });
 
-/** The job, stopped: the same version, with its scaling policies off. */
+/** A stopped copy of the job, with its scaling policies disabled. */
 function stoppedJob(job: Job, index: number, submitTimeNs: number): Job {
   const scalingOff = (policy: ScalingPolicy): ScalingPolicy => ({ ...policy, Enabled: false, ModifyIndex: index });
   const groups = job.TaskGroups.some((group) => group.Scaling)
