@@ -140,6 +140,16 @@ describe("reads", () => {
   });
 });
 
+test("a region's second name is known in the other regions, which cannot take it", async () => {
+  const setName = (agent: string) =>
+    cluster.request(agent, "/v1/operator/consul/datacenter", { method: "PUT", body: { Name: "dc2" } });
+  expect((await setName("abroad")).status).toBe(200);
+  await put("abroad", "/v1/kv/second-name", "there");
+  for (const name of SERVERS)
+    await until(async () => (await ask(name, "/v1/kv/second-name?raw&dc=dc2")).text === "there", `dc2 at ${name}`);
+  expect(await setName("one")).toMatchObject({ status: 409, text: expect.stringContaining("the region eu") });
+});
+
 describe("services", () => {
   test("registered with an agent appear in the catalog with their health, and go again", async () => {
     const service = { ID: "web-1", Name: "web", Port: 80, Tags: ["v1"], Check: { TTL: "60s", Status: "passing" } };

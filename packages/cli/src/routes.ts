@@ -105,6 +105,8 @@ export const ROUTES: Readonly<Record<string, readonly [method: HttpMethod, path:
   checkVaultUpgrade: ["GET", "/v1/operator/upgrade-check/vault-workload-identity"],
   getSchedulerConfiguration: ["GET", "/v1/operator/scheduler/configuration"],
   setSchedulerConfiguration: ["PUT", "/v1/operator/scheduler/configuration"],
+  getConsulDatacenter: ["GET", "/v1/operator/consul/datacenter"],
+  setConsulDatacenter: ["PUT", "/v1/operator/consul/datacenter"],
   getAutopilotConfiguration: ["GET", "/v1/operator/autopilot/configuration"],
   setAutopilotConfiguration: ["PUT", "/v1/operator/autopilot/configuration"],
   getAutopilotHealth: ["GET", "/v1/operator/autopilot/health"],

@@ -506,6 +506,9 @@ async function operator({ transcript: t, cluster }: Stage): Promise<void> {
   await t.look("operator autopilot get-config");
   await t.do("operator autopilot set-config -cleanup-dead-servers=false");
   await t.look("operator autopilot health");
+  await t.do("operator consul-datacenter dc1");
+  await t.look("operator consul-datacenter");
+  await t.do("operator consul-datacenter -remove");
   await t.look("operator scheduler get-config");
   await t.do("operator scheduler set-config -scheduler-algorithm spread");
   await t.look("operator root keyring list");

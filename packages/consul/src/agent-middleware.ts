@@ -31,6 +31,8 @@ export interface AgentMiddlewareOptions {
   readonly region: string;
   /** Whether to return WAN addresses for nodes and services of other regions. */
   readonly translateWanAddresses: boolean;
+  /** Translates a datacenter name to its region. */
+  readonly regionOf: (name: string) => string;
   /** The other regions, in failover order. */
   readonly otherRegions: () => readonly string[];
   /** The token with which a prepared query runs, or "" to use the caller's. */
@@ -66,11 +68,19 @@ export class AgentMiddleware implements RequestServer {
   }
 
   #respond(source: ApiRequest, match: Match): ApiResponse | Promise<ApiResponse> {
-    const request = this.#options.tokens.withDefaultToken(source);
+    const request = this.#options.tokens.withDefaultToken(this.#withRegion(source));
     const name = match.route.methods.get(request.method)?.name ?? "";
     return this.#options.translateWanAddresses
       ? this.#serveTranslated(request, match, name)
       : this.#serve(request, match, name);
+  }
+
+  /** Replaces a region's second name in `?dc=`, so that later stages see only the names of regions. */
+  #withRegion(request: ApiRequest): ApiRequest {
+    const name = request.query.get("dc");
+    if (!name || name === this.#options.region) return request;
+    const dc = this.#options.regionOf(name);
+    return dc === name ? request : withQuery(request, { dc });
   }
 
   async #serveTranslated(source: ApiRequest, match: Match, name: string): Promise<ApiResponse> {
@@ -91,6 +101,8 @@ export class AgentMiddleware implements RequestServer {
     // A session belongs to the receiving agent's node. On the leader's node, its locks would be lost with the leader.
     const isHere = (request.query.get("dc") || region) === region;
     if (name === "createSession" && isHere) return server.serve(withQuery(request, { agent: nodeName }), match);
+    if (name === "createSession" && request.query.has("agent"))
+      return server.serve(withQuery(request, { agent: "" }), match);
     if (request.query.get("near") !== "_agent") return server.serve(request, match);
     return server.serve(withQuery(request, { near: nodeName }), match);
   }
@@ -122,7 +134,8 @@ export class AgentMiddleware implements RequestServer {
   async #failOver(request: ApiRequest, executed: ExecutedQuery, id: string): Promise<ExecutedQuery> {
     const { Wanted } = executed;
     if (executed.Nodes.length > 0) return executed;
-    const { NearestN, Datacenters } = Wanted.Failover;
+    const { NearestN } = Wanted.Failover;
+    const Datacenters = Wanted.Failover.Datacenters.map(this.#options.regionOf);
     const others = this.#options.otherRegions().filter((name) => name !== executed.Datacenter);
     const nearest = others.filter((name) => !Datacenters.includes(name)).slice(0, NearestN);
     const regions = [...nearest, ...Datacenters].slice(0, REGIONS_MAX);

@@ -1,3 +1,4 @@
+import { datacenterNames } from "@steppe/peers";
 import { makeRequest, Pipeline, staleMeta } from "@steppe/pipeline";
 import type { SideApiOptions } from "@steppe/server-context";
 import type { CatalogNode } from "@steppe/structs";
@@ -69,7 +70,8 @@ export class ConsulApi {
       callCatalog: (method, path, body) => this.#callCatalog(method, path, body),
     });
     this.agent = this.#runtime.agent;
-    const dialect = consulDialect(context.acl.enabled);
+    const regionOf = (name: string): string => datacenterNames(context).get(name) ?? name;
+    const dialect = { ...consulDialect(context.acl.enabled), regionOf };
     this.#access = new ConsulAccess({
       access: options.access,
       state: context.state,
@@ -108,6 +110,7 @@ export class ConsulApi {
       nodeName: options.nodeName,
       region: context.config.region,
       translateWanAddresses: options.translateWanAddresses ?? false,
+      regionOf,
       otherRegions: () => otherRegions(context),
       tokenRegion: new TokenRegion(context),
       tokens: this.#tokens,

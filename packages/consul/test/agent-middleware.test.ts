@@ -34,6 +34,7 @@ function door(name: string, data: unknown, translates: boolean): (query: string)
       region: "global",
       translateWanAddresses: translates,
     },
+    regionOf: (name) => name,
     otherRegions: () => [],
     queryToken: () => "",
     tokenRegion: { mayForward: () => false } as never,
@@ -97,6 +98,7 @@ function recorder(name: string) {
     ...{ server: { serve, match: () => match } as unknown as AgentCache, nodeName: "n1" },
     ...{ region: "global", translateWanAddresses: false },
     ...{ otherRegions: () => [], queryToken: () => "", tokenRegion: { mayForward: () => false } as never },
+    regionOf: (name) => name,
     tokens: new AgentTokens("default-token"),
   });
   const match = { route: { methods: new Map([["PUT", { name }]]) }, params: {} } as unknown as Match;

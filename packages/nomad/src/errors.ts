@@ -118,6 +118,14 @@ export const errors = defineErrors({
   invalidNodeStatus: { message: "invalid status for node", status: 400 },
   evaluationNotFound: { message: "eval not found", status: 404 },
   whatIf: { message: "what_if is not a change that can be tried: {reason}", status: 400 },
+  consulDatacenterInvalid: {
+    message: 'invalid datacenter name: use at most 63 letters, digits, "-" and "_"',
+    status: 400,
+  },
+  consulDatacenterTaken: {
+    message: 'the region {region} already answers to "{name}": choose another name',
+    status: 409,
+  },
   schedulerAlgorithm: { message: "invalid scheduler algorithm: {algorithm}", status: 400 },
   eventTopic: {
     message: "Invalid topic query: error parsing topics: Invalid key value pair for topic, topic: {topic}",

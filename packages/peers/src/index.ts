@@ -6,6 +6,7 @@ export {
   DEFAULT_AUTOPILOT_CONFIG,
 } from "./membership/autopilot-config.js";
 export { CLUSTER_KEY, clusterOf, ORIGIN_KEY, originOf } from "./membership/cluster-identity.js";
+export { CONSUL_DATACENTER_KEY, consulDatacenterOf, datacenterNames } from "./membership/consul-datacenter.js";
 export { gossipErrors, type GossipKeys, type GossipOperation, openGossipKeys } from "./membership/gossip-keys.js";
 export { type Member, type Members, regionsOf } from "./membership/member.js";
 export { type GossipKeysResponse, Membership } from "./membership/membership.js";

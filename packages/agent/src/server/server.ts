@@ -19,6 +19,7 @@ import {
 } from "@steppe/pipeline";
 import {
   clusterOf,
+  consulDatacenterOf,
   DEFAULT_COMPACTION,
   DEFAULT_TIMING,
   Membership,
@@ -326,6 +327,7 @@ function makeMembership(
       ...(cluster && { cluster }),
     },
     cluster: () => clusterOf(state),
+    consulDatacenter: () => consulDatacenterOf(state),
     isPeer: (id) => raft.configuration().some((peer) => peer.id === id),
     logVersion: LOG_VERSION,
     bindHost: configuration.bind.serf.host,

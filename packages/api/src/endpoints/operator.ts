@@ -1,12 +1,13 @@
 import {
   AutopilotConfigSchema,
   AutopilotHealthSchema,
+  bool,
+  ConsulDatacenterSchema,
   LeadershipTransferSchema,
   RaftConfigurationSchema,
   SchedulerConfigResponseSchema,
   SchedulerConfigSchema,
   SchedulerSetResponseSchema,
-  bool,
   VaultUpgradeCheckSchema,
 } from "@steppe/structs";
 
@@ -63,6 +64,25 @@ export const operatorEndpoints = defineEndpoints({
     bodySchema: SchedulerConfigSchema,
     responseSchema: SchedulerSetResponseSchema,
     summary: "Changes the scheduler's configuration, with `cas` only at this `ModifyIndex`.",
+  },
+  getConsulDatacenter: {
+    method: "GET",
+    path: "/v1/operator/consul/datacenter",
+    kind: "read",
+    capability: "operator:read",
+    responseSchema: ConsulDatacenterSchema,
+    summary: "The second name to which this region answers in Consul's API.",
+  },
+  setConsulDatacenter: {
+    method: "PUT",
+    path: "/v1/operator/consul/datacenter",
+    kind: "write",
+    // The name decides which of Consul's policies apply.
+    capability: "management",
+    body: "required",
+    bodySchema: ConsulDatacenterSchema,
+    responseSchema: ConsulDatacenterSchema,
+    summary: "Sets that `Name`. An empty one removes it.",
   },
   getAutopilotConfiguration: {
     method: "GET",

@@ -165,6 +165,13 @@ export const clusterCommands: readonly Command[] = [
     run: async (invocation) => (await cluster()).autopilotHealth(invocation),
   },
   {
+    name: "operator consul-datacenter",
+    summary: "shows or sets a second name of this region for Consul's clients",
+    arguments: "[NAME]",
+    flags: { remove: flag.switch("remove the name") },
+    run: async (invocation) => (await cluster()).consulDatacenter(invocation),
+  },
+  {
     name: "operator scheduler get-config",
     summary: "shows the scheduler's configuration",
     flags: OUTPUT_FLAGS,

@@ -226,6 +226,16 @@ export async function setScheduler(invocation: Invocation): Promise<number> {
   return 0;
 }
 
+export async function consulDatacenter({ api, args: [name], flags, out }: Invocation): Promise<number> {
+  const remove = flags.switch("remove");
+  if (remove && name !== undefined) throw errors.invalid({ reason: "give either a name or -remove" });
+  const { Name } = await (remove || name !== undefined
+    ? api.request("setConsulDatacenter", { body: { Name: name ?? "" } })
+    : api.request("getConsulDatacenter"));
+  out.line(Name === "" ? "This region has no second name" : `This region also answers to the datacenter "${Name}"`);
+  return 0;
+}
+
 export async function keyring(invocation: Invocation): Promise<number> {
   const { api, out, flags, command } = invocation;
   const verb = command.name.split(" ").at(-1);

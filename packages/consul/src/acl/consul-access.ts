@@ -43,12 +43,12 @@ interface Requirement {
   readonly where: string;
 }
 
-const TABLES: ReadonlySet<string> = new Set(["consulPolicies", "consulRoles", "consulTokenGrants"]);
+const TABLES: ReadonlySet<string> = new Set(["consulPolicies", "consulRoles", "consulTokenGrants", "meta"]);
 
 /**
  * Authenticates and authorizes Consul API requests against the shared token store. The order of precedence is
  * `?token=`, `X-Consul-Token`, `Authorization: Bearer`, and the agent's default token. A token's permissions are cached
- * until a policy, role or grant changes.
+ * until a policy, role, grant or the region's datacenter name changes.
  */
 export class ConsulAccess implements AccessControl {
   readonly #options: ConsulAccessOptions;

@@ -1,3 +1,4 @@
+import { consulDatacenterOf } from "@steppe/peers";
 import type { ReadView } from "@steppe/state";
 import {
   CONSUL_ANONYMOUS_ACCESSOR,
@@ -62,15 +63,17 @@ export const taskRoleName = (namespace: string): string => `nomad-tasks-${namesp
 
 /** The policies that `grants` links directly, and the synthetic policies of its identities. */
 export function directPolicies(view: ReadView, grants: ConsulGrants, region: string): GrantingPolicy[] {
+  const secondName = consulDatacenterOf(view);
+  const isHere = (name: string): boolean => name === region || (name !== "" && name === secondName);
   const appliesHere = (datacenters: readonly string[] | null): boolean =>
-    !datacenters?.length || datacenters.includes(region);
+    !datacenters?.length || datacenters.some(isHere);
   const policies = grants.Policies.flatMap((id) => builtInPolicy(id) ?? view.get("consulPolicies", id) ?? []);
   return [
     ...policies.filter((policy) => appliesHere(policy.Datacenters)),
     ...grants.ServiceIdentities.filter((one) => appliesHere(one.Datacenters)).map((one) =>
       serviceIdentityPolicy(one.ServiceName),
     ),
-    ...grants.NodeIdentities.filter((one) => one.Datacenter === region).map((one) => nodeIdentityPolicy(one.NodeName)),
+    ...grants.NodeIdentities.filter((one) => isHere(one.Datacenter)).map((one) => nodeIdentityPolicy(one.NodeName)),
     ...(grants.TemplatedPolicies ?? [])
       .filter((one) => appliesHere(one.Datacenters))
       .map((one) => TEMPLATES[one.TemplateName](one.TemplateVariables.Name)),

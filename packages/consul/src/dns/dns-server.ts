@@ -1,4 +1,4 @@
-import { createSocket, type Socket as UdpSocket } from "node:dgram";
+import { once } from "node:events";
 import net from "node:net";
 
 import { type Clock, errorMessage, type Logger, type Random } from "@steppe/shared";
@@ -9,6 +9,7 @@ import { type DnsAnswer, type DnsQuery, readQuery, writeAnswer } from "./message
 import { parseName } from "./names.js";
 import { type GetJson, DnsResolution } from "./resolution.js";
 import type { DnsSettings } from "./settings.js";
+import { UdpListener } from "./udp-listener.js";
 
 export interface DnsServerOptions {
   readonly host: string;
@@ -37,7 +38,7 @@ export class DnsServer {
   readonly #options: DnsServerOptions;
   readonly #resolution: DnsResolution;
   readonly #connections = new Set<net.Socket>();
-  #udp: UdpSocket | undefined;
+  #udp: UdpListener | undefined;
   #tcp: net.Server | undefined;
   #inFlight = 0;
 
@@ -48,26 +49,23 @@ export class DnsServer {
 
   /** Listens; resolves with the port. Rejects with `dnsPortInUse` or `dnsListenFailed`. */
   async start(): Promise<number> {
-    const { host } = this.#options;
+    const { host, clock } = this.#options;
     const tcp = net.createServer((connection) => this.#serveConnection(connection));
     tcp.maxConnections = CONNECTIONS_MAX;
-    await this.#listening(tcp, () => tcp.listen(this.#options.port, host));
-    this.#tcp = tcp;
-    tcp.on("error", (error) => this.#options.logger.warn(`dns: ${errorMessage(error)}`));
-    const { port } = tcp.address() as net.AddressInfo;
-    const udp = createSocket(net.isIPv6(host) ? "udp6" : "udp4");
+    const onError = (error: unknown): void => this.#options.logger.warn(`dns: ${errorMessage(error)}`);
     try {
-      await this.#listening(udp, () => udp.bind(port, host));
+      await once(tcp.listen(this.#options.port, host), "listening");
+      this.#tcp = tcp.on("error", onError);
+      const { port } = tcp.address() as net.AddressInfo;
+      this.#udp = new UdpListener({ host, port, clock, onError, respond: (message) => this.#serveDatagram(message) });
+      await this.#udp.start();
+      return port;
     } catch (error) {
       await this.stop();
-      throw error;
+      const about = { host, port: this.#options.port, reason: errorMessage(error) };
+      const isInUse = (error as NodeJS.ErrnoException).code === "EADDRINUSE";
+      throw isInUse ? errors.dnsPortInUse(about, error) : errors.dnsListenFailed(about, error);
     }
-    this.#udp = udp;
-    udp.on("message", (message, { address, port: from }) => {
-      this.#serveDatagram(udp, message, address, from).catch((error: unknown) => this.#failed(error));
-    });
-    udp.on("error", (error) => this.#options.logger.warn(`dns: ${errorMessage(error)}`));
-    return port;
   }
 
   async stop(): Promise<void> {
@@ -75,32 +73,14 @@ export class DnsServer {
     const [udp, tcp] = [this.#udp, this.#tcp];
     this.#udp = undefined;
     this.#tcp = undefined;
-    if (udp !== undefined) await new Promise<void>((resolve) => udp.close(resolve));
+    await udp?.close();
     if (tcp !== undefined) await new Promise<void>((resolve) => void tcp.close(() => resolve()));
   }
 
-  #listening(socket: UdpSocket | net.Server, listen: () => void): Promise<void> {
-    const { host, port } = this.#options;
-    return new Promise((resolve, reject) => {
-      const failed = (error: NodeJS.ErrnoException): void => {
-        const about = { host, port, reason: errorMessage(error) };
-        reject(error.code === "EADDRINUSE" ? errors.dnsPortInUse(about, error) : errors.dnsListenFailed(about, error));
-      };
-      socket.once("error", failed);
-      socket.once("listening", () => {
-        socket.off("error", failed);
-        resolve();
-      });
-      listen();
-    });
-  }
-
-  async #serveDatagram(udp: UdpSocket, message: Buffer, address: string, port: number): Promise<void> {
+  async #serveDatagram(message: Buffer): Promise<Buffer | undefined> {
     const query = readQuery(message);
-    if (query === undefined || this.#inFlight >= IN_FLIGHT_MAX) return;
-    const bytes = await this.#respond(query, query.udpBytesMax);
-    // Ignore send errors: the client may be unreachable, or this server may be stopping.
-    if (this.#udp === udp) udp.send(bytes, port, address, () => undefined);
+    if (query === undefined || this.#inFlight >= IN_FLIGHT_MAX) return undefined;
+    return this.#respond(query, query.udpBytesMax).catch((error: unknown) => void this.#failed(error));
   }
 
   #serveConnection(connection: net.Socket): void {

@@ -55,6 +55,20 @@ export function parseName(name: string, domain: string): DnsLookup | undefined {
   }
 }
 
+/**
+ * The datacenter of a name that only has other names below it, such as `service.consul` or `dc1.consul`; "" for this
+ * region. Returns undefined for any other name.
+ */
+export function datacenterOfParent(name: string, domain: string): string | undefined {
+  const labels = name
+    .toLowerCase()
+    .replace(/\.$/, "")
+    .slice(0, -domain.length - 1)
+    .split(".");
+  if (labels.join(".") === "dc") return "";
+  return datacenterOf(KINDS.has(labels[0] ?? "") ? labels.slice(1) : labels);
+}
+
 /** Parses a reverse name. Returns undefined if it is not a complete address. */
 function reverse(labels: readonly string[]): DnsLookup | undefined {
   const [parts, zone] = [labels.slice(0, -2).reverse(), labels.at(-2)];

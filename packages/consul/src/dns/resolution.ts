@@ -6,7 +6,7 @@ import type { Answer, RecordType } from "dns-packet";
 
 import { CONSUL_SERVICE } from "../catalog-names.js";
 import type { ExecutedQuery, InstanceView } from "../handlers/prepared-queries.js";
-import { addressName, type DnsLookup, isDnsName } from "./names.js";
+import { addressName, datacenterOfParent, type DnsLookup, isDnsName, parseName } from "./names.js";
 import { type DnsSettings, wholeSeconds } from "./settings.js";
 
 /** Sends a GET request to this agent's HTTP API, with its default token. */
@@ -21,6 +21,9 @@ export interface Resolution {
 }
 
 const emptyResolution = (code: ResponseCode): Resolution => ({ code, answers: [], additionals: [] });
+
+/** The maximum number of aliases that one query follows, in a chain or as the targets of SRV records. */
+const ALIASES_MAX = 16;
 
 interface Found {
   readonly instances: readonly InstanceView[];
@@ -42,11 +45,36 @@ export class DnsResolution {
     this.#random = options.random;
   }
 
-  async resolve(name: string, type: RecordType | "ANY", queried: DnsLookup): Promise<Resolution> {
+  /** Stub resolvers do not follow aliases, so a server follows those into its own domain (RFC 1034 4.3.2). */
+  async resolve(name: string, type: RecordType | "ANY", lookup: DnsLookup): Promise<Resolution> {
+    const { code, answers, additionals } = await this.#resolveName(name, type, lookup);
+    const visited = new Set([canonicalName(name)]);
+    if (type === "A" || type === "AAAA")
+      return { code, answers: [...answers, ...(await this.#follow(aliasIn(answers), type, visited))], additionals };
+    const known = new Set(additionals.map((record) => record.name));
+    const targets = answers.flatMap((one) =>
+      one.type === "SRV" && !known.has(one.data.target) ? one.data.target : [],
+    );
+    for (const target of targets) additionals.push(...(await this.#follow(target, "ANY", visited)));
+    return { code, answers, additionals };
+  }
+
+  /** The address records of a name in this domain, preceded by the aliases that lead to them. */
+  async #follow(alias: string | undefined, type: "A" | "AAAA" | "ANY", visited: Set<string>): Promise<Answer[]> {
+    if (alias === undefined || visited.has(canonicalName(alias)) || visited.size > ALIASES_MAX) return [];
+    const lookup = parseName(alias, this.#settings.domain);
+    if (lookup === undefined) return [];
+    visited.add(canonicalName(alias));
+    const { answers } = await this.#resolveName(alias, type, lookup);
+    const records = answers.filter((one) => one.type === "A" || one.type === "AAAA" || one.type === "CNAME");
+    return [...records, ...(await this.#follow(aliasIn(records), type, visited))];
+  }
+
+  async #resolveName(name: string, type: RecordType | "ANY", queried: DnsLookup): Promise<Resolution> {
     const lookup = await this.#withCanonicalRegion(queried);
     switch (lookup.kind) {
       case "none":
-        return emptyResolution("NXDOMAIN");
+        return emptyResolution((await this.#hasNamesBelow(name)) ? "NOERROR" : "NXDOMAIN");
       case "apex":
         return type === "NS" || type === "ANY" ? this.#nameServers(name) : emptyResolution("NOERROR");
       case "address":
@@ -67,11 +95,21 @@ export class DnsResolution {
    * server.
    */
   async #withCanonicalRegion(lookup: DnsLookup): Promise<DnsLookup> {
-    if (!("datacenter" in lookup) || lookup.datacenter === "" || lookup.datacenter === this.#region) return lookup;
-    const { status, data } = await this.#getJson("/v1/catalog/datacenters");
-    if (status !== 200) return lookup;
-    const datacenter = (data as readonly string[]).find((region) => region.toLowerCase() === lookup.datacenter);
+    if (!("datacenter" in lookup)) return lookup;
+    const datacenter = await this.#findDatacenter(lookup.datacenter);
     return datacenter === undefined ? { kind: "none" } : { ...lookup, datacenter };
+  }
+
+  async #findDatacenter(name: string): Promise<string | undefined> {
+    if (name === "" || name === this.#region) return name;
+    const { status, data } = await this.#getJson("/v1/catalog/datacenters?all-names");
+    return status === 200 ? (data as readonly string[]).find((known) => known.toLowerCase() === name) : name;
+  }
+
+  /** NXDOMAIN would tell a caching resolver that no name below this one exists either (RFC 8020). */
+  async #hasNamesBelow(name: string): Promise<boolean> {
+    const datacenter = datacenterOfParent(name, this.#settings.domain);
+    return datacenter !== undefined && (await this.#findDatacenter(datacenter)) !== undefined;
   }
 
   /** NS records for the servers, each of which can answer queries. */
@@ -117,7 +155,13 @@ export class DnsResolution {
     const url = `/v1/health/service/${encodeURIComponent(service)}?${parameters(datacenter)}${tagged}`;
     const { status, data } = await this.#getJson(url);
     if (status !== 200) return undefined;
-    const instances = (data as readonly InstanceView[]).filter((instance) => this.#isHealthy(instance));
+    const ownName = `${service}.service.${this.#settings.domain}`;
+    const instances = (data as readonly InstanceView[])
+      .filter((instance) => this.#isHealthy(instance))
+      // An instance that advertises its service's own name is reached at its node's address.
+      .map((one) =>
+        canonicalName(addressOf(one)) === ownName ? { ...one, Service: { ...one.Service, Address: "" } } : one,
+      );
     const ttlSeconds = this.#settings.serviceTtl.get(service) ?? this.#settings.serviceTtl.get("*") ?? 0;
     return { instances: shuffle([...instances], this.#random), datacenter: datacenter || this.#region, ttlSeconds };
   }
@@ -180,6 +224,11 @@ export class DnsResolution {
 /** DNS uses stale reads, because a slightly outdated answer is better than none. */
 const parameters = (datacenter: string): string =>
   datacenter === "" ? "stale=" : `stale=&dc=${encodeURIComponent(datacenter)}`;
+
+const canonicalName = (name: string): string => name.toLowerCase().replace(/\.$/, "");
+
+const aliasIn = (records: readonly Answer[]): string | undefined =>
+  records.flatMap((record) => (record.type === "CNAME" ? record.data : []))[0];
 
 const toUint16 = (value: number): number => Math.min(65_535, Math.max(0, Math.trunc(value)));
 

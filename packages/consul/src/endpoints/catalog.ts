@@ -26,7 +26,8 @@ export const catalogEndpoints = defineEndpoints({
     path: "/v1/catalog/datacenters",
     kind: "local",
     capability: "none",
-    summary: "Lists the datacenters, which are Steppe's regions, starting with the local one.",
+    summary:
+      "Lists the datacenters, which are Steppe's regions, starting with the local one. `all-names` adds their second names.",
   },
   listCatalogNodes: {
     method: "GET",

@@ -1,3 +1,4 @@
+import { datacenterNames } from "@steppe/peers";
 import type { HandlersOf, ServerContext } from "@steppe/server-context";
 import type { ParsedRequest, ReadResult } from "@steppe/pipeline";
 import { caselessName, type Operation, type ReadView } from "@steppe/state";
@@ -70,7 +71,11 @@ export const catalogHandlers: HandlersOf<typeof catalogEndpoints> = {
     return { data: true };
   },
 
-  listDatacenters: (context) => ({ data: [context.config.region, ...otherRegions(context)] }),
+  listDatacenters: (context, { query }) => {
+    // Second names are not listed by default: a client that visits every datacenter would count a region twice.
+    const more = query.has("all-names") ? datacenterNames(context).keys() : [];
+    return { data: [...new Set([context.config.region, ...otherRegions(context), ...more])] };
+  },
 
   listCatalogNodes: (view, request) => {
     const all = [...view.scan("catalogNodes")].filter(nodeFilter(request.query, (row) => row));

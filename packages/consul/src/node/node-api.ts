@@ -115,10 +115,9 @@ export class NodeConsulApi implements RequestServer {
 
   /** Adds this agent's name where the servers need it: for sessions, prepared queries and `near=_agent`. */
   #withAgentName(request: ApiRequest, match: Match): ApiRequest {
-    const { region, nodeName } = this.#options;
+    const { nodeName } = this.#options;
     const name = match.route.methods.get(request.method)?.name;
-    const isHere = (request.query.get("dc") || region) === region;
-    const needsAgent = name === "executeQuery" || (name === "createSession" && isHere);
+    const needsAgent = name === "executeQuery" || name === "createSession";
     const near = request.query.get("near") === "_agent";
     if (!needsAgent && !near) return request;
     return withQuery(request, { ...(needsAgent ? { agent: nodeName } : {}), ...(near ? { near: nodeName } : {}) });

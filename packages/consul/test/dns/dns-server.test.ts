@@ -156,7 +156,7 @@ describe("records", () => {
     const asked: string[] = [];
     const { port } = await start((url) => {
       asked.push(url);
-      return Promise.resolve({ status: 200, data: url === "/v1/catalog/datacenters" ? ["global", "EU"] : [] });
+      return Promise.resolve({ status: 200, data: url.startsWith("/v1/catalog/datacenters") ? ["global", "EU"] : [] });
     });
     expect(rcode(await overUdp(port, question("web.service.dc1.consul")))).toBe(3);
     await overUdp(port, question("web.service.eu.consul"));

@@ -1,5 +1,7 @@
+import { CONSUL_DATACENTER_KEY, consulDatacenterOf, datacenterNames } from "@steppe/peers";
 import { SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import {
+  ConsulDatacenterSchema,
   decodeInput,
   DEFAULT_SCHEDULER_CONFIG,
   jobListStub,
@@ -61,6 +63,18 @@ export const operatorHandlers = {
     const checkIndex = query.integer("cas") ?? null;
     const { index, result } = await context.propose("schedulerConfigSet", { config, checkIndex });
     return writeResult(index, { Updated: result.updated });
+  },
+
+  getConsulDatacenter: (view) => ({ data: { Name: consulDatacenterOf(view) }, index: view.tableIndex("meta") }),
+
+  setConsulDatacenter: async (context, { body }) => {
+    const { Name = "" } = decodeInput(ConsulDatacenterSchema, body ?? {}) as { Name?: string };
+    if (!/^[\w-]{0,63}$/.test(Name)) throw errors.consulDatacenterInvalid();
+    const name = Name.toLowerCase();
+    const region = datacenterNames(context).get(name) ?? context.config.region;
+    if (region !== context.config.region) throw errors.consulDatacenterTaken({ name, region });
+    const { index } = await context.propose("metaSet", { key: CONSUL_DATACENTER_KEY, value: name });
+    return { data: { Name: name }, index };
   },
 
   removeRaftPeer: removePeer,

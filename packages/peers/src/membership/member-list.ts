@@ -25,7 +25,7 @@ export class MemberList {
   }
 
   /** Changes this server's own record. Every change raises its incarnation. */
-  updateSelf(change: Partial<Pick<MemberRecord, "bootstrapped" | "cluster" | "left">>): void {
+  updateSelf(change: Partial<Pick<MemberRecord, "bootstrapped" | "cluster" | "consulDatacenter" | "left">>): void {
     const self = this.self();
     this.#put({ ...self, ...change, incarnation: self.incarnation + 1 });
   }

@@ -30,6 +30,8 @@ export interface MemberRecord {
   readonly importedKeys?: string;
   /** How much of its heap the state may fill; absent from older versions. */
   readonly heapBudgetBytes?: number;
+  /** The second name of its region in Consul's API; absent if there is none. */
+  readonly consulDatacenter?: string;
   /** Raised by the server at every start and every change of its record. */
   readonly incarnation: number;
   /** The server has left gracefully, or an operator has forced it to leave. */
@@ -84,9 +86,14 @@ export function parseRecord(value: unknown): MemberRecord | undefined {
   const { name, id, region, datacenter, serfAddress, rpcAddress, httpAddress, build } =
     record as unknown as MemberRecord;
   const { expect, bootstrapped, incarnation, left } = record as unknown as MemberRecord;
-  const [sealingKey, cluster, importedKeys] = [record["sealingKey"], record["cluster"], record["importedKeys"]].map(
-    (text) => (typeof text === "string" && text.length <= TEXT_MAX ? text : ""),
-  );
+  const [sealingKey, cluster, importedKeys, consulDatacenter] = [
+    "sealingKey",
+    "cluster",
+    "importedKeys",
+    "consulDatacenter",
+  ]
+    .map((field) => record[field])
+    .map((text) => (typeof text === "string" && text.length <= TEXT_MAX ? text : ""));
   const { heapBudgetBytes } = record;
   return {
     name,
@@ -102,6 +109,7 @@ export function parseRecord(value: unknown): MemberRecord | undefined {
     ...(sealingKey && { sealingKey }),
     ...(cluster && { cluster }),
     ...(importedKeys && { importedKeys }),
+    ...(consulDatacenter && { consulDatacenter }),
     ...(Number.isSafeInteger(heapBudgetBytes) && { heapBudgetBytes: heapBudgetBytes as number }),
     incarnation,
     left,

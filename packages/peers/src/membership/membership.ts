@@ -46,6 +46,8 @@ export interface MembershipOptions {
   readonly logVersion?: number;
   /** The cluster ID of this server's state; "" while it is unknown. */
   readonly cluster?: () => string;
+  /** The second name of this server's region in Consul's API, or "". */
+  readonly consulDatacenter?: () => string;
   /** Whether a server is in this server's Raft configuration. */
   readonly isPeer?: (id: string) => boolean;
   /** The keyring that encrypts gossip; unencrypted if omitted. */
@@ -302,6 +304,8 @@ export class Membership {
   #probeAll(): void {
     const { clock, failAfterMs = 3000, logger } = this.#options;
     this.#setCluster(this.#options.cluster?.() ?? "");
+    const consulDatacenter = this.#options.consulDatacenter?.() ?? "";
+    if (consulDatacenter !== (this.#list.self().consulDatacenter ?? "")) this.#list.updateSelf({ consulDatacenter });
     for (const member of this.#others()) {
       if (this.#probing.has(member.name)) continue;
       this.#probing.add(member.name);

@@ -154,8 +154,9 @@ export class Pipeline implements RequestServer {
     const { endpoint } = route;
     const { region } = this.#context.config;
     const inQuery = query.get(this.#dialect.regionParameter);
-    const requested = resolved?.region ?? inQuery;
-    if (requested !== undefined && requested !== "" && requested !== region && endpoint.regional !== false)
+    const named = (resolved?.region ?? inQuery) || region;
+    const requested = named === region ? region : (this.#dialect.regionOf?.(named) ?? named);
+    if (requested !== region && endpoint.regional !== false)
       return this.#options.forwardToRegion(requested === inQuery ? source : this.#withoutRegion(source), requested);
     const followed = endpoint.authoritative === true ? followedRegion(this.#context) : undefined;
     if (followed !== undefined) return this.#options.forwardToRegion(this.#withoutRegion(source), followed);

@@ -12,6 +12,8 @@ export interface Dialect {
   readonly endpoints: readonly (readonly [string, Endpoint])[];
   /** The query parameter that selects the region. */
   readonly regionParameter: string;
+  /** Translates a name that is not this region's, where the API has other names for regions. */
+  readonly regionOf?: (name: string) => string;
   /** The namespace of a request whose body names none. @throws 400 */
   namespaceOf(request: ApiRequest): string;
   /** The headers of a read's response, in the order and capitalization of Go's HTTP server. */

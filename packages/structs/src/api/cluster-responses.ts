@@ -162,6 +162,9 @@ export const SchedulerSetResponseSchema = struct("SchedulerSetConfigurationRespo
   Index: uint(),
 });
 
+/** The second name to which a region answers in Consul's API; "" for none. */
+export const ConsulDatacenterSchema = struct("ConsulDatacenter", { Name: str() });
+
 /** Durations are strings here, such as `200ms`. */
 export const AutopilotConfigSchema = struct("AutopilotConfiguration", {
   LastContactThreshold: str(),
