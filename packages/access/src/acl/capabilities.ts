@@ -28,9 +28,6 @@ const NAMESPACE_WRITE = [
   "csi-write-volume",
   "submit-recommendation",
   "host-volume-create",
-  "host-volume-delete",
-  "host-volume-register",
-  "host-volume-write",
 ] as const;
 
 const NAMESPACE_SCALE = ["list-scaling-policies", "read-scaling-policy", "read-job-scaling", "scale-job"] as const;
@@ -38,6 +35,9 @@ const NAMESPACE_SCALE = ["list-scaling-policies", "read-scaling-policy", "read-j
 /** Fine-grained capabilities that no coarse policy includes. */
 const NAMESPACE_FINE = [
   "alloc-node-exec",
+  "host-volume-delete",
+  "host-volume-register",
+  "host-volume-write",
   "csi-register-plugin",
   "sentinel-override",
   "read-recommendation",
@@ -102,7 +102,15 @@ export const VARIABLE_CAPABILITIES: Readonly<Record<string, readonly string[]>> 
   deny: [DENY],
 };
 
-/** The union of a rule's `capabilities` and those of its coarse `policy`. */
+/** The capabilities that include others. */
+const IMPLIED: Readonly<Record<string, readonly string[]>> = {
+  "host-volume-write": ["host-volume-register", "host-volume-create", "host-volume-delete", "host-volume-read"],
+  "host-volume-register": ["host-volume-create", "host-volume-read"],
+  "host-volume-create": ["host-volume-read"],
+};
+
+/** The union of a rule's `capabilities`, those of its coarse `policy`, and those that they include. */
 export function expandRule(name: RuleKindName, policy: string, capabilities: readonly string[]): string[] {
-  return [...new Set([...(RULE_KINDS[name].policies[policy] ?? []), ...capabilities])];
+  const given = [...(RULE_KINDS[name].policies[policy] ?? []), ...capabilities];
+  return [...new Set([...given, ...given.flatMap((capability) => IMPLIED[capability] ?? [])])];
 }

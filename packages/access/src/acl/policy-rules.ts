@@ -11,25 +11,27 @@ const POOL_PATTERN = /^[a-zA-Z0-9*_-]{1,128}$/;
 const VOLUME_PATTERN = /^[a-zA-Z0-9*_-]{1,128}$/;
 
 type Block = Readonly<Record<string, unknown>>;
+type Report = (problem: string) => void;
 
 /**
- * Parses and validates a policy's rules, in HCL or JSON.
+ * Parses and validates a policy's rules, in HCL or JSON. An unknown key inside a block is refused, because it is likely
+ * a misspelt one. Nomad ignores such keys, so an import passes `onUnknownKey`, which gets their descriptions instead.
  * @throws `rulesInvalid` with the reason
  */
-export function parsePolicyRules(source: string): PolicyRules {
+export function parsePolicyRules(source: string, onUnknownKey: Report = refuse): PolicyRules {
   if (source.length > RULES_CHARACTERS_MAX) refuse(`rules are longer than ${RULES_CHARACTERS_MAX} characters`);
   const root = decodeSource(source);
   for (const key of Object.keys(root)) if (!KEYS.has(key)) refuse(`unknown rule "${key}"`);
   const rules: PolicyRules = {
-    Agent: coarseRule(root, "agent"),
+    Agent: coarseRule(root, "agent", onUnknownKey),
     ExtraKeysHCL: null,
-    HostVolumes: namedRules(root, "host_volume", VOLUME_PATTERN),
-    Namespaces: namespaceRules(root),
-    Node: coarseRule(root, "node"),
-    NodePools: namedRules(root, "node_pool", POOL_PATTERN),
-    Operator: operatorRule(root),
-    Plugin: coarseRule(root, "plugin"),
-    Quota: coarseRule(root, "quota"),
+    HostVolumes: namedRules(root, "host_volume", VOLUME_PATTERN, onUnknownKey),
+    Namespaces: namespaceRules(root, onUnknownKey),
+    Node: coarseRule(root, "node", onUnknownKey),
+    NodePools: namedRules(root, "node_pool", POOL_PATTERN, onUnknownKey),
+    Operator: operatorRule(root, onUnknownKey),
+    Plugin: coarseRule(root, "plugin", onUnknownKey),
+    Quota: coarseRule(root, "quota", onUnknownKey),
     Raw: source,
     Sentinel: null,
   };
@@ -81,8 +83,8 @@ function labelledBlocks(root: Block, name: string): [string, Block][] {
   });
 }
 
-function checkKeys(block: Block, allowed: readonly string[], what: string): void {
-  for (const key of Object.keys(block)) if (!allowed.includes(key)) refuse(`unknown key "${key}" in ${what}`);
+function checkKeys(block: Block, allowed: readonly string[], what: string, report: Report): void {
+  for (const key of Object.keys(block)) if (!allowed.includes(key)) report(`unknown key "${key}" in ${what}`);
 }
 
 function policyOf(block: Block, kind: RuleKindName, what: string): string {
@@ -108,19 +110,23 @@ function texts(value: unknown, what: string): string[] {
   return value as string[];
 }
 
-function coarseRule(root: Block, name: "agent" | "node" | "plugin" | "quota"): { Policy: string } | null {
+function coarseRule(
+  root: Block,
+  name: "agent" | "node" | "plugin" | "quota",
+  report: Report,
+): { Policy: string } | null {
   const block = singleBlock(root, name);
   if (!block) return null;
-  checkKeys(block, ["policy"], name);
+  checkKeys(block, ["policy"], name, report);
   const policy = policyOf(block, name, name);
   if (policy === "") refuse(`Invalid ${name} policy: ""`);
   return { Policy: policy };
 }
 
-function operatorRule(root: Block): PolicyRules["Operator"] {
+function operatorRule(root: Block, report: Report): PolicyRules["Operator"] {
   const block = singleBlock(root, "operator");
   if (!block) return null;
-  checkKeys(block, ["policy", "capabilities"], "operator");
+  checkKeys(block, ["policy", "capabilities"], "operator", report);
   const capabilities = capabilitiesOf(block, "operator", "operator");
   return {
     Policy: policyOf(block, "operator", "operator"),
@@ -135,31 +141,36 @@ function namedRule(kind: RuleKindName, label: string, block: Block): NamedRule {
   return { Capabilities: expanded.length > 0 ? expanded : null, Name: label, Policy: policy };
 }
 
-function namedRules(root: Block, kind: "host_volume" | "node_pool", pattern: RegExp): NamedRule[] | null {
+function namedRules(
+  root: Block,
+  kind: "host_volume" | "node_pool",
+  pattern: RegExp,
+  report: Report,
+): NamedRule[] | null {
   const rules = labelledBlocks(root, kind).map(([label, block]) => {
-    checkKeys(block, ["policy", "capabilities"], `${kind} "${label}"`);
+    checkKeys(block, ["policy", "capabilities"], `${kind} "${label}"`, report);
     if (!pattern.test(label)) refuse(`Invalid ${kind} name: "${label}"`);
     return namedRule(kind, label, block);
   });
   return rules.length > 0 ? rules : null;
 }
 
-function namespaceRules(root: Block): NamespaceRule[] | null {
+function namespaceRules(root: Block, report: Report): NamespaceRule[] | null {
   const rules = labelledBlocks(root, "namespace").map(([label, block]) => {
-    checkKeys(block, ["policy", "capabilities", "variables"], `namespace "${label}"`);
+    checkKeys(block, ["policy", "capabilities", "variables"], `namespace "${label}"`, report);
     if (!NAMESPACE_PATTERN.test(label)) refuse(`Invalid namespace name: "${label}"`);
-    return { ...namedRule("namespace", label, block), Variables: variableRules(block, label) };
+    return { ...namedRule("namespace", label, block), Variables: variableRules(block, label, report) };
   });
   return rules.length > 0 ? rules : null;
 }
 
-function variableRules(namespace: Block, label: string): NamespaceRule["Variables"] {
+function variableRules(namespace: Block, label: string, report: Report): NamespaceRule["Variables"] {
   const block = singleBlock(namespace, "variables");
   if (!block) return null;
-  checkKeys(block, ["path"], `variables of namespace "${label}"`);
+  checkKeys(block, ["path"], `variables of namespace "${label}"`, report);
   const paths = labelledBlocks(block, "path").map(([path, body]) => {
     const what = `variables path "${path}"`;
-    checkKeys(body, ["capabilities"], what);
+    checkKeys(body, ["capabilities"], what, report);
     const given = texts(body["capabilities"], `capabilities of ${what}`);
     if (path === "" || path.startsWith("/")) refuse(`Invalid ${what} in namespace ${label}`);
     for (const capability of given)

@@ -39,7 +39,9 @@ export function admitToken(
   const links = { Policies: policies.length > 0 ? policies : null, Roles: roles.length > 0 ? roles : null };
   if (existing) return changedToken(existing, request, links);
   const nowMs = context.clock.nowMs();
-  const expiry = expirationOf(request, nowMs, context.acl);
+  // A token that was read from another cluster has both its original TTL and the resulting time.
+  const hasBoth = request.SecretID !== "" && Boolean(request.ExpirationTime);
+  const expiry = expirationOf(hasBoth ? { ...request, ExpirationTTL: null } : request, nowMs, context.acl);
   const ids = request.SecretID === "" ? {} : importedIDs(context, request);
   const fields = { ...expiry, ...ids, Name: name, Type: type, ...links, Global: request.Global };
   return newToken(context.random, fields, nowMs);
@@ -48,7 +50,8 @@ export function admitToken(
 /** Validates the IDs of a token that is imported from elsewhere. @throws 400 */
 function importedIDs({ view }: TokenAdmission, request: AclTokenRequest): Pick<AclToken, "AccessorID" | "SecretID"> {
   const { AccessorID, SecretID, Type } = request;
-  if (Type === TokenType.management) throw refuse("management tokens cannot be imported: create a new one");
+  if (Type === TokenType.management)
+    throw refuse("management tokens cannot be imported: create a new one, or use `steppe migrate`");
   if (!UUID.test(AccessorID) || !UUID.test(SecretID)) throw refuse("AccessorID and SecretID must be UUIDs");
   if (view.byIndex("aclTokens", "bySecret", SecretID).length > 0) throw refuse("another token has this secret");
   return { AccessorID, SecretID };

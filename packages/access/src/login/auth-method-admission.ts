@@ -141,6 +141,8 @@ function leewaysOf(config: AuthMethodConfig): Record<Leeway, string> {
 /** Restores the stored secrets where a client has sent back the redacted placeholder. */
 function withSecrets(given: AuthMethodConfig, existing: AuthMethodConfig | undefined): AuthMethodConfig {
   const { OIDCClientSecret: secret, OIDCClientAssertion: assertion } = given;
+  if (secret === REDACTED && existing === undefined)
+    throw refuse(`OIDCClientSecret is "${REDACTED}", which stands for a secret that cannot be read: give the real one`);
   const key = assertion?.PrivateKey;
   const storedKey = existing?.OIDCClientAssertion?.PrivateKey?.PemKey ?? "";
   return {

@@ -1,6 +1,6 @@
 import { compileFilter, filterRowSchemas } from "@steppe/api";
-import { jobKey } from "@steppe/state";
-import { type Allocation, toDeploymentResponse } from "@steppe/structs";
+import { jobKey, type ReadView } from "@steppe/state";
+import { type Allocation, type Deployment, toDeploymentResponse } from "@steppe/structs";
 
 import { customList } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
@@ -64,16 +64,20 @@ export const jobReadHandlers = {
 
   listJobDeployments: (view, { params, namespace, query }) => {
     const key = jobKey(namespace, params.id);
-    const job = query.bool("all") ? undefined : view.get("jobs", key);
-    const all = view.byIndex("deployments", "byJob", key);
-    const rows = job ? all.filter((deployment) => deployment.JobCreateIndex === job.CreateIndex) : all;
+    const rows = query.bool("all") ? view.byIndex("deployments", "byJob", key) : ownDeployments(view, key);
     return { rows, render: toDeploymentResponse, index: view.valueIndex("deployments", "byJob", key) };
   },
 
   getJobDeployment: (view, { params, namespace }) => {
     const key = jobKey(namespace, params.id);
-    const row = newest(view.byIndex("deployments", "byJob", key));
+    const row = newest(ownDeployments(view, key));
     if (row) return { row, render: toDeploymentResponse, index: row.ModifyIndex };
     return { data: null, index: view.valueIndex("deployments", "byJob", key) };
   },
 } satisfies Partial<Handlers>;
+
+/** A purged job's deployments stay until they are collected. They do not belong to a new job with the same ID. */
+function ownDeployments(view: ReadView, key: string): Deployment[] {
+  const createIndex = view.get("jobs", key)?.CreateIndex;
+  return view.byIndex("deployments", "byJob", key).filter(({ JobCreateIndex }) => JobCreateIndex === createIndex);
+}

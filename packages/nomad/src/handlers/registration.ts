@@ -129,6 +129,7 @@ export function admit(
       ...consulWarnings(context, job),
       ...vault.warnings,
       ...dependencyWarnings,
+      ...(job.Stop ? ['the job has "Stop": true, so nothing runs: `steppe job start` starts it'] : []),
     ],
   };
 }

@@ -94,7 +94,14 @@ describe("registering", () => {
   test("what the server decides is not taken from the client", async () => {
     const server = new TestServer();
     await register(server, "web", { Status: "dead", Version: 7, CreateIndex: 9, Stable: true });
-    expect((await server.get("/v1/job/web")).json).toMatchObject({ Status: "pending", Stop: false, Version: 0 });
+    expect((await server.get("/v1/job/web")).json).toMatchObject({ Status: "pending", Stable: false, Version: 0 });
+  });
+
+  test("a job that is registered as stopped stays stopped, with a warning", async () => {
+    const server = new TestServer();
+    const answer = await server.ask("PUT", "/v1/jobs", { Job: jobInput("web", { Stop: true }) });
+    expect(answer.json).toMatchObject({ Warnings: expect.stringContaining("nothing runs") });
+    expect((await server.get("/v1/job/web")).json).toMatchObject({ Stop: true, Version: 0 });
   });
 
   test("the query's namespace beats the job's", async () => {
