@@ -48,8 +48,8 @@ const REGIONS_MAX = 10;
 
 /**
  * The first stage of a server's Consul API. It does everything that depends on which agent received the request,
- * because a server that the request is forwarded to cannot know that. It fills in the agent's name for sessions and
- * `near=_agent`, and fails a prepared query over to other regions if this one has no healthy instance.
+ * because a server that the request is forwarded to cannot know that. It fills in the agent's name for sessions,
+ * events and `near=_agent`, and fails a prepared query over to other regions if this one has no healthy instance.
  */
 export class AgentMiddleware implements RequestServer {
   readonly #options: AgentMiddlewareOptions;
@@ -100,7 +100,8 @@ export class AgentMiddleware implements RequestServer {
     if (tokenRegion.mayForward(name, request)) return this.#serveInTokenRegion(request, match, name);
     // A session belongs to the receiving agent's node. On the leader's node, its locks would be lost with the leader.
     const isHere = (request.query.get("dc") || region) === region;
-    if (name === "createSession" && isHere) return server.serve(withQuery(request, { agent: nodeName }), match);
+    if ((name === "createSession" && isHere) || name === "listEvents")
+      return server.serve(withQuery(request, { agent: nodeName }), match);
     if (name === "createSession" && request.query.has("agent"))
       return server.serve(withQuery(request, { agent: "" }), match);
     if (request.query.get("near") !== "_agent") return server.serve(request, match);

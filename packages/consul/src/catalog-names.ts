@@ -6,6 +6,10 @@ export const CONSUL_API_VERSION = "1.20.0";
 /** The liveness check that the leader maintains for every node. */
 export const SERF_HEALTH = "serfHealth";
 
+/** The IDs of the checks that stand for maintenance mode. The prefix is followed by the service's ID. */
+export const NODE_MAINTENANCE = "_node_maintenance";
+export const SERVICE_MAINTENANCE_PREFIX = "_service_maintenance:";
+
 /** The service under which the servers are registered, so that other tools can discover them. */
 export const CONSUL_SERVICE = "consul";
 

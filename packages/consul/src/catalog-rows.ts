@@ -9,6 +9,7 @@ import {
 
 import { errors } from "./errors.js";
 import type { Fields } from "./fields.js";
+import { bool, duration, mapOf, number, struct, text, texts } from "./shapes.js";
 
 /** Converts request bodies to catalog rows, and catalog rows to the JSON that clients see. */
 
@@ -22,7 +23,6 @@ const STATUSES: ReadonlySet<string> = new Set(Object.values(CheckStatus));
 export function serviceRow(fields: Fields, node: string, lookupOnly = false): CatalogService {
   const name = fields.text("Service") || fields.text("Name");
   if (name === "" && !(lookupOnly && fields.text("ID") !== "")) throw errors.missingService();
-  const addresses = fields.object("TaggedAddresses") === undefined ? {} : fields.raw("TaggedAddresses");
   return {
     Node: node,
     ServiceID: fields.text("ID") || name,
@@ -30,7 +30,7 @@ export function serviceRow(fields: Fields, node: string, lookupOnly = false): Ca
     ServiceKind: fields.text("Kind"),
     ServiceTags: fields.texts("Tags"),
     ServiceAddress: fields.text("Address"),
-    ServiceTaggedAddresses: addresses as CatalogService["ServiceTaggedAddresses"],
+    ServiceTaggedAddresses: taggedAddressesOf(fields),
     ServiceWeights: weightsOf(fields.object("Weights")),
     ServiceMeta: fields.textMap("Meta"),
     ServicePort: fields.number("Port"),
@@ -40,24 +40,66 @@ export function serviceRow(fields: Fields, node: string, lookupOnly = false): Ca
   };
 }
 
+const taggedAddress = struct({ Address: text, Port: number }, "drop");
+const taggedAddresses = mapOf((value, path) => ({ Address: "", Port: 0, ...taggedAddress(value ?? {}, path) }));
+
+const taggedAddressesOf = (fields: Fields) =>
+  taggedAddresses(fields.raw("TaggedAddresses") ?? {}, "TaggedAddresses") as CatalogService["ServiceTaggedAddresses"];
+
 const WEIGHT_MAX = 65_535;
 
 /** Weights must fit the 16 bits of an SRV record. A warning weight of 0 makes clients prefer other instances. */
 function weightsOf(fields: Fields | undefined): CatalogService["ServiceWeights"] {
-  const weights = {
-    Passing: fields?.number("Passing") || 1,
-    Warning: fields?.has("Warning") === true ? fields.number("Warning") : 1,
-  };
+  const weights = { Passing: fields?.number("Passing") ?? 0, Warning: fields?.number("Warning") ?? 0 };
   for (const [state, weight] of Object.entries(weights))
     if (!Number.isInteger(weight) || weight < 0 || weight > WEIGHT_MAX) throw errors.invalidWeight({ state, weight });
-  return weights;
+  // Go's client sends two zeros for a service without weights.
+  return weights.Passing === 0 ? { Passing: 1, Warning: 1 } : weights;
 }
+
+/** How a check is run. The catalog only stores it, for programs such as consul-esm. */
+const checkDefinition = struct(
+  {
+    HTTP: text,
+    Header: mapOf((value, path) => texts(value ?? [], path)),
+    Method: text,
+    Body: text,
+    DisableRedirects: bool,
+    TLSServerName: text,
+    TLSSkipVerify: bool,
+    TCP: text,
+    TCPUseTLS: bool,
+    UDP: text,
+    GRPC: text,
+    GRPCUseTLS: bool,
+    H2PING: text,
+    H2PingUseTLS: bool,
+    OSService: text,
+    ScriptArgs: texts,
+    DockerContainerID: text,
+    Shell: text,
+    AliasNode: text,
+    AliasService: text,
+    SessionName: text,
+    OutputMaxSize: number,
+    TTL: duration,
+    Interval: duration,
+    Timeout: duration,
+    DeregisterCriticalServiceAfter: duration,
+  },
+  "drop",
+);
+
+/** The type of a check that has none, from its definition. */
+const typeOf = (definition: CatalogCheck["Definition"]): string =>
+  ["HTTP", "TCP", "UDP", "GRPC", "H2PING", "TTL"].find((key) => key in definition)?.toLowerCase() ?? "";
 
 /** Parses a check of a registration. @throws `missingCheck`, `invalidStatus` */
 export function checkRow(fields: Fields, node: string): CatalogCheck {
   const name = fields.text("Name");
   const id = fields.text("CheckID") || name;
   if (id === "") throw errors.missingCheck();
+  const definition = checkDefinition(fields.raw("Definition") ?? {}, "Definition");
   return {
     Node: node,
     CheckID: id,
@@ -68,11 +110,11 @@ export function checkRow(fields: Fields, node: string): CatalogCheck {
     ServiceID: fields.text("ServiceID"),
     ServiceName: "",
     ServiceTags: [],
-    Type: fields.text("Type"),
+    Type: fields.text("Type") || typeOf(definition),
     Interval: fields.text("Interval"),
     Timeout: fields.text("Timeout"),
     ExposedPort: fields.number("ExposedPort"),
-    Definition: (fields.raw("Definition") ?? {}) as Record<string, unknown>,
+    Definition: definition,
     ...INDEXES,
   };
 }
@@ -101,9 +143,9 @@ export function limitChecks(
 }
 
 /** Validates a status. An empty text gives `fallback`. @throws `invalidStatus` */
-export function statusOf(text: string, fallback: string): string {
-  const status = text === "" ? fallback : text.toLowerCase();
-  if (!STATUSES.has(status)) throw errors.invalidStatus({ status: text });
+export function statusOf(given: string, fallback: string): string {
+  const status = given === "" ? fallback : given.toLowerCase();
+  if (!STATUSES.has(status)) throw errors.invalidStatus({ status: given });
   return status;
 }
 
@@ -190,6 +232,7 @@ export function serviceView(service: CatalogService): Record<string, unknown> {
     TaggedAddresses: service.ServiceTaggedAddresses,
     Meta: service.ServiceMeta,
     Port: service.ServicePort,
+    ...(service.ServiceSocketPath === "" ? {} : { SocketPath: service.ServiceSocketPath }),
     Weights: service.ServiceWeights,
     EnableTagOverride: service.ServiceEnableTagOverride,
     Proxy: NO_PROXY,

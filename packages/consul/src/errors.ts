@@ -51,14 +51,19 @@ export const errors = defineErrors({
   catalogRefused: { message: "The catalog refused {path} with {status}: {answer}" },
   noPath: { message: "No path to datacenter", status: 500 },
   serversOnly: {
-    message: "{path} is served only by servers: send the request to the Consul API of a server",
+    message: "{path} is not supported on a node agent: send the request to the Consul API of a server",
     status: 501,
   },
   serversUnreachable: { message: "{reason}", status: 500 },
-  notSupported: {
-    message: "Steppe does not have {what}: it has no service mesh, and no Enterprise partitions",
-    status: 501,
+  notSupported: { message: "{what} is not supported: {reason}", status: 501 },
+  invalidEventFilter: { message: "Invalid {name} filter: {reason}", status: 400 },
+  tagWithoutService: { message: "Cannot provide tag filter without service filter", status: 400 },
+  nodeNameReserved: {
+    message:
+      "Node name {name} is reserved by node {id} with name {name} ({address}): use that ID, or deregister that node first",
+    status: 409,
   },
+  missingWeight: { message: "Invalid Weights: Passing must be greater than 0", status: 400 },
   queryNotFound: { message: "Query not found", status: 404 },
   invalidQuery: { message: "Invalid prepared query: {reason}", status: 400 },
   invalidConfigEntry: { message: "Invalid config entry: {reason}", status: 400 },

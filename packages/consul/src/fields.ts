@@ -17,15 +17,22 @@ export class Fields {
     this.#path = path;
     if (typeof value !== "object" || value === null || Array.isArray(value))
       throw errors.invalidBody({ reason: `${path || "the body"} must be an object` });
-    for (const [key, field] of Object.entries(value)) if (field !== null) this.#values.set(normalized(key), field);
+    for (const [key, field] of Object.entries(value)) if (field !== null) this.#values.set(normalizedKey(key), field);
   }
 
   has(name: string): boolean {
-    return this.#values.has(normalized(name));
+    return this.#values.has(normalizedKey(name));
+  }
+
+  /** Whether no field has a value other than its type's zero. */
+  isEmpty(): boolean {
+    return [...this.#values.values()].every(
+      (value) => !value || (typeof value === "object" && Object.keys(value).length === 0),
+    );
   }
 
   raw(name: string): unknown {
-    return this.#values.get(normalized(name));
+    return this.#values.get(normalizedKey(name));
   }
 
   text(name: string): string {
@@ -105,4 +112,5 @@ export class Fields {
   }
 }
 
-const normalized = (key: string): string => key.replaceAll("_", "").toLowerCase();
+/** A key without the differences that Consul ignores. */
+export const normalizedKey = (key: string): string => key.replaceAll("_", "").toLowerCase();

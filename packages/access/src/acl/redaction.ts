@@ -4,7 +4,7 @@ import type { AuthMethod } from "@steppe/structs";
 export const REDACTED = "redacted";
 
 /** An auth method as clients see it: without the client secret and private key. */
-export function withoutSecrets(method: AuthMethod): AuthMethod {
+export function withoutSecrets({ ConsulForm: _stored, ...method }: AuthMethod): AuthMethod {
   const { Config: config } = method;
   const assertion = config.OIDCClientAssertion;
   const key = assertion?.PrivateKey;

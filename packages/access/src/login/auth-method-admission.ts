@@ -42,6 +42,8 @@ const refuse = (reason: string, cause?: unknown): Error => aclErrors.methodInval
 export interface AuthMethodExtras {
   readonly DisplayName?: string;
   readonly Description?: string;
+  /** A write through Nomad's API drops it, since it no longer describes the method. */
+  readonly ConsulForm?: string;
   /** Whether the method may issue tokens that never expire. */
   readonly allowsNoExpiry?: boolean;
 }

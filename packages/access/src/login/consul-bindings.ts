@@ -1,12 +1,20 @@
 import type { ReadView } from "@steppe/state";
-import { type AuthMethod, CONSUL_MANAGEMENT_POLICY, type ConsulTokenGrants } from "@steppe/structs";
+import {
+  type AuthMethod,
+  CONSUL_MANAGEMENT_POLICY,
+  type ConsulTokenGrants,
+  type TemplatedPolicy,
+} from "@steppe/structs";
 
 import { interpolate, type MappedClaims, bindingRuleMatches } from "./claims.js";
 
 /** The permissions that a login receives in the Consul-compatible API. */
 export interface ConsulBindings {
   readonly management: boolean;
-  readonly grants: Pick<ConsulTokenGrants, "Policies" | "Roles" | "ServiceIdentities" | "NodeIdentities">;
+  readonly grants: Pick<
+    ConsulTokenGrants,
+    "Policies" | "Roles" | "ServiceIdentities" | "NodeIdentities" | "TemplatedPolicies"
+  >;
 }
 
 /** Valid names of service and node identities. Source: Consul's documentation, "ACL Binding Rules". */
@@ -25,9 +33,16 @@ export function consulBindingsOf(
     role: new Set<string>(),
     policy: new Set<string>(),
   };
+  const templated = new Map<string, TemplatedPolicy>();
   for (const rule of view.byIndex("consulBindingRules", "byMethod", method.Name)) {
-    const name = bindingRuleMatches(rule, claims) ? interpolate(rule.BindName, claims.value) : undefined;
-    if (name !== undefined) names[rule.BindType as keyof typeof names].add(name);
+    if (!bindingRuleMatches(rule, claims)) continue;
+    const name = interpolate(rule.BindVars?.Name ?? rule.BindName, claims.value);
+    if (name === undefined) continue;
+    if (rule.BindType !== "templated-policy") names[rule.BindType as keyof typeof names].add(name);
+    else if (IDENTITY_NAME.test(name)) {
+      const TemplateName = rule.BindName as TemplatedPolicy["TemplateName"];
+      templated.set(`${TemplateName} ${name}`, { TemplateName, TemplateVariables: { Name: name }, Datacenters: null });
+    }
   }
   const identities = (kind: "service" | "node"): string[] =>
     [...names[kind]].filter((name) => IDENTITY_NAME.test(name));
@@ -40,6 +55,7 @@ export function consulBindingsOf(
       Roles: idsOf("consulRoles", names.role),
       ServiceIdentities: identities("service").map((ServiceName) => ({ ServiceName, Datacenters: null })),
       NodeIdentities: identities("node").map((NodeName) => ({ NodeName, Datacenter: region })),
+      ...(templated.size > 0 && { TemplatedPolicies: [...templated.values()] }),
     },
   };
 }

@@ -13,7 +13,7 @@ import { printRow } from "./object-output.js";
 import { readPrivateKey } from "./recovery-key.js";
 import type { Row } from "./row.js";
 
-/** An archive's first file, `metadata.json`, ends within this many bytes. */
+/** An archive's first file, its metadata, ends within this many bytes. */
 const HEAD_BYTES = 64 * 1024;
 const TAR_HEADER_BYTES = 512;
 
@@ -113,12 +113,12 @@ async function tryKeys(path: string, keys: readonly KeyObject[]) {
   };
 }
 
-/** The size in the first tar header, or undefined unless that is the header of `metadata.json`. */
+/** The size in the first tar header, or undefined unless that is the header of the metadata. */
 async function metadataSize(head: Buffer): Promise<number | undefined> {
   const { Header } = await import("tar");
   try {
     const { path, size } = new Header(head);
-    return path === "metadata.json" ? size : undefined;
+    return path === "metadata.json" || path === "meta.json" ? size : undefined;
   } catch {
     return undefined;
   }

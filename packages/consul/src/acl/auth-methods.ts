@@ -1,5 +1,5 @@
 import { checkSelector, withoutSecrets } from "@steppe/access";
-import { errorMessage } from "@steppe/shared";
+import { errorMessage, formatDuration } from "@steppe/shared";
 import {
   DESCRIPTION_CHARACTERS_MAX,
   type AuthMethod,
@@ -11,7 +11,8 @@ import {
 } from "@steppe/structs";
 
 import { errors } from "../errors.js";
-import type { Fields } from "../fields.js";
+import { type Fields, normalizedKey } from "../fields.js";
+import { isTemplate } from "./grants.js";
 
 /**
  * All APIs share the auth methods. This module converts them from and to Consul's format. Source: Consul's
@@ -20,7 +21,7 @@ import type { Fields } from "../fields.js";
 
 const NAME = /^[A-Za-z0-9_-]{1,128}$/;
 const TYPES = ["jwt", "oidc"] as const;
-const BIND_TYPES: ReadonlySet<string> = new Set(["service", "node", "role", "policy"]);
+const BIND_TYPES: ReadonlySet<string> = new Set(["service", "node", "role", "policy", "templated-policy"]);
 
 /** The settings whose Consul name differs from the stored name. */
 const RENAMED: Readonly<Record<string, keyof AuthMethodConfig>> = {
@@ -60,6 +61,11 @@ function refuseUnsupported(fields: Fields, at: string): void {
 export function methodRequest(fields: Fields, name: string): AuthMethodRequest {
   const type = fields.text("Type").toLowerCase();
   if (!NAME.test(name)) throw refuse("Auth Method", `invalid Name ${JSON.stringify(name)}`);
+  if (type === "kubernetes")
+    throw refuse(
+      "Auth Method",
+      "the Type kubernetes is not supported: use jwt with the keys of the Kubernetes cluster",
+    );
   if (!(TYPES as readonly string[]).includes(type))
     throw refuse("Auth Method", `Type should be one of: [${TYPES.join(" ")}], not ${JSON.stringify(type)}`);
   refuseUnsupported(fields, "");
@@ -67,7 +73,8 @@ export function methodRequest(fields: Fields, name: string): AuthMethodRequest {
     Name: name,
     Type: type.toUpperCase(),
     TokenLocality: fields.text("TokenLocality") || "local",
-    MaxTokenTTL: fields.durationNs("MaxTokenTTL"),
+    // As a string, because the number 0 would keep the stored value.
+    MaxTokenTTL: formatDuration(fields.durationNs("MaxTokenTTL")),
     Config: configOf(fields.object("Config")),
   });
 }
@@ -83,6 +90,26 @@ function configOf(fields: Fields | undefined): Record<string, unknown> | null {
   return config;
 }
 
+/** The settings that are returned as the client wrote them: all that have an effect, except the secret. */
+const ECHOED: ReadonlySet<string> = new Set(
+  [...SETTINGS.map(([theirs]) => theirs), ...UNSUPPORTED, "BoundIssuer", "OIDCDiscoveryCACert"]
+    .filter((name) => name !== "OIDCClientSecret")
+    .map(normalizedKey),
+);
+
+/**
+ * Consul returns `Config` and `TokenLocality` as they were written, and Terraform plans a change for any difference,
+ * even `5m0s` for `5m`. The shared format is normalized, so the method also keeps this text.
+ */
+export function writtenForm(fields: Fields): string {
+  const given = fields.raw("Config") as object | undefined;
+  const Config = given && Object.fromEntries(Object.entries(given).filter(([key]) => ECHOED.has(normalizedKey(key))));
+  return JSON.stringify({ TokenLocality: fields.text("TokenLocality"), Config });
+}
+
+const parseWrittenForm = ({ ConsulForm = "{}" }: AuthMethod) =>
+  JSON.parse(ConsulForm) as { readonly TokenLocality?: string; readonly Config?: object };
+
 export function methodStub(method: AuthMethod): Record<string, unknown> {
   const { Name, Type, DisplayName, Description, MaxTokenTTL, TokenLocality, CreateIndex, ModifyIndex } = method;
   return {
@@ -91,7 +118,7 @@ export function methodStub(method: AuthMethod): Record<string, unknown> {
     DisplayName: DisplayName ?? "",
     Description: Description ?? "",
     ...(MaxTokenTTL === "0s" ? {} : { MaxTokenTTL }),
-    TokenLocality,
+    ...(parseWrittenForm(method).TokenLocality === "" ? {} : { TokenLocality }),
     CreateIndex,
     ModifyIndex,
   };
@@ -100,6 +127,10 @@ export function methodStub(method: AuthMethod): Record<string, unknown> {
 /** An auth method as clients see it: with its settings, without secrets. */
 export function methodView(method: AuthMethod): Record<string, unknown> {
   const { Config: stored } = withoutSecrets(method);
+  const { OIDCClientSecret } = stored;
+  const { Config: written } = parseWrittenForm(method);
+  if (written !== undefined)
+    return { ...methodStub(method), Config: { ...written, ...(OIDCClientSecret !== "" && { OIDCClientSecret }) } };
   const config: Record<string, unknown> = {};
   for (const [theirs, ours] of SETTINGS) if (isSet(stored[ours])) config[theirs] = stored[ours];
   if (stored.BoundIssuer?.length) config["BoundIssuer"] = stored.BoundIssuer[0];
@@ -109,6 +140,15 @@ export function methodView(method: AuthMethod): Record<string, unknown> {
 
 const isSet = (value: unknown): boolean =>
   value !== null && value !== undefined && value !== "" && value !== false && value !== 0;
+
+/** @throws `invalidAcl` */
+function templateVariables(fields: Fields, template: string): { Name: string } {
+  if (!isTemplate(template))
+    throw refuse("Binding Rule", `the template ${template} is not supported: use builtin/service or builtin/node`);
+  const Name = fields.object("BindVars")?.text("Name") ?? "";
+  if (Name === "") throw refuse("Binding Rule", `BindVars.Name is missing, which ${template} needs`);
+  return { Name };
+}
 
 /** Validates a request body and returns the binding rule to store. @throws `invalidAcl` */
 export function admitBindingRule(
@@ -140,6 +180,7 @@ export function admitBindingRule(
     Selector: selector,
     BindType: type,
     BindName: name,
+    ...(type === "templated-policy" && { BindVars: templateVariables(fields, name) }),
     CreateIndex: 0,
     ModifyIndex: 0,
   };

@@ -78,6 +78,10 @@ export function parseCheck(
   if (id === "") throw errors.missingCheck();
   const target = parseTarget(fields);
   const intervalMs = fields.durationNs("Interval") / 1e6;
+  if (target.type === "alias" && fields.durationNs("TTL") > 0)
+    throw errors.invalidCheck({ reason: "TTL must not be set for Alias checks" });
+  if (intervalMs > 0 && fields.durationNs("TTL") > 0)
+    throw errors.invalidCheck({ reason: "Interval and TTL cannot both be specified" });
   const periodic = target.type !== "ttl" && target.type !== "alias";
   if (periodic && intervalMs <= 0) throw errors.invalidCheck({ reason: `check ${id} needs an Interval, such as 10s` });
   const status = fields.text("Status");

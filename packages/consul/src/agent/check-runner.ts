@@ -1,5 +1,5 @@
 import { type Clock, errorMessage, inBackground, type Random, type Timer } from "@steppe/shared";
-import { CheckStatus } from "@steppe/structs";
+import { type CatalogCheck, CheckStatus } from "@steppe/structs";
 
 import type { CheckDefinition } from "./check-definition.js";
 import { probe, type ProbeResult } from "./probes.js";
@@ -11,6 +11,9 @@ export interface RunningCheck {
 }
 
 export type CheckListener = (status: string, output: string) => void;
+
+/** The result that a check has when it starts. */
+type LastResult = Pick<CatalogCheck, "Status" | "Output">;
 
 export interface CheckRunnerOptions {
   readonly clock: Clock;
@@ -33,27 +36,30 @@ export class CheckRunner {
     this.#options = options;
   }
 
-  start(definition: CheckDefinition, status: string, listener: CheckListener): RunningCheck {
+  start(definition: CheckDefinition, last: LastResult, listener: CheckListener): RunningCheck {
     const { type } = definition;
     if (type === "maintenance") return NO_OP_CHECK;
-    if (type === "ttl") return this.#startTtl(definition, status, listener);
-    return type === "alias" ? this.#startAlias(definition, listener) : this.#startProbes(definition, status, listener);
+    if (type === "ttl") return this.#startTtl(definition, last, listener);
+    if (type === "alias") return this.#startAlias(definition, listener);
+    return this.#startProbes(definition, last.Status, listener);
   }
 
   /** The check turns critical if the client sends no update within the TTL. */
-  #startTtl(definition: CheckDefinition, status: string, listener: CheckListener): RunningCheck {
+  #startTtl(definition: CheckDefinition, last: LastResult, listener: CheckListener): RunningCheck {
     const { clock } = this.#options;
     const ttlMs = definition.ttlMs ?? 0;
     let timer: Timer | undefined;
-    const resetTimer = (): void => {
+    const resetTimer = (output: string): void => {
+      const expired = output === "" ? "TTL expired" : `TTL expired (last output before timeout follows): ${output}`;
       timer?.clear();
-      timer = clock.after(ttlMs, () => listener(CheckStatus.critical, "TTL expired"), true);
+      timer = clock.after(ttlMs, () => listener(CheckStatus.critical, expired), true);
     };
-    if (status !== CheckStatus.critical) resetTimer();
+    if (last.Status !== CheckStatus.critical) resetTimer(last.Output);
     return {
       report: (reported, output) => {
-        resetTimer();
-        listener(reported, output.slice(0, definition.outputBytesMax));
+        const limited = output.slice(0, definition.outputBytesMax);
+        resetTimer(limited);
+        listener(reported, limited);
       },
       stop: () => timer?.clear(),
     };

@@ -7,6 +7,7 @@ import {
   limitCheckCopies,
 } from "@steppe/structs";
 
+import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from "../catalog-names.js";
 import { errors } from "../errors.js";
 import { listCopiedFields } from "../catalog-rows.js";
 import { Waiters } from "../waiters.js";
@@ -38,8 +39,7 @@ export interface LocalAgentOptions {
   readonly checkUpdateIntervalMs: number;
 }
 
-const MAINTENANCE_NODE = "_node_maintenance";
-const maintenanceOf = (id: string): string => `_service_maintenance:${id}`;
+const maintenanceOf = (id: string): string => SERVICE_MAINTENANCE_PREFIX + id;
 
 /**
  * The services and checks that are registered with this agent. The agent runs the checks, and anti-entropy syncs both
@@ -136,7 +136,7 @@ export class LocalAgent {
    */
   setMaintenance(serviceID: string | undefined, enable: boolean, reason: string): void {
     if (serviceID !== undefined && !this.services.has(serviceID)) throw errors.unknownService({ id: serviceID });
-    const id = serviceID === undefined ? MAINTENANCE_NODE : maintenanceOf(serviceID);
+    const id = serviceID === undefined ? NODE_MAINTENANCE : maintenanceOf(serviceID);
     const what = serviceID === undefined ? "Node" : "Service";
     if (!enable) {
       const check = this.checks.get(id);
@@ -224,7 +224,7 @@ export class LocalAgent {
     };
     this.checks.set(row.CheckID, check);
     this.#trackCriticalSince(check);
-    check.running = this.#options.runner.start(definition, row.Status, (status, output) => {
+    check.running = this.#options.runner.start(definition, row, (status, output) => {
       this.#update(check, status, output);
     });
   }

@@ -29,7 +29,7 @@ export const clusterEndpoints = defineEndpoints({
     kind: "write",
     body: "raw",
     capability: "event:write@name",
-    summary: "Fires a user event.",
+    summary: "Fires a user event, for the agents that match the patterns `node`, `service` and `tag`.",
   },
   listEvents: {
     method: "GET",
@@ -37,7 +37,7 @@ export const clusterEndpoints = defineEndpoints({
     kind: "read",
     blocking: true,
     capability: "event:read@rows",
-    summary: "Lists the latest user events.",
+    summary: "Lists the latest user events for this agent.",
   },
   listCoordinateDatacenters: {
     method: "GET",

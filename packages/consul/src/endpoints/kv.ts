@@ -18,6 +18,13 @@ export const kvEndpoints = defineEndpoints({
     capability: "key:read@rows",
     summary: "Reads all keys, with `recurse` or `keys`.",
   },
+  redirectToAllKeys: {
+    method: "GET",
+    path: "/v1/kv",
+    kind: "local",
+    capability: "none",
+    summary: "Redirects to `/v1/kv/`.",
+  },
   deleteAllKeys: {
     method: "DELETE",
     path: "/v1/kv/",

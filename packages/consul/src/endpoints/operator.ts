@@ -7,7 +7,7 @@ export const operatorEndpoints = defineEndpoints({
     path: "/v1/snapshot",
     kind: "stream",
     capability: "management",
-    summary: "Saves a snapshot, in the same format as the Nomad API. It comes from the leader unless `stale` is set.",
+    summary: "Saves a snapshot of the whole state, jobs included. It comes from the leader unless `stale` is set.",
   },
   restoreConsulSnapshot: {
     method: "PUT",

@@ -1,36 +1,61 @@
 import { defineEndpoints, type Endpoint } from "@steppe/api";
 
-/** An endpoint that responds with 501: the service mesh and Enterprise features. */
-const unsupported = <const Path extends string>(method: Endpoint["method"], path: Path) =>
+export const NO_MESH = "Steppe has no service mesh";
+export const NO_PEERING = "Steppe has no cluster peering. Join regions instead";
+const ENTERPRISE = "it is a feature of Consul Enterprise";
+const KEYRING = "the gossip key is the setting server.encrypt";
+const LEGACY_ACL = "Steppe has no legacy ACLs. Use policies and tokens";
+const INTERNAL = "it is internal to Consul's own web interface";
+
+/** An endpoint that responds with 501 and the reason. */
+const unsupported = <const Path extends string>(method: Endpoint["method"], path: Path, reason: string) =>
   ({
     method,
     path,
     kind: "local",
     capability: "none",
     body: "raw",
-    summary: "Not supported: Steppe has no service mesh and no Enterprise partitions.",
+    summary: `Not supported: ${reason}.`,
+    reason,
   }) as const;
 
 export const unsupportedEndpoints = defineEndpoints({
-  readConnect: unsupported("GET", "/v1/connect/:rest+"),
-  writeConnect: unsupported("PUT", "/v1/connect/:rest+"),
-  deleteConnect: unsupported("DELETE", "/v1/connect/:rest+"),
-  readAgentConnect: unsupported("GET", "/v1/agent/connect/:rest+"),
-  writeAgentConnect: unsupported("PUT", "/v1/agent/connect/:rest+"),
-  listConnectNodes: unsupported("GET", "/v1/catalog/connect/:rest+"),
-  readConnectHealth: unsupported("GET", "/v1/health/connect/:rest+"),
-  readIngressHealth: unsupported("GET", "/v1/health/ingress/:rest+"),
-  listGatewayServices: unsupported("GET", "/v1/catalog/gateway-services/:rest+"),
-  readPeering: unsupported("GET", "/v1/peering/:rest+"),
-  writePeering: unsupported("PUT", "/v1/peering/:rest+"),
-  deletePeering: unsupported("DELETE", "/v1/peering/:rest+"),
-  listPeerings: unsupported("GET", "/v1/peerings"),
-  readInternal: unsupported("GET", "/v1/internal/:rest+"),
-  listExportedServices: unsupported("GET", "/v1/exported-services"),
-  listConsulNamespaces: unsupported("GET", "/v1/namespaces"),
-  readConsulNamespace: unsupported("GET", "/v1/namespace/:rest+"),
-  writeConsulNamespace: unsupported("PUT", "/v1/namespace/:rest+"),
-  listPartitions: unsupported("GET", "/v1/partitions"),
-  readPartition: unsupported("GET", "/v1/partition/:rest+"),
-  writePartition: unsupported("PUT", "/v1/partition/:rest+"),
+  readConnect: unsupported("GET", "/v1/connect/:rest+", NO_MESH),
+  writeConnect: unsupported("PUT", "/v1/connect/:rest+", NO_MESH),
+  deleteConnect: unsupported("DELETE", "/v1/connect/:rest+", NO_MESH),
+  readAgentConnect: unsupported("GET", "/v1/agent/connect/:rest+", NO_MESH),
+  writeAgentConnect: unsupported("PUT", "/v1/agent/connect/:rest+", NO_MESH),
+  listConnectNodes: unsupported("GET", "/v1/catalog/connect/:rest+", NO_MESH),
+  readConnectHealth: unsupported("GET", "/v1/health/connect/:rest+", NO_MESH),
+  readIngressHealth: unsupported("GET", "/v1/health/ingress/:rest+", NO_MESH),
+  listGatewayServices: unsupported("GET", "/v1/catalog/gateway-services/:rest+", NO_MESH),
+  readDiscoveryChain: unsupported("GET", "/v1/discovery-chain/:rest+", NO_MESH),
+  compileDiscoveryChain: unsupported("PUT", "/v1/discovery-chain/:rest+", NO_MESH),
+  readPeering: unsupported("GET", "/v1/peering/:rest+", NO_PEERING),
+  writePeering: unsupported("PUT", "/v1/peering/:rest+", NO_PEERING),
+  deletePeering: unsupported("DELETE", "/v1/peering/:rest+", NO_PEERING),
+  listPeerings: unsupported("GET", "/v1/peerings", NO_PEERING),
+  listExportedServices: unsupported("GET", "/v1/exported-services", NO_PEERING),
+  readInternal: unsupported("GET", "/v1/internal/:rest+", INTERNAL),
+  listConsulNamespaces: unsupported("GET", "/v1/namespaces", ENTERPRISE),
+  createConsulNamespace: unsupported("PUT", "/v1/namespace", ENTERPRISE),
+  readConsulNamespace: unsupported("GET", "/v1/namespace/:rest+", ENTERPRISE),
+  writeConsulNamespace: unsupported("PUT", "/v1/namespace/:rest+", ENTERPRISE),
+  listPartitions: unsupported("GET", "/v1/partitions", ENTERPRISE),
+  createPartition: unsupported("PUT", "/v1/partition", ENTERPRISE),
+  readPartition: unsupported("GET", "/v1/partition/:rest+", ENTERPRISE),
+  writePartition: unsupported("PUT", "/v1/partition/:rest+", ENTERPRISE),
+  readConsulLicense: unsupported("GET", "/v1/operator/license", ENTERPRISE),
+  writeConsulLicense: unsupported("PUT", "/v1/operator/license", ENTERPRISE),
+  listAreas: unsupported("GET", "/v1/operator/area", ENTERPRISE),
+  createArea: unsupported("PUT", "/v1/operator/area", ENTERPRISE),
+  readArea: unsupported("GET", "/v1/operator/area/:rest+", ENTERPRISE),
+  listSegments: unsupported("GET", "/v1/operator/segment", ENTERPRISE),
+  listGossipKeys: unsupported("GET", "/v1/operator/keyring", KEYRING),
+  writeGossipKey: unsupported("PUT", "/v1/operator/keyring", KEYRING),
+  deleteGossipKey: unsupported("DELETE", "/v1/operator/keyring", KEYRING),
+  translateRules: unsupported("PUT", "/v1/acl/rules/translate", LEGACY_ACL),
+  translateTokenRules: unsupported("GET", "/v1/acl/rules/translate/:rest+", LEGACY_ACL),
+  createLegacyToken: unsupported("PUT", "/v1/acl/create", LEGACY_ACL),
+  listLegacyTokens: unsupported("GET", "/v1/acl/list", LEGACY_ACL),
 });

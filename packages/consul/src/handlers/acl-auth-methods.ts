@@ -4,7 +4,7 @@ import type { WriteResult } from "@steppe/pipeline";
 import type { ReadView } from "@steppe/state";
 import type { AuthMethod, ConsulBindingRule } from "@steppe/structs";
 
-import { admitBindingRule, methodRequest, methodStub, methodView } from "../acl/auth-methods.js";
+import { admitBindingRule, methodRequest, methodStub, methodView, writtenForm } from "../acl/auth-methods.js";
 import type { aclEndpoints } from "../endpoints/acl.js";
 import { errors } from "../errors.js";
 import { Fields } from "../fields.js";
@@ -103,8 +103,10 @@ async function putMethod(
   // JWT logins are for machines, whose tokens need not expire. Tokens of people (OIDC) must.
   const allowsNoExpiry = fields.text("Type").toLowerCase() === "jwt";
   const { acl, clock } = context;
-  const method = admitAuthMethod(methodRequest(fields, name), existing, acl, clock.nowMs(), {
+  const request = methodRequest(fields, name);
+  const method = admitAuthMethod(request, existing, acl, clock.nowMs(), {
     ...described,
+    ConsulForm: writtenForm(fields),
     allowsNoExpiry,
   });
   const { result } = await context.propose("authMethodUpsert", { methods: [method] });

@@ -160,7 +160,9 @@ function grantsOf(view: ReadView, token: AclToken): ConsulTokenGrants {
     ModifyIndex: 0,
   };
   const grants = view.get("consulTokenGrants", token.AccessorID) ?? { AccessorID: token.AccessorID, ...nothing };
-  return token.Type === TokenType.management ? { ...grants, Policies: [GLOBAL_MANAGEMENT_ID] } : grants;
+  // A management token of Nomad's API has no stored link to the policy.
+  const isImplicit = token.Type === TokenType.management && !grants.Policies.includes(GLOBAL_MANAGEMENT_ID);
+  return isImplicit ? { ...grants, Policies: [GLOBAL_MANAGEMENT_ID, ...grants.Policies] } : grants;
 }
 
 function grantsIn(view: ReadView, fields: Fields): Omit<ConsulTokenGrants, "AccessorID"> {
@@ -222,10 +224,10 @@ async function changeToken(context: ServerContext, request: ParsedRequest<"acces
   if (anonymous && typeOf(grants) === TokenType.management)
     throw errors.invalidAcl({ kind: "token", reason: "the anonymous token cannot have global-management" });
   // A token that was created through the Nomad API keeps its permissions there.
-  const changed = { ...existing, Name: descriptionOf(fields) || existing.Name, Type: typeOf(grants) };
+  const changed = { ...existing, Name: descriptionOf(fields), Type: typeOf(grants) };
   await context.propose("consulTokenSet", {
     token: anonymous ? null : changed,
-    grants,
+    grants: anonymous ? { ...grants, Description: changed.Name } : grants,
     checkIndex: existing.ModifyIndex,
   });
   return { data: tokenView(state, storedToken(state, AccessorID), true) };
@@ -268,7 +270,7 @@ export function tokenView(view: ReadView, token: AclToken, withSecret: boolean):
   return {
     AccessorID,
     SecretID: withSecret ? SecretID : "<hidden>",
-    Description: Name,
+    Description: token === ANONYMOUS_TOKEN ? (grants.Description ?? Name) : Name,
     ...ifAny(
       "Policies",
       grants.Policies.flatMap((id) => link(policyOf(view, id))),

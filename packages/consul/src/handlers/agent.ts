@@ -1,22 +1,28 @@
 import { createHash } from "node:crypto";
 import os from "node:os";
 
+import { serverStatistics } from "@steppe/leader";
 import type { HandlersOf, ServerContext } from "@steppe/server-context";
 import { type HandlersWith, type LocalResult, type Metrics, type ParsedRequest, renderMetrics } from "@steppe/pipeline";
 import { type Clock, formatDuration, nowNs, parseDuration } from "@steppe/shared";
 import { type CatalogCheck, type CatalogService, CheckStatus } from "@steppe/structs";
 
 import { requirePermission, filterByAcl } from "../acl/identity.js";
-import type { Access } from "../acl/rules.js";
 import { CONSUL_API_VERSION } from "../catalog-names.js";
-import { type CheckDefinition, parseCheck } from "../agent/check-definition.js";
 import type { LocalAgent } from "../agent/local-agent.js";
 import type { agentEndpoints } from "../endpoints/agent.js";
 import { errors } from "../errors.js";
 import { Fields } from "../fields.js";
 import type { ConsulDependencies } from "../dependencies.js";
-import { checkView, serviceRow, serviceView, statusOf } from "../catalog-rows.js";
-import { memberView, nodeNameOf } from "./members.js";
+import { checkView, serviceView, statusOf } from "../catalog-rows.js";
+import {
+  type AgentDependencies,
+  registerCheck,
+  registerService,
+  requireCheck,
+  requireService,
+} from "./agent-registrations.js";
+import { countMembers, listMembers, memberView, otherRegions } from "./members.js";
 import { applyQueryFilter } from "./query-filters.js";
 import { TTL_MIN_NS } from "./sessions.js";
 
@@ -29,8 +35,6 @@ export interface AgentContext {
   readonly clock: Clock;
   readonly metrics: Metrics;
 }
-
-export type AgentDependencies = Pick<ConsulDependencies, "agent" | "nodeName" | "scriptChecks">;
 
 type AgentHandlers = HandlersWith<typeof agentEndpoints, AgentContext>;
 type Part<Names extends keyof AgentHandlers> = Pick<AgentHandlers, Names>;
@@ -49,10 +53,11 @@ type ServerNames = "readAgentSelf" | "listAgentMembers";
 const serverHandlers = (deps: ConsulDependencies): Pick<HandlersOf<typeof agentEndpoints>, ServerNames> => ({
   readAgentSelf: (context) => ({ data: self(context, deps) }),
   listAgentMembers: (context, request) => {
-    const { rows, headers } = filterByAcl(request, [...context.members.members()], (permissions, member) =>
-      permissions.allows("node", "read", nodeNameOf(member)),
+    const wan = request.query.bool("wan") === true;
+    const { rows, headers } = filterByAcl(request, listMembers(context, wan), (permissions, { node }) =>
+      permissions.allows("node", "read", node),
     );
-    return { data: rows.map(memberView), headers };
+    return { data: rows.map(({ view }) => view), headers };
   },
 });
 
@@ -103,15 +108,7 @@ function serviceHandlers(deps: AgentDependencies): Part<ServiceNames> {
     },
     readAgentService: (context, request) => hashedService(context, request, deps),
     registerAgentService: (_, request) => {
-      const fields = new Fields(request.body);
-      const service = { ...serviceRow(fields, deps.nodeName) };
-      requireService(agent, request, "write", service.ServiceID);
-      requirePermission(request, "service", "write", service.ServiceName);
-      agent.registerService(
-        service,
-        serviceChecks(fields, service, deps),
-        request.query.has("replace-existing-checks"),
-      );
+      registerService(request, deps);
       return done;
     },
     deregisterAgentService: (_, request) => {
@@ -162,12 +159,7 @@ function checkHandlers(deps: AgentDependencies): Part<CheckNames> {
       return { data: Object.fromEntries(views.map((view) => [view["CheckID"], view])), headers };
     },
     registerAgentCheck: (_, request) => {
-      const fields = new Fields(request.body);
-      const definition = allowedCheck(parseCheck(fields, fields.text("ServiceID"), "", ""), deps);
-      if (agent.checks.has(definition.id)) requireCheck(agent, request, definition.id);
-      if (definition.serviceID === "") requirePermission(request, "node", "write", agent.node.Node);
-      else requireService(agent, request, "write", definition.serviceID);
-      agent.registerCheck(definition);
+      registerCheck(request, deps);
       return done;
     },
     deregisterAgentCheck: (_, request) => {
@@ -187,41 +179,10 @@ function checkHandlers(deps: AgentDependencies): Part<CheckNames> {
   };
 }
 
-/** Checks the caller's permission on a local service. An unknown ID needs none. */
-function requireService(agent: LocalAgent, request: ParsedRequest, access: Access, id: string): void {
-  const service = agent.services.get(id);
-  if (service !== undefined) requirePermission(request, "service", access, service.ServiceName);
-}
-
-/** Changing a check needs write permission on its service, or on the node for a node check. */
-function requireCheck(agent: LocalAgent, request: ParsedRequest, id: string): void {
-  const { ServiceID, ServiceName, Node } = agent.check(id).row;
-  if (ServiceID === "") requirePermission(request, "node", "write", Node);
-  else requirePermission(request, "service", "write", ServiceName);
-}
-
 function enableOf({ query }: ParsedRequest): boolean {
   const enable = query.bool("enable");
   if (enable === undefined) throw errors.missingEnable();
   return enable;
-}
-
-/** Parses `Check` and `Checks` of a service registration. Unnamed checks are named after the service. */
-function serviceChecks(fields: Fields, service: CatalogService, deps: AgentDependencies): CheckDefinition[] {
-  const single = fields.object("Check");
-  const all = [...(single === undefined ? [] : [single]), ...fields.objects("Checks")];
-  const id = service.ServiceID;
-  return all.map((check, position) => {
-    const fallbackId = all.length === 1 ? `service:${id}` : `service:${id}:${position + 1}`;
-    return allowedCheck(parseCheck(check, id, fallbackId, `Service '${service.ServiceName}' check`), deps);
-  });
-}
-
-/** @throws `scriptsDisabled` */
-function allowedCheck(definition: CheckDefinition, { scriptChecks }: AgentDependencies): CheckDefinition {
-  const runs = definition.type === "script" || definition.type === "docker";
-  if (runs && !scriptChecks) throw errors.scriptsDisabled();
-  return definition;
 }
 
 function agentServiceView(service: CatalogService, deps: AgentDependencies): Record<string, unknown> {
@@ -304,11 +265,34 @@ export function selfConfig(agent: {
       BuildDate: "1970-01-01T00:00:00Z",
       SessionTTLMin: TTL_MIN_NS,
     },
-    DebugConfig: { SessionTTLMin: formatDuration(TTL_MIN_NS), TranslateWANAddrs: translateWanAddresses },
+    // `consul debug` reads `EnableDebug`, to skip Go's profiles.
+    DebugConfig: {
+      EnableDebug: false,
+      SessionTTLMin: formatDuration(TTL_MIN_NS),
+      TranslateWANAddrs: translateWanAddresses,
+    },
   };
 }
 
-function self({ config, members, raft }: ServerContext, deps: ConsulDependencies): unknown {
+/** The sections of `consul info` that servers and node agents both have. */
+export function agentStatistics(agent: LocalAgent, version: string): Record<string, Record<string, string>> {
+  const checks = [...agent.checks.values()];
+  const count = (type: string): string => String(checks.filter(({ definition }) => definition.type === type).length);
+  return {
+    agent: {
+      check_monitors: count("script"),
+      check_ttls: count("ttl"),
+      checks: String(checks.length),
+      services: String(agent.services.size),
+    },
+    build: { prerelease: "", revision: "", version: CONSUL_API_VERSION },
+    steppe: { version },
+  };
+}
+
+function self(context: ServerContext, deps: ConsulDependencies): unknown {
+  const { config, members, raft, acl } = context;
+  const { serf, ...statistics } = serverStatistics(context);
   const member = members.members().find((other) => other.id === config.id);
   const { nodeName, translateWanAddresses: translateWanAddresses } = deps;
   return {
@@ -317,9 +301,18 @@ function self({ config, members, raft }: ServerContext, deps: ConsulDependencies
     Member: member === undefined ? null : memberView(member),
     Meta: deps.agent.node.Meta,
     Stats: {
-      consul: { server: "true", leader: String(raft.isLeader()), leader_addr: raft.leader()?.address ?? "" },
-      raft: { term: String(raft.term()), state: raft.isLeader() ? "Leader" : "Follower" },
-      steppe: { version: config.version },
+      ...agentStatistics(deps.agent, config.version),
+      ...statistics,
+      consul: {
+        acl: acl.enabled ? "enabled" : "disabled",
+        bootstrap: String(members.self().expect === 1),
+        known_datacenters: String(otherRegions(context).length + 1),
+        leader: String(raft.isLeader()),
+        leader_addr: raft.leader()?.address ?? "",
+        server: "true",
+      },
+      serf_lan: { ...serf, ...countMembers(listMembers(context, false)) },
+      serf_wan: serf,
     },
   };
 }

@@ -24,10 +24,11 @@ import { applyQueryFilter, nodeFilter, tagFilter } from "./query-filters.js";
 import { otherRegions } from "./members.js";
 import { requireDeregistration, requireRegistration } from "./write-permissions.js";
 import {
+  findNode,
   formerNode,
   instancesOf,
   nodeIndex,
-  nodeNamed,
+  requireFreeName,
   canReadCheck,
   canReadInstance,
   serviceIndex,
@@ -38,8 +39,9 @@ export const catalogHandlers: HandlersOf<typeof catalogEndpoints> = {
   registerEntity: async (context, request) => {
     const fields = new Fields(request.body);
     const given = nodeRow(fields, context.config.region);
-    if (given.Node === "" || given.Address === "") throw errors.missingRegistration();
     const node = { ...given, Node: canonicalNodeName(context.state, given.Node) };
+    const keepsNode = fields.bool("SkipNodeUpdate") && context.state.get("catalogNodes", node.Node) !== undefined;
+    if (node.Node === "" || (node.Address === "" && !keepsNode)) throw errors.missingRegistration();
     const service = fields.object("Service");
     const row = service && serviceRow(service, node.Node);
     const single = fields.object("Check");
@@ -47,8 +49,9 @@ export const catalogHandlers: HandlersOf<typeof catalogEndpoints> = {
       ...checkRow(check, node.Node),
     }));
     limitChecks(context.state, row === undefined ? [] : [row], checks);
-    requireRegistration(context.state, request, node, row, checks, fields.bool("SkipNodeUpdate"));
-    const former = formerNode(context.state, node);
+    requireRegistration(context.state, request, node, row, checks, keepsNode);
+    if (!keepsNode) requireFreeName(context.state, node);
+    const former = keepsNode ? undefined : formerNode(context.state, node);
     if (former !== undefined) {
       requirePermission(request, "node", "write", former.Node);
       await replaceNode(context, former, { node, service: row, checks });
@@ -213,8 +216,7 @@ function nodeWithServices(
   request: ParsedRequest<"node">,
   render: (node: CatalogNode, services: CatalogService[]) => unknown,
 ): ReadResult {
-  const index = nodeIndex(view, request.params.node);
-  const node = nodeNamed(view, request.params.node);
+  const { node, index } = findNode(view, request.params.node);
   const allowed = filterByAcl(request, node === undefined ? [] : [node], (permissions, row) =>
     permissions.allows("node", "read", row.Node),
   );

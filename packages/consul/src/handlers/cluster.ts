@@ -1,5 +1,5 @@
 import type { HandlersOf } from "@steppe/server-context";
-import type { LocalResult } from "@steppe/pipeline";
+import type { LocalResult, ParsedRequest } from "@steppe/pipeline";
 
 import type { clusterEndpoints } from "../endpoints/cluster.js";
 import type { unsupportedEndpoints } from "../endpoints/unsupported.js";
@@ -29,7 +29,7 @@ export function clusterHandlers(deps: ConsulDependencies): HandlersOf<typeof clu
         Index: state.appliedIndex,
       },
     }),
-    ...eventHandlers,
+    ...eventHandlers(deps),
     ...coordinateHandlers,
     ...queryHandlers(deps),
     ...configEntryHandlers,
@@ -38,9 +38,13 @@ export function clusterHandlers(deps: ConsulDependencies): HandlersOf<typeof clu
 
 /** The handlers of unsupported endpoints, which all respond with 501. */
 export function unsupportedHandlers(endpoints: typeof unsupportedEndpoints): HandlersOf<typeof unsupportedEndpoints> {
-  const refuse = (_: unknown, request: { readonly source: { readonly path: string } }): LocalResult => {
-    throw errors.notSupported({ what: request.source.path });
-  };
-  const all: unknown = Object.fromEntries(Object.keys(endpoints).map((name) => [name, refuse]));
+  const refuse =
+    (reason: string) =>
+    (_: unknown, request: ParsedRequest): LocalResult => {
+      throw errors.notSupported({ what: request.source.path, reason });
+    };
+  const all: unknown = Object.fromEntries(
+    Object.entries(endpoints).map(([name, { reason }]) => [name, refuse(reason)]),
+  );
   return all as HandlersOf<typeof unsupportedEndpoints>;
 }

@@ -1,26 +1,14 @@
 import type { HandlersOf } from "@steppe/server-context";
 import type { ParsedRequest } from "@steppe/pipeline";
+import { SteppeError } from "@steppe/shared";
 import type { ConfigEntry } from "@steppe/structs";
 
 import { requirePermission, filterByAcl } from "../acl/identity.js";
 import type { Access, Resource } from "../acl/rules.js";
+import { CONFIG_ENTRY_SHAPES, defaultsOfKind } from "../config-entry-kinds.js";
 import type { clusterEndpoints } from "../endpoints/cluster.js";
 import { errors } from "../errors.js";
 import { Fields } from "../fields.js";
-
-/** The accepted kinds of config entries. Some concern only the service mesh, but clients store them anyway. */
-const CONFIG_KINDS: ReadonlySet<string> = new Set([
-  "service-defaults",
-  "proxy-defaults",
-  "service-resolver",
-  "service-router",
-  "service-splitter",
-  "service-intentions",
-  "mesh",
-  "exported-services",
-  "jwt-provider",
-  "control-plane-request-limit",
-]);
 
 type Names = "setConfigEntry" | "listConfigEntries" | "readConfigEntry" | "deleteConfigEntry";
 
@@ -83,18 +71,28 @@ function requireEntry(request: ParsedRequest, access: Access, kind: string, name
 function parseConfigEntry(body: unknown): ConfigEntry {
   const fields = new Fields(body);
   const [kind, name] = [fields.text("Kind"), fields.text("Name")];
-  if (!CONFIG_KINDS.has(kind)) throw errors.invalidConfigEntry({ reason: `unknown kind ${JSON.stringify(kind)}` });
+  const shape = CONFIG_ENTRY_SHAPES.get(kind);
+  if (shape === undefined) {
+    const kinds = [...CONFIG_ENTRY_SHAPES.keys()].join(", ");
+    throw errors.invalidConfigEntry({ reason: `the kind ${JSON.stringify(kind)} is not supported: use ${kinds}` });
+  }
   if (name === "" && kind !== "mesh") throw errors.invalidConfigEntry({ reason: "Name is missing" });
   if (kind === "proxy-defaults" && name !== "global")
     throw errors.invalidConfigEntry({ reason: 'the name of proxy-defaults must be "global"' });
-  const entry = body as Record<string, unknown>;
+  const { CreateIndex: _created, ModifyIndex: _modified, Hash: _hash, ...entry } = shape(body, "");
   return { Kind: kind, Name: name || "mesh", Entry: entry, CreateIndex: 0, ModifyIndex: 0 };
 }
 
-const configView = ({ Kind, Name, Entry, CreateIndex, ModifyIndex }: ConfigEntry) => ({
-  ...Entry,
-  Kind,
-  Name,
-  CreateIndex,
-  ModifyIndex,
-});
+function configView({ Kind, Name, Entry, CreateIndex, ModifyIndex }: ConfigEntry): Record<string, unknown> {
+  return { ...defaultsOfKind(Kind), ...canonicalEntry(Kind, Entry), Kind, Name, CreateIndex, ModifyIndex };
+}
+
+/** Earlier versions stored an entry as it was sent. One that is not valid today is returned unchanged. */
+function canonicalEntry(kind: string, entry: ConfigEntry["Entry"]): ConfigEntry["Entry"] {
+  try {
+    return CONFIG_ENTRY_SHAPES.get(kind)?.(entry, "") ?? entry;
+  } catch (error) {
+    if (error instanceof SteppeError) return entry;
+    throw error;
+  }
+}

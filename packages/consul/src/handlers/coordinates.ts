@@ -1,19 +1,21 @@
 import type { HandlersOf } from "@steppe/server-context";
 import type { ParsedRequest } from "@steppe/pipeline";
 import type { ReadView } from "@steppe/state";
-import type { NodeCoordinate } from "@steppe/structs";
+import type { CatalogNode, NodeCoordinate } from "@steppe/structs";
 
 import { requirePermission, filterByAcl } from "../acl/identity.js";
+import { isManaged } from "../catalog-names.js";
 import type { clusterEndpoints } from "../endpoints/cluster.js";
 import { errors } from "../errors.js";
 import { Fields } from "../fields.js";
+import { nodeNameOf } from "./members.js";
 import { canonicalNodeName } from "./service-instances.js";
 
 type Coordinate = NodeCoordinate["Coord"];
 
 /**
- * Sorts rows by the estimated round-trip time from `?near=NODE`. The sort is stable, and nodes without coordinates come
- * last. Source: Dabek et al., "Vivaldi: A Decentralized Network Coordinate System".
+ * Sorts rows by the estimated round-trip time from `?near=NODE`. The sort is stable. That node comes first, and
+ * nodes without coordinates last. Source: Dabek et al., "Vivaldi: A Decentralized Network Coordinate System".
  */
 export function byDistance<T>(
   view: ReadView,
@@ -23,9 +25,11 @@ export function byDistance<T>(
   near = request.query.get("near"),
 ): T[] {
   if (near === undefined || near === "") return rows;
-  const from = view.get("nodeCoordinates", canonicalNodeName(view, near));
-  if (from === undefined) return rows;
+  const origin = canonicalNodeName(view, near);
+  const from = view.get("nodeCoordinates", origin);
   const distances = rows.map((row) => {
+    if (nodeOf(row) === origin) return 0;
+    if (from === undefined) return Infinity;
     const to = view.get("nodeCoordinates", nodeOf(row));
     return to === undefined ? Infinity : roundTripSeconds(from.Coord, to.Coord);
   });
@@ -46,28 +50,40 @@ function roundTripSeconds(a: Coordinate, b: Coordinate): number {
   return adjusted > 0 ? adjusted : raw;
 }
 
+/** The coordinate of a Consul agent that has measured nothing yet: the origin, with the largest error. */
 const DEFAULT_COORDINATE = { Vec: [0, 0, 0, 0, 0, 0, 0, 0], Error: 1.5, Adjustment: 0, Height: 1e-5 };
+
+/** The coordinate that a client has set. Steppe's agents do not measure, so theirs is the default until then. */
+function coordinatesOf(
+  view: ReadView,
+  node: CatalogNode | undefined,
+): Pick<NodeCoordinate, "Node" | "Segment" | "Coord">[] {
+  if (node === undefined) return [];
+  const row = view.get("nodeCoordinates", node.Node);
+  if (row !== undefined) return [{ Node: row.Node, Segment: row.Segment, Coord: row.Coord }];
+  return isManaged(node) ? [{ Node: node.Node, Segment: "", Coord: DEFAULT_COORDINATE }] : [];
+}
 
 type Names = "listCoordinateDatacenters" | "listCoordinates" | "readCoordinate" | "updateCoordinate";
 
 export const coordinateHandlers: Pick<HandlersOf<typeof clusterEndpoints>, Names> = {
   listCoordinateDatacenters: ({ config, members }) => {
     const servers = members.members().filter((member) => member.region === config.region);
-    const Coordinates = servers.map((member) => ({ Node: member.name, Coord: DEFAULT_COORDINATE }));
+    const Coordinates = servers.map((member) => ({ Node: nodeNameOf(member), Segment: "", Coord: DEFAULT_COORDINATE }));
     return { data: [{ Datacenter: config.region, AreaID: "wan", Coordinates }] };
   },
   listCoordinates: (view, request) => {
-    const all = [...view.scan("nodeCoordinates")];
+    const all = [...view.scan("catalogNodes")].flatMap((node) => coordinatesOf(view, node));
     const { rows, headers } = filterByAcl(request, all, (permissions, row) =>
       permissions.allows("node", "read", row.Node),
     );
-    return { data: rows.map(coordinateView), index: view.tableIndex("nodeCoordinates"), headers };
+    return { data: rows, index: view.tableIndex("nodeCoordinates", "catalogNodes"), headers };
   },
   readCoordinate: (view, { params }) => {
     const node = canonicalNodeName(view, params.node);
-    const row = view.get("nodeCoordinates", node);
-    const index = view.rowIndex("nodeCoordinates", node);
-    return row === undefined ? { missing: "", index } : { data: [coordinateView(row)], index };
+    const data = coordinatesOf(view, view.get("catalogNodes", node));
+    const index = Math.max(view.rowIndex("nodeCoordinates", node), view.rowIndex("catalogNodes", node));
+    return data.length === 0 ? { missing: "", index } : { data, index };
   },
   updateCoordinate: async (context, request) => {
     const given = parseCoordinate(new Fields(request.body));
@@ -77,10 +93,6 @@ export const coordinateHandlers: Pick<HandlersOf<typeof clusterEndpoints>, Names
     return {};
   },
 };
-
-function coordinateView({ Node, Segment, Coord }: NodeCoordinate) {
-  return { Node, Segment, Coord };
-}
 
 function parseCoordinate(fields: Fields): NodeCoordinate {
   const coord = fields.object("Coord");

@@ -18,7 +18,7 @@ import { errors } from "../errors.js";
 import { Fields } from "../fields.js";
 import { catalogOperation, checkView, limitChecks, nodeView, serviceView } from "../catalog-rows.js";
 import { requirePrefixWrite, requireOperation, canReadResult } from "./write-permissions.js";
-import { formerNode, canonicalNodeName } from "./service-instances.js";
+import { formerNode, requireFreeName, canonicalNodeName } from "./service-instances.js";
 
 /** The largest value of a key. */
 const VALUE_BYTES_MAX = 512 * 1024;
@@ -34,6 +34,12 @@ type KvHandlers = HandlersOf<typeof kvEndpoints>;
 export const kvHandlers: KvHandlers = {
   readKey: readKeys,
   readAllKeys: (view, request) => readKeys(view, withKey(request, "")),
+  // A 404 would tell the client that there are no keys.
+  redirectToAllKeys: (_, { query }) => ({
+    status: 301,
+    text: "Moved Permanently",
+    headers: { Location: query.text === "" ? "/v1/kv/" : `/v1/kv/?${query.text}` },
+  }),
 
   writeKey: async (context, request) => {
     const { query, params } = request;
@@ -60,7 +66,7 @@ export const kvHandlers: KvHandlers = {
       withCanonicalNodeName(context.state, given),
     );
     const denials = operations.flatMap((operation, OpIndex) =>
-      permissionErrors(context.state, request, operation, OpIndex),
+      admissionErrors(context.state, request, operation, OpIndex),
     );
     if (denials.length > 0) return rolledBack(denials);
     const renamed = operations.flatMap((operation) => removalOfRenamedNode(context.state, operation));
@@ -89,8 +95,8 @@ function removalOfRenamedNode(view: ReadView, operation: Operation): Operation[]
   return row === undefined ? [] : [{ type: "Node", verb: "delete", row, index: 0 }];
 }
 
-/** The permission error of an operation with its position, or an empty list if it is allowed. */
-function permissionErrors(
+/** Why an operation is refused, with its position, or an empty list if it is allowed. */
+function admissionErrors(
   view: ReadView,
   request: ParsedRequest,
   operation: Operation,
@@ -98,9 +104,11 @@ function permissionErrors(
 ): OperationError[] {
   try {
     requireOperation(view, request, operation);
+    if (operation.type === "Node" && (operation.verb === "set" || operation.verb === "cas"))
+      requireFreeName(view, operation.row);
     return [];
   } catch (error) {
-    if (!(error instanceof SteppeError) || error.code !== "permissionDenied") throw error;
+    if (!(error instanceof SteppeError) || !["permissionDenied", "nodeNameReserved"].includes(error.code)) throw error;
     return [{ OpIndex, What: error.message }];
   }
 }

@@ -10,6 +10,7 @@ import {
   setAutopilotConfiguration,
   transferLeadership,
 } from "@steppe/leader";
+import type { ReadView } from "@steppe/state";
 
 import type { AgentTokenName, AgentTokens } from "../acl/agent-tokens.js";
 import { cacheKindOf } from "../endpoints/caching.js";
@@ -48,7 +49,7 @@ type ClusterNames =
 /** Operator functions that the Nomad API has too, in Consul's formats. */
 const clusterHandlers: Pick<HandlersOf<typeof operatorEndpoints>, ClusterNames> = {
   saveConsulSnapshot: async (context, request) =>
-    withConsulHeaders(await saveSnapshot(withConsulPrefix(context), request)),
+    withConsulHeaders(await saveSnapshot(withConsulPrefix(context), request, "consul")),
   restoreConsulSnapshot: async (context, request) =>
     withConsulHeaders(await restoreSnapshot(withConsulPrefix(context), request)),
 
@@ -69,10 +70,21 @@ const clusterHandlers: Pick<HandlersOf<typeof operatorEndpoints>, ClusterNames> 
   readConsulAutopilot: (view) => {
     const { data, index } = readAutopilotConfiguration(view);
     const { EnableRedundancyZones: _zones, EnableCustomUpgrades: _upgrades, ...config } = data;
-    return { data: { ...config, RedundancyZoneTag: "", UpgradeVersionTag: "" }, index };
+    return { data: { ...config, ...autopilotTags(view) }, index };
   },
 
-  setConsulAutopilot: setAutopilotConfiguration,
+  setConsulAutopilot: async (context, request) => {
+    const fields = new Fields(request.body);
+    const before = autopilotTags(context.state);
+    const changed = AUTOPILOT_TAGS.filter((name) => fields.has(name) && fields.text(name) !== before[name]);
+    const value = { ...before, ...Object.fromEntries(changed.map((name) => [name, fields.text(name)])) };
+    if (changed.some((name) => fields.text(name).length > TAG_CHARACTERS_MAX))
+      throw errors.invalidBody({ reason: `a tag must have at most ${TAG_CHARACTERS_MAX} characters` });
+    const result = await setAutopilotConfiguration(context, request);
+    if (result.data === true && changed.length > 0)
+      await context.propose("metaSet", { key: AUTOPILOT_TAGS_KEY, value });
+    return result;
+  },
 
   readConsulAutopilotHealth: autopilotHealth,
 
@@ -82,6 +94,16 @@ const clusterHandlers: Pick<HandlersOf<typeof operatorEndpoints>, ClusterNames> 
     return { data: { ...rest, OptimisticFailureTolerance: rest.FailureTolerance, Servers: byID } };
   },
 };
+
+/** Settings of Consul Enterprise, which Nomad's configuration lacks. They are stored, and have no effect. */
+const AUTOPILOT_TAGS = ["RedundancyZoneTag", "UpgradeVersionTag"] as const;
+const AUTOPILOT_TAGS_KEY = "consul-autopilot-tags";
+const TAG_CHARACTERS_MAX = 128;
+
+function autopilotTags(view: ReadView): Readonly<Record<(typeof AUTOPILOT_TAGS)[number], string>> {
+  const stored = view.get("meta", AUTOPILOT_TAGS_KEY)?.Value as object | undefined;
+  return { RedundancyZoneTag: "", UpgradeVersionTag: "", ...stored };
+}
 
 /** Autopilot health, with each server under its catalog node name. */
 async function autopilotHealth(context: ServerContext) {

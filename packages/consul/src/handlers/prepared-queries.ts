@@ -1,9 +1,11 @@
 import type { Identity, ParsedRequest, ReadResult } from "@steppe/pipeline";
 import type { ServerContext } from "@steppe/server-context";
+import { parseDuration } from "@steppe/shared";
 import { caselessName, type ReadView } from "@steppe/state";
 import { CheckStatus, type PreparedQuery } from "@steppe/structs";
 
 import { filterByAcl } from "../acl/identity.js";
+import { NO_MESH, NO_PEERING } from "../endpoints/unsupported.js";
 import { errors } from "../errors.js";
 import type { Fields } from "../fields.js";
 import { checkView, nodeView, serviceView } from "../catalog-rows.js";
@@ -25,14 +27,40 @@ export function queryView(row: PreparedQuery, withToken: boolean): Record<string
     Session,
     Token: row.Token === "" || withToken ? row.Token : HIDDEN,
     Template,
-    Service,
+    Service: serviceAsWritten(Service as unknown as QueriedService),
     DNS,
     CreateIndex,
     ModifyIndex,
   };
 }
 
-/** @throws `invalidQuery` */
+/** The stored `Datacenters` end with those of `Targets`, because a failover in any version reads only that list. */
+function serviceAsWritten(service: QueriedService): QueriedService {
+  const { Datacenters, Targets = [] } = service.Failover;
+  const own = Datacenters.slice(0, Datacenters.length - Targets.length);
+  return { ...service, Failover: { ...service.Failover, Datacenters: own } };
+}
+
+/** @throws `invalidQuery`, `notSupported` */
+function parseFailover(fields: Fields | undefined): QueriedService["Failover"] {
+  const NearestN = fields?.number("NearestN") ?? 0;
+  if (NearestN < 0) throw errors.invalidQuery({ reason: `Bad NearestN '${NearestN}', must be >= 0` });
+  const Targets = (fields?.objects("Targets") ?? []).map((target) => {
+    if (target.text("Peer") !== "") throw errors.notSupported({ what: "A failover to a Peer", reason: NO_PEERING });
+    return { Peer: "", Datacenter: target.text("Datacenter") };
+  });
+  const Datacenters = [...(fields?.texts("Datacenters") ?? []), ...Targets.map(({ Datacenter }) => Datacenter)];
+  return { NearestN, Datacenters, ...(Targets.length > 0 && { Targets }) };
+}
+
+/** Ignoring these criteria would return other instances than the client has asked for. @throws `notSupported` */
+function refuseUnsupported(service: Fields): void {
+  if (service.bool("Connect")) throw errors.notSupported({ what: "A query with Connect", reason: NO_MESH });
+  for (const name of ["Peer", "SamenessGroup"])
+    if (service.text(name) !== "") throw errors.notSupported({ what: `A query with ${name}`, reason: NO_PEERING });
+}
+
+/** @throws `invalidQuery`, `notSupported` */
 export function parseQuery(fields: Fields, id: string, existing?: PreparedQuery): PreparedQuery {
   const service = fields.object("Service");
   if (service === undefined || service.text("Service") === "")
@@ -41,8 +69,10 @@ export function parseQuery(fields: Fields, id: string, existing?: PreparedQuery)
   const type = template?.text("Type") ?? "";
   if (type !== "" && type !== PREFIX_TEMPLATE) throw errors.invalidQuery({ reason: `Bad Template.Type '${type}'` });
   templatePattern(template?.text("Regexp") ?? "");
-  const failover = service.object("Failover");
-  const targets = failover?.objects("Targets").map((target) => target.text("Datacenter")) ?? [];
+  refuseUnsupported(service);
+  const ttl = fields.object("DNS")?.text("TTL") ?? "";
+  if (ttl !== "" && (parseDuration(ttl) ?? -1) < 0)
+    throw errors.invalidQuery({ reason: `Bad DNS TTL '${ttl}': use a duration such as 10s` });
   const token = fields.text("Token");
   return {
     ID: id,
@@ -57,10 +87,7 @@ export function parseQuery(fields: Fields, id: string, existing?: PreparedQuery)
     Service: {
       Service: service.text("Service"),
       SamenessGroup: "",
-      Failover: {
-        NearestN: failover?.number("NearestN") ?? 0,
-        Datacenters: [...(failover?.texts("Datacenters") ?? []), ...targets],
-      },
+      Failover: parseFailover(service.object("Failover")),
       OnlyPassing: service.bool("OnlyPassing"),
       IgnoreCheckIDs: service.texts("IgnoreCheckIDs"),
       Near: service.text("Near"),
@@ -70,7 +97,7 @@ export function parseQuery(fields: Fields, id: string, existing?: PreparedQuery)
       Connect: false,
       Peer: "",
     },
-    DNS: { TTL: fields.object("DNS")?.text("TTL") ?? "" },
+    DNS: { TTL: ttl },
     CreateIndex: 0,
     ModifyIndex: 0,
   };
@@ -105,7 +132,7 @@ export function queryToken(view: ReadView, idOrName: string): string {
 
 /** The query with its template filled in, as it would run. */
 export function explainQuery(query: PreparedQuery, name: string, nodeName: string, withToken: boolean): unknown {
-  return { Query: { ...queryView(query, withToken), Service: renderQuery(query, name, nodeName) } };
+  return { Query: { ...queryView(query, withToken), Service: serviceAsWritten(renderQuery(query, name, nodeName)) } };
 }
 
 /** A service instance as clients and other regions see it. */

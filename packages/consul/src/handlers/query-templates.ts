@@ -7,7 +7,11 @@ import { errors } from "../errors.js";
 /** The criteria of a prepared query, as validated by `parseQuery`. */
 export interface QueriedService {
   readonly Service: string;
-  readonly Failover: { readonly NearestN: number; readonly Datacenters: readonly string[] };
+  readonly Failover: {
+    readonly NearestN: number;
+    readonly Datacenters: readonly string[];
+    readonly Targets?: readonly { readonly Peer: string; readonly Datacenter: string }[];
+  };
   readonly OnlyPassing: boolean;
   readonly IgnoreCheckIDs: readonly string[];
   readonly Near: string;

@@ -1,9 +1,11 @@
 import type { ReadView } from "@steppe/state";
-import { caselessName, nodeSubject, serviceSubject } from "@steppe/state";
-import type { CatalogCheck, CatalogNode, CatalogService } from "@steppe/structs";
+import { isUUID } from "@steppe/shared";
+import { caselessName, checkKey, nodeSubject, serviceSubject } from "@steppe/state";
+import { type CatalogCheck, type CatalogNode, type CatalogService, CheckStatus } from "@steppe/structs";
 
-import { isManaged } from "../catalog-names.js";
+import { isManaged, SERF_HEALTH } from "../catalog-names.js";
 import type { Permissions } from "../acl/permissions.js";
+import { errors } from "../errors.js";
 
 /** One instance of a service: its node, and the checks of both. */
 export interface ServiceInstance {
@@ -30,9 +32,33 @@ export function instancesOf(view: ReadView, name: string): ServiceInstance[] {
 }
 
 /** Finds a node by name, ignoring case. An exact match wins. */
-export function nodeNamed(view: ReadView, name: string): CatalogNode | undefined {
+function nodeNamed(view: ReadView, name: string): CatalogNode | undefined {
   const found = view.byIndex("catalogNodes", "byName", caselessName(name));
   return found.find((node) => node.Node === name) ?? found[0];
+}
+
+/** Finds a node by name or by ID, with the index for a blocking query on it. */
+export function findNode(view: ReadView, nameOrID: string): { node: CatalogNode | undefined; index: number } {
+  const named = nodeNamed(view, nameOrID);
+  const id = nameOrID.toLowerCase();
+  if (named !== undefined || !isUUID(id)) return { node: named, index: nodeIndex(view, nameOrID) };
+  const node = [...view.scan("catalogNodes")].find((row) => row.ID.toLowerCase() === id);
+  // The node can get another name, so the query also depends on the list of nodes.
+  return { node, index: Math.max(view.tableIndex("catalogNodes"), nodeIndex(view, node?.Node ?? nameOrID)) };
+}
+
+/**
+ * Keeps a second machine from taking over the name of a live node, with its services and sessions. Steppe's own agents
+ * are exempt: a server and a node agent on one machine share a name, and the leader decides whose ID it has.
+ * @throws `nodeNameReserved`
+ */
+export function requireFreeName(view: ReadView, given: CatalogNode): void {
+  const holder = nodeNamed(view, given.Node);
+  if (holder === undefined || holder.ID === "" || given.ID === "") return;
+  if (holder.ID.toLowerCase() === given.ID.toLowerCase() || (isManaged(holder) && isManaged(given))) return;
+  const health = view.get("catalogChecks", checkKey(holder.Node, SERF_HEALTH));
+  if (health !== undefined && health.Status !== CheckStatus.critical)
+    throw errors.nodeNameReserved({ name: holder.Node, id: holder.ID, address: holder.Address });
 }
 
 /**

@@ -15,10 +15,9 @@ export function requireRegistration(
   node: CatalogNode,
   service: CatalogService | undefined,
   checks: readonly CatalogCheck[],
-  skipNodeUpdate: boolean,
+  keepsNode: boolean,
 ): void {
-  const known = view.get("catalogNodes", node.Node) !== undefined;
-  if (!(known && skipNodeUpdate)) requirePermission(request, "node", "write", node.Node);
+  if (!keepsNode) requirePermission(request, "node", "write", node.Node);
   if (service !== undefined) {
     requirePermission(request, "service", "write", service.ServiceName);
     requireStoredService(view, request, node.Node, service.ServiceID);
@@ -26,7 +25,23 @@ export function requireRegistration(
   for (const check of checks) {
     if (check.ServiceID === "") requirePermission(request, "node", "write", node.Node);
     else if (check.ServiceID !== service?.ServiceID) requireStoredService(view, request, node.Node, check.ServiceID);
+    requireStoredCheck(view, request, check);
   }
+}
+
+/** Changing a check needs write permission on its service, or on the node for a node check. @throws `permissionDenied` */
+export function requireCheckWrite(request: ParsedRequest, { Node, ServiceID, ServiceName }: CatalogCheck): void {
+  if (ServiceID === "") requirePermission(request, "node", "write", Node);
+  else requirePermission(request, "service", "write", ServiceName);
+}
+
+/** Checks are identified by node and ID, so a request can name a check of another service than the one that it gives. */
+function requireStoredCheck(view: ReadView, request: ParsedRequest, { Node, CheckID }: CatalogCheck): void {
+  const stored = view.get("catalogChecks", checkKey(Node, CheckID));
+  if (stored === undefined) return;
+  // The name in the check is that of its service when the check was last written.
+  const service = view.get("catalogServices", catalogServiceKey(Node, stored.ServiceID));
+  requireCheckWrite(request, { ...stored, ServiceName: service?.ServiceName ?? stored.ServiceName });
 }
 
 /** Write permission on a node allows deregistering anything on it. @throws `permissionDenied` */
@@ -89,6 +104,8 @@ export function requireOperation(view: ReadView, request: ParsedRequest, operati
     return;
   }
   const { Node, ServiceID } = operation.row;
+  const mayDelete = operation.verb.startsWith("delete") && permissionsOf(request).allows("node", "write", Node);
+  if (access === "write" && !mayDelete) requireStoredCheck(view, request, operation.row);
   const service = ServiceID === "" ? undefined : view.get("catalogServices", catalogServiceKey(Node, ServiceID));
   if (service === undefined) requirePermission(request, "node", access, Node);
   else requirePermission(request, "service", access, service.ServiceName);

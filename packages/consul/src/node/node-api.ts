@@ -23,7 +23,7 @@ import { type AgentSettings, AgentRuntime, getJsonFrom } from "../agent-runtime.
 import { AgentCache } from "../cache.js";
 import { consulDialect } from "../dialect.js";
 import { errors } from "../errors.js";
-import { type AgentContext, localAgentHandlers, selfConfig } from "../handlers/agent.js";
+import { type AgentContext, agentStatistics, localAgentHandlers, selfConfig } from "../handlers/agent.js";
 import { localOperatorHandlers } from "../handlers/operator.js";
 import { managedNode } from "../leader/node-presence.js";
 import { jsonOf } from "../translated-addresses.js";
@@ -113,11 +113,11 @@ export class NodeConsulApi implements RequestServer {
     return this.#router.notFound(path);
   }
 
-  /** Adds this agent's name where the servers need it: for sessions, prepared queries and `near=_agent`. */
+  /** Adds this agent's name where the servers need it: for sessions, events, prepared queries and `near=_agent`. */
   #withAgentName(request: ApiRequest, match: Match): ApiRequest {
     const { nodeName } = this.#options;
     const name = match.route.methods.get(request.method)?.name;
-    const needsAgent = name === "executeQuery" || name === "createSession";
+    const needsAgent = name === "executeQuery" || name === "listEvents" || name === "createSession";
     const near = request.query.get("near") === "_agent";
     if (!needsAgent && !near) return request;
     return withQuery(request, { ...(needsAgent ? { agent: nodeName } : {}), ...(near ? { near: nodeName } : {}) });
@@ -151,7 +151,7 @@ export class NodeConsulApi implements RequestServer {
       Coord: null,
       Member: null,
       Meta: this.#runtime.agent.node.Meta,
-      Stats: { consul: { server: "false" }, steppe: { version: context.config.version } },
+      Stats: { ...agentStatistics(this.#runtime.agent, context.config.version), consul: { server: "false" } },
     };
   }
 }

@@ -140,7 +140,7 @@ const MARKS: Readonly<Record<string, string>> = {
 const OPEN: ReadonlySet<string> = new Set([
   ...["bootstrapConsulAcl", "readOwnConsulToken", "logoutConsul", "readAgentVersion", "listDatacenters"],
   ...["loginConsul", "beginConsulOidc", "completeConsulOidc"],
-  ...["readLeaderStatus", "listPeers", "listCoordinateDatacenters", "readConsulOpenApi"],
+  ...["readLeaderStatus", "listPeers", "listCoordinateDatacenters", "readConsulOpenApi", "redirectToAllKeys"],
 ]);
 const SINGLE = new Set(["acl", "keyring", "operator"]);
 

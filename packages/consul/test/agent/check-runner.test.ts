@@ -13,7 +13,9 @@ test("failures in a row make a check warn first, and critical later", async () =
   const runner = new CheckRunner({ clock, random: seededRandom(1), aliasStatus: () => ({ status: "", output: "" }) });
   const given = { Name: "c", TCP: "127.0.0.1:1", Interval: "1s", FailuresBeforeWarning: 2, FailuresBeforeCritical: 4 };
   const statuses: string[] = [];
-  const check = runner.start(parseCheck(new Fields(given), "", "", ""), "passing", (status) => statuses.push(status));
+  const check = runner.start(parseCheck(new Fields(given), "", "", ""), { Status: "passing", Output: "" }, (status) =>
+    statuses.push(status),
+  );
   for (let looks = 1; looks <= 4; looks++) {
     clock.advance(1000);
     await until(() => statuses.length === looks);

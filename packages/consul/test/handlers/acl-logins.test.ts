@@ -69,7 +69,8 @@ describe("auth methods", () => {
   test("are made, read, listed and changed as they are spelled here, and are those of the other API", async () => {
     const made = await jwtMethod();
     const given = await methodBody();
-    expect(made).toMatchObject({ ...given, MaxTokenTTL: "5m0s", TokenLocality: "local" });
+    expect(made).toMatchObject({ ...given, MaxTokenTTL: "5m0s" });
+    expect(made).not.toHaveProperty("TokenLocality");
     expect(await consul.json("GET", "/v1/acl/auth-method/ci", undefined, root)).toEqual(made);
     const listed = await consul.json<object[]>("GET", "/v1/acl/auth-methods", undefined, root);
     expect(listed).toEqual([expect.objectContaining({ Name: "ci", Type: "jwt", MaxTokenTTL: "5m0s" })]);
@@ -81,7 +82,8 @@ describe("auth methods", () => {
   });
 
   test.each([
-    ["a type that there is not", { Type: "kubernetes" }, "jwt oidc"],
+    ["a type that there is not", { Type: "aws-iam" }, "jwt oidc"],
+    ["the type kubernetes", { Type: "kubernetes" }, "not supported: use jwt"],
     ["no configuration", { Config: null }, "Config"],
     ["a name with a blank", { Name: "c i" }, "Name"],
     ["too long a life", { MaxTokenTTL: "100h" }, "MaxTokenTTL"],
@@ -132,7 +134,9 @@ describe("binding rules", () => {
 
   test.each([
     ["an unknown method", { AuthMethod: "other" }, "other"],
-    ["an unknown kind", { BindType: "templated-policy" }, "BindType"],
+    ["an unknown kind", { BindType: "group" }, "BindType"],
+    ["an unknown template", { BindType: "templated-policy" }, "builtin/service"],
+    ["a template without its variable", { BindType: "templated-policy", BindName: "builtin/node" }, "BindVars.Name"],
     ["no name", { BindName: "" }, "BindName"],
     ["a selector that is none", { Selector: "value.team ==" }, "Selector"],
   ])("with %s are refused", async (_, fields, text) => {
@@ -144,6 +148,19 @@ describe("binding rules", () => {
 });
 
 describe("a login", () => {
+  test("gets the templated policies that rules bind, with its claims in their variables", async () => {
+    await jwtMethod();
+    for (const Name of ["${value.repository}", "web", "Not ${value.team}"])
+      await rule({ BindType: "templated-policy", BindName: "builtin/service", BindVars: { Name } });
+    const token = JSON.parse((await logIn()).text);
+    expect(token.TemplatedPolicies).toMatchObject([
+      { TemplateName: "builtin/service", TemplateVariables: { Name: "web" } },
+    ]);
+    const register = async (Name: string) =>
+      (await consul.ask("PUT", "/v1/agent/service/register", { Name }, token.SecretID)).status;
+    expect([await register("web"), await register("db")]).toEqual([200, 403]);
+  });
+
   test("gives a token with what the rules bind, which ends when the method says, works, and logs out", async () => {
     await jwtMethod();
     await rule({ Selector: '"b" in list.groups' });

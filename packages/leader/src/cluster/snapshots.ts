@@ -14,6 +14,7 @@ import {
   type StreamResult,
   withChanges,
 } from "@steppe/pipeline";
+import type { Envelope } from "../snapshot/archive.js";
 import { archiveErrors } from "../snapshot/errors.js";
 import { restoreArchive } from "../snapshot/restore.js";
 import { saveState } from "../snapshot/save.js";
@@ -29,6 +30,7 @@ const RETRY_MS = 50;
 export async function saveSnapshot(
   context: ServerContext,
   request: ParsedRequest,
+  envelope: Envelope = "steppe",
 ): Promise<StreamResult | ApiResponse> {
   const { raft } = context;
   if (request.mode !== "stale") {
@@ -36,7 +38,7 @@ export async function saveSnapshot(
     if (forwarded !== undefined) return forwarded;
     await raft.readIndex();
   }
-  const { stream, digest, sizeBytes, index, recoveryKey = "none" } = await saveState(context);
+  const { stream, digest, sizeBytes, index, recoveryKey = "none" } = await saveState(context, envelope);
   const { knownLeader, lastContactMs } = staleMeta(raft);
   return {
     stream,

@@ -9,8 +9,12 @@ import { archiveErrors } from "./errors.js";
 import { openScratchFile, readFileHandle } from "./scratch-file.js";
 import { readTar, TAR_END, tarEntry, type TarFile } from "./tar.js";
 
-/** The file names are the same as in Nomad's snapshots, but the format of the state is not. */
-const METADATA = "metadata.json";
+/**
+ * `consul snapshot save` deletes an archive unless its first file has Consul's name and fields. Earlier versions of
+ * Steppe read only their own, so each API writes its own envelope around the same state, and a restore takes both.
+ */
+export type Envelope = "steppe" | "consul";
+const METADATA: Readonly<Record<Envelope, string>> = { steppe: "metadata.json", consul: "meta.json" };
 export const STATE = "state.bin";
 const SUMS = "SHA256SUMS";
 
@@ -18,13 +22,14 @@ const SUMS = "SHA256SUMS";
 export const STATE_BYTES_MAX = 4 * 1024 * 1024 * 1024;
 const SMALL_BYTES_MAX = 1024 * 1024;
 
-/** The content of an archive's `metadata.json`. */
+/** The content of an archive's first file. */
 export interface ArchiveMetadata {
   readonly Version: 1;
   readonly ID: string;
   readonly Index: number;
   readonly Term: number;
-  readonly Configuration: { readonly Servers: readonly { Suffrage: string; ID: string; Address: string }[] };
+  /** In Consul's envelope `Suffrage` is a number: 0 for a voter. */
+  readonly Configuration: { readonly Servers: readonly { Suffrage: string | number; ID: string; Address: string }[] };
   readonly Size: number;
   /** The fingerprint of the recovery key that opens its root keys; absent if none does. */
   readonly RecoveryKey?: string;
@@ -46,9 +51,10 @@ export async function createArchive(options: {
   readonly id: string;
   readonly chunks: AsyncIterable<Uint8Array>;
   readonly metadata: Omit<ArchiveMetadata, "Size">;
+  readonly envelope: Envelope;
   readonly nowMs: number;
 }): Promise<Archive> {
-  const { directory, id, chunks, metadata, nowMs } = options;
+  const { directory, id, chunks, metadata, envelope, nowMs } = options;
   const state = await openScratchFile(directory, `${id}.state`);
   try {
     const written = await writeHashed(state, chunks);
@@ -58,7 +64,8 @@ export async function createArchive(options: {
     try {
       const described: ArchiveMetadata = { ...metadata, Size: written.sizeBytes };
       // An error in the source destroys the gzip stream, so reading that stream throws it.
-      const zipped = pipeline(tarPieces(state, written, described, nowMs), createGzip(), () => undefined);
+      const pieces = tarPieces(state, written, METADATA[envelope], described, nowMs);
+      const zipped = pipeline(pieces, createGzip(), () => undefined);
       const { sizeBytes, hash } = await writeHashed(archive, zipped);
       // The stream closes the file when it ends or is destroyed, also if the client disconnects before reading.
       const stream = archive.createReadStream({ start: 0 });
@@ -94,14 +101,15 @@ async function writeHashed(
 async function* tarPieces(
   state: FileHandle,
   { sizeBytes, hash }: Written,
+  metadataName: string,
   metadata: ArchiveMetadata,
   nowMs: number,
 ): AsyncGenerator<Buffer> {
   const description = Buffer.from(`${JSON.stringify(metadata)}\n`);
-  yield* smallFile(METADATA, description, nowMs);
+  yield* smallFile(metadataName, description, nowMs);
   yield* tarEntry({ name: STATE, sizeBytes, content: readFileHandle(state) }, nowMs);
   const sums = [
-    [createHash("sha256").update(description), METADATA],
+    [createHash("sha256").update(description), metadataName],
     [hash, STATE],
   ] as const;
   const lines = sums.map(([sum, name]) => `${sum.digest("hex")}  ${name}\n`);
@@ -166,8 +174,9 @@ async function receive(tar: AsyncIterable<Buffer>, state: FileHandle): Promise<A
       sums.set(file.name, createHash("sha256").update(content).digest("hex"));
     }
   }
-  checkSums(sums, small.get(SUMS)?.toString());
-  return parseMetadata(small.get(METADATA) ?? Buffer.alloc(0));
+  const metadataName = small.has(METADATA.consul) ? METADATA.consul : METADATA.steppe;
+  checkSums(sums, small.get(SUMS)?.toString(), metadataName);
+  return parseMetadata(metadataName, small.get(metadataName) ?? Buffer.alloc(0));
 }
 
 function checkSize({ sizeBytes: bytes }: TarFile, limitBytes: number): void {
@@ -175,7 +184,7 @@ function checkSize({ sizeBytes: bytes }: TarFile, limitBytes: number): void {
 }
 
 /** Every file must be in the list, and the list must hold nothing else. */
-function checkSums(sums: ReadonlyMap<string, string>, list: string | undefined): void {
+function checkSums(sums: ReadonlyMap<string, string>, list: string | undefined, metadataName: string): void {
   if (list === undefined) throw archiveErrors.archiveInvalid({ reason: `${SUMS} is missing` });
   const listed = new Map<string, string>();
   for (const line of list.split("\n")) {
@@ -183,7 +192,7 @@ function checkSums(sums: ReadonlyMap<string, string>, list: string | undefined):
     const [sum = "", name = ""] = line.split(/ [ *]/, 2);
     listed.set(name, sum);
   }
-  for (const name of new Set([METADATA, STATE, ...listed.keys(), ...sums.keys()])) {
+  for (const name of new Set([metadataName, STATE, ...listed.keys(), ...sums.keys()])) {
     if (name === SUMS) continue;
     if (!sums.has(name)) throw archiveErrors.archiveInvalid({ reason: `${name} is missing` });
     if (!listed.has(name)) throw archiveErrors.archiveInvalid({ reason: `list missing hash for "${name}"` });
@@ -192,12 +201,12 @@ function checkSums(sums: ReadonlyMap<string, string>, list: string | undefined):
   }
 }
 
-function parseMetadata(content: Buffer): ArchiveMetadata {
+function parseMetadata(name: string, content: Buffer): ArchiveMetadata {
   try {
     const metadata = JSON.parse(content.toString()) as ArchiveMetadata;
     if (metadata.Version === 1 && Number.isSafeInteger(metadata.Index)) return metadata;
   } catch {
     // The checksum matched, so the file was written this way. The error below covers it.
   }
-  throw archiveErrors.archiveInvalid({ reason: `${METADATA} has another format` });
+  throw archiveErrors.archiveInvalid({ reason: `${name} has another format` });
 }

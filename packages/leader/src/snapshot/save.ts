@@ -1,7 +1,7 @@
 import { recoveryStatus } from "@steppe/access";
 import type { ServerContext } from "@steppe/server-context";
 
-import { type Archive, createArchive } from "./archive.js";
+import { type Archive, createArchive, type Envelope } from "./archive.js";
 
 export interface SavedState extends Archive {
   readonly index: number;
@@ -10,18 +10,23 @@ export interface SavedState extends Archive {
 }
 
 /** Archives this server's state as it is at the time of the call. The caller must consume or destroy the stream. */
-export async function saveState({ raft, state, clock, random, operations }: ServerContext): Promise<SavedState> {
+export async function saveState(
+  { raft, state, clock, random, operations }: ServerContext,
+  envelope: Envelope = "steppe",
+): Promise<SavedState> {
   const chunks = state.snapshotChunks();
   const { index } = chunks;
   const { Fingerprint, Complete } = recoveryStatus(state);
   const term = raft.term();
+  const [voting, notVoting] = envelope === "consul" ? [0, 1] : ["Voter", "Nonvoter"];
   const servers = raft
     .configuration()
-    .map(({ id, address, voter }) => ({ Suffrage: voter ? "Voter" : "Nonvoter", ID: id, Address: address }));
+    .map(({ id, address, voter }) => ({ Suffrage: voter ? voting : notVoting, ID: id, Address: address }));
   const archive = await createArchive({
     directory: operations.archiveDirectory,
     id: random.uuid(),
     chunks,
+    envelope,
     metadata: {
       Version: 1,
       ID: `${term}-${index}-${clock.nowMs()}`,

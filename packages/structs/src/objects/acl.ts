@@ -202,7 +202,10 @@ export const AuthMethodSchema = struct("ACLAuthMethod", {
   ModifyTime: time(),
   ...indexes,
 });
-export interface AuthMethod extends Static<typeof AuthMethodSchema> {}
+export interface AuthMethod extends Static<typeof AuthMethodSchema> {
+  /** The locality and the settings without secrets, as a client of Consul's API wrote them, in JSON. Only stored. */
+  ConsulForm?: string;
+}
 
 export const AuthMethodStubSchema = struct("ACLAuthMethodStub", {
   Name: str(),

@@ -79,7 +79,7 @@ export interface PreparedQuery {
   ModifyIndex: number;
 }
 
-/** A configuration entry, stored unchanged by kind and name. */
+/** A configuration entry, stored by kind and name. */
 export interface ConfigEntry {
   Kind: string;
   Name: string;
@@ -106,6 +106,8 @@ export interface UserEvent {
   NodeFilter: string;
   ServiceFilter: string;
   TagFilter: string;
+  /** The nodes that had a matching service when the event was fired. Absent in events of earlier versions. */
+  ServiceNodes?: string[];
   Version: number;
   LTime: number;
   CreateIndex: number;

@@ -56,6 +56,8 @@ export interface ConsulTokenGrants extends ConsulGrants {
   Roles: string[];
   /** The auth method that issued the token. Absent if an operator created it. */
   AuthMethod?: string;
+  /** The description of the anonymous token, which has no row of its own. */
+  Description?: string;
   CreateIndex: number;
   ModifyIndex: number;
 }
@@ -66,10 +68,12 @@ export interface ConsulBindingRule {
   Description: string;
   AuthMethod: string;
   Selector: string;
-  /** `service` and `node` (identities), `role`, `policy`. */
+  /** `service` and `node` (identities), `role`, `policy`, `templated-policy`. */
   BindType: string;
   /** May contain `${value.NAME}`. */
   BindName: string;
+  /** The variables of a templated policy. They may contain `${value.NAME}` too. */
+  BindVars?: { Name: string };
   CreateIndex: number;
   ModifyIndex: number;
 }
