@@ -69,11 +69,9 @@ export const errors = defineErrors({
       "Permission denied: node {name} of pool {pool} needs an introduction token: have one made (`steppe node intro create`) and start the client with it (client.intro_token)",
     status: 403,
   },
-  schedulerCount: { message: "num_schedulers is 0 or more", status: 400 },
-  schedulerKind: {
-    message: 'invalid scheduler "{name}": there are _core, batch, service, sysbatch and system',
-    status: 400,
-  },
+  // Clients compare these two messages with Nomad's, so they give no details.
+  schedulerWorkers: { message: "Invalid request", status: 400 },
+  bootstrapSecret: { message: "invalid acl token", status: 400 },
   serviceNotFound: { message: "service registration not found", status: 404 },
   chooseForm: {
     message: "failed to choose services: Parameter for choose must be in form '<number>|<key>'",
@@ -150,7 +148,6 @@ export const errors = defineErrors({
   noClient: { message: "This agent is not a client, so it has no list of servers", status: 501 },
   memberMissing: { message: "missing node to force leave", status: 400 },
   memberUnknown: { message: "unknown server {name}: /v1/agent/members lists those that are known", status: 404 },
-  memberAlive: { message: "server {name} has not failed: stop it, or let it leave", status: 409 },
   nodePoolNameMissing: { message: "missing node pool name", status: 400 },
   debugOff: { message: "Debugging is off: set enable_debug in the agent's configuration", status: 404 },
   hostNotAllowed: { message: "Needs ACLs, or enable_debug in the agent's configuration", status: 403 },
@@ -206,6 +203,7 @@ export const errors = defineErrors({
   poolInvalid: { message: 'invalid node pool "{name}": 1 error occurred:\n\t* {reason}\n\n', status: 400 },
   poolInUse: { message: "{text}", status: 409 },
   poolPrefix: { message: "prefix argument not allowed", status: 400 },
+  deletedPoolNotFound: { message: "node pool {name} not found", status: 404 },
   poolNotFound: { message: "node pool not found", status: 404 },
   tooManyIdentities: { message: "at most {limit} identities can be asked for at once", status: 400 },
   permissionDenied: { message: "Permission denied", status: 403 },

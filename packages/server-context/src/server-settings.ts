@@ -108,7 +108,7 @@ export const SERVER_SETTINGS = block({
       otherwise: "`certificate` with ACLs, else `none`",
     }),
     default_identity_ttl: duration("5m", "How long an introduction token is valid"),
-    max_identity_ttl: duration("30m", "The longest lifetime that can be requested"),
+    max_identity_ttl: duration("30m", "The longest lifetime. A longer request gets this one"),
   }),
   license_path: unused("text", "there are no licenses"),
   leader_wait: duration("5s", "How long a request waits before it fails with `No cluster leader`"),

@@ -3,10 +3,12 @@ import {
   type ApiRequest,
   type ApiResponse,
   NODE_SECRET_HEADER,
+  Query,
   type RequestServer,
   sameSecret,
   TAKEN_OVER,
   withChanges,
+  withoutParameters,
 } from "@steppe/pipeline";
 
 /** Lets the node of this process handle a request. The caller has authorized it. */
@@ -23,6 +25,18 @@ export function hasNodeSecret(client: Client, request: ApiRequest): boolean {
   return client.started && sameSecret(client.secretId, request.header(NODE_SECRET_HEADER));
 }
 
+/** Whether the request names this process's node, or one of its allocations. */
+function namesOwnNode(client: Client, { query }: ApiRequest, allocationId: string | undefined): boolean {
+  if (!client.started) return false;
+  return allocationId === undefined
+    ? query.get("node_id") === client.nodeId
+    : client.allocation(allocationId) !== undefined;
+}
+
+/** Nomad's command line adds `region=global` when it calls a node's own address, whatever that node's region is. */
+const withoutRegion = (request: ApiRequest): ApiRequest =>
+  withChanges(request, { query: new Query(withoutParameters(request.query.text, ["region"])) });
+
 /** Middleware for an agent that is a server and also a node. `client` returns undefined if it has no node. */
 export function withLocalNode(apis: RequestServer, client: () => Client | undefined, region: string): RequestServer {
   return {
@@ -30,11 +44,15 @@ export function withLocalNode(apis: RequestServer, client: () => Client | undefi
     find: (path) => {
       const respond = apis.find(path);
       if (client() === undefined) return respond;
-      const isForNode = matchNodePath(path) !== undefined;
+      const match = matchNodePath(path);
+      const isForNode = match !== undefined;
       if (respond === undefined && !isForNode) return undefined;
       return (request) => {
         const own = client();
-        if (own === undefined || !hasNodeSecret(own, request)) return respond?.(request) ?? apis.notFound(path);
+        if (own === undefined || !hasNodeSecret(own, request)) {
+          const isOwn = own !== undefined && isForNode && namesOwnNode(own, request, match.params["id"]);
+          return respond?.(isOwn ? withoutRegion(request) : request) ?? apis.notFound(path);
+        }
         if (isForNode || respond === undefined) return serveOnNode(own, request);
         // The node registers with its own server. It needs no introduction: the same operator runs both.
         const certifiedNames = [`server.${region}.nomad`];

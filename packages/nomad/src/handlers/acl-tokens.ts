@@ -9,10 +9,12 @@ import {
   TokenType,
 } from "@steppe/structs";
 
-import { aclErrors, admitToken, checkedBootstrapSecret, newToken } from "@steppe/access";
+import { aclErrors, admitToken, newToken } from "@steppe/access";
+import { isUUID } from "@steppe/shared";
 import type { ServerContext } from "@steppe/server-context";
 import { followedRegion, listSource, type ParsedRequest, type WriteResult } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
+import { errors } from "../errors.js";
 import { writeResult } from "./response-meta.js";
 import { forwardWrite } from "./forward-write.js";
 
@@ -46,7 +48,8 @@ export const aclTokenHandlers = {
     requireAcl(context);
     const { BootstrapSecret: secret } = decode(AclBootstrapRequestSchema, body ?? {});
     const fields = { Name: "Bootstrap Token", Type: TokenType.management, Policies: null, Roles: null, Global: true };
-    const chosen = secret === "" ? {} : { SecretID: checkedBootstrapSecret(secret) };
+    if (secret !== "" && !isUUID(secret)) throw errors.bootstrapSecret();
+    const chosen = secret === "" ? {} : { SecretID: secret };
     const token = newToken(context.random, { ...fields, ...chosen }, context.clock.nowMs());
     const resetIndex = await context.acl.takeBootstrapReset();
     const { index, result } = await context.propose("aclBootstrap", { token, resetIndex });

@@ -42,12 +42,14 @@ export const agentOperationHandlers = {
     return { data: { num_joined: joined, error: joined > 0 ? "" : failures.join("; ") } };
   },
 
-  forceLeave: ({ agent, members }, { query }) => {
+  forceLeave: ({ agent, members, logger }, { query }) => {
     const name = query.get("node") ?? "";
     if (name === "") throw errors.memberMissing();
     // An unknown member is no error, so that a retry after a timeout succeeds.
     if (!members.members().some((other) => other.name === name)) return {};
-    if (!agent.forceLeave(name, query.flag("prune"))) throw errors.memberAlive({ name });
+    // As in Nomad, a live server stays a member and the request succeeds.
+    if (!agent.forceLeave(name, query.flag("prune")))
+      logger.warn("force-leave has no effect on a server that has not failed", { server: name });
     return {};
   },
 

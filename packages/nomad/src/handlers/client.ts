@@ -1,7 +1,8 @@
+import { SteppeError } from "@steppe/shared";
 import type { Allocation, Node } from "@steppe/structs";
 
 import type { ServerContext } from "@steppe/server-context";
-import type { ApiResponse, ParsedRequest } from "@steppe/pipeline";
+import { type ApiRequest, type ApiResponse, type ParsedRequest, TAKEN_OVER } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
 import { requireExec, requireNamespace } from "./access.js";
 import { errors } from "../errors.js";
@@ -52,6 +53,32 @@ function findNode(context: ServerContext, id: string): Node | undefined {
   return found[0];
 }
 
+/** The WebSocket close code "policy violation". */
+const REFUSED = 1008;
+/** The client may send input before it sees the close frame. */
+const DISCARDED_BYTES_MAX = 64 * 1024;
+
+/** Nomad's clients expect an unknown allocation as the reason of a closed WebSocket, not as a failed handshake. */
+async function execOrClose(context: ServerContext, request: ParsedRequest<"id">): Promise<ApiResponse> {
+  try {
+    return await exec(context, request);
+  } catch (error) {
+    const { upgrade } = request.source;
+    if (upgrade === undefined || !(error instanceof SteppeError) || error.code !== "unknownAllocation") throw error;
+    await acceptAndClose(upgrade, error.message);
+    return TAKEN_OVER;
+  }
+}
+
+async function acceptAndClose({ message, socket, head }: NonNullable<ApiRequest["upgrade"]>, reason: string) {
+  const { WebSocketServer } = await import("ws");
+  const server = new WebSocketServer({ noServer: true, perMessageDeflate: false, maxPayload: DISCARDED_BYTES_MAX });
+  server.handleUpgrade(message, socket, head, (session) => {
+    session.on("error", () => session.terminate());
+    session.close(REFUSED, reason);
+  });
+}
+
 async function exec(context: ServerContext, request: ParsedRequest<"id">): Promise<ApiResponse> {
   const { alloc, node } = await locate(context, request);
   requireExec(request, alloc, request.query.get("task") ?? "");
@@ -74,7 +101,7 @@ export const clientHandlers = {
   showAllocationChecks: forwardToAllocation,
   restartAllocation: forwardToAllocation,
   signalAllocation: forwardToAllocation,
-  execAllocation: exec,
+  execAllocation: execOrClose,
   collectAllocation: forwardToAllocation,
   snapshotAllocation: forwardToAllocation,
   getNodeStatistics: forwardToNode,

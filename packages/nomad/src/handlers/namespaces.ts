@@ -81,6 +81,7 @@ export const namespaceHandlers = {
     if (name === "") throw errors.nodePoolNameMissing();
     if (!identity.allowsPool("delete", name)) throw errors.permissionDenied();
     checkPoolUnused(context, name);
+    if (context.state.get("nodePools", name) === undefined) throw errors.deletedPoolNotFound({ name });
     const { index } = await context.propose("nodePoolDelete", { names: [name], keepWanted: true });
     return { index };
   },

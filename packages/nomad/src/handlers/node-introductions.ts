@@ -15,9 +15,12 @@ export const introductionHandlers = {
     const body = decode(IntroductionTokenRequestSchema, request.body ?? {});
     if (!NAME.test(body.NodeName) || !NAME.test(body.NodePool)) throw errors.introductionName();
     const { defaultTTLMs, maxTTLMs } = context.config.introduction;
-    const lifetimeMs = lifetimeOf(body.TTL) ?? defaultTTLMs;
-    if (!(lifetimeMs >= 1000 && lifetimeMs <= maxTTLMs))
-      throw errors.introductionTTL({ value: JSON.stringify(body.TTL), max: formatDuration(maxTTLMs * 1e6) });
+    const requestedMs = lifetimeOf(body.TTL) ?? defaultTTLMs;
+    const max = formatDuration(maxTTLMs * 1e6);
+    if (!(requestedMs >= 1000)) throw errors.introductionTTL({ value: JSON.stringify(body.TTL), max });
+    if (requestedMs > maxTTLMs)
+      context.logger.warn("the TTL of an introduction token was reduced to max_identity_ttl", { max });
+    const lifetimeMs = Math.min(requestedMs, maxTTLMs);
     await awaitActiveKey(context);
     const nodePool = body.NodePool === "" ? DEFAULT_POOL : body.NodePool;
     return { data: { JWT: await context.nodeIdentities.introduce({ nodeName: body.NodeName, nodePool, lifetimeMs }) } };

@@ -26,9 +26,8 @@ export const schedulerWorkerHandlers = {
 
   setSchedulerWorkers: (context, { body }) => {
     const { num_schedulers: count, enabled_schedulers: names } = decode(SchedulerWorkersRequestSchema, body);
-    if (count < 0) throw errors.schedulerCount();
-    const unknown = names?.find((name) => name !== CORE && !SCHEDULER_KINDS.includes(name));
-    if (unknown !== undefined) throw errors.schedulerKind({ name: unknown });
+    const hasUnknown = names?.some((name) => name !== CORE && !SCHEDULER_KINDS.includes(name)) === true;
+    if (count < 0 || hasUnknown) throw errors.schedulerWorkers();
     context.duties.setSchedulerKinds(count === 0 ? [] : (names ?? []));
     return { data: workers(context) };
   },

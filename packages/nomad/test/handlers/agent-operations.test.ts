@@ -10,7 +10,7 @@ describe("an agent's operations", () => {
     const joined = await server.ask("PUT", "/v1/agent/join?address=10.0.0.1&address=10.0.0.2:4648");
     expect(joined.json).toEqual({ num_joined: 2, error: "" });
     expect(await server.ask("PUT", "/v1/agent/force-leave?node=nobody.global")).toMatchObject({ status: 200 });
-    expect(await server.ask("PUT", "/v1/agent/force-leave?node=golden.global")).toMatchObject({ status: 409 });
+    expect(await server.ask("PUT", "/v1/agent/force-leave?node=golden.global")).toMatchObject({ status: 200 });
     expect((await server.ask("PUT", "/v1/agent/reload")).status).toBe(200);
     expect(server.reloads).toBe(1);
   });

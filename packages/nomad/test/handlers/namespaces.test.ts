@@ -61,3 +61,8 @@ test("node pools are filtered, paged and read in reverse as other lists are", as
   expect(await names(`per_page=9&next_token=${page.headers["X-Nomad-Nexttoken"]}`)).toEqual(["default", "edge", "gpu"]);
   expect((await server.get("/v1/node/pools?filter=Nope")).status).toBe(400);
 });
+
+test("deleting a node pool that does not exist is an error", async () => {
+  const answer = await new TestServer().ask("DELETE", "/v1/node/pool/nope");
+  expect([answer.status, answer.text]).toEqual([404, "node pool nope not found"]);
+});

@@ -60,16 +60,13 @@ describe("where introductions are demanded", () => {
     expect((await register({ Identity: SignedIdentity }, { ID: NODE })).status).toBe(200);
   });
 
+  test("a TTL above the maximum gets the maximum", async () => {
+    const { exp, iat } = claimsOf(await introduce({ TTL: "100h" })) as { exp: number; iat: number };
+    expect(exp - iat).toBe(30 * 60);
+  });
+
   test("what is asked for has bounds", async () => {
-    for (const body of [
-      { TTL: "31m" },
-      { TTL: "0s" },
-      { TTL: "x" },
-      { TTL: [] },
-      { TTL: 5 },
-      { NodeName: "a\nb" },
-      { NodePool: 7 },
-    ])
+    for (const body of [{ TTL: "0s" }, { TTL: "x" }, { TTL: [] }, { TTL: 5 }, { NodeName: "a\nb" }, { NodePool: 7 }])
       expect((await server.ask("PUT", "/v1/acl/identity/client-introduction-token", body)).status).toBe(400);
   });
 });

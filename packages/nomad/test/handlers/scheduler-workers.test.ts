@@ -29,11 +29,11 @@ test("without schedulers nothing is scheduled", async () => {
 });
 
 test.each([
-  [{ num_schedulers: -1, enabled_schedulers: [] }, "num_schedulers is 0 or more"],
-  [{ num_schedulers: 1, enabled_schedulers: ["cron"] }, 'invalid scheduler "cron"'],
+  [{ num_schedulers: -1, enabled_schedulers: [] }, "Invalid request"],
+  [{ num_schedulers: 1, enabled_schedulers: ["cron"] }, "Invalid request"],
 ])("refused: %j", async (body, text) => {
   const server = new TestServer();
   const answer = await server.ask("PUT", PATH, body);
-  expect([answer.status, answer.text]).toEqual([400, expect.stringContaining(text)]);
+  expect([answer.status, answer.text]).toEqual([400, text]);
   expect(server.kinds).toHaveLength(4);
 });
