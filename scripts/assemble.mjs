@@ -17,7 +17,8 @@ if (process.env.npm_package_resolved !== undefined) {
     recursive: true,
     filter: (path) => !path.endsWith(".map"),
   });
-  cpSync(join(cli, "bin/program.js"), join(out, "program.js"));
+  cpSync(join(cli, "bin/program.mjs"), join(out, "program.mjs"));
+  cpSync(join(cli, "bin/package.json"), join(out, "package.json"));
   cpSync(join(cli, "bin/heap-size.sh"), join(out, "heap-size.sh"));
   cpSync(join(cli, "bin/installed.js"), join(out, "steppe.js"));
   chmodSync(join(out, "steppe.js"), 0o755);

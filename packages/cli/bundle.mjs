@@ -3,14 +3,14 @@
 // There are two bundles: one script for agents, with a V8 code cache, and lazily loaded chunks for all other commands.
 // bin/steppe.js chooses between them. esbuild takes a few seconds, so every build runs this.
 import { isAscii } from "node:buffer";
-import { cpSync, mkdirSync, readFileSync, renameSync, rmSync, utimesSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { cpSync, mkdirSync, readFileSync, renameSync, rmSync, utimesSync, writeFileSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 import { checksModule } from "@steppe/structs/checks-module";
-import { build } from "esbuild";
+import { build, transform } from "esbuild";
 
-import { writeCompiled } from "./bin/program.js";
+import { writeCompiled } from "./bin/program.mjs";
 
 const here = fileURLToPath(new URL(".", import.meta.url));
 const out = join(here, "dist/program");
@@ -88,21 +88,43 @@ async function bundleAgent() {
     banner: { js: 'const urlOfThisProgram = require("node:url").pathToFileURL(__filename).href;' },
   });
   const program = join(next, "agent.cjs");
-  // bin/program.js reads the bundle as ASCII. esbuild escapes other characters, except in regular expressions.
+  // bin/program.mjs reads the bundle as ASCII. esbuild escapes other characters, except in regular expressions.
   if (!isAscii(readFileSync(program)))
     throw new Error("the bundle is not ASCII: escape what is not in regular expressions");
   writeCompiled(program);
 }
 
+/** `$load ` has the length of `import`, so that the source map stays right. The URL is computed only if it is used. */
+const CHUNK_BANNER = `"use strict";const $load = async (name) => require(name),
+$chunkUrl = { get href() { return require("node:url").pathToFileURL(__filename).href; } };`;
+
+/** esbuild can split only ES modules into chunks, but Node loads CommonJS in a third of the time. */
+async function writeAsCommonJs({ path, text }) {
+  const { code, map } = await transform(text.replaceAll(/\bimport\((?="(\.\/|node:))/g, "$$load ("), {
+    format: "cjs",
+    target: common.target,
+    banner: CHUNK_BANNER,
+    minifyWhitespace: true,
+    sourcemap: true,
+    sourcesContent: false,
+  });
+  writeFileSync(path, `${code}//# sourceMappingURL=${basename(path)}.map\n`);
+  writeFileSync(`${path}.map`, map);
+}
+
 async function bundleCommands() {
-  const { metafile } = await build({
+  const { metafile, outputFiles } = await build({
     ...common,
     entryPoints: { steppe: "dist/process.js" },
     splitting: true,
     format: "esm",
-    banner: REQUIRE,
+    outExtension: { ".js": ".cjs" },
+    define: { "import.meta.url": "$chunkUrl.href" },
+    sourcemap: "inline",
+    write: false,
     metafile: true,
   });
+  await Promise.all(outputFiles.map(writeAsCommonJs));
   for (const { entryPoint = "", exports } of Object.values(metafile.outputs)) {
     const commonJs = entryPoint.includes("node_modules/") && exports.join() === "default";
     if (commonJs && !BY_DEFAULT.some((name) => entryPoint.includes(`node_modules/${name}/`)))
@@ -118,6 +140,8 @@ async function addPackageFiles() {
   for (const [name, paths] of Object.entries(READ))
     for (const path of paths)
       cpSync(join(dirname(resolve(`${name}/package.json`)), path), join(files, name, path), { recursive: true });
+  // In an installed package the directory above is CommonJS.
+  writeFileSync(join(files, "package.json"), '{ "type": "module" }\n');
   await build({
     ...common,
     outdir: files,
@@ -136,7 +160,7 @@ try {
   await bundleCommands();
   await addPackageFiles();
   // Date the bundle to the start of bundling, so that any compiler output written since then counts as newer.
-  utimesSync(join(next, "steppe.js"), startedAt, startedAt);
+  utimesSync(join(next, "steppe.cjs"), startedAt, startedAt);
   rmSync(out, { recursive: true, force: true });
   renameSync(next, out);
 } finally {

@@ -27,7 +27,7 @@ export function installProgram(tarball, directory) {
 
 /** Keeps what V8 makes of the program, for the same V8 only. */
 export function compileProgram(node, program) {
-  const [loader, script] = ["dist/program.js", "dist/program/agent.cjs"].map((file) => join(program, file));
+  const [loader, script] = ["dist/program.mjs", "dist/program/agent.cjs"].map((file) => join(program, file));
   run(node, "-e", `import(${JSON.stringify(loader)}).then((m) => m.writeCompiled(${JSON.stringify(script)}))`);
 }
 

@@ -1,4 +1,4 @@
-# The packages' launcher and program.js source this file, because Node's heap cannot be resized once Node runs.
+# The packages' launcher and program.mjs source this file, because Node's heap cannot be resized once Node runs.
 # Node's own default is at most 4 GiB, however large the machine is. Only shell built-ins are used, for a fast start.
 
 # Sets $steppe_heap to Node's flag for the heap, or to nothing if NODE_OPTIONS has one or the memory is unknown.

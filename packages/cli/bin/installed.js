@@ -1,10 +1,11 @@
 #!/usr/bin/env node
 // The `steppe` command of an installed package, which contains only the bundles. A checkout uses steppe.js.
-import { fileURLToPath } from "node:url";
+// It is CommonJS, because starting Node's loader of ES modules would take most of a short command's time.
+async function startAgent() {
+  const { resizeHeap, runProgram } = await import("./program.mjs");
+  await resizeHeap();
+  runProgram(`${__dirname}/program/agent.cjs`);
+}
 
-import { resizeHeap, runProgram } from "./program.js";
-
-if (process.argv[2] === "agent") await resizeHeap();
-
-if (process.argv[2] === "agent") runProgram(fileURLToPath(new URL("program/agent.cjs", import.meta.url)));
-else await import("./program/steppe.js");
+if (process.argv[2] === "agent") startAgent();
+else require("./program/steppe.cjs");

@@ -1,8 +1,7 @@
-import { NOMAD_VERSION, version } from "@steppe/agent/version";
-
 import { type Command, CONNECTION_FLAGS } from "./command.js";
 import { errors, errorLine } from "./errors.js";
 import { parseFlags } from "./flags.js";
+import { versionText } from "./version-text.js";
 
 /** The longest name of a command has four words: `operator root keyring list`. */
 const WORDS_MAX = 4;
@@ -16,7 +15,6 @@ async function main(argv: readonly string[]): Promise<number> {
       return agent(rest);
     case "version":
     case "v":
-      // Scripts call this most often, so it does not load the command table.
       if (rest.length === 0) return print(versionText());
       break;
     case "help":
@@ -27,15 +25,6 @@ async function main(argv: readonly string[]): Promise<number> {
       return print('Completion: eval "$(steppe completion bash)", likewise for zsh; steppe completion fish | source\n');
   }
   return dispatch(argv);
-}
-
-/**
- * Through a link named `nomad`, this also prints the compatible Nomad version in the form that other projects' test
- * helpers look for.
- */
-function versionText(): string {
-  const name = process.argv[1]?.split(/[/\\]/).at(-1);
-  return name === "nomad" ? `Nomad v${NOMAD_VERSION}\nSteppe v${version()}\n` : `Steppe v${version()}\n`;
 }
 
 async function agent(args: readonly string[]): Promise<number> {

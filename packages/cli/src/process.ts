@@ -1,4 +1,4 @@
-import { run } from "./main.js";
+import { versionText } from "./version-text.js";
 
 // `steppe job status | head` closes the pipe: that is no error.
 process.stdout.on("error", (error: NodeJS.ErrnoException) => {
@@ -9,7 +9,11 @@ process.stdout.on("error", (error: NodeJS.ErrnoException) => {
 // Without a listener, SIGUSR1 makes Node open its debugger port, where any local user could run code in this process.
 process.on("SIGUSR1", () => undefined);
 
-// No top-level `await`: the agent's bundle of this file is a CommonJS script.
-void run(process.argv.slice(2)).then((code) => {
-  process.exitCode = code;
-});
+const argv = process.argv.slice(2);
+// Scripts call this most often, so it loads nothing else.
+if (argv.length === 1 && argv[0] === "version") process.stdout.write(versionText());
+// No top-level `await`: the bundles of this file are CommonJS scripts.
+else
+  void import("./main.js").then(async ({ run }) => {
+    process.exitCode = await run(argv);
+  });
