@@ -11,7 +11,7 @@ interface Flag {
   readonly set?: (value: never) => ConfigurationFile;
 }
 
-const FLAGS: Readonly<Record<string, Flag>> = {
+export const FLAGS: Readonly<Record<string, Flag>> = {
   dev: {
     takes: "nothing",
     help: "server and client in one process, with temporary state",
@@ -175,14 +175,17 @@ function compatibilityFlags(program: "consul" | "vault", names: Readonly<Record<
 }
 
 export function agentHelp(): string {
-  const lines = Object.entries(FLAGS).map(
-    ([name, flag]) => `  -${(name + (flag.takes === "nothing" ? "" : "=VALUE")).padEnd(24)} ${flag.help}`,
-  );
+  const rows = Object.entries(FLAGS)
+    .filter(([name]) => !/^(consul|vault)-/.test(name))
+    .map(([name, { takes, help }]) => [`${name}${takes === "nothing" ? "" : "=VALUE"}`, help] as const);
+  rows.push(["consul-*, -vault-*", "Nomad's flags: -vault-ca-file sets vault.ca_file, and so on"]);
+  const width = Math.max(...rows.map(([name]) => name.length));
+  const lines = rows.map(([name, help]) => `  -${name.padEnd(width)}  ${help}`);
   return `Usage: steppe agent [-dev] [-config=FILE_OR_DIR ...] [flags]\n\nStarts an agent: a server, a client (node agent), or both.\nFlags take one or two dashes, and override the configuration files.\n\n${lines.join("\n")}\n`;
 }
 
 /** Parses flags as Go does: `-flag` equals `--flag`, and `-flag value` equals `-flag=value`. */
-function parseAgentArguments(args: readonly string[]): {
+export function parseAgentArguments(args: readonly string[]): {
   dev: boolean;
   paths: string[];
   flags: ConfigurationFile[];

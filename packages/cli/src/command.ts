@@ -23,6 +23,7 @@ export const CONNECTION_FLAGS: FlagSpecs = {
   region: { kind: "text", help: "the region (NOMAD_REGION)" },
   namespace: { kind: "text", help: "the namespace (NOMAD_NAMESPACE; default)" },
   token: { kind: "text", help: "the ACL token (NOMAD_TOKEN)" },
+  stale: { kind: "switch", help: "read from any server, even without a leader; the answer may be old" },
   "ca-cert": { kind: "text", help: "a CA certificate file (NOMAD_CACERT)" },
   "ca-path": { kind: "text", help: "a directory of CA certificates (NOMAD_CAPATH)" },
   "client-cert": { kind: "text", help: "your certificate file (NOMAD_CLIENT_CERT)" },

@@ -35,7 +35,7 @@ interface HttpRequest extends RequestOptions {
 const DEFAULT_ADDRESS = "http://127.0.0.1:4646";
 const TIMEOUT_MS = 60_000;
 const BLOCK_MS = 60_000;
-const TOKEN_MISSING = "set -token or NOMAD_TOKEN to a token's secret ID";
+const STALE_HINT = "add -stale to read what this server knows";
 
 /**
  * The commands' HTTP client. It is built on node:http, because loading `@steppe/api/client` would take half of a
@@ -47,6 +47,7 @@ export class Connection {
   region: string | undefined;
   namespace: string | undefined;
   readonly token: string | undefined;
+  readonly #stale: true | undefined;
   readonly #target: HttpOptions;
   readonly #tls: TLSSocketOptions | undefined;
 
@@ -55,6 +56,7 @@ export class Connection {
     this.region = flags.text("region") ?? setting("REGION");
     this.namespace = flags.text("namespace") ?? setting("NAMESPACE");
     this.token = flags.text("token")?.trim() ?? setting("TOKEN");
+    this.#stale = flags.switch("stale") || undefined;
     this.#target = target(this.address);
     this.#tls = this.address.startsWith("https:") ? tlsOptions(flags) : undefined;
   }
@@ -126,7 +128,24 @@ export class Connection {
     const status = incoming.statusCode ?? 0;
     if ((status >= 200 && status < 300) || isHealthReport(path, incoming)) return incoming;
     const text = (await readBody(incoming)).trim();
-    throw new StatusError(status, text === "Permission denied" && !this.token ? `${text}: ${TOKEN_MISSING}` : text);
+    const hint = await this.#hint(text, method, path, options);
+    throw new StatusError(status, hint === undefined ? text : `${text}: ${hint}`);
+  }
+
+  /** Advice for the errors whose text must be Nomad's, and therefore says little. */
+  async #hint(text: string, method: string, path: string, { query }: HttpRequest): Promise<string | undefined> {
+    if (text === "No cluster leader") return method === "GET" && !this.#stale ? STALE_HINT : undefined;
+    if (text !== "Permission denied") return undefined;
+    if (!this.token) return "set -token or NOMAD_TOKEN to a token's secret ID";
+    try {
+      const self = await this.#send("GET", route("getOwnAclToken").path, {});
+      const { explainDenial } = await import("./denial.js");
+      const namespace = String(query?.["namespace"] ?? this.namespace ?? "default");
+      return explainDenial({ status: self.statusCode, body: await readBody(self) }, { method, path, namespace });
+    } catch {
+      // The denial is still the error to report.
+      return undefined;
+    }
   }
 
   /** The URL, headers and TLS options for opening a WebSocket to an endpoint. */
@@ -193,7 +212,7 @@ export class Connection {
 
   #path(path: string, query: Query = {}): string {
     const parts: string[] = [];
-    const all: Query = { region: this.region, namespace: this.namespace, ...query };
+    const all: Query = { region: this.region, namespace: this.namespace, stale: this.#stale, ...query };
     for (const [name, value] of Object.entries(all)) {
       if (value === undefined) continue;
       const values = Array.isArray(value) ? (value as readonly string[]) : [value as string | number | boolean];

@@ -17,6 +17,7 @@ export const errors = defineErrors({
   unwritten: { message: "cannot write {path}: {reason}" },
   body: { message: "cannot read the request's body: {reason}" },
   notFound: { message: 'no {kind} with prefix or ID "{id}" found' },
+  notFoundWithHint: { message: 'no {kind} with prefix or ID "{id}" found; {hint}' },
   ambiguous: { message: 'prefix "{id}" matched several {kind}s:\n\n{list}' },
   template: { message: "the template given with -t: {reason}" },
   invalid: { message: "{reason}" },
@@ -28,7 +29,9 @@ export function errorLine(error: unknown): string {
   // This is how Node reports a response that was cut off.
   if (code === "ECONNRESET" && message === "aborted") return errors.cutOff({}).message;
   const isFileError = typeof code === "string" && typeof syscall === "string" && typeof path === "string";
-  return isFileError ? `${path}: ${fileReason(error)}` : errorMessage(error);
+  if (isFileError) return `${path}: ${fileReason(error)}`;
+  // The API prints `<nil>` for a job file's error without a position, because Nomad's clients expect that.
+  return code === "hclInvalid" ? errorMessage(error).replace(/^<nil>: /gm, "") : errorMessage(error);
 }
 
 /** The reason in a file system error's message, without the code, the system call and the path. */

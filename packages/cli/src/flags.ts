@@ -120,6 +120,12 @@ function validateValue(flag: string, { kind }: FlagSpec, value: string): string 
   return value;
 }
 
+/** Splits an argument of the form `KEY=VALUE`. The error omits the word, which may be a secret. @throws `invalid` */
+export function argumentPair(pair: string, position: number): [string, string] {
+  if (pair.indexOf("=") < 1) throw errors.invalid({ reason: `argument ${position} must have the form KEY=VALUE` });
+  return keyAndValue("", pair);
+}
+
 /** Splits `KEY=VALUE`. @throws `flagValue` */
 export function keyAndValue(flag: string, pair: string): [string, string] {
   const equals = pair.indexOf("=");

@@ -48,7 +48,7 @@ test("who is refused without a token is told how to give one", async () => {
   expect(await complaint(address)).toBe(
     "steppe: Permission denied: set -token or NOMAD_TOKEN to a token's secret ID (status 403)\n",
   );
-  expect(await complaint(address, "-token", "x")).toBe("steppe: Permission denied (status 403)\n");
+  expect(await complaint(address, "-token", "x")).toMatch(/^steppe: Permission denied: the cluster has no such token/);
 });
 
 test("operator api sends the headers of -H", async () => {

@@ -88,7 +88,7 @@ export class Transcript {
       // What a machine is using is its own: a test of its own looks at the tables.
       [/(Host Resource Utilization\n)[^]*?(?=\nAllocations\n)/g, "$1...\n"],
       [/^(Resource Utilization\n.*\n).*/gm, "$1main  ..."],
-      [/(job modify index: )\d+/g, "$142"],
+      [/(job modify index: |with modify index )\d+/g, "$142"],
       // The two ends of a drain are told as they come.
       [/^(.*Drain complete.*\n)(.*Alloc "00000000" status.*\n)/gm, "$2$1"],
       [/(Status Updated +=) .*/g, "$1 5s ago"],

@@ -17,17 +17,18 @@ const PEER = { "peer-id": flag.text("the server's ID"), "peer-address": flag.tex
 const NOT_COLLECTED = Object.fromEntries(
   [
     "consul-ca-cert consul-ca-path consul-client-cert consul-client-key consul-http-addr consul-token consul-token-file",
-    "event-topic log-file-export log-include-location log-lookback pprof-duration pprof-interval",
+    "event-index event-topic log-file-export log-include-location log-lookback pprof-duration pprof-interval",
     "vault-address vault-ca-cert vault-ca-path vault-client-cert vault-client-key vault-token",
   ]
     .flatMap((names) => names.split(" "))
     .map((name) => [
       name,
-      /^log-/.test(name) ? flag.switch("accepted for compatibility") : flag.text("accepted for compatibility"),
+      /^log-(file|include)/.test(name)
+        ? flag.switch("accepted for compatibility")
+        : flag.text("accepted for compatibility"),
     ]),
 );
 const REPLACE = { replace: flag.switch("replace the cluster's recovery key") };
-const STALE = { stale: flag.switch("works without a leader") };
 
 /** Commands for servers, operators and the agent. */
 export const clusterCommands: readonly Command[] = [
@@ -53,7 +54,7 @@ export const clusterCommands: readonly Command[] = [
   {
     name: "operator raft list-peers",
     summary: "lists the region's Raft servers",
-    flags: { ...OUTPUT_FLAGS, ...VERBOSE, ...STALE },
+    flags: { ...OUTPUT_FLAGS, ...VERBOSE },
     run: async (invocation) => (await cluster()).listPeers(invocation),
   },
   {
@@ -100,7 +101,7 @@ export const clusterCommands: readonly Command[] = [
     name: "operator snapshot save",
     arguments: "[FILE]",
     summary: "saves the state to a file",
-    flags: { ...STALE, redact: flag.switch("accepted for compatibility: keys in a snapshot are always encrypted") },
+    flags: { redact: flag.switch("accepted for compatibility: keys in a snapshot are always encrypted") },
     run: async (invocation) => (await snapshots()).saveSnapshot(invocation),
   },
   {
@@ -155,6 +156,9 @@ export const clusterCommands: readonly Command[] = [
       "last-contact-threshold": flag.text("how long a healthy server may be without the leader"),
       "min-quorum": flag.number("never remove servers below this number"),
       "server-stabilization-time": flag.text("how long a new server must be healthy before it votes"),
+      "disable-upgrade-migration": flag.text("accepted for compatibility"),
+      "redundancy-zone-tag": flag.text("accepted for compatibility"),
+      "upgrade-version-tag": flag.text("accepted for compatibility"),
     },
     run: async (invocation) => (await cluster()).setAutopilot(invocation),
   },
@@ -248,7 +252,6 @@ export const clusterCommands: readonly Command[] = [
     name: "operator debug",
     summary: "collects logs, metrics and state in an archive",
     flags: {
-      ...STALE,
       output: flag.text("write a directory here instead of an archive"),
       duration: flag.duration("how long to collect (2m)"),
       interval: flag.duration("time between captures (30s)"),
@@ -257,7 +260,7 @@ export const clusterCommands: readonly Command[] = [
       "server-id": flag.text("servers, separated by commas, or all (all)"),
       "max-nodes": flag.number("the highest number of nodes (10)"),
       "node-class": flag.text("only nodes of this class"),
-      ...VERBOSE,
+      verbose: flag.switch("accepted for compatibility"),
       ...NOT_COLLECTED,
     },
     run: async (invocation) => (await import("../handlers/debug.js")).collectDebug(invocation),
@@ -315,7 +318,7 @@ export const clusterCommands: readonly Command[] = [
     summary: "lists CSI plugins",
     flags: {
       ...OUTPUT_FLAGS,
-      ...VERBOSE,
+      verbose: flag.switch("accepted for compatibility"),
       type: flag.text("csi"),
       short: flag.switch("accepted for compatibility"),
     },
@@ -350,6 +353,7 @@ export const clusterCommands: readonly Command[] = [
       "node-id": flag.text("this node's agent"),
       "server-id": flag.text("this server"),
       json: flag.switch("print JSON lines"),
+      "log-include-location": flag.switch("accepted for compatibility"),
     },
     run: async (invocation) => (await agent()).monitorAgent(invocation),
   },
@@ -375,7 +379,7 @@ export const clusterCommands: readonly Command[] = [
   {
     name: "ui",
     arguments: "[JOB]",
-    summary: "opens the web interface",
+    summary: "opens the web interface; JOB may also be the ID of an allocation or a node",
     flags: {
       "show-url": flag.switch("only print the address"),
       authenticate: flag.switch("accepted for compatibility"),

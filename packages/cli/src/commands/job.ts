@@ -113,7 +113,7 @@ export const jobCommands: readonly Command[] = [
     flags: {
       ...OUTPUT_FLAGS,
       p: flag.switch("show the changes"),
-      full: flag.switch("accepted for compatibility"),
+      full: flag.switch("print each version as JSON too"),
       version: flag.number("this version only"),
       "diff-version": flag.number("show changes from this version"),
       "diff-tag": flag.text("show changes from this tag"),

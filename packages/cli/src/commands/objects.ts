@@ -274,6 +274,8 @@ export const objectCommands: readonly Command[] = [
       ttl: flag.text("how long the lock outlasts its holder (15s)"),
       delay: flag.text("wait before a lost lock can be taken again (15s)"),
       shell: flag.switch("use /bin/sh -c (default true)"),
+      "early-return": flag.switch("exit with 0 at once if somebody else holds the lock"),
+      backoff: flag.duration("time between attempts to acquire the lock (1s)"),
       "max-retry": flag.number("retries when servers do not answer (5)"),
     },
     run: async (invocation) => (await import("../handlers/variable-lock.js")).lockVariable(invocation),

@@ -36,7 +36,7 @@ export const volumeCommands: readonly Command[] = [
     arguments: "FILE",
     summary: `${verb}s a volume`,
     flags: {
-      ...VERBOSE,
+      verbose: flag.switch("accepted for compatibility: IDs are printed in full"),
       detach: flag.switch("accepted for compatibility: a volume is ready immediately"),
       id: flag.text("change the volume with this ID"),
       "policy-override": flag.switch("accepted for compatibility"),

@@ -7,6 +7,7 @@ const SELF = { self: flag.switch("this agent's node") };
 const node = () => import("../handlers/node.js");
 const identities = () => import("../handlers/node-identities.js");
 const allocation = () => import("../handlers/allocation.js");
+const files = () => import("../handlers/allocation-files.js");
 const deployment = () => import("../handlers/deployment.js");
 
 /** Nodes, allocations, deployments and evaluations. */
@@ -21,7 +22,7 @@ export const workloadCommands: readonly Command[] = [
       ...VERBOSE,
       ...SELF,
       ...PAGE_FLAGS,
-      short: flag.switch("without its allocations"),
+      short: flag.switch("without events and resources"),
       stats: flag.switch("show measured usage"),
       allocs: flag.switch("list: show the number of allocations"),
       os: flag.switch("list: show operating systems"),
@@ -142,7 +143,7 @@ export const workloadCommands: readonly Command[] = [
     flags: {
       ...OUTPUT_FLAGS,
       ...VERBOSE,
-      short: flag.switch("only the last event of each task"),
+      short: flag.switch("only the state and last event of each task"),
       stats: flag.switch("show measured usage"),
     },
     run: async (invocation) => (await allocation()).showAllocation(invocation),
@@ -157,14 +158,14 @@ export const workloadCommands: readonly Command[] = [
       ...GROUP,
       ...VERBOSE,
       f: flag.switch("follow new output"),
-      stdout: flag.switch("stdout (the default)"),
+      stdout: flag.switch("stdout (the default; -f alone follows stderr too)"),
       stderr: flag.switch("stderr"),
-      tail: flag.switch("only the end"),
+      tail: flag.switch("only the last 10 lines"),
       n: flag.number("the last lines"),
       c: flag.number("the last bytes"),
       task: flag.text("the task"),
     },
-    run: async (invocation) => (await allocation()).showLogs(invocation),
+    run: async (invocation) => (await files()).showLogs(invocation),
   },
   {
     name: "alloc exec",
@@ -192,15 +193,15 @@ export const workloadCommands: readonly Command[] = [
       ...GROUP,
       ...VERBOSE,
       json: flag.switch("print the answer as JSON"),
-      H: flag.switch("human-readable sizes (the default)"),
+      H: flag.switch("sizes in bytes"),
       bytes: flag.switch("sizes in bytes"),
       stat: flag.switch("show the file's attributes"),
       f: flag.switch("follow new output"),
-      tail: flag.switch("only the end"),
+      tail: flag.switch("only the last 10 lines"),
       c: flag.number("the last bytes"),
       n: flag.number("the last lines"),
     },
-    run: async (invocation) => (await allocation()).showFiles(invocation),
+    run: async (invocation) => (await files()).showFiles(invocation),
   },
   {
     name: "alloc restart",

@@ -1,4 +1,5 @@
 import type { BodyOf } from "@steppe/api";
+import { isUUID } from "@steppe/shared";
 import { nameFields } from "@steppe/structs/fields";
 
 import { errors } from "../errors.js";
@@ -16,6 +17,8 @@ async function show(invocation: Invocation, row: Row): Promise<number> {
 export async function bootstrapAcl(invocation: Invocation): Promise<number> {
   const [file] = invocation.args;
   const body = file === undefined ? undefined : { BootstrapSecret: invocation.readFile(file).trim() };
+  if (body?.BootstrapSecret && !isUUID(body.BootstrapSecret))
+    throw errors.file({ path: invocation.arg(0), reason: "the secret of the first token must be a UUID" });
   return show(invocation, await invocation.api.request("bootstrapAcl", { body }));
 }
 
@@ -24,6 +27,8 @@ export async function applyPolicy(invocation: Invocation): Promise<number> {
   const Name = invocation.arg(0);
   const Rules = invocation.readFile(invocation.arg(1));
   const jobId = flags.text("job");
+  if (jobId === undefined && (flags.has("group") || flags.has("task")))
+    throw errors.invalid({ reason: "-group and -task need -job" });
   const JobACL = {
     JobID: jobId,
     Namespace: flags.text("namespace") ?? "default",

@@ -47,7 +47,7 @@ export async function monitorAgent(invocation: Invocation): Promise<number> {
       node_id: node === undefined ? undefined : await resolveId(api, "node", node),
       server_id: flags.text("server-id"),
       log_json: flags.switch("json") || undefined,
-      plain: true,
+      plain: !flags.switch("json") || undefined,
     },
     timeoutMs: 0,
   });
@@ -135,10 +135,21 @@ export async function showVersion(invocation: Invocation): Promise<number> {
   return 0;
 }
 
+/** The page of the argument. Only a word that could be an ID costs a request, so a job's URL needs no agent. */
+async function pageOf({ api, args: [name] }: Invocation): Promise<string> {
+  if (name === undefined) return "";
+  if (/^[0-9a-f]{8}[0-9a-f-]*$/.test(name)) {
+    const { Matches } = await api.request("search", { body: { Prefix: name, Context: "all" } });
+    const [allocation, node] = [Matches?.["allocs"]?.[0], Matches?.["nodes"]?.[0]];
+    if (allocation !== undefined) return `allocations/${allocation}`;
+    if (node !== undefined) return `clients/${node}`;
+  }
+  return `jobs/${encodeURIComponent(name)}${api.namespace === undefined ? "" : `@${encodeURIComponent(api.namespace)}`}`;
+}
+
 export async function openInterface(invocation: Invocation): Promise<number> {
   const { api, out, flags } = invocation;
-  const [job] = invocation.args;
-  const url = `${api.address}/ui/${job === undefined ? "" : `jobs/${encodeURIComponent(job)}`}`;
+  const url = `${api.address}/ui/${await pageOf(invocation)}`;
   out.line(url);
   if (flags.switch("show-url") || !out.live) return 0;
   const { spawn } = await import("node:child_process");
@@ -165,6 +176,8 @@ export async function showMetrics(invocation: Invocation): Promise<number> {
 }
 
 export async function pluginStatus(invocation: Invocation): Promise<number> {
+  const type = invocation.flags.text("type") ?? "csi";
+  if (type !== "csi") throw errors.flagValue({ flag: "type", expected: "csi", value: type });
   if (invocation.args.length > 0) throw errors.notFound({ kind: "plugin", id: invocation.arg(0) });
   const rows = await invocation.api.request("listPlugins", { query: { type: "csi" } });
   if (await invocation.printed(rows)) return 0;

@@ -1,4 +1,5 @@
 import type { ResponseOf } from "@steppe/api";
+import { SteppeError } from "@steppe/shared";
 
 import { errors } from "../errors.js";
 import { ageText, idText, sizeText, timeText } from "../formatting.js";
@@ -6,7 +7,7 @@ import type { Invocation } from "../invocation.js";
 import { byId } from "../request.js";
 import type { Usage } from "./allocation-statistics.js";
 import { followEvaluation } from "./job-run.js";
-import { resolveId, resolveJob } from "./resolve.js";
+import { namespacesOfJob, resolveId, resolveJob } from "./resolve.js";
 
 type Allocation = ResponseOf<"getAllocation">;
 
@@ -27,6 +28,10 @@ export async function showAllocation(invocation: Invocation): Promise<number> {
   }
   const alloc = await loadAllocation(invocation, invocation.arg(0));
   if (await invocation.printed(alloc)) return 0;
+  if (flags.switch("short")) {
+    await printShort(invocation, alloc);
+    return 0;
+  }
   out.pairs([
     ["ID", alloc.ID],
     ["Eval ID", idText(alloc.EvalID, verbose)],
@@ -60,10 +65,6 @@ export async function showAllocation(invocation: Invocation): Promise<number> {
   }
   const { currentUsage, printAllocationStatistics } = await import("./allocation-statistics.js");
   if (flags.switch("stats")) await printAllocationStatistics(invocation, alloc);
-  if (flags.switch("short")) {
-    printLastEvents(invocation, alloc);
-    return 0;
-  }
   const runs = alloc.ClientStatus === "running";
   if (runs) await printServiceChecks(invocation, alloc);
   printTasks(invocation, alloc, runs ? await currentUsage(invocation, alloc) : new Map());
@@ -86,15 +87,27 @@ async function printServiceChecks({ api, out }: Invocation, alloc: Allocation): 
   );
 }
 
-function printLastEvents({ out }: Invocation, { TaskStates }: Allocation): void {
-  const rows = Object.entries(TaskStates ?? {}).map(([name, { State, Events }]) => {
+async function printShort(invocation: Invocation, alloc: Allocation): Promise<void> {
+  const { flags, out } = invocation;
+  out.pairs([
+    ["ID", alloc.ID],
+    ["Name", alloc.Name],
+    ["Created", ageText(alloc.CreateTime)],
+    ["Modified", ageText(alloc.ModifyTime)],
+  ]);
+  if (flags.switch("stats"))
+    await (await import("./allocation-statistics.js")).printAllocationStatistics(invocation, alloc);
+  const tasks = alloc.Job?.TaskGroups.find(({ Name }) => Name === alloc.TaskGroup)?.Tasks;
+  const rows = Object.entries(alloc.TaskStates ?? {}).map(([name, { State, Events }]) => {
     const last = Events?.at(-1);
-    return [name, State, last?.Type, timeText(last?.Time)];
+    const lifecycle = tasks?.find(({ Name }) => Name === name)?.Lifecycle;
+    const stage = lifecycle ? `${lifecycle.Hook}${lifecycle.Sidecar ? " sidecar" : ""}` : "main";
+    return [name, State, last?.Type, timeText(last?.Time), stage];
   });
   if (rows.length === 0) return;
   out.line();
   out.heading("Tasks");
-  out.table(["Name", "State", "Last Event", "Time"], rows);
+  out.table(["Name", "State", "Last Event", "Time", "Lifecycle"], rows);
 }
 
 const healthText = (healthy: boolean | null): string =>
@@ -152,7 +165,7 @@ export function taskOf(alloc: Allocation, given: string | undefined): string {
  * preferred.
  */
 export async function targetAllocation(invocation: Invocation): Promise<Allocation> {
-  if (!invocation.flags.switch("job")) return loadAllocation(invocation, invocation.arg(0));
+  if (!invocation.flags.switch("job")) return loadAllocationOrSuggestJob(invocation, invocation.arg(0));
 
   const name = await resolveJob(invocation.api, invocation.arg(0));
   const group = invocation.flags.text("group");
@@ -163,82 +176,16 @@ export async function targetAllocation(invocation: Invocation): Promise<Allocati
   return invocation.api.request("getAllocation", { id: running.ID });
 }
 
-/** The assumed length of a line. The API takes an offset in bytes, and -n counts lines. */
-const LINE_BYTES = 120;
-
-export async function showLogs(invocation: Invocation): Promise<number> {
-  const { api, flags } = invocation;
-  const alloc = await targetAllocation(invocation);
-  const task = taskOf(alloc, flags.text("task") ?? invocation.args[1]);
-  const lines = flags.number("n");
-  const tail = flags.switch("tail") || lines !== undefined;
-  const bytes = flags.number("c") ?? (lines !== undefined ? lines * LINE_BYTES : 4096);
-  const type = flags.switch("stderr") ? "stderr" : "stdout";
-  const follow = flags.switch("f");
-  const query = { task, type, follow, plain: true, origin: tail ? "end" : "start", offset: tail ? bytes : 0 };
-  await copy(await api.stream("streamAllocationLogs", { ...byId(alloc, query), timeoutMs: 0 }), lines, follow);
-  return 0;
-}
-
-/**
- * Copies the stream to standard output, or only its last `lines`. With `follow` that limit applies to the first chunk,
- * and later output is copied whole.
- */
-async function copy(stream: AsyncIterable<Buffer>, lines: number | undefined, follow: boolean): Promise<void> {
-  const chunks: Buffer[] = [];
-  let isFirst = true;
-  for await (const chunk of stream) {
-    if (lines === undefined) process.stdout.write(chunk);
-    else if (follow) process.stdout.write(isFirst ? lastLines(chunk, lines) : chunk);
-    else chunks.push(chunk);
-    isFirst = false;
+async function loadAllocationOrSuggestJob(invocation: Invocation, id: string): Promise<Allocation> {
+  try {
+    return await loadAllocation(invocation, id);
+  } catch (error) {
+    const isUnknown = error instanceof SteppeError && error.code === "notFound";
+    const namespaces = isUnknown ? await namespacesOfJob(invocation.api, id) : [];
+    if (namespaces.length === 0) throw error;
+    const elsewhere = namespaces.includes(invocation.api.namespace ?? "default") ? "" : ` -namespace=${namespaces[0]}`;
+    throw errors.notFoundWithHint({ kind: "allocation", id, hint: `it is a job: add -job${elsewhere}` });
   }
-  const text = Buffer.concat(chunks).toString().trimEnd();
-  if (lines !== undefined && text !== "") process.stdout.write(`${text.split("\n").slice(-lines).join("\n")}\n`);
-}
-
-function lastLines(bytes: Buffer, count: number): Buffer {
-  const newline = 10;
-  let at = bytes.at(-1) === newline ? bytes.length - 1 : bytes.length;
-  for (let left = count; left > 0; left--) {
-    at = at <= 0 ? -1 : bytes.lastIndexOf(newline, at - 1);
-    if (at < 0) return bytes;
-  }
-  return bytes.subarray(at + 1);
-}
-
-export async function showFiles(invocation: Invocation): Promise<number> {
-  const { api, flags, out } = invocation;
-  const alloc = await targetAllocation(invocation);
-  const path = invocation.args[1] ?? "/";
-  const request = byId(alloc, { path });
-  const info = await api.request("statAllocationFile", request);
-  const describe = (file: typeof info): (string | number)[] => [
-    file.FileMode,
-    flags.switch("H") || !flags.has("bytes") ? sizeText(file.Size) : file.Size,
-    file.ModTime.replace(/\.\d+/, ""),
-    file.IsDir ? `${file.Name}/` : file.Name,
-  ];
-  if (flags.switch("stat")) {
-    out.table(["Mode", "Size", "Modified Time", "Name"], [describe(info)]);
-    return 0;
-  }
-  if (info.IsDir) {
-    const files = await api.request("listAllocationFiles", request);
-    if (!(await invocation.printed(files))) out.table(["Mode", "Size", "Modified Time", "Name"], files.map(describe));
-    return 0;
-  }
-  const lines = flags.number("n");
-  const fromTheEnd = flags.switch("f") || flags.switch("tail") || lines !== undefined;
-  const offset = flags.number("c") ?? (lines === undefined ? 4096 : lines * LINE_BYTES);
-  const stream = fromTheEnd
-    ? await api.stream("streamAllocationFile", {
-        ...byId(alloc, { path, follow: flags.switch("f"), plain: true, origin: "end", offset }),
-        timeoutMs: 0,
-      })
-    : await api.stream("catAllocationFile", request);
-  await copy(stream, lines, flags.switch("f"));
-  return 0;
 }
 
 export async function restartAllocation(invocation: Invocation): Promise<number> {

@@ -49,13 +49,15 @@ export async function forceLeave(invocation: Invocation): Promise<number> {
   await invocation.api.request("forceLeave", {
     query: { node: invocation.arg(0), prune: invocation.flags.switch("prune") || undefined },
   });
+  // For a live server the API succeeds without an effect.
+  const { Members } = await invocation.api.request("listMembers").catch(() => ({ Members: [] }));
+  if (Members.some(({ Name, Status }) => Name === invocation.arg(0) && Status === "alive"))
+    invocation.note(`Warning: server ${invocation.arg(0)} has not failed, so it stays: stop it first`);
   return 0;
 }
 
 export async function listPeers(invocation: Invocation): Promise<number> {
-  const response = await invocation.api.request("getRaftConfiguration", {
-    query: { stale: invocation.flags.switch("stale") || undefined },
-  });
+  const response = await invocation.api.request("getRaftConfiguration");
   if (await invocation.printed(response)) return 0;
   invocation.out.table(
     ["Node", "ID", "Address", "State", "Voter", "RaftProtocol"],

@@ -135,10 +135,9 @@ async function capture(bundle: Bundle): Promise<void> {
     invocation.note(`Collecting logs and metrics for ${spanText(durationMs * 1e6)}; use -duration to change this`);
   const deadline = AbortSignal.timeout(durationMs);
   const logs = all.map((agent) => follow(bundle, agent, deadline));
-  const stale = invocation.flags.switch("stale") ? { stale: true } : {};
   for (let interval = 0; ; interval++) {
     const directory = `interval/${String(interval).padStart(4, "0")}`;
-    for (const [endpoint, query] of EACH_INTERVAL) await bundle.save(directory, endpoint, { ...stale, ...query });
+    for (const [endpoint, query] of EACH_INTERVAL) await bundle.save(directory, endpoint, query);
     if (deadline.aborted) break;
     await delay(intervalMs, undefined, { signal: deadline }).catch(() => undefined);
     if (deadline.aborted) break;

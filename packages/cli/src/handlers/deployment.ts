@@ -66,7 +66,7 @@ export async function listEvaluations(invocation: Invocation): Promise<number> {
     query: { filter: flags.text("filter"), job: flags.text("job"), status: flags.text("status") },
   });
   if (await invocation.printed(rows)) return 0;
-  if (rows.length === 0) out.line("No evaluations found");
+  if (rows.length === 0) out.line("No evals found");
   else
     out.table(
       ["ID", "Priority", "Triggered By", "Job ID", "Namespace", "Node ID", "Status", "Placement Failures"],

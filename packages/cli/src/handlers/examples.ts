@@ -86,7 +86,11 @@ capability {
 
 export async function writeExample(invocation: Invocation, kind: keyof typeof EXAMPLES): Promise<number> {
   const { title, path, text }: Example = EXAMPLES[kind];
-  const json = invocation.flags.switch("json") || invocation.flags.text("out") === "json";
+  const [format = "hcl", type = "host"] = [invocation.flags.text("out"), invocation.flags.text("type")];
+  if (format !== "hcl" && format !== "json")
+    throw errors.flagValue({ flag: "out", expected: "hcl or json", value: format });
+  if (type !== "host") throw errors.flagValue({ flag: "type", expected: "host (CSI is not supported)", value: type });
+  const json = invocation.flags.switch("json") || format === "json";
   const name = invocation.args[0] ?? (json ? path.replace(/hcl$/, "json") : path);
   writeNew(invocation, name, title, json ? await inJson(text, path) : text);
   return 0;

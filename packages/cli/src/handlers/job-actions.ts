@@ -35,8 +35,10 @@ export async function stopJob(invocation: Invocation): Promise<number> {
       no_shutdown_delay: flags.switch("no-shutdown-delay") || undefined,
     };
     const response = await api.request("deregisterJob", byId(name, query));
-    if (flags.switch("detach") && response.EvalID !== "") out.line(response.EvalID);
-    else worst = Math.max(worst, await follow(invocation, response, `Job "${name.ID}" stopped`));
+    // Scripts read an evaluation's ID from stdout, and a periodic or parameterized job has none.
+    if (response.EvalID === "") invocation.note(`Job "${name.ID}" stopped`);
+    else if (flags.switch("detach")) out.line(response.EvalID);
+    else worst = Math.max(worst, await followEvaluation(invocation, response));
   }
   return worst;
 }
@@ -66,6 +68,7 @@ export async function jobHistory(invocation: Invocation): Promise<number> {
           ] as const)
         : []),
     ]);
+    if (flags.switch("full")) out.line(`Full        = JSON Job:\n${JSON.stringify(version, null, 4)}`);
     const diff = response.Diffs?.[all.indexOf(version)];
     if (diff) printDiff(invocation, diff);
     else if (index < versions.length - 1) out.line();
@@ -124,7 +127,7 @@ export async function scaleJob(invocation: Invocation): Promise<number> {
     Message: "submitted using the Nomad CLI",
     ...(checkIndex !== undefined && { EnforceIndex: true, JobModifyIndex: checkIndex }),
   };
-  return follow(invocation, await api.request("scaleJob", { ...byId(name), body }), "Scaled");
+  return followEvaluation(invocation, await api.request("scaleJob", { ...byId(name), body }), { action: "scale" });
 }
 
 export async function dispatchJob(invocation: Invocation): Promise<number> {
@@ -188,8 +191,8 @@ export async function startJob(invocation: Invocation): Promise<number> {
   const Submission = await api.find("getJobSubmission", byId(name, { version: job.Version }));
   const TaskGroups = await withScaling(invocation, job.TaskGroups, Submission);
   const body = { Job: { ...job, TaskGroups, Stop: false }, ...(Submission !== undefined && { Submission }) };
-  const response = await api.request("registerJob", { query: { namespace: name.Namespace }, body });
-  return follow(invocation, response, "Started");
+  api.namespace = name.Namespace;
+  return followEvaluation(invocation, await api.request("registerJob", { body }), { action: "start", job });
 }
 
 /**

@@ -1,7 +1,7 @@
 import type { BodyOf, ResponseOf } from "@steppe/api";
 import { SteppeError } from "@steppe/shared";
 
-import { errors } from "../errors.js";
+import { errorLine, errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
 import { nextLaunchText } from "./job-launches.js";
 import { type ApiJob, readJob } from "./job-source.js";
@@ -10,10 +10,6 @@ import { describeFailure, monitorEvaluation, waitLines } from "./monitor.js";
 export async function runJob(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
   const { job, submission } = await readJob(invocation, invocation.arg(0));
-  const consul = flags.text("consul-namespace");
-  const vault = flags.text("vault-namespace");
-  if (consul !== undefined) job.ConsulNamespace = consul;
-  if (vault !== undefined) job.VaultNamespace = vault;
   if (flags.switch("output")) {
     out.json({ Job: job });
     return 0;
@@ -29,7 +25,9 @@ export async function runJob(invocation: Invocation): Promise<number> {
     },
   });
   if (response.Warnings !== "") out.line(out.colour("yellow", `Job Warnings:\n${response.Warnings}\n`));
-  return followEvaluation(invocation, response, job);
+  const code = await followEvaluation(invocation, response, { action: "registration", job });
+  if (flags.switch("detach") && response.EvalID !== "") out.line(`Job Modify Index: ${response.JobModifyIndex}`);
+  return code;
 }
 
 /** Flags that keep a value of the running job instead of the file's, and their fields in the request. */
@@ -41,26 +39,28 @@ const PRESERVING = [
 const preserved = (flags: Invocation["flags"]): BodyOf<"planJob" | "registerJob"> =>
   Object.fromEntries(PRESERVING.filter(([name]) => flags.switch(name)).map(([, field]) => [field, true]));
 
+/** A successful change of a job. Scripts for Nomad's command line look for `Job ACTION successful`. */
+interface JobChange {
+  readonly action: "registration" | "start" | "scale";
+  /** Given if the job may be periodic. */
+  readonly job?: Pick<ApiJob, "ID" | "Periodic">;
+}
+
 /** Monitors the evaluation, or with -detach prints its ID. Registering a periodic or parameterized job creates none. */
 export async function followEvaluation(
   invocation: Invocation,
-  { EvalID, JobModifyIndex }: { EvalID: string; JobModifyIndex?: number },
-  job?: ApiJob,
+  { EvalID }: { EvalID: string },
+  change?: JobChange,
 ): Promise<number> {
   const { api, out, flags } = invocation;
-  if (EvalID === "") {
-    out.line("Job registration successful");
-    if (!job?.Periodic) return 0;
+  if (EvalID !== "" && !flags.switch("detach")) return monitorEvaluation(invocation, EvalID);
+  if (change !== undefined) out.line(`Job ${change.action} successful`);
+  if (EvalID !== "") out.line(`Evaluation ID: ${EvalID}`);
+  else if (change?.job?.Periodic) {
     // Read the job back: the server has filled in the defaults that the file omits.
-    const registered = await api.request("getJob", { id: job.ID });
+    const registered = await api.request("getJob", { id: change.job.ID });
     out.line(`Approximate next launch time: ${await nextLaunchText(registered)}`);
-    return 0;
   }
-  if (!flags.switch("detach")) return monitorEvaluation(invocation, EvalID);
-  // Only `job run` passes a job. The other commands have registered nothing.
-  if (job !== undefined) out.line("Job registration successful");
-  out.line(`Evaluation ID: ${EvalID}`);
-  if (job !== undefined && JobModifyIndex !== undefined) out.line(`Job Modify Index: ${JobModifyIndex}`);
   return 0;
 }
 
@@ -108,7 +108,7 @@ export async function planJob(invocation: Invocation): Promise<number> {
     out.line("The job is refused if somebody else changes it after this plan.");
     return exitCode;
   } catch (error) {
-    process.stderr.write(`Error during plan: ${error instanceof Error ? error.message : String(error)}\n`);
+    process.stderr.write(`Error during plan: ${errorLine(error)}\n`);
     return 255;
   }
 }

@@ -27,6 +27,9 @@ export interface JobSource {
 export async function readJob(invocation: Invocation, path: string): Promise<JobSource> {
   const source = await readSource(invocation, path);
   useJobTarget(invocation, source.job);
+  const [consul, vault] = [invocation.flags.text("consul-namespace"), invocation.flags.text("vault-namespace")];
+  if (consul !== undefined) source.job.ConsulNamespace = consul;
+  if (vault !== undefined) source.job.VaultNamespace = vault;
   return source;
 }
 

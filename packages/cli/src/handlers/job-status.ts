@@ -268,7 +268,8 @@ export async function listJobDeployments(invocation: Invocation): Promise<number
   const name = await resolveJob(invocation.api, invocation.arg(0));
 
   const latest = invocation.flags.switch("latest");
-  const response = await invocation.api.request(latest ? "getJobDeployment" : "listJobDeployments", byId(name));
+  const request = byId(name, { all: invocation.flags.switch("all") || undefined });
+  const response = await invocation.api.request(latest ? "getJobDeployment" : "listJobDeployments", request);
   if (await invocation.printed(response)) return 0;
   const rows = [response ?? []].flat();
   if (rows.length === 0) invocation.out.line("No deployments found");

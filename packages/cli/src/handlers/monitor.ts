@@ -103,6 +103,9 @@ export async function monitorDeployment(invocation: Invocation, id: string): Pro
     }
     if (!["running", "pending", "initializing", "blocked", "unblocking", "paused"].includes(data.Status)) {
       out.line(`==> ${nowText()}: Deployment "${idText(id, verbose)}" finished with status "${data.Status}"`);
+      const { printDeployment } = await import("./job-status.js");
+      out.line();
+      printDeployment(invocation, data);
       return data.Status === "successful" ? 0 : 1;
     }
   }

@@ -1,5 +1,6 @@
 import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
+import { requestIntroduction } from "./node-identities.js";
 import { nodeCertificate } from "./tls.js";
 
 const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$/;
@@ -26,9 +27,8 @@ export async function printNodeScript(invocation: Invocation): Promise<number> {
     .filter(({ Status, Tags }) => Status === "alive" && Tags?.["region"] === region)
     .map(({ Tags }) => Tags?.["http_addr"] ?? "");
   const certificate = api.address.startsWith("https:") ? await nodeCertificate(invocation, region) : undefined;
-  const { JWT: introduction } = await api.request("createIntroductionToken", {
-    body: { NodeName: name, NodePool: pool, TTL: flags.text("ttl") ?? INTRODUCTION_TTL },
-  });
+  const TTL = flags.text("ttl") ?? INTRODUCTION_TTL;
+  const introduction = await requestIntroduction(invocation, { NodeName: name, NodePool: pool, TTL });
   const setup = { name, region, datacenter: flags.text("dc") ?? datacenter, pool, directory, dataDirectory };
   const files = { "agent.hcl": configuration(setup, servers, introduction, certificate !== undefined), ...certificate };
   out.line(script(setup, files));

@@ -3,7 +3,7 @@ import { formatDuration } from "@steppe/shared";
 import type { Allocation, Node } from "@steppe/structs";
 
 import { errors } from "../errors.js";
-import { keyAndValue } from "../flags.js";
+import { argumentPair, keyAndValue } from "../flags.js";
 import { ageText, idText, nowText } from "../formatting.js";
 import type { ApiResponse, Connection } from "../connection.js";
 import type { Invocation } from "../invocation.js";
@@ -91,7 +91,22 @@ async function showNode(invocation: Invocation, id: string): Promise<number> {
     ["Status Updated", ageText(node.StatusUpdatedAt * 1e9)],
     ["Address", node.HTTPAddr],
     ["Uptime", node.Status === "ready" ? await uptimeText(api, id) : undefined],
-    ["Driver Status", drivers.map(([name, driver]) => (driver.Healthy ? name : `${name} (unhealthy)`)).join(",")],
+    [
+      "Host Volumes",
+      Object.keys(node.HostVolumes ?? {})
+        .sort()
+        .join(","),
+    ],
+    [
+      "Host Networks",
+      Object.keys(node.HostNetworks ?? {})
+        .sort()
+        .join(","),
+    ],
+    [
+      flags.switch("short") ? "Drivers" : "Driver Status",
+      drivers.map(([name, driver]) => (driver.Healthy ? name : `${name} (unhealthy)`)).join(","),
+    ],
     ["CPU", `${node.NodeResources.Cpu.CpuShares} MHz`],
     ["Memory", `${node.NodeResources.Memory.MemoryMB} MiB`],
     ["Disk", `${node.NodeResources.Disk.DiskMB} MiB`],
@@ -183,7 +198,7 @@ export async function drainNode(invocation: Invocation): Promise<number> {
 
 function nodeArgument(invocation: Invocation): string {
   if (invocation.args.length === 0)
-    throw errors.usage({ expected: "a node's ID, or -self", command: `steppe ${invocation.command.name}` });
+    throw errors.usage({ expected: "a node's ID or name, or -self", command: `steppe ${invocation.command.name}` });
   return invocation.arg(0);
 }
 
@@ -280,7 +295,7 @@ export async function nodeMeta(invocation: Invocation): Promise<number> {
     return 0;
   }
   const unset = flags.text("unset");
-  const pairs: [string, string | null][] = invocation.args.map((pair) => keyAndValue("KEY", pair));
+  const pairs: [string, string | null][] = invocation.args.map((pair, index) => argumentPair(pair, index + 1));
   const removed = unset === undefined ? [] : unset.split(",").map((name): [string, null] => [name, null]);
   const body: BodyOf<"setNodeMetadata"> = {
     ...("node_id" in query && { NodeID: query.node_id }),

@@ -23,19 +23,46 @@ const KINDS = {
     (await api.request("listVolumeClaims", { query })).map((row) => [row.ID, `${row.JobID} ${row.VolumeName}`]),
 } satisfies Record<string, (api: Connection, query: Query) => Promise<Candidate[]>>;
 
-/** Expands a prefix to the full ID. Throws unless exactly one object matches. */
+/** Expands a prefix, or a node's name, to the full ID. Throws unless exactly one object matches. */
 export async function resolveId(api: Connection, kind: keyof typeof KINDS, prefix: string): Promise<string> {
   if (/^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i.test(prefix)) return prefix.toLowerCase();
-  const wanted = prefix.toLowerCase();
-  // The server accepts only prefixes with an even number of digits.
-  const even = wanted.replaceAll("-", "").length % 2 === 0 ? wanted : wanted.slice(0, -1);
-  if (!/^[0-9a-f-]+$/.test(wanted)) throw errors.notFound({ kind, id: prefix });
-  const query = { prefix: even, ...(kind !== "node" && { namespace: api.namespace ?? "*" }) };
-  const matches = (await KINDS[kind](api, query)).filter(([id]) => id.startsWith(wanted));
+  // A name such as `db1` or `cafe` can also be the prefix of another node's ID. Then neither is chosen.
+  const named = kind === "node" ? await findNodesByName(api, prefix) : [];
+  const matches = [...new Map([...(await findByPrefix(api, kind, prefix)), ...named])];
   const [first] = matches;
   if (first === undefined) throw errors.notFound({ kind, id: prefix });
   if (matches.length === 1) return first[0];
   throw errors.ambiguous({ kind, id: prefix, list: matches.map((match) => match.join("  ")).join("\n") });
+}
+
+async function findByPrefix(api: Connection, kind: keyof typeof KINDS, prefix: string): Promise<Candidate[]> {
+  const wanted = prefix.toLowerCase();
+  // The server accepts only prefixes with an even number of digits.
+  const even = wanted.replaceAll("-", "").length % 2 === 0 ? wanted : wanted.slice(0, -1);
+  if (!/^[0-9a-f]{1,8}$|^[0-9a-f]{8}-[0-9a-f-]*$/.test(wanted)) return [];
+  const query = { prefix: even, ...(kind !== "node" && { namespace: api.namespace ?? "*" }) };
+  return (await KINDS[kind](api, query)).filter(([id]) => id.startsWith(wanted));
+}
+
+/** A machine that was installed again leaves a node of the same name that is down. The live one is preferred. */
+async function findNodesByName(api: Connection, name: string): Promise<Candidate[]> {
+  const nodes = await api.request("listNodes", { query: { filter: `Name == ${JSON.stringify(name)}` } });
+  const live = nodes.filter(({ Status }) => Status !== "down");
+  return (live.length > 0 ? live : nodes).map((node) => [node.ID, `${node.Name} ${node.Status}`]);
+}
+
+/** The namespaces that have a job with this ID. It serves hints, so a failed request gives none. */
+export async function namespacesOfJob(api: Connection, id: string): Promise<string[]> {
+  const rows = await api.request("listJobs", { query: { prefix: id, namespace: "*" } }).catch(() => []);
+  return rows.filter((row) => row.ID === id).map((row) => row.Namespace);
+}
+
+/** The error for an ID that the current namespace lacks. It names the namespaces that have such a job. */
+export async function notFoundHere(api: Connection, kind: string, id: string): Promise<Error> {
+  const others = await namespacesOfJob(api, id);
+  if (others.length === 0) return errors.notFound({ kind, id });
+  const hint = `another namespace has this job: add ${others.map((name) => `-namespace=${name}`).join(" or ")}`;
+  return errors.notFoundWithHint({ kind, id, hint });
 }
 
 /** Finds the job with this ID, or else the only one with this prefix. `-namespace='*'` searches all namespaces. */
@@ -44,7 +71,7 @@ export async function resolveJob(api: Connection, prefix: string): Promise<Names
   const exact = rows.filter((row) => row.ID === prefix);
   const found = exact.length > 0 ? exact : rows;
   const [first] = found;
-  if (first === undefined) throw errors.notFound({ kind: "job", id: prefix });
+  if (first === undefined) throw await notFoundHere(api, "job", prefix);
   if (found.length === 1) return { ID: first.ID, Namespace: first.Namespace };
   const list = found.map((row) => `${row.ID}  ${row.Namespace}`).join("\n");
   throw errors.ambiguous({ kind: "job", id: prefix, list });

@@ -10,17 +10,18 @@ import {
 } from "@steppe/structs/fields";
 
 import type { Connection } from "../connection.js";
-import { shortId, timeText } from "../formatting.js";
+import { idText, timeText } from "../formatting.js";
 import type { Invocation } from "../invocation.js";
 import { type Cell, cellText } from "../output.js";
 import type { ApiRequest, Query } from "../request.js";
 import { linkNames, printObject, toCell } from "./object-output.js";
 import { listPage } from "./paging.js";
+import { resolveId } from "./resolve.js";
 import type { Row } from "./row.js";
 
 // The `list`, `info` and `delete` commands, which work alike for many kinds of object.
 
-type Column<R> = readonly [heading: string, value: (row: R) => Cell];
+type Column<R> = readonly [heading: string, value: (row: R, verbose: boolean) => Cell];
 
 const NOUNS = {
   namespace: "namespace",
@@ -41,7 +42,7 @@ const NOUNS = {
 function table<N extends ListEndpointName>(name: N, request: ParamsOf<N> & ApiRequest<N>, columns: Column<RowOf<N>>[]) {
   return async (invocation: Invocation, query: Query) => {
     const rows = await listPage(invocation, name, { ...request, query: { ...request.query, ...query } });
-    const cells = rows.map((row) => columns.map(([, value]) => value(row)));
+    const cells = rows.map((row) => columns.map(([, value]) => value(row, invocation.verbose)));
     return { rows, headings: columns.map(([heading]) => heading), cells };
   };
 }
@@ -50,11 +51,11 @@ function table<N extends ListEndpointName>(name: N, request: ParamsOf<N> & ApiRe
 const fieldColumns = (fields: Fields): Column<Row>[] =>
   selectFields(fields, "heading").map(({ name, heading, isId }) => [
     heading,
-    (row) => (isId ? shortId(cellText(toCell(row[name]))) : toCell(row[name])),
+    (row, verbose) => (isId ? idText(cellText(toCell(row[name])), verbose) : toCell(row[name])),
   ]);
 
 const ID: Column<{ ID: string }> = ["ID", (row) => row.ID];
-const SHORT_ID: Column<{ ID: string }> = ["ID", (row) => shortId(row.ID)];
+const SHORT_ID: Column<{ ID: string }> = ["ID", (row, verbose) => idText(row.ID, verbose)];
 const NAME: Column<{ Name: string }> = ["Name", (row) => row.Name];
 const TYPE: Column<{ Type: string }> = ["Type", (row) => row.Type];
 const NAMESPACE: Column<{ Namespace: string }> = ["Namespace", (row) => row.Namespace];
@@ -95,8 +96,8 @@ const LISTS = {
     ["Job ID", (claim) => claim.JobID],
     ["Group", (claim) => claim.TaskGroupName],
     ["Index", (claim) => claim.AllocIndex],
-    ["Node ID", (claim) => shortId(claim.NodeID)],
-    ["Volume ID", (claim) => shortId(claim.VolumeID)],
+    ["Node ID", (claim, verbose) => idText(claim.NodeID, verbose)],
+    ["Volume ID", (claim, verbose) => idText(claim.VolumeID, verbose)],
     ["Volume Name", (claim) => claim.VolumeName],
   ]),
 } satisfies Record<keyof typeof NOUNS, unknown>;
@@ -121,7 +122,7 @@ const READS = {
   bindingRule: (api, id) => api.request("getBindingRule", { id }),
   quota: (api, name) => api.request("getQuota", { name }),
   csiVolume: (api, id) => api.request("getCSIVolume", { id }),
-  hostVolume: (api, id) => api.request("getHostVolume", { id }),
+  hostVolume: async (api, id) => api.request("getHostVolume", { id: await resolveId(api, "volume", id) }),
 } satisfies Record<string, (api: Connection, key: string) => Promise<Row>>;
 
 const DELETES = {

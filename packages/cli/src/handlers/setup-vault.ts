@@ -31,6 +31,7 @@ type Vault = <T>(request: VaultRequest) => Promise<T>;
 /** Creates the auth method, policy and role with which tasks log in. Objects that exist already are left unchanged. */
 export async function setUpVault(invocation: Invocation): Promise<number> {
   const { flags, out } = invocation;
+  if (flags.switch("check")) return checkJobs(invocation);
   const setup = readSetup(invocation);
   const destroys = flags.switch("destroy");
   // The configuration and the role are deleted with their auth method.
@@ -52,6 +53,17 @@ export async function setUpVault(invocation: Invocation): Promise<number> {
     out.line(`${destroys ? "Deleted" : await create(vault, setup, step)} ${step.what}`);
   }
   if (!destroys) out.line(nextSteps(setup, address));
+  return 0;
+}
+
+/** Lists the jobs that use Vault and declare no identity for it. Nomad's command line has this check for upgrades. */
+async function checkJobs(invocation: Invocation): Promise<number> {
+  const { api, out } = invocation;
+  const report = await api.request("checkVaultUpgrade");
+  if (await invocation.printed(report)) return 0;
+  const rows = (report.JobsWithoutVaultIdentity ?? []).map(({ ID, Namespace }) => [ID, Namespace]);
+  if (rows.length === 0) out.line("The cluster is ready to use workload identities with Vault.");
+  else out.table(["Job Without Vault Identity", "Namespace"], rows);
   return 0;
 }
 

@@ -23,10 +23,9 @@ interface SnapshotMetadata extends Row {
 }
 
 export async function saveSnapshot(invocation: Invocation): Promise<number> {
-  const { api, flags, out } = invocation;
+  const { api, out } = invocation;
   const path = invocation.args[0] ?? `nomad-state-${new Date().toISOString().replace(/[-:]|\.\d+/g, "")}.snap`;
-  const query = { stale: flags.switch("stale") || undefined };
-  const response = await api.stream("saveSnapshot", { query, timeoutMs: 0 });
+  const response = await api.stream("saveSnapshot", { timeoutMs: 0 });
   await writeAtomically(path, response);
   out.line(`State file written to ${path}`);
   if ((response.headers["x-steppe-recovery-key"] ?? "none") === "none")

@@ -1,5 +1,6 @@
 import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
+import { notFoundHere } from "./resolve.js";
 
 /** The search contexts that `status` supports, and the handler that prints an object of each. */
 const CONTEXTS: Readonly<Record<string, { noun: string; show: (invocation: Invocation) => Promise<number> }>> = {
@@ -34,7 +35,7 @@ export async function showAnything(invocation: Invocation): Promise<number> {
   });
   // An exact match wins over prefix matches.
   const [first] = found.filter(({ ids }) => ids.includes(Prefix)).concat(found);
-  if (first === undefined) throw errors.notFound({ kind: "object", id: Prefix });
+  if (first === undefined) throw await notFoundHere(invocation.api, "object", Prefix);
   const exact = first.ids.includes(Prefix);
   if (!exact && (found.length > 1 || first.ids.length > 1)) {
     const list = found.map(({ noun, ids }) => `${noun}:\n${ids.join("\n")}`).join("\n\n");

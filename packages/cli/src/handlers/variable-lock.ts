@@ -31,6 +31,7 @@ export async function lockVariable(invocation: Invocation): Promise<number> {
   if (words.length === 0)
     throw errors.usage({ expected: "PATH COMMAND [ARGUMENT...]", command: `steppe ${invocation.command.name}` });
   const held = await acquire(invocation, source);
+  if (held === undefined) return 0;
   const stopped = new AbortController();
   const child = start(words, invocation.flags.optionalSwitch("shell") ?? true);
   const forward = (signal: NodeJS.Signals): boolean => child.kill(signal);
@@ -53,8 +54,8 @@ export async function lockVariable(invocation: Invocation): Promise<number> {
   }
 }
 
-/** Waits until the lock is free, and acquires it. */
-async function acquire(invocation: Invocation, source: string): Promise<HeldLock> {
+/** Waits until the lock is free, and acquires it. With -early-return it returns undefined instead of waiting. */
+async function acquire(invocation: Invocation, source: string): Promise<HeldLock | undefined> {
   const { api, flags } = invocation;
   const file: BodyOf<"putVariable"> = source.startsWith("@")
     ? await readSpecification(invocation, source.slice(1), VARIABLE_FILE)
@@ -75,9 +76,13 @@ async function acquire(invocation: Invocation, source: string): Promise<HeldLock
       const taken = error instanceof StatusError && error.statusCode === 409;
       const refused = error instanceof StatusError && error.statusCode < 500 && !taken;
       if (refused || (!taken && ++failures > (flags.number("max-retry") ?? RETRIES_MAX))) throw error;
+      if (taken && flags.switch("early-return")) {
+        invocation.note(`Somebody else holds the lock of "${path}", so the command does not run`);
+        return undefined;
+      }
       if (taken && !notified) invocation.note(`Waiting for the lock of "${path}", which somebody else holds`);
       notified ||= taken;
-      await delay(RETRY_MS);
+      await delay((flags.duration("backoff") ?? RETRY_MS * 1e6) / 1e6);
     }
   }
 }

@@ -3,7 +3,7 @@ import { nameFields } from "@steppe/structs/fields";
 
 import { StatusError } from "../connection.js";
 import { errors } from "../errors.js";
-import { keyAndValue } from "../flags.js";
+import { argumentPair } from "../flags.js";
 import type { Invocation } from "../invocation.js";
 import { listPage } from "./paging.js";
 import { listResource } from "./resources.js";
@@ -50,12 +50,13 @@ export async function putVariable(invocation: Invocation): Promise<number> {
   const index = flags.number("check-index") ?? specification.ModifyIndex;
   const cas = force ? undefined : index || before?.ModifyIndex || 0;
 
+  if (invocation.verbose) invocation.note(`Writing to path "${path}"`);
   const response = await withoutSecretsInConflict(() =>
     api.request("putVariable", { path, query: { namespace, cas }, body: { Path: path, Items } }),
   );
   if (await printedAs(invocation, format, response)) return 0;
   if (format === "table") printVariable(invocation, response);
-  else out.line(`Successfully wrote the variable "${path}"`);
+  else out.line(`Created variable "${path}" with modify index ${response.ModifyIndex}`);
   return 0;
 }
 
@@ -92,7 +93,7 @@ async function withoutSecretsInConflict<T>(write: () => Promise<T>): Promise<T> 
 }
 
 function readPair(invocation: Invocation, pair: string): [string, string] {
-  const [key, value] = keyAndValue("KEY", pair);
+  const [key, value] = argumentPair(pair, invocation.args.indexOf(pair) + 1);
   if (!value.startsWith("@") && value !== "-") return [key, value.replace(/^\\(?=[@-])/, "")];
   return [key, invocation.readFile(value === "-" ? "-" : value.slice(1))];
 }

@@ -4,7 +4,7 @@ import type { Block, Body } from "../ast.js";
 import { closestName } from "../closest-name.js";
 import { type Diagnostic, fail, HclError } from "../errors.js";
 import { evaluate, type Scope, withNames } from "../evaluate.js";
-import { isJson, parseJson } from "../json.js";
+import { isJson, parseJson, parseJsonTree } from "../json.js";
 import { parseHcl } from "../parser.js";
 import type { Range } from "../source.js";
 import { ANY_TYPE, NO_TYPE, parseType, type TypeConstraint, typeOfValue } from "../type-constraint.js";
@@ -112,10 +112,11 @@ function applyFile(
   scope: Scope,
 ): void {
   if (isJson(text)) {
+    const ranges = memberRanges(text, filename);
     for (const [name, value] of Object.entries(parseJson(text, filename) as object)) {
-      const variable = find(name, undefined, variables, sources);
+      const variable = find(name, ranges.get(name), variables, sources);
       if (variable !== undefined)
-        variable.value = convert(variable.type, fromPlain(value), undefined, `"${name}" in ${filename}`);
+        variable.value = convert(variable.type, fromPlain(value), ranges.get(name), `"${name}" in ${filename}`);
     }
     return;
   }
@@ -127,6 +128,18 @@ function applyFile(
     if (variable !== undefined)
       variable.value = convert(variable.type, evaluate(value, scope), value.range, `"${name}"`);
   }
+}
+
+/** The position of each member of a JSON object, by name. */
+function memberRanges(text: string, filename: string): Map<string, Range> {
+  const { source, document } = parseJsonTree(text, filename);
+  const members = document.body.type === "Object" ? document.body.members : [];
+  return new Map(
+    members.map(({ name, loc }) => [
+      name.type === "String" ? name.value : name.name,
+      { source, start: loc.start.offset, end: loc.end.offset },
+    ]),
+  );
 }
 
 function find(
