@@ -201,7 +201,7 @@ async function jobKinds(stage: Stage): Promise<void> {
   await t.quietly("job stop -purge -detach podman");
   writeFileSync("crash.hcl", CRASH);
   await t.quietly("job run -detach crash.hcl");
-  await cluster.until(async () => /has failed[^]*Exit Code/.test(await t.quietly("job why crash")));
+  await cluster.until(async () => /has failed[^]*exit code/.test(await t.quietly("job why crash")));
   await t.do("job why crash");
   await t.quietly("job stop -purge -detach crash");
   writeFileSync("batch.hcl", BATCH);

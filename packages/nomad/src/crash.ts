@@ -14,11 +14,8 @@ export const UNTIL_CHANGED_NS = 2 ** 63 - 1024;
  * for a restart, or has recently been restarted more than once. Clients only compare the result with their clock.
  */
 export function crashingUntil(alloc: Allocation): number {
+  if (clientTerminal(alloc)) return 0;
   const rescheduled = alloc.RescheduleTracker?.Events ?? [];
-  if (clientTerminal(alloc)) {
-    const isRescheduled = alloc.ClientStatus === "failed" && (rescheduled.length > 0 || !!alloc.FollowupEvalID);
-    return isRescheduled ? UNTIL_CHANGED_NS : 0;
-  }
   let until = rescheduled.length >= RESTARTS_MIN ? (rescheduled.at(-1)?.RescheduleTime ?? 0) + RECENT_NS : 0;
   for (const state of Object.values(alloc.TaskStates ?? {})) {
     const failure = state === null || state.Restarts === 0 ? undefined : failureIn(state);

@@ -2,32 +2,34 @@ import { awaitsPromotion } from "@steppe/leader";
 import {
   type AllocMetric,
   type Allocation,
+  type AllocationProblem,
   clientTerminal,
-  type Deployment,
   deploymentActive,
   DeploymentStatus,
   type Evaluation,
   EvalStatus,
-  type Job,
+  isFullyRunning,
   type JobHealth,
   JobHealthState,
   JobType,
   needsEvaluation,
-  serverTerminal,
 } from "@steppe/structs";
 
+import {
+  allocationProblems,
+  currentAllocations,
+  type ProblemFacts,
+  PROBLEMS_MAX,
+  willBeRescheduled,
+} from "./allocation-problems.js";
 import { crashingUntil, UNTIL_CHANGED_NS } from "./crash.js";
 import { lastFailure, type TaskFailure } from "./task-failure.js";
 
 /** The inputs from which a job's health is computed. */
-export interface JobFacts {
-  readonly job: Job;
-  readonly allocations: readonly Allocation[];
-  readonly deployment: Deployment | undefined;
+export interface JobFacts extends ProblemFacts {
   readonly evaluations: readonly Evaluation[];
   /** For a periodic or parameterized job, the health of its last finished child. */
   readonly lastRun: JobHealth | undefined;
-  readonly nowMs: number;
 }
 
 type Finding = readonly [state: JobHealthState, description: string];
@@ -38,29 +40,39 @@ type Finding = readonly [state: JobHealthState, description: string];
  */
 export function healthOf(facts: JobFacts): JobHealth {
   const { allocations, nowMs } = facts;
-  const current = allocations.filter((alloc) => !alloc.NextAllocation && !serverTerminal(alloc));
+  const current = currentAllocations(allocations);
   const failure = lastFailure(current.length > 0 ? current : allocations);
   const restarts = current.reduce((sum, alloc) => sum + restartsOf(alloc), 0);
   const nowNs = nowMs * 1e6;
   const crashes = current.map((alloc) => [alloc, crashingUntil(alloc)] as const).filter(([, until]) => until > nowNs);
   const crashing = new Set(crashes.map(([alloc]) => alloc));
-  const [State, Description] = find({ ...facts, current, failure, crashing });
+  for (const alloc of current) if (isCrashLoop(facts, alloc)) crashing.add(alloc);
+  const problems = facts.job.Stop ? [] : allocationProblems(facts);
+  const [State, Description] = find({ ...facts, current, failure, crashing, problems });
   const ValidUntil = crashes.reduce((first, [, until]) => Math.min(first, until), UNTIL_CHANGED_NS);
   return {
     State,
     Description,
     Restarts: restarts,
-    Unhealthy: unhealthyIn(current, crashing),
+    Unhealthy: unhealthyIn(current, problems),
     LastFailure: failure ?? null,
+    ...(problems.length > 0 && { Problems: problems.slice(0, PROBLEMS_MAX) }),
     ...(ValidUntil < UNTIL_CHANGED_NS && { ValidUntil }),
   };
 }
 
-/** Counts, by group, the non-terminal allocations that are unhealthy or crashing. */
-function unhealthyIn(current: readonly Allocation[], crashing: ReadonlySet<Allocation>): Record<string, number> {
+/** Whether a failed allocation is one of a series that the scheduler continues. */
+const isCrashLoop = (facts: JobFacts, alloc: Allocation): boolean =>
+  ((alloc.RescheduleTracker?.Events?.length ?? 0) > 0 || !!alloc.FollowupEvalID) && willBeRescheduled(facts, alloc);
+
+/** Counts, by group, the non-terminal allocations that are unhealthy, crash or fail a check. */
+function unhealthyIn(current: readonly Allocation[], problems: readonly AllocationProblem[]): Record<string, number> {
+  const failing = new Set(
+    problems.filter(({ Kind }) => Kind === "check" || Kind === "restarting").map((p) => p.AllocID),
+  );
   const counts: Record<string, number> = {};
   for (const alloc of current)
-    if (!clientTerminal(alloc) && (alloc.DeploymentStatus?.Healthy === false || crashing.has(alloc)))
+    if (!clientTerminal(alloc) && (alloc.DeploymentStatus?.Healthy === false || failing.has(alloc.ID)))
       counts[alloc.TaskGroup] = (counts[alloc.TaskGroup] ?? 0) + 1;
   return counts;
 }
@@ -70,6 +82,7 @@ interface Findings extends JobFacts {
   readonly current: readonly Allocation[];
   readonly failure: TaskFailure | undefined;
   readonly crashing: ReadonlySet<Allocation>;
+  readonly problems: readonly AllocationProblem[];
 }
 
 function find(facts: Findings): Finding {
@@ -98,8 +111,9 @@ const restartsOf = (alloc: Allocation): number =>
   (alloc.RescheduleTracker?.Events?.length ?? 0);
 
 /** The finding for a job of which nothing runs or will start by itself. */
-function ended({ job, allocations, current, failure }: Findings): Finding | undefined {
-  if (current.some((alloc) => !clientTerminal(alloc))) return undefined;
+function ended(facts: Findings): Finding | undefined {
+  const { job, allocations, current, failure } = facts;
+  if (current.some((alloc) => !clientTerminal(alloc) || willBeRescheduled(facts, alloc))) return undefined;
   const failed = current.filter((alloc) => alloc.ClientStatus !== "complete");
   if (failed.length > 0 && (job.Status === "dead" || job.Type === JobType.service || job.Type === JobType.system))
     return [JobHealthState.failed, failure?.Message ?? `${failed[0]?.Name} is ${failed[0]?.ClientStatus}`];
@@ -108,37 +122,42 @@ function ended({ job, allocations, current, failure }: Findings): Finding | unde
   return isBatch && allocations.length > 0 ? [JobHealthState.complete, ""] : [JobHealthState.stopped, ""];
 }
 
-function rollingOut({ job, deployment, current, evaluations }: Findings): Finding | undefined {
+function rollingOut({ job, deployment, current, evaluations, problems }: Findings): Finding | undefined {
   if (deployment === undefined || deployment.JobVersion !== job.Version) return undefined;
   const { Status: status, StatusDescription: description } = deployment;
-  if (status === DeploymentStatus.failed) return [JobHealthState.degraded, `its deployment failed: ${description}`];
+  const problem = describeProblems(problems);
+  const detailed = problem === undefined ? description : `${description}; ${problem}`;
+  if (status === DeploymentStatus.failed) return [JobHealthState.degraded, `its deployment failed: ${detailed}`];
   if (!deploymentActive(deployment)) return undefined;
   const canaries = Object.values(deployment.TaskGroups).filter(awaitsPromotion);
   if (canaries.length > 0 && canaries.every((group) => group.HealthyAllocs >= group.DesiredCanaries))
     return [JobHealthState.waitsForPromotion, `version ${job.Version} has healthy canaries`];
-  // A job that cannot be placed is not deploying, whatever the deployment's status.
+  // A job that cannot be placed or started is not deploying, whatever the deployment's status.
   if (current.length === 0 && blocked(evaluations) !== undefined) return undefined;
-  return [JobHealthState.deploying, description];
+  if (problem !== undefined && !current.some(isFullyRunning)) return undefined;
+  return [JobHealthState.deploying, detailed];
 }
 
-function incomplete({ job, current, evaluations }: Findings): Finding | undefined {
-  const running = current.filter((alloc) => alloc.ClientStatus === "running");
+function incomplete({ job, current, evaluations, problems }: Findings): Finding | undefined {
+  const running = current.filter(isFullyRunning).length;
   const isCounted = job.Type === JobType.service || job.Type === JobType.batch;
   const wanted = isCounted ? (job.TaskGroups ?? []).reduce((sum, group) => sum + group.Count, 0) : current.length;
-  const done = job.Type === JobType.batch ? current.filter((alloc) => alloc.ClientStatus === "complete").length : 0;
-  const missing = wanted - running.length - done;
-  const unhealthy = running.filter((alloc) => alloc.DeploymentStatus?.Healthy === false);
-  const why = blocked(evaluations);
-  if (missing > 0 || why !== undefined) {
-    const reason = why ?? (current.length < wanted ? "waits for the scheduler" : "its tasks are being started");
-    if (running.length + done === 0) return [JobHealthState.pending, reason];
-    return [JobHealthState.degraded, `${running.length} of ${wanted} run: ${reason}`];
+  const isBatch = job.Type === JobType.batch || job.Type === JobType.sysbatch;
+  const done = isBatch ? current.filter((alloc) => alloc.ClientStatus === "complete").length : 0;
+  const reasons = [blocked(evaluations), describeProblems(problems)].filter((reason) => reason !== undefined);
+  if (wanted > running + done || blocked(evaluations) !== undefined) {
+    const reason =
+      reasons.join("; ") || (current.length < wanted ? "waits for the scheduler" : "its tasks are being started");
+    if (running + done === 0) return [JobHealthState.pending, reason];
+    return [JobHealthState.degraded, `${running} of ${wanted} run: ${reason}`];
   }
-  if (unhealthy.length === 0) return undefined;
-  return [
-    JobHealthState.degraded,
-    `${unhealthy.length} of ${wanted} ${unhealthy.length === 1 ? "is" : "are"} unhealthy`,
-  ];
+  if (problems.length === 0) return undefined;
+  const verb = problems.length === 1 ? "is" : "are";
+  return [JobHealthState.degraded, `${problems.length} of ${wanted} ${verb} unhealthy: ${reasons.join("; ")}`];
+}
+
+function describeProblems([first]: readonly AllocationProblem[]): string | undefined {
+  return first && `${first.AllocName}: ${first.Message}`;
 }
 
 /** The reason why the newest blocked evaluation could not place its allocations. */

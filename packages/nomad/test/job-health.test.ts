@@ -51,7 +51,11 @@ describe("how a job is", () => {
 
   test("allocations that run but are not well are counted by group, also while others of the job are well", () => {
     const of = (TaskGroup: string, Healthy: boolean, Restarts = 0) =>
-      allocation("running", Restarts, [ended(20)], { TaskGroup, DeploymentStatus: { Healthy } });
+      allocation("running", Restarts, [ended(20)], {
+        ID: `${TaskGroup}${Healthy}`,
+        TaskGroup,
+        DeploymentStatus: { Healthy },
+      });
     const allocations = [of("a", false), of("a", true), of("b", true, 9), of("c", true)];
     const facts = {
       job: job(),
@@ -76,7 +80,9 @@ describe("how a job is", () => {
   test("what is moved from node to node is crashing, and what is given up has failed", () => {
     const tracker = { RescheduleTracker: { Events: [{ RescheduleTime: agoNs(30) }, { RescheduleTime: agoNs(5) }] } };
     expect(state({ allocations: [allocation("running", 0, [], tracker)] })[0]).toBe("crashing");
-    expect(state({ allocations: [allocation("failed", 0, [ended(5)], tracker)] })[0]).toBe("crashing");
+    expect(state({ allocations: [allocation("failed", 0, [ended(5)], { ...tracker, TaskGroup: "g" })] })[0]).toBe(
+      "crashing",
+    );
     expect(state({ allocations: [allocation("failed", 0, [ended(5)])] })).toEqual([
       "failed",
       "t has ended with exit code 1",
@@ -126,6 +132,76 @@ describe("how a job is", () => {
     const periodic = job({ Type: "batch", Periodic: { Enabled: true } });
     const lastRun = healthOf({ ...{ job: batch({}), allocations: [allocation("failed", 0, [ended(9)])] }, ...NOTHING });
     expect(state({ job: periodic, lastRun })[0]).toBe("degraded");
+  });
+});
+
+describe("an allocation that is placed and does not work", () => {
+  const saying = (Type: string, DisplayMessage: string) => event(Type, 5, { DisplayMessage });
+  const missing = saying("Template", "Missing: nomad.var.block(nomad/jobs/web)");
+
+  test.each([
+    missing,
+    saying("Driver", "Downloading image"),
+    saying("Downloading Artifacts", "Client is downloading artifacts"),
+    saying("Waiting for Volume", "Waiting for allocation a0 to end: volume data allows one writer"),
+  ])("a task that waits is pending, with the reason: $DisplayMessage", (last) => {
+    const allocations = [allocation("pending", 0, [event("Received", 9), last])];
+    const expected = ["pending", `web.g[0]: t is waiting: ${last.DisplayMessage}`];
+    expect(state({ allocations })).toEqual(expected);
+    expect(state({ allocations, deployment: deployment("running") })).toEqual(expected);
+  });
+
+  test("the reason stays after the deployment has failed", () => {
+    const allocations = [allocation("pending", 0, [missing, event("Alloc Unhealthy", 1)])];
+    expect(state({ allocations, deployment: deployment("failed") })).toEqual([
+      "degraded",
+      "its deployment failed: why; web.g[0]: t is waiting: Missing: nomad.var.block(nomad/jobs/web)",
+    ]);
+  });
+
+  const withHook = (Lifecycle: object, hookState: string, main: object) => {
+    const Job = job({ TaskGroups: [{ Name: "g", Count: 1, Tasks: [{ Name: "t" }, { Name: "hook", Lifecycle }] }] });
+    const TaskStates = { t: { Restarts: 0, ...main }, hook: { State: hookState, Restarts: 0, Events: [] } };
+    return state({ job: Job, allocations: [allocation("running", 0, [], { Job, TaskGroup: "g", TaskStates })] });
+  };
+
+  test("a running sidecar or prestart task does not hide it, and a poststop task is not waiting", () => {
+    expect(withHook({ Hook: "prestart", Sidecar: true }, "running", { State: "pending", Events: [missing] })).toEqual([
+      "pending",
+      "web.g[0]: t is waiting: Missing: nomad.var.block(nomad/jobs/web)",
+    ]);
+    expect(withHook({ Hook: "prestart" }, "running", { State: "pending" })).toEqual([
+      "pending",
+      "web.g[0]: the prestart task hook has not finished",
+    ]);
+    expect(withHook({ Hook: "poststop" }, "pending", { State: "running" })).toEqual(["healthy", ""]);
+  });
+
+  test("a check that fails after the deployment degrades the job", () => {
+    const Checks = [{ Name: "alive", Status: "critical", Output: "connection\nrefused\n" }];
+    const services = [{ AllocID: "a1", ServiceName: "api", Checks }] as never;
+    expect(state({ allocations: [allocation("running")], services, deployment: deployment("successful") })).toEqual([
+      "degraded",
+      '1 of 1 is unhealthy: web.g[0]: check "alive" of service api fails: connection refused',
+    ]);
+  });
+
+  test("a service that the scheduler has given up has failed, however often it was rescheduled", () => {
+    const more = {
+      TaskGroup: "g",
+      FollowupEvalID: "e1",
+      RescheduleTracker: { Events: [{ RescheduleTime: agoNs(30) }] },
+    };
+    const givenUp = allocation("failed", 2, [ended(5, 3)], more);
+    const failed = ["failed", "t has ended with exit code 3"];
+    expect(state({ allocations: [givenUp], deployment: deployment("failed") })).toEqual(failed);
+    expect(state({ allocations: [givenUp], job: job({ Status: "dead" }) })).toEqual(failed);
+    expect(withCrashingUntil({}, givenUp)).toEqual({});
+    const two = job({ TaskGroups: [{ Name: "g", Count: 2, ReschedulePolicy: { Attempts: 0 } }] });
+    expect(state({ job: two, allocations: [givenUp, allocation("running", 0, [], { ID: "a2" })] })).toEqual([
+      "degraded",
+      "1 of 2 run: web.g[0]: t has ended with exit code 3; the allocation will not be rescheduled",
+    ]);
   });
 });
 

@@ -282,12 +282,17 @@ export const tables = {
     { setsRowIndexes: false, changesKept: LONG_CHANGES_KEPT },
   ),
   /** Instances of services, as node agents register them. */
-  serviceRegistrations: table("serviceRegistrations", (row: ServiceRegistration) => serviceKey(row), {
-    byName: { value: (row: ServiceRegistration) => jobKey(row.Namespace, row.ServiceName), fixed: true },
-    byJob: { value: (row: ServiceRegistration) => jobKey(row.Namespace, row.JobID) },
-    byAlloc: { value: (row: ServiceRegistration) => row.AllocID },
-    byNode: { value: (row: ServiceRegistration) => row.NodeID },
-  }),
+  serviceRegistrations: table(
+    "serviceRegistrations",
+    (row: ServiceRegistration) => serviceKey(row),
+    {
+      byName: { value: (row: ServiceRegistration) => jobKey(row.Namespace, row.ServiceName), fixed: true },
+      byJob: { value: (row: ServiceRegistration) => jobKey(row.Namespace, row.JobID) },
+      byAlloc: { value: (row: ServiceRegistration) => row.AllocID },
+      byNode: { value: (row: ServiceRegistration) => row.NodeID },
+    },
+    { changesKept: CHANGES_KEPT },
+  ),
   controllerHosts: table("controllerHosts", (row: ControllerHost) => row.ID, {
     byToken: { value: (row: ControllerHost) => row.TokenHash, unique: true },
     byMachine: {

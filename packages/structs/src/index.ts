@@ -13,6 +13,7 @@ export * from "./objects/controller.js";
 export * from "./objects/deployment.js";
 export * from "./objects/evaluation.js";
 export * from "./objects/host-volume.js";
+export * from "./rules/pending-tasks.js";
 export * from "./rules/volume-access.js";
 export * from "./objects/identity.js";
 export * from "./api/job-responses.js";

@@ -23,7 +23,28 @@ async function listJobs(invocation: Invocation): Promise<number> {
   if (wantsJson(invocation)) return printReports(invocation, jobs);
   if (jobs.length === 0) out.line("No running jobs");
   else printJobs(invocation, jobs);
+  if (jobs.length > 0) await noteUnhealthyJobs(invocation);
   return 0;
+}
+
+const UNHEALTHY_JOBS_SHOWN = 20;
+
+/**
+ * A job's status is `running` even if no task runs. Scripts parse the table by position, so the jobs that have a problem
+ * are named on standard error.
+ */
+async function noteUnhealthyJobs(invocation: Invocation): Promise<void> {
+  const { api } = invocation;
+  const query = { brief: true, include_children: true, filter: 'ParentID == "" or Status != "dead"' };
+  // A token that can list jobs may lack the permission to read them.
+  const statuses = await api.request("listJobStatuses", { query }).catch(() => []);
+  const lines = statuses.flatMap(({ ID, Namespace, Health }) => {
+    if (!Health || !(Health.Problems || ["failed", "crashing", "degraded"].includes(Health.State))) return [];
+    return `Job "${ID}"${api.namespace === "*" ? ` in ${Namespace}` : ""}: ${Health.State} (${Health.Description})`;
+  });
+  for (const line of lines.sort().slice(0, UNHEALTHY_JOBS_SHOWN)) invocation.note(line);
+  if (lines.length > UNHEALTHY_JOBS_SHOWN)
+    invocation.note(`${lines.length - UNHEALTHY_JOBS_SHOWN} more jobs have problems`);
 }
 
 export function printJobs({ api, out }: Invocation, jobs: readonly JobStub[]): void {

@@ -1,9 +1,9 @@
 import type { ResponseOf } from "@steppe/api";
 
+import { idText } from "../formatting.js";
 import type { Invocation } from "../invocation.js";
 import type { Cell } from "../output.js";
 import { byId } from "../request.js";
-import { recentFailures } from "./job-failures.js";
 import { waitLines } from "./monitor.js";
 import { resolveJob } from "./resolve.js";
 
@@ -13,8 +13,8 @@ type Lack = Group["NearestMisses"][number]["Lacks"][number];
 const NODES_SHOWN = 5;
 
 /**
- * Prints why a job's allocations cannot be placed, the nodes that come closest, and the smallest change that would
- * help.
+ * Prints why a job's allocations do not run. For those that cannot be placed, it adds the nodes that come closest and
+ * the smallest change that would help.
  */
 export async function whyJob(invocation: Invocation): Promise<number> {
   const { api, out } = invocation;
@@ -22,17 +22,18 @@ export async function whyJob(invocation: Invocation): Promise<number> {
   const why = await api.request("explainJob", byId(name));
   if (await invocation.printed(why)) return 0;
   for (const note of why.Notes) out.line(`Note: ${note}`);
-  const failures = await recentFailures(invocation, name);
-  for (const group of why.Groups) printGroup(invocation, group, failures.get(group.Name) ?? []);
+  for (const group of why.Groups) printGroup(invocation, group);
   return 0;
 }
 
-function printGroup({ out, verbose }: Invocation, group: Group, failures: readonly string[]): void {
+function printGroup({ out, verbose }: Invocation, group: Group): void {
   out.line();
+  const pending = group.Pending > 0 ? ` ${group.Pending} placed but not running,` : "";
   out.heading(
-    `Task Group "${group.Name}": ${group.Running} of ${group.Desired} running, ${group.Missing} cannot be placed`,
+    `Task Group "${group.Name}": ${group.Running} of ${group.Desired} running,${pending} ${group.Missing} cannot be placed`,
   );
-  for (const line of failures) out.line(line);
+  for (const { AllocID, Message } of group.Problems ?? [])
+    out.line(`Allocation ${idText(AllocID, verbose)}: ${Message}`);
   if (group.Missing === 0) return;
   for (const line of waitLines(group.Awaits)) out.line(line);
   const fitting = group.Fitting === 0 ? "none fits" : group.Fitting === 1 ? "1 fits" : `${group.Fitting} fit`;

@@ -22,6 +22,7 @@ import {
   type ReadResult,
 } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
+import type { ProblemFacts } from "../allocation-problems.js";
 import { healthOf } from "../job-health.js";
 import { nextTokenHeader } from "./pages.js";
 
@@ -37,7 +38,7 @@ interface JobSelection {
 }
 
 /** The tables that contribute to a job's status, in addition to its own row. */
-const RELATED_TABLES = ["allocations", "deployments", "evaluations"] as const;
+const RELATED_TABLES = ["allocations", "deployments", "evaluations", "serviceRegistrations"] as const;
 
 /** The key of the job that a row belongs to. A child job also affects its parent's status. */
 const keyOfJob = ({ Namespace, JobID }: { Namespace: string; JobID: string }): string[] => [jobKey(Namespace, JobID)];
@@ -48,6 +49,7 @@ const DEPENDS_ON = {
   allocations: (alloc: Allocation) => [...keyOfJob(alloc), ...keyOfParent(alloc.Job)],
   deployments: keyOfJob,
   evaluations: keyOfJob,
+  serviceRegistrations: keyOfJob,
 } satisfies ChangingList["dependsOn"];
 
 function statuses(view: ReadView, request: ParsedRequest, nowMs: number): CustomList {
@@ -116,13 +118,21 @@ function healthIn(view: ReadView, job: Job, nowMs: number): JobHealth {
   const key = jobKey(job.Namespace, job.ID);
   const lastRun = newest(view.byIndex("jobs", "byParent", key).filter(({ Status }) => Status === "dead"));
   return healthOf({
+    ...problemFacts(view, job, nowMs),
+    evaluations: view.byIndex("evaluations", "byJob", key),
+    lastRun: lastRun && healthIn(view, lastRun, nowMs),
+  });
+}
+
+export function problemFacts(view: ReadView, job: Job, nowMs: number): ProblemFacts {
+  const key = jobKey(job.Namespace, job.ID);
+  return {
     job,
     allocations: view.byIndex("allocations", "byJob", key),
     deployment: newest(view.byIndex("deployments", "byJob", key)),
-    evaluations: view.byIndex("evaluations", "byJob", key),
-    lastRun: lastRun && healthIn(view, lastRun, nowMs),
+    services: view.byIndex("serviceRegistrations", "byJob", key),
     nowMs,
-  });
+  };
 }
 
 export function newest<Row extends { readonly CreateIndex: number }>(rows: readonly Row[]): Row | undefined {

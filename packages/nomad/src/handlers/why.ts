@@ -21,6 +21,8 @@ import type { Handlers } from "./nomad-context.js";
 import type { ParsedRequest } from "@steppe/pipeline";
 import { EventLoopSlices } from "@steppe/shared";
 import { requireNamespace } from "./access.js";
+import { allocationProblems, PROBLEMS_MAX } from "../allocation-problems.js";
+import { problemFacts } from "./job-statuses.js";
 import { errors } from "../errors.js";
 import { parseID } from "./ids.js";
 import { consulWarnings } from "./consul-checks.js";
@@ -97,8 +99,13 @@ async function explainPlacement(
   const slices = new EventLoopSlices(clock);
   const explanation = await slices.run(explain(view, job, evaluation, scope, { maxNodes, whatIf, evalID, namesNodes }));
   const vault = checkVaultUse(context, job);
+  const problems = allocationProblems(problemFacts(view, job, scope.nowMs));
   return {
     ...explanation,
+    Groups: explanation.Groups.map((group) => ({
+      ...group,
+      Problems: problems.filter(({ Group }) => Group === group.Name).slice(0, PROBLEMS_MAX),
+    })),
     Notes: [...explanation.Notes, ...vault.errors, ...vault.warnings, ...consulWarnings(context, job)],
   };
 }

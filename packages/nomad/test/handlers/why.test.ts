@@ -47,7 +47,16 @@ describe("why", () => {
     expect(JobVersion).toBe(0);
     expect(Notes[0]).toMatch(/^deployment .* continues when allocations become healthy$/);
     const [group] = Groups;
-    expect(group).toMatchObject({ Name: "g", Desired: 3, Running: 2, Placeable: 0, Missing: 1, Nodes: 4, Fitting: 0 });
+    expect(group).toMatchObject({
+      Name: "g",
+      Desired: 3,
+      Running: 0,
+      Pending: 2,
+      Placeable: 0,
+      Missing: 1,
+      Nodes: 4,
+      Fitting: 0,
+    });
     expect(group?.Filters).toMatchObject([
       { Stage: "datacenter", Nodes: 4, Removed: 1, Examples: ["node-c"] },
       { Stage: "status", Nodes: 3, Removed: 1 },
@@ -151,7 +160,7 @@ describe("why", () => {
     const server = await registered(job(), {});
     expect((await why(server, { Count: 50 })).Groups[0]).toMatchObject({
       Desired: 50,
-      Running: 1,
+      Pending: 1,
       Placeable: 39,
       Missing: 10,
     });

@@ -9,9 +9,11 @@ import {
   DeploymentStatus,
   type Evaluation,
   evalTerminal,
+  isFullyRunning,
   isParameterized,
   isPeriodic,
   type Job,
+  JobType,
   type NodeScore,
   type TaskGroup,
   terminalStatus,
@@ -43,7 +45,10 @@ export interface Explanation {
 export interface GroupExplanation extends NodeSurvey {
   Name: string;
   Desired: number;
+  /** How many allocations have started all their tasks. */
   Running: number;
+  /** How many allocations have a node, and a task that is not running. */
+  Pending: number;
   /** How many allocations the scheduler would place if it ran now. */
   Placeable: number;
   /** How many allocations cannot be placed, for lack of capacity or of a feasible node. */
@@ -112,6 +117,7 @@ export function* explain(
     if (!view.get("allocations", alloc.ID)) placed.set(alloc.TaskGroup, (placed.get(alloc.TaskGroup) ?? 0) + 1);
   }
   const groups: GroupExplanation[] = [];
+  const isOnEveryNode = job.Type === JobType.system || job.Type === JobType.sysbatch;
   if (!wanted.Stop) yield* run.loadNodes();
   for (const group of wanted.Stop ? [] : wanted.TaskGroups) {
     const index = run.failedIndex.get(group.Name) ?? 0;
@@ -119,6 +125,8 @@ export function* explain(
     const survey = yield* surveyNodes(view, scope, namesNodes ? maxNodes : 0);
     if (!namesNodes) for (const filter of survey.Filters) filter.Examples.length = 0;
     const live = run.allocs.filter((alloc) => alloc.TaskGroup === group.Name && !terminalStatus(alloc));
+    const running = live.filter(isFullyRunning).length;
+    const placeable = placed.get(group.Name) ?? 0;
     const missing = run.queued[group.Name] ?? 0;
     const awaits = run.awaitedJobs(wanted, group);
     const quota = run.quotaFailure(group);
@@ -126,9 +134,10 @@ export function* explain(
       missing > 0 && awaits.length === 0 && !quota ? changeIdeas(wanted, group, missing, survey.NearestMisses) : [];
     groups.push({
       Name: group.Name,
-      Desired: group.Count,
-      Running: live.length,
-      Placeable: placed.get(group.Name) ?? 0,
+      Desired: isOnEveryNode ? live.length + placeable + missing : group.Count,
+      Running: running,
+      Pending: live.length - running,
+      Placeable: placeable,
       Missing: missing,
       Awaits: awaits,
       Quota: quota,

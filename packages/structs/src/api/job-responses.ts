@@ -165,6 +165,19 @@ const JobTaskFailureSchema = struct("JobTaskFailure", {
 });
 export interface JobTaskFailure extends Static<typeof JobTaskFailureSchema> {}
 
+/** Why an allocation that has been placed does not work. `Task` is empty if the problem is not that of one task. */
+const AllocationProblemSchema = struct("AllocationProblem", {
+  AllocID: str(),
+  AllocName: str(),
+  Group: str(),
+  Task: str(),
+  Kind: str(),
+  Message: str(),
+});
+export interface AllocationProblem extends Omit<Static<typeof AllocationProblemSchema>, "Kind"> {
+  Kind: "waiting" | "check" | "restarting" | "failed" | "unhealthy";
+}
+
 /** A job's `JobHealthState` and the reason for it. A Steppe extension. */
 export const JobHealthSchema = struct("JobHealth", {
   State: str(),
@@ -173,11 +186,14 @@ export const JobHealthSchema = struct("JobHealth", {
   /** The number of allocations that crash or fail their checks, by group. Groups with none are omitted. */
   Unhealthy: map(uint()),
   LastFailure: ptr(JobTaskFailureSchema),
+  /** The first few. Omitted if there are none. */
+  Problems: omit(list(AllocationProblemSchema)),
   /** The time at which the state can change just because time has passed. Omitted if it cannot. */
   ValidUntil: omit(nanos()),
 });
-export interface JobHealth extends Omit<Static<typeof JobHealthSchema>, "State"> {
+export interface JobHealth extends Omit<Static<typeof JobHealthSchema>, "State" | "Problems"> {
   State: JobHealthState;
+  Problems?: AllocationProblem[];
 }
 
 /** A job with its allocations and newest deployment. */
@@ -282,6 +298,8 @@ const GroupExplanationSchema = struct("GroupExplanation", {
   Name: str(),
   Desired: int(),
   Running: int(),
+  Pending: int(),
+  Problems: list(AllocationProblemSchema),
   Placeable: int(),
   Missing: int(),
   Awaits: list(AwaitedJobSchema),
