@@ -1,15 +1,16 @@
 import { execFile } from "node:child_process";
-import { mkdir, readFile, stat, symlink, writeFile } from "node:fs/promises";
+import { chmod, mkdir, readFile, stat, symlink, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 import { promisify } from "node:util";
 
 import { afterEach, expect, test } from "@jest/globals";
+import { readProcessStat } from "@steppe/linux";
 import { systemClock } from "@steppe/shared";
 
 import type { ExecProcess, TaskConfig, TaskHandle } from "../src/contract/driver.js";
 import { ExecDriver } from "../src/process/exec-driver.js";
 import { JavaDriver } from "../src/process/java-driver.js";
-import { preparedTask, quietLogger, random, removeTemporaryDirectories } from "./fixtures.js";
+import { preparedTask, quietLogger, random, removeTemporaryDirectories, temporaryDirectory } from "./fixtures.js";
 import { until } from "../../../test/until.js";
 import { unlessMissing } from "../../../test/prerequisite.js";
 
@@ -101,6 +102,72 @@ unlessMissing(offered.detected ? undefined : offered.description).describe("exec
     const result = await (await start(task)).wait();
     expect(result).toMatchObject({ oomKilled: true, message: "OOM Killed" });
     expect(result.exitCode).not.toBe(0);
+  });
+
+  test("a child that is killed for memory does not fail a task that survives it", async () => {
+    const task = await prepare("dd if=/dev/zero of=/dev/null bs=300M count=1 2>/dev/null; echo $?");
+    expect(await (await start(task)).wait()).toEqual({ exitCode: 0, signal: 0, oomKilled: false });
+    expect(await output(task)).toBe("137\n");
+  });
+
+  test.each([false, true])("a command of alloc exec has the task's memory limit (tty: %s)", async (tty) => {
+    const handle = await start(await prepare("exec sleep 1000"));
+    const command = ["dd", "if=/dev/zero", "of=/dev/null", "bs=300M", "count=1"];
+    expect(await (await handle.exec?.({ command, tty }))?.exited).toBe(137);
+    await handle.kill("SIGKILL", 1_000);
+    expect(await handle.wait()).toMatchObject({ exitCode: 137, oomKilled: false });
+  });
+
+  test("its user can open /dev/stderr, and it has no descriptor but the standard three", async () => {
+    const task = await prepare("echo one >&2; echo two >/dev/stderr; ls /proc/$$/fd");
+    await (await start(task)).wait();
+    expect([await output(task), await output(task, "err")]).toEqual(["0\n1\n2\n", "one\ntwo\n"]);
+  });
+
+  test("the loader's variables reach the program, but not the steps before it, which run as root", async () => {
+    const task = await prepare("echo $LD_PRELOAD", { env: { LD_PRELOAD: "/local/absent.so" } });
+    await (await start(task)).wait();
+    expect(await output(task)).toBe("/local/absent.so\n");
+    // The loader warns once for each program that is started with the variable.
+    expect((await output(task, "err")).match(/absent\.so/g)).toHaveLength(1);
+  });
+
+  test("a volume can be a file, and can lie below a directory of the host", async () => {
+    const directory = await temporaryDirectory();
+    const file = path.join(directory, "one.conf");
+    await writeFile(file, "text\n");
+    await chmod(directory, 0o755);
+    const mounts = [
+      { hostPath: file, taskPath: "/one.conf", readOnly: true },
+      { hostPath: file, taskPath: "/etc/steppe-test/one.conf", readOnly: true },
+      { hostPath: directory, taskPath: "/usr/share/steppe-test", readOnly: true },
+    ];
+    const task = await prepare("cat /one.conf /etc/steppe-test/* /usr/share/steppe-test/*; id -un", { mounts });
+    await (await start(task)).wait();
+    expect([await output(task), await output(task, "err")]).toEqual(["text\ntext\ntext\nnobody\n", ""]);
+  });
+
+  test("it holds no mount of the host that it does not use", async () => {
+    const disk = path.join(await temporaryDirectory(), "a disk");
+    await mkdir(disk);
+    await promisify(execFile)("mount", ["-t", "tmpfs", "unused-disk", disk]);
+    try {
+      const handle = await start(await prepare("exec sleep 1000"));
+      // The first process of the namespace is not in the chroot, and so sees all of its mounts.
+      const first = (await readProcessStat(Number(handle.state["pid"])))?.parent;
+      const mounts = await readFile(`/proc/${first}/mountinfo`, "utf8");
+      expect(mounts).toContain("/t/alloc");
+      expect(mounts).not.toContain("unused-disk");
+      expect(await readFile("/proc/self/mountinfo", "utf8")).toContain("unused-disk");
+    } finally {
+      await promisify(execFile)("umount", [disk]);
+    }
+  });
+
+  test("a setup that fails is reported at once", async () => {
+    const task = await prepare("", { mounts: [{ hostPath: "/no/such/volume", taskPath: "/v", readOnly: true }] });
+    await expect(driver.start(task)).rejects.toThrow("the task's stderr log says why");
+    expect(await output(task, "err")).toContain("/no/such/volume");
   });
 
   test("shared memory, terminals, message queues, the machine's devices and the task's own limits", async () => {

@@ -1,13 +1,17 @@
-import { access, constants, mkdir, readFile, rmdir, writeFile } from "node:fs/promises";
+import { createHash } from "node:crypto";
+import { access, constants, mkdir, readdir, readFile, rmdir, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
-import { type Clock, errorMessage, sleep } from "@steppe/shared";
+import { type Clock, errorMessage, sleep, systemClock } from "@steppe/shared";
 
 import { errors } from "./errors.js";
 
 const ROOT = "/sys/fs/cgroup";
 const PARENT = "steppe";
+/** The cgroup into which the processes of a container's root cgroup are moved. Docker in Docker uses the same name. */
+const LEAF = "init";
 const REMOVAL_RETRIES = 50;
+const VACATE_ROUNDS = 5;
 
 /** The resources that the scheduler has assigned to a task. */
 export interface TaskLimits {
@@ -24,14 +28,21 @@ export interface TaskLimits {
 
 /** The cgroup of one task. */
 export interface Cgroup {
+  /** The directory whose `cgroup.procs` lists all of its processes. */
+  readonly directory: string;
   /** Its directories on the host, keyed by their path below /sys/fs/cgroup inside an isolated task. */
   readonly directories: Readonly<Record<string, string>>;
   /** A process joins by writing "0" to each of these. */
   readonly joinFiles: readonly string[];
   /** Whether the OOM killer has killed one of its processes. */
   oomKilled(): Promise<boolean>;
-  /** Call this only after its processes have exited. */
+  /** Kills the processes that are left in it, and removes it. Succeeds if it does not exist. */
   remove(): Promise<void>;
+}
+
+/** A cgroup that only keeps a task's processes together, and limits nothing. */
+export interface TrackingCgroup extends Cgroup {
+  create(limits: TaskLimits): Promise<void>;
 }
 
 /** The machine's cgroup hierarchy, version 1 or 2 (kernel.org, "Control Group v2"). */
@@ -39,7 +50,7 @@ export interface CgroupTree {
   /** Creates a cgroup with these limits. @throws `cgroupFailed` */
   create(name: string, limits: TaskLimits): Promise<Cgroup>;
   /** Opens a cgroup that an earlier agent created. */
-  open(name: string): Cgroup;
+  open(name: string, limits: TaskLimits): Cgroup;
 }
 
 /** Finds a writable hierarchy with the cpu and memory controllers. Returns the reason as a string if there is none. */
@@ -48,11 +59,79 @@ export async function findCgroupTree(clock: Clock, root = ROOT): Promise<CgroupT
   if (unified !== undefined) {
     const missing = ["cpu", "memory"].filter((controller) => !unified.includes(controller));
     if (missing.length > 0) return `the kernel has no cgroup controllers ${missing.join(", ")}`;
-    return (await isWritable(root)) ? new CgroupV2Tree(root, clock) : `${root} cannot be written`;
+    if (!(await isWritable(root))) return `${root} cannot be written`;
+    try {
+      await vacateContainerRoot(root);
+      await writeFile(path.join(root, "cgroup.subtree_control"), "+cpu +memory");
+    } catch (error) {
+      return `the cgroup controllers cpu and memory cannot be enabled in ${root}: ${errorMessage(error)}`;
+    }
+    return new CgroupV2Tree(root, clock);
   }
   for (const controller of ["memory", "cpu"])
     if (!(await isWritable(path.join(root, controller)))) return `no cgroup hierarchy for ${controller} can be written`;
   return new CgroupV1Tree(root, clock);
+}
+
+/**
+ * A v2 cgroup that has processes cannot enable controllers for its children, unless it is the machine's root. The root
+ * that a container sees is an ordinary cgroup, recognized by its `cgroup.type`, so its processes move to a child.
+ */
+async function vacateContainerRoot(root: string): Promise<void> {
+  if ((await readFile(path.join(root, "cgroup.type")).catch(() => undefined)) === undefined) return;
+  // A process can fork between the listing and its move, so list again.
+  for (let round = 0; round < VACATE_ROUNDS; round++) {
+    const pids = await processesOf(root);
+    if (pids.length === 0) return;
+    await mkdir(path.join(root, LEAF), { recursive: true });
+    // A process may have exited meanwhile. One that stays makes the caller's next step fail.
+    for (const pid of pids) await writeFile(path.join(root, LEAF, "cgroup.procs"), `${pid}`).catch(() => undefined);
+  }
+}
+
+/** A name for a task's cgroup. Tasks whose names differ only in characters that it cannot have get different ones. */
+export function cgroupName(allocationId: string, task: string): string {
+  const plain = task.replace(/[^A-Za-z0-9_.-]/g, "_").slice(0, 180);
+  const hash = plain === task ? "" : `.${createHash("sha256").update(task).digest("hex").slice(0, 8)}`;
+  return `${allocationId}.${plain}${hash}`;
+}
+
+/**
+ * Finds the place for a tracking cgroup, without creating it: below the root of the hierarchy, or else below the agent's
+ * own cgroup, if systemd has delegated that. Version 1 uses the freezer's hierarchy, which affects no resource.
+ */
+export async function findTrackingCgroup(name: string, root = ROOT): Promise<TrackingCgroup | undefined> {
+  const isUnified = (await readFile(path.join(root, "cgroup.controllers")).catch(() => undefined)) !== undefined;
+  let base = isUnified ? root : path.join(root, "freezer");
+  if (!(await isWritable(base))) {
+    const memberships = await readFile("/proc/self/cgroup", "utf8").catch(() => "");
+    base = path.join(base, (isUnified ? /^0::(.*)$/m : /^\d+:freezer:(.*)$/m).exec(memberships)?.[1] ?? "");
+    if (!(await isWritable(base))) return undefined;
+  }
+  const directory = path.join(base, PARENT, name);
+  return {
+    directory,
+    directories: {},
+    // The process that joins has one thread. In version 1, moving a thread avoids a lock that takes milliseconds.
+    joinFiles: [path.join(directory, isUnified ? "cgroup.procs" : "tasks")],
+    oomKilled: () => Promise.resolve(false),
+    remove: () => removeGroups([directory], systemClock),
+    create: async ({ cpuShares }) => {
+      await mkdir(directory, { recursive: true });
+      // Beside isolated tasks the cpu controller is enabled, and its default weight would starve them.
+      if (isUnified)
+        await writeFile(path.join(directory, "cpu.weight"), `${weightOf(cpuShares)}`).catch(() => undefined);
+    },
+  };
+}
+
+/** The file lists a process of another PID namespace as 0. */
+async function processesOf(group: string): Promise<number[]> {
+  const text = await readFile(path.join(group, "cgroup.procs"), "utf8").catch(() => "");
+  return text
+    .split("\n")
+    .map(Number)
+    .filter((pid) => pid > 0);
 }
 
 const isWritable = (directory: string): Promise<boolean> =>
@@ -100,6 +179,7 @@ class CgroupV2Tree implements CgroupTree {
   open(name: string): Cgroup {
     const group = path.join(this.#root, PARENT, name);
     return {
+      directory: group,
       directories: { "": group },
       joinFiles: [path.join(group, "cgroup.procs")],
       oomKilled: () => hasOomKills(path.join(group, "memory.events")),
@@ -133,17 +213,15 @@ class CgroupV1Tree implements CgroupTree {
         await writeFile(path.join(memory, "memory.memsw.limit_in_bytes"), megabytes(limitMB)).catch(() => undefined);
       }
       if (limits.cores.length > 0) await this.#pin(cpuset, limits.cores);
-      return this.#group(name, limits.cores.length > 0 ? ["memory", "cpu", "cpuset"] : ["memory", "cpu"]);
+      return this.open(name, limits);
     });
   }
 
-  open(name: string): Cgroup {
-    return this.#group(name, ["memory", "cpu"]);
-  }
-
-  #group(name: string, controllers: readonly Controller[]): Cgroup {
+  open(name: string, limits: TaskLimits): Cgroup {
+    const controllers: Controller[] = limits.cores.length > 0 ? ["memory", "cpu", "cpuset"] : ["memory", "cpu"];
     const groups = this.#groups(name);
     return {
+      directory: groups.memory,
       directories: Object.fromEntries(controllers.map((controller) => [controller, groups[controller]])),
       joinFiles: controllers.map((controller) => path.join(groups[controller], "cgroup.procs")),
       oomKilled: () => hasOomKills(path.join(groups.memory, "memory.oom_control")),
@@ -191,12 +269,28 @@ async function removeGroups(groups: readonly string[], clock: Clock): Promise<vo
       } catch (error) {
         const { code } = error as NodeJS.ErrnoException;
         if (code === "ENOENT") break;
-        // EBUSY: the kernel is still cleaning up the last process.
+        // EBUSY: it has processes or child groups, or the kernel is still cleaning up the last process.
         if (code !== "EBUSY" || step === REMOVAL_RETRIES) throw error;
+        await emptyGroup(group, clock);
         await sleep(clock, 20);
       }
     }
   }
+}
+
+async function emptyGroup(group: string, clock: Clock): Promise<void> {
+  for (const pid of await processesOf(group)) {
+    try {
+      process.kill(pid, "SIGKILL");
+    } catch {
+      // The process has exited meanwhile.
+    }
+  }
+  const children = (await readdir(group, { withFileTypes: true })).filter((entry) => entry.isDirectory());
+  await removeGroups(
+    children.map(({ name }) => path.join(group, name)),
+    clock,
+  );
 }
 
 async function wrapErrors(make: () => Promise<Cgroup>): Promise<Cgroup> {

@@ -1,5 +1,13 @@
 export { GO_ARCHITECTURE } from "./architecture.js";
-export { findCgroupTree, type CgroupTree, type Cgroup, type TaskLimits } from "./cgroups.js";
+export {
+  cgroupName,
+  findCgroupTree,
+  findTrackingCgroup,
+  type CgroupTree,
+  type Cgroup,
+  type TaskLimits,
+  type TrackingCgroup,
+} from "./cgroups.js";
 export { errors as linuxErrors } from "./errors.js";
 export { chownTree, type TaskOwner } from "./ownership.js";
 export { bootId, isAlive, parseProcessStat, type ProcessIdentity, readProcessStat } from "./process-stat.js";

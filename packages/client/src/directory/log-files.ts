@@ -1,6 +1,17 @@
-import { constants, fstatSync, ftruncateSync, linkSync, readSync, renameSync, writeSync } from "node:fs";
+import {
+  constants,
+  createReadStream,
+  createWriteStream,
+  fstatSync,
+  ftruncateSync,
+  linkSync,
+  readSync,
+  renameSync,
+  writeSync,
+} from "node:fs";
 import { copyFile, type FileHandle, lstat, readdir, rm } from "node:fs/promises";
 import * as path from "node:path";
+import { pipeline } from "node:stream/promises";
 
 import { openDirectory, openFileNoFollow, descriptorPath } from "@steppe/linux";
 import { type Clock, errorMessage, type Logger, type Timer } from "@steppe/shared";
@@ -49,12 +60,16 @@ interface WatchedTask extends RotatedTask {
 const ROTATION_INTERVAL_MS = 1_000;
 /** The check interval for a task that has recently filled a file. */
 const FAST_INTERVAL_MS = 20;
+/** How often the copy tries to catch up with the task's writes before the files are switched. */
+const CATCH_UP_ROUNDS = 4;
+/** The most that is copied while the event loop waits. A task that is still further ahead loses the rest. */
+const SYNCHRONOUS_BYTES_MAX = 4 * 1024 * 1024;
 
 /**
- * Rotates task logs according to their `LogConfig`. Tasks write directly to files, so that logging works without an
- * agent, but then the agent cannot switch a task to a new file. Instead it copies the content to another file and
- * truncates the task's, which is open for appending and always has the highest index. Output written in the
- * microseconds between the last read and the truncation is lost. Nothing is rotated while no agent runs.
+ * Rotates the logs of tasks that write directly to their files: those that an earlier release has started, and mock
+ * tasks. The agent cannot switch such a task to a new file. Instead it copies the content to another file and truncates
+ * the task's, which is open for appending and always has the highest index. Output written between the last read and
+ * the truncation is lost. Nothing is rotated while no agent runs.
  *
  * A file can exceed its limit until the next check: after one second, or 20 ms if the task has just filled a file.
  */
@@ -197,6 +212,12 @@ async function copyAndTruncate(source: FileHandle, current: string, next: string
   const target = await openFileNoFollow(copy, constants.O_RDWR | constants.O_CREAT | constants.O_EXCL);
   try {
     await copyFile(descriptorPath(source), descriptorPath(target));
+    for (let round = 0; round < CATCH_UP_ROUNDS; round++) {
+      const [{ size: end }, { size: start }] = await Promise.all([source.stat(), target.stat()]);
+      if (end - start < SYNCHRONOUS_BYTES_MAX / 4) break;
+      const written = createWriteStream(descriptorPath(target), { flags: "a" });
+      await pipeline(createReadStream(descriptorPath(source), { start, end: end - 1 }), written);
+    }
     switchFiles(source.fd, target.fd, () => {
       linkSync(current, next);
       renameSync(copy, current);
@@ -214,7 +235,8 @@ async function copyAndTruncate(source: FileHandle, current: string, next: string
 function switchFiles(source: number, target: number, rename: () => void): void {
   const chunk = Buffer.alloc(64 * 1024);
   let position = fstatSync(target).size;
-  for (let read = 1; read > 0; position += read) {
+  const end = position + SYNCHRONOUS_BYTES_MAX;
+  for (let read = 1; read > 0 && position < end; position += read) {
     read = readSync(source, chunk, 0, chunk.length, position);
     writeSync(target, chunk, 0, read, position);
   }

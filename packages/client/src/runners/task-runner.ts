@@ -242,8 +242,8 @@ export class TaskRunner {
       if (!driver) throw errors.unknownDriver({ driver: this.#task.Driver });
       if (this.#isFirstStart()) this.emit(events.taskSetup("Building Task Directory"));
       const task = await this.#setup.prepare();
-      if (task.logs) this.#addToRotator();
       this.#handle = await driver.start(task);
+      this.#setRotation(this.#handle);
     } catch (error) {
       if (!this.#isCancelled) this.emit(this.#setup.failureEvent(errorMessage(error)));
       return this.#restarts.next({ startFailed: true, recoverable: isRecoverable(error) });
@@ -327,7 +327,7 @@ export class TaskRunner {
       await this.#dispose(handle);
       return undefined;
     }
-    this.#addToRotator();
+    this.#setRotation(handle);
     this.#stored = { handle: handle.state, ended: false };
     // The earlier agent may have died between starting the task and recording that.
     const startedAt = this.#state.StartedAt ?? this.#now();
@@ -357,9 +357,9 @@ export class TaskRunner {
     return this.#state.Restarts === 0 && !this.#state.Events?.some((event) => event.Type === "Task Setup");
   }
 
-  #addToRotator(): void {
+  #setRotation({ needsLogRotation }: TaskHandle): void {
     const { LogConfig: log } = this.#task;
-    if (log.Disabled) return;
+    if (log.Disabled || !needsLogRotation) return this.#options.rotator.remove(this.#key);
     this.#options.rotator.add(this.#key, {
       directory: this.#options.directory.logs,
       task: this.name,

@@ -203,6 +203,7 @@ export class TaskSetup implements TaskContext {
       currentLogFile(this.directory.logs, this.#task.Name, "stdout"),
       currentLogFile(this.directory.logs, this.#task.Name, "stderr"),
     ]);
-    return { stdoutPath, stderrPath };
+    const { MaxFiles: maxFiles, MaxFileSizeMB: megabytes } = this.#task.LogConfig;
+    return { stdoutPath, stderrPath, rotation: { maxFiles, maxBytes: megabytes * 1024 * 1024 } };
   }
 }

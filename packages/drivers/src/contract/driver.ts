@@ -2,6 +2,8 @@ import type { Readable, Writable } from "node:stream";
 
 import type { ProcessUsage, TaskLimits } from "@steppe/linux";
 
+import type { TaskLogs } from "./task-logs.js";
+
 /** How a task exited. `exitCode` is 128 + the signal's number if a signal killed it. */
 export interface ExitResult {
   exitCode: number;
@@ -34,8 +36,8 @@ export interface TaskConfig {
   taskDirectory: string;
   /** A directory that the task cannot reach, where the driver stores what it needs to recover the task. */
   stateDirectory: string;
-  /** Files to append output to; undefined when logs are disabled. */
-  logs: { stdoutPath: string; stderrPath: string } | undefined;
+  /** Undefined when logs are disabled. */
+  logs: TaskLogs | undefined;
   /** Where the task's directories are on this machine. */
   directories: TaskDirectories;
   resources: TaskLimits;
@@ -131,6 +133,8 @@ export interface TaskHandle {
   readonly state: HandleState;
   /** The task's address in a network of the driver. Absent or empty if it uses the host's or the group's network. */
   readonly address?: string;
+  /** The driver does not rotate this task's log files, so the agent must copy and truncate them. */
+  readonly needsLogRotation?: boolean;
   /** Resolves when the task has exited. Never rejects. Stays pending forever after `detach`. */
   wait(): Promise<ExitResult>;
   /** Sends the signal, then SIGKILL after `timeoutMs`. Resolves when the task has exited. */

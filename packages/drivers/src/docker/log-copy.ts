@@ -1,9 +1,10 @@
-import { type FileHandle, mkdir, readFile, writeFile } from "node:fs/promises";
+import { mkdir, readFile, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
-import { openLog } from "@steppe/linux";
 import { type Clock, errorMessage, type Logger, sleep } from "@steppe/shared";
 
+import { LogWriter } from "../contract/log-writer.js";
+import type { TaskLogs } from "../contract/task-logs.js";
 import { type Engine, engineStatus } from "../engine/engine.js";
 import { type OutputFrame, outputFrames, terminalOutput } from "../engine/frames.js";
 import { LogPosition, type StoredPosition } from "./log-position.js";
@@ -13,7 +14,7 @@ export interface LogCopyOptions {
   readonly containerId: string;
   /** The container has a tty, so its output is a single stream. */
   readonly terminal: boolean;
-  readonly logs: { readonly stdoutPath: string; readonly stderrPath: string };
+  readonly logs: TaskLogs;
   readonly stateDirectory: string;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -29,7 +30,7 @@ const PERMANENT_STATUSES: readonly (number | undefined)[] = [400, 404, 501];
 
 const TIME = /^(\d{4}-\d\d-\d\dT\S+) /;
 
-type Files = Readonly<Record<"stdout" | "stderr", FileHandle>>;
+type Files = Readonly<Record<"stdout" | "stderr", LogWriter>>;
 
 /**
  * Copies a container's output from the engine's log to the task's log files. The engine retains output while no agent
@@ -71,10 +72,10 @@ export class LogCopy {
     const { logs, clock, stateDirectory } = this.#options;
     await mkdir(stateDirectory, { recursive: true, mode: 0o711 });
     await this.#loadPosition();
-    const stdout = await openLog(logs.stdoutPath);
-    let stderr: FileHandle | undefined;
+    const stdout = await LogWriter.open(logs.stdoutPath, logs.rotation);
+    let stderr: LogWriter | undefined;
     try {
-      stderr = await openLog(logs.stderrPath);
+      stderr = await LogWriter.open(logs.stderrPath, logs.rotation);
       while (!this.#stop.signal.aborted) {
         const last = this.#ended;
         const outcome = await this.#follow({ stdout, stderr });
@@ -131,8 +132,8 @@ export class LogCopy {
       if (text.length > 0) fresh[stream].push(text);
     }
     if (fresh.stdout.length + fresh.stderr.length === 0) return;
-    if (fresh.stdout.length > 0) await files.stdout.appendFile(Buffer.concat(fresh.stdout));
-    if (fresh.stderr.length > 0) await files.stderr.appendFile(Buffer.concat(fresh.stderr));
+    if (fresh.stdout.length > 0) await files.stdout.append(Buffer.concat(fresh.stdout));
+    if (fresh.stderr.length > 0) await files.stderr.append(Buffer.concat(fresh.stderr));
     await writeFile(this.#positionFile, JSON.stringify(this.#position.stored));
   }
 

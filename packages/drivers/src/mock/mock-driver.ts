@@ -146,6 +146,7 @@ const NO_USAGE: TaskUsage = {
 };
 
 class MockHandle implements TaskHandle {
+  readonly needsLogRotation = true;
   readonly state: HandleState;
   ended = false;
   readonly #options: MockOptions;

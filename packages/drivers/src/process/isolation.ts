@@ -1,4 +1,3 @@
-import { chmod, chown, lstat, mkdir, readlink, realpath, symlink, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
 import {
@@ -8,7 +7,7 @@ import {
   findUser,
   type CgroupTree,
   isExecutable,
-  quoted,
+  cgroupName,
   type Cgroup,
   type TaskUser,
 } from "@steppe/linux";
@@ -18,6 +17,8 @@ import { DEFAULT_CAPABILITIES } from "../config/capabilities.js";
 import { ConfigReader } from "../config/config-reader.js";
 import type { ExecProcess, ExecRequest, TaskConfig, TaskHandle } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
+import { isolationScript } from "./isolation-mounts.js";
+import { canCloseDescriptors, splitLoaderVariables } from "./launch.js";
 import { startExec } from "./process-exec.js";
 import { recoverSupervised, startSupervised, type SupervisedOptions } from "./supervised-task.js";
 import { assertAllowed, type UserRules } from "./user-rules.js";
@@ -27,8 +28,7 @@ const DEFAULT_CHROOT: Readonly<Record<string, string>> = Object.fromEntries(
   // prettier-ignore
   ["/bin", "/etc", "/lib", "/lib32", "/lib64", "/run/resolvconf", "/run/systemd/resolve", "/sbin", "/usr"].map((name) => [name, name]),
 );
-const PROGRAMS = ["unshare", "mount", "chroot", "setpriv", "setsid", "nsenter", "ln"] as const;
-const DEVICES = ["null", "zero", "full", "random", "urandom", "tty"];
+const PROGRAMS = ["unshare", "mount", "umount", "chroot", "setpriv", "setsid", "nsenter", "ln"] as const;
 /**
  * The capabilities that non-root tasks may add if `allow_caps` is not set. A task sees the host's own files and
  * devices, so the rest of Docker's set would let it read and change root's files, create devices, and escape the
@@ -83,6 +83,7 @@ export class Isolation {
     if (process.getuid?.() !== 0) return "it needs an agent that runs as root";
     const programs = await findIsolationPrograms();
     if (typeof programs === "string") return programs;
+    if (!(await canCloseDescriptors())) return "the program bash is not installed";
     const tree = await findCgroupTree(clock);
     if (typeof tree === "string") return tree;
     return new Isolation(programs, tree, rules, clock, logger);
@@ -92,44 +93,52 @@ export class Isolation {
   async start(task: TaskConfig, command: readonly string[]): Promise<TaskHandle> {
     const reader = new ConfigReader(task.config);
     const user = await this.#user(task);
-    const entry = await this.#enter(task, reader, user);
+    const { env, entry } = await this.#entry(task, user);
     const program = await this.#findInside(command[0] ?? "", task);
-    const mounts = await this.#mountPoints(task, user);
-    const group = await this.#tree.create(groupName(task), task.resources);
     const { unshare, setsid } = this.#programs;
     const privatePid = modeOf(reader, "pid_mode", this.#rules.pidMode) === "private";
     const privateIpc = modeOf(reader, "ipc_mode", this.#rules.ipcMode) === "private";
     const pids = privatePid ? ["--pid", "--fork", "--kill-child=SIGKILL"] : [];
     const ipc = privateIpc ? ["--ipc"] : [];
-    const script = this.#script(task, group, mounts, { privatePid, privateIpc });
-    const propagation = propagatesFromHost(task) ? "slave" : "private";
-    const prefix = [unshare, "--mount", "--propagation", propagation, ...ipc, ...pids, "--", "/bin/sh", "-c", script];
+    const hostPaths = this.#rules.chrootEnv ?? DEFAULT_CHROOT;
+    const scriptFor = await isolationScript({
+      task,
+      user,
+      hostPaths,
+      programs: this.#programs,
+      privatePid,
+      privateIpc,
+    });
+    const group = await this.#tree.create(groupName(task), task.resources);
+    const namespaces = [unshare, "--mount", "--propagation", "slave", ...ipc, ...pids, "--"];
     return await startSupervised(
       {
         directory: task.stateDirectory,
-        enter: task.network?.enter ?? [],
-        prefix: [...prefix, "steppe-isolation"],
+        prefix: [...(task.network?.enter ?? []), ...namespaces, "/bin/sh", "-c", scriptFor(group), "steppe-isolation"],
         // The cgroup namespace makes the task's own cgroup appear as the root.
         command: [setsid, unshare, "--cgroup", "--", ...entry, program, ...command.slice(1)],
-        env: { PATH: DEFAULT_PATH, ...task.env },
+        env,
         workingDirectory: "/",
-        stdoutPath: task.logs?.stdoutPath,
-        stderrPath: task.logs?.stderrPath,
-        user: undefined,
+        logs: task.logs,
+        cgroup: group,
+        ids: undefined,
       },
       this.#supervised(task, group),
     );
   }
 
   recover(task: TaskConfig): Promise<TaskHandle | undefined> {
-    return recoverSupervised(task.stateDirectory, this.#supervised(task, this.#tree.open(groupName(task))));
+    return recoverSupervised(
+      task.stateDirectory,
+      this.#supervised(task, this.#tree.open(groupName(task), task.resources)),
+    );
   }
 
   #supervised(task: TaskConfig, group: Cgroup): SupervisedOptions {
     return {
       clock: this.#clock,
       logger: this.#logger,
-      exec: (request, pid) => this.#exec(task, request, pid),
+      exec: (request, pid) => this.#exec(task, group, request, pid),
       oomKilled: () => group.oomKilled(),
       dispose: () => group.remove(),
     };
@@ -139,6 +148,14 @@ export class Isolation {
     const user = await findUser(task.user || DEFAULT_USER);
     await assertAllowed(user, this.#rules);
     return user;
+  }
+
+  /** The task's environment, and the command prefix that leads from the agent's privileges to the task's program. */
+  async #entry(task: TaskConfig, user: TaskUser): Promise<{ env: Record<string, string>; entry: string[] }> {
+    const { env, loader } = splitLoaderVariables({ PATH: DEFAULT_PATH, ...task.env });
+    const entry = await this.#enter(task, new ConfigReader(task.config), user);
+    if (loader.length > 0) entry.push(await this.#findInside("env", { ...task, env: {} }), ...loader);
+    return { env, entry };
   }
 
   /**
@@ -210,101 +227,21 @@ export class Isolation {
     throw errors.commandNotFound({ command: program, path: task.directories.task });
   }
 
-  /**
-   * Creates the mount points and returns the mounts. The root directory is not writable by the task, which could
-   * otherwise replace mount points with symlinks.
-   */
-  async #mountPoints(task: TaskConfig, { uid, gid }: TaskUser): Promise<Mount[]> {
-    const { task: root, secrets, shared } = task.directories;
-    await chmod(root, 0o755);
-    await chown(secrets, uid, gid);
-    await chmod(secrets, 0o700);
-    const mounts: Mount[] = [];
-    for (const [host, inside] of Object.entries(this.#rules.chrootEnv ?? DEFAULT_CHROOT)) {
-      const found = await lstat(host).catch(() => undefined);
-      if (found?.isSymbolicLink()) await symlink(await readlink(host), path.join(root, inside)).catch(ignoreExisting);
-      else if (found?.isDirectory()) mounts.push({ from: host, to: await mountPoint(root, inside), readOnly: true });
-    }
-    for (const name of ["/proc", "/dev", "/sys"]) await mountPoint(root, name);
-    mounts.push({ from: shared, to: await mountPoint(root, "/alloc"), readOnly: false });
-    for (const { hostPath, taskPath, readOnly, propagation } of task.mounts)
-      mounts.push({
-        from: hostPath,
-        to: await mountPoint(root, taskPath),
-        readOnly,
-        propagates: propagation !== undefined,
-      });
-    if (task.network)
-      mounts.push({ from: task.network.resolverFile, to: await resolverMountPoint(root), readOnly: true });
-    else mounts.push(...(await resolverTargetMounts(root, mounts)));
-    return mounts;
-  }
-
-  /** The shell script of the namespace's first process. Its error messages go to the task's stderr. */
-  #script(task: TaskConfig, group: Cgroup, mounts: readonly Mount[], own: PrivateNamespaces): string {
-    const root = task.directories.task;
-    const table = quoted(path.join(task.stateDirectory, "mounts"));
-    const rows = [
-      ...mounts.map(bindRow),
-      ...deviceRows(path.join(root, "dev"), own.privateIpc),
-      ...systemRows(path.join(root, "sys"), group),
-      // /proc is mounted only inside the chroot, so this shell still reads the host's.
-      own.privatePid
-        ? row("proc", path.join(root, "proc"), "proc", "nosuid,nodev,noexec")
-        : bindRow({ from: "/proc", to: path.join(root, "proc"), readOnly: false }),
-    ];
-    const lines = [
-      "set -e",
-      ...group.joinFiles.map((file) => `echo 0 >${quoted(file)}`),
-      ...this.#devices(path.join(root, "dev")),
-      // One `mount` process makes all mounts, because a node can start hundreds of tasks at once.
-      `printf '%s\\n' ${quoted(rows.join("\n"))} >${table}`,
-      `${this.#programs.mount} --all --fstab ${table}`,
-      ...(propagatesFromHost(task) ? mounts.filter(({ propagates }) => !propagates) : []).map(
-        ({ to }) => `${this.#programs.mount} --make-private ${quoted(to)}`,
-      ),
-      "set +e",
-      '"$@"',
-      "exit $?",
-    ];
-    return lines.join("\n");
-  }
-
-  /** The script lines that create /dev, including /dev/mqueue (mq_overview(7)). */
-  #devices(dev: string): string[] {
-    const { mount, ln } = this.#programs;
-    const at = (name: string): string => quoted(path.join(dev, name));
-    return [
-      `${mount} -t tmpfs -o mode=755,size=1m tmpfs ${quoted(dev)}`,
-      ...DEVICES.map((name) => `: >${at(name)}`),
-      `${ln} -s /proc/self/fd pts/ptmx ${quoted(dev)}`,
-      ...["stdin", "stdout", "stderr"].map((name, i) => `${ln} -s /proc/self/fd/${i} ${at(name)}`),
-      // Not every kernel has message queues.
-      `${mount} -t mqueue -o X-mount.mkdir,nosuid,nodev,noexec mqueue ${at("mqueue")} 2>/dev/null || :`,
-    ];
-  }
-
-  async #exec(task: TaskConfig, request: ExecRequest, pid: number): Promise<ExecProcess> {
-    const entry = await this.#enter(task, new ConfigReader(task.config), await this.#user(task));
+  async #exec(task: TaskConfig, group: Cgroup, request: ExecRequest, pid: number): Promise<ExecProcess> {
+    const { env, entry } = await this.#entry(task, await this.#user(task));
     // The mounts exist before the task's process does, but that process may not have called chroot yet. So enter the
     // chroot explicitly instead of copying the process's root.
     const into = [this.#programs.nsenter, `--target=${pid}`, "--mount", "--pid", "--ipc", "--net", "--cgroup"];
     return await startExec(request, {
-      env: { PATH: DEFAULT_PATH, ...task.env },
+      env,
+      // `nsenter --cgroup` enters only the namespace, not the group with its limits.
+      join: { files: group.joinFiles, required: true },
       workingDirectory: "/",
       user: undefined,
       prefix: [...into, ...entry],
     });
   }
 }
-
-interface PrivateNamespaces {
-  readonly privatePid: boolean;
-  readonly privateIpc: boolean;
-}
-
-/** The GID of the `tty` group on every distribution. */
-const TERMINAL_GROUP = 5;
 
 const capabilityList = (names: readonly string[]): string => [...new Set(names)].map((name) => `+${name}`).join(",");
 
@@ -330,86 +267,4 @@ export async function findIsolationPrograms(): Promise<Programs | string> {
   return `${reduced} has too few options (BusyBox's has): install the packages util-linux and coreutils`;
 }
 
-interface Mount {
-  readonly from: string;
-  readonly to: string;
-  readonly readOnly: boolean;
-  /** Mounts that the host makes below this path later propagate into the task. */
-  readonly propagates?: boolean;
-}
-
-/** If so, the task's mount namespace is a slave of the host's, and its other mounts are made private one by one. */
-const propagatesFromHost = ({ mounts }: TaskConfig): boolean =>
-  mounts.some(({ propagation }) => propagation !== undefined);
-
-/** Formats a row of fstab(5) that creates its mount point if it is missing. */
-function row(from: string, to: string, type: string, options: string): string {
-  const escaped = [from, to].map((name) =>
-    name.replace(/[\s\\#]/g, (sign) => `\\${sign.charCodeAt(0).toString(8).padStart(3, "0")}`),
-  );
-  return `${escaped.join(" ")} ${type} X-mount.mkdir,${options} 0 0`;
-}
-
-const bindRow = ({ from, to, readOnly }: Mount): string => row(from, to, "none", readOnly ? "bind,ro" : "bind");
-
-/** The fstab rows for devices, terminals and shared memory (pts(4), shm_overview(7)). */
-function deviceRows(dev: string, privateIpc: boolean): string[] {
-  const shm = path.join(dev, "shm");
-  const terminals = `newinstance,ptmxmode=0666,mode=0620,gid=${TERMINAL_GROUP}`;
-  return [
-    ...DEVICES.map((name) => bindRow({ from: `/dev/${name}`, to: path.join(dev, name), readOnly: false })),
-    row("devpts", path.join(dev, "pts"), "devpts", terminals),
-    // Data in this tmpfs counts against the task's memory limit.
-    privateIpc
-      ? row("shm", shm, "tmpfs", "mode=1777,nosuid,nodev,noexec")
-      : bindRow({ from: "/dev/shm", to: shm, readOnly: false }),
-  ];
-}
-
-/**
- * The fstab rows for /sys, as seen from the task's network, and for its cgroup, from which programs read their limits.
- */
-function systemRows(sys: string, group: Cgroup): string[] {
-  const cgroup = path.join(sys, "fs/cgroup");
-  const cgroupMounts = Object.entries(group.directories).map(([name, from]) => ({ from, to: path.join(cgroup, name) }));
-  const isSplit = cgroupMounts.some(({ to }) => to !== cgroup);
-  return [
-    row("sysfs", sys, "sysfs", "ro,nosuid,nodev,noexec"),
-    ...(isSplit ? [row("tmpfs", cgroup, "tmpfs", "mode=755,size=1m")] : []),
-    ...cgroupMounts.map((mount) => bindRow({ ...mount, readOnly: true })),
-  ];
-}
-
-/** Creates a directory below the root, one component at a time, so that a symlink left by the task is not followed. */
-async function mountPoint(root: string, inside: string): Promise<string> {
-  let current = root;
-  for (const part of path.normalize(`/${inside}`).split("/").filter(Boolean)) {
-    current = path.join(current, part);
-    await mkdir(current, { mode: 0o755 }).catch(ignoreExisting);
-    if (!(await lstat(current)).isDirectory()) throw errors.mountPointUnsafe({ path: inside, found: current });
-  }
-  return current;
-}
-
-/** Creates the mount point for resolv.conf. On many hosts /etc/resolv.conf is a symlink, so its target is used. */
-async function resolverMountPoint(root: string): Promise<string> {
-  const target = path.resolve("/etc", await readlink("/etc/resolv.conf").catch(() => "resolv.conf"));
-  const file = path.join(await mountPoint(root, path.dirname(target)), path.basename(target));
-  await writeFile(file, "", { flag: "wx" }).catch(ignoreExisting);
-  return file;
-}
-
-/** If /etc/resolv.conf is a symlink to a file outside the mounted paths, mounts that file too. */
-async function resolverTargetMounts(root: string, mounts: readonly Mount[]): Promise<Mount[]> {
-  const from = await realpath("/etc/resolv.conf").catch(() => undefined);
-  if (from === undefined || from === "/etc/resolv.conf" || mounts.some((mount) => from.startsWith(`${mount.from}/`)))
-    return [];
-  return [{ from, to: await resolverMountPoint(root), readOnly: true }];
-}
-
-function ignoreExisting(error: NodeJS.ErrnoException): void {
-  if (error.code !== "EEXIST") throw error;
-}
-
-const groupName = (task: TaskConfig): string =>
-  `${task.allocationId}.${task.taskName.replace(/[^A-Za-z0-9_.-]/g, "_")}`;
+const groupName = (task: TaskConfig): string => cgroupName(task.allocationId, task.taskName);

@@ -7,8 +7,8 @@ import { errors } from "../contract/errors.js";
 import type { IsolatedDriverOptions } from "./exec-driver.js";
 import { findIsolationPrograms, Isolation } from "./isolation.js";
 import { JAVA_TASK_FIELDS } from "./process-fields.js";
-import { execUnisolated, startUnisolated } from "./raw-exec.js";
-import { recoverSupervised, type SupervisedOptions } from "./supervised-task.js";
+import { execUnisolated, recoverUnisolated, startUnisolated } from "./raw-exec.js";
+import type { SupervisedOptions } from "./supervised-task.js";
 
 const VERSION_TIMEOUT_MS = 20_000;
 
@@ -65,7 +65,7 @@ export class JavaDriver implements Driver {
 
   async recover(_state: HandleState | undefined, task: TaskConfig): Promise<TaskHandle | undefined> {
     if (this.#isolation) return await this.#isolation.recover(task);
-    return await recoverSupervised(task.stateDirectory, this.#plain(task));
+    return await recoverUnisolated(task, this.#plain(task));
   }
 
   #plain(task: TaskConfig): SupervisedOptions {

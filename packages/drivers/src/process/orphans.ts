@@ -39,7 +39,8 @@ async function findSupervisors(driversDirectory: string): Promise<Orphan[]> {
     if (option !== "-c" || !path.isAbsolute(directory) || allocation === ".." || task === "" || rest.length > 0)
       continue;
     const supervisor = await readProcessStat(pid);
-    if (supervisor) found.push({ allocation, task, supervisor });
+    // The copiers of its logs have the same command line, but only the supervisor leads their session.
+    if (supervisor?.session === pid) found.push({ allocation, task, supervisor });
   }
   return found;
 }

@@ -1,4 +1,4 @@
-import { type ChildProcess, execFile, spawn } from "node:child_process";
+import { type ChildProcess, type ChildProcessWithoutNullStreams, execFile, spawn } from "node:child_process";
 import { readFile, readlink } from "node:fs/promises";
 import * as os from "node:os";
 import { PassThrough } from "node:stream";
@@ -8,9 +8,9 @@ import { sleep, systemClock } from "@steppe/shared";
 
 import type { ExecProcess, ExecRequest } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
+import { closeDescriptors, type LaunchSettings, prepareLaunch } from "./launch.js";
 
-export interface ExecContext {
-  readonly env: Readonly<Record<string, string>>;
+export interface ExecContext extends LaunchSettings {
   readonly workingDirectory: string;
   readonly user: { readonly uid: number; readonly gid: number } | undefined;
   /** A command prefix that enters the task's isolation, such as `nsenter` and its arguments. May be empty. */
@@ -23,13 +23,13 @@ const TERMINAL_STEPS = 100;
 
 /** Starts a command in a task's context, as a local process. @throws `noTerminal`, `supervisorFailed` */
 export async function startExec(request: ExecRequest, context: ExecContext): Promise<ExecProcess> {
-  const [program = "", ...args] = [...context.prefix, ...request.command];
-  return request.tty ? await startWithTerminal(program, args, context) : await startPlain(program, args, context);
+  const launch = prepareLaunch(request.tty ? { ...context, env: { TERM: "xterm-256color", ...context.env } } : context);
+  const command = ["/bin/sh", "-c", launch.script, "steppe-exec", ...context.prefix, ...request.command];
+  return await (request.tty ? startWithTerminal : startPlain)(command, { ...context, env: launch.env });
 }
 
-async function startPlain(program: string, args: readonly string[], context: ExecContext): Promise<ExecProcess> {
-  const child = spawn(program, [...args], options(context, { ...context.env }));
-  await spawned(child);
+async function startPlain(command: readonly string[], context: ExecContext): Promise<ExecProcess> {
+  const child = await spawnCommand(command, context);
   return {
     stdin: child.stdin,
     stdout: child.stdout,
@@ -44,20 +44,15 @@ async function startPlain(program: string, args: readonly string[], context: Exe
  * Node cannot create a pseudo-terminal without a native module, so util-linux's `script` creates one and copies between
  * it and its own pipes. The size is set on the terminal device, and the kernel sends the command SIGWINCH.
  */
-async function startWithTerminal(program: string, args: readonly string[], context: ExecContext): Promise<ExecProcess> {
+async function startWithTerminal(command: readonly string[], context: ExecContext): Promise<ExecProcess> {
   const script = await firstExecutable(SCRIPT);
   if (script === undefined) throw errors.noTerminal();
-  // `script` runs the command with $SHELL, which must be /bin/sh. The task's own value is restored for the command.
-  const { SHELL: shell } = context.env;
-  const restore = shell === undefined ? "unset SHELL; " : `SHELL=${quoted(shell)}; `;
-  const line = `${restore}exec ${[program, ...args].map(quoted).join(" ")}`;
-  const env = { TERM: "xterm-256color", ...context.env, SHELL: "/bin/sh" };
-  const child = spawn(
-    script,
-    ["--quiet", "--flush", "--return", "--command", line, "/dev/null"],
-    options(context, env),
-  );
-  await spawned(child);
+  // `script` runs the line with $SHELL. The task's own value is set later, with the rest of its environment.
+  const line = `unset SHELL; exec ${command.map(quoted).join(" ")}`;
+  const child = await spawnCommand([script, "--quiet", "--flush", "--return", "--command", line, "/dev/null"], {
+    ...context,
+    env: { ...context.env, SHELL: "/bin/sh" },
+  });
   const stdout = new PassThrough();
   child.stdout.pipe(stdout);
   child.stderr.pipe(stdout, { end: false });
@@ -71,21 +66,18 @@ async function startWithTerminal(program: string, args: readonly string[], conte
   };
 }
 
-function options(context: ExecContext, env: Record<string, string>) {
-  return {
+async function spawnCommand(command: readonly string[], context: ExecContext): Promise<ChildProcessWithoutNullStreams> {
+  const [program = "", ...args] = [...(await closeDescriptors(3)), ...command];
+  const child = spawn(program, args, {
     cwd: context.workingDirectory,
-    env,
+    env: context.env,
     detached: true,
-    stdio: ["pipe", "pipe", "pipe"] as ["pipe", "pipe", "pipe"],
-    ...(context.user ?? {}),
-  };
-}
-
-function spawned(child: ChildProcess): Promise<void> {
+    ...context.user,
+  });
   // Ignore EPIPE from writing to a command that has exited: the exit is reported separately.
-  child.stdin?.on("error", () => undefined);
-  return new Promise((resolve, reject) => {
-    child.once("spawn", resolve);
+  (child as ChildProcess).stdin?.on("error", () => undefined);
+  return await new Promise((resolve, reject) => {
+    child.once("spawn", () => resolve(child));
     child.once("error", (error) => reject(errors.supervisorFailed({ reason: error.message }, error)));
   });
 }

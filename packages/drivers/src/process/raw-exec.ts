@@ -1,9 +1,18 @@
+import { createHash } from "node:crypto";
 import { constants } from "node:fs";
 import { access } from "node:fs/promises";
 import * as path from "node:path";
 
-import { findSetsid, findUser } from "@steppe/linux";
-import type { Clock, Logger } from "@steppe/shared";
+import {
+  type Cgroup,
+  cgroupName,
+  findSetsid,
+  findTrackingCgroup,
+  findUser,
+  type TaskUser,
+  type TrackingCgroup,
+} from "@steppe/linux";
+import { type Clock, errorMessage, type Logger } from "@steppe/shared";
 
 import { commandLine, ConfigReader, oomScore } from "../config/config-reader.js";
 import { assertFields } from "../config/fields.js";
@@ -19,6 +28,7 @@ import type {
 } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import { findCommand } from "./find-command.js";
+import { type LaunchSettings, splitLoaderVariables } from "./launch.js";
 import { startExec } from "./process-exec.js";
 import { RAW_EXEC_TASK_FIELDS } from "./process-fields.js";
 import { recoverSupervised, startSupervised, type SupervisedOptions } from "./supervised-task.js";
@@ -68,13 +78,16 @@ export class RawExecDriver implements Driver {
   async start(task: TaskConfig): Promise<TaskHandle> {
     assertFields(this.name, task.config, RAW_EXEC_TASK_FIELDS);
     if (task.user !== "") await assertAllowed(await findUser(task.user), this.#rules);
-    const cgroups = await cgroupPrefix(new ConfigReader(task.config));
+    for (const file of overrideFiles(task))
+      await access(file, constants.W_OK).catch((error: unknown) => {
+        throw errors.cgroupFailed({ reason: `the task cannot join ${path.dirname(file)}` }, error);
+      });
     const command = commandLine(task.config, this.name);
-    return await startUnisolated(this.#withoutDenied(task), command, this.#supervised(task), cgroups);
+    return await startUnisolated(this.#withoutDenied(task), command, this.#supervised(task));
   }
 
   recover(_state: HandleState | undefined, task: TaskConfig): Promise<TaskHandle | undefined> {
-    return recoverSupervised(task.stateDirectory, this.#supervised(task));
+    return recoverUnisolated(task, this.#supervised(task));
   }
 
   #supervised(task: TaskConfig): SupervisedOptions {
@@ -92,24 +105,45 @@ export class RawExecDriver implements Driver {
   }
 }
 
-/** Builds the command prefix that joins the job's cgroups and sets `oom_score_adj`. @throws `cgroupFailed` */
-async function cgroupPrefix(reader: ConfigReader): Promise<readonly string[]> {
+/** The `cgroup.procs` files of the existing cgroups that the job wants its task in. */
+function overrideFiles(task: TaskConfig): string[] {
+  const reader = new ConfigReader(task.config);
   const unified = reader.string("cgroup_v2_override");
   const split = Object.entries(reader.map("cgroup_v1_override"));
   const groups = [
     ...(unified === "" ? [] : [path.resolve(CGROUPS, unified)]),
     ...split.map(([controller, group]) => path.resolve(CGROUPS, controller, group)),
   ];
-  const files = groups.map((group) => path.join(group, "cgroup.procs"));
-  for (const file of files)
-    await access(file, constants.W_OK).catch((error: unknown) => {
-      throw errors.cgroupFailed({ reason: `the task cannot join ${path.dirname(file)}` }, error);
-    });
-  const score = oomScore(reader);
-  if (files.length === 0 && score === 0) return [];
-  const join = 'while [ "$1" != -- ]; do echo 0 >"$1"; shift; done; shift; exec "$@"';
-  const script = score > 0 ? `echo ${score} >/proc/self/oom_score_adj; ${join}` : join;
-  return ["/bin/sh", "-c", script, "steppe-join", ...files, "--"];
+  return groups.map((group) => path.join(group, "cgroup.procs"));
+}
+
+/**
+ * The cgroup that holds all processes of a task without isolation. It sets no limits, and may not exist. Undefined if
+ * the agent cannot create cgroups, or if the job names its own, which other processes may share.
+ */
+async function trackingGroup(task: TaskConfig): Promise<TrackingCgroup | undefined> {
+  if (overrideFiles(task).length > 0) return undefined;
+  // The hash keeps this group apart from that of an isolated task, and from those of other agents.
+  const hash = createHash("sha256").update(task.stateDirectory).digest("hex").slice(0, 8);
+  return await findTrackingCgroup(`${cgroupName(task.allocationId, task.taskName)}.${hash}`);
+}
+
+function launchSettings(task: TaskConfig, group: Cgroup | undefined): LaunchSettings & { setLoader: string[] } {
+  const { env, loader } = splitLoaderVariables(task.env);
+  return {
+    env,
+    join: group ? { files: group.joinFiles, required: false } : { files: overrideFiles(task), required: true },
+    oomScore: oomScore(new ConfigReader(task.config)),
+    setLoader: loader.length > 0 ? ["/usr/bin/env", ...loader] : [],
+  };
+}
+
+function removingGroup(options: SupervisedOptions, group: Cgroup | undefined): SupervisedOptions {
+  const dispose = async (): Promise<void> => {
+    await options.dispose?.();
+    await group?.remove();
+  };
+  return { ...options, dispose };
 }
 
 /** Starts a command under a supervisor, without isolation. */
@@ -117,35 +151,47 @@ export async function startUnisolated(
   task: TaskConfig,
   [program = "", ...args]: readonly string[],
   options: SupervisedOptions,
-  cgroups: readonly string[] = [],
 ): Promise<TaskHandle> {
   const setsidPath = await findSetsid();
   if (setsidPath === undefined) throw errors.supervisorFailed({ reason: "setsid is not installed" });
-  return await startSupervised(
-    {
-      directory: task.stateDirectory,
-      enter: [...cgroups, ...(task.network?.enter ?? [])],
-      prefix: [],
-      command: [setsidPath, await findCommand(program, task), ...args],
-      env: task.env,
-      workingDirectory: workDirectoryOf(task),
-      stdoutPath: task.logs?.stdoutPath,
-      stderrPath: task.logs?.stderrPath,
-      user: task.user === "" ? undefined : await findUser(task.user),
-    },
-    options,
-  );
+  const found = await findCommand(program, task);
+  const { enter, ids } = await enterAs(task.network?.enter ?? [], await userOf(task));
+  const cgroup = await trackingGroup(task);
+  const { setLoader, ...settings } = launchSettings(task, cgroup);
+  await cgroup?.create(task.resources).catch((error: unknown) => {
+    const fields = { allocation: task.allocationId, task: task.taskName, error: errorMessage(error) };
+    options.logger.warn("a task gets no cgroup, so daemons that it starts can outlive it", fields);
+  });
+  const command = {
+    ...settings,
+    directory: task.stateDirectory,
+    prefix: [],
+    command: [...enter, setsidPath, ...setLoader, found, ...args],
+    workingDirectory: workDirectoryOf(task),
+    logs: task.logs,
+    cgroup,
+    ids,
+  };
+  return await startSupervised(command, removingGroup(options, cgroup));
+}
+
+/** Recovers a task that `startUnisolated` started. */
+export async function recoverUnisolated(task: TaskConfig, options: SupervisedOptions): Promise<TaskHandle | undefined> {
+  return await recoverSupervised(task.stateDirectory, removingGroup(options, await trackingGroup(task)));
 }
 
 /** Runs a command in the context of a task that `startUnisolated` started. */
 export async function execUnisolated(task: TaskConfig, request: ExecRequest): Promise<ExecProcess> {
   const [program = "", ...args] = request.command;
   const command = [await findCommand(program, task), ...args];
-  const user = task.user === "" ? undefined : await findUser(task.user);
-  const { enter: prefix, ids } = await enterAs(task.network?.enter ?? [], user);
-  const context = { env: task.env, workingDirectory: workDirectoryOf(task), prefix, user: ids };
+  const { enter, ids } = await enterAs(task.network?.enter ?? [], await userOf(task));
+  const { setLoader, ...settings } = launchSettings(task, await trackingGroup(task));
+  const context = { ...settings, workingDirectory: workDirectoryOf(task), prefix: [...enter, ...setLoader], user: ids };
   return await startExec({ ...request, command }, context);
 }
+
+const userOf = async ({ user }: TaskConfig): Promise<TaskUser | undefined> =>
+  user === "" ? undefined : await findUser(user);
 
 function workDirectoryOf(task: TaskConfig): string {
   return path.resolve(task.taskDirectory, new ConfigReader(task.config).string("work_dir"));

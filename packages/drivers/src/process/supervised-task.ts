@@ -1,12 +1,12 @@
 import * as os from "node:os";
 
 import { isAlive, type ProcessIdentity } from "@steppe/linux";
-import { type Clock, type Logger, sleep, type Timer } from "@steppe/shared";
+import { type Clock, inBackground, type Logger, sleep, type Timer } from "@steppe/shared";
 
 import type { ExecProcess, ExecRequest, ExitResult, HandleState, TaskHandle, TaskUsage } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import { processUsage } from "./process-usage.js";
-import { isSupervising, readSupervisor, startSupervisor, type SupervisedCommand } from "./supervisor.js";
+import { hasPipes, isSupervising, readSupervisor, startSupervisor, type SupervisedCommand } from "./supervisor.js";
 
 /** The poll interval for a recovered task, whose supervisor is not a child process and so raises no exit event. */
 const POLL_INTERVAL_MS = 250;
@@ -24,7 +24,7 @@ export interface SupervisedOptions {
   readonly logger: Logger;
   /** Runs a command in the task's context. `pid` is the task's PID on the host. */
   readonly exec: (request: ExecRequest, pid: number) => Promise<ExecProcess>;
-  /** Whether the OOM killer killed the task. */
+  /** Whether the OOM killer has killed any process of the task. */
   readonly oomKilled?: () => Promise<boolean>;
   readonly dispose?: () => Promise<void>;
 }
@@ -33,9 +33,14 @@ export interface SupervisedOptions {
 export async function startSupervised(command: SupervisedCommand, options: SupervisedOptions): Promise<TaskHandle> {
   const { clock, logger } = options;
   const watcher = new ExitWatcher(command.directory, clock, logger);
-  const identity = await startSupervisor(command, clock, (exitCode) => watcher.supervisorExited(exitCode));
+  const onExit = (exitCode: number | null): void => watcher.supervisorExited(exitCode);
+  const identity = await startSupervisor(command, clock, onExit).catch(async (error: unknown) => {
+    // The caller gets no handle with which to remove the cgroup. The error of the start is the one to report.
+    await command.cgroup?.remove().catch(() => undefined);
+    throw error;
+  });
   watcher.start(BACKUP_POLL_INTERVAL_MS);
-  return new SupervisedHandle(identity, watcher, options);
+  return new SupervisedHandle(identity, watcher, options, false);
 }
 
 /** Recovers an earlier agent's task from its supervisor's files. Returns undefined if it was never started. */
@@ -54,7 +59,7 @@ export async function recoverSupervised(
   const watcher = new ExitWatcher(directory, clock, logger);
   watcher.start(POLL_INTERVAL_MS);
   watcher.poll();
-  return new SupervisedHandle(found.task, watcher, options);
+  return new SupervisedHandle(found.task, watcher, options, !(await hasPipes(directory)));
 }
 
 /** Detects a task's exit from the files in its supervisor's directory. */
@@ -140,11 +145,16 @@ function exitResult(exitCode: number): ExitResult {
 
 class SupervisedHandle implements TaskHandle {
   readonly state: HandleState;
+  readonly needsLogRotation: boolean;
   readonly #identity: ProcessIdentity;
   readonly #watcher: ExitWatcher;
   readonly #options: SupervisedOptions;
+  /** The running commands of `exec`. They end with the task, also if it has no cgroup. */
+  readonly #commands = new Set<ExecProcess>();
+  #sentSigkill = false;
 
-  constructor(identity: ProcessIdentity, watcher: ExitWatcher, options: SupervisedOptions) {
+  constructor(identity: ProcessIdentity, watcher: ExitWatcher, options: SupervisedOptions, needsLogRotation: boolean) {
+    this.needsLogRotation = needsLogRotation;
     this.state = { ...identity };
     this.#identity = identity;
     this.#watcher = watcher;
@@ -153,6 +163,9 @@ class SupervisedHandle implements TaskHandle {
 
   async wait(): Promise<ExitResult> {
     const result = await this.#watcher.exited;
+    for (const command of this.#commands) command.kill();
+    // The kernel counts every process of the cgroup, also a child whose death the task has survived.
+    if (result.signal !== os.constants.signals.SIGKILL || this.#sentSigkill) return result;
     const oomKilled = (await this.#options.oomKilled?.().catch(() => false)) ?? false;
     return oomKilled ? { ...result, oomKilled, message: "OOM Killed" } : result;
   }
@@ -179,13 +192,16 @@ class SupervisedHandle implements TaskHandle {
   }
 
   /**
-   * Signals the task's process group. Returns false if the task has exited. The start time guards against PID reuse.
+   * Signals the task's program, which decides what its children get. Only SIGKILL goes to its process group. Returns
+   * false if the task has exited. The start time guards against PID reuse.
    */
   async #send(signal: string): Promise<boolean> {
     const name = signal.toUpperCase();
     if (!(name in os.constants.signals)) throw errors.unknownSignal({ signal });
     const { pid } = this.#identity;
     if (!(await isAlive(this.#identity))) return false;
+    if (name !== "SIGKILL") return sendSignal(pid, name);
+    this.#sentSigkill = true;
     // Between fork and its setsid call the task has no process group of its own yet.
     return sendSignal(-pid, name) || sendSignal(pid, name);
   }
@@ -194,8 +210,11 @@ class SupervisedHandle implements TaskHandle {
     return (await isAlive(this.#identity)) ? await processUsage(this.#identity.pid) : undefined;
   }
 
-  exec(request: ExecRequest): Promise<ExecProcess> {
-    return this.#options.exec(request, this.#identity.pid);
+  async exec(request: ExecRequest): Promise<ExecProcess> {
+    const command = await this.#options.exec(request, this.#identity.pid);
+    this.#commands.add(command);
+    inBackground(command.exited.then(() => this.#commands.delete(command)));
+    return command;
   }
 
   detach(): void {

@@ -1,12 +1,14 @@
 import { spawn } from "node:child_process";
-import { chown, type FileHandle, mkdir, open, rm, writeFile } from "node:fs/promises";
+import { access, chown, type FileHandle, mkdir, rm, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
 import {
   bootId,
+  type Cgroup,
   findPrograms,
   findLimitedProgram,
   isAlive,
+  openDirectory,
   openLog,
   parseProcessStat,
   type ProcessIdentity,
@@ -17,61 +19,68 @@ import { Backoff, type Clock, errorMessage, sleep, systemRandom } from "@steppe/
 import { readIfExists } from "@steppe/shared/small-file";
 
 import { errors } from "../contract/errors.js";
+import type { TaskLogs } from "../contract/task-logs.js";
+import { closeDescriptors, type LaunchSettings, prepareLaunch } from "./launch.js";
+import { type OpenLog, startCopiers } from "./log-copier.js";
 
 /**
- * A task must outlive the agent, and its exit code must not get lost, so the agent cannot be its parent. Each task gets
- * a supervisor: a POSIX shell (1 MB, where a Node process would take 40) in its own session.
+ * A task must outlive the agent, and its exit code and output must not get lost, so the agent cannot be its parent. Each
+ * task gets a supervisor: a POSIX shell (a Node process would take 40 MB) in its own session.
  *
  *   agent --(detached)--> sh (supervisor) --> task, leader of its own session and process group
+ *                                         --> a copier for each of the task's two pipes (`log-copier.ts`)
  *
  * - The inner shell writes its /proc stat line (PID and start time) to `task` and then execs the command, which keeps
- *   both. The supervisor writes its own line to `supervisor`.
- * - The file `names`, if it exists, restores the environment variables that shells drop.
+ *   both (`launch.ts`). The supervisor writes its own line to `supervisor`.
  * - The task runs in the foreground, because a shell's background jobs start with SIGINT and SIGQUIT ignored, and
- *   SIGINT is the default kill signal. `setsid` gives it a process group that can be signaled without the supervisor.
- * - When the task has exited, the supervisor kills the rest of its group (the ID cannot have been reused that fast) and
- *   writes `exit`. One write of one short line is atomic enough, since readers ignore a line without its newline.
- * - `exit` is filled with spaces before the task starts and overwritten in place, which works on a full disk. For
- *   copy-on-write file systems, the supervisor also exits with the task's code.
+ *   SIGINT is the default kill signal. `setsid` gives it a process group that can be killed without the supervisor.
+ * - When the task has exited, the supervisor kills the rest of its process group (the ID cannot have been reused that
+ *   fast) and of its cgroup. It waits until the copiers have emptied the pipes, for four seconds at most, because
+ *   without a cgroup a daemon can keep them open.
+ * - It then writes `exit`. One write of one short line is atomic enough, since readers ignore a line without its
+ *   newline. `exit` is filled with spaces before the task starts and overwritten in place, which works on a full disk.
+ *   For copy-on-write file systems, the supervisor also exits with the task's code.
  *
  * /proc/self gives the host's PID even in the task's PID namespace, because its own /proc is only in its chroot.
- *
- * Apart from setsid, the scripts use only builtins, because PATH is the task's. They use only positional parameters and
- * `steppe_` names, because an assignment to a variable that the task's environment exports would leak into it.
  */
-const INNER_SCRIPT = `read -r steppe_stat </proc/self/stat
+const RECORD_TASK = `read -r steppe_stat </proc/self/stat
 printf '%s\\n' "$steppe_stat" >"$1/task" || exit 126
-steppe_names=$1/names
-shift
-[ ! -r "$steppe_names" ] || . "$steppe_names"
-exec "$@"`;
+shift`;
 
-/** Valid shell variable names. Shells drop other variables, such as `discovery.type`, from the environment. */
-const SHELL_NAME = /^[A-Za-z_][A-Za-z0-9_]*$/;
+const RECORD_SUPERVISOR = `read -r stat </proc/self/stat
+printf '%s\\n' "$stat" >"$0/supervisor"
+printf '    ' >"$0/exit"`;
 
-const SUPERVISOR_SCRIPT = `read -r steppe_stat </proc/self/stat
-printf '%s\\n' "$steppe_stat" >"$0/supervisor"
-printf '    ' >"$0/exit"
-"$@"
-steppe_code=$?
-read -r steppe_pid steppe_stat <"$0/task" && kill -s KILL -- "-$steppe_pid" 2>/dev/null
-printf '%3s\\n' "$steppe_code" 1<>"$0/exit"
-exit "$steppe_code"`;
+/** cgroup.procs lists a process of another PID namespace as 0, which `kill` would take for the caller's own group. */
+const CLEAN_UP = `code=$?
+read -r pid stat <"$0/task" && kill -s KILL -- "-$pid"
+for pause in 0.002 0.004 0.01 0.02 0.05 0.1 0.2 0.3 0.3 0.5 0.5 1 1 0; do
+  busy=
+  if [ -n "$cgroup" ]; then
+    [ ! -e "$cgroup/cgroup.kill" ] || echo 1 >"$cgroup/cgroup.kill"
+    while read -r pid; do [ "$pid" -gt 0 ] && kill -s KILL "$pid" && busy=1; done <"$cgroup/cgroup.procs"
+  fi
+  for pid in $copiers; do kill -0 $pid && busy=1; done
+  [ -n "$busy" ] || break
+  sleep $pause
+done
+printf '%3s\\n' "$code" 1<>"$0/exit"
+[ -z "$busy" ] || kill -s KILL 0
+exit "$code"`;
 
-export interface SupervisedCommand {
-  /** Private directory of this task: holds `boot`, `supervisor`, `task` and `exit`. */
+export interface SupervisedCommand extends LaunchSettings {
+  /** Private directory of this task: holds `boot`, `supervisor`, `task`, `exit`, and the pipes. */
   directory: string;
-  /** A command prefix for the supervisor and its descendants, such as one that enters a network. May be empty. */
-  enter: readonly string[];
-  /** A command prefix for the task alone, which enters its isolation. May be empty. */
+  /** A command prefix that enters the task's isolation. It may fork. May be empty. */
   prefix: readonly string[];
-  /** The program's absolute path and its arguments, preceded by `setsid`. */
+  /** The program's absolute path and its arguments, preceded by `setsid` and other programs that do not fork. */
   command: readonly string[];
-  env: Readonly<Record<string, string>>;
   workingDirectory: string;
-  stdoutPath: string | undefined;
-  stderrPath: string | undefined;
-  user: TaskUser | undefined;
+  logs: TaskLogs | undefined;
+  /** The cgroup whose processes are killed when the task exits. */
+  cgroup: Cgroup | undefined;
+  /** The user of the supervisor itself, if `command` cannot switch to it: see `enterAs`. */
+  ids: { uid: number; gid: number } | undefined;
 }
 
 /** The contents of a supervisor's directory. */
@@ -89,46 +98,55 @@ export async function startSupervisor(
   clock: Clock,
   onExit: (exitCode: number | null) => void,
 ): Promise<ProcessIdentity> {
-  const { directory, user } = command;
+  const { directory, ids } = command;
   await rm(directory, { recursive: true, force: true });
-  // The task's user must be able to traverse the parent directory, but not to list it.
+  // The supervisor's user must be able to traverse the parent directory, but not to list it.
   await mkdir(path.dirname(directory), { recursive: true, mode: 0o711 });
   await mkdir(directory, { mode: 0o700 });
-  if (user) await chown(directory, user.uid, user.gid);
+  if (ids) await chown(directory, ids.uid, ids.gid);
   // Record the attempt first, so that the next agent looks for the task if this one dies right after the spawn.
   await writeFile(path.join(directory, "boot"), await bootId());
-  await writeNames(command);
-  const outputs: FileHandle[] = [];
-  const inner = ["/bin/sh", "-c", INNER_SCRIPT, "steppe-task"];
-  let spawnError: unknown;
+  const launch = prepareLaunch(command);
+  const inner = ["/bin/sh", "-c", `${RECORD_TASK}\n${launch.script}`, "steppe-task", directory];
+  const opened: FileHandle[] = [];
+  let failure: Error | undefined;
   try {
-    for (const file of [command.stdoutPath, command.stderrPath]) outputs.push(await openOutput(file));
-    const { enter, ids } = await enterAs(command.enter, user);
-    const [program = "", ...args] = [...enter, "/bin/sh", "-c", SUPERVISOR_SCRIPT, directory];
-    const child = spawn(program, [...args, ...command.prefix, ...inner, directory, ...command.command], {
+    const run = await runLines(command.logs, opened);
+    const script = [RECORD_SUPERVISOR, `cgroup=${quoted(command.cgroup?.directory ?? "")}`, run, CLEAN_UP].join("\n");
+    const [program, ...args] = [...(await closeDescriptors(3 + opened.length)), "/bin/sh", "-c", script, directory];
+    const child = spawn(program, [...args, ...command.prefix, ...inner, ...command.command], {
       cwd: command.workingDirectory,
-      env: { ...command.env },
+      env: launch.env,
       detached: true,
-      stdio: ["ignore", ...outputs.map(({ fd }) => fd)],
+      stdio: ["ignore", "ignore", "ignore", ...opened.map(({ fd }) => fd)],
       ...ids,
     });
-    child.on("error", (error) => (spawnError = error));
-    child.on("exit", onExit);
+    child.on("error", (error) => (failure = error));
+    child.on("exit", (exitCode) => {
+      failure ??= new Error("its setup has failed: the task's stderr log says why");
+      onExit(exitCode);
+    });
     child.unref();
   } finally {
-    for (const output of outputs) await output.close();
+    for (const handle of opened) await handle.close();
   }
-  return await waitForTask(directory, clock, () => spawnError);
+  return await waitForTask(directory, clock, () => failure);
 }
 
-/** Writes the variables that shells drop to a file that the inner shell sources. Arguments would be world-readable. */
-async function writeNames({ directory, env, user }: SupervisedCommand): Promise<void> {
-  const others = Object.entries(env).filter(([name]) => !SHELL_NAME.test(name));
-  if (others.length === 0) return;
-  const words = others.map(([name, value]) => quoted(`${name}=${value}`));
-  const file = path.join(directory, "names");
-  await writeFile(file, `set -- /usr/bin/env ${words.join(" ")} "$@"\n`, { mode: 0o600 });
-  if (user) await chown(file, user.uid, user.gid);
+/**
+ * The supervisor's lines that run the task. Adds the descriptors that they need to `opened`. The subshell keeps the
+ * shell's own message about a killed child out of the task's log.
+ */
+async function runLines(logs: TaskLogs | undefined, opened: FileHandle[]): Promise<string> {
+  if (!logs) return '(exec "$@")';
+  const open = async (file: string): Promise<OpenLog> => {
+    const handle = await openLog(file);
+    opened.push(handle);
+    return { file, size: (await handle.stat()).size };
+  };
+  const copiers = startCopiers(await open(logs.stdoutPath), await open(logs.stderrPath), logs.rotation);
+  opened.push(await openDirectory(path.dirname(logs.stdoutPath)));
+  return `${copiers}\n(exec "$@" >"$0/stdout" 2>"$0/stderr")`;
 }
 
 /**
@@ -155,20 +173,17 @@ async function findSetpriv(): Promise<string | undefined> {
   return typeof found === "string" || (await findLimitedProgram([found.setpriv])) ? undefined : found.setpriv;
 }
 
-/** Output is appended, so that rotation can truncate the file under the writer. */
-const openOutput = (file: string | undefined): Promise<FileHandle> =>
-  file === undefined ? open("/dev/null", "w") : openLog(file);
-
 const START_TIMEOUT_MS = 20_000;
 
-async function waitForTask(directory: string, clock: Clock, spawnError: () => unknown): Promise<ProcessIdentity> {
+async function waitForTask(directory: string, clock: Clock, failureOf: () => unknown): Promise<ProcessIdentity> {
   const deadlineMs = clock.monotonicMs() + START_TIMEOUT_MS;
   const backoff = new Backoff({ minMs: 2, maxMs: 50, random: systemRandom });
   for (;;) {
-    const failure = spawnError();
-    if (failure !== undefined) throw errors.supervisorFailed({ reason: errorMessage(failure) }, failure);
+    // Check this before reading, because a short task can have exited already.
+    const failure = failureOf();
     const task = identity(await readIfExists(path.join(directory, "task")));
     if (task) return task;
+    if (failure !== undefined) throw errors.supervisorFailed({ reason: errorMessage(failure) }, failure);
     if (clock.monotonicMs() > deadlineMs) throw errors.supervisorFailed({ reason: "the supervisor did not start" });
     await sleep(clock, backoff.nextMs());
   }
@@ -185,6 +200,14 @@ export async function readSupervisor(directory: string): Promise<SupervisorState
     task: identity(task),
     exitCode: exit?.endsWith("\n") ? Number(exit) : undefined,
   };
+}
+
+/** Whether the supervisor copies the task's output. The tasks of earlier releases write directly to their log files. */
+export function hasPipes(directory: string): Promise<boolean> {
+  return access(path.join(directory, "stdout")).then(
+    () => true,
+    () => false,
+  );
 }
 
 /** Whether the supervisor or its task still runs. */

@@ -1,0 +1,229 @@
+import { chmod, chown, lstat, mkdir, readFile, readlink, realpath, stat, symlink, writeFile } from "node:fs/promises";
+import * as path from "node:path";
+
+import { type Cgroup, isWithin, quoted, type TaskUser } from "@steppe/linux";
+
+import type { TaskConfig } from "../contract/driver.js";
+import { errors } from "../contract/errors.js";
+
+const DEVICES = ["null", "zero", "full", "random", "urandom", "tty"];
+/** The GID of the `tty` group on every distribution. */
+const TERMINAL_GROUP = 5;
+/** What the programs between `unshare` and `chroot` need of the host, apart from their own files. */
+const HOST_NEEDS = ["/bin/sh", "/usr/bin/env", "/lib", "/lib64", "/usr/lib", "/etc", "/proc", "/dev"];
+
+export interface IsolatedTask {
+  readonly task: TaskConfig;
+  readonly user: TaskUser;
+  /** The host's directories that the task sees, and where. */
+  readonly hostPaths: Readonly<Record<string, string>>;
+  readonly programs: Readonly<Record<"mount" | "umount" | "ln", string>>;
+  readonly privatePid: boolean;
+  readonly privateIpc: boolean;
+}
+
+interface Mount {
+  readonly from: string;
+  readonly to: string;
+  readonly readOnly: boolean;
+  /** Mounts that the host makes below this path later propagate into the task. */
+  readonly propagates?: boolean;
+  /** The task also sees the mount points that have been created in `to`, which a bind mount would hide. */
+  readonly overlay?: boolean;
+}
+
+/**
+ * Creates the mount points, and returns a function that makes the shell script of the namespace's first process. That
+ * script joins the cgroup, mounts, and runs its arguments. Its error messages go to the task's stderr.
+ */
+export async function isolationScript(isolated: IsolatedTask): Promise<(group: Cgroup) => string> {
+  const { task, programs, privatePid, privateIpc } = isolated;
+  const root = task.directories.task;
+  const mounts = await createMountPoints(isolated);
+  const unused = await unusedHostMounts([root, task.stateDirectory, ...Object.values(programs), ...HOST_NEEDS]);
+  const table = quoted(path.join(task.stateDirectory, "mounts"));
+  const rows = (group: Cgroup): string[] => [
+    ...mounts.map(bindRow),
+    ...deviceRows(path.join(root, "dev"), privateIpc),
+    ...systemRows(path.join(root, "sys"), group),
+    // /proc is mounted only inside the chroot, so this shell still reads the host's.
+    privatePid
+      ? row("proc", path.join(root, "proc"), "proc", "nosuid,nodev,noexec")
+      : bindRow({ from: "/proc", to: path.join(root, "proc"), readOnly: false }),
+  ];
+  return (group) =>
+    [
+      "set -e",
+      ...group.joinFiles.map((file) => `echo 0 >${quoted(file)}`),
+      ...deviceLines(path.join(root, "dev"), programs),
+      // One `mount` process makes all mounts, because a node can start hundreds of tasks at once.
+      `printf '%s\\n' ${quoted(rows(group).join("\n"))} >${table}`,
+      `${programs.mount} --all --fstab ${table}`,
+      "set +e",
+      // From here on, only the task writes to its stderr: neither `umount`, nor this shell about a killed child.
+      "exec 3>&2 2>/dev/null",
+      `${programs.umount} --lazy --no-mtab --no-canonicalize --internal-only ${unused.map(quoted).join(" ")}`,
+      '(exec "$@" 2>&3 3>&-)',
+      "exit $?",
+    ].join("\n");
+}
+
+/**
+ * The host's mount points that lead to none of these paths. A new namespace has a copy of every mount, which would keep
+ * a disk busy after the host has unmounted it. Mounts below a listed one are left out, since they are detached with it.
+ */
+async function unusedHostMounts(needed: readonly string[]): Promise<string[]> {
+  const kept = [...needed, ...(await Promise.all(needed.map((file) => realpath(file).catch(() => file))))];
+  const lines = (await readFile("/proc/self/mountinfo", "utf8")).trim().split("\n");
+  const unescape = (_match: string, octal: string): string => String.fromCharCode(Number.parseInt(octal, 8));
+  const points = lines.map((line) => (line.split(" ")[4] ?? "/").replace(/\\([0-7]{3})/g, unescape));
+  const unused = points.filter((point) => point !== "/" && !kept.some((file) => isWithin(point, file)));
+  const all = new Set(unused);
+  const isBelowUnused = (point: string): boolean =>
+    point !== "/" && (all.has(path.dirname(point)) || isBelowUnused(path.dirname(point)));
+  const listed: string[] = [];
+  let length = 0;
+  for (const point of unused) {
+    // The script is one argument, and Linux allows 128 KiB for it.
+    if (!isBelowUnused(point) && (length += point.length + 3) < UNMOUNT_LIST_LENGTH_MAX) listed.push(point);
+  }
+  return listed;
+}
+
+const UNMOUNT_LIST_LENGTH_MAX = 64 * 1024;
+
+/**
+ * Creates the mount points and returns the mounts. The root directory is not writable by the task, which could
+ * otherwise replace mount points with symlinks.
+ */
+async function createMountPoints({ task, user: { uid, gid }, hostPaths }: IsolatedTask): Promise<Mount[]> {
+  const { task: root, secrets, shared } = task.directories;
+  await chmod(root, 0o755);
+  await chown(secrets, uid, gid);
+  await chmod(secrets, 0o700);
+  const mounts: Mount[] = [];
+  for (const [host, inside] of Object.entries(hostPaths)) {
+    const found = await lstat(host).catch(() => undefined);
+    if (found?.isSymbolicLink()) await symlink(await readlink(host), path.join(root, inside)).catch(ignoreExisting);
+    else if (found?.isDirectory()) {
+      const to = await mountPoint(root, inside);
+      mounts.push({ from: host, to, readOnly: true, overlay: await lacksMountPoint(task, host, inside) });
+    } else if (found) mounts.push({ from: host, to: await fileMountPoint(root, inside), readOnly: true });
+  }
+  for (const name of ["/proc", "/dev", "/sys"]) await mountPoint(root, name);
+  mounts.push({ from: shared, to: await mountPoint(root, "/alloc"), readOnly: false });
+  for (const { hostPath, taskPath, readOnly, propagation } of task.mounts) {
+    const isFile = (await stat(hostPath).catch(() => undefined))?.isDirectory() === false;
+    const to = await (isFile ? fileMountPoint : mountPoint)(root, taskPath);
+    mounts.push({ from: hostPath, to, readOnly, propagates: propagation !== undefined });
+  }
+  if (task.network)
+    mounts.push({ from: task.network.resolverFile, to: await resolverMountPoint(root), readOnly: true });
+  else mounts.push(...(await resolverTargetMounts(root, mounts)));
+  return mounts;
+}
+
+/** Whether a volume is to be mounted below a read-only directory of the host, at a path that the host does not have. */
+async function lacksMountPoint({ mounts }: TaskConfig, host: string, inside: string): Promise<boolean> {
+  const directory = path.resolve("/", inside);
+  for (const target of mounts.map(({ taskPath }) => path.resolve("/", taskPath))) {
+    if (!isWithin(directory, target)) continue;
+    if (!(await lstat(path.join(host, path.relative(directory, target))).catch(() => undefined))) return true;
+  }
+  return false;
+}
+
+/** The script lines that create /dev, including /dev/mqueue (mq_overview(7)). */
+function deviceLines(dev: string, { mount, ln }: IsolatedTask["programs"]): string[] {
+  const at = (name: string): string => quoted(path.join(dev, name));
+  return [
+    `${mount} -t tmpfs -o mode=755,size=1m tmpfs ${quoted(dev)}`,
+    ...DEVICES.map((name) => `: >${at(name)}`),
+    `${ln} -s /proc/self/fd pts/ptmx ${quoted(dev)}`,
+    ...["stdin", "stdout", "stderr"].map((name, i) => `${ln} -s /proc/self/fd/${i} ${at(name)}`),
+    // Not every kernel has message queues.
+    `${mount} -t mqueue -o X-mount.mkdir,nosuid,nodev,noexec mqueue ${at("mqueue")} 2>/dev/null || :`,
+  ];
+}
+
+/** Formats a row of fstab(5) that creates its mount point if it is missing. */
+function row(from: string, to: string, type: string, options: string): string {
+  const escaped = [from, to, type, `X-mount.mkdir,${options}`].map((name) =>
+    name.replace(/[\s\\#]/g, (sign) => `\\${sign.charCodeAt(0).toString(8).padStart(3, "0")}`),
+  );
+  return `${escaped.join(" ")} 0 0`;
+}
+
+/** The namespace is a slave of the host's, so that unmounts reach it. New mounts reach only the volumes that ask. */
+function bindRow({ from, to, readOnly, propagates, overlay }: Mount): string {
+  if (overlay) return row("overlay", to, "overlay", `ro,lowerdir=${from}:${to}`);
+  return row(from, to, "none", `bind${readOnly ? ",ro" : ""}${propagates ? "" : ",private"}`);
+}
+
+/** The fstab rows for devices, terminals and shared memory (pts(4), shm_overview(7)). */
+function deviceRows(dev: string, privateIpc: boolean): string[] {
+  const shm = path.join(dev, "shm");
+  const terminals = `newinstance,ptmxmode=0666,mode=0620,gid=${TERMINAL_GROUP}`;
+  return [
+    ...DEVICES.map((name) => bindRow({ from: `/dev/${name}`, to: path.join(dev, name), readOnly: false })),
+    row("devpts", path.join(dev, "pts"), "devpts", terminals),
+    // Data in this tmpfs counts against the task's memory limit.
+    privateIpc
+      ? row("shm", shm, "tmpfs", "mode=1777,nosuid,nodev,noexec")
+      : bindRow({ from: "/dev/shm", to: shm, readOnly: false }),
+  ];
+}
+
+/**
+ * The fstab rows for /sys, as seen from the task's network, and for its cgroup, from which programs read their limits.
+ */
+function systemRows(sys: string, group: Cgroup): string[] {
+  const cgroup = path.join(sys, "fs/cgroup");
+  const cgroupMounts = Object.entries(group.directories).map(([name, from]) => ({ from, to: path.join(cgroup, name) }));
+  const isSplit = cgroupMounts.some(({ to }) => to !== cgroup);
+  return [
+    row("sysfs", sys, "sysfs", "ro,nosuid,nodev,noexec"),
+    ...(isSplit ? [row("tmpfs", cgroup, "tmpfs", "mode=755,size=1m")] : []),
+    ...cgroupMounts.map((mount) => bindRow({ ...mount, readOnly: true })),
+  ];
+}
+
+/** Creates a directory below the root, one component at a time, so that a symlink left by the task is not followed. */
+async function mountPoint(root: string, inside: string): Promise<string> {
+  let current = root;
+  for (const part of path.normalize(`/${inside}`).split("/").filter(Boolean)) {
+    current = path.join(current, part);
+    await mkdir(current, { mode: 0o755 }).catch(ignoreExisting);
+    if (!(await lstat(current)).isDirectory()) throw errors.mountPointUnsafe({ path: inside, found: current });
+  }
+  return current;
+}
+
+/** Creates an empty file below the root, on which a file or a socket can be mounted. */
+async function fileMountPoint(root: string, inside: string): Promise<string> {
+  const target = path.resolve("/", inside);
+  const file = path.join(await mountPoint(root, path.dirname(target)), path.basename(target));
+  await writeFile(file, "", { flag: "wx" }).catch(ignoreExisting);
+  if (!(await lstat(file)).isFile()) throw errors.mountPointUnsafe({ path: inside, found: file });
+  return file;
+}
+
+/** Creates the mount point for resolv.conf. On many hosts /etc/resolv.conf is a symlink, so its target is used. */
+async function resolverMountPoint(root: string): Promise<string> {
+  return await fileMountPoint(
+    root,
+    path.resolve("/etc", await readlink("/etc/resolv.conf").catch(() => "resolv.conf")),
+  );
+}
+
+/** If /etc/resolv.conf is a symlink to a file outside the mounted paths, mounts that file too. */
+async function resolverTargetMounts(root: string, mounts: readonly Mount[]): Promise<Mount[]> {
+  const from = await realpath("/etc/resolv.conf").catch(() => undefined);
+  if (from === undefined || from === "/etc/resolv.conf" || mounts.some((mount) => from.startsWith(`${mount.from}/`)))
+    return [];
+  return [{ from, to: await resolverMountPoint(root), readOnly: true }];
+}
+
+function ignoreExisting(error: NodeJS.ErrnoException): void {
+  if (error.code !== "EEXIST") throw error;
+}
