@@ -16,7 +16,7 @@ job "log-shipper" {
 
       config {
         command = "/bin/sh"
-        args    = ["-c", "while true; do sleep 5; done"]
+        args    = ["-c", "while true; do sleep 5 & wait; done"]
       }
 
       resources {

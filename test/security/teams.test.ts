@@ -272,7 +272,7 @@ test("a machine joins with what node add prints, and by nothing else", async () 
 });
 
 test("strangers hear nothing of jobs from any agent, and nothing of an agent's configuration", async () => {
-  expect((await register("team-a", { task: sh("sleep 60") })).status).toBe(200);
+  expect((await register("team-a", { task: sh("exec sleep 60") })).status).toBe(200);
   for (const agent of ["s1", "n1", "n2"]) {
     expect((await ask("/v1/metrics", { agent })).text).not.toContain("team-a");
     for (const path of ["/v1/agent/self", "/v1/agent/servers"])

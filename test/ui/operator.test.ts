@@ -148,7 +148,7 @@ describeWithBrowser("the web interface at work", () => {
     const Update = { MinHealthyTime: 1e8, HealthyDeadline: 2e9, ProgressDeadline: 3e9 };
     await runService(
       "deaf",
-      task("sleep 900", { Services }),
+      task("exec sleep 900", { Services }),
       { Networks: [{ DynamicPorts: [{ Label: "http" }] }], Update },
       { UI },
     );
@@ -163,7 +163,7 @@ describeWithBrowser("the web interface at work", () => {
   test("a job's actions run in its terminal, its versions are tagged and compared, and agents show their logs", async () => {
     const Actions = [{ Name: "greet", Command: "/bin/echo", Args: ["hello from the action"] }];
     for (const release of ["one", "two", "three"])
-      await runService("kept", task("sleep 900", { Actions }), {}, { Meta: { release } });
+      await runService("kept", task("exec sleep 900", { Actions }), {}, { Meta: { release } });
     await page.goto(url("/jobs/kept@default"));
     await page.getByRole("link", { name: "Run in api" }).click({ timeout: PATIENCE_MS });
     await button("Run greet").click({ timeout: PATIENCE_MS });
@@ -190,7 +190,7 @@ describeWithBrowser("the web interface at work", () => {
   });
 
   test("several jobs are stopped, started and purged with one question that names them", async () => {
-    for (const name of ["first-of-two", "second-of-two"]) await runService(name, task("sleep 900"));
+    for (const name of ["first-of-two", "second-of-two"]) await runService(name, task("exec sleep 900"));
     await page.goto(url("/jobs?q=of-two"));
     await page.getByRole("row", { name: /first-of-two/ }).press(" ", { timeout: PATIENCE_MS });
     await sees("1 job selected");
@@ -216,7 +216,7 @@ describeWithBrowser("the web interface at work", () => {
 
   test("events say when something happened, to what, and how it is now", async () => {
     await page.goto(url("/events"));
-    await runService("newcomer", task("sleep 900"));
+    await runService("newcomer", task("exec sleep 900"));
     const today = /^\d\d:\d\d:\d\d newcomer\.g\[0\] AllocationUpdated ?running/;
     await page.getByRole("row", { name: today }).first().waitFor({ timeout: PATIENCE_MS });
     await page

@@ -233,7 +233,7 @@ describe("allocations", () => {
     const server = await startServer();
     const dataDir = await temporaryDirectory();
     const client = await startClient(() => [server.address], dataDir);
-    const row = allocation([shellTask("sleep 1000")]);
+    const row = allocation([shellTask("exec sleep 1000")]);
     server.assign(row);
     await server.status(row.ID, "running");
     server.remove(row.ID);

@@ -17,7 +17,7 @@ export const shortExampleJob = (driver: ExampleDriver): string => `job "example"
 
       config {
         command = "/bin/sh"
-        args    = ["-c", "while true; do echo \\"serving on $NOMAD_PORT_http\\"; sleep 10; done"]
+        args    = ["-c", "while true; do echo \\"serving on $NOMAD_PORT_http\\"; sleep 10 & wait; done"]
       }
 
       resources {
@@ -89,7 +89,7 @@ job "example" {
         args = ["-c", <<-EOT
           while true; do
             echo "$(date) $GREETING, serving on port $NOMAD_PORT_http"
-            sleep 10
+            sleep 10 & wait
           done
         EOT
         ]

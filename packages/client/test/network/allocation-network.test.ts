@@ -139,7 +139,7 @@ withNamespaces("a group with no network but its own", () => {
     const look = `grep -c 192.0.2.53 /etc/resolv.conf; readlink /proc/self/ns/net; id -u; ${interfaceNames}`;
     const task = await preparedTask({
       ...{ allocationId: row.ID, network: made.namespace, user },
-      config: { command: "/bin/sh", args: ["-c", `${look}; sleep 60`] },
+      config: { command: "/bin/sh", args: ["-c", `${look}; exec sleep 60`] },
     });
     // The user has to get through to what is its own.
     await chmod(path.dirname(task.taskDirectory), 0o755);
