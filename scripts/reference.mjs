@@ -286,7 +286,7 @@ function metricsPage() {
       const labels = alike[0][1].labels.map((label) => `\`${label}\``).join(", ");
       const rows = alike.map(([name, metric]) => [
         `\`${name}\``,
-        metric.kind === "counter" ? `${describeMetric(metric)} ↑` : describeMetric(metric),
+        describeMetric(metric) + { gauge: "", counter: " ↑", summary: " ⏱" }[metric.kind],
       ]);
       return [...(labels === "" ? [] : [`Labels: ${labels}.`]), table(["Name", "Meaning"], rows)].join("\n\n");
     });
@@ -295,7 +295,7 @@ function metricsPage() {
   return [
     "# The metrics",
     NOTE,
-    "`/v1/metrics` of each agent has its own metrics. With `format=prometheus` the names have underscores instead of dots, and there are figures of the process (`nodejs_*`, `process_*`). All have the label `host`. Those with ↑ are counters, the others gauges. Most names are Nomad's: see [Monitoring](../monitoring.md#prometheus).",
+    "`/v1/metrics` of each agent has its own metrics. With `format=prometheus` the names have underscores instead of dots, and there are figures of the process (`nodejs_*`, `process_*`). All have the label `host`. Those with ↑ are counters, those with ⏱ timers, the others gauges. Counters with labels are only in Prometheus' format. Series of a dispatched or periodic job also have `parent_id`, and `dispatch_id` or `periodic_id`. The names are Nomad's: see [Monitoring](../monitoring.md#prometheus).",
     ...sections,
   ].join("\n\n");
 }

@@ -54,6 +54,16 @@ export async function startSteppe(api: "nomad" | "consul"): Promise<Target> {
   return target;
 }
 
+/** Starts one agent that is server and node. With `acl`, the target has a management token. */
+export async function startSingleAgent(acl = false): Promise<Target> {
+  const client = { enabled: true, network_interface: "lo", options: { "driver.raw_exec.enable": "true" } };
+  const cluster = await createCluster({ nodes: 0, acl, configuration: { client } });
+  const target = new Target(cluster.address, () => cluster.stop());
+  target.token = cluster.token ?? "";
+  await until(async () => (await target.json<{ Status: string }[]>("GET /v1/nodes"))[0]?.Status === "ready", "a node");
+  return target;
+}
+
 /** Sessions need the server's own node in the catalog. */
 export async function waitForConsulNode(target: Target): Promise<void> {
   await until(async () => (await target.json<unknown[]>("GET /v1/health/state/passing")).length > 0, "a healthy node");

@@ -45,6 +45,10 @@ export class BlockedEvaluations implements LeaderLoop {
     return this.#byJob.size;
   }
 
+  evaluations(): Evaluation[] {
+    return [...this.#byJob.values()];
+  }
+
   start(): void {
     for (const evaluation of this.#context.state.snapshotView().scan("evaluations")) {
       if (evaluation.Status === EvalStatus.blocked) this.#track(evaluation);

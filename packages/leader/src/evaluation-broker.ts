@@ -78,6 +78,17 @@ export class EvaluationBroker {
     return { ready: this.#readyCount, unacked: this.size - this.#readyCount - pending - waiting, pending, waiting };
   }
 
+  /** The same for one type of job. */
+  countsOf(kind: string): { ready: number; unacked: number } {
+    const isOfKind = ({ evaluation }: Entry): boolean => evaluation.Type === kind;
+    let [ready, current] = [0, 0];
+    for (const [priority, queue] of this.#ready)
+      ready += queue.slice(this.#heads.get(priority) ?? 0).filter(isOfKind).length;
+    for (const { current: entry } of this.#jobs.values())
+      if (isOfKind(entry) && !this.#delayed.has(entry.evaluation.ID)) current++;
+    return { ready, unacked: current - ready - this.#held.filter(isOfKind).length };
+  }
+
   get paused(): boolean {
     return this.#paused;
   }

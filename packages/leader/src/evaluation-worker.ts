@@ -1,7 +1,7 @@
 import { schedule, SchedulerCache, type SchedulerResult, type UsageCache } from "@steppe/scheduler";
 import { EventLoopSlices, inBackground, timestampNs } from "@steppe/shared";
 import { type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
-import { type Evaluation, EvalStatus, EvalTrigger, nextEvaluation } from "@steppe/structs";
+import { EvalStatus, EvalTrigger, type Evaluation, JobType, nextEvaluation } from "@steppe/structs";
 import { DELIVERY_LIMIT, type EvaluationBroker } from "./evaluation-broker.js";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
 import type { PlanApplier } from "./plan-applier.js";
@@ -85,11 +85,16 @@ export class EvaluationWorker implements LeaderLoop {
 
   /** Undefined when the scheduler failed, which is logged: one broken job must not stop the others. */
   async #compute(view: ReadView, evaluation: Evaluation): Promise<SchedulerResult | undefined> {
-    const { clock, random, logger } = this.#context;
+    const { clock, random, logger, metrics } = this.#context;
+    const startedMs = clock.monotonicMs();
     try {
       const config = view.get("schedulerConfig", SCHEDULER_CONFIG_KEY);
       const steps = schedule(view, evaluation, { nowMs: clock.nowMs(), random, config, cache: this.#cache });
-      return await this.#slices.run(steps);
+      const result = await this.#slices.run(steps);
+      const kind = Object.values(JobType).find((one) => one === evaluation.Type);
+      if (kind && kind !== JobType.core)
+        metrics.sample(`nomad.nomad.worker.invoke_scheduler.${kind}`, clock.monotonicMs() - startedMs);
+      return result;
     } catch (error) {
       logger.error("evaluation failed", { evalID: evaluation.ID, jobID: evaluation.JobID, error: String(error) });
       return undefined;

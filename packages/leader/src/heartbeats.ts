@@ -71,6 +71,7 @@ export class Heartbeats implements LeaderLoop {
     const { state, clock, logger, metrics, propose } = this.#context;
     const node = state.get("nodes", nodeID);
     if (!node || !isUp(node)) return;
+    const startedMs = clock.monotonicMs();
     await propose("nodeStatusUpdate", {
       nodeID,
       status: statusWithoutHeartbeat(state, nodeID),
@@ -79,6 +80,7 @@ export class Heartbeats implements LeaderLoop {
       evaluations: nodeEvaluations(this.#context, node),
     });
     logger.warn("node missed its heartbeat", { nodeID, name: node.Name });
+    metrics.sample("nomad.nomad.heartbeat.invalidate", clock.monotonicMs() - startedMs);
     metrics.increment("nomad.heartbeat.invalidate");
   }
 }

@@ -112,7 +112,8 @@ export class PlanApplier {
       payload.evaluations = [evaluation, ...createdEvaluations];
       return (await this.#propose([{ payload, stopped: [] }])) ? "applied" : "failed";
     }
-    const generation = this.#generation;
+    const { clock, metrics } = this.#context;
+    const [generation, submittedMs] = [this.#generation, clock.monotonicMs()];
     this.#uncheckedPlans++;
     const admission = this.#lastCheck.then(() => this.#admit(plan, [evaluation, ...createdEvaluations], generation));
     const next = (): void => {
@@ -121,14 +122,17 @@ export class PlanApplier {
     };
     this.#lastCheck = admission.then(next, next);
     const { complete, committed } = await admission;
+    const admittedMs = clock.monotonicMs();
     if (!(await committed)) return "failed";
+    metrics.sample("nomad.nomad.plan.apply", clock.monotonicMs() - admittedMs);
+    metrics.sample("nomad.nomad.plan.submit", clock.monotonicMs() - submittedMs);
     return complete ? "applied" : "partial";
   }
 
   /** Checks a plan, reserves what fits and queues it. Resolves without waiting for the commit. */
   async #admit(plan: Plan, evaluations: Evaluation[], generation: number): Promise<Admission> {
-    const { state } = this.#context;
-    const checkedFrom = state.index;
+    const { state, clock, metrics } = this.#context;
+    const [checkedFrom, startedMs] = [state.index, clock.monotonicMs()];
     let rejected: Set<string>;
     let refusals: number;
     do {
@@ -140,7 +144,11 @@ export class PlanApplier {
     if (state.tableIndex("nodes") > checkedFrom) this.#rejectChangedNodes(plan, checkedFrom, rejected);
     this.#rejectOverQuota(plan, rejected);
     const complete = rejected.size === 0;
-    if (!complete) this.#context.metrics.increment("nomad.plan.node_rejected", rejected.size);
+    metrics.sample("nomad.nomad.plan.evaluate", clock.monotonicMs() - startedMs);
+    if (!complete) {
+      metrics.increment("nomad.nomad.plan.node_rejected", rejected.size);
+      metrics.increment("nomad.plan.node_rejected", rejected.size);
+    }
     const parts = plan.allAtOnce && !complete ? [] : splitPlan(plan, rejected);
     const last = parts[parts.length - 1];
     if (complete && last) last.payload.evaluations = evaluations;

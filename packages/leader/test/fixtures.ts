@@ -21,6 +21,7 @@ export class TestLeader implements LeaderContext {
   };
   readonly metrics: LeaderContext["metrics"] = {
     increment: () => undefined,
+    sample: () => undefined,
   };
   /** Proposals are refused while this is set. */
   broken = false;

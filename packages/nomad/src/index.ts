@@ -9,6 +9,6 @@ export {
 } from "./handlers/agent-operations.js";
 export { handlers } from "./handlers/index.js";
 export type { NomadContext } from "./handlers/nomad-context.js";
-export { MetricsRegistry } from "./metrics/metrics-registry.js";
+export { type LabelledGauge, MetricsRegistry } from "./metrics/metrics-registry.js";
 export { registerServerGauges } from "./metrics/server-gauges.js";
 export { acceptsNodeFrom } from "./handlers/node-adoption.js";

@@ -10,7 +10,7 @@ export function runLeaderLoops(
   const context: LeaderContext = {
     ...parts,
     config: { settings: SERVER_SETTINGS.settle({}) },
-    metrics: { increment: () => undefined },
+    metrics: { increment: () => undefined, sample: () => undefined },
     propose: makePropose(driver, { olderThan: () => undefined }, parts.state),
   };
   const loops = new LeaderLoops(context);

@@ -1,6 +1,6 @@
 /** The declaration of one metric: its kind, unit, publisher, and labels other than `host`. */
 export interface MetricDeclaration {
-  readonly kind: "gauge" | "counter";
+  readonly kind: "gauge" | "counter" | "summary";
   readonly unit: string;
   readonly from: "agent" | "server" | "leader" | "client" | "client, for each task";
   readonly labels?: readonly string[];
@@ -14,15 +14,22 @@ const declareFor =
 const agent = declareFor("agent");
 const agentCounter = declareFor("agent", "counter");
 const server = declareFor("server");
+const serverCounter = declareFor("server", "counter");
 const leader = declareFor("leader");
+const leaderTimer = (help: string): MetricDeclaration => declareFor("leader", "summary")("ms", help);
+const blockedJob = declareFor("leader", "gauge", ["job", "namespace"]);
+const blockedNodes = declareFor("leader", "gauge", ["datacenter", "node_class", "node_pool"]);
 const group = declareFor("leader", "gauge", ["job", "namespace", "task_group"]);
 const queue = declareFor("leader", "gauge", ["engine_id", "engine", "namespace"]);
 const leaderCounter = declareFor("leader", "counter");
 const NODE = ["node_id", "datacenter", "node_class", "node_pool", "node_status", "node_scheduling_eligibility"];
 const client = declareFor("client", "gauge", NODE);
 const processor = declareFor("client", "gauge", [...NODE, "cpu"]);
+const processorCounter = declareFor("client", "counter", [...NODE, "cpu"]);
 const disk = declareFor("client", "gauge", [...NODE, "disk"]);
-const task = declareFor("client, for each task", "gauge", ["job", "namespace", "task_group", "alloc_id", "task"]);
+const TASK = ["job", "namespace", "task_group", "alloc_id", "task"];
+const task = declareFor("client, for each task", "gauge", TASK);
+const taskCounter = declareFor("client, for each task", "counter", TASK);
 
 /**
  * Every metric of `/v1/metrics`, under Nomad's name if it has one. The Prometheus format replaces dots with
@@ -44,6 +51,9 @@ export const METRICS = {
   "nomad.raft.commitIndex": server("index", "last committed log entry"),
   "nomad.raft.lastIndex": server("index", "last entry in this server's log"),
   "nomad.raft.lastContact": server("ms", "time since the last contact with the leader"),
+  "nomad.raft.state.follower": serverCounter("times", "times that this server became a follower"),
+  "nomad.raft.state.candidate": serverCounter("times", "times that this server started an election"),
+  "nomad.raft.state.leader": serverCounter("times", "times that this server became the leader"),
   "nomad.state.latestIndex": server("index", "state in memory"),
   "nomad.state.snapshotIndex": server("index", "state on disk"),
   "steppe.state.compared_index": server(
@@ -56,14 +66,41 @@ export const METRICS = {
   "steppe.snapshot.age_seconds": server("s", "age of this server's newest scheduled snapshot; without one, its uptime"),
   "steppe.http.blocking_queries": server("queries", "blocking queries waiting on this server"),
 
+  "nomad.raft.apply": leaderCounter("entries", "log entries that were committed"),
+  "nomad.raft.commitTime": leaderTimer("time to commit and apply a log entry"),
+  "nomad.raft.leader.lastContact": leaderTimer("time since a follower last responded, taken at each report"),
   "nomad.nomad.broker.total_ready": leader("evaluations", "evaluations waiting for the scheduler"),
   "nomad.nomad.broker.total_unacked": leader("evaluations", "evaluations being scheduled"),
   "nomad.nomad.broker.total_pending": leader("evaluations", "evaluations waiting for another one of the same job"),
   "nomad.nomad.broker.total_waiting": leader("evaluations", "evaluations waiting for a point in time"),
+  "nomad.nomad.broker.service_ready": leader("evaluations", "waiting evaluations of service jobs"),
+  "nomad.nomad.broker.service_unacked": leader("evaluations", "evaluations of service jobs being scheduled"),
+  "nomad.nomad.broker.batch_ready": leader("evaluations", "waiting evaluations of batch jobs"),
+  "nomad.nomad.broker.batch_unacked": leader("evaluations", "evaluations of batch jobs being scheduled"),
+  "nomad.nomad.broker.system_ready": leader("evaluations", "waiting evaluations of system jobs"),
+  "nomad.nomad.broker.system_unacked": leader("evaluations", "evaluations of system jobs being scheduled"),
+  "nomad.nomad.broker.sysbatch_ready": leader("evaluations", "waiting evaluations of sysbatch jobs"),
+  "nomad.nomad.broker.sysbatch_unacked": leader("evaluations", "evaluations of sysbatch jobs being scheduled"),
   "nomad.nomad.blocked_evals.total_blocked": leader("evaluations", "evaluations waiting for resources"),
+  "nomad.nomad.blocked_evals.total_escaped": leader("evaluations", "those that every change of a node retries"),
+  "nomad.nomad.blocked_evals.total_quota_limit": leader("evaluations", "those that wait for a quota"),
+  "nomad.nomad.blocked_evals.job.cpu": blockedJob("MHz", "processor time that the job waits for"),
+  "nomad.nomad.blocked_evals.job.memory": blockedJob("MB", "memory that the job waits for"),
+  "nomad.nomad.blocked_evals.cpu": blockedNodes("MHz", "processor time that jobs wait for on such nodes"),
+  "nomad.nomad.blocked_evals.memory": blockedNodes("MB", "memory that jobs wait for on such nodes"),
+  "nomad.nomad.worker.invoke_scheduler.service": leaderTimer("time to schedule a service job"),
+  "nomad.nomad.worker.invoke_scheduler.batch": leaderTimer("time to schedule a batch job"),
+  "nomad.nomad.worker.invoke_scheduler.system": leaderTimer("time to schedule a system job"),
+  "nomad.nomad.worker.invoke_scheduler.sysbatch": leaderTimer("time to schedule a sysbatch job"),
   "nomad.nomad.plan.queue_depth": leader("plans", "plans waiting to be applied"),
-  "nomad.plan.node_rejected": leaderCounter("nodes", "plans rejected because their nodes had changed"),
-  "nomad.heartbeat.active": leader("nodes", "nodes with a heartbeat"),
+  "nomad.nomad.plan.evaluate": leaderTimer("time to check that a plan still fits"),
+  "nomad.nomad.plan.apply": leaderTimer("time to commit a plan"),
+  "nomad.nomad.plan.submit": leaderTimer("time for both, with the wait in the queue"),
+  "nomad.nomad.plan.node_rejected": leaderCounter("nodes", "nodes that had changed, so that a plan did not fit"),
+  "nomad.plan.node_rejected": leaderCounter("nodes", "the same under an earlier name"),
+  "nomad.nomad.heartbeat.active": leader("nodes", "nodes with a heartbeat"),
+  "nomad.heartbeat.active": leader("nodes", "the same under an earlier name"),
+  "nomad.nomad.heartbeat.invalidate": leaderTimer("time to mark a node whose heartbeat was late"),
   "nomad.heartbeat.invalidate": leaderCounter("nodes", "nodes whose heartbeat was late"),
   "nomad.nomad.autopilot.healthy": leader("0 or 1", "1 if all servers are healthy"),
   "nomad.nomad.autopilot.failure_tolerance": leader("servers", "servers that can fail before the region stops"),
@@ -90,6 +127,8 @@ export const METRICS = {
   "nomad.client.host.memory.free": client("bytes", "unused memory, with caches"),
   "nomad.client.host.cpu.total_percent": processor("%", "load"),
   "nomad.client.host.cpu.total_ticks": processor("MHz", "load"),
+  "nomad.client.host.cpu.total": processor("%", "the same as total_percent"),
+  "nomad.client.host.cpu.total_ticks_count": processorCounter("MHz seconds", "load, summed since the first report"),
   "nomad.client.host.cpu.user": processor("%", "load of programs"),
   "nomad.client.host.cpu.system": processor("%", "load of the kernel"),
   "nomad.client.host.cpu.idle": processor("%", "idle time"),
@@ -106,6 +145,8 @@ export const METRICS = {
   "nomad.client.unallocated.memory": client("MB", "not reserved"),
   "nomad.client.unallocated.disk": client("MB", "not reserved"),
   "nomad.client.allocations.pending": client("allocations", "waiting allocations"),
+  "nomad.client.allocations.blocked": client("allocations", "allocations waiting for an earlier one to stop"),
+  "nomad.client.allocations.migrating": client("allocations", "allocations waiting for a disk from another node"),
   "nomad.client.allocations.running": client("allocations", "running allocations"),
   "nomad.client.allocations.complete": client("allocations", "complete allocations"),
   "nomad.client.allocations.failed": client("allocations", "failed allocations"),
@@ -117,10 +158,25 @@ export const METRICS = {
 
   "nomad.client.allocs.memory.usage": task("bytes", "memory, with file caches"),
   "nomad.client.allocs.memory.rss": task("bytes", "memory of its processes"),
+  "nomad.client.allocs.memory.cache": task("bytes", "file caches"),
+  "nomad.client.allocs.memory.swap": task("bytes", "memory in swap"),
+  "nomad.client.allocs.memory.mapped_file": task("bytes", "mapped files"),
+  "nomad.client.allocs.memory.max_usage": task("bytes", "highest use of memory"),
+  "nomad.client.allocs.memory.max_allocated": task("bytes", "limit of memory; only with memory_max"),
   "nomad.client.allocs.memory.allocated": task("bytes", "reserved memory"),
   "nomad.client.allocs.cpu.total_percent": task("%", "load"),
   "nomad.client.allocs.cpu.total_ticks": task("MHz", "load"),
   "nomad.client.allocs.cpu.allocated": task("MHz", "reserved"),
+  "nomad.client.allocs.cpu.user": task("%", "load of its programs"),
+  "nomad.client.allocs.cpu.system": task("%", "load of the kernel"),
+  "nomad.client.allocs.cpu.throttled_periods": task("periods", "periods in which it reached its limit"),
+  "nomad.client.allocs.cpu.throttled_time": task("ns", "time that it was held back"),
+  "nomad.client.allocs.cpu.total_ticks_count": taskCounter("MHz seconds", "load, summed since the first report"),
+  "nomad.client.allocs.running": taskCounter("starts", "starts of the task"),
+  "nomad.client.allocs.restart": taskCounter("restarts", "restarts of the task"),
+  "nomad.client.allocs.oom_killed": taskCounter("times", "times that the kernel killed it for lack of memory"),
+  "nomad.client.allocs.complete": taskCounter("0 or 1", "1 once the task has ended well"),
+  "nomad.client.allocs.failed": taskCounter("0 or 1", "1 once the task has failed"),
 } as const satisfies Readonly<Record<string, MetricDeclaration>>;
 
 export type MetricName = keyof typeof METRICS;
@@ -136,3 +192,9 @@ export type MetricSuffix<Prefix extends string> = MetricName extends infer Name
     ? Suffix
     : never
   : never;
+
+/** The labels of a child job: its parent's ID, and the rest of its own after `dispatch-` or `periodic-`. */
+export function childJobLabels({ ID, ParentID }: { ID: string; ParentID: string }): Record<string, string> {
+  const [, kind, id = ""] = /^\/(dispatch|periodic)-(.*)$/.exec(ID.slice(ParentID.length)) ?? [];
+  return ParentID === "" ? {} : { parent_id: ParentID, ...(kind && { [`${kind}_id`]: id }) };
+}

@@ -55,7 +55,7 @@ export class ClientGateway implements RequestServer {
     this.#parts = parts;
     this.#client = client;
     this.metrics = new MetricsRegistry(clock);
-    registerClientGauges(this.metrics, () => this.#client, parts.configuration.settings.telemetry);
+    registerClientGauges(this.metrics, () => this.#client, parts.configuration.settings.telemetry, clock);
     registerCertificateGauge(this.metrics, parts);
     this.#forwarder = new RegionForwarder({
       region: configuration.region,

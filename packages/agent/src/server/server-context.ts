@@ -86,7 +86,7 @@ export function makeContext(options: ContextParts): { context: NomadContext; loo
     agent: makeAgentOperations(parts, membership),
     ...(configuration.client === undefined ? {} : { client: clientPart(options.client, parts.chosenServers) }),
     propose: makePropose(
-      raft,
+      withCommitMetrics(options),
       {
         olderThan: (version, ids) => membership.olderThan(version, ids, rememberedLogVersions(state)),
       },
@@ -116,6 +116,19 @@ function serverConfig(
     consulApiEnabled: configuration.consulApi !== undefined,
     vaultEnabled: configuration.settings.vault.enabled,
     agent: describeConfiguration(configuration),
+  };
+}
+
+function withCommitMetrics({ raft, metrics, parts: { clock } }: ContextParts): Parameters<typeof makePropose>[0] {
+  return {
+    configuration: () => raft.configuration(),
+    propose: async (data, options) => {
+      const startedMs = clock.monotonicMs();
+      const result = await raft.propose(data, options);
+      metrics.increment("nomad.raft.apply");
+      metrics.sample("nomad.raft.commitTime", clock.monotonicMs() - startedMs);
+      return result;
+    },
   };
 }
 

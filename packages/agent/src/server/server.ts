@@ -157,7 +157,13 @@ interface LateBound {
   membership?: Membership;
 }
 
-function makeRaft(parts: AgentParts, disk: Disk, settings: ServerConfiguration, late: LateBound) {
+function makeRaft(
+  parts: AgentParts,
+  disk: Disk,
+  settings: ServerConfiguration,
+  late: LateBound,
+  metrics: MetricsRegistry,
+) {
   const { configuration, logger, wireClock, lockedAtMs, random, directory, onFatal, tls } = parts;
   const transport = new RpcTransport({
     identity: {
@@ -191,6 +197,7 @@ function makeRaft(parts: AgentParts, disk: Disk, settings: ServerConfiguration, 
     logger,
     snapshotFiles: snapshotDirectory(directory.subdirectory("snapshots")),
     onFatal: (error) => onFatal(error instanceof Error ? error : new Error(String(error))),
+    onRole: (role) => metrics.increment(`nomad.raft.state.${role}`),
     compaction: { ...DEFAULT_COMPACTION, ...settings.compaction },
     timing: { ...DEFAULT_TIMING, tickMs: DEFAULT_TIMING.tickMs * configuration.settings.server.raft_multiplier },
   });
@@ -215,7 +222,7 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
   const settings = must(configuration.server, "the caller has checked");
   const metrics = new MetricsRegistry(clock);
   const late: LateBound = {};
-  const { transport, raft, stateComparison } = makeRaft(parts, disk, settings, late);
+  const { transport, raft, stateComparison } = makeRaft(parts, disk, settings, late, metrics);
   const membership = (late.membership = makeMembership(parts, settings, disk, raft));
   const reconciler = makeReconciler(parts, raft, membership, () => context);
   const operations = makeOperations({ parts, raft, membership, reconciler });
@@ -252,7 +259,7 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
   const { telemetry } = parts.configuration.settings;
   const jobSummaries = { withoutDispatched: telemetry.disable_dispatched_job_summary_metrics };
   registerServerGauges(metrics, { context, raft, loops, jobSummaries, waitingQueries: () => apis.waiting });
-  registerClientGauges(metrics, client, telemetry);
+  registerClientGauges(metrics, client, telemetry, clock);
   registerStateSizeGauges(context, metrics);
   registerCertificateGauge(metrics, parts);
   late.apis = apis;

@@ -1,6 +1,8 @@
-import { comparableResources, type MetricName, type MetricSuffix, type Node } from "@steppe/structs";
+import { childJobLabels, comparableResources, type MetricName, type MetricSuffix, type Node } from "@steppe/structs";
 
 import type { AllocationRunner } from "../runners/allocation-runner.js";
+import type { TaskRunner } from "../runners/task-runner.js";
+import { diskMigration } from "../tasks/task-events.js";
 import type { HostStatistics } from "./host-statistics.js";
 import type { TaskStatistics } from "./usage-sampler.js";
 
@@ -32,6 +34,7 @@ export async function nodeGauges(sources: GaugeSources): Promise<Gauge[]> {
     ...gaugesOf({ ...hostValues(host), ...allocatedValues(sources.node, runners), ...countValues(runners) }, labels),
     ...partGauges(host, labels),
     ...usage.flat(),
+    ...runners.flatMap(taskCounters),
   ];
 }
 
@@ -76,6 +79,7 @@ function partGauges({ CPU, DiskStats }: HostReading, labels: Record<string, stri
       gaugesOf(
         {
           "host.cpu.total_percent": core.TotalPercent,
+          "host.cpu.total": core.TotalPercent,
           "host.cpu.total_ticks": core.TotalTicks,
           "host.cpu.user": core.User,
           "host.cpu.system": core.System,
@@ -128,29 +132,77 @@ function countValues(runners: AllocationRunner[]): Values {
   for (const status of STATUSES)
     counts[`allocations.${status}`] = runners.filter((runner) => runner.status.status === status).length;
   counts["allocations.terminal"] = runners.filter((runner) => runner.terminal).length;
+  const byId = new Map(runners.map((runner) => [runner.allocation.ID, runner]));
+  const pending = runners.filter((runner) => runner.status.status === "pending");
+  counts["allocations.blocked"] = pending.filter(({ allocation }) =>
+    [allocation.PreviousAllocation ?? "", ...(allocation.PreemptedAllocations ?? [])].some(
+      (id) => byId.get(id)?.status.status === "running",
+    ),
+  ).length;
+  counts["allocations.migrating"] = pending.filter(isMigrating).length;
   for (const state of TASK_STATES) counts[`tasks.${state}`] = states.filter((one) => one === state).length;
   return counts;
 }
 
+const isMigrating = ({ tasks }: AllocationRunner): boolean =>
+  [...tasks.values()].some(({ state }) => state.Events?.at(-1)?.Type === diskMigration("").Type);
+
+function taskLabels({ allocation }: AllocationRunner, task: string): Record<string, string> {
+  const { JobID, Namespace, TaskGroup, ID, Job } = allocation;
+  return { job: JobID, namespace: Namespace, task_group: TaskGroup, alloc_id: ID, task, ...childJobLabels(Job) };
+}
+
+/** A task keeps only its last events, so the times of its kills are remembered here. */
+const memoryKills = new WeakMap<TaskRunner, { readonly count: number; readonly lastTime: number }>();
+
+function countMemoryKills(task: TaskRunner): number {
+  const { count = 0, lastTime = 0 } = memoryKills.get(task) ?? {};
+  const kills = (task.state.Events ?? []).filter(
+    (one) => one.Time > lastTime && one.Details?.["oom_killed"] === "true",
+  );
+  memoryKills.set(task, { count: count + kills.length, lastTime: kills.at(-1)?.Time ?? lastTime });
+  return count + kills.length;
+}
+
+const taskCounters = (runner: AllocationRunner): Gauge[] =>
+  [...runner.tasks].flatMap(([name, task]) => {
+    const { State, Failed, Restarts, StartedAt } = task.state;
+    const values = {
+      "allocs.running": StartedAt ? Restarts + 1 : 0,
+      "allocs.restart": Restarts,
+      "allocs.oom_killed": countMemoryKills(task),
+      "allocs.complete": Number(State === "dead" && !Failed),
+      "allocs.failed": Number(Failed),
+    };
+    return gaugesOf(values, taskLabels(runner, name));
+  });
+
 const usageOf =
   (sources: GaugeSources) =>
   async (runner: AllocationRunner): Promise<Gauge[]> => {
-    const { JobID, Namespace, TaskGroup, ID } = runner.allocation;
-    const labels = { job: JobID, namespace: Namespace, task_group: TaskGroup, alloc_id: ID };
     const tasks = runner.terminal ? [] : await sources.taskStatistics(runner);
-    return tasks.flatMap(([task, { ResourceUsage: usage }]) =>
-      gaugesOf(
-        {
-          "allocs.memory.usage": measured(usage.MemoryStats["Usage"]),
-          "allocs.memory.rss": measured(usage.MemoryStats["RSS"]),
-          "allocs.memory.allocated": (runner.allocation.AllocatedResources.Tasks?.[task]?.Memory.MemoryMB ?? 0) * MIB,
-          "allocs.cpu.total_percent": measured(usage.CpuStats["Percent"]),
-          "allocs.cpu.total_ticks": measured(usage.CpuStats["TotalTicks"]),
-          "allocs.cpu.allocated": runner.allocation.AllocatedResources.Tasks?.[task]?.Cpu.CpuShares ?? 0,
-        },
-        { ...labels, task },
-      ),
-    );
+    return tasks.flatMap(([task, { ResourceUsage }]) => {
+      const { MemoryStats: memory, CpuStats: cpu } = ResourceUsage;
+      const allocated = runner.allocation.AllocatedResources.Tasks?.[task];
+      const values = {
+        "allocs.memory.usage": measured(memory["Usage"]),
+        "allocs.memory.rss": measured(memory["RSS"]),
+        "allocs.memory.cache": measured(memory["Cache"]),
+        "allocs.memory.swap": measured(memory["Swap"]),
+        "allocs.memory.mapped_file": measured(memory["MappedFile"]),
+        "allocs.memory.max_usage": measured(memory["MaxUsage"]),
+        "allocs.memory.allocated": (allocated?.Memory.MemoryMB ?? 0) * MIB,
+        "allocs.memory.max_allocated": (allocated?.Memory.MemoryMaxMB ?? 0) * MIB || undefined,
+        "allocs.cpu.total_percent": measured(cpu["Percent"]),
+        "allocs.cpu.total_ticks": measured(cpu["TotalTicks"]),
+        "allocs.cpu.user": measured(cpu["UserMode"]),
+        "allocs.cpu.system": measured(cpu["SystemMode"]),
+        "allocs.cpu.throttled_periods": measured(cpu["ThrottledPeriods"]),
+        "allocs.cpu.throttled_time": measured(cpu["ThrottledTime"]),
+        "allocs.cpu.allocated": allocated?.Cpu.CpuShares ?? 0,
+      };
+      return gaugesOf(values, taskLabels(runner, task));
+    });
   };
 
 /** Drivers measure different fields. One that is not a number was not measured. */

@@ -1,6 +1,6 @@
 import { type Clock, EventLoopSlices } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
-import { type Job, JobStatus, type JobSummary, type MetricName } from "@steppe/structs";
+import { childJobLabels, JobStatus, type JobSummary, type MetricName } from "@steppe/structs";
 
 import type { LabelledGauge } from "./metrics-registry.js";
 
@@ -44,7 +44,7 @@ function* collect(view: ReadView, { withoutDispatched }: JobSummaryOptions): Gen
     yield;
     if (summary === undefined || (withoutDispatched && job.Dispatched)) continue;
     for (const [group, counts] of Object.entries(summary.Summary)) {
-      const labels = { job: job.ID, task_group: group, namespace: job.Namespace, ...childLabels(job) };
+      const labels = { job: job.ID, task_group: group, namespace: job.Namespace, ...childJobLabels(job) };
       for (const [state, name] of Object.entries(GROUP_GAUGES) as [keyof typeof GROUP_GAUGES, MetricName][])
         gauges.push({ name, labels, value: counts[state] });
     }
@@ -52,10 +52,4 @@ function* collect(view: ReadView, { withoutDispatched }: JobSummaryOptions): Gen
   for (const [status, name] of Object.entries(STATUS_GAUGES))
     gauges.push({ name, labels: {}, value: jobs.get(status) ?? 0 });
   return gauges;
-}
-
-/** The labels of a child job: its parent's ID, and its own suffix. */
-function childLabels({ ID, ParentID, Dispatched }: Job): Record<string, string> {
-  if (ParentID === "") return {};
-  return { parent_id: ParentID, [Dispatched ? "dispatch_id" : "periodic_id"]: ID.slice(ID.lastIndexOf("/") + 1) };
 }

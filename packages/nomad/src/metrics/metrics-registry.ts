@@ -2,10 +2,11 @@ import { hostname } from "node:os";
 import { type IntervalHistogram, monitorEventLoopDelay } from "node:perf_hooks";
 
 import { type Clock, EventLoopSlices } from "@steppe/shared";
-import { describeMetric, type MetricName, METRICS } from "@steppe/structs";
+import { describeMetric, type MetricDeclaration, type MetricName, METRICS } from "@steppe/structs";
 import type { Registry } from "prom-client";
 
 import type { Metrics, SeriesFilter } from "@steppe/pipeline";
+import { RecentValues } from "./recent-values.js";
 
 /** Like Nomad, aggregate over ten seconds and report the last complete interval. */
 const INTERVAL_MS = 10_000;
@@ -13,6 +14,7 @@ const INTERVAL_MS = 10_000;
 const PIECE_LENGTH = 65_536;
 /** The sampling interval for the event loop's delay. */
 const PROBE_MS = 20;
+const QUANTILES = [0.5, 0.9, 0.99];
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -40,10 +42,11 @@ interface Value {
   value: number;
 }
 
-/** One interval's counters. */
+/** One interval's counters and timers. */
 interface Interval {
   readonly startedMs: number;
   readonly counters: Map<string, Aggregate>;
+  readonly samples: Map<string, Aggregate>;
 }
 
 /** Holds metrics in memory, and renders them in Nomad's JSON format and in Prometheus' text format. */
@@ -55,6 +58,7 @@ export class MetricsRegistry implements Metrics {
   readonly #lists = new Map<string, readonly LabelledGauge[]>();
   /** The counters' totals since the start, for Prometheus. */
   readonly #totals = new Map<string, Value>();
+  readonly #timers = new Map<MetricName, RecentValues>();
   readonly #collectors = new Set<() => Promise<void> | void>();
   /** prom-client's process metrics. They are set up at the first scrape, because the library is slow to load. */
   #process: Registry | undefined;
@@ -83,6 +87,20 @@ export class MetricsRegistry implements Metrics {
     this.#total(key, name, labels, count);
   }
 
+  sample(name: MetricName, ms: number): void {
+    add(this.#interval().samples, name, name, NONE, ms);
+    this.#timer(name).add(ms, this.#clock.monotonicMs());
+  }
+
+  /** Starts the counters and timers of these publishers at zero. Prometheus misses the event that creates a series. */
+  initialize(publishers: readonly MetricDeclaration["from"][]): void {
+    for (const [name, { kind, from }] of Object.entries(METRICS) as [MetricName, MetricDeclaration][]) {
+      if (!publishers.includes(from)) continue;
+      if (kind === "counter") this.#total(name, name, NONE, 0);
+      if (kind === "summary") this.#timer(name);
+    }
+  }
+
   gauge(name: MetricName, value: number, labels: Labels = NONE): void {
     const key = seriesKey(name, labels);
     const gauge = this.#gauges.get(key);
@@ -90,7 +108,7 @@ export class MetricsRegistry implements Metrics {
     else gauge.value = value;
   }
 
-  /** Replaces all gauges of one source. Those that are missing from `gauges` are removed. */
+  /** Replaces all series of one source, which may include totals of counters. Those not in `gauges` are removed. */
   replaceGauges(origin: string, gauges: readonly LabelledGauge[]): void {
     this.#lists.set(origin, gauges);
   }
@@ -98,15 +116,19 @@ export class MetricsRegistry implements Metrics {
   async summary(filter: SeriesFilter = ALL): Promise<Readonly<Record<string, unknown>>> {
     await this.#collect();
     // If the last complete interval is empty, report the current one.
-    const { counters, startedMs } = this.#complete?.counters.size ? this.#complete : this.#current;
+    const { counters, samples, startedMs } = this.#complete?.counters.size ? this.#complete : this.#current;
+    // Counters that have had no event yet.
+    const idle = [...this.#totals].flatMap(([key, { name, labels, value }]) =>
+      value > 0 || counters.has(key) ? [] : { name, labels, count: 0, sum: 0, sumOfSquares: 0, min: 0, max: 0 },
+    );
     return {
-      Counters: [...counters.values()]
+      Counters: [...counters.values(), ...idle]
         .filter(({ labels }) => filter(labels))
         .map((aggregate) => this.#renderAggregate(aggregate)),
       Gauges: await this.#sliced(this.#renderGauges(filter)),
       Points: [],
       PrecisionGauges: [],
-      Samples: this.#eventLoopSample,
+      Samples: [...this.#eventLoopSample, ...[...samples.values()].map((one) => this.#renderAggregate(one))],
       Timestamp: `${new Date(startedMs).toISOString().slice(0, 19).replace("T", " ")} +0000 UTC`,
     };
   }
@@ -117,7 +139,8 @@ export class MetricsRegistry implements Metrics {
     if (this.#process === undefined)
       library.collectDefaultMetrics({ register: (this.#process = new library.Registry()) });
     const processMetrics = await this.#process.metrics();
-    return Buffer.concat([Buffer.from(processMetrics), ...(await this.#sliced(this.#exposedSeries(filter)))]);
+    const timers = [...this.#timers].map(([name, values]) => this.#exposedTimer(name, values)).join("");
+    return Buffer.concat([Buffer.from(processMetrics + timers), ...(await this.#sliced(this.#exposedSeries(filter)))]);
   }
 
   stop(): void {
@@ -135,7 +158,9 @@ export class MetricsRegistry implements Metrics {
     const gauges: unknown[] = [];
     const labelsOf = memoize((labels: Labels) => this.#labels(labels));
     for (const { name, labels, value } of this.#allGauges()) {
-      if (filter(labels)) gauges.push({ Name: name, Value: value, Labels: labelsOf(labels) });
+      // JSON reports counters by interval, which a total does not tell.
+      if (METRICS[name].kind === "gauge" && filter(labels))
+        gauges.push({ Name: name, Value: value, Labels: labelsOf(labels) });
       yield;
     }
     return gauges;
@@ -145,10 +170,10 @@ export class MetricsRegistry implements Metrics {
   *#exposedSeries(filter: SeriesFilter): Generator<void, Buffer[]> {
     const pieces: Buffer[] = [];
     const labelsOf = memoize((labels: Labels) => exposition(this.#labels(labels)));
-    for (const [kind, series] of [["gauge", this.#allGauges()] as const, ["counter", this.#totals.values()] as const]) {
+    for (const series of [this.#allGauges(), this.#totals.values()]) {
       for (const [name, values] of yield* groupByName(series)) {
-        const exposed = name.replace(/[^a-zA-Z0-9_]/g, "_");
-        let text = `# HELP ${exposed} ${describeMetric(METRICS[name])}\n# TYPE ${exposed} ${kind}\n`;
+        const exposed = exposedName(name);
+        let text = heading(name);
         for (const { labels, value } of values) {
           if (filter(labels)) text += `${exposed}${labelsOf(labels)} ${value}\n`;
           if (text.length > PIECE_LENGTH) {
@@ -161,6 +186,20 @@ export class MetricsRegistry implements Metrics {
       }
     }
     return pieces;
+  }
+
+  #exposedTimer(name: MetricName, values: RecentValues): string {
+    const nowMs = this.#clock.monotonicMs();
+    const line = (suffix: string, labels: Labels, value: number): string =>
+      `${exposedName(name)}${suffix}${exposition(this.#labels(labels))} ${value}\n`;
+    const quantiles = QUANTILES.map((one) => line("", { quantile: String(one) }, values.quantile(one, nowMs)));
+    return [heading(name), ...quantiles, line("_sum", NONE, values.sum), line("_count", NONE, values.count)].join("");
+  }
+
+  #timer(name: MetricName): RecentValues {
+    let values = this.#timers.get(name);
+    if (values === undefined) this.#timers.set(name, (values = new RecentValues()));
+    return values;
   }
 
   async #collect(): Promise<void> {
@@ -204,7 +243,7 @@ export class MetricsRegistry implements Metrics {
   }
 
   #renderAggregate({ name, labels, count, sum, sumOfSquares, min, max }: Aggregate): unknown {
-    const mean = sum / count;
+    const mean = count === 0 ? 0 : sum / count;
     const variance = count > 1 ? Math.max(0, (sumOfSquares - sum * mean) / (count - 1)) : 0;
     return {
       Name: name,
@@ -251,6 +290,11 @@ function seriesKey(name: string, labels: Labels): string {
     .join("|")}`;
 }
 
+const exposedName = (name: MetricName): string => name.replace(/[^a-zA-Z0-9_]/g, "_");
+
+const heading = (name: MetricName): string =>
+  `# HELP ${exposedName(name)} ${describeMetric(METRICS[name])}\n# TYPE ${exposedName(name)} ${METRICS[name].kind}\n`;
+
 /** Prometheus' way to write labels: `{name="value"}` with backslashes, quotes and newlines escaped. */
 function exposition(labels: Labels): string {
   const pairs = Object.entries(labels).map(([name, value]) => `${name}="${value.replace(/[\\"\n]/g, escapeOne)}"`);
@@ -272,7 +316,7 @@ function* groupByName(series: Iterable<LabelledGauge>): Generator<void, Map<Metr
 }
 
 function newInterval(startedMs: number): Interval {
-  return { startedMs, counters: new Map() };
+  return { startedMs, counters: new Map(), samples: new Map() };
 }
 
 function add(aggregates: Map<string, Aggregate>, key: string, name: MetricName, labels: Labels, value: number): void {

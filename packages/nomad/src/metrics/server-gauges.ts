@@ -1,8 +1,10 @@
-import type { MetricName } from "@steppe/structs";
+import { EventLoopSlices } from "@steppe/shared";
+import { JobType, type MetricName } from "@steppe/structs";
 
 import type { ServerContext } from "@steppe/server-context";
+import { blockedGauges } from "./blocked-gauges.js";
 import { jobGauges, type JobSummaryOptions } from "./job-gauges.js";
-import type { LeaderLoops } from "@steppe/leader";
+import { type LeaderLoops, SCHEDULER_KINDS } from "@steppe/leader";
 import { failureTolerance, type RaftDriver } from "@steppe/peers";
 import type { MetricsRegistry } from "./metrics-registry.js";
 import { queueGauges } from "./queue-gauges.js";
@@ -44,13 +46,18 @@ function leaderReadings({ context, loops }: GaugeSources): Readings {
   const { broker, blocked, heartbeats, applier } = loops;
   const queues = broker.counts();
   const servers = context.operations.serverHealth();
+  const byKind = SCHEDULER_KINDS.filter((kind) => kind !== JobType.core).flatMap((kind) =>
+    Object.entries(broker.countsOf(kind)).map(([state, count]) => [`nomad.nomad.broker.${kind}_${state}`, count]),
+  );
   return {
+    ...(Object.fromEntries(byKind) as Readings),
     "nomad.nomad.broker.total_ready": queues.ready,
     "nomad.nomad.broker.total_unacked": queues.unacked,
     "nomad.nomad.broker.total_pending": queues.pending,
     "nomad.nomad.broker.total_waiting": queues.waiting,
     "nomad.nomad.blocked_evals.total_blocked": blocked.size,
     "nomad.nomad.plan.queue_depth": applier.depth,
+    "nomad.nomad.heartbeat.active": heartbeats.size,
     "nomad.heartbeat.active": heartbeats.size,
     "nomad.nomad.autopilot.healthy": servers.every(({ healthy }) => healthy) ? 1 : 0,
     "nomad.nomad.autopilot.failure_tolerance": failureTolerance(servers),
@@ -62,13 +69,21 @@ const entries = (readings: Readings): [MetricName, number][] => Object.entries(r
 /** Collects a server's gauges before each report. The leader's gauges disappear when it loses leadership. */
 export function registerServerGauges(metrics: MetricsRegistry, sources: GaugeSources): void {
   const { context, raft, loops, jobSummaries } = sources;
+  metrics.initialize(["server", "leader"]);
   metrics.onCollect(async () => {
     for (const [name, value] of entries(ownReadings(sources))) metrics.gauge(name, value);
     const leads = raft.isLeader() && loops.running;
     const readings = entries(leads ? leaderReadings(sources) : {});
     const ofJobs = leads ? await jobGauges(context.state.snapshotView(), context.clock, jobSummaries) : [];
     const ofQueues = leads ? queueGauges(context.state, context.clock) : [];
+    const slices = new EventLoopSlices(context.clock);
+    slices.begin();
+    const ofBlocked = leads ? await slices.run(blockedGauges(context.state, loops.blocked.evaluations())) : [];
+    for (const { id } of leads ? raft.configuration() : []) {
+      const ms = id === context.config.id ? undefined : raft.msSinceContact(id);
+      if (ms !== undefined) metrics.sample("nomad.raft.leader.lastContact", ms);
+    }
     const own = readings.map(([name, value]) => ({ name, value, labels: {} }));
-    metrics.replaceGauges("leader", [...own, ...ofJobs, ...ofQueues]);
+    metrics.replaceGauges("leader", [...own, ...ofJobs, ...ofQueues, ...ofBlocked]);
   });
 }

@@ -154,6 +154,7 @@ export class TestServer {
       logger: { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined },
       metrics: {
         increment: () => undefined,
+        sample: () => undefined,
         gauge: () => undefined,
         summary: () =>
           Promise.resolve({

@@ -29,7 +29,7 @@ test("each group of each job has a gauge for each state; dispatched jobs unless 
   );
   expect(all.find(({ labels }) => labels["job"] === child)?.labels).toEqual({
     ...{ job: child, task_group: "g", namespace: "default" },
-    ...{ parent_id: "mail", dispatch_id: child?.slice("mail/".length) },
+    ...{ parent_id: "mail", dispatch_id: child?.slice("mail/dispatch-".length) },
   });
   const counted = all.filter(({ name }) => name.startsWith("nomad.nomad.job_status."));
   expect(counted.map(({ value }) => value)).toEqual([1, 2, 0]);

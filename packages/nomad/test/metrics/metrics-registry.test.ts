@@ -67,3 +67,13 @@ test("of thousands of series each is written once, and what their metric is, onc
   metrics.replaceGauges("leader", []);
   expect(String(await metrics.prometheus())).not.toContain("job_summary");
 });
+
+test("a timer has the quantiles of the last minute, and totals since the start", async () => {
+  let nowMs = 0;
+  metrics = new MetricsRegistry({ ...systemClock, monotonicMs: () => nowMs });
+  const lines = async () => String(await metrics?.prometheus()).match(/(?<=^nomad_raft_commitTime\S* ).*/gm);
+  for (let ms = 100; ms > 0; ms--) metrics.sample("nomad.raft.commitTime", ms);
+  expect(await lines()).toEqual(["50", "90", "99", "5050", "100"]);
+  nowMs = 61_000;
+  expect(await lines()).toEqual(["NaN", "NaN", "NaN", "5050", "100"]);
+});

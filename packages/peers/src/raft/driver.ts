@@ -65,6 +65,8 @@ export class RaftDriver implements Raft {
   readonly #loop: ReadyLoop;
   #failed = false;
 
+  #role: RaftState | undefined;
+
   constructor(options: RaftDriverOptions) {
     const { log, clock } = options;
     this.#options = options;
@@ -424,6 +426,8 @@ export class RaftDriver implements Raft {
   #onSoftState(lead: number, state: RaftState): void {
     const leadBefore = this.leaderId();
     const lost = this.#leadership.update(lead, state);
+    if (state !== this.#role && state !== "preCandidate") this.#options.onRole?.(state);
+    this.#role = state;
     if (lead !== leadBefore) {
       const name = this.leader()?.name ?? lead;
       this.#options.logger.info(lead === 0 ? "raft: no leader" : `raft: server ${name} leads in term ${this.term()}`);

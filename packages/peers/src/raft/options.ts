@@ -48,6 +48,8 @@ export interface RaftDriverOptions {
   readonly snapshotFiles: SnapshotFiles;
   /** The disk has failed, or an invariant is broken. The driver has stopped, and the process must exit. */
   readonly onFatal: (error: unknown) => void;
+  /** Called when this server changes its role. */
+  readonly onRole?: (role: "follower" | "candidate" | "leader") => void;
   readonly timing?: RaftTiming;
   readonly compaction?: CompactionLimits;
 }

@@ -12,6 +12,8 @@ const PROMETHEUS_TYPE = "text/plain; version=0.0.4; charset=utf-8; escaping=unde
 export interface Metrics {
   increment(name: MetricName, count?: number, labels?: Readonly<Record<string, string>>): void;
   gauge(name: MetricName, value: number, labels?: Readonly<Record<string, string>>): void;
+  /** Records one value of a timer. */
+  sample(name: MetricName, ms: number): void;
   /**
    * The JSON of `/v1/metrics`: Gauges, Points, Counters, Samples and Timestamp. Without a filter, it has all series.
    */
