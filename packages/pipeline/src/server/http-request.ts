@@ -72,10 +72,16 @@ export class HttpRequest implements ApiRequest {
     if (this.#controller === undefined) {
       const controller = (this.#controller = new AbortController());
       const response = this.#response;
+      const { socket } = this.#message;
+      // A half-closed connection looks like one that the client has closed. No request may wait on it for minutes.
+      const drop = (): void => void response.destroy();
+      if (socket.readableEnded) drop();
+      else if (this.upgrade === undefined) socket.once("end", drop);
       if (response.destroyed) controller.abort();
       // "close" is also emitted after a completed response.
       else
         response.once("close", () => {
+          socket.off("end", drop);
           if (!response.writableFinished) controller.abort();
         });
     }

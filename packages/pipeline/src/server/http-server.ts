@@ -31,6 +31,8 @@ const fastPaths = new WeakMap<Server, FastPath>();
 /** Longer than the idle timeout of common clients and load balancers, so that the server is not the one to close. */
 const KEEP_ALIVE_MS = 75_000;
 const HEADERS_TIMEOUT_MS = 30_000;
+/** With the URL. Node's 16 KiB are too few for long filters, and for the cookies of single sign-on proxies. */
+const HEADER_BYTES_MAX = 128 * 1024;
 
 /** The HTTP server of the API. `listen` starts it. */
 export function createHttpServer(options: HttpServerOptions): Server {
@@ -52,10 +54,14 @@ function createServer(app: Express, tls: ServerTls | undefined): Server {
     headersTimeout: HEADERS_TIMEOUT_MS,
     // No timeout: uploads of snapshots can be slow, and blocking queries and streams have no fixed length.
     requestTimeout: 0,
+    maxHeaderSize: HEADER_BYTES_MAX,
     noDelay: true,
     insecureHTTPParser: false,
   };
-  if (tls === undefined) return http.createServer(options, app);
+  if (tls === undefined) {
+    // A client that closes its sending side after the request, as `nc -N` does, still gets its response.
+    return Object.assign(http.createServer(options, app), { httpAllowHalfOpen: true });
+  }
   const server = https.createServer({ ...options, ...tls.options }, app);
   tls.attach(server);
   server.on("tlsClientError", rejectPlainHttp);
