@@ -76,7 +76,8 @@ const PROGRAMS = {
 
 /**
  * Starts the program, and waits until it takes requests. `config` is merged into the settings above by the program.
- * `options.port` is the first of three free ports, and `options.token` a token that `config` defines.
+ * `options.port` is the first of three free ports, and `options.token` a token that `config` defines or, for Nomad,
+ * the secret with which its ACLs are bootstrapped.
  */
 export async function startPeer(
   name: keyof typeof PROGRAMS,
@@ -111,6 +112,8 @@ export async function startPeer(
     rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
   });
   target.token = options.token ?? "";
+  if (options.token && name === "nomad")
+    await until(() => target.json("PUT /v1/acl/bootstrap", { BootstrapSecret: options.token }), "the ACL bootstrap");
   // Consul denies its initial token until it has a leader.
   if (options.token) await until(() => target.json("GET /v1/acl/token/self").catch(notYet), "a valid token");
   await program.waitUntilReady(target);

@@ -146,8 +146,9 @@ export class AclSystem implements AccessControl {
   }
 
   #workloadPolicies({ namespace, jobID, group, task }: WorkloadClaims): string[] {
-    return this.#options.state
-      .byIndex("aclPolicies", "byJob", `${namespace}\0${jobID}`)
+    // A policy without a job ID is for all workloads of its namespace.
+    return ["", jobID]
+      .flatMap((id) => this.#options.state.byIndex("aclPolicies", "byJob", `${namespace}\0${id}`))
       .filter(({ JobACL: job }) => (!job?.Group || job.Group === group) && (!job?.Task || job.Task === task))
       .map((policy) => policy.Name);
   }

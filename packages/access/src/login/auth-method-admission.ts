@@ -124,7 +124,19 @@ function admitConfig(
   if (unknown !== undefined) throw refuse(`invalid signing algorithm '${unknown}'`);
   if (type === "JWT") checkJwtConfig(config);
   else checkOidcConfig(config);
-  return { ...config, ...leewaysOf(config) };
+  return { ...config, ...leewaysOf(config), OIDCClientAssertion: assertionWithDefaults(config) };
+}
+
+function assertionWithDefaults(config: AuthMethodConfig): AuthMethodConfig["OIDCClientAssertion"] {
+  const { OIDCClientAssertion: assertion, OIDCDiscoveryURL } = config;
+  if (!assertion) return assertion;
+  const { PrivateKey: key, KeySource } = assertion;
+  return {
+    ...assertion,
+    Audience: assertion.Audience?.length ? assertion.Audience : [OIDCDiscoveryURL],
+    KeyAlgorithm: assertion.KeyAlgorithm || (KeySource === "client_secret" ? "HS256" : "RS256"),
+    PrivateKey: key && { ...key, KeyIDHeader: key.KeyIDHeader || (key.KeyID === "" ? "x5t#S256" : "kid") },
+  };
 }
 
 /** Normalizes the leeways to duration strings. A negative one means no leeway, because 0 selects the default. */
@@ -197,20 +209,19 @@ const BIND_TYPES = new Set(["policy", "role", "management"]);
 
 /** Validates a binding rule and returns the row to store. Omitted fields keep their existing values. @throws 400 */
 export function admitBindingRule(
-  request: BindingRuleRequest,
+  request: Partial<BindingRuleRequest>,
   existing: BindingRule | undefined,
   id: string,
   nowMs: number,
 ): BindingRule {
-  const pick = (name: "Description" | "Selector" | "BindType" | "BindName"): string =>
-    request[name] || existing?.[name] || "";
+  const BindType = request.BindType || existing?.BindType || "";
   const fields = {
     ID: id,
-    Description: pick("Description"),
+    Description: request.Description ?? existing?.Description ?? "",
     AuthMethod: request.AuthMethod || existing?.AuthMethod || "",
-    Selector: pick("Selector"),
-    BindType: pick("BindType"),
-    BindName: pick("BindName"),
+    Selector: request.Selector ?? existing?.Selector ?? "",
+    BindType,
+    BindName: request.BindName || (BindType !== "management" && existing?.BindName) || "",
   };
   if (fields.AuthMethod === "") throw refuseRule("auth method is missing");
   if (existing !== undefined && existing.AuthMethod !== fields.AuthMethod)

@@ -129,7 +129,7 @@ export const objectCommands: readonly Command[] = [
     summary: "creates or changes an ACL policy",
     flags: {
       description: flag.text("description"),
-      job: flag.text("attach it to this job"),
+      job: flag.text("attach it to this job; -namespace alone attaches it to all jobs there"),
       group: flag.text("to this group of the job"),
       task: flag.text("to this task of the job"),
     },

@@ -30,14 +30,19 @@ export async function applyPolicy(invocation: Invocation): Promise<number> {
   if (jobId === undefined && (flags.has("group") || flags.has("task")))
     throw errors.invalid({ reason: "-group and -task need -job" });
   const JobACL = {
-    JobID: jobId,
+    JobID: jobId ?? "",
     Namespace: flags.text("namespace") ?? "default",
     Group: flags.text("group") ?? "",
     Task: flags.text("task") ?? "",
   };
   await invocation.api.request("putAclPolicy", {
     name: Name,
-    body: { Name, Description: flags.text("description") ?? "", Rules, ...(jobId !== undefined && { JobACL }) },
+    body: {
+      Name,
+      Description: flags.text("description") ?? "",
+      Rules,
+      ...((jobId !== undefined || flags.has("namespace")) && { JobACL }),
+    },
   });
   return reportApplied(invocation, "policy", Name);
 }

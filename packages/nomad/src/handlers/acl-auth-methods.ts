@@ -3,8 +3,10 @@ import {
   type AuthMethod,
   AuthMethodRequestSchema,
   type BindingRule,
+  type BindingRuleRequest,
   BindingRuleRequestSchema,
   decode,
+  decodeInput,
 } from "@steppe/structs";
 
 import { aclErrors, admitAuthMethod, admitBindingRule, requireOnlyDefault, withoutSecrets } from "@steppe/access";
@@ -84,7 +86,7 @@ async function putMethod(context: ServerContext, body: unknown, name: string | u
 
 async function putRule(context: ServerContext, body: unknown, id: string | undefined): Promise<WriteResult> {
   requireAcl(context);
-  const input = decode(BindingRuleRequestSchema, body ?? {});
+  const input = { ID: "", ...(decodeInput(BindingRuleRequestSchema, body ?? {}) as Partial<BindingRuleRequest>) };
   if (id !== undefined && input.ID !== id) throw aclErrors.ruleMismatch();
   const existing = input.ID === "" ? undefined : context.state.get("bindingRules", input.ID);
   if (input.ID !== "" && !existing) throw aclErrors.ruleMissing({ id: input.ID });

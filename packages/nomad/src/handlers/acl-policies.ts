@@ -116,11 +116,10 @@ function admitPolicy(body: unknown, pathName: string): AclPolicy {
     throw refuse(`description longer than ${DESCRIPTION_CHARACTERS_MAX}`);
   if (job) {
     if (job.JobID !== "" && job.Namespace === "") job.Namespace = "default";
-    if (job.Namespace !== "" && job.JobID === "") throw refuse("namespace cannot be set without job ID");
     if (job.Group !== "" && job.JobID === "") throw refuse("group cannot be set without job ID");
     if (job.Task !== "" && job.Group === "") throw refuse("task cannot be set without group");
   }
-  const JobACL = job?.JobID ? job : null;
+  const JobACL = job?.Namespace ? job : null;
   let parsed;
   try {
     parsed = parsePolicyRules(rules);

@@ -1,4 +1,4 @@
-import { formatTimestamp } from "@steppe/state";
+import { formatTimestamp, type ReadView } from "@steppe/state";
 import {
   AclBootstrapRequestSchema,
   type AclToken,
@@ -28,6 +28,13 @@ export function requireAcl({ acl }: Pick<ServerContext, "acl">): void {
 function stub(token: AclToken): Omit<AclToken, "ExpirationTTL" | "SecretID"> {
   const { ExpirationTTL: _ttl, SecretID: _secret, ...rest } = token;
   return rest;
+}
+
+/** A token keeps the names that its roles had when it was written, and its links to deleted roles. */
+function withCurrentRoles(view: ReadView, token: AclToken): AclToken {
+  if (token.Roles === null) return token;
+  const roles = token.Roles.flatMap(({ ID }) => view.get("aclRoles", ID) ?? []);
+  return { ...token, Roles: roles.map(({ ID, Name }) => ({ ID, Name })) };
 }
 
 const [ALL_TOKENS, GLOBAL_TOKENS] = [false, true].map((onlyGlobal) =>
@@ -64,9 +71,9 @@ export const aclTokenHandlers = {
 
   createAclToken: (context, request) => putToken(context, request, undefined),
 
-  getOwnAclToken: (_view, { identity }) => {
+  getOwnAclToken: (view, { identity }) => {
     if (!identity.token) throw aclErrors.tokenNotFound();
-    return { row: identity.token, index: identity.token.ModifyIndex };
+    return { row: withCurrentRoles(view, identity.token), index: identity.token.ModifyIndex };
   },
 
   createOneTimeToken: async (context, { identity }) => {
@@ -102,7 +109,7 @@ export const aclTokenHandlers = {
     if (!identity.management && !own) throw aclErrors.permissionDenied();
     const row = view.get("aclTokens", params.accessor);
     const index = view.rowIndex("aclTokens", params.accessor);
-    return row ? { row, index } : { missing: "ACL token not found", index };
+    return row ? { row: withCurrentRoles(view, row), index } : { missing: "ACL token not found", index };
   },
 
   updateAclToken: (context, request) => putToken(context, request, request.params.accessor),

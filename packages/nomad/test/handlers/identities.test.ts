@@ -60,6 +60,13 @@ test("a workload proves who it is, reads its own variables, and is refused when 
     Rules: 'node { policy = "read" }',
     JobACL: { Namespace: "default", JobID: "web", Group: "g" },
   };
+  for (const [Namespace, expected] of [
+    ["default", 200],
+    ["other", 403],
+  ] as const) {
+    await server.ask("PUT", "/v1/acl/policy/p", { ...policy, JobACL: { Namespace } }, root);
+    expect(await status("/v1/nodes")).toBe(expected);
+  }
   await server.ask("PUT", "/v1/acl/policy/p", policy, root);
   expect(await status("/v1/nodes")).toBe(200);
   const [header = "", , signature = ""] = jwt.split(".");

@@ -79,7 +79,11 @@ const COLUMNS: readonly Column<PolicyRow>[] = [
     title: "Also applies to",
     width: "minmax(100px, 1fr)",
     render: (row) =>
-      row.JobACL && <Link to={paths.job(row.JobACL.JobID, row.JobACL.Namespace)}>{row.JobACL.JobID}</Link>,
+      row.JobACL?.JobID ? (
+        <Link to={paths.job(row.JobACL.JobID, row.JobACL.Namespace)}>{row.JobACL.JobID}</Link>
+      ) : (
+        row.JobACL && `all jobs of ${row.JobACL.Namespace}`
+      ),
     wideOnly: true,
   },
 ];
