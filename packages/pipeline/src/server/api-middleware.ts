@@ -8,7 +8,7 @@ import { Admission } from "./admission.js";
 import type { ApiResponse } from "../messages/api-message.js";
 import { httpErrors } from "../errors.js";
 import { isCrossOriginWrite } from "./cross-origin.js";
-import { HttpRequest } from "./http-request.js";
+import { endWithClient, HttpRequest } from "./http-request.js";
 import { EMPTY_QUERY, Query } from "../messages/query.js";
 import type { RequestServer } from "../messages/request-server.js";
 import { errorResponse } from "../messages/response.js";
@@ -134,6 +134,7 @@ function sendPieces(response: ServerResponse, pieces: readonly Buffer[]): void {
 
 function sendStream(response: ServerResponse, body: Readable, logger: Logger): void {
   response.flushHeaders();
+  endWithClient(response.req, response);
   pipeStream(body, response, (error) => {
     if (error?.code !== undefined && error.code !== "ERR_STREAM_PREMATURE_CLOSE")
       logger.debug(`a streamed response ended early: ${error.message}`);

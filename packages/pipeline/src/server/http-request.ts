@@ -72,16 +72,11 @@ export class HttpRequest implements ApiRequest {
     if (this.#controller === undefined) {
       const controller = (this.#controller = new AbortController());
       const response = this.#response;
-      const { socket } = this.#message;
-      // A half-closed connection looks like one that the client has closed. No request may wait on it for minutes.
-      const drop = (): void => void response.destroy();
-      if (socket.readableEnded) drop();
-      else if (this.upgrade === undefined) socket.once("end", drop);
+      if (this.upgrade === undefined) endWithClient(this.#message, response);
       if (response.destroyed) controller.abort();
       // "close" is also emitted after a completed response.
       else
         response.once("close", () => {
-          socket.off("end", drop);
           if (!response.writableFinished) controller.abort();
         });
     }
@@ -133,4 +128,15 @@ export class HttpRequest implements ApiRequest {
       message.resume();
     });
   }
+}
+
+/**
+ * Destroys a response as soon as its client closes its sending side. That cannot be told from a client that has gone,
+ * so a response that may take minutes must not wait.
+ */
+export function endWithClient({ socket }: IncomingMessage, response: Writable): void {
+  const destroy = (): void => void response.destroy();
+  if (socket.readableEnded) return destroy();
+  socket.once("end", destroy);
+  response.once("close", () => socket.off("end", destroy));
 }
