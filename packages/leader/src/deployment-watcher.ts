@@ -8,13 +8,12 @@ import {
   type Evaluation,
 } from "@steppe/structs";
 import {
-  cannotSucceed,
   deploymentEvaluation,
-  failsWithoutDeadline,
+  failedGroups,
   healthChanged,
+  isBehind,
   progressDeadlineMs,
   readyToAutoPromote,
-  waitsForOperator,
 } from "./rules/deployment-progress.js";
 import { rollbackOf } from "./rules/deployment-rollback.js";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
@@ -22,6 +21,13 @@ import type { LeaderContext, LeaderLoop } from "./leader-context.js";
 /** Health reports within this window share one evaluation per deployment. */
 const COALESCE_MS = 100;
 const DEADLINE_CHECK_MS = 1000;
+
+/** A group's progress deadline. */
+interface Progress {
+  readonly deadline: MonotonicDeadline;
+  /** When the group last lacked nothing, on the monotonic clock. If it then loses a node, it gets the full time again. */
+  onTrackMs: number;
+}
 
 /**
  * Drives active deployments. When allocations become healthy or unhealthy, it evaluates the job, and the scheduler
@@ -32,7 +38,7 @@ const DEADLINE_CHECK_MS = 1000;
 export class DeploymentWatcher implements LeaderLoop {
   readonly #context: LeaderContext;
   /** The progress deadlines of each active deployment, by group. */
-  readonly #active = new Map<string, ReadonlyMap<string, MonotonicDeadline>>();
+  readonly #active = new Map<string, ReadonlyMap<string, Progress>>();
   readonly #changed = new Set<string>();
   /** Deployments with a proposal in flight. */
   readonly #busy = new Set<string>();
@@ -86,8 +92,9 @@ export class DeploymentWatcher implements LeaderLoop {
     const known = this.#active.get(ID);
     const deadlines = Object.entries(TaskGroups).map(([name, group]) => {
       const [old, dueAtMs] = [known?.get(name), progressDeadlineMs(group)];
-      if (old?.dueAtMs === dueAtMs) return [name, old] as const;
-      return [name, new MonotonicDeadline(this.#context.clock, dueAtMs, group.ProgressDeadline / 1e6)] as const;
+      if (old?.deadline.dueAtMs === dueAtMs) return [name, old] as const;
+      const deadline = new MonotonicDeadline(this.#context.clock, dueAtMs, group.ProgressDeadline / 1e6);
+      return [name, { deadline, onTrackMs: -Infinity }] as const;
     });
     this.#active.set(ID, new Map(deadlines));
   }
@@ -104,9 +111,9 @@ export class DeploymentWatcher implements LeaderLoop {
     for (const id of this.#changed) {
       const deployment = state.get("deployments", id);
       if (!deployment || !deploymentActive(deployment) || this.#busy.has(id)) continue;
-      const mustFail =
-        failsWithoutDeadline(state, deployment) || cannotSucceed(state, deployment, this.#context.clock.nowMs());
-      if (mustFail) inBackground(this.#fail(deployment, DeploymentStatusDescription.failedAllocations));
+      const failed = failedGroups(state, deployment, this.#context.clock.nowMs());
+      if (failed.length > 0)
+        inBackground(this.#fail(deployment, DeploymentStatusDescription.failedAllocations, failed));
       else if (readyToAutoPromote(state, deployment)) inBackground(this.#promote(deployment));
       else evaluations.push(deploymentEvaluation(this.#context, deployment));
     }
@@ -121,22 +128,28 @@ export class DeploymentWatcher implements LeaderLoop {
   }
 
   #checkDeadlines(): void {
-    const { state } = this.#context;
-    for (const [id, deadlines] of this.#active) {
-      for (const [name, deadline] of deadlines) {
-        if (!deadline.hasPassed || this.#busy.has(id)) continue;
-        const deployment = state.get("deployments", id);
-        const group = deployment?.TaskGroups[name];
-        if (deployment?.Status === DeploymentStatus.running && group && !waitsForOperator(state, group))
-          inBackground(this.#fail(deployment, DeploymentStatusDescription.progressDeadline));
+    const { state, clock } = this.#context;
+    const nowMs = clock.monotonicMs();
+    for (const [id, groups] of this.#active) {
+      const deployment = state.get("deployments", id);
+      if (deployment?.Status !== DeploymentStatus.running || this.#busy.has(id)) continue;
+      const behind = [...groups.keys()].filter((name) => isBehind(state, deployment, name));
+      let overdue = false;
+      for (const [name, progress] of groups) {
+        const allowedMs = (deployment.TaskGroups[name]?.ProgressDeadline ?? 0) / 1e6;
+        if (!behind.includes(name)) progress.onTrackMs = nowMs;
+        else overdue ||= progress.deadline.hasPassed && nowMs - progress.onTrackMs >= allowedMs;
       }
+      if (overdue) inBackground(this.#fail(deployment, DeploymentStatusDescription.progressDeadline, behind));
+      // A canary that reconnects is healthy again without a change of the deployment's row.
+      else if (readyToAutoPromote(state, deployment)) this.#markChanged(id);
     }
   }
 
-  #fail(deployment: Deployment, reason: string): Promise<void> {
+  #fail(deployment: Deployment, reason: string, groups: readonly string[]): Promise<void> {
     const { state, clock, propose } = this.#context;
     const nowMs = clock.nowMs();
-    const { job, description } = rollbackOf(state, deployment, reason, nowMs);
+    const { job, description } = rollbackOf(state, deployment, reason, nowMs, groups);
     return this.#proposeExclusively(deployment, () =>
       propose("deploymentStatusUpdate", {
         update: {

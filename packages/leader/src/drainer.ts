@@ -1,7 +1,15 @@
 import { inBackground, MonotonicDeadline, type Timer } from "@steppe/shared";
 import { parseTimestampMs } from "@steppe/scheduler";
 import { type Change, jobKey } from "@steppe/state";
-import { type Allocation, EvalTrigger, findGroup, JobType, type Node, terminalStatus } from "@steppe/structs";
+import {
+  type Allocation,
+  allowsRescheduling,
+  EvalTrigger,
+  findGroup,
+  JobType,
+  type Node,
+  terminalStatus,
+} from "@steppe/structs";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
 import type { PlanApplier } from "./plan-applier.js";
 import { moveAllocations } from "./rules/move-allocations.js";
@@ -11,8 +19,8 @@ const COALESCE_MS = 50;
 
 /**
  * Empties draining nodes. Service allocations migrate a few at a time, as the group's `migrate` block allows; batch
- * allocations are left to finish; system allocations stop last. At the deadline, all remaining allocations migrate. The
- * drain is complete when the node is empty.
+ * allocations are left to finish; system allocations stop last. At the deadline, the remaining services migrate and
+ * batch work stops. The drain is complete when the node is empty.
  */
 export class Drainer implements LeaderLoop {
   readonly #context: LeaderContext;
@@ -83,7 +91,8 @@ export class Drainer implements LeaderLoop {
         const node = this.#context.state.get("nodes", nodeID);
         if (node?.DrainStrategy) await this.#drain(node, moves);
       }
-      if (moves.size > 0) await moveAllocations(this.#context, [...moves.values()], EvalTrigger.nodeDrain);
+      if (moves.size > 0)
+        await moveAllocations(this.#context, [...moves.values()], EvalTrigger.nodeDrain, staysStopped);
     } catch (error) {
       this.#context.logger.warn("cannot advance a drain, will retry", { error: String(error) });
     } finally {
@@ -152,6 +161,13 @@ export class Drainer implements LeaderLoop {
   #choose(alloc: Allocation, moves: Map<string, Allocation>): void {
     if (!alloc.DesiredTransition?.Migrate) moves.set(alloc.ID, alloc);
   }
+}
+
+/** Batch work moves only if it has not started yet, and its job allows rescheduling. */
+function staysStopped(alloc: Allocation): boolean {
+  if (alloc.Job.Type !== JobType.batch) return false;
+  const hasStarted = alloc.ClientStatus !== "pending" || waitsForRestart(alloc);
+  return hasStarted || !allowsRescheduling(findGroup(alloc.Job, alloc.TaskGroup)?.ReschedulePolicy);
 }
 
 const waitsForRestart = ({ ClientStatus, TaskStates }: Allocation): boolean =>

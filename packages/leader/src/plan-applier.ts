@@ -283,7 +283,7 @@ export class PlanApplier {
       const deferrable = this.#parts.length === 0;
       const plans = batch.map((part) => part.payload);
       const nowNs = timestampNs(this.#context.clock.nowMs());
-      const payload = { plans, nowNs, claimVolumes: true, keepNewerWrites: true };
+      const payload = { plans, nowNs, claimVolumes: true, keepNewerWrites: true, changeGoals: true };
       await this.#context.propose("planApply", payload, { deferrable });
       applied = true;
     } catch (error) {
@@ -335,6 +335,7 @@ function splitPlan(plan: Plan, rejected: ReadonlySet<string>): Omit<Part, "done"
   let part = addPart(parts, plan);
   part.payload.deployment = plan.deployment;
   part.payload.deploymentUpdates = plan.deploymentUpdates;
+  if (plan.deploymentGoals) part.payload.deploymentGoals = plan.deploymentGoals;
   let tasks = 0;
   const partWithSpace = (tasksMore = 0): Omit<Part, "done"> => {
     const { allocsPlaced, allocsUpdated } = part.payload;

@@ -147,3 +147,98 @@ test("a new leader acts on what the last one left", async () => {
   loops.start();
   await until(() => latest()?.TaskGroups["g"]?.Promoted === true, "promoted");
 });
+
+describe("on a manual clock", () => {
+  let clock: ManualClock;
+  beforeEach(() => {
+    loops.stop();
+    clock = new ManualClock();
+    leader = new TestLeader(clock);
+    loops = new LeaderLoops(leader, { failoverHeartbeatTTLMs: 3600e3 });
+    leader.addNode();
+    leader.addNode();
+    loops.start();
+  });
+
+  const settle = async (): Promise<void> => {
+    for (let round = 0; round < 5; round++) await clock.pass(200);
+  };
+  const run = async (job: Job): Promise<void> => {
+    leader.register(job);
+    await settle();
+  };
+  const report = async (allocs: Allocation[], healthy: boolean): Promise<void> => {
+    leader.report(allocs, healthy ? "running" : "failed", healthy);
+    await settle();
+  };
+
+  /** Group `g` has no `auto_revert`, and group `h` has. */
+  const twoGroups = (n: number, reschedules: boolean): Job => {
+    const job = version(n);
+    const [group] = job.TaskGroups as [Job["TaskGroups"][number]];
+    const ReschedulePolicy = { ...group.ReschedulePolicy, Unlimited: reschedules, Attempts: 0 };
+    const named = (Name: string) => ({
+      ...group,
+      Name,
+      ReschedulePolicy,
+      Update: { ...group.Update, AutoRevert: Name === "h" },
+    });
+    return { ...job, TaskGroups: [named("g"), named("h")] } as Job;
+  };
+
+  test.each([
+    { g: false, h: true, reschedules: false, endsAt: 1 },
+    { g: false, h: true, reschedules: true, endsAt: 1 },
+    { g: true, h: false, reschedules: false, endsAt: 2 },
+    { g: true, h: false, reschedules: true, endsAt: 2 },
+    { g: false, h: false, reschedules: false, endsAt: 2 },
+  ])("only a failed group with auto_revert reverts the job: %j", async ({ g, h, reschedules, endsAt }) => {
+    const job = twoGroups(0, reschedules);
+    await run(job);
+    await report(fresh(job, 0), true);
+    await run(twoGroups(1, reschedules));
+    for (const [name, healthy] of Object.entries({ g, h }))
+      await report(
+        fresh(job, 1).filter(({ TaskGroup }) => TaskGroup === name),
+        healthy,
+      );
+    await clock.pass(reschedules ? 125_000 : 0);
+    expect(deployments()[1]?.Status).toBe("failed");
+    expect(leader.state.get("jobs", "default\0web")?.Version).toBe(endsAt);
+  });
+
+  test("a canary that is replaced after a long wait for promotion gets the whole progress deadline", async () => {
+    const job = version(0, { Canary: 1 });
+    await run(job);
+    await report(fresh(job, 0), true);
+    await run(version(1, { Canary: 1 }));
+    await report(fresh(job, 1), true);
+    await clock.pass(200_000);
+    leader.applyNow("allocDesiredTransition", {
+      allocs: { [fresh(job, 1)[0]?.ID ?? ""]: { Migrate: true } },
+      evaluations: [],
+    });
+    await run(version(1, { Canary: 1 }));
+    await clock.pass(100_000);
+    expect(latest()?.Status).toBe("running");
+    await clock.pass(25_000);
+    expect(latest()?.Status).toBe("failed");
+  });
+
+  test("the health of a node that has left does not save a system job's deployment", async () => {
+    const job = makeJob({ type: "system", group: { Update: update } });
+    await run(job);
+    const [first, second] = fresh(job, 0) as [Allocation, Allocation];
+    await report([first], true);
+    leader.applyNow("nodeStatusUpdate", {
+      nodeID: first.NodeID,
+      status: "down",
+      nowMs: clock.nowMs(),
+      evaluations: [],
+    });
+    await clock.pass(5000);
+    expect(latest()).toMatchObject({ Status: "running", TaskGroups: { g: { DesiredTotal: 1, HealthyAllocs: 1 } } });
+    await report([second], false);
+    expect(latest()?.Status).toBe("failed");
+  });
+});

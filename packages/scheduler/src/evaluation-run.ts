@@ -59,7 +59,8 @@ export class EvaluationRun {
   #quotaReached = "";
   /** One preempted allocation for each affected job. */
   readonly #evicted = new Map<string, Allocation>();
-  #nodeSet: NodeSet | undefined;
+  /** By job version: an older one keeps its own datacenters and node pool. */
+  readonly #nodeSets = new Map<number, NodeSet>();
 
   constructor(
     readonly view: ReadView,
@@ -85,12 +86,15 @@ export class EvaluationRun {
     return this.job && !this.job.Stop ? this.job : undefined;
   }
 
-  /** Loads the job's candidate nodes. Call it before placing; an evaluation that places nothing can skip it. */
-  *loadNodes(): Generator<void, NodeSet> {
-    const job = must(this.job, "Only a job that exists is placed.");
-    const { nodeSets } = this.context.cache ?? new SchedulerCache();
-    this.#nodeSet ??= yield* nodeSets.load(this.view, job, this.context.random);
-    return this.#nodeSet;
+  /** Loads a job version's candidate nodes. Call it before placing; an evaluation that places nothing can skip it. */
+  *loadNodes(job: Job = must(this.job, "Only a job that exists is placed.")): Generator<void, NodeSet> {
+    let nodeSet = this.#nodeSets.get(job.Version);
+    if (!nodeSet) {
+      const { nodeSets } = this.context.cache ?? new SchedulerCache();
+      nodeSet = yield* nodeSets.load(this.view, job, this.context.random);
+      this.#nodeSets.set(job.Version, nodeSet);
+    }
+    return nodeSet;
   }
 
   /** The group's cached feasibility checks. `job` can be an older version, which is placed alongside canaries. */
@@ -110,7 +114,7 @@ export class EvaluationRun {
     let placer = this.#placers.get(key);
     if (!placer) {
       const { view, usage, volumes, placements, settings } = this;
-      const nodeSet = must(this.#nodeSet, "Nodes are loaded before anything is placed.");
+      const nodeSet = must(this.#nodeSets.get(job.Version), "Nodes are loaded before anything is placed.");
       const scope = { view, job, nodeSet, usage, volumes, placements, random: this.context.random, ...settings };
       placer = new GroupPlacer(scope, group, this.feasibility(job, group));
       this.#placers.set(key, placer);

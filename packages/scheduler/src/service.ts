@@ -25,6 +25,7 @@ import {
 } from "./reconciliation/deployments.js";
 import type { EvaluationRun } from "./evaluation-run.js";
 import { FollowUps } from "./reconciliation/follow-ups.js";
+import { applyInterruptions } from "./reconciliation/interruptions.js";
 import { GroupFeasibility } from "./nodes/feasibility.js";
 import { inPoolAndDatacenters, poolsClosedTo } from "./nodes/node-set.js";
 import { type GroupChanges, reconcileGroup, stopGroup, type UpdateClassifier } from "./reconciliation/reconciler.js";
@@ -83,14 +84,16 @@ function* reconcile(
   { current }: JobDeployments,
 ): Generator<void, GroupWork> {
   run.queued[group.Name] = 0;
+  const rollout = groupRollout(job, group, current, allocs);
   const lists = yield* classifyAllocations(run.view, job, group, allocs, {
     id: run.evaluation.ID,
     nowMs: run.context.nowMs,
     failedDeploymentID: current?.Status === DeploymentStatus.failed ? current.ID : undefined,
+    keepsVersions: rollout.canarying,
   });
+  lists.interrupted = applyInterruptions(run, group, lists.interrupted);
   // The reconciler removes canaries from the lists, but they still count as placed on their nodes.
   const present = { ...lists };
-  const rollout = groupRollout(job, group, current, allocs);
   const changes = yield* reconcileGroup(job, group, lists, rollout, updateClassifier(run, job, group));
   run.builder.countUpdates(group.Name, changes.updates);
   yield;
@@ -155,32 +158,36 @@ function decideDeployment(
     if (!deploymentActive(current)) return;
     run.deploymentID = current.ID;
     const idle = works.every(({ changes }) => !placesAny(changes) && changes.inPlace.length + changes.waiting === 0);
-    if (idle) endDeployment(run, current);
+    if (idle) endDeployment(run, current, run.allocs);
     return;
   }
   const begins = works.some(({ group, allocs, changes, waitsForJobs }) => {
-    if (waitsForJobs) return false;
+    if (waitsForJobs || changes.skipped === group.Count) return false;
     const changed = changes.inPlace.length + changes.updates.DestructiveUpdate + changes.waiting > 0;
     return beginsDeployment(job, group, allocs, changed);
   });
   if (!begins) return;
   const goals = works
-    .filter(({ group }) => usesDeployments(job, group) && group.Count > 0)
-    .map(({ group, changes }) => ({ group, total: group.Count, canaries: changes.desiredCanaries }));
+    .filter(({ group, changes }) => usesDeployments(job, group) && group.Count > changes.skipped)
+    .map(({ group, changes }) => ({ group, total: group.Count - changes.skipped, canaries: changes.desiredCanaries }));
   const deployment = newDeployment(job, goals, run.evaluation, run.context.nowMs, run.context.random);
   run.builder.deploy(deployment);
   run.deploymentID = deployment.ID;
 }
 
-/** Marks a deployment whose allocations are all healthy as successful, or as blocked until the other regions finish. */
-export function endDeployment(run: EvaluationRun, deployment: Deployment): void {
-  if (deployment.Status !== DeploymentStatus.running || !deploymentComplete(deployment, run.allocs)) return;
+/**
+ * Marks a deployment as successful if enough of `allocs` are healthy, or as blocked until the other regions finish.
+ * Returns whether it did.
+ */
+export function endDeployment(run: EvaluationRun, deployment: Deployment, allocs: readonly Allocation[]): boolean {
+  if (deployment.Status !== DeploymentStatus.running || !deploymentComplete(deployment, allocs)) return false;
   const end = deployment.IsMultiregion ? "blocked" : "successful";
   run.builder.updateDeployment({
     DeploymentID: deployment.ID,
     Status: DeploymentStatus[end],
     StatusDescription: DeploymentStatusDescription[end],
   });
+  return true;
 }
 
 function trackPlacements(run: EvaluationRun, { group, lists }: GroupWork): void {
@@ -201,7 +208,7 @@ function applyChanges(run: EvaluationRun, job: Job, { group, lists, changes }: G
   const deploymentID = usesDeployments(job, group) ? run.deploymentID : "";
   for (const alloc of changes.inPlace) run.builder.updateInPlace(job, alloc, deploymentID);
   const followUps = new FollowUps(run);
-  for (const { alloc, atMs } of changes.later) followUps.request(alloc, atMs, EvalTrigger.retryFailedAlloc);
+  for (const { alloc, atMs } of changes.later) followUps.request(alloc, atMs, EvalTrigger.allocReschedule);
   applyDisconnects(run, followUps, changes);
   followUps.create();
 }

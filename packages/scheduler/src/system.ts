@@ -1,44 +1,41 @@
 import {
+  AllocClientStatus,
   type Allocation,
+  type Deployment,
   deploymentActive,
   DeploymentStatus,
+  type DesiredUpdates,
   findGroup,
   type Job,
-  JobType,
   type Node,
   type TaskGroup,
 } from "@steppe/structs";
 import { allocationName } from "./reconciliation/allocation-row.js";
-import { applyDisconnects } from "./reconciliation/allocation-changes.js";
 import { isCanary } from "./reconciliation/canaries.js";
-import {
-  classifyAllocations,
-  type ClassifiedAllocations,
-  isOfVersion,
-  needsStop,
-} from "./reconciliation/classification.js";
+import { classifyAllocations, needsStop } from "./reconciliation/classification.js";
 import type { SchedulerResult } from "./context.js";
 import {
   beginsDeployment,
   findDeployments,
-  type JobDeployments,
   groupRollout,
   usesDeployments,
   newDeployment,
   type Rollout,
+  withGoals,
 } from "./reconciliation/deployments.js";
 import { type EvaluationRun, isChoice } from "./evaluation-run.js";
-import { FollowUps } from "./reconciliation/follow-ups.js";
 import { inPoolAndDatacenters, poolsClosedTo } from "./nodes/node-set.js";
 import { noUpdates, StopReason } from "./reconciliation/reconciler.js";
+import { mayReturn, sortSystemAllocations, type SystemAllocations } from "./reconciliation/system-group.js";
 import { endDeployment, groupAllocations } from "./service.js";
-import { needsReplacement } from "./reconciliation/task-changes.js";
 
 const NODES_PER_SLICE = 16;
 
 interface NodeWork {
   readonly node: Node;
   readonly previous: Allocation | null;
+  /** `previous` runs, and is stopped only if its replacement fits. */
+  readonly replaces: boolean;
   readonly canary: boolean;
   readonly job: Job;
 }
@@ -47,35 +44,37 @@ interface NodeWork {
 interface GroupWork {
   readonly group: TaskGroup;
   readonly allocs: readonly Allocation[];
-  readonly updates: ReturnType<typeof noUpdates>;
-  /** Allocations to update in place. */
-  readonly inPlace: readonly Allocation[];
+  readonly existing: SystemAllocations;
+  readonly updates: DesiredUpdates;
   /** In the order in which they are placed. */
   readonly work: readonly NodeWork[];
+  /** How many outdated allocations wait for a later step. */
   readonly waiting: number;
-  /** How many nodes are to run the group. `canaries` of them get a new version first. */
+  /** How many nodes the deployment has to bring to the new version. `canaries` of them get it first. */
   readonly total: number;
   readonly canaries: number;
+  /** The deployment awaits promotion, is paused or has failed, so the old version stays where it runs. */
+  readonly keepsOldVersion: boolean;
   /** The group waits for other jobs, so nothing is placed. */
   readonly waitsForJobs: boolean;
 }
 
 /** Evaluates a system or sysbatch job: one allocation of each group on every feasible node. */
 export function* scheduleSystem(run: EvaluationRun): Generator<void, SchedulerResult> {
-  const deployments = findDeployments(run.view, run.evaluation.Namespace, run.evaluation.JobID, run.job);
-  for (const update of deployments.cancelled) run.builder.updateDeployment(update);
+  const { current, cancelled } = findDeployments(run.view, run.evaluation.Namespace, run.evaluation.JobID, run.job);
+  for (const update of cancelled) run.builder.updateDeployment(update);
   const job = run.activeJob;
+  const groups = job?.TaskGroups.filter(({ Count }) => Count > 0) ?? [];
   const byGroup = groupAllocations(run.allocs);
-  for (const [name, allocs] of byGroup) {
-    if (!job?.TaskGroups.some((group) => group.Name === name)) stopGroup(run, name, allocs);
-  }
+  for (const { Name } of job?.TaskGroups ?? []) run.queued[Name] = 0;
+  for (const [name, allocs] of byGroup) if (!groups.some(({ Name }) => Name === name)) stopGroup(run, name, allocs);
   if (!job) return run.finish();
   const works: GroupWork[] = [];
-  for (const group of job.TaskGroups)
-    works.push(yield* examineGroup(run, job, group, byGroup.get(group.Name) ?? [], deployments));
-  decideDeployment(run, job, works, deployments);
-  for (const { group, updates, inPlace, work, waitsForJobs } of works) {
-    for (const alloc of inPlace)
+  for (const group of groups) works.push(yield* examineGroup(run, job, group, byGroup.get(group.Name) ?? [], current));
+  const deploying = current ? continueDeployment(run, works, current) : beginDeployment(run, job, works);
+  for (const work of works) stopLeftovers(run, work, deploying);
+  for (const { group, existing, updates, work, waitsForJobs } of works) {
+    for (const alloc of existing.inPlace)
       run.builder.updateInPlace(job, alloc, usesDeployments(job, group) ? run.deploymentID : "");
     if (waitsForJobs) {
       run.queued[group.Name] = work.length;
@@ -83,6 +82,7 @@ export function* scheduleSystem(run: EvaluationRun): Generator<void, SchedulerRe
     }
     let seen = 0;
     for (const each of work) {
+      yield* run.loadNodes(each.job);
       placeOn(run, job, group, each, updates);
       if (++seen % NODES_PER_SLICE === 0) yield;
     }
@@ -106,9 +106,8 @@ function* examineGroup(
   job: Job,
   group: TaskGroup,
   allocs: readonly Allocation[],
-  { current }: JobDeployments,
+  current: Deployment | undefined,
 ): Generator<void, GroupWork> {
-  run.queued[group.Name] = 0;
   const updates = noUpdates();
   run.builder.countUpdates(group.Name, updates);
   const lists = yield* classifyAllocations(run.view, job, group, allocs, {
@@ -116,134 +115,107 @@ function* examineGroup(
     nowMs: run.context.nowMs,
     failedDeploymentID: current?.Status === DeploymentStatus.failed ? current.ID : undefined,
   });
-  const { taken, outdated, inPlace } = reconcileExisting(run, job, group, lists, updates);
+  const existing = sortSystemAllocations(run, { job, group, allocs, lists, updates });
+  const { outdated } = existing;
   yield;
   const { nodes } = yield* run.loadNodes();
   const feasibility = run.feasibility(job, group);
-  const missing = nodes.filter((node) => !taken.has(node.ID));
-  const total = taken.size + missing.filter((node) => feasibility.infeasible(node) === null).length;
-  const rollout = groupRollout(job, group, current, allocs);
-  const { due, canaries, canarying } = dueNow(lists, outdated, rollout, total);
-  const failed = new Map(lists.failed.map((alloc) => [alloc.NodeID, alloc]));
-  // During the canary phase, a new node gets the old version.
-  const version = canarying ? (outdated[0]?.previous.Job ?? job) : job;
-  const work: NodeWork[] = [
-    ...due.map(({ node, previous }) => ({ node, previous, canary: canarying, job })),
-    ...missing.map((node) => ({ node, previous: failed.get(node.ID) ?? null, canary: false, job: version })),
-  ];
-  for (const { previous } of outdated.slice(due.length)) run.placements.add(group.Name, previous.NodeID);
-  updates.Ignore += outdated.length - due.length;
-  const waitsForJobs = work.length > 0 && run.awaitedJobs(job, group).length > 0;
+  const missing = nodes.filter((node) => !existing.taken.has(node.ID) && feasibility.infeasible(node) === null);
+  const deployed = existing.current.filter((alloc) => current && alloc.DeploymentID === current.ID);
+  const total = deployed.length + existing.inPlace.length + outdated.length + missing.length;
+  // An allocation that has left with its node no longer counts against `max_parallel`.
+  const rollout = groupRollout(job, group, current, [...existing.current, ...lists.failed]);
+  const step = nextStep(rollout, { total, deployed, outdated: outdated.length, missing: missing.length });
+  const canary = step.canaries > 0;
+  const work: NodeWork[] = outdated.slice(0, step.replaced).map((each) => ({ ...each, replaces: true, canary, job }));
+  const predecessors = [...allocs.filter(mayReturn), ...lists.failed, ...lists.migrating];
+  const previousOn = new Map(predecessors.map((alloc) => [alloc.NodeID, alloc]));
+  const closed = poolsClosedTo(run.view, job.Namespace);
+  for (const [index, node] of missing.entries()) {
+    const isNewCanary = index < step.addedCanaries;
+    // Until the promotion, a further node gets the old version, if that can run there.
+    const version = canary && !isNewCanary ? (outdated[0]?.previous.Job ?? job) : job;
+    if (version !== job && !inPoolAndDatacenters(node, version, closed)) continue;
+    work.push({ node, previous: previousOn.get(node.ID) ?? null, replaces: false, canary: isNewCanary, job: version });
+  }
+  const waiting = outdated.length - step.replaced;
+  updates.Ignore += waiting;
   return {
     group,
     allocs,
+    existing,
     updates,
-    inPlace,
     work,
-    waiting: outdated.length - due.length,
+    waiting,
     total,
-    canaries,
-    waitsForJobs,
+    canaries: step.canaries,
+    keepsOldVersion: canary || !rollout.mayPlace,
+    waitsForJobs: work.length > 0 && run.awaitedJobs(job, group).length > 0,
   };
 }
 
-interface Outdated {
-  readonly node: Node;
-  readonly previous: Allocation;
+interface Step {
+  /** How many canaries the deployment requires; 0 outside the canary phase. */
+  readonly canaries: number;
+  /** How many outdated allocations are replaced now. */
+  readonly replaced: number;
+  /** How many nodes without an allocation get a canary, because the outdated allocations are too few. */
+  readonly addedCanaries: number;
 }
 
-/** The outdated allocations to replace now, limited by `max_parallel` or by the number of canaries. */
-function dueNow(
-  lists: ClassifiedAllocations,
-  outdated: readonly Outdated[],
+/** A canary takes the place of an old allocation, so `max_parallel` limits canaries too. */
+function nextStep(
   rollout: Rollout,
-  total: number,
-): { due: readonly Outdated[]; canaries: number; canarying: boolean } {
+  { total, deployed, outdated, missing }: { total: number; deployed: Allocation[]; outdated: number; missing: number },
+): Step {
+  const replaceable = Math.min(outdated, rollout.replacements);
+  const canarying = rollout.canaries > 0 && !rollout.promoted && (rollout.canarying || outdated > 0);
+  if (!canarying) return { canaries: 0, replaced: replaceable, addedCanaries: 0 };
+  const placed = deployed.filter(isCanary).length;
   // A system job's canaries are a percentage of its nodes.
-  const canaries = Math.ceil((Math.min(rollout.canaries, 100) / 100) * total);
-  const placed = lists.live.filter((alloc) => isCanary(alloc) && alloc.DeploymentID === rollout.deploymentID).length;
-  const canarying = canaries > 0 && !rollout.promoted && (rollout.canarying || outdated.length > 0);
-  if (!canarying) return { due: outdated.slice(0, rollout.replacements), canaries: 0, canarying };
-  const limit = rollout.mayPlace ? Math.max(canaries - placed, 0) : 0;
-  return { due: outdated.slice(0, limit), canaries, canarying };
+  const canaries = Math.min(Math.ceil((Math.min(rollout.canaries, 100) * total) / 100), placed + outdated + missing);
+  const needed = rollout.mayPlace ? Math.max(canaries - placed, 0) : 0;
+  return { canaries, replaced: Math.min(replaceable, needed), addedCanaries: Math.max(needed - outdated, 0) };
 }
 
-/** Finds the nodes that already have an allocation (`taken`) and the outdated allocations, and stops the surplus. */
-function reconcileExisting(
-  run: EvaluationRun,
-  job: Job,
-  group: TaskGroup,
-  lists: ClassifiedAllocations,
-  updates: ReturnType<typeof noUpdates>,
-): { taken: Set<string>; outdated: Outdated[]; inPlace: Allocation[] } {
-  const taken = new Set<string>();
-  const outdated: Outdated[] = [];
-  const inPlace: Allocation[] = [];
-  for (const alloc of [...lists.lost, ...lists.stopping]) {
-    if (!needsStop(alloc)) continue;
-    run.stopAbsent({ alloc, reason: StopReason.lost, clientStatus: "lost" });
-    updates.Stop++;
-  }
-  const followUps = new FollowUps(run);
-  applyDisconnects(run, followUps, { disconnects: lists.disconnecting, reconnects: lists.reconnecting });
-  followUps.create();
-  updates.Disconnect = lists.disconnecting.length;
-  updates.Reconnect = lists.reconnecting.length;
-  // A sysbatch allocation that has finished, successfully or not, does not run again.
-  const ended =
-    job.Type === JobType.sysbatch ? [...lists.done, ...lists.failed.filter((alloc) => isOfVersion(alloc, job))] : [];
-  for (const alloc of [...ended, ...lists.disconnecting, ...lists.unknown]) taken.add(alloc.NodeID);
-  const closed = poolsClosedTo(run.view, job.Namespace);
-  for (const alloc of [...lists.live, ...lists.migrating, ...lists.reconnecting]) {
-    const node = run.view.get("nodes", alloc.NodeID);
-    const migrates = alloc.DesiredTransition?.Migrate === true;
-    if (!node || migrates || !inPoolAndDatacenters(node, job, closed) || taken.has(alloc.NodeID)) {
-      run.stopAbsent({ alloc, reason: migrates ? StopReason.migrating : StopReason.notNeeded });
-      updates.Stop++;
-      continue;
-    }
-    taken.add(alloc.NodeID);
-    if (isOfVersion(alloc, job)) updates.Ignore++;
-    else if (staysInPlace(run, job, group, alloc, node)) {
-      inPlace.push(alloc);
-      updates.InPlaceUpdate++;
-    } else {
-      outdated.push({ node, previous: alloc });
-      continue;
-    }
-    run.placements.add(group.Name, alloc.NodeID);
-  }
-  return { taken, outdated, inPlace };
-}
-
-function staysInPlace(run: EvaluationRun, job: Job, group: TaskGroup, alloc: Allocation, node: Node): boolean {
-  const feasible = run.feasibility(job, group).infeasible(node) === null;
-  return feasible && alloc.Job.CreateIndex === job.CreateIndex && !needsReplacement(alloc.Job, job, group.Name);
-}
-
-/** Creates a deployment with a version's first placements, and completes it when all allocations are healthy. */
-function decideDeployment(
-  run: EvaluationRun,
-  job: Job,
-  works: readonly GroupWork[],
-  { current }: JobDeployments,
-): void {
-  if (current) {
-    if (!deploymentActive(current)) return;
-    run.deploymentID = current.ID;
-    if (works.every(({ waiting, inPlace }) => waiting + inPlace.length === 0)) endDeployment(run, current);
-    return;
-  }
-  const rolling = works.filter(({ group, total }) => usesDeployments(job, group) && total > 0);
-  const begins = rolling.some(({ group, allocs, inPlace, work, waiting, waitsForJobs }) => {
-    if (waitsForJobs) return false;
-    const changed = inPlace.length + waiting > 0 || work.some(({ previous }) => previous !== null);
-    return beginsDeployment(job, group, allocs, changed);
+/** Creates a deployment with a version's first placements. Returns whether it did. */
+function beginDeployment(run: EvaluationRun, job: Job, works: readonly GroupWork[]): boolean {
+  const rolling = works.filter(({ group }) => usesDeployments(job, group));
+  const begins = rolling.some(({ group, allocs, existing, total, waitsForJobs }) => {
+    const changed = existing.inPlace.length + existing.outdated.length > 0;
+    return total > 0 && !waitsForJobs && beginsDeployment(job, group, allocs, changed);
   });
-  if (!begins) return;
+  if (!begins) return false;
   const deployment = newDeployment(job, rolling, run.evaluation, run.context.nowMs, run.context.random);
   run.builder.deploy(deployment);
   run.deploymentID = deployment.ID;
+  return true;
+}
+
+/**
+ * Adjusts the deployment to the nodes that are there now, and completes it when all of them are healthy. Returns
+ * whether it goes on.
+ */
+function continueDeployment(run: EvaluationRun, works: readonly GroupWork[], current: Deployment): boolean {
+  if (!deploymentActive(current)) return false;
+  run.deploymentID = current.ID;
+  const { deployment, changes } = withGoals(current, works);
+  for (const change of changes) run.builder.changeGoal(change);
+  const staying = works.flatMap(({ existing }) => existing.current);
+  const idle = works.every(({ waiting, existing }) => waiting + existing.inPlace.length === 0);
+  return !(idle && endDeployment(run, deployment, staying));
+}
+
+/**
+ * Stops the old allocations that get no replacement. Those on ineligible nodes go last: nothing could bring them back
+ * if the deployment failed.
+ */
+function stopLeftovers(run: EvaluationRun, work: GroupWork, deploying: boolean): void {
+  const { existing, updates, keepsOldVersion, waitsForJobs } = work;
+  const stops = keepsOldVersion || waitsForJobs ? [] : [...existing.unmatched, ...(deploying ? [] : existing.stranded)];
+  for (const alloc of stops) run.stop({ alloc, reason: StopReason.notNeeded });
+  updates.Stop += stops.length;
+  updates.Ignore += existing.unmatched.length + existing.stranded.length - stops.length;
 }
 
 /** A node that the constraints rule out is not a failure: a system job runs where it can. */
@@ -251,12 +223,12 @@ function placeOn(
   run: EvaluationRun,
   newest: Job,
   newestGroup: TaskGroup,
-  { node, previous, canary, job }: NodeWork,
-  updates: ReturnType<typeof noUpdates>,
+  { node, previous, replaces, canary, job }: NodeWork,
+  updates: DesiredUpdates,
 ): void {
   const group = findGroup(job, newestGroup.Name) ?? newestGroup;
-  const running = previous !== null && needsStop(previous) && previous.ClientStatus !== "failed";
-  if (running) run.usage.stop(previous);
+  const running = replaces && previous !== null;
+  if (running) run.release(previous);
   const chosen = run.placer(job, group).chooseOn(node);
   const outcome = isChoice(chosen) ? run.withinQuota(job, group, chosen) : chosen;
   if (!isChoice(outcome)) {
@@ -283,10 +255,12 @@ function placeOn(
     },
     outcome,
   );
-  if (!running) updates.Place++;
-  else {
+  if (canary) updates.Canary++;
+  if (running) {
     run.builder.stop({ alloc: previous, reason: StopReason.updating });
-    if (canary) updates.Canary++;
     updates.DestructiveUpdate++;
+    return;
   }
+  updates.Place++;
+  if (previous?.ClientStatus === AllocClientStatus.lost) run.builder.stop({ alloc: previous, reason: StopReason.lost });
 }

@@ -21,9 +21,17 @@ function setNode(state: TestState, nodeID: string, status: string): void {
 
 const row = (state: TestState, alloc: Allocation): Allocation => state.store.get("allocations", alloc.ID) as Allocation;
 
+/** Disconnects the node, and lets the delay of `reschedule` pass. Returns the other evaluations that were created. */
 function cutOff(state: TestState, job: Job, alloc: Allocation): Evaluation[] {
   setNode(state, alloc.NodeID, "disconnected");
-  return state.settle(state.evaluation(job, "node-update")).createdEvaluations;
+  const created = state.settle(state.evaluation(job, "node-update")).createdEvaluations;
+  const delayed = created.find(({ TriggeredBy }) => TriggeredBy === "alloc-reschedule");
+  if (delayed) {
+    expect(state.liveAllocs(job)).toEqual([]);
+    state.nowMs = Date.parse(delayed.WaitUntil as string);
+    state.settle(state.store.get("evaluations", delayed.ID) as Evaluation);
+  }
+  return created.filter((evaluation) => evaluation !== delayed);
 }
 
 describe("a client that is cut off", () => {

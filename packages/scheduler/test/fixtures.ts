@@ -62,6 +62,7 @@ export class TestState {
   applyResult({ plan, evaluation, createdEvaluations }: SchedulerResult): void {
     this.apply("planApply", {
       claimVolumes: this.claimVolumes,
+      changeGoals: true,
       plans: [
         {
           evalID: evaluation.ID,
@@ -70,6 +71,7 @@ export class TestState {
           allocsUpdated: [...(plan?.changed.values() ?? [])].flat(),
           deployment: plan?.deployment ?? null,
           deploymentUpdates: plan?.deploymentUpdates ?? [],
+          deploymentGoals: plan?.deploymentGoals ?? [],
           evaluations: [evaluation, ...createdEvaluations],
         },
       ],

@@ -157,7 +157,7 @@ describe("service jobs", () => {
     const { createdEvaluations } = state.settle(state.evaluation(job, "alloc-failure"));
     expect(createdEvaluations).toHaveLength(1);
     expect(createdEvaluations[0]).toMatchObject({
-      TriggeredBy: "alloc-failure",
+      TriggeredBy: "alloc-reschedule",
       Status: "pending",
       WaitUntil: "2027-01-15T08:00:30Z",
     });

@@ -132,7 +132,7 @@ export const tables = {
     {
       byParent: { value: (row: Job) => (row.ParentID ? jobKey(row.Namespace, row.ParentID) : undefined) },
       byModify: { value: modifyKey, unique: true },
-      /** System and sysbatch jobs by type, which must be evaluated for each new node. */
+      /** System and sysbatch jobs by type. */
       onEveryNode: { value: ({ Type }: Job) => (Type === "system" || Type === "sysbatch" ? Type : undefined) },
     },
     { changesKept: CHANGES_KEPT },

@@ -211,7 +211,9 @@ export async function signalAllocation(invocation: Invocation): Promise<number> 
 export async function stopAllocation(invocation: Invocation): Promise<number> {
   const { api, flags } = invocation;
   const alloc = await loadAllocation(invocation, invocation.arg(0));
-  const query = { no_shutdown_delay: flags.switch("no-shutdown-delay") || undefined };
+  // As in Nomad, running batch work again counts as an attempt to reschedule it.
+  const reschedule = alloc.Job.Type === "batch" || undefined;
+  const query = { no_shutdown_delay: flags.switch("no-shutdown-delay") || undefined, reschedule };
   const response = await api.request("stopAllocation", byId(alloc, query));
   if (!flags.switch("detach")) return followEvaluation(invocation, response);
   invocation.out.line(response.EvalID);

@@ -166,7 +166,9 @@ async function waitUntilDead({ api, out }: Invocation, job: NamespacedId): Promi
     index = response.index;
   }
   const allocations = await api.request("listJobAllocations", byId(job));
-  const failed = allocations.some((one) => one.ClientStatus !== "complete" && !one.NextAllocation);
+  const failed = allocations.some(
+    (one) => (one.ClientStatus !== "complete" || one.DesiredTransition?.MigrateDisablePlacement) && !one.NextAllocation,
+  );
   out.line(`Job "${job.ID}" has ${failed ? "failed" : "completed"}`);
   return failed ? 1 : 0;
 }

@@ -215,10 +215,11 @@ export class AllocationSet {
   #syncStatus(runner: AllocationRunner, assignment: Assignment): void {
     if (serverTerminal(assignment) && !runner.terminal) inBackground(runner.stop());
     // The servers' status is out of date if an earlier agent died before reporting the exit, if they were restored from
-    // a snapshot, or if they marked the allocation unknown just as the node reconnected.
-    const lagging =
-      isFull(assignment) &&
-      (runner.terminal ? !clientTerminal(assignment) : assignment.ClientStatus === AllocClientStatus.unknown);
+    // a snapshot, or if they marked the allocation unknown or lost just as the node reconnected.
+    const isMissed = ({ ClientStatus }: Allocation): boolean =>
+      ClientStatus === AllocClientStatus.unknown ||
+      (ClientStatus === AllocClientStatus.lost && !serverTerminal(assignment));
+    const lagging = isFull(assignment) && (runner.terminal ? !clientTerminal(assignment) : isMissed(assignment));
     if (lagging && !this.#queue.has(runner.id)) this.#report(runner);
   }
 

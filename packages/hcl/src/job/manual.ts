@@ -45,7 +45,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     parentBlocks: "`job`",
     about: "Tasks that run together on one node.",
     fields: {
-      count: ["`1`", "How many copies run."],
+      count: ["`1`", "How many copies run. For system and sysbatch jobs 1, or 0 to stop the group."],
       meta: ["", "As in `job`."],
       shutdown_delay: ["`0s`", "Time between removing the services and stopping the tasks."],
       max_run_duration: ["", "Batch jobs: stop all tasks this long after the first started, as `complete`."],
@@ -277,9 +277,12 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     about: "How a new version replaces the old one.",
     fields: {
       max_parallel: ["`1`", "Allocations to replace at a time; 0: all at once, without a deployment."],
-      canary: ["`0`", "New allocations to run beside the old ones until you promote them."],
+      canary: [
+        "`0`",
+        "New allocations to run beside the old ones until you promote them. For system jobs a percentage of the nodes.",
+      ],
       auto_promote: ["`false`", "Promote them when all are healthy."],
-      auto_revert: ["`false`", "Return to the last good version if the deployment fails."],
+      auto_revert: ["`false`", "Return to the last good version if the deployment fails in this group."],
       health_check: ["`checks`", "`checks`, `task_states` or `manual`."],
       min_healthy_time: ["`10s`", "How long an allocation must run without a fault to be healthy."],
       healthy_deadline: ["`5m`", "Time limit for an allocation to become healthy."],
@@ -306,7 +309,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
         "Until then the allocation is `unknown` and continues if the node returns. After that it is lost.",
       ],
       stop_on_client_after: ["", "The node itself stops it after this time."],
-      replace: ["`true`", "Run a replacement elsewhere in the meantime."],
+      replace: ["`true`", "Run a replacement elsewhere in the meantime, when and if `reschedule` allows."],
       reconcile: [
         "`best_score`",
         "Which one to keep when the node returns: `best_score`, `keep_original`, `keep_replacement` or `longest_running`.",

@@ -1,12 +1,15 @@
 import { parseTimestampMs, rescheduleDecision } from "@steppe/scheduler";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
+  AllocClientStatus,
+  type Allocation,
   type Deployment,
   type DeploymentState,
   DeploymentStatus,
   EvalTrigger,
   type Evaluation,
   findGroup,
+  JobType,
   newEvaluation,
 } from "@steppe/structs";
 
@@ -31,46 +34,61 @@ export function healthChanged(before: Deployment, after: Deployment): boolean {
       old?.HealthyAllocs !== group.HealthyAllocs ||
       old.UnhealthyAllocs !== group.UnhealthyAllocs ||
       old.PlacedAllocs !== group.PlacedAllocs ||
+      old.DesiredTotal !== group.DesiredTotal ||
+      old.DesiredCanaries !== group.DesiredCanaries ||
       old.Promoted !== group.Promoted
     );
   });
 }
 
-/** Healthy canaries can wait for manual promotion indefinitely, whatever the progress deadline. */
-export function waitsForOperator(view: ReadView, group: DeploymentState): boolean {
-  return awaitsPromotion(group) && healthyCanaries(view, group) >= group.DesiredCanaries;
+/**
+ * Whether a group still lacks healthy allocations. Healthy canaries can wait for manual promotion indefinitely,
+ * whatever the progress deadline.
+ */
+export function isBehind(view: ReadView, deployment: Deployment, name: string): boolean {
+  const group = deployment.TaskGroups[name];
+  if (!group) return false;
+  if (awaitsPromotion(group)) return healthyCanaries(view, group) < group.DesiredCanaries;
+  if (group.HealthyAllocs < group.DesiredTotal) return true;
+  if (view.get("jobs", jobKey(deployment.Namespace, deployment.JobID))?.Type !== JobType.system) return false;
+  // A system job's total follows its nodes, while `HealthyAllocs` still counts those that have left.
+  const allocs = view.byIndex("allocations", "byDeployment", deployment.ID);
+  return allocs.filter((alloc) => alloc.TaskGroup === name && isHealthy(alloc)).length < group.DesiredTotal;
 }
 
 /** A group's progress deadline begins with its first allocation. Infinity if it has none. */
 export function progressDeadlineMs(group: DeploymentState): number {
-  if (group.ProgressDeadline <= 0 || group.HealthyAllocs >= group.DesiredTotal) return Infinity;
+  if (group.ProgressDeadline <= 0) return Infinity;
   const byMs = parseTimestampMs(group.RequireProgressBy);
   return byMs !== undefined && byMs > 0 ? byMs : Infinity;
 }
 
-/** Whether a group without a progress deadline has an unhealthy allocation, which fails the deployment at once. */
-export function failsWithoutDeadline(view: ReadView, deployment: Deployment): boolean {
-  const strict = Object.entries(deployment.TaskGroups)
-    .filter(([, group]) => group.ProgressDeadline === 0 && group.UnhealthyAllocs > 0)
-    .map(([name]) => name);
-  if (strict.length === 0) return false;
-  return view
+/**
+ * The groups whose unhealthy allocations fail the deployment before its progress deadline: those that have no deadline,
+ * and those that cannot reach their total because an allocation will never be rescheduled.
+ */
+export function failedGroups(view: ReadView, deployment: Deployment, nowMs: number): string[] {
+  const groups = Object.entries(deployment.TaskGroups);
+  if (groups.every(([, group]) => group.UnhealthyAllocs === 0)) return [];
+  const unhealthy = view
     .byIndex("allocations", "byDeployment", deployment.ID)
-    .some((alloc) => strict.includes(alloc.TaskGroup) && alloc.DeploymentStatus?.Healthy === false);
+    .filter((alloc) => alloc.DeploymentStatus?.Healthy === false);
+  // Failing now for a group without `auto_revert` would deny the revert to another group that is about to fail.
+  const mayRevertLater = groups.some(([name, group]) => group.AutoRevert && isBehind(view, deployment, name));
+  return groups
+    .filter(([name, group]) => {
+      const own = unhealthy.filter((alloc) => alloc.TaskGroup === name);
+      if (group.ProgressDeadline === 0) return own.length > 0;
+      if (mayRevertLater && !group.AutoRevert) return false;
+      return own.some((alloc) => isNeverReplaced(alloc, nowMs)) && isBehind(view, deployment, name);
+    })
+    .map(([name]) => name);
 }
 
-/** Whether a group cannot reach its desired total, because an unhealthy allocation will never be rescheduled. */
-export function cannotSucceed(view: ReadView, deployment: Deployment, nowMs: number): boolean {
-  const behind = Object.entries(deployment.TaskGroups)
-    .filter(([, group]) => group.UnhealthyAllocs > 0 && group.HealthyAllocs < group.DesiredTotal)
-    .map(([name]) => name);
-  if (behind.length === 0) return false;
-  return view.byIndex("allocations", "byDeployment", deployment.ID).some((alloc) => {
-    if (!behind.includes(alloc.TaskGroup) || alloc.DeploymentStatus?.Healthy !== false) return false;
-    if (alloc.DesiredStatus !== "run" || alloc.NextAllocation) return false;
-    const policy = findGroup(alloc.Job, alloc.TaskGroup)?.ReschedulePolicy ?? null;
-    return rescheduleDecision(alloc, policy, nowMs, "").kind === "never";
-  });
+function isNeverReplaced(alloc: Allocation, nowMs: number): boolean {
+  if (alloc.DesiredStatus !== "run" || alloc.NextAllocation) return false;
+  const policy = findGroup(alloc.Job, alloc.TaskGroup)?.ReschedulePolicy ?? null;
+  return rescheduleDecision(alloc, policy, nowMs, "").kind === "never";
 }
 
 /** Whether all canaries are healthy and every group with canaries has `auto_promote`. */
@@ -83,10 +101,12 @@ export function readyToAutoPromote(view: ReadView, deployment: Deployment): bool
 
 export const awaitsPromotion = (group: DeploymentState): boolean => group.DesiredCanaries > 0 && !group.Promoted;
 
-/** How many of a group's canaries are healthy and not being stopped. */
+/** How many of a group's canaries are healthy, reachable and not being stopped. */
 export function healthyCanaries(view: Pick<ReadView, "get">, group: DeploymentState): number {
-  return (group.PlacedCanaries ?? []).filter((id) => {
-    const alloc = view.get("allocations", id);
-    return alloc?.DeploymentStatus?.Healthy === true && alloc.DesiredStatus === "run";
-  }).length;
+  return (group.PlacedCanaries ?? []).filter((id) => isHealthy(view.get("allocations", id))).length;
 }
+
+const isHealthy = (alloc: Allocation | undefined): boolean =>
+  alloc?.DeploymentStatus?.Healthy === true &&
+  alloc.DesiredStatus === "run" &&
+  alloc.ClientStatus !== AllocClientStatus.unknown;

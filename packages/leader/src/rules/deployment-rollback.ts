@@ -11,10 +11,16 @@ export interface Rollback {
   readonly description: string;
 }
 
-/** Finds the latest stable version to revert to, if a group of the deployment has `auto_revert`. */
-export function rollbackOf(view: ReadView, deployment: Deployment, reason: string, nowMs: number): Rollback {
+/** Finds the latest stable version to revert to, if one of the failed groups has `auto_revert`. By default all have failed. */
+export function rollbackOf(
+  view: ReadView,
+  deployment: Deployment,
+  reason: string,
+  nowMs: number,
+  failedGroups: readonly string[] = Object.keys(deployment.TaskGroups),
+): Rollback {
   const none = (description: string): Rollback => ({ job: null, version: null, description });
-  if (!Object.values(deployment.TaskGroups).some((group) => group.AutoRevert)) return none(reason);
+  if (!failedGroups.some((name) => deployment.TaskGroups[name]?.AutoRevert)) return none(reason);
   const key = jobKey(deployment.Namespace, deployment.JobID);
   const current = view.get("jobs", key);
   // A deployment that a newer version has superseded has nothing to revert.

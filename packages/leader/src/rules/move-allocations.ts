@@ -4,11 +4,12 @@ import type { Allocation, Evaluation } from "@steppe/structs";
 
 import { jobEvaluation } from "./job-evaluation.js";
 
-/** Marks allocations for migration, with one evaluation for each of their jobs. */
+/** Marks allocations for migration, with one evaluation for each of their jobs. `staysStopped` forbids a replacement. */
 export async function moveAllocations(
   context: Pick<ServerContext, "clock" | "random" | "propose">,
   allocs: readonly Allocation[],
   trigger: string,
+  staysStopped: (alloc: Allocation) => boolean = () => false,
 ): Promise<void> {
   const evaluations = new Map<string, Evaluation>();
   for (const { Namespace, JobID: ID, Job, NodeID } of allocs) {
@@ -17,7 +18,12 @@ export async function moveAllocations(
       evaluations.set(key, jobEvaluation(context, { ...Job, Namespace, ID }, trigger, { NodeID }));
   }
   await context.propose("allocDesiredTransition", {
-    allocs: Object.fromEntries(allocs.map(({ ID }) => [ID, { Migrate: true }])),
+    allocs: Object.fromEntries(
+      allocs.map((alloc) => [
+        alloc.ID,
+        { Migrate: true, ...(staysStopped(alloc) && { MigrateDisablePlacement: true }) },
+      ]),
+    ),
     evaluations: [...evaluations.values()],
   });
 }

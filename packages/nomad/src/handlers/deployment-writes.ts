@@ -87,7 +87,8 @@ export const deploymentWriteHandlers = {
     // Marking any allocation as unhealthy by hand fails the whole deployment.
     const fails = unhealthy.length > 0;
     const reason = DeploymentStatusDescription.failedAllocations;
-    const rollback = fails ? rollbackOf(context.state, deployment, reason, context.clock.nowMs()) : undefined;
+    const groups = unhealthy.map((id) => context.state.get("allocations", id)?.TaskGroup ?? "");
+    const rollback = fails ? rollbackOf(context.state, deployment, reason, context.clock.nowMs(), groups) : undefined;
     const evaluation = deploymentEvaluation(context, deployment);
     const { index } = await context.propose("deploymentAllocHealth", {
       deploymentID: deployment.ID,

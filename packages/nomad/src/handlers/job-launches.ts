@@ -36,6 +36,7 @@ export const jobLaunchHandlers = {
     const job = context.state.get("jobs", jobKey(namespace, params.id));
     if (!job) throw errors.jobNotFound();
     if (!isPeriodic(job)) throw errors.notPeriodic();
+    if (isParameterized(job)) throw errors.forceParameterized();
     const { index, evaluation } = await launchPeriodic(context, job, context.clock.nowMs(), { forced: true });
     return writeResult(index, { EvalID: evaluation?.ID ?? "", EvalCreateIndex: evaluation ? index : 0 });
   },

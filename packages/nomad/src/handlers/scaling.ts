@@ -125,7 +125,8 @@ function checkCount(job: Job, group: TaskGroup, { Count: count, Error: error }: 
   if (error) throw errors.scaleErrorWithCount();
   if (count < 0) throw errors.scaleNegative();
   if (count > COUNT_MAX) throw errors.scaleOverLimit({ count, max: COUNT_MAX });
-  if (job.Type === JobType.system || job.Type === JobType.sysbatch) throw errors.scaleSystem();
+  if ((job.Type === JobType.system || job.Type === JobType.sysbatch) && count > 1)
+    throw errors.scaleSystem({ type: job.Type });
   const policy = group.Scaling;
   if (policy && count > policy.Max) throw errors.scaleOverMaximum({ count, max: policy.Max });
   if (policy && count < policy.Min) throw errors.scaleUnderMinimum({ count, min: policy.Min });

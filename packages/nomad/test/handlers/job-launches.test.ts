@@ -83,6 +83,17 @@ describe("periodic force", () => {
     expect(children[0]).toMatchObject({ ParentID: "cron", Periodic: false });
     expect((await server.get("/v1/job/cron/summary")).json).toMatchObject({ Children: { Pending: 2 } });
   });
+
+  test("a job that is also parameterized is forced only once it is dispatched", async () => {
+    const server = new TestServer();
+    const both = { ...batch, Periodic: { Specs: ["@yearly"] }, ParameterizedJob: { MetaRequired: ["a"] } };
+    await server.ask("PUT", "/v1/jobs", { Job: jobInput("both", both) });
+    const refused = await server.ask("PUT", "/v1/job/both/periodic/force");
+    expect([refused.status, refused.text]).toEqual([400, expect.stringContaining("dispatch it")]);
+    const { json } = await server.ask("PUT", "/v1/job/both/dispatch", { Meta: { a: "1" } });
+    const child = encodeURIComponent((json as { DispatchedJobID: string }).DispatchedJobID);
+    expect((await server.ask("PUT", `/v1/job/${child}/periodic/force`)).status).toBe(200);
+  });
 });
 
 describe("as recorded", () => {

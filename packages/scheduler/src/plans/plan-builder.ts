@@ -4,6 +4,7 @@ import type {
   Allocation,
   AllocationChange,
   Deployment,
+  DeploymentGoal,
   DeploymentStatusUpdate,
   DesiredUpdates,
   Evaluation,
@@ -84,7 +85,7 @@ export class PlanBuilder {
     });
   }
 
-  /** Marks an allocation as lost: its node went down after the stop, so the client will not report the exit. */
+  /** Marks an allocation as lost: its node is down, so the client will not report the exit. */
   markLost(alloc: Allocation): void {
     this.change(alloc, this.#clientStatusChange(alloc, AllocClientStatus.lost));
   }
@@ -178,6 +179,11 @@ export class PlanBuilder {
 
   updateDeployment(update: DeploymentStatusUpdate): void {
     this.plan.deploymentUpdates.push(update);
+    this.#empty = false;
+  }
+
+  changeGoal(goal: DeploymentGoal): void {
+    (this.plan.deploymentGoals ??= []).push(goal);
     this.#empty = false;
   }
 

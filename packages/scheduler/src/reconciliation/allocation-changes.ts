@@ -3,6 +3,7 @@ import { clientStatusState, lostAtMs } from "./disconnection.js";
 import type { EvaluationRun } from "../evaluation-run.js";
 import type { FollowUps } from "./follow-ups.js";
 import type { GroupChanges } from "./reconciler.js";
+import { replaceDisconnectedAtMs } from "./reschedule.js";
 
 /** Marks allocations on disconnected nodes as unknown, schedules their timeout, and records reconnections. */
 export function applyDisconnects(
@@ -20,6 +21,8 @@ export function applyDisconnects(
     });
     const atMs = lostAtMs(alloc, nowMs);
     if (atMs < Infinity) followUps.request(alloc, atMs, EvalTrigger.maxDisconnectTimeout);
+    const replaceAtMs = replaceDisconnectedAtMs(alloc, nowMs);
+    if (replaceAtMs < atMs) followUps.wakeAt(replaceAtMs);
   }
   for (const alloc of reconnects) {
     const states = [...(alloc.AllocStates ?? []), clientStatusState(alloc.ClientStatus, nowMs)];

@@ -2,18 +2,24 @@ import type { ReadView } from "@steppe/state";
 import {
   AllocClientStatus,
   type Allocation,
-  clientTerminal,
   type Job,
   JobType,
   NodeStatus,
   serverTerminal,
   type TaskGroup,
   terminalStatus,
+  wasInterrupted,
 } from "@steppe/structs";
 import { disconnectPolicy, lostAtMs, statusSinceMs, survivesDisconnect } from "./disconnection.js";
-import { rescheduleDecision } from "./reschedule.js";
+import {
+  hasAttemptsLeft,
+  isDue,
+  ownReschedulePolicy,
+  replaceDisconnectedAtMs,
+  rescheduleDecision,
+} from "./reschedule.js";
 
-/** A group's allocations, classified for the reconciler. An allocation is in at most one list, apart from `later`. */
+/** A group's allocations, classified for the reconciler. An allocation is in at most one list, apart from `later` and `awaited`. */
 export interface ClassifiedAllocations {
   /** Running or pending. */
   live: Allocation[];
@@ -21,6 +27,8 @@ export interface ClassifiedAllocations {
   failed: Allocation[];
   /** Batch allocations that completed successfully and never run again. */
   done: Allocation[];
+  /** Batch allocations that a drain or an operator stops without a replacement. Keeps its slot and its name. */
+  interrupted: Allocation[];
   /** Running, and marked for migration. */
   migrating: Allocation[];
   /** The node is down or removed. */
@@ -37,6 +45,8 @@ export interface ClassifiedAllocations {
   stopping: Allocation[];
   /** Allocations from `failed` and `stopping` that need a follow-up evaluation at `atMs`. */
   later: { alloc: Allocation; atMs: number }[];
+  /** Allocations from `disconnecting` and `unknown` that are not replaced, or not yet. */
+  awaited: Set<Allocation>;
 }
 
 /** The names of the lists of allocations, in the order in which changes to them are made. */
@@ -59,6 +69,8 @@ export interface ClassificationScope {
   readonly nowMs: number;
   /** Failed allocations of this failed deployment are not rescheduled. */
   readonly failedDeploymentID?: string | undefined;
+  /** Canaries await promotion, so an old allocation is replaced by its own version, under that version's policy. */
+  readonly keepsVersions?: boolean;
 }
 
 const ALLOCATIONS_PER_SLICE = 512;
@@ -68,6 +80,7 @@ function noAllocations(): ClassifiedAllocations {
     live: [],
     failed: [],
     done: [],
+    interrupted: [],
     migrating: [],
     lost: [],
     rescheduled: [],
@@ -76,6 +89,7 @@ function noAllocations(): ClassifiedAllocations {
     reconnecting: [],
     stopping: [],
     later: [],
+    awaited: new Set(),
   };
 }
 
@@ -93,6 +107,10 @@ export function* classifyAllocations(
   for (const alloc of allocs) {
     if (++seen % ALLOCATIONS_PER_SLICE === 0) yield;
     if (batch && isOfOlderJob(alloc, job) && terminalStatus(alloc)) continue;
+    if (job.Type === JobType.batch && isOfVersion(alloc, job) && staysStopped(alloc, group, scope)) {
+      lists.interrupted.push(alloc);
+      continue;
+    }
     switch (alloc.ClientStatus) {
       case AllocClientStatus.complete:
         if (batch && !serverTerminal(alloc)) lists.done.push(alloc);
@@ -107,7 +125,19 @@ export function* classifyAllocations(
         if (!serverTerminal(alloc)) classifyLive(lists, alloc, view, scope.nowMs);
     }
   }
+  for (const alloc of [...lists.disconnecting, ...lists.unknown])
+    if (!isDue(replaceDisconnectedAtMs(alloc, scope.nowMs), scope.nowMs)) lists.awaited.add(alloc);
   return lists;
+}
+
+/** Whether a batch allocation has been told to stop, by a drain or with a request to reschedule, and is not replaced. */
+function staysStopped(alloc: Allocation, group: TaskGroup, { nowMs }: ClassificationScope): boolean {
+  const { Migrate, MigrateDisablePlacement, Reschedule } = alloc.DesiredTransition ?? {};
+  if (!Migrate || alloc.NextAllocation) return false;
+  if (terminalStatus(alloc)) return wasInterrupted(alloc) && MigrateDisablePlacement === true;
+  return (
+    MigrateDisablePlacement === true || (Reschedule === true && !hasAttemptsLeft(alloc, group.ReschedulePolicy, nowMs))
+  );
 }
 
 function classifyFailed(
@@ -117,10 +147,11 @@ function classifyFailed(
   scope: ClassificationScope,
 ): void {
   const over = alloc.DeploymentID !== undefined && alloc.DeploymentID === scope.failedDeploymentID;
+  const policy = scope.keepsVersions ? ownReschedulePolicy(alloc) : group.ReschedulePolicy;
   const decision =
     over && !alloc.DesiredTransition?.ForceReschedule
       ? ({ kind: "never" } as const)
-      : rescheduleDecision(alloc, group.ReschedulePolicy, scope.nowMs, scope.id);
+      : rescheduleDecision(alloc, policy, scope.nowMs, scope.id);
   if (decision.kind === "now") {
     lists.rescheduled.push(alloc);
     return;
@@ -170,9 +201,9 @@ export function isOfVersion(alloc: Allocation, job: Job): boolean {
   return alloc.Job.Version === job.Version && alloc.Job.CreateIndex === job.CreateIndex;
 }
 
-/** Whether an allocation needs a stop: it is not terminal, or it has failed and awaits its replacement. */
+/** Whether an allocation needs a stop: it is not terminal, has failed and awaits its replacement, or may return. */
 export function needsStop(alloc: Allocation): boolean {
-  return !serverTerminal(alloc) && (!clientTerminal(alloc) || alloc.ClientStatus === AllocClientStatus.failed);
+  return !serverTerminal(alloc) && alloc.ClientStatus !== AllocClientStatus.complete;
 }
 
 function isOfOlderJob(alloc: Allocation, job: Job): boolean {

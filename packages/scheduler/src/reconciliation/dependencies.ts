@@ -14,6 +14,7 @@ import {
   type Job,
   JobType,
   type TaskGroup,
+  wasInterrupted,
 } from "@steppe/structs";
 
 /**
@@ -94,7 +95,7 @@ function meets(alloc: Allocation, job: Job, condition: string): boolean {
   const { ClientStatus, DesiredStatus } = alloc;
   // Completion of an older version does not count.
   if (condition === DependencyCondition.complete)
-    return ClientStatus === AllocClientStatus.complete && alloc.Job.Version === job.Version;
+    return ClientStatus === AllocClientStatus.complete && alloc.Job.Version === job.Version && !wasInterrupted(alloc);
   if (DesiredStatus !== AllocDesiredStatus.run) return false;
   if (condition === DependencyCondition.started)
     return ClientStatus === AllocClientStatus.running || ClientStatus === AllocClientStatus.complete;

@@ -1,10 +1,12 @@
 import { type Random, timestampNs } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
+  AllocClientStatus,
   type Allocation,
   isRolloutCoordinated,
   type Deployment,
   deploymentActive,
+  type DeploymentGoal,
   type DeploymentState,
   DeploymentStatus,
   DeploymentStatusDescription,
@@ -89,9 +91,12 @@ export function groupRollout(
   if (begins) return { ...base, mayPlace: false, replacements: 0 };
   if (!rolls || !current) return base;
   if (HALTED.has(current.Status)) return { ...base, mayPlace: false, replacements: 0 };
+  // An allocation that missed the deployment, because its node was away, follows the proven version at once.
+  if (current.Status === DeploymentStatus.successful) return { ...base, replacements: Infinity, canaries: 0 };
   let { replacements } = base;
   for (const alloc of allocs) {
     if (alloc.DeploymentID !== current.ID || alloc.DesiredStatus !== "run") continue;
+    if (alloc.ClientStatus === AllocClientStatus.unknown && alloc.NextAllocation) continue;
     if (alloc.DeploymentStatus?.Healthy === false) return { ...base, replacements: 0 };
     if (!alloc.DeploymentStatus?.Healthy) replacements--;
   }
@@ -135,6 +140,24 @@ export interface RolloutGoal {
   readonly group: TaskGroup;
   readonly total: number;
   readonly canaries: number;
+}
+
+/** The deployment with the totals that its groups have now, and the changes that lead to it. */
+export function withGoals(
+  current: Deployment,
+  goals: readonly RolloutGoal[],
+): { deployment: Deployment; changes: DeploymentGoal[] } {
+  const TaskGroups = { ...current.TaskGroups };
+  const changes: DeploymentGoal[] = [];
+  for (const { group, total: DesiredTotal, canaries } of goals) {
+    const state = current.TaskGroups[group.Name];
+    if (!state) continue;
+    const DesiredCanaries = state.Promoted ? state.DesiredCanaries : canaries;
+    if (state.DesiredTotal === DesiredTotal && state.DesiredCanaries === DesiredCanaries) continue;
+    TaskGroups[group.Name] = { ...state, DesiredTotal, DesiredCanaries };
+    changes.push({ DeploymentID: current.ID, TaskGroup: group.Name, DesiredTotal, DesiredCanaries });
+  }
+  return { deployment: { ...current, TaskGroups }, changes };
 }
 
 export function newDeployment(

@@ -9,6 +9,7 @@ const DELAY_WINDOW_MS = 5000;
 export class FollowUps {
   readonly #run: EvaluationRun;
   readonly #waiting: { alloc: Allocation; atMs: number; trigger: string }[] = [];
+  readonly #wakeUpsMs = new Set<number>();
 
   constructor(run: EvaluationRun) {
     this.#run = run;
@@ -22,10 +23,17 @@ export class FollowUps {
       this.#waiting.push({ alloc, atMs, trigger });
   }
 
+  /** Requests an evaluation for a delayed replacement, where `FollowupEvalID` is needed for the disconnect's timeout. */
+  wakeAt(atMs: number): void {
+    this.#wakeUpsMs.add(atMs);
+  }
+
   /** Creates one evaluation for each trigger and time window. */
   create(): void {
     const { evaluation, context, created, builder } = this.#run;
     const { nowMs, random } = context;
+    for (const atMs of this.#wakeUpsMs)
+      created.push(delayedEvaluation(evaluation, atMs, EvalTrigger.allocReschedule, nowMs, random));
     const open = new Map<string, { id: string; untilMs: number }>();
     for (const { alloc, atMs, trigger } of this.#waiting.sort((a, b) => a.atMs - b.atMs)) {
       let followUp = open.get(trigger);

@@ -1,3 +1,5 @@
+import type { Allocation } from "@steppe/structs";
+
 /** Which name indexes of a group are taken. The lowest free ones are given out first, so that names stay dense. */
 export class NameIndexes {
   readonly #taken = new Set<number>();
@@ -20,4 +22,11 @@ export class NameIndexes {
     this.#taken.add(index);
     return true;
   }
+}
+
+/** The highest `CreateIndex` for each name. */
+export function newestByName(allocs: readonly Allocation[]): ReadonlyMap<string, number> {
+  const newest = new Map<string, number>();
+  for (const { Name, CreateIndex } of allocs) newest.set(Name, Math.max(newest.get(Name) ?? 0, CreateIndex));
+  return newest;
 }

@@ -11,8 +11,8 @@ import { allocationName } from "./allocation-row.js";
 import { type CanaryGroup, isCanary, separateCanaries } from "./canaries.js";
 import { type ClassifiedAllocations, isOfVersion, needsStop } from "./classification.js";
 import type { Rollout } from "./deployments.js";
-import { disconnectPolicy, reconnectWinner } from "./disconnection.js";
-import { NameIndexes } from "./names.js";
+import { reconnectWinner } from "./disconnection.js";
+import { NameIndexes, newestByName } from "./names.js";
 import { PLACEMENTS_PER_BATCH } from "../placement-batches.js";
 
 /** Nomad's messages for why an allocation is stopped, shown to the user as `DesiredDescription`. */
@@ -23,6 +23,7 @@ export const StopReason = {
   lost: "alloc is lost since its node is down",
   rescheduled: "alloc was rescheduled because it failed",
   reconnected: "alloc not needed due to disconnected client reconnect",
+  interrupted: "alloc was stopped and is not rescheduled",
   preempted: "Preempted by alloc ID",
 } as const;
 
@@ -64,6 +65,8 @@ export interface GroupChanges {
   desiredCanaries: number;
   /** How many outdated allocations wait for a later step of the rolling update. */
   waiting: number;
+  /** How many failed allocations of an older version stay as they are, because the update is in place. */
+  skipped: number;
 }
 
 /** Decides how an allocation of an older version is updated. */
@@ -99,6 +102,7 @@ function noChanges(): GroupChanges {
     updates: noUpdates(),
     desiredCanaries: 0,
     waiting: 0,
+    skipped: 0,
   };
 }
 
@@ -122,16 +126,18 @@ export function* reconcileGroup(
   classifyUpdate: UpdateClassifier,
 ): Generator<void, GroupChanges> {
   const changes = noChanges();
+  resolveReconnects(lists, changes);
   const canaries = separateCanaries(lists, rollout);
   for (const alloc of canaries.stale) if (needsStop(alloc)) changes.stops.push({ alloc, reason: StopReason.notNeeded });
-  resolveReconnects(job, lists, changes);
+  stopLost([...lists.lost, ...lists.stopping, ...canaries.lost], changes);
+  for (const alloc of canaries.disconnecting) changes.disconnects.push(alloc);
   const { kept, replaced, names } = yield* keepAndReplace(job, group, lists, changes);
   yield;
   const migrating = new Set(lists.migrating);
   const moved = kept.filter((alloc) => migrating.has(alloc));
   const outdated = splitUpdates(
     job,
-    kept.filter((alloc) => !migrating.has(alloc)),
+    kept.filter((alloc) => !migrating.has(alloc) && !lists.awaited.has(alloc)),
     classifyUpdate,
   );
   const canarying = inCanaryPhase(group, canaries, rollout, outdated.destructive.length);
@@ -140,6 +146,7 @@ export function* reconcileGroup(
   const limit = canarying ? 0 : rollout.replacements;
   const due = outdated.destructive.slice(0, limit);
   for (const previous of due) changes.placements.push({ name: previous.Name, previous, cause: "update" });
+  changes.skipped = outdated.skipped;
   changes.waiting = outdated.destructive.length - due.length;
   for (const each of outdated.inPlace) changes.inPlace.push(each);
   if (canarying) placeCanaries(job, group, { canaries, rollout, outdated: outdated.destructive, names }, changes);
@@ -171,22 +178,26 @@ function* keepAndReplace(
   changes: GroupChanges,
 ): Generator<void, { kept: Allocation[]; replaced: Set<Allocation>; names: NameIndexes }> {
   const disconnected = [...lists.disconnecting, ...lists.unknown];
-  const awaited = disconnected.filter((alloc) => !disconnectPolicy(alloc).replace);
-  const holders = [...lists.live, ...lists.failed, ...lists.done, ...lists.migrating, ...lists.stopping, ...awaited];
-  const { kept, excess } = splitByCount(job, holders, group.Count);
-  yield;
+  const present = [
+    ...lists.live,
+    ...lists.failed,
+    ...lists.done,
+    ...lists.interrupted,
+    ...lists.migrating,
+    ...lists.stopping,
+  ];
   const unavailable = [...lists.rescheduled, ...lists.lost, ...disconnected];
-  const newest = newestByName(unavailable.length === 0 ? [] : [...holders, ...lists.rescheduled]);
+  const newest = newestByName(unavailable.length === 0 ? [] : [...present, ...lists.rescheduled]);
   // A reconnected allocation can outlive its replacement. If it disconnects again, it needs a new one.
   const isReplaced = (alloc: Allocation): boolean =>
     Boolean(alloc.NextAllocation) && (newest.get(alloc.Name) ?? 0) >= alloc.CreateIndex;
-  const vacant = unavailable.filter((alloc) => !isReplaced(alloc) && !isCanary(alloc) && !awaited.includes(alloc));
+  const awaited = disconnected.filter((alloc) => lists.awaited.has(alloc) && !isReplaced(alloc));
+  const { kept, excess } = splitByCount(job, [...present, ...awaited], group.Count);
+  yield;
+  const vacant = unavailable.filter((alloc) => !isReplaced(alloc) && !lists.awaited.has(alloc));
   const replaced = new Set(byName(vacant, job).slice(0, Math.max(group.Count - kept.length, 0)));
   for (const alloc of [...excess, ...lists.rescheduled.filter((each) => !replaced.has(each))])
     if (needsStop(alloc)) changes.stops.push({ alloc, reason: StopReason.notNeeded });
-  for (const alloc of [...lists.lost, ...lists.stopping])
-    if (alloc.ClientStatus !== AllocClientStatus.lost)
-      changes.stops.push({ alloc, reason: StopReason.lost, clientStatus: AllocClientStatus.lost });
   const wanted = new Set([...kept, ...replaced].map(({ Name }) => Name));
   for (const alloc of disconnected) {
     if (excess.includes(alloc)) continue;
@@ -197,20 +208,25 @@ function* keepAndReplace(
   return { kept, replaced, names: new NameIndexes(kept.map(nameIndex)) };
 }
 
-function newestByName(allocs: readonly Allocation[]): ReadonlyMap<string, number> {
-  const newest = new Map<string, number>();
-  for (const { Name, CreateIndex } of allocs) newest.set(Name, Math.max(newest.get(Name) ?? 0, CreateIndex));
-  return newest;
+function stopLost(allocs: readonly Allocation[], changes: GroupChanges): void {
+  for (const alloc of allocs)
+    if (alloc.ClientStatus !== AllocClientStatus.lost)
+      changes.stops.push({ alloc, reason: StopReason.lost, clientStatus: AllocClientStatus.lost });
 }
 
 /** For each reconnected allocation, keeps either it or its replacement, and stops the other. */
-function resolveReconnects(job: Job, lists: ClassifiedAllocations, changes: GroupChanges): void {
+function resolveReconnects(lists: ClassifiedAllocations, changes: GroupChanges): void {
   for (const original of lists.reconnecting) {
-    const others = lists.live.filter(({ Name, CreateIndex }) => {
-      return Name === original.Name && CreateIndex >= original.CreateIndex;
-    });
-    const outdated = others.length > 0 && (!isOfVersion(original, job) || original.DesiredTransition?.Migrate === true);
-    const winner = outdated ? others[0] : reconnectWinner(original, others);
+    const others = lists.live.filter(
+      (alloc) =>
+        // A canary has the name of an old allocation without being its replacement.
+        alloc.Name === original.Name &&
+        alloc.CreateIndex >= original.CreateIndex &&
+        isCanary(alloc) === isCanary(original),
+    );
+    const superseded = others.some((alloc) => !isOfVersion(original, alloc.Job));
+    const leaves = others.length > 0 && original.DesiredTransition?.Migrate === true;
+    const winner = superseded || leaves ? others[0] : reconnectWinner(original, others);
     if (winner !== original) {
       changes.stops.push({ alloc: original, reason: StopReason.reconnected });
       continue;
@@ -331,16 +347,18 @@ function splitUpdates(
   job: Job,
   kept: readonly Allocation[],
   classifyUpdate: UpdateClassifier,
-): { inPlace: Allocation[]; destructive: Allocation[] } {
+): { inPlace: Allocation[]; destructive: Allocation[]; skipped: number } {
+  let skipped = 0;
   const inPlace: Allocation[] = [];
   const destructive: Allocation[] = [];
   for (const alloc of kept) {
     if (isOfVersion(alloc, job) || NOT_UPDATABLE.has(alloc.ClientStatus)) continue;
     if (classifyUpdate(alloc) === "destructive") destructive.push(alloc);
     // A failed allocation has no running tasks to update.
-    else if (alloc.ClientStatus !== AllocClientStatus.failed) inPlace.push(alloc);
+    else if (alloc.ClientStatus === AllocClientStatus.failed) skipped++;
+    else inPlace.push(alloc);
   }
-  return { inPlace, destructive };
+  return { inPlace, destructive, skipped };
 }
 
 /** Allocations that have finished or are unreachable cannot be updated. */

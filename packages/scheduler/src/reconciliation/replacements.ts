@@ -69,6 +69,7 @@ function* placeOne(
     if (leaves) run.builder.stop({ alloc: previous, reason: StopReason.migrating });
     return;
   }
+  if (job !== newest) yield* run.loadNodes(job);
   if (running) run.release(previous);
   const penalized = previous && reschedules(placement) ? penalizedNodes(previous) : NO_PENALTY;
   const chosen = yield* run.placer(job, group).choose({
@@ -110,9 +111,11 @@ const STOP_REASONS: Partial<Record<Placement["cause"], string>> = {
 /** The causes for which the replacement can use its predecessor's resources. */
 const FREES_RESOURCES: ReadonlySet<Placement["cause"]> = new Set(["migrate", "update"]);
 
-/** The predecessor has failed, or an operator stopped it with a request to reschedule it. */
+/** The predecessor has failed or is disconnected, or an operator stopped it with a request to reschedule it. */
 const reschedules = ({ previous, cause }: Placement): boolean =>
-  cause === "reschedule" || (cause === "migrate" && previous?.DesiredTransition?.Reschedule === true);
+  cause === "reschedule" ||
+  cause === "disconnect" ||
+  (cause === "migrate" && previous?.DesiredTransition?.Reschedule === true);
 
 function trackerOf(placement: Placement, group: TaskGroup, nowMs: number) {
   const { previous, cause } = placement;

@@ -1,6 +1,15 @@
 import { timestampNs } from "@steppe/shared";
-import type { Allocation, RescheduleEvent, ReschedulePolicy, RescheduleTracker } from "@steppe/structs";
+import {
+  AllocClientStatus,
+  type Allocation,
+  allowsRescheduling,
+  findGroup,
+  type RescheduleEvent,
+  type ReschedulePolicy,
+  type RescheduleTracker,
+} from "@steppe/structs";
 import { parseTimestampMs } from "../timestamps.js";
+import { disconnectPolicy, statusSinceMs } from "./disconnection.js";
 
 const NS_PER_MS = 1e6;
 /** A reschedule that is due within this window happens now, not in a follow-up evaluation. */
@@ -22,17 +31,41 @@ export function rescheduleDecision(
   evalID: string,
 ): RescheduleDecision {
   if (alloc.DesiredTransition?.ForceReschedule) return { kind: "now" };
-  if (!policy || (!policy.Unlimited && policy.Attempts === 0)) return { kind: "never" };
-  const failedMs = failureTimeMs(alloc);
-  const delayMs = nextDelayNs(alloc, policy, failedMs) / NS_PER_MS;
-  if (!policy.Unlimited && recentAttempts(alloc, policy, failedMs) >= policy.Attempts) return { kind: "never" };
-  const atMs = failedMs + delayMs;
-  if (alloc.FollowupEvalID === evalID || atMs - nowMs <= RESCHEDULE_WINDOW_MS) return { kind: "now" };
-  return { kind: "later", atMs };
+  const atMs = rescheduleAtMs(alloc, policy, failureTimeMs(alloc));
+  if (atMs === Infinity) return { kind: "never" };
+  return alloc.FollowupEvalID === evalID || isDue(atMs, nowMs) ? { kind: "now" } : { kind: "later", atMs };
 }
 
-/** When the last task of an allocation finished, or the row's modify time if the client reported none. */
+export const isDue = (atMs: number, nowMs: number): boolean => atMs - nowMs <= RESCHEDULE_WINDOW_MS;
+
+/** The `reschedule` block that an allocation was placed with. */
+export const ownReschedulePolicy = (alloc: Allocation): ReschedulePolicy | null =>
+  findGroup(alloc.Job, alloc.TaskGroup)?.ReschedulePolicy ?? null;
+
+/** When an allocation on a disconnected node is replaced; Infinity if never. The disconnect counts as a failure. */
+export function replaceDisconnectedAtMs(alloc: Allocation, nowMs: number): number {
+  if (!disconnectPolicy(alloc).replace) return Infinity;
+  return rescheduleAtMs(alloc, ownReschedulePolicy(alloc), statusSinceMs(alloc, AllocClientStatus.unknown) ?? nowMs);
+}
+
+/** Infinity if the policy allows no further attempt. */
+function rescheduleAtMs(alloc: Allocation, policy: ReschedulePolicy | null, failedMs: number): number {
+  if (!allowsRescheduling(policy)) return Infinity;
+  if (!policy.Unlimited && recentAttempts(alloc, policy, failedMs) >= policy.Attempts) return Infinity;
+  return failedMs + nextDelayNs(alloc, policy, failedMs) / NS_PER_MS;
+}
+
+/** Whether the policy allows a further attempt now, whatever its delay. */
+export const hasAttemptsLeft = (alloc: Allocation, policy: ReschedulePolicy | null, nowMs: number): boolean =>
+  rescheduleAtMs(alloc, policy, nowMs) < Infinity;
+
+/**
+ * When an allocation's node disconnected, or else when its last task finished, or the row's modify time if the client
+ * reported none.
+ */
 function failureTimeMs(alloc: Allocation): number {
+  if (alloc.ClientStatus === AllocClientStatus.unknown)
+    return statusSinceMs(alloc, AllocClientStatus.unknown) ?? Math.round(alloc.ModifyTime / NS_PER_MS);
   let latest = 0;
   for (const state of Object.values(alloc.TaskStates ?? {})) {
     const finishedMs = state.FinishedAt ? (parseTimestampMs(state.FinishedAt) ?? 0) : 0;

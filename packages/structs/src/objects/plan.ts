@@ -13,6 +13,14 @@ export interface DeploymentStatusUpdate {
   StatusDescription: string;
 }
 
+/** New totals for a group of a system job's deployment, whose nodes have come or gone. */
+export interface DeploymentGoal {
+  DeploymentID: string;
+  TaskGroup: string;
+  DesiredTotal: number;
+  DesiredCanaries: number;
+}
+
 /** The changes that the scheduler proposes for one evaluation, based on the state at `snapshotIndex`. */
 export interface Plan {
   evalID: string;
@@ -26,6 +34,7 @@ export interface Plan {
   changed: Map<string, AllocationChange[]>;
   deployment: Deployment | null;
   deploymentUpdates: DeploymentStatusUpdate[];
+  deploymentGoals?: DeploymentGoal[];
   annotations: PlanAnnotations | null;
 }
 

@@ -3,6 +3,7 @@ import type { Deployment } from "./deployment.js";
 import type { Evaluation } from "./evaluation.js";
 import type { Job } from "./job.js";
 import type { Node } from "./node.js";
+import type { ReschedulePolicy } from "./policies.js";
 
 export const JobType = {
   service: "service",
@@ -45,6 +46,7 @@ export const EvalTrigger = {
   failedFollowUp: "failed-follow-up",
   maxPlans: "max-plan-attempts",
   retryFailedAlloc: "alloc-failure",
+  allocReschedule: "alloc-reschedule",
   queuedAllocs: "queued-allocs",
   preemption: "preemption",
   reconnect: "reconnect",
@@ -152,6 +154,14 @@ export const isParameterized = (job: Pick<Job, "ParameterizedJob" | "Dispatched"
 /** Whether registering the job creates an evaluation. */
 export const needsEvaluation = (job: Pick<Job, "Periodic" | "ParameterizedJob" | "Dispatched">): boolean =>
   !isPeriodic(job) && !isParameterized(job);
+
+/** Whether a drain or `alloc stop` has stopped the allocation. It then reports `complete` with its work unfinished. */
+export const wasInterrupted = (alloc: Pick<Allocation, "DesiredStatus" | "DesiredTransition">): boolean =>
+  alloc.DesiredStatus === AllocDesiredStatus.stop && alloc.DesiredTransition?.Migrate === true;
+
+/** Whether the policy allows any rescheduling at all. */
+export const allowsRescheduling = (policy: ReschedulePolicy | null | undefined): policy is ReschedulePolicy =>
+  Boolean(policy && (policy.Unlimited || policy.Attempts > 0));
 
 /** The node can take new allocations. */
 export const nodeReady = (node: Pick<Node, "Status" | "DrainStrategy" | "SchedulingEligibility">): boolean =>

@@ -2,6 +2,7 @@ import {
   type AllocationChange,
   type Deployment,
   deploymentActive,
+  type DeploymentGoal,
   type DeploymentStatusUpdate,
   type Evaluation,
 } from "@steppe/structs";
@@ -37,6 +38,7 @@ export interface PlanPayload {
   allocsUpdated: AllocationChange[];
   deployment: Deployment | null;
   deploymentUpdates: DeploymentStatusUpdate[];
+  deploymentGoals?: DeploymentGoal[];
   evaluations: Evaluation[];
 }
 
@@ -48,6 +50,8 @@ export interface PlanApplyPayload {
   claimVolumes?: boolean;
   /** Do not undo what was written after the plan was made: an allocation's `DesiredTransition`, a deployment's end. */
   keepNewerWrites?: boolean;
+  /** Whether the plans' `deploymentGoals` are applied. */
+  changeGoals?: boolean;
 }
 
 export interface PlanApplyResult {
@@ -75,7 +79,7 @@ function withoutRepetition(allocs: readonly PlacedAllocation[]): object {
 }
 
 export const planApply = command<PlanApplyPayload, PlanApplyResult>({
-  later: { nowNs: 2, claimVolumes: 3, keepNewerWrites: 3 },
+  later: { nowNs: 2, claimVolumes: 3, keepNewerWrites: 3, changeGoals: 4 },
   encode: ({ plans, ...rest }) => ({
     ...rest,
     plans: plans.map((plan) => ({ ...plan, ...withoutRepetition(plan.allocsPlaced) })),
@@ -95,10 +99,11 @@ function applyPlan(
   txn: Txn,
   plan: PlanPayload,
   skippedAllocIDs: string[],
-  { nowNs, keepNewerWrites = false }: PlanApplyPayload,
+  { nowNs, keepNewerWrites = false, changeGoals }: PlanApplyPayload,
 ): void {
   // The deployment comes first: allocations are counted in it.
   if (plan.deployment) txn.put("deployments", plan.deployment);
+  if (changeGoals) for (const goal of plan.deploymentGoals ?? []) changeGoal(txn, goal);
   for (const update of plan.deploymentUpdates) {
     const current = txn.get("deployments", update.DeploymentID);
     const endedMeanwhile = current && !deploymentActive(current) && current.ModifyIndex > plan.snapshotIndex;
@@ -111,6 +116,14 @@ function applyPlan(
   for (const { ID, ...own } of plan.allocsPlaced)
     if (!place(txn, { ID, ...plan.common, ...own }, keepNewerWrites)) skippedAllocIDs.push(ID);
   putEvaluations(txn, plan.evaluations);
+}
+
+function changeGoal(txn: Txn, { DeploymentID, TaskGroup, DesiredTotal, DesiredCanaries }: DeploymentGoal): void {
+  const deployment = txn.get("deployments", DeploymentID);
+  const group = deployment?.TaskGroups[TaskGroup];
+  if (!deployment || !group || !deploymentActive(deployment)) return;
+  const TaskGroups = { ...deployment.TaskGroups, [TaskGroup]: { ...group, DesiredTotal, DesiredCanaries } };
+  txn.put("deployments", { ...deployment, TaskGroups });
 }
 
 function putServerSide(txn: Txn, row: Allocation): void {

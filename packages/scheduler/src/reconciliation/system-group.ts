@@ -1,0 +1,104 @@
+import {
+  AllocClientStatus,
+  type Allocation,
+  type DesiredUpdates,
+  type Job,
+  JobType,
+  type Node,
+  nodeReady,
+  NodeStatus,
+  type TaskGroup,
+  wasInterrupted,
+} from "@steppe/structs";
+import type { EvaluationRun } from "../evaluation-run.js";
+import { inPoolAndDatacenters, poolsClosedTo } from "../nodes/node-set.js";
+import { applyDisconnects } from "./allocation-changes.js";
+import { type ClassifiedAllocations, isOfVersion, needsStop } from "./classification.js";
+import { FollowUps } from "./follow-ups.js";
+import { StopReason } from "./reconciler.js";
+import { needsReplacement } from "./task-changes.js";
+
+/** The allocations of a system or sysbatch group that are not stopped at once, by what they need. */
+export interface SystemAllocations {
+  /** IDs of the nodes that need no further allocation. */
+  readonly taken: Set<string>;
+  /** Of the job's version, on a reachable node. */
+  readonly current: Allocation[];
+  readonly inPlace: Allocation[];
+  /** To be replaced on their nodes. */
+  readonly outdated: { readonly node: Node; readonly previous: Allocation }[];
+  /** Of an older version, on a node that the job no longer matches. */
+  readonly unmatched: Allocation[];
+  /** Of an older version, on an ineligible node, where they cannot be replaced. */
+  readonly stranded: Allocation[];
+}
+
+interface SystemGroup {
+  readonly job: Job;
+  readonly group: TaskGroup;
+  readonly allocs: readonly Allocation[];
+  readonly lists: ClassifiedAllocations;
+  readonly updates: DesiredUpdates;
+}
+
+/** Sorts a group's allocations, and stops those that are lost, migrating or surplus. */
+export function sortSystemAllocations(run: EvaluationRun, input: SystemGroup): SystemAllocations {
+  const { job, group, lists, updates } = input;
+  reconcileUnreachable(run, input);
+  const taken = new Set([...finished(input), ...lists.disconnecting, ...lists.unknown].map(({ NodeID }) => NodeID));
+  const sorted: SystemAllocations = { taken, current: [], inPlace: [], outdated: [], unmatched: [], stranded: [] };
+  const closed = poolsClosedTo(run.view, job.Namespace);
+  for (const alloc of [...lists.live, ...lists.migrating, ...lists.reconnecting]) {
+    const node = run.view.get("nodes", alloc.NodeID);
+    const migrates = alloc.DesiredTransition?.Migrate === true;
+    const inScope = node !== undefined && inPoolAndDatacenters(node, job, closed);
+    if (!node || migrates || taken.has(node.ID) || (!inScope && isOfVersion(alloc, job))) {
+      run.stopAbsent({ alloc, reason: migrates ? StopReason.migrating : StopReason.notNeeded });
+      updates.Stop++;
+      continue;
+    }
+    taken.add(node.ID);
+    run.placements.add(group.Name, node.ID);
+    if (isOfVersion(alloc, job)) sorted.current.push(alloc);
+    else if (!inScope || run.feasibility(job, group).infeasible(node) !== null) sorted.unmatched.push(alloc);
+    else if (updatesInPlace(alloc, job)) sorted.inPlace.push(alloc);
+    else if (nodeReady(node)) sorted.outdated.push({ node, previous: alloc });
+    else if (node.Status === NodeStatus.ready && !node.DrainStrategy) sorted.stranded.push(alloc);
+    // A drain stops system allocations last, and a node that is starting is evaluated when it is ready.
+    else updates.Ignore++;
+  }
+  updates.Ignore += sorted.current.length;
+  updates.InPlaceUpdate = sorted.inPlace.length;
+  return sorted;
+}
+
+const updatesInPlace = (alloc: Allocation, job: Job): boolean =>
+  alloc.Job.CreateIndex === job.CreateIndex && !needsReplacement(alloc.Job, job, alloc.TaskGroup);
+
+/** A version of a sysbatch job runs once on a node, whether it succeeds, fails or is stopped there. */
+function finished({ job, allocs, lists }: SystemGroup): Allocation[] {
+  if (job.Type !== JobType.sysbatch) return [];
+  const stopped = [...lists.failed, ...lists.migrating, ...allocs.filter(wasInterrupted)];
+  return [...lists.done, ...stopped.filter((alloc) => isOfVersion(alloc, job))];
+}
+
+function reconcileUnreachable(run: EvaluationRun, { job, allocs, lists, updates }: SystemGroup): void {
+  for (const alloc of [...lists.lost, ...lists.stopping]) {
+    if (!needsStop(alloc)) continue;
+    // Sysbatch work has no replacement elsewhere. It is not stopped, so that it continues if its node returns.
+    if (job.Type === JobType.sysbatch && isOfVersion(alloc, job)) run.builder.markLost(alloc);
+    else run.stopAbsent({ alloc, reason: StopReason.lost, clientStatus: AllocClientStatus.lost });
+    updates.Stop++;
+  }
+  for (const alloc of allocs)
+    if (mayReturn(alloc) && !isOfVersion(alloc, job)) run.stopAbsent({ alloc, reason: StopReason.notNeeded });
+  const followUps = new FollowUps(run);
+  applyDisconnects(run, followUps, { disconnects: lists.disconnecting, reconnects: lists.reconnecting });
+  followUps.create();
+  updates.Disconnect = lists.disconnecting.length;
+  updates.Reconnect = lists.reconnecting.length;
+}
+
+/** Whether an allocation is lost, but has not been stopped. */
+export const mayReturn = (alloc: Allocation): boolean =>
+  alloc.ClientStatus === AllocClientStatus.lost && needsStop(alloc);
