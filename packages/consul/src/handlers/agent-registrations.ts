@@ -1,6 +1,7 @@
 import { isIP } from "node:net";
 
 import type { ParsedRequest } from "@steppe/pipeline";
+import type { Logger } from "@steppe/shared";
 import type { CatalogService } from "@steppe/structs";
 
 import { type ConsulIdentity, permissionDenied, permissionsOf, requirePermission } from "../acl/identity.js";
@@ -17,6 +18,7 @@ import {
 } from "../catalog-names.js";
 import { serviceRow } from "../catalog-rows.js";
 import type { ConsulDependencies } from "../dependencies.js";
+import { NO_MESH } from "../endpoints/unsupported.js";
 import { errors } from "../errors.js";
 import { Fields } from "../fields.js";
 import { requireCheckWrite } from "./write-permissions.js";
@@ -27,7 +29,7 @@ import { requireCheckWrite } from "./write-permissions.js";
 export type AgentDependencies = Pick<ConsulDependencies, "agent" | "nodeName" | "scriptChecks">;
 
 /** Parses, authorizes and registers a service with its checks. */
-export function registerService(request: ParsedRequest, deps: AgentDependencies): void {
+export function registerService(request: ParsedRequest, deps: AgentDependencies, logger: Logger): void {
   const { agent, nodeName } = deps;
   const fields = new Fields(request.body);
   const service = withAddressTags(serviceRow(fields, nodeName));
@@ -40,6 +42,9 @@ export function registerService(request: ParsedRequest, deps: AgentDependencies)
   const checks = serviceChecks(fields, service, deps);
   for (const check of checks) requireCheckID(agent, request, check.id);
   agent.registerService(service, checks, request.query.has("replace-existing-checks"));
+  // The service itself works, and clients have no field in which the response could warn them.
+  if (usesMesh(fields))
+    logger.warn(`consul: service ${JSON.stringify(id)} has Connect or a Kind, which is not supported: ${NO_MESH}`);
 }
 
 /** Parses, authorizes and registers a check. */
@@ -81,6 +86,11 @@ function requireCheckID(agent: LocalAgent, request: ParsedRequest, id: string): 
 function requireAllServices(request: ParsedRequest): void {
   if (!permissionsOf(request).allowsPrefix("service", "write", ""))
     throw permissionDenied(request.identity as ConsulIdentity, "service", "write", "");
+}
+
+function usesMesh(fields: Fields): boolean {
+  const connect = fields.object("Connect");
+  return connect?.has("SidecarService") === true || connect?.bool("Native") === true || fields.text("Kind") !== "";
 }
 
 /** Consul's agents tag a service's IP address with its family. */

@@ -4,7 +4,7 @@ import os from "node:os";
 import { serverStatistics } from "@steppe/leader";
 import type { HandlersOf, ServerContext } from "@steppe/server-context";
 import { type HandlersWith, type LocalResult, type Metrics, type ParsedRequest, renderMetrics } from "@steppe/pipeline";
-import { type Clock, formatDuration, nowNs, parseDuration } from "@steppe/shared";
+import { type Clock, formatDuration, type Logger, nowNs, parseDuration } from "@steppe/shared";
 import { type CatalogCheck, type CatalogService, CheckStatus } from "@steppe/structs";
 
 import { requirePermission, filterByAcl } from "../acl/identity.js";
@@ -33,6 +33,7 @@ export interface AgentContext {
   readonly config: Pick<ServerContext["config"], "version">;
   readonly agent: Pick<ServerContext["agent"], "reload" | "leave">;
   readonly clock: Clock;
+  readonly logger: Logger;
   readonly metrics: Metrics;
 }
 
@@ -107,8 +108,8 @@ function serviceHandlers(deps: AgentDependencies): Part<ServiceNames> {
       };
     },
     readAgentService: (context, request) => hashedService(context, request, deps),
-    registerAgentService: (_, request) => {
-      registerService(request, deps);
+    registerAgentService: ({ logger }, request) => {
+      registerService(request, deps, logger);
       return done;
     },
     deregisterAgentService: (_, request) => {

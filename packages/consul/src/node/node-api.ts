@@ -37,7 +37,7 @@ export interface NodeConsulApiOptions extends AgentSettings {
   readonly node: () => { readonly id: string; readonly secret: string };
   /** Forwards a request with a Consul API path to a server of the region. */
   readonly forward: (request: ApiRequest) => Promise<ApiResponse>;
-  readonly context: Omit<AgentContext, "clock">;
+  readonly context: Omit<AgentContext, "clock" | "logger">;
   readonly audit?: AuditLog | undefined;
   readonly clock: Clock;
   readonly random: Random;
@@ -78,7 +78,7 @@ export class NodeConsulApi implements RequestServer {
         ...localOperatorHandlers(this.#tokens),
         readAgentSelf: () => ({ data: this.#self() }),
       },
-      context: { ...context, clock },
+      context: { ...context, clock, logger },
     };
     const handleLocally: NodeHandler = (request, route) =>
       serveLocally(local, parseRequest(request, route, dialect, region));
