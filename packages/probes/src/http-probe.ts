@@ -36,6 +36,8 @@ export function probeHttp(probe: HttpProbe, timeoutMs: number, signal: AbortSign
           ...sentHeaders(probe.headers),
         },
         agent: false,
+        // Health pages are often sloppy, with bare newlines for example. The connection carries nothing else.
+        insecureHTTPParser: true,
         signal,
         // Always set the server name, because Node.js would otherwise take it from the Host header.
         ...(secure && tlsOptions(probe, new URL(url).hostname.replace(/^\[|\]$/g, ""))),
@@ -49,8 +51,13 @@ export function probeHttp(probe: HttpProbe, timeoutMs: number, signal: AbortSign
       timer.clear();
       resolve(result);
     };
-    request.on("error", (error) => finish(unreachable(error.message)));
+    let received: http.IncomingMessage | undefined;
+    request.on("error", (error) => {
+      // Bytes after a complete response, such as the body of a 204, do not change the result.
+      if (!received?.complete) finish(unreachable(error.message));
+    });
     request.on("response", (response) => {
+      received = response;
       const next = redirected(probe, response);
       if (next === undefined) return readResponse(response, probe.outputBytesMax ?? OUTPUT_BYTES, finish);
       const remainingMs = Math.max(1, Math.round(timeoutMs - (performance.now() - startMs)));

@@ -38,6 +38,19 @@ describe("HTTP", () => {
     expect(await probeHttp(probe, 10_000, never)).toMatchObject({ status, code, reached: true });
   });
 
+  test.each([
+    ["a 204 with a body", "HTTP/1.1 204 No Content\r\nContent-Length: 2\r\n\r\nok", "passing"],
+    ["a body that is longer than announced", "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok\nmore", "passing"],
+    ["bare newlines", "HTTP/1.1 200 OK\nContent-Type: text/plain\n\nok", "passing"],
+    ["no reason phrase", "HTTP/1.0 200\r\n\r\n", "passing"],
+    ["a failure with extra bytes", "HTTP/1.1 503 Down\r\nContent-Length: 0\r\n\r\nno", "critical"],
+    ["no HTTP", "ok\n", "critical"],
+  ])("a sloppy page: %s", async (_name, text, status) => {
+    const port = await listen(net.createServer((socket) => socket.once("data", () => socket.end(text))));
+    const probe = { url: `http://127.0.0.1:${port}/`, method: "GET", headers: {}, body: "" };
+    expect(await probeHttp(probe, 10_000, never)).toMatchObject({ status });
+  });
+
   test("what was asked for is sent, and only the beginning of the answer is kept", async () => {
     const port = await listen(
       http.createServer((request, response) => {
