@@ -10,6 +10,9 @@ import { createGunzip } from "node:zlib";
 
 import { limitBytes } from "@steppe/api";
 import { findPrograms, joinInside, linuxErrors } from "@steppe/linux";
+import type { ReadEntry } from "tar";
+
+import { expandSparseFiles } from "./sparse-tar.js";
 
 type Compression = "gz" | "bz2" | "xz" | "zst";
 
@@ -156,25 +159,65 @@ function assertFileCount(files: number, { filesMax }: UnpackLimits): void {
 }
 
 /**
- * The library does not follow symlinks or leave the directory, but it skips such entries silently. Here they are
- * errors.
+ * The library does not follow symlinks or leave the directory, but it silently skips such entries, and those of a type
+ * that it does not know. Here they are errors.
  */
 async function unpackTar(file: string, directory: string, limits: UnpackLimits): Promise<void> {
   const tar = await import("tar");
-  let escaping: string | undefined;
-  let files = 0;
-  await tar.list({
-    file,
-    onReadEntry: ({ path: entry, type, linkpath = "" }) => {
-      files++;
-      const link = type === "SymbolicLink" ? path.join(path.dirname(entry), linkpath) : linkpath;
-      const absolute = path.isAbsolute(entry) || path.isAbsolute(linkpath);
-      if (absolute || leadsOut(entry) || leadsOut(link)) escaping ??= entry;
-    },
+  const expanded = `${file}.expanded`;
+  try {
+    let found = await inspectTar(file);
+    if (found.hasSparseFiles) {
+      const plain = expandSparseFiles(file, (name) => new tar.Pax({ path: name }).encode());
+      await pipeline(plain, limitBytes(limits.bytesMax), createWriteStream(expanded));
+      found = await inspectTar(expanded);
+    }
+    if (found.escaping !== undefined) throw linuxErrors.escapesDirectory({ path: found.escaping });
+    if (found.skipped !== undefined) throw new Error(`the entry ${found.skipped} has a type that cannot be unpacked`);
+    assertFileCount(found.files, limits);
+    await tar.extract({ file: found.file, cwd: directory, strict: true, preserveOwner: false });
+  } finally {
+    await rm(expanded, { force: true });
+  }
+}
+
+interface TarContents {
+  readonly file: string;
+  files: number;
+  hasSparseFiles: boolean;
+  /** The first entry that leads out of the directory. */
+  escaping?: string;
+  /** The first entry that the library would skip. */
+  skipped?: string;
+}
+
+async function inspectTar(file: string): Promise<TarContents> {
+  const { Parser } = await import("tar");
+  const found: TarContents = { file, files: 0, hasSparseFiles: false };
+  const parser = new Parser();
+  parser.on("meta", (text: string) => (found.hasSparseFiles ||= text.includes(" GNU.sparse.")));
+  parser.on("ignoredEntry", ({ path: entry, type }: ReadEntry) => {
+    found.hasSparseFiles ||= type === "SparseFile";
+    // A volume header is the archive's label, and no file.
+    if (type !== "TapeVolumeHeader") found.skipped ??= entry;
   });
-  if (escaping !== undefined) throw linuxErrors.escapesDirectory({ path: escaping });
-  assertFileCount(files, limits);
-  await tar.extract({ file, cwd: directory, strict: true, preserveOwner: false });
+  parser.on("entry", (read: ReadEntry) => {
+    const { path: entry, type, linkpath = "" } = read;
+    found.files++;
+    const link = type === "SymbolicLink" ? path.join(path.dirname(entry), linkpath) : linkpath;
+    const absolute = path.isAbsolute(entry) || path.isAbsolute(linkpath);
+    if (absolute || leadsOut(entry) || leadsOut(link)) found.escaping ??= entry;
+    read.resume();
+  });
+  const input = createReadStream(file, { highWaterMark: 1024 * 1024 });
+  try {
+    await new Promise((resolve, reject) =>
+      input.on("error", reject).pipe(parser.on("error", reject).on("end", resolve)),
+    );
+  } finally {
+    input.destroy();
+  }
+  return found;
 }
 
 const leadsOut = (entry: string): boolean => path.normalize(entry).split("/")[0] === "..";
