@@ -207,7 +207,8 @@ export class AllocationRunner implements AllocationContext {
     if (this.terminal || this.#stopping) throw errors.taskNotRunning();
     this.#restartingAll = true;
     const reason = events.restartSignaled("User requested all tasks to restart");
-    for (const task of this.#tasks.values()) if (!this.#mustOutliveMainTasks(task)) task.kill(reason);
+    for (const task of this.#tasks.values())
+      if (!this.#mustOutliveMainTasks(task)) task.kill(task.state.StartedAt === null ? undefined : reason);
     this.#coordinate();
   }
 
@@ -286,8 +287,11 @@ export class AllocationRunner implements AllocationContext {
     for (const phase of this.#gates.keys()) this.#gates.set(phase, newGate());
     for (const { name, stored } of [...this.#tasks.values()]) {
       const task = this.#taskOf(name);
-      const { Events, Restarts } = stored.state;
-      const state = { ...NEW_TASK_STATE, Events, Restarts: Restarts + 1, LastRestart: this.#now() };
+      const { Events, Restarts, LastRestart, StartedAt } = stored.state;
+      // A task that has not run yet, such as a poststop task, is not restarted.
+      const counted =
+        StartedAt === null ? { Restarts, LastRestart } : { Restarts: Restarts + 1, LastRestart: this.#now() };
+      const state = { ...NEW_TASK_STATE, Events, ...counted };
       if (task) this.#tasks.set(name, this.#newTask(task, { ...stored, state }));
     }
     this.#coordinate();
@@ -366,9 +370,8 @@ export class AllocationRunner implements AllocationContext {
     for (const task of this.#tasks.values()) {
       const definition = this.#taskOf(task.name);
       if (definition && taskPhase(definition) === "poststop") continue;
-      // A running poststart task that is not a sidecar may finish after the main tasks.
-      if (reason?.kind === "mainDead" && definition?.Lifecycle && !definition.Lifecycle.Sidecar && task.handle)
-        continue;
+      // A poststart task that is not a sidecar may start and finish after the main tasks.
+      if (reason?.kind === "mainDead" && definition?.Lifecycle && !definition.Lifecycle.Sidecar) continue;
       if (!this.#mustOutliveMainTasks(task)) task.kill(reason && events.siblingExited(reason));
     }
   }

@@ -22,13 +22,23 @@ export class RestartTracker {
   #count = 0;
   #intervalStartMs = Number.NEGATIVE_INFINITY;
 
-  /** `ephemeral`: a prestart, poststart or poststop task that is to run once, whatever the type of its job. */
-  constructor(options: { policy: RestartPolicy; jobType: string; ephemeral: boolean; clock: Clock; random: Random }) {
+  /**
+   * `ephemeral`: a prestart, poststart or poststop task that is to run once, whatever the type of its job. `sidecar`: a
+   * task that is to run as long as the main tasks, also in a batch job.
+   */
+  constructor(options: {
+    policy: RestartPolicy;
+    jobType: string;
+    ephemeral: boolean;
+    sidecar: boolean;
+    clock: Clock;
+    random: Random;
+  }) {
     this.#policy = options.policy;
     this.#clock = options.clock;
     this.#random = options.random;
     const batch = options.jobType === JobType.batch || options.jobType === JobType.sysbatch;
-    this.#restartsOnSuccess = !batch && !options.ephemeral;
+    this.#restartsOnSuccess = (!batch || options.sidecar) && !options.ephemeral;
   }
 
   setPolicy(policy: RestartPolicy): void {

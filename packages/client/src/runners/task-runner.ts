@@ -86,6 +86,7 @@ export class TaskRunner {
       jobType: options.allocation.Job.Type,
       // A poststop task always runs once, even as a sidecar, which would otherwise be restarted forever.
       ephemeral: lifecycle !== null && (!lifecycle.Sidecar || lifecycle.Hook === "poststop"),
+      sidecar: lifecycle?.Sidecar === true,
       clock: options.clock,
       random: options.random,
     });

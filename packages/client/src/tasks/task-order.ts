@@ -31,7 +31,9 @@ export function taskOrder(tasks: readonly Task[], states: ReadonlyMap<string, Ta
     .every((task) => (task.Lifecycle?.Sidecar ? started(task) : dead(task) && stateOf(task)?.Failed === false));
   if (prestartDone) open.add("main");
   if (prestartDone && mains.every(started)) open.add("poststart");
-  const mainsDead = mains.length > 0 && mains.every(dead);
+  // A group without main tasks needs its sidecars only while prestart tasks run.
+  const prestarts = tasks.filter((task) => taskPhase(task) === "prestart" && !task.Lifecycle?.Sidecar);
+  const mainsDead = (mains.length > 0 ? mains : prestarts).every(dead);
   // Poststop tasks start after all other tasks have exited, including the sidecars.
   if (tasks.filter((task) => taskPhase(task) !== "poststop").every(dead)) open.add("poststop");
   return { open, end: endReason(tasks, stateOf, dead, mainsDead) };

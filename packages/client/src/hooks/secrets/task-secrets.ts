@@ -1,15 +1,17 @@
 import { execFile } from "node:child_process";
 import * as path from "node:path";
 
-import { errorMessage } from "@steppe/shared";
+import { Backoff, type Clock, errorMessage, pause, type Random } from "@steppe/shared";
 import type { Task } from "@steppe/structs";
 
 import { errors } from "../../errors/index.js";
 import { PROVIDER_NAME } from "../../fingerprint/secret-providers.js";
-import type { ServerPool } from "../../servers/server-pool.js";
+import { hasStatus, type ServerPool } from "../../servers/server-pool.js";
 import { encodePath, type VariableResponse } from "../../servers/variables.js";
 
 const TIMEOUT_MS = 15_000;
+/** The wait time of a blocking query for a variable that does not exist yet. */
+const QUERY_WAIT_MS = 60_000;
 const RESPONSE_BYTES_MAX = 1024 * 1024;
 
 /**
@@ -28,6 +30,9 @@ export interface SecretSources {
   /** The directory of the secret provider plugins, each named after its provider. */
   readonly providersDirectory: string;
   readonly signal: AbortSignal;
+  /** If set, a variable that does not exist is waited for. `onMissing` gets its name as a template would show it. */
+  readonly wait?:
+    { readonly clock: Clock; readonly random: Random; readonly onMissing: (label: string) => void } | undefined;
 }
 
 /** Reads a task's `secret` blocks into values named `secret.NAME.KEY`. @throws `secretFailed`, which is recoverable */
@@ -47,17 +52,31 @@ export async function readSecrets(secrets: readonly Secret[], sources: SecretSou
 }
 
 async function readVariable({ Path: secretPath, Config: config }: Secret, sources: SecretSources): Promise<object> {
-  const { pool, token, signal } = sources;
+  const { pool, signal, wait } = sources;
   const namespace = config?.["namespace"] || sources.namespace;
-  const response = await pool.request<VariableResponse | null>({
-    method: "GET",
-    path: `/v1/var/${encodePath(secretPath)}?namespace=${encodeURIComponent(namespace)}`,
-    timeoutMs: TIMEOUT_MS,
-    token,
-    signal,
-    nullIfMissing: true,
-  });
-  if (!response.data) throw new Error(`there is no variable ${secretPath} in the namespace ${namespace}`);
+  const read = (index?: number) =>
+    pool.request<VariableResponse | null>({
+      method: "GET",
+      path: `/v1/var/${encodePath(secretPath)}?namespace=${encodeURIComponent(namespace)}${index === undefined ? "" : `&index=${index}&wait=${QUERY_WAIT_MS}ms`}`,
+      timeoutMs: index === undefined ? TIMEOUT_MS : QUERY_WAIT_MS + TIMEOUT_MS,
+      token: sources.token,
+      signal,
+      nullIfMissing: true,
+    });
+  let response = await read();
+  if (response.data) return response.data.Items;
+  if (!wait) throw new Error(`there is no variable ${secretPath} in the namespace ${namespace}`);
+  wait.onMissing(`nomad.var.block(${secretPath}@${namespace})`);
+  const retry = new Backoff({ minMs: 250, maxMs: 10_000, random: wait.random });
+  while (!response.data) {
+    try {
+      response = await read(response.index);
+      retry.reset();
+    } catch (error) {
+      if (signal.aborted || hasStatus(error, 403)) throw error;
+      await pause(wait.clock, retry.nextMs(), signal);
+    }
+  }
   return response.data.Items;
 }
 
