@@ -1,3 +1,5 @@
+import { errorMessage } from "@steppe/shared";
+
 import type {
   CallExpression,
   ConditionalExpression,
@@ -11,6 +13,7 @@ import { fail, HclError } from "./errors.js";
 import type { FunctionContext, FunctionTable } from "./function.js";
 import { applyBinary, applyUnary } from "./operators.js";
 import type { Range } from "./source.js";
+import { parseType } from "./type-constraint.js";
 import { elementsOf, HclSet, isObject, jsonOf, makeObject, toNumber, toText, typeName, type Value } from "./values.js";
 
 /** The names and functions that are visible while an expression is evaluated. */
@@ -283,6 +286,7 @@ function evaluateCall(expression: CallExpression, scope: Scope): Value {
     }
     fail(expression.range, "Error in function call", "None of the arguments of try() could be evaluated.");
   }
+  if (name === "convert") return evaluateConvert(expression, scope);
   const values = list.map((argument) => ({ value: evaluate(argument, scope), range: argument.range }));
   const last = values.at(-1);
   if (expression.expandLast && last !== undefined) {
@@ -302,5 +306,23 @@ function tryEvaluate(expression: Expression, scope: Scope): { value: Value } | u
   } catch (error) {
     if (error instanceof HclError) return undefined;
     throw error;
+  }
+}
+
+/** The second argument of `convert` is a type, which has no value. */
+function evaluateConvert({ arguments: list, range }: CallExpression, scope: Scope): Value {
+  const [argument, type] = list;
+  if (!argument || !type || list.length > 2)
+    return fail(range, "Error in function call", "Expected convert(value, type).");
+  const [value, constraint] = [evaluate(argument, scope), parseType(type, (inner) => evaluate(inner, scope))];
+  try {
+    return constraint.convert(value);
+  } catch (error) {
+    return fail(
+      argument.range,
+      "Invalid function argument",
+      `Cannot convert the value: ${errorMessage(error)}.`,
+      error,
+    );
   }
 }

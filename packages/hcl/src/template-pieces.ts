@@ -98,7 +98,7 @@ function unescape(source: Source, at: number, end: number): { value: string; len
 /** Leading whitespace other than newlines. */
 const INDENTATION = /^[^\S\r\n]*/;
 
-/** Removes the smallest indentation of any non-blank line from every line. */
+/** Removes the smallest indentation of the non-blank lines from each of them. A blank line keeps its spaces. */
 function removeIndentation(pieces: TemplatePiece[]): void {
   let smallest = Infinity;
   forEachLine(pieces, (line, blank) => {
@@ -106,7 +106,7 @@ function removeIndentation(pieces: TemplatePiece[]): void {
     return line;
   });
   if (smallest === Infinity) return;
-  forEachLine(pieces, (line) => line.slice(Math.min(smallest, INDENTATION.exec(line)?.[0].length ?? 0)));
+  forEachLine(pieces, (line, blank) => (blank ? line : line.slice(smallest)));
 }
 
 /** Calls `replace` for the text at the start of each line. A line that continues with a sequence is not blank. */

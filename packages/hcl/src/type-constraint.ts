@@ -1,6 +1,5 @@
 import type { Expression } from "./ast.js";
 import { fail } from "./errors.js";
-import { evaluate, type Scope } from "./evaluate.js";
 import {
   elementsOf,
   HclSet,
@@ -87,8 +86,11 @@ export function typeOfValue(value: Value): TypeConstraint {
   return SIMPLE[typeName(value)] ?? ANY_TYPE;
 }
 
+/** Evaluates the default of an optional attribute. */
+type Evaluator = (expression: Expression) => Value;
+
 /** Reads `string`, `list(number)`, `object({ name = string, size = optional(number, 1) })` and the like. */
-export function parseType(expression: Expression, scope: Scope): TypeConstraint {
+export function parseType(expression: Expression, evaluate: Evaluator): TypeConstraint {
   if (expression.kind === "reference") {
     const simple = lookUp(SIMPLE, expression.name);
     if (simple !== undefined) return simple;
@@ -104,9 +106,9 @@ export function parseType(expression: Expression, scope: Scope): TypeConstraint 
   if (expression.kind === "call") {
     const [argument] = expression.arguments;
     const make = lookUp(COLLECTIONS, expression.name);
-    if (make !== undefined && argument !== undefined) return make(parseType(argument, scope));
-    if (expression.name === "object" && argument?.kind === "object") return objectType(argument, scope);
-    if (expression.name === "tuple" && argument?.kind === "tuple") return tupleType(argument.items, scope);
+    if (make !== undefined && argument !== undefined) return make(parseType(argument, evaluate));
+    if (expression.name === "object" && argument?.kind === "object") return objectType(argument, evaluate);
+    if (expression.name === "tuple" && argument?.kind === "tuple") return tupleType(argument.items, evaluate);
   }
   return fail(
     expression.range,
@@ -121,11 +123,11 @@ interface ObjectField {
   readonly fallback: { readonly value: Value } | undefined;
 }
 
-function objectType(expression: Extract<Expression, { kind: "object" }>, scope: Scope): TypeConstraint {
+function objectType(expression: Extract<Expression, { kind: "object" }>, evaluate: Evaluator): TypeConstraint {
   const fields = new Map<string, ObjectField>();
   for (const { key, value } of expression.items) {
     const name = key.kind === "literal" ? String(key.value) : fail(key.range, "Invalid type", "Expected a name.");
-    fields.set(name, objectField(value, scope));
+    fields.set(name, objectField(value, evaluate));
   }
   return {
     name: "object",
@@ -145,18 +147,18 @@ function objectType(expression: Extract<Expression, { kind: "object" }>, scope: 
   };
 }
 
-function objectField(expression: Expression, scope: Scope): ObjectField {
+function objectField(expression: Expression, evaluate: Evaluator): ObjectField {
   const [type, fallback] = expression.kind === "call" ? expression.arguments : [];
   if (expression.kind !== "call" || expression.name !== "optional" || type === undefined)
-    return { type: parseType(expression, scope), fallback: undefined };
+    return { type: parseType(expression, evaluate), fallback: undefined };
   return {
-    type: parseType(type, scope),
-    fallback: { value: fallback === undefined ? null : evaluate(fallback, scope) },
+    type: parseType(type, evaluate),
+    fallback: { value: fallback === undefined ? null : evaluate(fallback) },
   };
 }
 
-function tupleType(items: readonly Expression[], scope: Scope): TypeConstraint {
-  const types = items.map((item) => parseType(item, scope));
+function tupleType(items: readonly Expression[], evaluate: Evaluator): TypeConstraint {
+  const types = items.map((item) => parseType(item, evaluate));
   return {
     name: "tuple",
     plainText: false,

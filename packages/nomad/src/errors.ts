@@ -11,7 +11,10 @@ export const errors = defineErrors({
   evalPriority: { message: "Eval priority must be between 1 and 100 inclusively", status: 400 },
   systemScaling: { message: "Task groups with job type {type} do not support scaling blocks", status: 400 },
   invalidJob: { message: "{text}", status: 400 },
-  registrationRejected: { message: "job registration is rejected by the scheduler configuration", status: 403 },
+  registrationRejected: {
+    message: "Job registration, dispatch, and scale are disabled by the scheduler configuration",
+    status: 403,
+  },
   jobNotFound: { message: "job not found", status: 404 },
   namedJobNotFound: { message: 'job "{jobID}" not found', status: 404 },
   unknownJob: { message: 'Unknown job "{jobID}"', status: 404 },

@@ -18,3 +18,4 @@ export { rescheduleDecision } from "./reconciliation/reschedule.js";
 export { schedule } from "./schedule.js";
 export { UsageCache } from "./nodes/usage.js";
 export { changedJob, type WhatIf } from "./explanation/what-if.js";
+export { isMalformedConstraint } from "./nodes/constraints.js";

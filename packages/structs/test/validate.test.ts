@@ -90,7 +90,7 @@ describe("as recorded", () => {
 });
 
 test("a duration without a unit is told", () => {
-  const Services = [{ Name: "s", Checks: [{ Name: "c", Type: "tcp", Interval: 10e9, Timeout: 2 }] }];
+  const Services = [{ Name: "s", Checks: [{ Name: "c", Type: "tcp", PortLabel: "80", Interval: 10e9, Timeout: 2 }] }];
   const group = { Name: "g", ShutdownDelay: 1e9, Services, Tasks: [{ ...task, KillTimeout: 30 }] };
   expect(judge({ ID: "a", TaskGroups: [group] } as JobInput).warnings).toEqual([
     'TaskGroups.g.Tasks.t.KillTimeout is 30ns: a number is nanoseconds; write a unit, as in "30s"',

@@ -1,7 +1,8 @@
 import { CONSUL_SCENARIOS } from "./consul.js";
+import { NOMAD_JOB_SCENARIOS } from "./nomad-jobs.js";
 import { NOMAD_SCENARIOS } from "./nomad.js";
 
 export const SCENARIOS = [
-  { api: "nomad", scenarios: NOMAD_SCENARIOS },
+  { api: "nomad", scenarios: [...NOMAD_JOB_SCENARIOS, ...NOMAD_SCENARIOS] },
   { api: "consul", scenarios: CONSUL_SCENARIOS },
 ] as const;

@@ -103,10 +103,12 @@ function bodyValue(body: Body, scope: Scope): Value {
 
 /**
  * Decodes a body without a schema, such as a driver's configuration. Nested blocks always become lists, because only
- * the consumer knows whether a block may repeat.
+ * the consumer knows whether a block may repeat. As in Nomad, an attribute that is an object counts as a block.
  */
 function freeformBody(body: Body, scope: Scope): Values {
-  const result = new Map<string, unknown>(Object.entries(plainValue(bodyValue(body, scope)) as Values));
+  const result = new Map<string, unknown>();
+  for (const [name, value] of Object.entries(plainValue(bodyValue(body, scope)) as Values))
+    if (value !== null) result.set(name, typeof value === "object" && !Array.isArray(value) ? [value] : value);
   for (const { block, scope: inner } of expandedBlocks(body, scope)) {
     const list = (result.get(block.type) ?? []) as unknown[];
     if (!Array.isArray(list))

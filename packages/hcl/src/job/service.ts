@@ -160,7 +160,7 @@ const GATEWAY: BlockSpec = {
       blocks: {
         tls: one("TLS", GATEWAY_TLS),
         listener: list("Listeners", {
-          attributes: { port: int("Port"), protocol: text("Protocol") },
+          attributes: { port: int("Port"), protocol: text("Protocol", "tcp") },
           blocks: { service: list("Services", INGRESS_SERVICE) },
         }),
       },

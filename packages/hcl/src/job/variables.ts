@@ -64,7 +64,8 @@ function declare(block: Block, variables: Map<string, Variable>, scope: Scope): 
   const initial = block.body.attributes.get("default");
   const given = initial === undefined ? undefined : evaluate(initial.value, scope);
   const inferred = given === undefined ? NO_TYPE : typeOfValue(given);
-  const type = typeAttribute === undefined ? inferred : parseType(typeAttribute.value, scope);
+  const type =
+    typeAttribute === undefined ? inferred : parseType(typeAttribute.value, (value) => evaluate(value, scope));
   variables.set(name, {
     block,
     type,

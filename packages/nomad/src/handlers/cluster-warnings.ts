@@ -1,13 +1,36 @@
+import { isMalformedConstraint } from "@steppe/scheduler";
 import { type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import { admitsRequest, groupVolumeUses, type Job, nodeVolume, type VolumeUse, writesAlone } from "@steppe/structs";
 
 /** The maximum number of a job's volumes to look up, which bounds the work of one request. */
 const VOLUMES_CHECKED = 16;
+/** The same for constraints, whose regular expressions must be compiled. */
+const CONSTRAINTS_CHECKED = 32;
+const PATTERN_CHARACTERS_CHECKED = 512;
 
 /** Warnings about parts of a job that have no effect, or prevent placement, in this cluster's configuration. */
 export function clusterWarnings(state: ReadView, job: Job): string[] {
   const uses = job.TaskGroups.flatMap((group) => groupVolumeUses(group, 0)).slice(0, VOLUMES_CHECKED);
-  return [...oversubscriptionWarnings(state, job), ...uses.flatMap((use) => accessWarnings(state, job, use))];
+  return [
+    ...constraintWarnings(job),
+    ...oversubscriptionWarnings(state, job),
+    ...uses.flatMap((use) => accessWarnings(state, job, use)),
+  ];
+}
+
+function constraintWarnings(job: Job): string[] {
+  return [job, ...job.TaskGroups, ...job.TaskGroups.flatMap(({ Tasks }) => Tasks)]
+    .flatMap(({ Constraints, Affinities }) => [...(Constraints ?? []), ...(Affinities ?? [])])
+    .filter(({ Operand, RTarget }) =>
+      Operand === "regexp"
+        ? RTarget.length <= PATTERN_CHARACTERS_CHECKED
+        : Operand === "version" || Operand === "semver",
+    )
+    .slice(0, CONSTRAINTS_CHECKED)
+    .filter(isMalformedConstraint)
+    .map(
+      ({ Operand, RTarget }) => `the ${Operand} "${RTarget}" is malformed, and matches no node (Nomad refuses this)`,
+    );
 }
 
 function accessWarnings(state: ReadView, { Namespace }: Job, { name, request }: VolumeUse): string[] {

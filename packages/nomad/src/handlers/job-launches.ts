@@ -17,6 +17,7 @@ import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
 import { jobEvaluation, launchPeriodic } from "@steppe/leader";
 import { writeResult } from "./response-meta.js";
+import { requireRegistrationEnabled } from "./registration.js";
 import { errors } from "../errors.js";
 
 /** The largest payload of a dispatch, decoded. */
@@ -59,11 +60,9 @@ export const jobLaunchHandlers = {
   },
 } satisfies Partial<Handlers>;
 
-async function dispatch(
-  context: ServerContext,
-  { params, namespace, query }: ParsedRequest<"id">,
-  input: Dispatch,
-): Promise<WriteResult> {
+async function dispatch(context: ServerContext, request: ParsedRequest<"id">, input: Dispatch): Promise<WriteResult> {
+  requireRegistrationEnabled(context, request);
+  const { params, namespace, query } = request;
   const parent = context.state.get("jobs", jobKey(namespace, params.id));
   if (!parent) throw errors.parameterizedNotFound();
   if (!isParameterized(parent)) throw errors.notParameterized({ jobID: parent.ID });

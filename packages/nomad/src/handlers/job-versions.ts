@@ -20,6 +20,7 @@ import type { Handlers } from "./nomad-context.js";
 import type { Query } from "@steppe/pipeline";
 import { requireHostVolumes } from "./access.js";
 import { readMeta, writeMeta, writeResult } from "./response-meta.js";
+import { requireRegistrationEnabled } from "./registration.js";
 import { errors } from "../errors.js";
 import { jobEvaluation } from "@steppe/leader";
 
@@ -38,6 +39,7 @@ export const jobVersionHandlers = {
   },
 
   revertJob: async (context, request) => {
+    requireRegistrationEnabled(context, request);
     const { params, namespace, body } = request;
     const { JobID, JobVersion, EnforcePriorVersion } = decode(JobRevertRequestSchema, body ?? {});
     if (JobID === "") throw errors.revertJobIDMissing();

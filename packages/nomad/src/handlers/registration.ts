@@ -36,6 +36,7 @@ const NO_EVALUATION = { EvalID: "", EvalCreateIndex: 0, JobModifyIndex: 0 };
 
 /** Registers the job in the body. `pathID` is the job ID in the path, if there is one. */
 export async function register(context: ServerContext, request: ParsedRequest, pathID?: string): Promise<WriteResult> {
+  requireRegistrationEnabled(context, request);
   const body = decodeInput(JobRegisterRequestSchema, request.body ?? {});
   const input = checkedInput(body.Job, pathID);
   const evalPriority = body.EvalPriority ?? 0;
@@ -66,6 +67,14 @@ export async function register(context: ServerContext, request: ParsedRequest, p
     ...writeMeta(index),
   };
   return { data, index };
+}
+
+/**
+ * Enforces `RejectJobRegistration`, which exempts only management tokens. Without ACLs there are none. @throws 403
+ */
+export function requireRegistrationEnabled({ state, acl }: ServerContext, { identity }: ParsedRequest): void {
+  if (!state.get("schedulerConfig", SCHEDULER_CONFIG_KEY)?.RejectJobRegistration) return;
+  if (!acl.enabled || !identity.management) throw errors.registrationRejected();
 }
 
 /** `PreserveResources`: keeps the resources of existing tasks, which something other than the job file manages. */
@@ -119,7 +128,6 @@ export function admit(
   if (forbidden.length > 0) throw errors.invalidJob({ text: formatErrors(forbidden) });
   requireHostVolumes(request, job);
   const dependencyWarnings = checkDependencies(state, request, job);
-  if (state.get("schedulerConfig", SCHEDULER_CONFIG_KEY)?.RejectJobRegistration) throw errors.registrationRejected();
   return {
     job,
     warnings: [

@@ -19,6 +19,7 @@ import {
 import type { Handlers } from "./nomad-context.js";
 import { requireNamespace } from "./access.js";
 import { readMeta } from "./response-meta.js";
+import { requireRegistrationEnabled } from "./registration.js";
 import { errors } from "../errors.js";
 import { jobEvaluation } from "@steppe/leader";
 
@@ -48,7 +49,9 @@ export const scalingHandlers = {
     return { data, index };
   },
 
-  scaleJob: async (context, { params, namespace, body }) => {
+  scaleJob: async (context, request) => {
+    requireRegistrationEnabled(context, request);
+    const { params, namespace, body } = request;
     const input = decode(JobScaleRequestSchema, body ?? {});
     if (params.id === "") throw errors.jobIDMissing();
     const name = input.Target?.["Group"] ?? "";

@@ -1,6 +1,6 @@
 import type { Constraint, Node } from "@steppe/structs";
-import { matchesRegex } from "./patterns.js";
-import { versionSatisfies } from "./versions.js";
+import { isValidRegex, matchesRegex } from "./patterns.js";
+import { isValidVersionConstraint, versionSatisfies } from "./versions.js";
 
 /** Operands that are not a property of one node: they depend on where the job's other allocations are. */
 export const DISTINCT_HOSTS = "distinct_hosts";
@@ -128,4 +128,11 @@ function members(text: string): string[] {
 /** How Nomad prints a constraint, which is the key under which a filtered node is counted. */
 export function describeConstraint(constraint: Pick<Constraint, "LTarget" | "RTarget" | "Operand">): string {
   return `${constraint.LTarget} ${constraint.Operand} ${constraint.RTarget}`;
+}
+
+/** Whether the value is a regular expression or version constraint that does not parse, and so matches no node. */
+export function isMalformedConstraint({ Operand, RTarget }: Pick<Constraint, "Operand" | "RTarget">): boolean {
+  if (RTarget.startsWith("${")) return false;
+  if (Operand === "regexp") return !isValidRegex(RTarget);
+  return (Operand === "version" || Operand === "semver") && !isValidVersionConstraint(RTarget, Operand === "semver");
 }

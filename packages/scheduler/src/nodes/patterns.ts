@@ -9,19 +9,25 @@ const compiled = new Map<string, RE2JS | null>();
  * and JavaScript's own engine can backtrack catastrophically. An expression that does not compile matches nothing.
  */
 export function matchesRegex(text: string, expression: string): boolean {
+  return cachedPattern(expression)?.matcher(text).find() ?? false;
+}
+
+export const isValidRegex = (expression: string): boolean => cachedPattern(expression) !== null;
+
+function cachedPattern(expression: string): RE2JS | null {
   let pattern = compiled.get(expression);
   if (pattern === undefined) {
     if (compiled.size >= CACHE_LIMIT) compiled.clear();
     pattern = compile(expression);
     compiled.set(expression, pattern);
   }
-  return pattern !== null && pattern.matcher(text).find();
+  return pattern;
 }
 
 function compile(expression: string): RE2JS | null {
   try {
     return RE2JS.compile(expression);
   } catch {
-    return null; // Job validation rejects these, but a node attribute can still supply one.
+    return null; // Registration only warns about these, and a node attribute can supply one too.
   }
 }

@@ -32,6 +32,9 @@ export function versionSatisfies(versionText: string, constraintText: string, st
   return true;
 }
 
+export const isValidVersionConstraint = (text: string, strict: boolean): boolean =>
+  text.split(",").every((part) => parseConstraint(part, strict) !== undefined);
+
 function parseConstraint(text: string, strict: boolean): VersionConstraint | undefined {
   const match = PART.exec(text);
   if (!match || (strict && match[1] === "~>")) return undefined;

@@ -28,7 +28,14 @@ export function taskNeedsReplacement(oldJob: Job, newJob: Job, groupName: string
 }
 
 function destructiveGroupFields(group: TaskGroup): unknown {
-  return [group.EphemeralDisk, group.Networks, group.Volumes, group.Consul, connectParts(group)];
+  return [
+    group.EphemeralDisk,
+    group.Networks,
+    group.Volumes,
+    group.Consul,
+    group.RestartPolicy.RenderTemplates,
+    connectParts(group),
+  ];
 }
 
 /** Connect blocks affect the group's tasks. The client updates all other service fields in place. */
@@ -39,7 +46,7 @@ function connectParts(group: TaskGroup): unknown {
 }
 
 function destructiveTaskFields(job: Job, group: TaskGroup, task: Task): unknown {
-  const { CPU, Cores, MemoryMB, MemoryMaxMB, Networks, Devices, NUMA } = task.Resources;
+  const { CPU, Cores, MemoryMB, MemoryMaxMB, Networks, Devices, NUMA, SecretsMB } = task.Resources;
   return [
     task.Driver,
     task.User,
@@ -54,22 +61,25 @@ function destructiveTaskFields(job: Job, group: TaskGroup, task: Task): unknown 
     task.VolumeMounts,
     task.Identity,
     task.Identities,
+    // Nomad changes the lifecycle in place, where it has no effect on tasks that have already started or finished.
     task.Lifecycle,
-    task.LogConfig,
+    task.LogConfig.Disabled,
+    task.RestartPolicy.RenderTemplates,
     task.DispatchPayload,
-    task.KillSignal,
-    task.Leader,
     { ...job.Meta, ...group.Meta, ...task.Meta },
-    [CPU, Cores, MemoryMB, MemoryMaxMB, Networks, Devices, NUMA],
+    [CPU, Cores, MemoryMB, MemoryMaxMB, Networks, Devices, NUMA, SecretsMB],
   ];
 }
 
-/** Equality of JSON values, treating a missing key, null, an empty list and an empty map as equal. */
+/**
+ * Equality of JSON values, treating a missing key, null, an empty list and an empty map as equal. An object equals a
+ * list of that one object, because a driver's configuration can write a block in both ways.
+ */
 export function jsonEqual(a: unknown, b: unknown): boolean {
   // An explicit stack instead of recursion: a task's configuration can be nested deeply.
   const stack: unknown[] = [a, b];
   while (stack.length > 0) {
-    const [right, left] = [stack.pop(), stack.pop()];
+    const [right, left] = [withoutList(stack.pop()), withoutList(stack.pop())];
     if (left === right || (isEmpty(left) && isEmpty(right))) continue;
     if (typeof left !== "object" || typeof right !== "object" || left === null || right === null) return false;
     if (Array.isArray(left) !== Array.isArray(right)) return false;
@@ -84,4 +94,9 @@ function isEmpty(value: unknown): boolean {
   if (value === null || value === undefined) return true;
   if (typeof value !== "object") return false;
   return Array.isArray(value) ? value.length === 0 : Object.keys(value).length === 0;
+}
+
+function withoutList(value: unknown): unknown {
+  const only: unknown = Array.isArray(value) && value.length === 1 ? value[0] : undefined;
+  return typeof only === "object" && only !== null && !Array.isArray(only) ? only : value;
 }

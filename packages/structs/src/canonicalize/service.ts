@@ -29,6 +29,7 @@ export function canonicalService(
     }
   }
   delete service.CheckRestart;
+  for (const listener of service.Connect?.Gateway?.Ingress?.Listeners ?? []) listener.Protocol ||= "tcp";
   const proxy = service.Connect?.Gateway?.Proxy;
   if (proxy) proxy.ConnectTimeout ??= 5e9;
 }

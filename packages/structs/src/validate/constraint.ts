@@ -24,7 +24,7 @@ function constraintErrors({ LTarget, RTarget, Operand }: Constraint): string[] {
   return problems;
 }
 
-const OPERANDS = new Set([
+export const OPERANDS: ReadonlySet<string> = new Set([
   "=",
   "==",
   "is",

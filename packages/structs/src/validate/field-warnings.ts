@@ -49,6 +49,8 @@ export const FIELDS_WITHOUT_EFFECT = {
   Job: rows<Job>({
     ConsulNamespace: ["ConsulNamespace", ONE_CATALOG, (job) => isOtherThanDefault(job.ConsulNamespace)],
     VaultNamespace: ["VaultNamespace", "set namespace in the vault block"],
+    Affinities: ["affinity", EVERY_NODE, onEveryNode],
+    Spreads: ["spread", EVERY_NODE, onEveryNode],
   }),
   TaskGroup: rows<TaskGroup>({
     Consul: ["consul", ONE_CATALOG, namesOtherCatalog],
@@ -97,6 +99,7 @@ export const FIELDS_WITHOUT_EFFECT = {
   Task: rows<Task>({
     Consul: ["consul", ONE_CATALOG, namesOtherCatalog],
     Kind: ["kind", NO_MESH],
+    DispatchPayload: ["dispatch_payload", "the job is not parameterized", (_, { job }) => !job.ParameterizedJob],
     CSIPluginConfig: ["csi_plugin", "there are no CSI volumes"],
     Schedule: ["schedule", "the task runs at all times; use a periodic job"],
     ScalingPolicies: ["scaling", "only the count of a group is scaled"],

@@ -1,17 +1,20 @@
 import { formatDuration } from "@steppe/shared";
 import type { Job } from "../objects/job.js";
 import { isReservedName } from "../objects/names.js";
+import type { NetworkResource, Port } from "../objects/network.js";
 import type { Service } from "../objects/service.js";
 import { JobType } from "../objects/status.js";
 import type { TaskGroup } from "../objects/task-group.js";
 import { validateTask } from "./task.js";
 import { vaultWarnings } from "./vault-warnings.js";
 import { validateConstraints } from "./constraint.js";
-import { NAME_CHARACTERS_MAX, nest } from "./text.js";
+import { NAME_CHARACTERS_MAX, nest, quote } from "./text.js";
 import { volumeWarnings } from "./volume-warnings.js";
 
 /** The maximum count of a group, and of its canaries. */
 export const COUNT_MAX = 1_000_000;
+/** A file name has at most 255 bytes, and those of logs add a suffix to the task's name. */
+const TASK_NAME_RUNNABLE_MAX = 235;
 
 /** Returns the errors in one group of a canonical job. */
 export function validateGroup(job: Job, group: TaskGroup): string[] {
@@ -33,7 +36,7 @@ export function validateGroup(job: Job, group: TaskGroup): string[] {
   validateMigrate(job, group, errors);
   if (group.EphemeralDisk.SizeMB < 10) errors.push(`Minimum DiskMB value is 10; got ${group.EphemeralDisk.SizeMB}`);
   validateScaling(group, errors);
-  validateTasks(job, group, errors);
+  validateTasks(group, errors);
   validatePorts(group, errors);
   return errors;
 }
@@ -115,7 +118,8 @@ function validateMigrate(job: Job, group: TaskGroup, errors: string[]): void {
     return;
   }
   if (migrate.MaxParallel < 0) errors.push(`MaxParallel must be >= 0 but found ${migrate.MaxParallel}`);
-  if (migrate.HealthCheck !== "checks" && migrate.HealthCheck !== "task_states") {
+  const isDisabled = migrate.MaxParallel === 0 && migrate.HealthCheck === "";
+  if (!isDisabled && migrate.HealthCheck !== "checks" && migrate.HealthCheck !== "task_states") {
     errors.push(`Invalid HealthCheck: "${migrate.HealthCheck}"`);
   }
   if (migrate.MinHealthyTime > migrate.HealthyDeadline) {
@@ -138,7 +142,7 @@ function validateScaling(group: TaskGroup, errors: string[]): void {
   }
 }
 
-function validateTasks(job: Job, group: TaskGroup, errors: string[]): void {
+function validateTasks(group: TaskGroup, errors: string[]): void {
   const seen = new Map<string, number>();
   group.Tasks.forEach((task, i) => {
     const before = seen.get(task.Name);
@@ -147,32 +151,34 @@ function validateTasks(job: Job, group: TaskGroup, errors: string[]): void {
     else seen.set(task.Name, i);
   });
   if (group.Tasks.filter((task) => task.Leader).length > 1) errors.push("Only one task may be marked as leader");
-  if (group.Tasks.length > 0 && group.Tasks.every((task) => task.Lifecycle !== null)) {
-    errors.push("at least one task must not be a lifecycle hook");
-  }
   for (const task of group.Tasks) {
-    nest(errors, `Task ${task.Name} validation failed`, validateTask(job, group, task));
+    nest(errors, `Task ${task.Name} validation failed`, validateTask(group, task));
   }
 }
 
+const portsOf = (networks: readonly NetworkResource[] | null): Port[] =>
+  (networks ?? []).flatMap((network) => [...(network.ReservedPorts ?? []), ...(network.DynamicPorts ?? [])]);
+
 function validatePorts(group: TaskGroup, errors: string[]): void {
+  const groupPorts = portsOf(group.Networks);
+  const taskPorts = group.Tasks.flatMap((task) => portsOf(task.Resources.Networks));
   const labels = new Set<string>();
-  const values = new Map<number, string>();
-  const networks = [...(group.Networks ?? []), ...group.Tasks.flatMap((task) => task.Resources.Networks ?? [])];
-  for (const network of networks) {
-    for (const port of [...(network.ReservedPorts ?? []), ...(network.DynamicPorts ?? [])]) {
-      if (labels.has(port.Label)) errors.push(`Port label ${port.Label} already in use`);
-      labels.add(port.Label);
-      if ((port.To ?? 0) > 65535)
-        errors.push(`Port ${port.Label} cannot be mapped to a port (${port.To}) greater than 65535`);
-    }
-    for (const port of network.ReservedPorts ?? []) {
-      const value = port.Value ?? 0;
-      const holder = values.get(value);
-      if (value < 0 || value > 65535) errors.push(`Port ${port.Label} (${value}) cannot be greater than 65535`);
-      else if (holder !== undefined) errors.push(`Static port ${value} already reserved by ${holder}`);
-      else values.set(value, port.Label);
-    }
+  for (const { Label } of groupPorts) {
+    if (labels.has(Label)) errors.push(`Port label ${Label} already in use`);
+    labels.add(Label);
+  }
+  // A task's labels are its own, so two tasks can have the same one.
+  for (const { Label } of taskPorts) if (labels.has(Label)) errors.push(`Port label ${Label} already in use`);
+  for (const { Label } of taskPorts) labels.add(Label);
+  const holders = new Map<string, string>();
+  for (const { Label, To = 0, Value = 0, HostNetwork, IgnoreCollision } of [...groupPorts, ...taskPorts]) {
+    if (To > 65535) errors.push(`Port ${Label} cannot be mapped to a port (${To}) greater than 65535`);
+    if (Value < 0 || Value > 65535) errors.push(`Port ${Label} (${Value}) cannot be greater than 65535`);
+    if (Value === 0) continue;
+    const key = `${Value} ${HostNetwork}`;
+    const holder = holders.get(key);
+    if (holder !== undefined && !IgnoreCollision) errors.push(`Static port ${Value} already reserved by ${holder}`);
+    else holders.set(key, Label);
   }
   const services = [...(group.Services ?? []), ...group.Tasks.flatMap((task) => task.Services ?? [])];
   for (const service of services) validateService(service, labels, errors);
@@ -231,6 +237,9 @@ export function groupWarnings(job: Job, group: TaskGroup): string[] {
       "task network resources have been deprecated as of Nomad 0.12.0. Please configure networking via group network block.",
     );
   }
+  for (const { Name } of group.Tasks)
+    if (Name.length > TASK_NAME_RUNNABLE_MAX)
+      warnings.push(`the name of task ${quote(Name)} is too long for the names of its log files: shorten it`);
   for (const warning of volumeWarnings(job, group)) warnings.push(warning);
   for (const warning of group.Tasks.flatMap(vaultWarnings)) warnings.push(warning);
   return warnings;

@@ -1,6 +1,7 @@
 import { validateDependencies } from "../objects/dependency.js";
 import { fieldWarnings } from "./field-warnings.js";
 import { identityWarnings } from "./identity-warnings.js";
+import { nomadRefusalWarnings } from "./nomad-refusals.js";
 import type { Job } from "../objects/job.js";
 import { validateMultiregion } from "../rules/multiregion.js";
 import { periodicErrors } from "../rules/periodic.js";
@@ -23,7 +24,7 @@ export function validateJob(job: Job): JobValidation {
   const errors: string[] = [];
   validateJobFields(job, errors);
   validateConstraints(job.Constraints, errors);
-  if (job.Type === JobType.system || job.Type === JobType.sysbatch) {
+  if (job.Type === JobType.system) {
     if (job.Affinities) errors.push("System jobs may not have an affinity block");
     if (job.Spreads) errors.push("System jobs may not have a spread block");
   }
@@ -104,5 +105,11 @@ function jobWarnings(job: Job): string[] {
   if (isPeriodic(job) && job.Periodic?.Spec !== "") {
     warnings.push("cron is deprecated and may be removed in a future release. Use crons instead");
   }
-  return [...warnings, ...shortDurationWarnings(job), ...fieldWarnings(job), ...identityWarnings(job)];
+  return [
+    ...warnings,
+    ...shortDurationWarnings(job),
+    ...fieldWarnings(job),
+    ...identityWarnings(job),
+    ...nomadRefusalWarnings(job),
+  ];
 }

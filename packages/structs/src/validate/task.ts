@@ -1,21 +1,17 @@
-import type { Job } from "../objects/job.js";
 import { isReservedName } from "../objects/names.js";
 import type { TaskGroup } from "../objects/task-group.js";
 import type { Task } from "../objects/task.js";
 import { validateConstraints } from "./constraint.js";
+import { NAME_CHARACTERS_MAX } from "./text.js";
 
 const MIN_CPU_MHZ = 1;
 const MIN_MEMORY_MB = 10;
 const HOOKS: readonly string[] = ["prestart", "poststart", "poststop"];
 
 /** Returns the errors in one task of a canonical job. */
-export function validateTask(job: Job, group: TaskGroup, task: Task): string[] {
+export function validateTask(group: TaskGroup, task: Task): string[] {
   const errors: string[] = [];
-  if (task.Name === "") errors.push("Missing task name");
-  else if (isReservedName(task.Name)) errors.push(`Task name "${task.Name}" is reserved: choose another`);
-  // The name is used as a directory name, and in paths of the file system API.
-  if (/[/\\]/.test(task.Name)) errors.push("Task name cannot include slashes");
-  else if (task.Name.includes("\0")) errors.push("Task name cannot include null characters");
+  validateName(task.Name, errors);
   if (task.Driver === "") errors.push("Missing task driver");
   if (task.KillTimeout < 0) errors.push("KillTimeout must be a positive value");
   if (task.ShutdownDelay < 0) errors.push("ShutdownDelay must be a positive value");
@@ -30,16 +26,13 @@ export function validateTask(job: Job, group: TaskGroup, task: Task): string[] {
       errors.push(`Volume Mount (${mount.Volume}) references undefined volume ${mount.Volume}`);
     }
   }
-  if (task.DispatchPayload && !job.ParameterizedJob) {
-    errors.push("Dispatch payload can only be used with a parameterized job");
-  }
   task.Templates?.forEach((template, i) => {
     const problem = templateError(template);
     if (problem) errors.push(`Template ${i + 1} validation failed: ${problem}`);
   });
   task.Artifacts?.forEach((artifact, i) => {
     if (artifact.GetterSource === "") errors.push(`Artifact ${i + 1} validation failed: source must be specified`);
-    else if (escapes(artifact.RelativeDest)) {
+    else if (pathEscapes(artifact.RelativeDest, 2)) {
       errors.push(`Artifact ${i + 1} validation failed: destination escapes allocation directory`);
     }
   });
@@ -47,14 +40,24 @@ export function validateTask(job: Job, group: TaskGroup, task: Task): string[] {
   return errors;
 }
 
-/** An action's name appears in URLs and on command lines. */
-const ACTION_NAME = /^[a-zA-Z0-9-]{1,128}$/;
+/** The name is used as a directory name, and in paths of the file system API. */
+function validateName(name: string, errors: string[]): void {
+  if (name === "") errors.push("Missing task name");
+  else if (isReservedName(name)) errors.push(`Task name "${name}" is reserved: choose another`);
+  // With these names the task's directory, secrets included, would be one that other tasks share.
+  else if (name === "alloc" || name === "." || name === "..") errors.push(`Task cannot be named "${name}"`);
+  if (/[/\\]/.test(name)) errors.push("Task name cannot include slashes");
+  else if (name.includes("\0")) errors.push("Task name cannot include null characters");
+  if (name.length > NAME_CHARACTERS_MAX) errors.push(`Task name is longer than ${NAME_CHARACTERS_MAX} characters`);
+}
+
+const ACTION_NAME = /^[^\s\0]{1,128}$/u;
 
 function validateActions({ Actions: actions }: Task, errors: string[]): void {
   const names = new Set<string>();
   for (const { Name: name, Command: command } of actions ?? []) {
     if (!ACTION_NAME.test(name)) {
-      errors.push(`action name '${name}' is invalid: 1 to 128 letters, digits and dashes are expected`);
+      errors.push(`action name '${name}' is invalid: use 1 to 128 characters without spaces`);
     } else if (names.has(name)) errors.push(`action '${name}' is defined twice`);
     if (command === "") errors.push(`action '${name}' has no command`);
     names.add(name);
@@ -93,7 +96,7 @@ function templateError(template: NonNullable<Task["Templates"]>[number]): string
     return "Must specify a source path or have an embedded template";
   }
   if (template.DestPath === "") return "Must specify a destination for the template";
-  if (escapes(template.DestPath)) return "template destination escapes allocation directory";
+  if (pathEscapes(template.DestPath, 2)) return "template destination escapes allocation directory";
   if (!["noop", "restart", "signal", "script"].includes(template.ChangeMode)) {
     return `unknown change mode "${template.ChangeMode}"`;
   }
@@ -104,9 +107,9 @@ function templateError(template: NonNullable<Task["Templates"]>[number]): string
   return undefined;
 }
 
-/** Whether a path relative to the task's directory climbs more than two levels, out of the allocation's directory. */
-function escapes(path: string): boolean {
-  let depth = 2;
+/** Whether a relative path climbs more than `levels` directories. */
+export function pathEscapes(path: string, levels: number): boolean {
+  let depth = levels;
   for (const part of path.split("/")) {
     if (part === "..") depth--;
     else if (part !== "" && part !== ".") depth++;

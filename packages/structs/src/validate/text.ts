@@ -19,3 +19,9 @@ export function formatWarnings(warnings: readonly string[]): string {
 export function nest(errors: string[], heading: string, inner: readonly string[]): void {
   if (inner.length > 0) errors.push(`${heading}: ${formatErrors(inner)}`);
 }
+
+const QUOTED_CHARACTERS_MAX = 80;
+
+/** A value from a job in quotes, shortened so that a message stays readable. */
+export const quote = (text: string): string =>
+  `"${text.length > QUOTED_CHARACTERS_MAX ? `${text.slice(0, QUOTED_CHARACTERS_MAX)}...` : text}"`;

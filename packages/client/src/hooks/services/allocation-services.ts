@@ -241,8 +241,9 @@ export class AllocationServices {
     const ofDriver = mode === "driver" ? (this.#options.handle(service.TaskName)?.address ?? "") : "";
     const own = inside && ((mode === "alloc_ipv6" ? ipv6 : ipv4) || ofDriver);
     const mapped = (shared.Ports ?? []).find((port) => port.Label === label);
-    const fromTasks = Object.values(tasks ?? {})
-      .flatMap((task) => task.Networks ?? [])
+    // Two tasks can have the same label, so the service's own task comes first.
+    const fromTasks = [tasks?.[service.TaskName], ...Object.values(tasks ?? {})]
+      .flatMap((task) => task?.Networks ?? [])
       .flatMap((network) =>
         [...(network.ReservedPorts ?? []), ...(network.DynamicPorts ?? [])].map((port) => ({
           Label: port.Label,
