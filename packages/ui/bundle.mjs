@@ -62,7 +62,8 @@ const page = (await readFile(join(here, "src/index.html"), "utf8"))
       .map((path) => `<link rel="modulepreload" href="/ui/${basename(path)}" />`)
       .join(""),
   );
-await writeFile(join(out, "index.html"), page);
+await writeFile(join(out, "index.html"), page.replace("{{api}}", "nomad"));
+await writeFile(join(out, "consul.html"), page.replace("{{api}}", "consul"));
 
 const reference = join(here, "dist/reference");
 await mkdir(reference, { recursive: true });

@@ -60,7 +60,7 @@ describeWithBrowser("the web interface where access is controlled", () => {
 
   test("who has no token is told what to do, a wrong one is refused, and a right one opens everything", async () => {
     await page.goto(`http://${cluster.agent("s").http}/ui/clients`);
-    await page.getByRole("alert").getByRole("link", { name: "Sign in" }).click({ timeout: PATIENCE_MS });
+    await page.getByText("Sign in to see this").waitFor({ timeout: PATIENCE_MS });
     const field = page.getByLabel(/secret of your token/);
     await field.fill("11111111-2222-3333-4444-555555555555");
     await page.getByRole("button", { name: "Sign in" }).click();
@@ -68,8 +68,8 @@ describeWithBrowser("the web interface where access is controlled", () => {
     expect(await findAxeFaults(page)).toEqual([]);
     await field.fill(secret);
     await page.getByRole("button", { name: "Sign in" }).click();
-    // It leads back to the page that asked for it.
-    await page.getByRole("heading", { name: "Nodes" }).waitFor({ timeout: PATIENCE_MS });
+    // The page that asked for it shows its data.
+    await page.getByRole("table", { name: "Nodes" }).waitFor({ timeout: PATIENCE_MS });
     await page.getByRole("link", { name: "Tokens" }).click();
     await page.getByRole("row", { name: /Bootstrap Token/ }).waitFor({ timeout: PATIENCE_MS });
     await picture(page, "tokens");

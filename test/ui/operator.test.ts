@@ -101,7 +101,7 @@ describeWithBrowser("the web interface at work", () => {
     await editor().fill(before.replace("count", "cuont"));
     await sees(/named "cuont" is not expected here. Did you mean "count"/);
     expect(await page.locator(".colours .fault").allInnerTexts()).toEqual(["cuont"]);
-    await editor().fill(before.replace('"dc1"', '"dc9"'));
+    await editor().fill(before.replace('"*"', '"dc9"'));
     await button("Plan").click();
     await sees("No node is in the datacenter dc9");
   });

@@ -1,4 +1,4 @@
-import type { IncomingMessage, Server, ServerResponse } from "node:http";
+import type { Server } from "node:http";
 import { join } from "node:path";
 
 import {
@@ -44,8 +44,8 @@ export interface AgentSettings {
   readonly scriptChecks?: boolean;
   /** The token for requests that have none. */
   readonly defaultToken?: string;
-  /** The port of the Nomad API, which serves the web interface. */
-  readonly mainPort?: number;
+  /** What the listener serves besides the API, by path: the web interface. */
+  readonly mounts?: NonNullable<HttpServerOptions["mounts"]>;
   /** How long to delay syncing a check whose output has changed but whose status has not. Default: 5 minutes. */
   readonly checkUpdateIntervalMs?: number;
   /** The DNS interface; undefined for none. */
@@ -99,14 +99,9 @@ export class AgentRuntime {
   /** `requests` serves HTTP clients. DNS lookups use `unaudited`, so that they stay out of the audit log. */
   async start(requests: RequestServer, unaudited: RequestServer): Promise<void> {
     const { settings, clock, logger } = this.#options;
-    const { host, port, listener = {} } = settings;
+    const { host, port, listener = {}, mounts = {} } = settings;
     await this.agent.load();
-    const http = createHttpServer({
-      ...listener,
-      pipeline: requests,
-      logger,
-      mounts: { "/ui": this.#redirectToWebInterface },
-    });
+    const http = createHttpServer({ ...listener, pipeline: requests, logger, mounts });
     await listen(http, host, port);
     this.#http = http;
     await this.#startDns(unaudited);
@@ -123,14 +118,6 @@ export class AgentRuntime {
     if (this.#http !== undefined) await closeServer(this.#http);
     await this.#file.settled();
   }
-
-  /** Redirects `/ui` to the web interface, which the Nomad API's port serves. */
-  readonly #redirectToWebInterface = ({ headers }: IncomingMessage, response: ServerResponse): void => {
-    const { mainPort = 4646, listener } = this.#options.settings;
-    const host = (headers.host ?? "localhost").replace(/:\d+$/, "");
-    const Location = `${listener?.tls === undefined ? "http" : "https"}://${host}:${mainPort}/ui/`;
-    response.writeHead(307, { Location }).end();
-  };
 
   async #startDns(unaudited: RequestServer): Promise<void> {
     const { settings, region, clock, random, logger } = this.#options;

@@ -21,6 +21,7 @@ export * from "./objects/job-summary.js";
 export * from "./objects/job.js";
 export * from "./objects/key-value.js";
 export * from "./api/list-stubs.js";
+export type * from "./api/web-interface.js";
 export * from "./metrics.js";
 export * from "./rules/multiregion.js";
 export * from "./objects/namespace.js";

@@ -1,7 +1,11 @@
 import type { ComponentType } from "preact";
 import { useErrorBoundary } from "preact/hooks";
 
+import { FullId, isShortId } from "./components/full-id.js";
 import { Page } from "./components/page.js";
+import { request } from "./data/request.js";
+import { ON_CONSUL_PORT } from "./data/session.js";
+import { fromConsulPath } from "./foreign-paths.js";
 import { lazy } from "./lazy.js";
 import { Allocation } from "./pages/allocation/index.js";
 import { Quotas } from "./pages/access/quotas.js";
@@ -12,7 +16,12 @@ import { Roles } from "./pages/access/roles.js";
 import { Tokens } from "./pages/access/tokens.js";
 import { EvaluationPage } from "./pages/evaluations/evaluation.js";
 import { Evaluations } from "./pages/evaluations/index.js";
-import { Service, Services } from "./pages/services.js";
+import { Keys } from "./pages/keys/index.js";
+import { KeyPage } from "./pages/keys/key.js";
+import { Services } from "./pages/services/index.js";
+import { Instance } from "./pages/services/instance.js";
+import { CatalogNode, Service } from "./pages/services/service.js";
+import { Sessions } from "./pages/sessions.js";
 import { VariablePage, Variables } from "./pages/variables.js";
 import { Events } from "./pages/cluster/events.js";
 import { AgentLog } from "./pages/cluster/agent-log.js";
@@ -25,7 +34,8 @@ import { Volumes } from "./pages/cluster/volumes.js";
 import { Job } from "./pages/job/index.js";
 import { Jobs } from "./pages/jobs.js";
 import { Queue, Queues } from "./pages/queues.js";
-import { Link, paths, useRoute } from "./router.js";
+import { paths } from "./paths.js";
+import { currentRoute, isServedHere, Link, navigate, useRoute } from "./router.js";
 import { Shell } from "./shell.js";
 
 interface PageArguments {
@@ -38,7 +48,10 @@ const PAGES: Readonly<Record<string, { list?: ComponentType; one?: ComponentType
   jobs: { list: Jobs, one: JobOrEditor },
   allocations: { one: Allocation },
   evaluations: { list: Evaluations, one: EvaluationPage },
-  services: { list: Services, one: Service },
+  services: { list: Services, one: ServiceOrInstance },
+  "catalog-nodes": { one: CatalogNode },
+  keys: { list: Keys, one: KeyPage },
+  sessions: { list: Sessions },
   queues: { list: Queues, one: Queue },
   volumes: { list: Volumes },
   variables: { list: Variables, one: VariablePage },
@@ -63,12 +76,35 @@ function JobOrEditor({ name, tab }: PageArguments) {
   return tab === "edit" ? <JobEditor name={name} /> : <Job name={name} tab={tab} />;
 }
 
+function ServiceOrInstance({ name, tab }: PageArguments) {
+  return tab === "instance" ? <Instance name={name} /> : <Service name={name} />;
+}
+
 function ServerLog({ name }: PageArguments) {
   return <AgentLog agent={{ server_id: name }} name={name} crumbs={[["Servers", "/servers"]]} />;
 }
 
 function Policy({ name }: PageArguments) {
   return <PolicyPage name={name} />;
+}
+
+/**
+ * If the page was opened at an address of Consul's web interface, replaces that with the matching one. Such an address
+ * starts with a datacenter, which selects the region unless it is the agent's own.
+ */
+export async function followConsulAddress(): Promise<void> {
+  const { segments, query } = currentRoute();
+  const [datacenter] = segments;
+  if (datacenter === undefined) return ON_CONSUL_PORT ? navigate(paths.services, { replace: true }) : undefined;
+  if (Object.hasOwn(PAGES, datacenter)) return;
+  const path = fromConsulPath(segments, query);
+  if (path === undefined && segments.length > 1) return;
+  const known = await request<string[]>("/v1/catalog/datacenters", { api: "consul" }).catch((): string[] => []);
+  if (path === undefined && !known.includes(datacenter)) return;
+  const target = path ?? paths.services;
+  const region =
+    datacenter === known[0] ? "" : `${target.includes("?") ? "&" : "?"}region=${encodeURIComponent(datacenter)}`;
+  navigate(target + region, { replace: true });
 }
 
 export function App() {
@@ -84,7 +120,9 @@ function Content() {
   const { segments } = useRoute();
   const [area = "jobs", name, tab = ""] = segments;
   if (error !== undefined) return <CrashNotice error={error} reset={reset} key={segments.join("/")} />;
-  const { list: List, one: One } = PAGES[area] ?? {};
+  const { list: List, one: One } = (isServedHere(`/${area}`) ? PAGES[area] : undefined) ?? {};
+  if (One !== undefined && name !== undefined && isShortId(area, name))
+    return <FullId area={area} prefix={name} tab={tab} />;
   if (name === undefined && List !== undefined) return <List />;
   if (name !== undefined && One !== undefined) return <One key={`${area}/${name}`} name={name} tab={tab} />;
   return (

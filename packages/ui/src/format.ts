@@ -1,5 +1,4 @@
 /** The first eight characters of a UUID. */
-
 export const shortId = (id: string): string => id.slice(0, 8);
 
 const MINUTE_S = 60;
@@ -13,7 +12,7 @@ const DATE_TIMES = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", tim
 const DAYS = new Intl.DateTimeFormat(undefined, { month: "short", day: "numeric" });
 const CLOCK_TIMES = new Intl.DateTimeFormat(undefined, { timeStyle: "medium", hourCycle: "h23" });
 
-/** Formats Unix nanoseconds or an RFC 3339 time as `3 m ago`. */
+/** Formats Unix nanoseconds or an RFC 3339 time as `3 min ago`. */
 export function ago(time: number | string | null | undefined, nowMs = Date.now()): string {
   const ms = toMs(time);
   if (ms === undefined) return "–";
@@ -22,11 +21,11 @@ export function ago(time: number | string | null | undefined, nowMs = Date.now()
   return seconds < 2 ? "just now" : `${span(seconds)} ago`;
 }
 
-/** Two units at most: `42 s`, `5 m`, `3 h 12 m`, `2 d 4 h`. */
+/** Two units at most: `42 s`, `5 min`, `3 h 12 min`, `2 d 4 h`. */
 export function span(seconds: number): string {
   if (seconds < MINUTE_S) return `${seconds} s`;
-  if (seconds < HOUR_S) return `${Math.floor(seconds / MINUTE_S)} m`;
-  if (seconds < DAY_S) return twoUnits(seconds, HOUR_S, "h", MINUTE_S, "m");
+  if (seconds < HOUR_S) return `${Math.floor(seconds / MINUTE_S)} min`;
+  if (seconds < DAY_S) return twoUnits(seconds, HOUR_S, "h", MINUTE_S, "min");
   return twoUnits(seconds, DAY_S, "d", HOUR_S, "h");
 }
 
@@ -39,7 +38,7 @@ function twoUnits(seconds: number, big: number, bigName: string, small: number, 
 export function duration(ns: number): string {
   if (ns < 1e9) return `${Math.round(ns / 1e6)} ms`;
   const seconds = Math.round(ns / 1e9);
-  return seconds >= MINUTE_S && seconds < HOUR_S ? twoUnits(seconds, MINUTE_S, "m", 1, "s") : span(seconds);
+  return seconds >= MINUTE_S && seconds < HOUR_S ? twoUnits(seconds, MINUTE_S, "min", 1, "s") : span(seconds);
 }
 
 export function dateTime(time: number | string | null | undefined): string {
@@ -92,6 +91,14 @@ export const number = (count: number): string => NUMBERS.format(count);
 
 export const plural = (count: number, one: string, many = `${one}s`): string =>
   `${number(count)} ${count === 1 ? one : many}`;
+
+const NAMES = new Intl.Collator("en", { numeric: true });
+
+/** Orders names as people expect: `node-2` before `node-10`. */
+export const compareNames = (a: string, b: string): number => NAMES.compare(a, b);
+
+/** Whether a job's link is safe to show. A `javascript:` URL would run in this page. */
+export const isWebUrl = (url: string): boolean => /^https?:\/\//i.test(url);
 
 /** Whether all words of the query are somewhere in the texts. */
 export function matchesQuery(query: string, ...texts: readonly string[]): boolean {

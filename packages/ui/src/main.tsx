@@ -1,12 +1,12 @@
 import { render } from "preact";
 
-import { App } from "./app.js";
+import { App, followConsulAddress } from "./app.js";
 import { startLive } from "./data/live.js";
 import { joinTabs } from "./data/session.js";
 import { applyTheme } from "./theme.js";
 
 applyTheme();
-await joinTabs();
+await Promise.all([joinTabs(), followConsulAddress()]);
 startLive();
 const root = document.getElementById("app");
 if (root !== null) render(<App />, root);

@@ -1,7 +1,9 @@
 import type { AnchorHTMLAttributes, ComponentChildren } from "preact";
 
-import { session, setScopeFromUrl } from "./data/session.js";
+import { ON_CONSUL_PORT, session, setScopeFromUrl } from "./data/session.js";
 import { Store, useStore } from "./data/store.js";
+import { fromNomadPath } from "./foreign-paths.js";
+import { paths, withQuery } from "./paths.js";
 
 const BASE = "/ui";
 
@@ -10,6 +12,12 @@ export interface Route {
   readonly segments: readonly string[];
   readonly query: URLSearchParams;
 }
+
+/** The first path segments of the pages that the port of the Consul API has too. */
+const CONSUL_AREAS: ReadonlySet<string> = new Set(["services", "keys", "sessions", "catalog-nodes", "settings"]);
+
+/** Whether this port serves the page. The agent redirects to the main port for the others. */
+export const isServedHere = (path: string): boolean => !ON_CONSUL_PORT || CONSUL_AREAS.has(path.split(/[/?]/)[1] ?? "");
 
 const route = new Store<Route>(readRoute());
 
@@ -33,7 +41,11 @@ function readRoute(): Route {
     .split("/")
     .filter((segment) => segment !== "")
     .map(decodeSegment);
-  return { segments, query: new URLSearchParams(location.search) };
+  const query = new URLSearchParams(location.search);
+  const own = ON_CONSUL_PORT ? undefined : fromNomadPath(segments, query);
+  if (own === undefined) return { segments, query };
+  history.replaceState(history.state, "", BASE + withScope(own));
+  return readRoute();
 }
 
 function decodeSegment(segment: string): string {
@@ -43,6 +55,8 @@ function decodeSegment(segment: string): string {
     return segment;
   }
 }
+
+export const currentRoute = (): Route => route.get();
 
 export const useRoute = (): Route => useStore(route);
 
@@ -55,6 +69,7 @@ interface NavigateOptions {
 export const navigate = (path: string, options?: NavigateOptions): void => go(withScope(path), options);
 
 function go(path: string, { replace = false }: NavigateOptions = {}): void {
+  if (!isServedHere(path)) return replace ? location.replace(BASE + path) : location.assign(BASE + path);
   if (replace) history.replaceState(history.state, "", BASE + path);
   else {
     history.pushState({ entry: `${Date.now()} ${history.length}` }, "", BASE + path);
@@ -98,31 +113,14 @@ export function useQuery(name: string, defaultValue = ""): [value: string, set: 
   return [useRoute().query.get(name) ?? defaultValue, (value) => setQuery(name, value === defaultValue ? "" : value)];
 }
 
-/** The path of the sign-in page, with the current page to return to. */
-export function signInPath(): string {
+/** The page to return to after signing in: the current one, or on the sign-in page the one in `?back`. */
+export function returnPath(): string {
   const here = location.pathname.slice(BASE.length) + location.search;
-  return here.startsWith(paths.signIn) ? paths.signIn : `${paths.signIn}?back=${encodeURIComponent(here)}`;
+  return here.startsWith(paths.signIn) ? (route.get().query.get("back") ?? "") : here;
 }
 
-export const paths = {
-  jobs: "/jobs",
-  newJob: "/jobs/run",
-  job: (id: string, namespace: string, tab = "") =>
-    `/jobs/${encodeURIComponent(`${id}@${namespace}`)}${tab === "" ? "" : `/${tab}`}`,
-  allocation: (id: string, tab = "") => `/allocations/${id}${tab === "" ? "" : `/${tab}`}`,
-  evaluations: "/evaluations",
-  evaluation: (id: string) => `/evaluations/${id}`,
-  server: (name: string) => `/servers/${encodeURIComponent(name)}`,
-  node: (id: string) => `/clients/${id}`,
-  service: (name: string, namespace: string) => `/services/${encodeURIComponent(`${name}@${namespace}`)}`,
-  queue: (engineID: string) => `/queues/${engineID}`,
-  variable: (path: string, namespace: string) => `/variables/${encodeURIComponent(`${path}@${namespace}`)}`,
-  policies: "/policies",
-  policy: (name: string) => `/policies/${encodeURIComponent(name)}`,
-  newPolicy: "/policies/new",
-  quotas: "/quotas",
-  signIn: "/settings/tokens",
-};
+/** The path of the sign-in page, with the page to return to. */
+export const signInPath = (): string => withQuery(paths.signIn, { back: returnPath() });
 
 /** The menu's sections, with each entry's path segment and title. */
 export const AREAS = [
@@ -135,6 +133,13 @@ export const AREAS = [
       ["variables", "Variables"],
       ["volumes", "Volumes"],
       ["evaluations", "Evaluations"],
+    ],
+  ],
+  [
+    "Key-value store",
+    [
+      ["keys", "Keys"],
+      ["sessions", "Sessions"],
     ],
   ],
   [
@@ -158,13 +163,6 @@ export const AREAS = [
     ],
   ],
 ] as const;
-
-/** Splits `name@namespace`. The name may contain `@` too. */
-export function splitName(segment: string): { name: string; namespace: string } {
-  const at = segment.lastIndexOf("@");
-  if (at <= 0) return { name: segment, namespace: "default" };
-  return { name: segment.slice(0, at), namespace: segment.slice(at + 1) || "default" };
-}
 
 interface LinkProps extends Pick<AnchorHTMLAttributes<HTMLAnchorElement>, "aria-current" | "title"> {
   readonly to: string;

@@ -1,12 +1,15 @@
+import type { KeyList, ServiceOverview, VisibleRows } from "@steppe/structs";
 import { useEffect, useRef, useState } from "preact/hooks";
 
 import { useModal } from "./components/dialog.js";
 import { Problem } from "./components/states.js";
-import { type Failure, failureOf } from "./data/failure.js";
+import { searchConsul } from "./data/consul-requests.js";
+import { type Failure, failureOf, isDenied } from "./data/failure.js";
 import { request } from "./data/request.js";
-import { session } from "./data/session.js";
+import { ON_CONSUL_PORT, session } from "./data/session.js";
 import { shortId } from "./format.js";
-import { AREAS, navigate, paths } from "./router.js";
+import { paths } from "./paths.js";
+import { AREAS, isServedHere, navigate } from "./router.js";
 
 interface Hit {
   readonly kind: string;
@@ -23,7 +26,9 @@ const PAGE_HITS: readonly Hit[] = [
     `/${name}`,
   ]),
   ["Sign in", paths.signIn],
-].map(([title = "", to = ""]) => ({ kind: "page", title, detail: "", to }));
+]
+  .map(([title = "", to = ""]) => ({ kind: "page", title, detail: "", to }))
+  .filter(({ to }) => isServedHere(to));
 
 interface Match {
   readonly ID: string;
@@ -55,12 +60,7 @@ const KINDS: Readonly<Record<string, (match: Match) => Hit>> = {
     detail: shortId(Scope?.[0] ?? ""),
     to: paths.node(Scope?.[0] ?? ""),
   }),
-  services: ({ ID, Scope }) => ({
-    kind: "service",
-    title: ID,
-    detail: Scope?.[0] ?? "",
-    to: paths.service(ID, Scope?.[0] ?? "default"),
-  }),
+  services: serviceHit,
   vars: ({ ID, Scope }) => ({
     kind: "variable",
     title: ID,
@@ -70,6 +70,10 @@ const KINDS: Readonly<Record<string, (match: Match) => Hit>> = {
   namespaces: ({ ID }) => ofCluster("namespace", ID, `${paths.jobs}?namespace=${encodeURIComponent(ID)}`),
   node_pools: ({ ID }) => ofCluster("node pool", ID, `/clients?q=${encodeURIComponent(ID)}`),
 };
+
+function serviceHit({ ID, Scope }: Match): Hit {
+  return { kind: "service", title: ID, detail: Scope?.[0] ?? "", to: paths.service(ID, Scope?.[0] ?? "default") };
+}
 
 const ofCluster = (kind: string, title: string, to: string): Hit => ({ kind, title, detail: "", to });
 
@@ -124,7 +128,7 @@ export function SearchPalette({ onClose }: { onClose: () => void }) {
         aria-expanded="true"
         aria-controls="hits"
         aria-activedescendant={hits.length > 0 ? `hit-${chosen}` : undefined}
-        placeholder="Jobs, allocations, nodes, services …"
+        placeholder={ON_CONSUL_PORT ? "Services and keys …" : "Jobs, allocations, nodes, services, keys …"}
         value={text}
         onInput={(event) => {
           setText(event.currentTarget.value);
@@ -172,7 +176,7 @@ const HITS_MAX = 8;
 const START_OF_ID = /^[0-9a-f]{2}[0-9a-f-]{0,34}$/;
 
 /** Searches names, and also ID prefixes, because the fuzzy search finds allocations and nodes only by name. */
-async function search(text: string, namespace: string, signal: AbortSignal): Promise<Found> {
+async function searchNomad(text: string, namespace: string, signal: AbortSignal): Promise<Found> {
   const options = { method: "PUT", query: { namespace }, signal } as const;
   const prefix = text.toLowerCase();
   const [named, identified] = await Promise.all([
@@ -189,6 +193,37 @@ async function search(text: string, namespace: string, signal: AbortSignal): Pro
   ];
   const truncations = [named, identified].flatMap((answer) => Object.values(answer?.Truncations ?? {}));
   return { hits, truncated: truncations.includes(true) };
+}
+
+/** Searches the registered services and the keys. */
+async function searchServicesAndKeys(text: string, signal: AbortSignal): Promise<Found> {
+  const [services, keys] = await Promise.all([
+    searchConsul<VisibleRows<ServiceOverview>>("services", text, signal).catch(unlessDenied),
+    searchConsul<KeyList>("keys", text, signal).catch(unlessDenied),
+  ]);
+  const lists = [
+    (services?.Rows ?? []).map(({ Name: ID, Namespace }) => serviceHit({ ID, Scope: [Namespace || "default"] })),
+    (keys?.Rows ?? []).map(({ Key }) => ofCluster("key", Key, paths.key(Key))),
+  ];
+  return {
+    hits: lists.flatMap((hits) => hits.slice(0, HITS_MAX)),
+    truncated: lists.some((hits) => hits.length > HITS_MAX),
+  };
+}
+
+/** A token may have permissions in only one of the two APIs. */
+function unlessDenied(error: unknown): undefined {
+  if (isDenied(failureOf(error))) return undefined;
+  throw error;
+}
+
+async function search(text: string, namespace: string, signal: AbortSignal): Promise<Found> {
+  const [nomad = NOTHING, consul] = await Promise.all([
+    ON_CONSUL_PORT ? undefined : searchNomad(text, namespace, signal).catch(unlessDenied),
+    searchServicesAndKeys(text, signal),
+  ]);
+  const others = consul.hits.filter(({ to }) => !nomad.hits.some((hit) => hit.to === to));
+  return { hits: [...nomad.hits, ...others], truncated: nomad.truncated || consul.truncated };
 }
 
 function useHits(text: string): Found {

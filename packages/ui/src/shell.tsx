@@ -3,9 +3,10 @@ import { useEffect, useState } from "preact/hooks";
 
 import { adviceFor, type Failure, isWithoutLeader } from "./data/failure.js";
 import { link, useLive } from "./data/live.js";
-import { session } from "./data/session.js";
+import { ON_CONSUL_PORT, session } from "./data/session.js";
 import { useStore } from "./data/store.js";
-import { AREAS, Link, paths, setQuery, signInPath, useRoute } from "./router.js";
+import { paths } from "./paths.js";
+import { AREAS, isServedHere, Link, setQuery, signInPath, useRoute } from "./router.js";
 import { SearchPalette } from "./search-palette.js";
 import { type Theme, theme } from "./theme.js";
 
@@ -33,7 +34,7 @@ export function Shell({ children }: { children: ComponentChildren }) {
         Skip to the content
       </a>
       <aside class="sidebar">
-        <Link to={paths.jobs} class="brand">
+        <Link to={ON_CONSUL_PORT ? paths.services : paths.jobs} class="brand">
           <Logo />
           Steppe
         </Link>
@@ -73,32 +74,44 @@ function Logo() {
 }
 
 function Areas({ current }: { current: string }) {
-  const shown = current === "allocations" ? "jobs" : current;
+  const shown = current === "allocations" ? "jobs" : current === "catalog-nodes" ? "services" : current;
+  // On the port of the Consul API, one link leads to the rest of the interface.
+  const areas = AREAS.map(
+    ([title, entries]) => [title, entries.filter(([name]) => name === "jobs" || isServedHere(`/${name}`))] as const,
+  );
   return (
     <nav aria-label="Areas">
-      {AREAS.map(([title, entries]) => (
-        <div key={title}>
-          <h2>{title}</h2>
-          <ul>
-            {entries.map(([name, label]) => (
-              <li key={name}>
-                <Link to={`/${name}`} aria-current={name === shown ? "page" : undefined}>
-                  {label}
-                </Link>
-              </li>
-            ))}
-          </ul>
-        </div>
-      ))}
+      {areas
+        .filter(([, entries]) => entries.length > 0)
+        .map(([title, entries]) => (
+          <div key={title}>
+            <h2>{title}</h2>
+            <ul>
+              {entries.map(([name, label]) => (
+                <li key={name}>
+                  <Link to={`/${name}`} aria-current={name === shown ? "page" : undefined}>
+                    {label}
+                    {!isServedHere(`/${name}`) && " ↗"}
+                  </Link>
+                </li>
+              ))}
+            </ul>
+          </div>
+        ))}
     </nav>
   );
 }
 
+const DATACENTERS = { api: "consul", path: "/v1/catalog/datacenters", topics: [] } as const;
+
 /** The selectors for the region and the namespace. */
 function Scope() {
   const { region, namespace } = useStore(session);
-  const regions = useLive<string[]>({ path: "/v1/regions", topics: ["Node"] }).value ?? [];
-  const namespaces = useLive<{ Name: string }[]>({ path: "/v1/namespaces", topics: ["Namespace"] }).value ?? [];
+  const regions =
+    useLive<string[]>(ON_CONSUL_PORT ? DATACENTERS : { path: "/v1/regions", topics: ["Node"] }).value ?? [];
+  const namespaces =
+    useLive<{ Name: string }[]>(ON_CONSUL_PORT ? undefined : { path: "/v1/namespaces", topics: ["Namespace"] }).value ??
+    [];
   return (
     <div class="scope">
       {regions.length > 1 && (

@@ -7,23 +7,23 @@ describe("texts for people", () => {
   test.each([
     [0, "0 s"],
     [59, "59 s"],
-    [60, "1 m"],
+    [60, "1 min"],
     [3600, "1 h"],
-    [11_520, "3 h 12 m"],
+    [11_520, "3 h 12 min"],
     [187_200, "2 d 4 h"],
   ])("%d seconds are %s", (seconds, text) => expect(span(seconds)).toBe(text));
 
   test("times in nanoseconds, as texts, and none", () => {
     const nowMs = Date.parse("2026-01-01T00:01:00Z");
     expect(ago((nowMs - 30_000) * 1e6, nowMs)).toBe("30 s ago");
-    expect(ago("2026-01-01T00:00:00Z", nowMs)).toBe("1 m ago");
-    expect(ago("2026-01-01T00:02:00Z", nowMs)).toBe("in 1 m");
+    expect(ago("2026-01-01T00:00:00Z", nowMs)).toBe("1 min ago");
+    expect(ago("2026-01-01T00:02:00Z", nowMs)).toBe("in 1 min");
     expect([ago(0, nowMs), ago(null, nowMs)]).toEqual(["–", "–"]);
   });
 
   test("sizes and durations", () => {
     expect([bytes(10), bytes(1536), bytes(24 * 1024 ** 3)]).toEqual(["10 B", "1.5 KiB", "24.0 GiB"]);
-    expect([duration(2e8), duration(9e10)]).toEqual(["200 ms", "1 m 30 s"]);
+    expect([duration(2e8), duration(9e10)]).toEqual(["200 ms", "1 min 30 s"]);
   });
 
   test("codes for colours are taken out of a log, also where a piece ends within one", () => {

@@ -8,6 +8,7 @@ import { CONSUL_AGENT_PREFIX, CONSUL_PREFIX, splitAddress } from "@steppe/api";
 import { withChanges } from "@steppe/pipeline";
 
 import { type SharedApiDependencies, sideApiOptions, startOptional } from "./optional-api.js";
+import { consulWebInterface } from "./web-interface.js";
 import type { AgentParts } from "../parts.js";
 import { version } from "../version.js";
 
@@ -20,7 +21,7 @@ export function makeConsulApi(parts: AgentParts, shared: SharedApiDependencies, 
     directory: directory.subdirectory("consul"),
     nodeName: configuration.name,
     address: splitAddress(configuration.advertise.http).host,
-    mainPort: configuration.bind.http.port,
+    mounts: consulWebInterface(configuration.bind.http.port),
     ...consulApi,
   });
 }
@@ -58,7 +59,7 @@ export async function startNodeConsulApi(
     region,
     nodeName: name,
     address: splitAddress(advertise.http).host,
-    mainPort: bind.http.port,
+    mounts: consulWebInterface(bind.http.port),
     directory: registrations,
     listener,
     audit,

@@ -7,6 +7,7 @@ import { kvEndpoints } from "./kv.js";
 import { operatorEndpoints } from "./operator.js";
 import { sessionEndpoints } from "./sessions.js";
 import { unsupportedEndpoints } from "./unsupported.js";
+import { webInterfaceEndpoints } from "./web-interface.js";
 
 /** Every endpoint of the Consul-compatible API. A missing handler is a compile error. */
 const consulEndpoints = {
@@ -17,6 +18,7 @@ const consulEndpoints = {
   ...agentEndpoints,
   ...clusterEndpoints,
   ...operatorEndpoints,
+  ...webInterfaceEndpoints,
   ...unsupportedEndpoints,
 } as const;
 

@@ -13,6 +13,7 @@ import { clusterHandlers, unsupportedHandlers } from "./cluster.js";
 import { kvHandlers } from "./kv.js";
 import { operatorHandlers } from "./operator.js";
 import { sessionHandlers } from "./sessions.js";
+import { webInterfaceHandlers } from "./web-interface.js";
 
 /** One handler for each endpoint of the Consul-compatible API. */
 export function consulHandlers(deps: ConsulDependencies): HandlersOf<ConsulEndpoints> {
@@ -27,6 +28,7 @@ export function consulHandlers(deps: ConsulDependencies): HandlersOf<ConsulEndpo
     ...agentHandlers(deps),
     ...clusterHandlers(deps),
     ...operatorHandlers(deps),
+    ...webInterfaceHandlers,
     ...unsupportedHandlers(unsupportedEndpoints),
   };
 }

@@ -52,14 +52,17 @@ type Files = ReadonlyMap<string, StaticFile>;
 /**
  * Serves the built web interface from memory. The files are read, compressed and hashed at the first request. Asset
  * names contain a content hash, so browsers may cache them forever. The HTML page is revalidated by its ETag. Any other
- * path is a client-side route, and gets the page.
+ * path is a client-side route, and gets the file `page`.
  */
-export function staticFiles(directory: () => string): (request: IncomingMessage, response: ServerResponse) => void {
+export function staticFiles(
+  directory: () => string,
+  page = "index.html",
+): (request: IncomingMessage, response: ServerResponse) => void {
   let files: Promise<Files> | undefined;
   return (request, response) => {
     files ??= readFiles(directory);
     files.then(
-      (found) => serveFile(found, request, response),
+      (found) => serveFile(found, page, request, response),
       () => {
         files = undefined;
         finish(response, 503, { "Content-Type": "text/plain; charset=utf-8" }, Buffer.from(NOT_BUILT));
@@ -87,11 +90,11 @@ async function readStaticFile(path: string): Promise<StaticFile> {
   };
 }
 
-function serveFile(files: Files, request: IncomingMessage, response: ServerResponse): void {
+function serveFile(files: Files, page: string, request: IncomingMessage, response: ServerResponse): void {
   if (request.method !== "GET" && request.method !== "HEAD")
     return finish(response, 405, { Allow: "GET, HEAD", "Content-Type": "text/plain" }, Buffer.from("GET only\n"));
   const name = (request.url ?? "/").replace(/[?#].*$/s, "").slice(1);
-  const file = files.get(name) ?? (extname(name) === "" || !isAsset(name) ? files.get("index.html") : undefined);
+  const file = files.get(name) ?? (extname(name) === "" || !isAsset(name) ? files.get(page) : undefined);
   if (file === undefined)
     return finish(response, 404, { "Content-Type": "text/plain" }, Buffer.from("There is no such file\n"));
   const headers: Record<string, string> = {
@@ -99,7 +102,7 @@ function serveFile(files: Files, request: IncomingMessage, response: ServerRespo
     ETag: file.etag,
     Vary: "Accept-Encoding",
     "Cache-Control":
-      files.get(name) === file && name !== "index.html" ? "public, max-age=31536000, immutable" : "no-cache",
+      files.get(name) === file && extname(name) !== ".html" ? "public, max-age=31536000, immutable" : "no-cache",
     "Content-Type": file.type,
   };
   if (request.headers["if-none-match"]?.split(/,\s*/).includes(file.etag) === true)

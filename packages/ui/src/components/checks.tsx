@@ -26,12 +26,15 @@ export const hasChecks = (job: Job | null | undefined, group: string): boolean =
     .flatMap(({ Services, Tasks }) => [...(Services ?? []), ...(Tasks ?? []).flatMap((task) => task.Services ?? [])])
     .some(({ Checks }) => (Checks ?? []).length > 0);
 
+/** The results of an allocation's health checks by their IDs, from its node. */
+export const useCheckResults = (id: string | undefined): Readonly<Record<string, CheckResult>> | undefined =>
+  useLive<Record<string, CheckResult>>(
+    id === undefined ? undefined : { path: `/v1/client/allocation/${id}/checks`, topics: [] },
+  ).value;
+
 /** The latest results of an allocation's health checks, failing ones first. */
 export function Checks({ id, title }: { id: string; title: string }) {
-  const results = useLive<Record<string, CheckResult>>({
-    path: `/v1/client/allocation/${id}/checks`,
-    topics: [],
-  }).value;
+  const results = useCheckResults(id);
   const checks = Object.values(results ?? {}).sort((a, b) => (a.Status < b.Status ? -1 : 1));
   if (checks.length === 0) return null;
   return (

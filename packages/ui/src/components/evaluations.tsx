@@ -2,7 +2,8 @@ import type { Evaluation } from "@steppe/structs";
 import type { ComponentChildren } from "preact";
 
 import { shortId, camelCaseToWords, withLocalTimes } from "../format.js";
-import { Link, paths } from "../router.js";
+import { paths } from "../paths.js";
+import { Link } from "../router.js";
 import { Status } from "./status.js";
 import { type Column, Table } from "./table.js";
 import { Ago } from "./time.js";

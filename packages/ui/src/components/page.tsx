@@ -79,7 +79,7 @@ export function Card({
   actions,
   children,
 }: {
-  title?: string;
+  title?: string | undefined;
   actions?: ComponentChildren;
   children: ComponentChildren;
 }) {

@@ -1,8 +1,8 @@
 import type { ComponentChildren } from "preact";
 
-import { adviceFor, type Failure } from "../data/failure.js";
-import type { Live } from "../data/live.js";
+import { adviceFor, type Failure, isDenied } from "../data/failure.js";
 import { usePermissions } from "../data/permissions.js";
+import { session } from "../data/session.js";
 import { Link, signInPath } from "../router.js";
 
 export function Loading({ label = "Loading" }: { label?: string }) {
@@ -16,13 +16,13 @@ export function Loading({ label = "Loading" }: { label?: string }) {
 
 /** An error message with advice. */
 export function Problem({ failure, title }: { failure: Failure; title?: string }) {
-  const isDenied = failure.status === 401 || failure.status === 403;
+  const needsToken = isDenied(failure) && session.get().token === "";
   return (
     <div class="notice bad" role="alert">
-      <strong>{title ?? (isDenied ? "Not allowed" : "This did not work")}</strong>
+      <strong>{title ?? (isDenied(failure) ? "Not allowed" : "This did not work")}</strong>
       <p class="message">{failure.message || `Status ${failure.status}`}</p>
-      <p>{adviceFor(failure)}</p>
-      {isDenied && (
+      <p>{needsToken ? "You are not signed in." : adviceFor(failure)}</p>
+      {isDenied(failure) && (
         <p>
           <Link to={signInPath()}>Sign in</Link>
         </p>
@@ -49,25 +49,28 @@ export function Empty({ title, children }: { title: string; children?: Component
 export function NoneYet({ title, children }: { title: string; children?: ComponentChildren }) {
   const { isKnown, seesAll } = usePermissions();
   if (!isKnown) return <Loading />;
+  return (
+    <NoneVisible title={title} seesAll={seesAll}>
+      {children}
+    </NoneVisible>
+  );
+}
+
+/** Like `NoneYet`, for a response that says whether the token may have hidden anything. */
+export function NoneVisible({
+  title,
+  seesAll,
+  children,
+}: {
+  title: string;
+  seesAll: boolean;
+  children?: ComponentChildren;
+}) {
   if (seesAll) return <Empty title={title}>{children}</Empty>;
   return (
     <Empty title="Your token cannot see anything here">
       <p>Your token may not show everything.</p>
       {children}
     </Empty>
-  );
-}
-
-/** Renders a live query: a spinner, an error, or the value with any later 4xx error above it. */
-export function WhenLoaded<T>({ live, children }: { live: Live<T>; children: (value: T) => ComponentChildren }) {
-  const { value, failure } = live;
-  if (value === undefined) return failure === undefined ? <Loading /> : <Problem failure={failure} />;
-  // Network and server errors appear in the banner at the top of the page, and the last value stays visible.
-  const shown = failure !== undefined && failure.status >= 400 && failure.status < 500;
-  return (
-    <>
-      {shown && <Problem failure={failure} />}
-      {children(value)}
-    </>
   );
 }

@@ -25,6 +25,7 @@ const TONES: Readonly<Record<string, Tone>> = {
   deploying: "busy",
   "waits for promotion": "wait",
   degraded: "wait",
+  warning: "wait",
   crashing: "bad",
   failed: "bad",
   down: "bad",
@@ -55,10 +56,22 @@ export function Status({ value, label = value }: { value: string; label?: string
   );
 }
 
-/** The job summary's states, in the order of the bar. */
-const PARTS = ["Running", "Starting", "Queued", "Complete", "Unknown", "Lost", "Unhealthy", "Failed"] as const;
+/** The states of allocations and of service instances, in the order of the bar. */
+const PARTS = [
+  "Running",
+  "Starting",
+  "Queued",
+  "Complete",
+  "Unknown",
+  "Lost",
+  "Unhealthy",
+  "Failed",
+  "Passing",
+  "Warning",
+  "Critical",
+] as const;
 
-/** A bar of allocation counts by state. */
+/** A bar of counts by state. */
 export function StatusBar({ counts, wide = false }: { counts: Readonly<Record<string, number>>; wide?: boolean }) {
   const parts = PARTS.map((name) => [name, counts[name] ?? 0] as const).filter(([, count]) => count > 0);
   const total = parts.reduce((sum, [, count]) => sum + count, 0);

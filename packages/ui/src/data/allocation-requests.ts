@@ -27,6 +27,9 @@ export interface AllocationUsage {
 export const listFiles = (id: string, path: string, signal: AbortSignal): Promise<FileEntry[]> =>
   request(`/v1/client/fs/ls/${id}`, { query: { path }, signal });
 
+export const statFile = (id: string, path: string, signal: AbortSignal): Promise<FileEntry> =>
+  request(`/v1/client/fs/stat/${id}`, { query: { path }, signal });
+
 export const readUsage = (id: string): Promise<AllocationUsage> => request(`/v1/client/allocation/${id}/stats`);
 
 export const readUsageHistory = (id: string): Promise<AllocUsageHistory> =>

@@ -31,6 +31,8 @@ const NO_LEADER = /no cluster leader|leadership lost|no leader/i;
 
 export const isWithoutLeader = ({ message }: Failure): boolean => NO_LEADER.test(message);
 
+export const isDenied = ({ status }: Failure): boolean => status === 401 || status === 403;
+
 /** Whether a later retry may succeed without any action by the user. */
 export function isTransient(failure: Failure): boolean {
   return failure.status === 0 || failure.status === 429 || failure.status >= 500;
@@ -43,8 +45,7 @@ export function adviceFor(failure: Failure): string {
     return "The servers are electing a leader. This takes a few seconds. If it takes longer, check that most servers run: steppe server members.";
   if (status === 0)
     return "The page keeps trying. If this continues, check the agent that serves this page, and the network.";
-  if (status === 401 || status === 403)
-    return "Your token does not allow this. Sign in with another one, or ask an administrator.";
+  if (isDenied(failure)) return "Your token does not allow this. Sign in with another one, or ask an administrator.";
   if (status === 404) return "It may have been deleted, or be in another namespace or region.";
   if (status === 409) return "Somebody else has changed it. Reload it and make your change again.";
   if (status === 413) return "The request is too large.";

@@ -1,5 +1,6 @@
 import type { Allocation, Deployment, Evaluation, Job, JobDiff, JobSummary } from "@steppe/structs";
 
+import { base64Of } from "./key-value.js";
 import type { LiveSpec } from "./live-messages.js";
 import { request } from "./request.js";
 
@@ -173,5 +174,4 @@ export const launchJob = (job: JobName): Promise<unknown> =>
   request(jobPath(job, "/periodic/force"), { method: "PUT" });
 
 /** Text as base64 of its UTF-8 bytes. */
-export const base64 = (text: string): string =>
-  btoa(Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join(""));
+export const base64 = (text: string): string => base64Of(new TextEncoder().encode(text));

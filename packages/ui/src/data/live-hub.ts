@@ -111,7 +111,8 @@ export class LiveHub {
     this.#streamDenied = false;
     this.#setLink({ mode: "connecting" });
     this.#startTimer = setTimeout(() => this.#startQueries(), FIRST_WAIT_MS);
-    this.#joinFeed({ withHistory: this.#eventsWanted });
+    if (session.onConsulPort === true) this.#onStreamDenied();
+    else this.#joinFeed({ withHistory: this.#eventsWanted });
   }
 
   #joinFeed({ withHistory }: { withHistory: boolean }): void {

@@ -1,3 +1,4 @@
+import type { Api } from "./api.js";
 import type { Failure } from "./failure.js";
 import type { ListDelta } from "./list-delta.js";
 import type { ListKindName } from "./rows.js";
@@ -7,6 +8,10 @@ export const BATCH_ROWS_MAX = 500;
 
 /** A live query: the path to fetch, and the events that invalidate the response. */
 export interface LiveSpec {
+  /** Nomad's by default. */
+  readonly api?: Api;
+  /** The least time between two blocking queries, if it is longer than the default. */
+  readonly intervalMs?: number;
   /** Path and query, without the region. */
   readonly path: string;
   /** Set for lists that are compared row by row. */
@@ -41,6 +46,8 @@ export type ConnectionState =
 export interface LiveSession {
   readonly token: string;
   readonly region: string;
+  /** The page came from the port of the Consul API, which has neither Nomad's API nor an event stream. */
+  readonly onConsulPort?: boolean;
 }
 
 export type ToWorker =

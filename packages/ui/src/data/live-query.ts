@@ -1,6 +1,7 @@
 import { Backoff } from "@steppe/shared/backoff";
 import { pause, systemClock } from "@steppe/shared/clock";
 
+import { apiUrl, tokenHeader } from "./api.js";
 import { type Failure, failureOf, isTransient, responseError } from "./failure.js";
 import type { LiveSession, LiveSpec } from "./live-messages.js";
 import type { ListChanges } from "./list-delta.js";
@@ -33,6 +34,7 @@ const PACE_FACTOR = 3;
 const UNINDEXED_MS = 10_000;
 /** The content type of a response that has only a list's changes. */
 const CHANGES_TYPE = "application/vnd.steppe.changes+json";
+const INDEX_HEADERS = ["X-Nomad-Index", "X-Consul-Index", "X-Steppe-Index"];
 /** Lists are also refreshed at this interval, for changes that cause no event. */
 const LIST_EVERY_MS = 60_000;
 /** The `wait` of a `?changes` request after an event. It must not block if the event did not affect this list. */
@@ -115,7 +117,7 @@ export class LiveQuery {
 
   #pace(tookMs: number): number {
     if (!this.#needsBlocking()) return Math.max(PACE_MS, PACE_FACTOR * tookMs);
-    return this.#isIndexed ? PACE_MS : UNINDEXED_MS;
+    return this.#isIndexed ? (this.spec.intervalMs ?? PACE_MS) : UNINDEXED_MS;
   }
 
   /** Retries a transient failure with back-off. Any other failure waits for an event, or without a stream is polled. */
@@ -144,7 +146,7 @@ export class LiveQuery {
 
   #send(url: string, signal: AbortSignal, body?: object): Promise<Response> {
     const { session, fetch: get = fetch } = this.#options;
-    const headers: Record<string, string> = session.token === "" ? {} : { "X-Nomad-Token": session.token };
+    const headers = tokenHeader(this.spec.api ?? "nomad", session.token);
     const sent = body === undefined ? {} : { method: "POST", body: JSON.stringify(body) };
     return get(url, { headers, signal, cache: "no-store", ...sent });
   }
@@ -155,7 +157,7 @@ export class LiveQuery {
     const text = await response.text();
     if (!response.ok && response.status !== spec.acceptStatus) throw responseError(response, text);
     this.#lastSucceeded = true;
-    const index = Number(response.headers.get("X-Nomad-Index") ?? response.headers.get("X-Steppe-Index") ?? 0);
+    const index = Number(INDEX_HEADERS.map((name) => response.headers.get(name)).find(Boolean) ?? 0);
     // A lower index means that a snapshot was restored. The next request starts from scratch.
     this.#index = index < this.#index ? 0 : index;
     this.#isIndexed = index > 0;
@@ -196,10 +198,7 @@ export class LiveQuery {
   }
 
   #withRegion(path: string, query = new URLSearchParams()): string {
-    const { region } = this.#options.session;
-    if (region !== "") query.set("region", region);
-    const text = query.toString();
-    return text === "" ? path : `${path}${path.includes("?") ? "&" : "?"}${text}`;
+    return apiUrl(this.spec.api ?? "nomad", path, query, this.#options.session);
   }
 
   /** Resolves when the data may have changed. */

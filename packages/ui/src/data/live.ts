@@ -10,7 +10,7 @@ import {
   BATCH_ROWS_MAX,
   type ToWorker,
 } from "./live-messages.js";
-import { session } from "./session.js";
+import { ON_CONSUL_PORT, session } from "./session.js";
 import { Store } from "./store.js";
 
 /** The current state of the connection to the agent. */
@@ -55,7 +55,7 @@ export function startLive(): void {
 
 function postSession(): void {
   const { token, region } = session.get();
-  post({ type: "session", session: { token, region } });
+  post({ type: "session", session: { token, region, onConsulPort: ON_CONSUL_PORT } });
 }
 
 function stop(): void {

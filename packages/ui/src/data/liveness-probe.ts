@@ -1,3 +1,4 @@
+import { apiUrl } from "./api.js";
 import { responseError, RequestError } from "./failure.js";
 import type { LiveSession } from "./live-messages.js";
 
@@ -38,9 +39,9 @@ export class LivenessProbe {
   async #probe(): Promise<void> {
     const { session, onUnresponsive, onResponse, fetch: get } = this.#options;
     const { region } = session;
-    const query = region === "" ? "" : `?region=${encodeURIComponent(region)}`;
+    const api = session.onConsulPort === true ? "consul" : "nomad";
     try {
-      const response = await get(`/v1/status/leader${query}`, {
+      const response = await get(apiUrl(api, "/v1/status/leader", new URLSearchParams(), session), {
         signal: AbortSignal.timeout(TIMEOUT_MS),
         cache: "no-store",
       });

@@ -1,9 +1,13 @@
+import { type Api, apiUrl, tokenHeader } from "./api.js";
 import { responseError } from "./failure.js";
-import { session } from "./session.js";
+import { ON_CONSUL_PORT, session } from "./session.js";
 
 export interface RequestOptions {
+  /** Nomad's by default. */
+  readonly api?: Api;
   readonly method?: "GET" | "PUT" | "POST" | "DELETE";
   readonly query?: Readonly<Record<string, string | number | boolean | undefined>>;
+  /** Bytes are sent as they are, and anything else as JSON. */
   readonly body?: unknown;
   readonly signal?: AbortSignal | undefined;
   /** Overrides the session's token. */
@@ -11,26 +15,24 @@ export interface RequestOptions {
 }
 
 /** The path and query of a request to the session's region. */
-export function urlOf(path: string, query: RequestOptions["query"] = {}, region = session.get().region): string {
+export function urlOf(path: string, query: RequestOptions["query"] = {}, api: Api = "nomad"): string {
   const parameters = new URLSearchParams();
   for (const [name, value] of Object.entries(query))
     if (value !== undefined && value !== "") parameters.set(name, String(value));
-  if (region !== "") parameters.set("region", region);
-  const text = parameters.toString();
-  if (text === "") return path;
-  return `${path}${path.includes("?") ? "&" : "?"}${text}`;
+  return apiUrl(api, path, parameters, { ...session.get(), onConsulPort: ON_CONSUL_PORT });
 }
 
 /** Sends a request and returns the raw response. @throws RequestError unless the status is 2xx */
 export async function send(path: string, options: RequestOptions = {}): Promise<Response> {
-  const { method = "GET", query, body, signal, token = session.get().token } = options;
-  const response = await fetch(urlOf(path, query), {
+  const { api = "nomad", method = "GET", query, body, signal, token = session.get().token } = options;
+  const bytes = body instanceof Uint8Array ? (body as Uint8Array<ArrayBuffer>) : undefined;
+  const response = await fetch(urlOf(path, query, api), {
     method,
     headers: {
-      ...(token === "" ? {} : { "X-Nomad-Token": token }),
-      ...(body === undefined ? {} : { "Content-Type": "application/json" }),
+      ...tokenHeader(api, token),
+      ...(body === undefined || bytes ? {} : { "Content-Type": "application/json" }),
     },
-    ...(body === undefined ? {} : { body: JSON.stringify(body) }),
+    ...(body === undefined ? {} : { body: bytes ?? JSON.stringify(body) }),
     ...(signal === undefined ? {} : { signal }),
     cache: "no-store",
   });

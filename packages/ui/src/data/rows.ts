@@ -22,6 +22,8 @@ export interface JobRow extends Pick<
   readonly parameterized: boolean;
   /** The number of allocations in each state, without those that have been replaced. */
   readonly counts: Readonly<Record<string, number>>;
+  /** The number of allocations that the job should have. */
+  readonly wanted: number;
   /** For a periodic or parameterized job: the number of pending, running and dead children. */
   readonly children: Readonly<Record<string, number>> | null;
 }
@@ -140,6 +142,9 @@ function jobRow(row: BriefJob): JobRow {
     unhealthyOf(row.Health),
   );
   const { ID, Name, Namespace, ParentID, Type, Status, Priority, NodePool, Stop, SubmitTime, Health } = row;
+  // A system job has no count: it wants the allocations that the scheduler has placed or queued.
+  const finished = Type === "sysbatch" ? TERMINAL : [];
+  const onEveryNode = [...LIVE, "Unhealthy", ...finished].reduce((sum, name) => sum + (counts[name] ?? 0), 0);
   const parent = row.Periodic || row.ParameterizedJob;
   return {
     ID,
@@ -154,6 +159,7 @@ function jobRow(row: BriefJob): JobRow {
     SubmitTime,
     Health,
     counts,
+    wanted: Stop ? 0 : Type.startsWith("sys") ? onEveryNode : (row.GroupCountSum ?? 0),
     periodic: row.Periodic,
     parameterized: row.ParameterizedJob,
     children: parent ? { ...(row.JobSummary?.Children ?? {}) } : null,

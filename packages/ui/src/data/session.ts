@@ -1,4 +1,10 @@
+import type { Api } from "./api.js";
 import { Store } from "./store.js";
+
+/** Whether the page came from the port of the Consul API. It then shows only services, keys and sessions. */
+export const ON_CONSUL_PORT = document.querySelector<HTMLMetaElement>('meta[name="steppe-api"]')?.content === "consul";
+/** The API to use for requests that both have. */
+export const PORT_API: Api = ON_CONSUL_PORT ? "consul" : "nomad";
 
 /** The user's token, and the selected region and namespace. */
 export interface Session {

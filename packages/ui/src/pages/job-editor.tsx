@@ -6,6 +6,7 @@ import { type Fault, faultsIn } from "../components/code-tokens.js";
 import { NamedValues } from "../components/named-values.js";
 import { Card, Page } from "../components/page.js";
 import { Empty, Loading, Problem } from "../components/states.js";
+import { exampleJob } from "../data/example-job.js";
 import { type Failure, failureOf } from "../data/failure.js";
 import { jobPath, type JobName, type JobPlan, parseJob, planJob, runJob } from "../data/job-requests.js";
 import {
@@ -23,40 +24,15 @@ import { request } from "../data/request.js";
 import { usePermissions } from "../data/permissions.js";
 import { session } from "../data/session.js";
 import { useStore } from "../data/store.js";
-import { Link, navigate, paths, signInPath, splitName } from "../router.js";
+import { paths, splitName } from "../paths.js";
+import { Link, navigate, signInPath } from "../router.js";
 import { PlanSummary } from "./job/plan.js";
-
-const EXAMPLE = `job "hello" {
-  datacenters = ["dc1"]
-  type        = "service"
-
-  group "greeters" {
-    count = 1
-
-    task "greet" {
-      driver = "raw_exec"
-
-      config {
-        command = "/bin/sh"
-        args    = ["-c", "while true; do echo hello from $NOMAD_ALLOC_ID; sleep 2; done"]
-      }
-
-      resources {
-        cpu    = 50 # MHz
-        memory = 32 # MB
-      }
-    }
-  }
-}
-`;
 
 /** The editor's initial content. */
 interface InitialContent {
   readonly text: JobText;
   readonly scaled: readonly ScaledGroup[];
 }
-
-const NEW: InitialContent = { text: { source: EXAMPLE, flags: [], variables: "" }, scaled: [] };
 
 const AS_WRITTEN: readonly ScaledGroup[] = [];
 
@@ -87,14 +63,12 @@ export function JobEditor({ name }: { name?: string }) {
   );
 }
 
-/** Loads the source of the job's current version, or its JSON if no source was submitted. */
+/** Loads the source of the job's current version, or its JSON if no source was submitted. A new job is an example. */
 function useInitialContent(job: JobName | undefined): { initial?: InitialContent; failure?: Failure } {
-  const [state, setState] = useState<{ initial?: InitialContent; failure?: Failure }>(
-    job === undefined ? { initial: NEW } : {},
-  );
+  const [state, setState] = useState<{ initial?: InitialContent; failure?: Failure }>({});
   useEffect(() => {
-    if (job === undefined) return;
     const load = async (): Promise<InitialContent> => {
+      if (job === undefined) return { text: { source: await exampleJob(), flags: [], variables: "" }, scaled: [] };
       const current = await request<Job>(jobPath(job));
       const written = await writtenJob(job, current);
       if (written !== undefined) return { text: textOf(written.submission), scaled: written.scaled };

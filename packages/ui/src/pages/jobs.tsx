@@ -5,7 +5,8 @@ import { IfAllowed } from "../components/if-allowed.js";
 import { Filters } from "../components/filters.js";
 import { HEALTH_STATES, JobStatusWithReason, rankOf } from "../components/job-status.js";
 import { Page } from "../components/page.js";
-import { Empty, NoneYet, WhenLoaded } from "../components/states.js";
+import { Empty, NoneYet } from "../components/states.js";
+import { WhenLoaded } from "../components/when-loaded.js";
 import { StatusBar } from "../components/status.js";
 import { type Column, Table } from "../components/table.js";
 import { Ago } from "../components/time.js";
@@ -16,7 +17,8 @@ import type { JobRow } from "../data/rows.js";
 import { session } from "../data/session.js";
 import { useStore } from "../data/store.js";
 import { matchesQuery, number, plural } from "../format.js";
-import { Link, paths, setQuery, useRoute } from "../router.js";
+import { paths } from "../paths.js";
+import { Link, setQuery, useRoute } from "../router.js";
 import { SelectedJobs } from "./selected-jobs.js";
 
 /** The health states that the "broken" filter matches. */
@@ -174,7 +176,7 @@ export function JobTable({ rows, empty }: { rows: readonly JobRow[]; empty: Comp
 
 const NAMESPACE: Column<JobRow> = {
   title: "Namespace",
-  width: "minmax(90px, 1fr)",
+  width: "minmax(84px, 0.6fr)",
   render: (row) => row.Namespace,
   order: (row) => row.Namespace,
   wideOnly: true,
@@ -183,7 +185,7 @@ const NAMESPACE: Column<JobRow> = {
 const COLUMNS: readonly Column<JobRow>[] = [
   {
     title: "Name",
-    width: "minmax(110px, 2.4fr)",
+    width: "minmax(110px, 1.7fr)",
     render: (row) => (
       <Link to={paths.job(row.ID, row.Namespace)} class="strong">
         {row.Name}
@@ -193,28 +195,28 @@ const COLUMNS: readonly Column<JobRow>[] = [
   },
   {
     title: "Status",
-    width: "minmax(130px, 3fr)",
+    width: "minmax(130px, 4.4fr)",
     render: (row) => <JobStatusWithReason health={row.Health} />,
     order: (row) => rankOf(row.Health),
   },
   NAMESPACE,
   {
     title: "Type",
-    width: "minmax(110px, 1fr)",
+    width: "96px",
     render: (row) => <span class="muted">{kindOf(row)}</span>,
-    order: (row) => row.Type,
+    order: (row) => kindOf(row),
     wideOnly: true,
   },
   {
     title: "Allocations",
-    width: "minmax(120px, 1.6fr)",
+    width: "minmax(104px, 1fr)",
     render: (row) => <Running row={row} />,
     order: (row) => row.counts["Running"] ?? 0,
     wideOnly: true,
   },
   {
     title: "Restarts",
-    width: "74px",
+    width: "60px",
     align: "end",
     render: (row) => row.Health.Restarts > 0 && <span class="figures">{number(row.Health.Restarts)}</span>,
     order: (row) => row.Health.Restarts,
@@ -222,7 +224,7 @@ const COLUMNS: readonly Column<JobRow>[] = [
   },
   {
     title: "Submitted",
-    width: "110px",
+    width: "104px",
     align: "end",
     render: (row) => (
       <span class="muted">
@@ -237,15 +239,16 @@ const COLUMNS: readonly Column<JobRow>[] = [
 /** The columns if all jobs are in one namespace. */
 const SINGLE_NAMESPACE_COLUMNS = COLUMNS.filter((one) => one !== NAMESPACE);
 
-const kindOf = (row: JobRow): string =>
-  `${row.Type}${row.periodic ? ", periodic" : row.parameterized ? ", parameterized" : ""}`;
+const kindOf = (row: JobRow): string => (row.periodic ? "periodic" : row.parameterized ? "parameterized" : row.Type);
 
 /** The number of healthy running allocations or children, with the other counts beside it. */
-function Running({ row: { children, counts } }: { row: JobRow }) {
+function Running({ row: { children, counts, wanted } }: { row: JobRow }) {
   const { Pending = 0, Running = 0, Dead = 0 } = children ?? {};
   return (
     <span class="running">
-      <span class="figures">{number((children === null ? counts["Running"] : Running) ?? 0)}</span>
+      <span class="figures">
+        {children === null ? `${number(counts["Running"] ?? 0)}/${number(wanted)}` : number(Running)}
+      </span>
       <StatusBar counts={children === null ? counts : { Running, Queued: Pending, Complete: Dead }} />
     </span>
   );

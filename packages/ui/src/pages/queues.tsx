@@ -4,7 +4,8 @@ import { ActionDialog, Dialog } from "../components/dialog.js";
 import { Filters } from "../components/filters.js";
 import { IfAllowed } from "../components/if-allowed.js";
 import { Page } from "../components/page.js";
-import { Empty, NoneYet, WhenLoaded } from "../components/states.js";
+import { Empty, NoneYet } from "../components/states.js";
+import { WhenLoaded } from "../components/when-loaded.js";
 import { Status } from "../components/status.js";
 import { type Column, Table } from "../components/table.js";
 import { Ago } from "../components/time.js";
@@ -13,7 +14,8 @@ import { request } from "../data/request.js";
 import { session } from "../data/session.js";
 import { useStore } from "../data/store.js";
 import { matchesQuery, number, plural, shortId } from "../format.js";
-import { Link, paths, useQuery } from "../router.js";
+import { paths } from "../paths.js";
+import { Link, useQuery } from "../router.js";
 
 /** Work items can be large, so only this many of the oldest are fetched. */
 const SHOWN_MAX = 100;

@@ -1,12 +1,14 @@
 import { useEffect, useState } from "preact/hooks";
 
+import { ConflictNotice } from "../components/conflict-notice.js";
 import { useAction } from "../components/dialog.js";
 import { IfAllowed } from "../components/if-allowed.js";
 import { Card } from "../components/page.js";
 import { NamedValues } from "../components/named-values.js";
 import { Problem } from "../components/states.js";
 import type { NamedValue, Variable } from "../data/variable.js";
-import { Link, paths } from "../router.js";
+import { paths } from "../paths.js";
+import { Link } from "../router.js";
 
 type Edited = Pick<Variable, "Path" | "Namespace" | "Items">;
 
@@ -14,6 +16,8 @@ interface VariableFormProps {
   /** The live variable. Other users may change it while it is being edited. */
   readonly variable?: Variable;
   readonly namespace: string;
+  /** The initial path of a new variable. */
+  readonly suggestedPath?: string;
   /** Saves with check-and-set on `checkIndex`. 0 requires that the variable does not exist. */
   readonly onSave: (variable: Edited, checkIndex: number) => Promise<Variable>;
 }
@@ -49,8 +53,8 @@ function useEdits(variable: Variable | undefined) {
 }
 
 /** Edits a variable. Values are masked until revealed, and a concurrent change never discards the user's edits. */
-export function VariableForm({ variable, namespace, onSave }: VariableFormProps) {
-  const [path, setPath] = useState(variable?.Path ?? "");
+export function VariableForm({ variable, namespace, suggestedPath = "", onSave }: VariableFormProps) {
+  const [path, setPath] = useState(variable?.Path ?? suggestedPath);
   const { items, setItems, named, base, setBase, take, isOverwriting } = useEdits(variable);
   const [shown, setShown] = useState(variable === undefined);
   const [triedPath, setTriedPath] = useState("");
@@ -90,7 +94,9 @@ export function VariableForm({ variable, namespace, onSave }: VariableFormProps)
       >
         <NamedValues values={items} onChange={setItems} shown={shown} />
       </Card>
-      {isOverwriting && <ConflictNotice onTake={take} onKeep={() => setBase(variable)} />}
+      {isOverwriting && (
+        <ConflictNotice title="Somebody else has saved this variable" onTake={take} onKeep={() => setBase(variable)} />
+      )}
       {isTaken && <PathTaken path={triedPath} namespace={namespace} />}
       {failure !== undefined && !isTaken && <Problem failure={failure} title="The variable was not saved" />}
       <IfAllowed do="putVariable" in={namespace}>
@@ -111,23 +117,6 @@ function PathTaken({ path, namespace }: { path: string; namespace: string }) {
       <p>
         Nothing was saved. Choose another path, or change <Link to={paths.variable(path, namespace)}>{path}</Link>.
       </p>
-    </div>
-  );
-}
-
-function ConflictNotice({ onTake, onKeep }: { onTake: () => void; onKeep: () => void }) {
-  return (
-    <div class="notice wait" role="alert">
-      <strong>Somebody else has saved this variable</strong>
-      <p>Your changes are still here. Use the saved version, or keep yours and overwrite it.</p>
-      <div class="row">
-        <button type="button" onClick={onTake}>
-          Use the saved version
-        </button>
-        <button type="button" onClick={onKeep}>
-          Keep mine
-        </button>
-      </div>
     </div>
   );
 }

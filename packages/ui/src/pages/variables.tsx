@@ -4,7 +4,8 @@ import { ActionDialog } from "../components/dialog.js";
 import { Filters } from "../components/filters.js";
 import { IfAllowed } from "../components/if-allowed.js";
 import { Page } from "../components/page.js";
-import { Empty, NoneYet, Problem, WhenLoaded } from "../components/states.js";
+import { Empty, NoneYet } from "../components/states.js";
+import { WhenLoaded } from "../components/when-loaded.js";
 import { type Column, Table } from "../components/table.js";
 import { Ago } from "../components/time.js";
 import { useLive } from "../data/live.js";
@@ -13,7 +14,8 @@ import type { Variable, VariableMeta } from "../data/variable.js";
 import { session } from "../data/session.js";
 import { useStore } from "../data/store.js";
 import { matchesQuery } from "../format.js";
-import { Link, navigate, paths, splitName, useQuery } from "../router.js";
+import { paths, splitName } from "../paths.js";
+import { Link, navigate, useQuery } from "../router.js";
 import { VariableForm } from "./variable-form.js";
 
 /** The list of variables. Values appear only on a variable's own page. */
@@ -110,11 +112,14 @@ const save = (variable: Pick<Variable, "Path" | "Namespace" | "Items">, checkInd
   });
 
 function NewVariable() {
-  const { namespace } = useStore(session);
+  const selected = useStore(session).namespace;
+  const [namespace] = useQuery("in", selected === "*" ? "default" : selected);
+  const [path] = useQuery("path");
   return (
-    <Page title="New variable" crumbs={[["Variables", "/variables"]]}>
+    <Page title="New variable" crumbs={[["Variables", "/variables"]]} aside={<span class="tag">{namespace}</span>}>
       <VariableForm
-        namespace={namespace === "*" ? "default" : namespace}
+        namespace={namespace}
+        suggestedPath={path}
         onSave={async (variable, checkIndex) => {
           const saved = await save(variable, checkIndex);
           navigate(paths.variable(saved.Path, saved.Namespace));
@@ -128,22 +133,24 @@ function NewVariable() {
 function ExistingVariable({ path, namespace }: { path: string; namespace: string }) {
   const variable = useLive<Variable>({ path: variablePath(path, namespace), topics: ["Variable"], about: path });
   const [deleting, setDeleting] = useState(false);
-  const { value, failure } = variable;
+  const { value } = variable;
   return (
     <Page
       title={path}
       crumbs={[["Variables", "/variables"]]}
       aside={<span class="tag">{namespace}</span>}
       actions={
-        <IfAllowed do="deleteVariable" in={namespace}>
-          <button type="button" class="danger" onClick={() => setDeleting(true)}>
-            Delete
-          </button>
-        </IfAllowed>
+        value !== undefined && (
+          <IfAllowed do="deleteVariable" in={namespace}>
+            <button type="button" class="danger" onClick={() => setDeleting(true)}>
+              Delete
+            </button>
+          </IfAllowed>
+        )
       }
     >
       {value === undefined ? (
-        failure !== undefined && <Problem failure={failure} />
+        <WhenLoaded live={variable}>{() => null}</WhenLoaded>
       ) : (
         <VariableForm variable={value} namespace={namespace} onSave={save} />
       )}

@@ -1,6 +1,7 @@
 import type { ComponentChildren } from "preact";
 
-import { Empty, WhenLoaded } from "../../components/states.js";
+import { Empty } from "../../components/states.js";
+import { WhenLoaded } from "../../components/when-loaded.js";
 import type { Live } from "../../data/live.js";
 
 /** Whether ACLs are enabled. Assumed to be true unless a request has failed because they are not. */

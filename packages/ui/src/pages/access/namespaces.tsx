@@ -8,11 +8,13 @@ import { editColumn } from "../../components/edit-column.js";
 import { FieldInputs, listColumns } from "../../components/fields.js";
 import { NameField } from "../../components/name-field.js";
 import { Page } from "../../components/page.js";
-import { Empty, WhenLoaded } from "../../components/states.js";
+import { Empty } from "../../components/states.js";
+import { WhenLoaded } from "../../components/when-loaded.js";
 import { type Column, Table } from "../../components/table.js";
 import { useLive } from "../../data/live.js";
 import { request } from "../../data/request.js";
-import { Link, paths } from "../../router.js";
+import { paths } from "../../paths.js";
+import { Link } from "../../router.js";
 
 type NamespaceRow = Pick<Namespace, "Name" | "Description" | "Quota">;
 

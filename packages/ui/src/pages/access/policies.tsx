@@ -6,7 +6,8 @@ import { type Column, Table } from "../../components/table.js";
 import { accessSpecs, type PolicyRow } from "../../data/access.js";
 import { useLive } from "../../data/live.js";
 import { matchesQuery } from "../../format.js";
-import { Link, paths, useQuery } from "../../router.js";
+import { paths } from "../../paths.js";
+import { Link, useQuery } from "../../router.js";
 import { isAclEnabled, WhenAclEnabled } from "./acl-enabled.js";
 
 /** The list of ACL policies. */

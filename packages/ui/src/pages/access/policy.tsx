@@ -12,7 +12,8 @@ import { accessSpecs, type RoleRow, type TokenRow } from "../../data/access.js";
 import { useLive } from "../../data/live.js";
 import { request } from "../../data/request.js";
 import { shortId } from "../../format.js";
-import { navigate, paths } from "../../router.js";
+import { paths } from "../../paths.js";
+import { navigate } from "../../router.js";
 import { WhenAclEnabled } from "./acl-enabled.js";
 import { PolicyPermissions } from "./policy-permissions.js";
 

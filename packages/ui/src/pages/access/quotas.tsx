@@ -2,7 +2,8 @@ import type { Namespace, QuotaLimit, QuotaResources, QuotaSpec } from "@steppe/s
 
 import { Meter } from "../../components/meter.js";
 import { Card, Page } from "../../components/page.js";
-import { NoneYet, WhenLoaded } from "../../components/states.js";
+import { NoneYet } from "../../components/states.js";
+import { WhenLoaded } from "../../components/when-loaded.js";
 import { useLive } from "../../data/live.js";
 import { megabytes, megahertz, number } from "../../format.js";
 

@@ -10,7 +10,8 @@ import { type Column, Table } from "../../components/table.js";
 import { accessSpecs, type PolicyRow, type RoleRow } from "../../data/access.js";
 import { useLive } from "../../data/live.js";
 import { request } from "../../data/request.js";
-import { Link, paths } from "../../router.js";
+import { paths } from "../../paths.js";
+import { Link } from "../../router.js";
 import { isAclEnabled, WhenAclEnabled } from "./acl-enabled.js";
 import { CheckboxList } from "./checkbox-list.js";
 

@@ -3,14 +3,13 @@ import { useEffect, useState } from "preact/hooks";
 
 import { Card, Facts, Page } from "../../components/page.js";
 import { Problem } from "../../components/states.js";
-import { useAction } from "../../components/dialog.js";
-import { type Failure, failureOf, RequestError } from "../../data/failure.js";
+import { SignInForm } from "../../components/sign-in-form.js";
+import { type Failure, failureOf } from "../../data/failure.js";
 import { request } from "../../data/request.js";
-import { session, signIn } from "../../data/session.js";
+import { PORT_API, session, signIn } from "../../data/session.js";
 import { useStore } from "../../data/store.js";
 import { Ago } from "../../components/time.js";
 import { navigate, useRoute } from "../../router.js";
-import { ProviderSignIn } from "./provider-sign-in.js";
 
 /** Shows the sign-in form or the current token. After signing in, the user returns to the page in `?back`. */
 export function SignIn() {
@@ -26,62 +25,23 @@ export function SignIn() {
   );
 }
 
-function SignInForm() {
-  const [secret, setSecret] = useState("");
-  const { busy, failure, start } = useAction(async () => {
-    const token = secret.trim();
-    // Verify the token before storing it, so that a wrong one is reported at once.
-    await request<AclToken>("/v1/acl/token/self", { token }).catch((error: unknown) => {
-      const { status } = failureOf(error);
-      if (status !== 401 && status !== 403 && status !== 404) throw error;
-      throw new RequestError(400, "No token has this secret. It may be mistyped, expired or deleted");
-    });
-    signIn(token);
-  });
-  return (
-    <Card>
-      <form
-        class="inside stack sign-in"
-        onSubmit={(event) => {
-          event.preventDefault();
-          start();
-        }}
-      >
-        <label class="field">
-          The secret of your token
-          <input
-            type="password"
-            autocomplete="current-password"
-            required
-            value={secret}
-            onInput={(event) => setSecret(event.currentTarget.value)}
-          />
-          <small>Your other tabs are signed in too. You are signed out when you close the last one.</small>
-        </label>
-        {failure !== undefined && <Problem failure={failure} title="This token is not valid" />}
-        <div class="row">
-          <button type="submit" class="primary" disabled={busy}>
-            Sign in
-          </button>
-        </div>
-        <ProviderSignIn />
-        <p class="muted">
-          No token yet? The first one comes from <code>steppe acl bootstrap</code>; others are made under Tokens.
-        </p>
-      </form>
-    </Card>
-  );
+/** A token as Nomad's API or Consul's returns it. */
+interface OwnToken extends Partial<Omit<AclToken, "Policies">> {
+  readonly Description?: string;
+  readonly Policies: readonly (string | { readonly Name: string })[] | null;
 }
 
 function CurrentToken({ token }: { token: string }) {
-  const [self, setSelf] = useState<AclToken>();
+  const [self, setSelf] = useState<OwnToken>();
   const [failure, setFailure] = useState<Failure>();
   useEffect(() => {
-    request<AclToken>("/v1/acl/token/self").then(setSelf, (error: unknown) => setFailure(failureOf(error)));
+    request<OwnToken>("/v1/acl/token/self", { api: PORT_API }).then(setSelf, (error: unknown) =>
+      setFailure(failureOf(error)),
+    );
   }, [token]);
   return (
     <Card
-      title={self?.Name || "Your token"}
+      title={self?.Name || self?.Description || "Your token"}
       actions={
         <button type="button" onClick={() => signIn("")}>
           Sign out
@@ -93,9 +53,13 @@ function CurrentToken({ token }: { token: string }) {
         {self !== undefined && (
           <Facts
             facts={[
-              ["Type", self.Type],
+              ...(self.Type === undefined ? [] : [["Type", self.Type] as const]),
               ["Accessor", <code>{self.AccessorID}</code>],
-              ["Policies", (self.Policies ?? []).join(", ") || "–"],
+              [
+                "Policies",
+                (self.Policies ?? []).map((policy) => (typeof policy === "string" ? policy : policy.Name)).join(", ") ||
+                  "–",
+              ],
               ["Roles", (self.Roles ?? []).map((role) => role.Name).join(", ") || "–"],
               ["Ends", self.ExpirationTime ? <Ago time={self.ExpirationTime} /> : "never"],
             ]}

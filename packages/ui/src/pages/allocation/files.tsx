@@ -6,7 +6,7 @@ import { Card } from "../../components/page.js";
 import { Empty, Loading, Problem } from "../../components/states.js";
 import { type Column, Table } from "../../components/table.js";
 import { Ago } from "../../components/time.js";
-import { fileBlob, type FileEntry, listFiles, readFileStart } from "../../data/allocation-requests.js";
+import { fileBlob, type FileEntry, listFiles, readFileStart, statFile } from "../../data/allocation-requests.js";
 import { type Failure, failureOf } from "../../data/failure.js";
 import { bytes } from "../../format.js";
 import { setQuery, useRoute } from "../../router.js";
@@ -100,7 +100,12 @@ const COLUMNS: readonly Column<FileEntry>[] = [
 ];
 
 function FileText({ id, path }: { id: string; path: string }) {
-  const { value: text, failure } = useLoaded((signal) => readFileStart(id, path, SHOWN_BYTES_MAX, signal), path);
+  const { value: text, failure } = useLoaded(async (signal) => {
+    // Nomad's addresses do not say whether a path is a folder.
+    if (!(await statFile(id, path, signal)).IsDir) return readFileStart(id, path, SHOWN_BYTES_MAX, signal);
+    setQuery("path", `${path}/`);
+    return undefined;
+  }, path);
   if (failure !== undefined) return <Problem failure={failure} title="The file cannot be read" />;
   if (text === undefined) return <Loading />;
   return (

@@ -6,7 +6,8 @@ import { Status } from "../../components/status.js";
 import { Ago } from "../../components/time.js";
 import { shortTime, megabytes, megahertz, shortId } from "../../format.js";
 import { lazy } from "../../lazy.js";
-import { Link, paths } from "../../router.js";
+import { paths } from "../../paths.js";
+import { Link } from "../../router.js";
 
 const AllocationUsage = lazy(() => import("./usage.js").then((module) => module.AllocationUsage));
 

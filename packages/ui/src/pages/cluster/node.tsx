@@ -6,14 +6,16 @@ import { Allocations } from "../../components/allocations.js";
 import { ActionDialog, useAction } from "../../components/dialog.js";
 import { Meter } from "../../components/meter.js";
 import { Card, Facts, Page } from "../../components/page.js";
-import { Problem, WhenLoaded } from "../../components/states.js";
+import { Problem } from "../../components/states.js";
+import { WhenLoaded } from "../../components/when-loaded.js";
 import { Status } from "../../components/status.js";
 import { Ago } from "../../components/time.js";
 import { useLive, useLiveList } from "../../data/live.js";
 import type { AllocationRow } from "../../data/rows.js";
 import { megabytes, megahertz, shortId } from "../../format.js";
 import { lazy } from "../../lazy.js";
-import { Link, paths } from "../../router.js";
+import { paths } from "../../paths.js";
+import { Link } from "../../router.js";
 import { AgentLog } from "./agent-log.js";
 import { DrainDialog } from "./drain-dialog.js";
 import { endDrain, setEligibility } from "../../data/node-requests.js";
@@ -172,10 +174,10 @@ function DrainNotice({ node, left }: { node: NodeData; left: number }) {
       <p>
         {left === 0
           ? "Nothing is left on it."
-          : `${left} of its allocations ${left === 1 ? "has" : "have"} still to move.`}{" "}
+          : `${left} of its allocations still ${left === 1 ? "has" : "have"} to move.`}{" "}
         {deadline && !deadline.startsWith("0001") && (
           <>
-            Those that have not moved by the deadline are stopped: <Ago time={deadline} />.
+            The deadline is <Ago time={deadline} />. Allocations that remain then are stopped.
           </>
         )}
       </p>

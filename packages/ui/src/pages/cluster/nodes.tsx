@@ -2,13 +2,16 @@ import { useMemo } from "preact/hooks";
 
 import { Filters } from "../../components/filters.js";
 import { Page } from "../../components/page.js";
-import { Empty, NoneYet, WhenLoaded } from "../../components/states.js";
+import { Empty, NoneYet } from "../../components/states.js";
+import { WhenLoaded } from "../../components/when-loaded.js";
 import { Status } from "../../components/status.js";
 import { type Column, Table } from "../../components/table.js";
 import { useLiveList } from "../../data/live.js";
+import { type Load, noLoad, useNodeLoads } from "../../data/node-loads.js";
 import type { NodeRow } from "../../data/rows.js";
-import { matchesQuery, megabytes, megahertz, number } from "../../format.js";
-import { Link, paths, setQuery, useRoute } from "../../router.js";
+import { compareNames, matchesQuery, megabytes, megahertz, number } from "../../format.js";
+import { paths } from "../../paths.js";
+import { Link, setQuery, useRoute } from "../../router.js";
 import { nodesSpec } from "../../data/node-requests.js";
 
 export function Nodes() {
@@ -31,14 +34,21 @@ export function NoNodes() {
   );
 }
 
+/** A node with its load, if that is known. */
+type LoadedNode = NodeRow & { readonly load: Load | undefined };
+
 function NodeList({ rows }: { rows: readonly NodeRow[] }) {
   const text = useRoute().query.get("q") ?? "";
+  const loads = useNodeLoads();
+  const sorted = useMemo(() => rows.toSorted((a, b) => compareNames(a.Name, b.Name)), [rows]);
   const shown = useMemo(
     () =>
-      rows.filter((row) =>
-        matchesQuery(text, row.Name, row.ID, row.Datacenter, row.NodeClass, row.NodePool, statusOf(row)),
-      ),
-    [rows, text],
+      sorted
+        .filter((row) =>
+          matchesQuery(text, row.Name, row.ID, row.Datacenter, row.NodeClass, row.NodePool, statusOf(row)),
+        )
+        .map((row): LoadedNode => ({ ...row, load: loads && (loads.get(row.ID) ?? noLoad()) })),
+    [sorted, loads, text],
   );
   return (
     <>
@@ -64,10 +74,37 @@ export const statusOf = (row: Pick<NodeRow, "Status" | "Drain" | "SchedulingElig
   return row.LastDrain?.Status === "complete" ? "drained" : "ineligible";
 };
 
-const COLUMNS: readonly Column<NodeRow>[] = [
+/** The column of a resource: the share that allocations have reserved, and the node's total. */
+function loadColumn(
+  title: string,
+  used: (load: Load) => number,
+  total: (row: NodeRow) => number,
+  format: (value: number) => string,
+): Column<LoadedNode> {
+  const percent = (row: LoadedNode): number =>
+    row.load === undefined ? 0 : Math.round((100 * used(row.load)) / (total(row) || 1));
+  return {
+    title,
+    width: "124px",
+    align: "end",
+    render: (row) => (
+      <span title="Reserved by allocations">
+        {row.load !== undefined && `${percent(row)}% `}
+        <span class="muted">
+          {row.load !== undefined && "of "}
+          {format(total(row))}
+        </span>
+      </span>
+    ),
+    order: percent,
+    wideOnly: true,
+  };
+}
+
+const COLUMNS: readonly Column<LoadedNode>[] = [
   {
     title: "Name",
-    width: "minmax(120px, 2fr)",
+    width: "minmax(100px, 2fr)",
     render: (row) => (
       <Link to={paths.node(row.ID)} class="strong">
         {row.Name}
@@ -75,43 +112,47 @@ const COLUMNS: readonly Column<NodeRow>[] = [
     ),
     order: (row) => row.Name,
   },
-  { title: "Status", width: "112px", render: (row) => <Status value={statusOf(row)} />, order: statusOf },
+  { title: "Status", width: "108px", render: (row) => <Status value={statusOf(row)} />, order: statusOf },
   {
     title: "Datacenter",
-    width: "minmax(90px, 1fr)",
+    width: "minmax(76px, 1fr)",
     render: (row) => row.Datacenter,
     order: (row) => row.Datacenter,
+    wideOnly: true,
   },
   {
     title: "Class",
-    width: "minmax(80px, 1fr)",
+    width: "minmax(56px, 1fr)",
     render: (row) => row.NodeClass || <span class="muted">–</span>,
     order: (row) => row.NodeClass,
     wideOnly: true,
   },
   {
     title: "Pool",
-    width: "minmax(80px, 1fr)",
+    width: "minmax(56px, 1fr)",
     render: (row) => row.NodePool,
     order: (row) => row.NodePool,
     wideOnly: true,
   },
   {
-    title: "CPU",
-    width: "90px",
+    title: "Allocations",
+    width: "80px",
     align: "end",
-    render: (row) => megahertz(row.NodeResources?.Cpu.CpuShares ?? 0),
-    order: (row) => row.NodeResources?.Cpu.CpuShares ?? 0,
-    wideOnly: true,
+    render: (row) => (row.load === undefined ? <span class="muted">–</span> : number(row.load.count)),
+    order: (row) => row.load?.count ?? 0,
   },
-  {
-    title: "Memory",
-    width: "90px",
-    align: "end",
-    render: (row) => megabytes(row.NodeResources?.Memory.MemoryMB ?? 0),
-    order: (row) => row.NodeResources?.Memory.MemoryMB ?? 0,
-    wideOnly: true,
-  },
+  loadColumn(
+    "CPU",
+    ({ cpu }) => cpu,
+    (row) => row.NodeResources?.Cpu.CpuShares ?? 0,
+    megahertz,
+  ),
+  loadColumn(
+    "Memory",
+    ({ memoryMB }) => memoryMB,
+    (row) => row.NodeResources?.Memory.MemoryMB ?? 0,
+    megabytes,
+  ),
   {
     title: "Address",
     width: "minmax(100px, 1fr)",

@@ -3,7 +3,8 @@ import { useEffect, useState } from "preact/hooks";
 import { IfAllowed } from "../../components/if-allowed.js";
 import { ActionDialog } from "../../components/dialog.js";
 import { Card, Facts, Page } from "../../components/page.js";
-import { Empty, WhenLoaded } from "../../components/states.js";
+import { Empty } from "../../components/states.js";
+import { WhenLoaded } from "../../components/when-loaded.js";
 import { Status } from "../../components/status.js";
 import { type Column, Table } from "../../components/table.js";
 import { Ago } from "../../components/time.js";
@@ -12,7 +13,8 @@ import { request } from "../../data/request.js";
 import { session } from "../../data/session.js";
 import { useStore } from "../../data/store.js";
 import { number } from "../../format.js";
-import { Link, paths, setQuery } from "../../router.js";
+import { paths } from "../../paths.js";
+import { Link, setQuery } from "../../router.js";
 
 interface ServerHealth {
   readonly ID: string;

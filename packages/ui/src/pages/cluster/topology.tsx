@@ -2,24 +2,19 @@ import { useMemo } from "preact/hooks";
 
 import { Meter } from "../../components/meter.js";
 import { Card, Page } from "../../components/page.js";
-import { WhenLoaded } from "../../components/states.js";
+import { WhenLoaded } from "../../components/when-loaded.js";
 import { toneOf } from "../../components/status.js";
 import { useLiveList } from "../../data/live.js";
-import type { AllocationRow, NodeRow } from "../../data/rows.js";
-import { megabytes, megahertz, number, plural } from "../../format.js";
+import { type Load, noLoad, useNodeLoads } from "../../data/node-loads.js";
+import type { NodeRow } from "../../data/rows.js";
+import { compareNames, megabytes, megahertz, number, plural } from "../../format.js";
 import { lazy } from "../../lazy.js";
-import { Link, paths, useQuery } from "../../router.js";
+import { paths } from "../../paths.js";
+import { Link, useQuery } from "../../router.js";
 import { nodesSpec } from "../../data/node-requests.js";
 import { NoNodes, statusOf } from "./nodes.js";
 
 const ClusterUsage = lazy(() => import("./usage.js").then((module) => module.ClusterUsage));
-
-const ALLOCATIONS = new URLSearchParams({
-  namespace: "*",
-  resources: "true",
-  task_states: "false",
-  filter: 'ClientStatus == "running" or ClientStatus == "pending"',
-});
 
 type Grouping = "rack" | "class" | "pool";
 
@@ -29,39 +24,32 @@ const GROUPINGS: Readonly<Record<Grouping, (node: NodeRow) => string>> = {
   pool: (node) => node.NodePool,
 };
 
-interface Load {
-  cpu: number;
-  memoryMB: number;
-  count: number;
-}
+const NO_LOADS: ReadonlyMap<string, Load> = new Map();
+/** The most jobs that a tile names. */
+const JOBS_MAX = 3;
 
 /** All nodes with their utilization, grouped by rack, class or pool. */
 export function Topology() {
   const nodes = useLiveList<NodeRow>(nodesSpec);
-  const allocations = useLiveList<AllocationRow>({
-    path: `/v1/allocations?${ALLOCATIONS.toString()}`,
-    list: "allocations",
-    topics: ["Allocation"],
-  });
+  const loads = useNodeLoads() ?? NO_LOADS;
   return (
     <Page title="Topology">
       <WhenLoaded live={nodes}>
-        {(rows) => (rows.length === 0 ? <NoNodes /> : <NodeGrid nodes={rows} allocations={allocations.value ?? []} />)}
+        {(rows) => (rows.length === 0 ? <NoNodes /> : <NodeGrid nodes={rows} loads={loads} />)}
       </WhenLoaded>
     </Page>
   );
 }
 
-function NodeGrid({ nodes, allocations }: { nodes: readonly NodeRow[]; allocations: readonly AllocationRow[] }) {
+function NodeGrid({ nodes, loads }: { nodes: readonly NodeRow[]; loads: ReadonlyMap<string, Load> }) {
   const [grouping, setBy] = useQuery("by", nodes.some((node) => node.Meta?.["rack"]) ? "rack" : "class");
   const by = grouping in GROUPINGS ? (grouping as Grouping) : "class";
-  const loads = useMemo(() => loadsOf(allocations), [allocations]);
   const total = useMemo(() => totalOf(nodes, loads), [nodes, loads]);
   const datacenters = useMemo(() => grouped(nodes, (node) => node.Datacenter), [nodes]);
   return (
     <div class="stack">
       <Card
-        title={`${plural(nodes.length, "node")}, ${plural(allocations.length, "allocation")}`}
+        title={`${plural(nodes.length, "node")}, ${plural(total.count, "allocation")}`}
         actions={
           <select aria-label="Group by" value={by} onChange={(event) => setBy(event.currentTarget.value)}>
             <option value="rack">By rack</option>
@@ -96,16 +84,19 @@ function NodeGrid({ nodes, allocations }: { nodes: readonly NodeRow[]; allocatio
   );
 }
 
-function NodeTile({ node, load = { cpu: 0, memoryMB: 0, count: 0 } }: { node: NodeRow; load?: Load | undefined }) {
+function NodeTile({ node, load = noLoad() }: { node: NodeRow; load?: Load | undefined }) {
   const cpu = share(load.cpu, node.NodeResources?.Cpu.CpuShares);
   const memory = share(load.memoryMB, node.NodeResources?.Memory.MemoryMB);
   const status = statusOf(node);
+  const jobs = [...load.jobs]
+    .sort(([a, many], [b, more]) => more - many || compareNames(a, b))
+    .map(([id, count]) => (count === 1 ? id : `${id} ×${count}`));
   return (
     <li>
       <Link
         to={paths.node(node.ID)}
         class="machine"
-        title={`${node.Name}: ${status}, CPU ${percent(cpu)}, memory ${percent(memory)}`}
+        title={`${node.Name}: ${status}, CPU ${percent(cpu)}, memory ${percent(memory)}\n${jobs.join(", ")}`}
       >
         <span class={`status ${toneOf(status)}`}>
           <span class="dot" aria-hidden="true" />
@@ -115,9 +106,15 @@ function NodeTile({ node, load = { cpu: 0, memoryMB: 0, count: 0 } }: { node: No
           <span class="level" style={{ height: percent(cpu) }} />
           <span class="level" style={{ height: percent(memory) }} />
         </span>
+        <span class="machine-jobs">
+          {jobs.slice(0, JOBS_MAX).map((job) => (
+            <span key={job}>{job}</span>
+          ))}
+        </span>
         <small class="muted figures">
           {status === "ready" ? "" : `${status} · `}
-          {number(load.count)}
+          {plural(load.count, "allocation")}
+          {jobs.length > JOBS_MAX && ` of ${number(jobs.length)} jobs`}
         </small>
       </Link>
     </li>
@@ -127,22 +124,11 @@ function NodeTile({ node, load = { cpu: 0, memoryMB: 0, count: 0 } }: { node: No
 const share = (used: number, total = 0): number => (total > 0 ? Math.min(1, used / total) : 0);
 const percent = (value: number): string => `${Math.round(value * 100)}%`;
 
-function loadsOf(allocations: readonly AllocationRow[]): ReadonlyMap<string, Load> {
-  const loads = new Map<string, Load>();
-  for (const row of allocations) {
-    const load = loads.get(row.NodeID) ?? { cpu: 0, memoryMB: 0, count: 0 };
-    load.cpu += row.cpu;
-    load.memoryMB += row.memoryMB;
-    load.count++;
-    loads.set(row.NodeID, load);
-  }
-  return loads;
-}
-
 function totalOf(nodes: readonly NodeRow[], loads: ReadonlyMap<string, Load>) {
-  const total = { cpu: 0, memoryMB: 0, cpuMax: 0, memoryMax: 0 };
+  const total = { cpu: 0, memoryMB: 0, count: 0, cpuMax: 0, memoryMax: 0 };
   for (const node of nodes) {
     const load = loads.get(node.ID);
+    total.count += load?.count ?? 0;
     total.cpu += load?.cpu ?? 0;
     total.memoryMB += load?.memoryMB ?? 0;
     total.cpuMax += node.NodeResources?.Cpu.CpuShares ?? 0;
@@ -159,6 +145,6 @@ function grouped(nodes: readonly NodeRow[], nameOf: (node: NodeRow) => string): 
     if (group === undefined) groups.set(name, [node]);
     else group.push(node);
   }
-  for (const group of groups.values()) group.sort((a, b) => (a.Name < b.Name ? -1 : 1));
+  for (const group of groups.values()) group.sort((a, b) => compareNames(a.Name, b.Name));
   return [...groups].sort(([a], [b]) => (a < b ? -1 : 1));
 }

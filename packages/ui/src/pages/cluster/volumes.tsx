@@ -2,14 +2,16 @@ import type { DynamicHostVolume } from "@steppe/structs";
 
 import { Filters } from "../../components/filters.js";
 import { Page } from "../../components/page.js";
-import { Empty, NoneYet, WhenLoaded } from "../../components/states.js";
+import { Empty, NoneYet } from "../../components/states.js";
+import { WhenLoaded } from "../../components/when-loaded.js";
 import { type Column, Table } from "../../components/table.js";
 import { Ago } from "../../components/time.js";
 import { useLive } from "../../data/live.js";
 import { session } from "../../data/session.js";
 import { useStore } from "../../data/store.js";
 import { bytes, matchesQuery, number, shortId } from "../../format.js";
-import { Link, paths, useQuery } from "../../router.js";
+import { paths } from "../../paths.js";
+import { Link, useQuery } from "../../router.js";
 
 type VolumeRow = Pick<
   DynamicHostVolume,

@@ -4,13 +4,14 @@ import { Allocations } from "../../components/allocations.js";
 import { outcomeOf } from "../../components/evaluations.js";
 import { Card, Facts, Page } from "../../components/page.js";
 import { PlacementFailure } from "../../components/placement-failure.js";
-import { WhenLoaded } from "../../components/states.js";
+import { WhenLoaded } from "../../components/when-loaded.js";
 import { Status } from "../../components/status.js";
 import { Ago } from "../../components/time.js";
 import { useLive, useLiveList } from "../../data/live.js";
 import type { AllocationRow } from "../../data/rows.js";
 import { shortId } from "../../format.js";
-import { Link, paths } from "../../router.js";
+import { paths } from "../../paths.js";
+import { Link } from "../../router.js";
 
 /** The page of an evaluation: its trigger, its outcome and its follow-ups. */
 export function EvaluationPage({ name: id }: { name: string }) {

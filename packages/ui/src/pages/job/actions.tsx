@@ -4,7 +4,8 @@ import { useState } from "preact/hooks";
 import { ActionDialog } from "../../components/dialog.js";
 import { dispatchJob, type JobName, launchJob, stopJob } from "../../data/job-requests.js";
 import { startJob } from "../../data/job-source.js";
-import { navigate, paths } from "../../router.js";
+import { paths } from "../../paths.js";
+import { navigate } from "../../router.js";
 
 interface Props {
   readonly name: JobName;

@@ -5,7 +5,8 @@ import { IfAllowed } from "../../components/if-allowed.js";
 import { Card } from "../../components/page.js";
 import type { JobName } from "../../data/job-requests.js";
 import { describeScaled, type WrittenJob, writtenJob } from "../../data/job-source.js";
-import { Link, paths } from "../../router.js";
+import { paths } from "../../paths.js";
+import { Link } from "../../router.js";
 
 /** Shows the job's submitted source, if there is one, and its stored JSON. */
 export function Definition({ name, job }: { name: JobName; job: Job }) {

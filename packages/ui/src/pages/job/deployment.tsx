@@ -9,7 +9,7 @@ import { Status, StatusBar } from "../../components/status.js";
 import { Ago } from "../../components/time.js";
 import type { Deployment } from "../../data/job-requests.js";
 import { request } from "../../data/request.js";
-import { number, shortId, withLocalTimes } from "../../format.js";
+import { number, plural, shortId, withLocalTimes } from "../../format.js";
 
 const ACTIVE = new Set(["running", "paused", "pending", "blocked", "unblocking"]);
 
@@ -38,11 +38,7 @@ export function DeploymentCard({ deployment }: { deployment: Deployment }) {
             <li key={name}>
               <div class="group-name">
                 <b>{name}</b>
-                <span class="muted">
-                  {group.DesiredCanaries > 0
-                    ? `${number(group.PlacedCanaries?.length ?? 0)} of ${number(group.DesiredCanaries)} canaries${group.Promoted ? ", promoted" : ""}`
-                    : ""}
-                </span>
+                <span class="muted">{describeCanaries(group)}</span>
               </div>
               <StatusBar
                 counts={{
@@ -61,6 +57,13 @@ export function DeploymentCard({ deployment }: { deployment: Deployment }) {
       </div>
     </Card>
   );
+}
+
+function describeCanaries({ DesiredCanaries: wanted, PlacedCanaries, Promoted }: DeploymentState): string {
+  if (wanted === 0) return "";
+  // The list keeps the canaries that a drain or a failure has replaced.
+  const placed = Math.min(PlacedCanaries?.length ?? 0, wanted);
+  return `${number(placed)} of ${plural(wanted, "canary", "canaries")}${Promoted ? ", promoted" : ""}`;
 }
 
 interface DeploymentActionsProps {

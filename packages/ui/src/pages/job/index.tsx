@@ -4,16 +4,18 @@ import { useState } from "preact/hooks";
 import { usePermissions } from "../../data/permissions.js";
 import { JobStatus, reasonOf } from "../../components/job-status.js";
 import { Page, Tabs } from "../../components/page.js";
-import { WhenLoaded } from "../../components/states.js";
+import { WhenLoaded } from "../../components/when-loaded.js";
 import { type JobName, jobSpecs } from "../../data/job-requests.js";
 import { useLive } from "../../data/live.js";
 import { useAt } from "../../data/timer-hooks.js";
 import type { BriefJob } from "../../data/rows.js";
-import { Link, paths, splitName } from "../../router.js";
+import { paths, splitName } from "../../paths.js";
+import { Link } from "../../router.js";
 import { DispatchDialog, LaunchDialog, StartDialog, StopDialog } from "./actions.js";
 import { JobAllocations, JobDeployments, JobEvaluations } from "./lists.js";
 import { JobLogs } from "./logs.js";
 import { Overview } from "./overview.js";
+import { JobServices, JobTerminal, JobVariables } from "./related.js";
 import { Definition } from "./definition.js";
 import { Versions } from "./versions.js";
 
@@ -21,6 +23,8 @@ const TABS = [
   ["", "Overview"],
   ["allocations", "Allocations"],
   ["logs", "Logs"],
+  ["services", "Services"],
+  ["variables", "Variables"],
   ["deployments", "Deployments"],
   ["versions", "Versions"],
   ["evaluations", "Evaluations"],
@@ -40,7 +44,7 @@ export function Job({ name: segment, tab }: { name: string; tab: string }) {
   return (
     <Page
       title={job.value?.Name ?? id}
-      fill={tab === "allocations" || tab === "evaluations" || tab === "logs"}
+      fill={tab === "allocations" || tab === "services" || tab === "evaluations" || tab === "logs"}
       crumbs={
         job.value?.ParentID
           ? [
@@ -84,6 +88,9 @@ interface TabProps {
 function Tab({ tab, name, job, summary, health }: TabProps) {
   if (tab === "allocations") return <JobAllocations name={name} />;
   if (tab === "logs") return <JobLogs name={name} job={job} />;
+  if (tab === "services") return <JobServices job={job} />;
+  if (tab === "variables") return <JobVariables job={job} />;
+  if (tab === "exec") return <JobTerminal name={name} />;
   if (tab === "deployments") return <JobDeployments name={name} />;
   if (tab === "versions") return <Versions name={name} job={job} />;
   if (tab === "evaluations") return <JobEvaluations name={name} />;

@@ -5,7 +5,8 @@ import { Card } from "../../components/page.js";
 import { Ago } from "../../components/time.js";
 import { readLogTail } from "../../data/allocation-requests.js";
 import { megabytes, plural } from "../../format.js";
-import { Link, paths } from "../../router.js";
+import { paths } from "../../paths.js";
+import { Link } from "../../router.js";
 
 const LINES_MAX = 10;
 /** States that are normal or intended, and need no explanation. */
@@ -23,7 +24,7 @@ export function LastFailure({ job, health }: { job: Job; health: JobHealth }) {
           to={`${paths.allocation(failure.AllocID, "logs")}?task=${encodeURIComponent(failure.Task)}`}
           class="button"
         >
-          Its log
+          View log
         </Link>
       }
     >

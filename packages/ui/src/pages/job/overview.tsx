@@ -1,8 +1,10 @@
 import type { Job, JobHealth, JobSummary, TaskGroup } from "@steppe/structs";
+import { nextPeriodicLaunch } from "@steppe/structs/periodic";
 import { useRef, useState } from "preact/hooks";
 
 import { usePermissions } from "../../data/permissions.js";
-import { plural } from "../../format.js";
+import { dateTime, isWebUrl, plural } from "../../format.js";
+import { lazy } from "../../lazy.js";
 import { ActionDialog, useAction } from "../../components/dialog.js";
 import { Checks, hasChecks } from "../../components/checks.js";
 import { Card, Facts } from "../../components/page.js";
@@ -12,8 +14,10 @@ import { Ago } from "../../components/time.js";
 import { Allocations } from "../../components/allocations.js";
 import { type Deployment, type JobName, jobSpecs, newestFirst, scaleGroup } from "../../data/job-requests.js";
 import { useLive, useLiveList } from "../../data/live.js";
+import { useAt } from "../../data/timer-hooks.js";
 import { type AllocationRow, countsOf, currentCounts, type JobRow, withUnhealthy } from "../../data/rows.js";
-import { Link, paths } from "../../router.js";
+import { paths } from "../../paths.js";
+import { Link } from "../../router.js";
 import { DeploymentCard } from "./deployment.js";
 import { JobTable } from "../jobs.js";
 import { LastFailure } from "./last-failure.js";
@@ -54,6 +58,7 @@ export function Overview({ name, job, summary, health }: OverviewProps) {
         </Card>
       )}
       {newest !== undefined && <TaskActions job={job} rows={newest} />}
+      {job.Periodic !== null && <Schedule job={job} periodic={job.Periodic} />}
       {parent ? <Children name={name} /> : <Newest name={name} rows={newest} />}
       <Card title="About">
         <div class="inside">
@@ -64,19 +69,43 @@ export function Overview({ name, job, summary, health }: OverviewProps) {
   );
 }
 
-/** Shows the job's `ui` block. Only http and https links are shown: a `javascript:` URL would run in this page. */
+const Markdown = lazy(() => import("../../components/markdown.js").then((module) => module.Markdown));
+
+/** Shows the job's `ui` block. */
 function UiBlock({ ui: { Description: description, Links: links } }: { ui: NonNullable<Job["UI"]> }) {
-  const shown = (links ?? []).filter(({ URL: url }) => /^https?:\/\//i.test(url));
+  const shown = (links ?? []).filter(({ URL: url }) => isWebUrl(url));
   if (description === "" && shown.length === 0) return null;
   return (
     <div class="row from-authors">
-      {description !== "" && <p>{description}</p>}
+      {description !== "" && <Markdown text={description} />}
       {shown.map(({ Label: label, URL: url }) => (
         <a key={`${label} ${url}`} href={url} target="_blank" rel="noreferrer">
           {label || url} ↗
         </a>
       ))}
     </div>
+  );
+}
+
+function Schedule({ job, periodic }: { job: Job; periodic: NonNullable<Job["Periodic"]> }) {
+  const [, redraw] = useState(0);
+  const nextMs = nextPeriodicLaunch(job, Date.now());
+  const next = nextMs === undefined ? undefined : nextMs * 1e6;
+  useAt(next, () => redraw((count) => count + 1));
+  return (
+    <Card title="Schedule">
+      <div class="inside">
+        <Facts
+          facts={[
+            ["Cron", <code>{[periodic.Spec, ...(periodic.Specs ?? [])].filter(Boolean).join("; ")}</code>],
+            ["Time zone", periodic.TimeZone || "UTC"],
+            ["Next launch", next === undefined ? "none" : <Ago time={next} />],
+            ["In your time zone", dateTime(next)],
+            ["Runs may overlap", periodic.ProhibitOverlap ? "no" : "yes"],
+          ]}
+        />
+      </div>
+    </Card>
   );
 }
 
@@ -91,9 +120,6 @@ function About({ job }: { job: Job }) {
         ["Datacenters", (job.Datacenters ?? []).join(", ")],
         ["Node pool", job.NodePool],
         ["Namespace", job.Namespace],
-        ...(job.Periodic === null
-          ? []
-          : [["Schedule", [job.Periodic.Spec, ...(job.Periodic.Specs ?? [])].filter(Boolean).join("; ")] as const]),
         ...meta.map(([key, value]) => [`meta.${key}`, value] as const),
       ]}
     />

@@ -3,7 +3,8 @@ import type { Job } from "@steppe/structs";
 import { IfAllowed } from "../../components/if-allowed.js";
 import { Card } from "../../components/page.js";
 import type { AllocationRow } from "../../data/rows.js";
-import { Link, paths } from "../../router.js";
+import { paths } from "../../paths.js";
+import { Link } from "../../router.js";
 
 /** The `action` blocks of the job's tasks. Each opens in the terminal of a running allocation. */
 export function TaskActions({ job, rows }: { job: Job; rows: readonly AllocationRow[] }) {

@@ -5,7 +5,8 @@ import { IfAllowed } from "../../components/if-allowed.js";
 import { ActionDialog } from "../../components/dialog.js";
 import { JobDiffView } from "../../components/job-diff.js";
 import { Card } from "../../components/page.js";
-import { Loading, Problem, WhenLoaded } from "../../components/states.js";
+import { Loading, Problem } from "../../components/states.js";
+import { WhenLoaded } from "../../components/when-loaded.js";
 import { Ago } from "../../components/time.js";
 import { type Failure, failureOf } from "../../data/failure.js";
 import {

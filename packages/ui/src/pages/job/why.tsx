@@ -1,12 +1,14 @@
 import { usePermissions } from "../../data/permissions.js";
 import { useAction } from "../../components/dialog.js";
 import { Card } from "../../components/page.js";
-import { Problem, WhenLoaded } from "../../components/states.js";
+import { Problem } from "../../components/states.js";
+import { WhenLoaded } from "../../components/when-loaded.js";
 import { type JobName, jobSpecs, scaleGroup } from "../../data/job-requests.js";
 import { useLive } from "../../data/live.js";
 import type { Explanation, GroupExplanation } from "../../data/why.js";
 import { number, plural, withLocalTimes } from "../../format.js";
-import { Link, paths } from "../../router.js";
+import { paths } from "../../paths.js";
+import { Link } from "../../router.js";
 
 /** Explains why allocations cannot be placed, and suggests the smallest change that would help. */
 export function Why({ name }: { name: JobName }) {

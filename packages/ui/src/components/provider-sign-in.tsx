@@ -1,7 +1,7 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 
-import { useAction } from "../../components/dialog.js";
-import { Problem } from "../../components/states.js";
+import { useAction } from "./dialog.js";
+import { Problem } from "./states.js";
 import {
   type AuthMethod,
   browserMethods,
@@ -9,16 +9,17 @@ import {
   parseCallback,
   takeReturnPath,
   tokenFor,
-} from "../../data/oidc.js";
-import { signIn } from "../../data/session.js";
-import { navigate, paths, useRoute } from "../../router.js";
+} from "../data/oidc.js";
+import { signIn } from "../data/session.js";
+import { paths } from "../paths.js";
+import { navigate, returnPath, useRoute } from "../router.js";
 
 /** Shows a button for each identity provider, and completes the sign-in after the provider's redirect. */
 export function ProviderSignIn() {
   const { query } = useRoute();
   const [methods, setMethods] = useState<readonly AuthMethod[]>([]);
   const chosen = useRef("");
-  const leaving = useAction(() => redirectToProvider(chosen.current, query.get("back") ?? ""));
+  const leaving = useAction(() => redirectToProvider(chosen.current, returnPath()));
   const arriving = useAction(async () => {
     const returned = parseCallback(query);
     if (returned === undefined) return;

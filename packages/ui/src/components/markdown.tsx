@@ -1,0 +1,82 @@
+import { lexer, type MarkedToken, type Token, type Tokens } from "marked";
+import { type ComponentChildren, h } from "preact";
+
+import { isWebUrl } from "../format.js";
+
+/** Renders Markdown from its tokens, never as HTML: a job's author must not be able to run scripts in this page. */
+export function Markdown({ text }: { text: string }) {
+  return <div class="markdown">{render(lexer(text))}</div>;
+}
+
+const render = (tokens: readonly Token[]): ComponentChildren => (tokens as readonly MarkedToken[]).map(renderToken);
+
+const decodeEntities = (text: string): string =>
+  text.replace(/&#?\w+;/g, (entity) => new DOMParser().parseFromString(`<p>${entity}`, "text/html").body.textContent);
+
+function renderToken(token: MarkedToken): ComponentChildren {
+  switch (token.type) {
+    case "paragraph":
+    case "blockquote":
+    case "strong":
+    case "em":
+    case "del":
+      return h(token.type === "paragraph" ? "p" : token.type, null, render(token.tokens));
+    case "heading":
+      return <h2>{render(token.tokens)}</h2>;
+    case "text":
+      return token.tokens === undefined ? decodeEntities(token.text) : render(token.tokens);
+    case "escape":
+      return token.text;
+    case "codespan":
+      return <code>{token.text}</code>;
+    case "code":
+      return <pre tabIndex={0}>{token.text}</pre>;
+    case "list":
+      return h(
+        token.ordered ? "ol" : "ul",
+        null,
+        token.items.map((item) => <li>{render(item.tokens)}</li>),
+      );
+    case "table":
+      return <MarkdownTable table={token} />;
+    case "link":
+    case "image": {
+      // The page loads nothing from other hosts, so an image becomes a link.
+      const label = token.type === "link" ? render(token.tokens) : token.text || token.href;
+      return isWebUrl(token.href) ? (
+        <a href={token.href} target="_blank" rel="noreferrer">
+          {label}
+        </a>
+      ) : (
+        label
+      );
+    }
+    case "br":
+    case "hr":
+      return h(token.type, null);
+    case "space":
+    case "def":
+      return null;
+    default:
+      return token.raw;
+  }
+}
+
+function MarkdownTable({ table: { header, rows } }: { table: Tokens.Table }) {
+  return (
+    <table>
+      <tr>
+        {header.map((cell) => (
+          <th>{render(cell.tokens)}</th>
+        ))}
+      </tr>
+      {rows.map((cells) => (
+        <tr>
+          {cells.map((cell) => (
+            <td>{render(cell.tokens)}</td>
+          ))}
+        </tr>
+      ))}
+    </table>
+  );
+}
