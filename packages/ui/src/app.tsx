@@ -3,7 +3,7 @@ import { useErrorBoundary } from "preact/hooks";
 
 import { FullId, isShortId } from "./components/full-id.js";
 import { Page } from "./components/page.js";
-import { request } from "./data/request.js";
+import { datacenterRegions } from "./data/consul-requests.js";
 import { ON_CONSUL_PORT } from "./data/session.js";
 import { fromConsulPath } from "./foreign-paths.js";
 import { lazy } from "./lazy.js";
@@ -34,7 +34,7 @@ import { Volumes } from "./pages/cluster/volumes.js";
 import { Job } from "./pages/job/index.js";
 import { Jobs } from "./pages/jobs.js";
 import { Queue, Queues } from "./pages/queues.js";
-import { paths } from "./paths.js";
+import { paths, withQuery } from "./paths.js";
 import { currentRoute, isServedHere, Link, navigate, useRoute } from "./router.js";
 import { Shell } from "./shell.js";
 
@@ -99,12 +99,12 @@ export async function followConsulAddress(): Promise<void> {
   if (Object.hasOwn(PAGES, datacenter)) return;
   const path = fromConsulPath(segments, query);
   if (path === undefined && segments.length > 1) return;
-  const known = await request<string[]>("/v1/catalog/datacenters", { api: "consul" }).catch((): string[] => []);
-  if (path === undefined && !known.includes(datacenter)) return;
-  const target = path ?? paths.services;
-  const region =
-    datacenter === known[0] ? "" : `${target.includes("?") ? "&" : "?"}region=${encodeURIComponent(datacenter)}`;
-  navigate(target + region, { replace: true });
+  const regions = await datacenterRegions();
+  if (path === undefined && !regions.has(datacenter)) return;
+  const [target = "", given] = (path ?? paths.services).split("?");
+  // An unknown name is kept, so that the page reports it instead of showing another region's keys.
+  const region = regions.get(datacenter) ?? datacenter;
+  navigate(withQuery(target, { ...Object.fromEntries(new URLSearchParams(given)), region }), { replace: true });
 }
 
 export function App() {

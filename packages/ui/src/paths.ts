@@ -10,11 +10,11 @@ export const paths = {
   newJob: "/jobs/run",
   job: (id: string, namespace: string, tab = "") =>
     `/jobs/${encodeURIComponent(`${id}@${namespace}`)}${tab === "" ? "" : `/${tab}`}`,
-  allocation: (id: string, tab = "") => `/allocations/${id}${tab === "" ? "" : `/${tab}`}`,
+  allocation: (id: string, tab = "") => `/allocations/${encodeURIComponent(id)}${tab === "" ? "" : `/${tab}`}`,
   evaluations: "/evaluations",
-  evaluation: (id: string) => `/evaluations/${id}`,
+  evaluation: (id: string) => `/evaluations/${encodeURIComponent(id)}`,
   server: (name: string) => `/servers/${encodeURIComponent(name)}`,
-  node: (id: string) => `/clients/${id}`,
+  node: (id: string) => `/clients/${encodeURIComponent(id)}`,
   services: "/services",
   /** Without a namespace, the page shows the instances in all of them. */
   service: (name: string, namespace = "*") =>

@@ -2,8 +2,15 @@ import { defineEndpoints } from "@steppe/api";
 
 const READ = { method: "GET", kind: "read", blocking: true } as const;
 
-/** One blocking query for each page of the web interface. Like Consul's internal endpoints, these may change. */
+/** Mostly one blocking query for each page of the web interface. Like Consul's internal endpoints, these may change. */
 export const webInterfaceEndpoints = defineEndpoints({
+  listDatacenterRegions: {
+    method: "GET",
+    path: "/v1/internal/steppe/regions",
+    kind: "local",
+    capability: "none",
+    summary: 'For the web interface: the region of each datacenter name, or "" for the local one.',
+  },
   listServiceOverviews: {
     ...READ,
     path: "/v1/internal/steppe/services",

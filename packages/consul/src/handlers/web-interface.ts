@@ -1,3 +1,4 @@
+import { datacenterNames } from "@steppe/peers";
 import type { ParsedRequest } from "@steppe/pipeline";
 import type { HandlersOf } from "@steppe/server-context";
 import type { ReadView } from "@steppe/state";
@@ -8,6 +9,7 @@ import { type ConsulIdentity, filterByAcl, permissionDenied, permissionsOf } fro
 import type { Permissions } from "../acl/permissions.js";
 import type { Resource } from "../acl/rules.js";
 import type { webInterfaceEndpoints } from "../endpoints/web-interface.js";
+import { otherRegions } from "./members.js";
 import { findInstances, summarizeServices } from "./service-overviews.js";
 
 /** The most entries of one folder or search. A search finds the others. */
@@ -15,6 +17,15 @@ const ENTRIES_MAX = 10_000;
 const SERVICE_TABLES = ["serviceRegistrations", "catalogServices", "catalogChecks", "catalogNodes"] as const;
 
 export const webInterfaceHandlers: HandlersOf<typeof webInterfaceEndpoints> = {
+  listDatacenterRegions: (context) => {
+    const own = context.config.region;
+    const names = [
+      ...datacenterNames(context),
+      ...[own, ...otherRegions(context)].map((name) => [name, name] as const),
+    ];
+    return { data: Object.fromEntries(names.map(([name, region]) => [name, region === own ? "" : region])) };
+  },
+
   listServiceOverviews: (view, request) => {
     const { rows, SeesAll, ...meta } = readableInstances(view, request);
     const search = (request.query.get("search") ?? "").toLowerCase();

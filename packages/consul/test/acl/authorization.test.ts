@@ -141,6 +141,7 @@ const OPEN: ReadonlySet<string> = new Set([
   ...["bootstrapConsulAcl", "readOwnConsulToken", "logoutConsul", "readAgentVersion", "listDatacenters"],
   ...["loginConsul", "beginConsulOidc", "completeConsulOidc"],
   ...["readLeaderStatus", "listPeers", "listCoordinateDatacenters", "readConsulOpenApi", "redirectToAllKeys"],
+  "listDatacenterRegions",
 ]);
 const SINGLE = new Set(["acl", "keyring", "operator"]);
 

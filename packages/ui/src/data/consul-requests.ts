@@ -25,6 +25,12 @@ export const consulSpecs = {
   sessions: listSpec("sessions", {}),
 };
 
+/** The region of each datacenter name, or "" for the agent's own. Empty if the agent is unreachable. */
+export const datacenterRegions = async (): Promise<ReadonlyMap<string, string>> =>
+  new Map(
+    Object.entries(await request<Record<string, string>>(`${INTERNAL}/regions`, { api: "consul" }).catch(() => ({}))),
+  );
+
 /** The services or keys whose names contain a text. */
 export const searchConsul = <T>(list: "services" | "keys", search: string, signal: AbortSignal): Promise<T> =>
   request(`${INTERNAL}/${list}`, { api: "consul", query: { search }, signal });
