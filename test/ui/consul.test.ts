@@ -102,7 +102,7 @@ const create = async (path: string, body: object) => JSON.parse(await (await con
 const registerDatabase = (Node: string, Status: string, Output: string) =>
   consul("PUT", "/catalog/register", {
     Node,
-    Address: `192.0.2.${Node.at(-1)}`,
+    Address: `198.51.100.${Node.at(-1)}`,
     Service: { Service: "postgres", Port: 5432, Tags: ["replica"], Meta: { version: "17" } },
     Check: { Name: "replication", ServiceID: "postgres", Status, Output, Notes: "Call the database team" },
   });
@@ -169,7 +169,7 @@ describeWithBrowser("Consul's side of the web interface", () => {
 
   test("a failing instance leads to its check's output, and a job's service to its job", async () => {
     await link("postgres").click();
-    await link("192.0.2.2:5432").click();
+    await link("198.51.100.2:5432").click();
     await sees("last WAL: 0/3000148");
     await sees("Call the database team");
     await inspect("instance");
