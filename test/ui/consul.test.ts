@@ -84,6 +84,8 @@ const sees = (text: string | RegExp, on = page) => on.getByText(text).first().wa
 const row = (name: RegExp, on = page) => on.getByRole("row", { name });
 const button = (name: string, on = page) => on.getByRole("button", { name, exact: true });
 const link = (name: string, on = page) => on.getByRole("link", { name, exact: true }).first();
+const crumb = (name: string) =>
+  page.getByRole("navigation", { name: "Where this is" }).getByText(name, { exact: true });
 const value = (on = page) => on.getByRole("textbox", { name: "The key's value" });
 
 /** Sends a request to the server's Consul API with the management token. */
@@ -264,7 +266,7 @@ describeWithBrowser("Consul's side of the web interface", () => {
         keys.map((Key) => ({ KV: { Verb: "set", Key, Value: "MQ==" } })),
       );
     }
-    await link("app").click();
+    await crumb("app").click();
     await row(/^users\/ 3,072/).waitFor();
     await inspect("keys");
     await link("logo.png").click();
@@ -286,7 +288,7 @@ describeWithBrowser("Consul's side of the web interface", () => {
 
     await page.getByRole("searchbox", { name: "Filter the keys" }).fill("u3071");
     await link("users/u3071").click();
-    await link("users").click();
+    await crumb("users").click();
     await row(/^u0 /).waitFor();
     expect(await page.getByRole("row").count()).toBeLessThan(60);
     await button("Delete folder").click();
