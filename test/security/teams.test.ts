@@ -236,6 +236,7 @@ const CASES: Readonly<Record<NodeRuleName, readonly (readonly [Team, Wanted, str
   ],
   network: [
     ["team-b", { task: { Driver: "docker", Config: { image: "x", network_mode: "host" } } }, /^400 [^]*network mode/],
+    ["team-b", { task: { Driver: "podman", Config: { image: "x", network_mode: "host" } } }, /^400 [^]*network mode/],
   ],
   hostPath: [
     ["team-b", { task: { Driver: "docker", Config: { image: "x", volumes: ["/etc:/e"] } } }, /not (allowed|placed)/],
@@ -245,6 +246,14 @@ const CASES: Readonly<Record<NodeRuleName, readonly (readonly [Team, Wanted, str
     ["team-b", { task: { ...sh("id"), Config: { command: "id", cap_add: ["dac_override"] } } }, /not allowed/],
   ],
   privileged: [["team-b", { task: { ...sh("id"), Config: { command: "id", pid_mode: "host" } } }, /not allowed/]],
+  guestFile: [["team-b", { task: { Driver: "qemu", Config: { image_path: "/etc/passwd" } } }, /image_paths|not placed/]],
+  guestArgument: [
+    [
+      "team-b",
+      { task: { Driver: "qemu", Config: { image_path: "x", args: ["-serial", "file:/tmp/x"] } } },
+      /args_allowlist|not placed/,
+    ],
+  ],
 };
 
 unlessMissing(missingRoot).describe("what a job names of its node", () => {

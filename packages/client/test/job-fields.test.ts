@@ -6,8 +6,8 @@ import { ManualClock } from "../../shared/test/manual-clock.js";
 import { RunLimit } from "../src/runners/run-limit.js";
 import { inheritedVariables } from "../src/config/config.js";
 import { ConfigReader } from "../../drivers/src/config/config-reader.js";
-import { binds } from "../../drivers/src/docker/container-mounts.js";
-import type { DockerRules } from "../../drivers/src/docker/docker-rules.js";
+import { binds } from "../../drivers/src/container/container-mounts.js";
+import type { ContainerRules } from "../../drivers/src/container/container-rules.js";
 import type { TaskEnvironment } from "../src/tasks/task-environment.js";
 import { hostMounts } from "../src/hooks/volumes/host-mounts.js";
 import { templateSettings, templateWait } from "../src/hooks/templates/template-settings.js";
@@ -77,7 +77,7 @@ test.each([
   const task = mockTask({}, { VolumeMounts: [{ Volume: "v", Destination: "/v", ...fields }] as never });
   const environment = { interpolate: (text: string) => text } as TaskEnvironment;
   const mounts = hostMounts({ Name: "web.g[0]" }, group, task, node, environment);
-  expect(binds(new ConfigReader({}), await preparedTask({ mounts }), {} as DockerRules, false)).toContain(bind);
+  expect(binds(new ConfigReader({}), await preparedTask({ mounts }), {} as ContainerRules, false)).toContain(bind);
 });
 
 test("the option env.denylist hides variables of the agent from tasks", () => {

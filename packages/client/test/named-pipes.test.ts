@@ -6,7 +6,7 @@ import { afterEach, expect, test } from "@jest/globals";
 import { systemClock } from "@steppe/shared";
 import type { Template } from "@steppe/structs";
 
-import { Images } from "../../drivers/src/docker/images.js";
+import { Images } from "../../drivers/src/container/images.js";
 import type { ServerPool } from "../src/servers/server-pool.js";
 import { openTaskApi } from "../src/hooks/task-api/task-api.js";
 import { TaskTemplates } from "../src/hooks/templates/task-templates.js";

@@ -1,7 +1,7 @@
 import { errorMessage } from "@steppe/shared";
 import type { DriverInfo } from "@steppe/structs";
 
-import type { DriverSettings } from "./config/driver-settings.js";
+import { type DriverSettings, pluginConfig } from "./config/driver-settings.js";
 import { assertFields } from "./config/fields.js";
 import { DRIVER_FIELDS, type DriverName } from "./driver-fields.js";
 
@@ -14,7 +14,7 @@ export function whyUnavailable({ options = {}, plugin }: DriverSettings, driver:
   if (listed("driver.allowlist") === false) return "it is not in driver.allowlist";
   if (listed("driver.denylist")) return "it is in driver.denylist";
   try {
-    assertFields(driver, plugin?.[driver]?.config ?? {}, DRIVER_FIELDS[driver].plugin);
+    assertFields(driver, pluginConfig({ plugin }, driver), DRIVER_FIELDS[driver].plugin);
     return undefined;
   } catch (error) {
     return `plugin "${driver}": ${errorMessage(error)}`;

@@ -1,16 +1,18 @@
 import type { Clock, Logger } from "@steppe/shared";
 
-import { driverEnabled, driverSetting, type DriverSettings } from "./config/driver-settings.js";
+import { driverEnabled, driverSetting, type DriverSettings, listOf } from "./config/driver-settings.js";
 import type { Driver } from "./contract/driver.js";
 import { createDockerDriver } from "./docker/index.js";
 import type { DriverName } from "./driver-fields.js";
 import { MockDriver } from "./mock/mock-driver.js";
 import { whyUnavailable } from "./availability.js";
+import { createPodmanDriver } from "./podman/index.js";
 import { ExecDriver } from "./process/exec-driver.js";
 import type { IsolationRules } from "./process/isolation.js";
 import { JavaDriver } from "./process/java-driver.js";
 import { RawExecDriver } from "./process/raw-exec.js";
 import type { UserRules } from "./process/user-rules.js";
+import { QemuDriver, type QemuRules } from "./qemu/qemu-driver.js";
 
 /** Creates this node's drivers, by name. raw_exec is off by default, because its tasks get the agent's privileges. */
 export function createDrivers(options: {
@@ -33,6 +35,8 @@ export function createDrivers(options: {
     new ExecDriver({ ...availability("exec", true), rules: isolationRules(config, "exec"), clock, logger }),
     new JavaDriver({ ...availability("java", true), rules: isolationRules(config, "java"), clock, logger }),
     createDockerDriver({ ...availability("docker", true), config, owner, clock, logger }),
+    createPodmanDriver({ ...availability("podman", true), config, owner, clock, logger }),
+    new QemuDriver({ ...availability("qemu", true), rules: qemuRules(config), clock, logger }),
     new MockDriver({ ...availability("mock_driver", true), clock, logger }),
   ];
   return new Map(drivers.map((driver) => [driver.name, driver]));
@@ -50,7 +54,7 @@ function userRules(config: DriverSettings, driver: string): UserRules {
     return typeof value === "string" || typeof value === "number" ? String(value) : "";
   };
   return {
-    deniedUsers: listOf(checked).includes(driver) ? listOf(denied) : [],
+    deniedUsers: listOf(checked)?.includes(driver) ? (listOf(denied) ?? []) : [],
     deniedUids: text("denied_host_uids"),
     deniedGids: text("denied_host_gids"),
   };
@@ -75,4 +79,12 @@ function isolationRules(config: DriverSettings, driver: string): IsolationRules 
   };
 }
 
-const listOf = (text: string): string[] => text.split(",").map((item) => item.trim());
+function qemuRules(config: DriverSettings): QemuRules {
+  const list = (key: string): string[] => listOf(driverSetting(config, "qemu", key))?.filter(Boolean) ?? [];
+  return {
+    ...userRules(config, "qemu"),
+    imagePaths: list("image_paths"),
+    allowedArguments: list("args_allowlist"),
+    allowedEmulators: list("emulators_allowlist"),
+  };
+}

@@ -1,4 +1,4 @@
-import { driverSetting, type DriverSettings } from "./config/driver-settings.js";
+import { driverSetting, type DriverSettings, isTrue, PLUGIN_PREFIX } from "./config/driver-settings.js";
 import type { Fields } from "./config/fields.js";
 import { DRIVER_FIELDS } from "./driver-fields.js";
 
@@ -19,6 +19,11 @@ const DOCKER_OPTIONS = [
   "privileged.enabled",
   "pull_timeout",
 ];
+
+const SWITCHES_WITHOUT_EFFECT = {
+  no_pivot_root: "the driver uses chroot, which works on any root",
+  recover_stopped: "a stopped task gets a new container",
+};
 
 function settingPaths(fields: Fields): string[] {
   return Object.entries(fields)
@@ -46,11 +51,13 @@ export function unreadDriverSettings(
   const unread: [string, string][] = [];
   for (const key of Object.keys(config.options ?? {}))
     if (!known.includes(key)) unread.push([`client.options."${key}"`, "there is no such option here"]);
-  for (const driver of Object.keys(config.plugin ?? {})) {
+  for (const block of Object.keys(config.plugin ?? {})) {
+    const driver = block.startsWith(PLUGIN_PREFIX) ? block.slice(PLUGIN_PREFIX.length) : block;
     if (!Object.hasOwn(DRIVER_FIELDS, driver))
-      unread.push([`plugin "${driver}"`, `the drivers are ${Object.keys(DRIVER_FIELDS).join(", ")}`]);
-    else if (String(driverSetting(config, driver, "no_pivot_root")) === "true")
-      unread.push([`no_pivot_root of plugin "${driver}"`, "the driver uses chroot, which works on any root"]);
+      unread.push([`plugin "${block}"`, `the drivers are ${Object.keys(DRIVER_FIELDS).join(", ")}`]);
+    else
+      for (const [key, reason] of Object.entries(SWITCHES_WITHOUT_EFFECT))
+        if (isTrue(driverSetting(config, driver, key))) unread.push([`${key} of plugin "${block}"`, reason]);
   }
   return unread;
 }

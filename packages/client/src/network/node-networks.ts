@@ -136,17 +136,23 @@ async function findPlugins(directories: readonly string[]): Promise<ReadonlyMap<
 }
 
 /**
- * A plugin that is run without an operation prints its version: "CNI bridge plugin v1.5.0". One shell runs them all,
- * because each spawn blocks the agent's event loop briefly.
+ * A plugin that is run without an operation prints its version: "CNI bridge plugin v1.5.0". Debian's print
+ * "unknown" there, and then the newest protocol version of the next line counts, as in Nomad: jobs that Nomad has stored
+ * require a version. One shell runs them all, because each spawn blocks the agent's event loop briefly.
  */
 async function pluginVersions(files: Iterable<string>): Promise<Record<string, string>> {
-  const script = 'for file; do "$file" </dev/null 2>&1 & done; wait';
+  const script = 'for file; do printf "%s\\n" "$("$file" </dev/null 2>&1)" & done; wait';
   const output = await new Promise<string>((resolve) => {
     const options = { env: { PATH: PROGRAM_PATH }, timeout: VERSION_TIMEOUT_MS };
     execFile("/bin/sh", ["-c", script, "sh", ...files], options, (_error, stdout) => resolve(stdout));
   });
-  const about = output.matchAll(/^CNI (\S+) plugin (?:version )?(\S+)$/gm);
-  return Object.fromEntries([...about].map(([, plugin, version]) => [`plugins.cni.version.${plugin}`, version ?? ""]));
+  const about = output.matchAll(/^CNI (\S+) plugin (?:version )?(\S+)$(?:\nCNI protocol versions.* (\S+)$)?/gm);
+  return Object.fromEntries(
+    [...about].map(([, plugin, version = "", protocol = version]) => [
+      `plugins.cni.version.${plugin}`,
+      /^v?\d/.test(version) ? version : protocol,
+    ]),
+  );
 }
 
 interface WrittenVersions {

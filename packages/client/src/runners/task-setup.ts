@@ -11,7 +11,7 @@ import type { SecretSource } from "../tasks/secret-source.js";
 import type { TaskChange } from "../tasks/task-change.js";
 import { type TaskEnvironment, taskEnvironment } from "../tasks/task-environment.js";
 import * as events from "../tasks/task-events.js";
-import { taskLimits, taskPorts } from "../tasks/task-resources.js";
+import { taskDns, taskLimits, taskPorts } from "../tasks/task-resources.js";
 import { HookSequence } from "./hook-sequence.js";
 
 export interface TaskSetupOptions {
@@ -185,6 +185,7 @@ export class TaskSetup implements TaskContext {
       resources: taskLimits(allocation, task, node),
       ports: taskPorts(allocation, task),
       network: this.#hooks.all.find((hook) => hook.network)?.network,
+      dns: taskDns(this.group, task, (text) => environment.interpolate(text)),
       mounts: this.#hooks.all.flatMap((hook) => hook.mounts ?? []),
       namespace: allocation.Namespace,
       jobID: allocation.JobID,

@@ -1,6 +1,6 @@
 import type { TaskConfig } from "@steppe/drivers";
 import type { TaskLimits } from "@steppe/linux";
-import type { Allocation, Node, Task } from "@steppe/structs";
+import type { Allocation, Node, Task, TaskGroup } from "@steppe/structs";
 
 import { networkPorts } from "./task-environment.js";
 
@@ -36,4 +36,12 @@ export function taskPorts(allocation: Allocation, task: Task): TaskConfig["ports
     to: port.To ?? 0,
   }));
   return [...common, ...own];
+}
+
+/** The `dns` block of the group's network, or of the task's own network of older jobs. */
+export function taskDns(group: TaskGroup, task: Task, interpolate: (text: string) => string): TaskConfig["dns"] {
+  const dns = group.Networks?.[0]?.DNS ?? task.Resources.Networks?.[0]?.DNS;
+  if (!dns) return undefined;
+  const list = (values: readonly string[] | null | undefined): string[] => (values ?? []).map(interpolate);
+  return { servers: list(dns.Servers), searches: list(dns.Searches), options: list(dns.Options) };
 }

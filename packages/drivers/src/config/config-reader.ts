@@ -30,6 +30,11 @@ export class ConfigReader {
     });
   }
 
+  /** Reads a list of strings, or one string as a list of one. */
+  stringOrList(field: string): string[] {
+    return Array.isArray(this.values[field]) ? this.strings(field) : [this.string(field)].filter(Boolean);
+  }
+
   number(field: string): number {
     const value = this.values[field] ?? 0;
     const number = typeof value === "string" && value.trim() !== "" ? Number(value) : value;

@@ -10,12 +10,20 @@ export interface DriverSettings {
   readonly chroot_env?: Readonly<Record<string, unknown>> | undefined;
 }
 
+/** The blocks of drivers that are external plugins in Nomad have the name of the plugin's program. */
+export const PLUGIN_PREFIX = "nomad-driver-";
+
+/** The `config` of a driver's `plugin` block. */
+export function pluginConfig({ plugin }: DriverSettings, driver: string): Readonly<Record<string, unknown>> {
+  return { ...plugin?.[PLUGIN_PREFIX + driver]?.config, ...plugin?.[driver]?.config };
+}
+
 /**
  * Reads a driver's setting from `plugin "NAME" { config { KEY } }`, or else from the client option `NAME.KEY`. Dots in
  * the key separate nested blocks.
  */
 export function driverSetting(config: DriverSettings, driver: string, key: string): unknown {
-  let value: unknown = config.plugin?.[driver]?.config;
+  let value: unknown = pluginConfig(config, driver);
   for (const part of key.split(".")) {
     // HCL's blocks are lists in JSON.
     const block: unknown = Array.isArray(value) ? value[0] : value;
@@ -37,3 +45,17 @@ export function driverEnabled(config: DriverSettings, driver: string): boolean |
   const fromOptions = config.options?.[`driver.${driver}.enable`];
   return fromOptions === undefined ? undefined : fromOptions === "true" || fromOptions === "1";
 }
+
+/** Reads a setting of one driver: see `driverSetting`. */
+export type Setting = (key: string) => unknown;
+
+export const textOf = (value: unknown): string => (typeof value === "string" ? value : "");
+export const isFalse = (value: unknown): boolean => value === false || value === "false";
+export const isTrue = (value: unknown): boolean => value === true || value === "true";
+
+/** Reads a list, which `client.options` has as one string with commas. */
+export function listOf(value: unknown): string[] | undefined {
+  if (typeof value === "string") return value.split(",").map((item) => item.trim());
+  return Array.isArray(value) ? value.map(String) : undefined;
+}
+

@@ -6,7 +6,7 @@ import { ConfigReader } from "./config-reader.js";
 /** Describes one field of a task's `config` block or of the agent's `plugin` block. */
 export interface Field {
   /** The `ConfigReader` method that reads the field. */
-  readonly kind: "string" | "strings" | "number" | "boolean" | "durationMs" | "map" | "blocks";
+  readonly kind: "string" | "strings" | "stringOrList" | "number" | "boolean" | "durationMs" | "map" | "blocks";
   /** The description for the reference manual. */
   readonly about: string;
   readonly byDefault?: string;

@@ -45,6 +45,8 @@ export interface TaskConfig {
   ports: readonly { label: string; hostIP: string; hostPort: number; to: number }[];
   /** The group's network namespace. Undefined if tasks use the host's network. */
   network?: TaskNetwork | undefined;
+  /** The group's `dns` block, for tasks that are not in a network namespace of the group. */
+  dns?: Readonly<Record<"servers" | "searches" | "options", readonly string[]>> | undefined;
   /** The volumes to mount into the task. */
   mounts: readonly TaskMount[];
   namespace: string;
@@ -65,7 +67,11 @@ export interface TaskConfig {
 export interface TaskNetwork {
   /** A command prefix that runs its remaining arguments inside the namespace. Needs root. */
   readonly enter: readonly string[];
-  /** The pause container that owns the namespace. Undefined if the group has no container tasks. */
+  /** The file on which the namespace is mounted. */
+  readonly file: string;
+  /** The host name for containers. Empty for the engine's default. */
+  readonly hostname: string;
+  /** The pause container that owns the namespace. Undefined if the group has no docker tasks. */
   readonly container: string | undefined;
   /** The file to mount at /etc/resolv.conf in isolated tasks. */
   readonly resolverFile: string;
@@ -183,6 +189,7 @@ export interface Driver {
   recover(state: HandleState | undefined, task: TaskConfig): Promise<TaskHandle | undefined>;
   /** Creates a pause container, for drivers whose tasks can only join a container's network. `pid` is its host PID. */
   createSandbox?(request: SandboxRequest): Promise<{ id: string; pid: number }>;
+  isSandboxRunning?(id: string): Promise<boolean>;
   /** Succeeds if the sandbox no longer exists. */
   removeSandbox?(id: string): Promise<void>;
   /** Removes what an earlier agent of this node left behind for allocations that no longer exist. */

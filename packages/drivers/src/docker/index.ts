@@ -5,19 +5,18 @@ import * as path from "node:path";
 import { GO_ARCHITECTURE } from "@steppe/linux";
 import type { Clock, Logger } from "@steppe/shared";
 
-import { DEFAULT_CAPABILITIES } from "../config/capabilities.js";
-import { configuredMs, driverEnabled, driverSetting, type DriverSettings } from "../config/driver-settings.js";
+import { configuredMs, driverEnabled, driverSetting, type DriverSettings, isFalse, isTrue, type Setting, textOf } from "../config/driver-settings.js";
+import { DEFAULT_SWEEP_MS } from "../container/container-host.js";
+import { containerRules } from "../container/container-rules.js";
+import { DEFAULT_PULL_TIMEOUT_MS } from "../container/images.js";
 import type { EngineTls } from "../engine/engine.js";
 import { DockerDriver, type DockerOptions } from "./docker-driver.js";
-import type { DockerRules } from "./docker-rules.js";
 
 /** The default sockets of Docker and of Podman's service. */
 const DEFAULT_SOCKETS = ["/var/run/docker.sock", "/run/podman/podman.sock"];
-const DEFAULT_PULL_TIMEOUT_MS = 5 * 60_000;
 const DEFAULT_ACTIVITY_TIMEOUT_MS = 2 * 60_000;
 const MIN_ACTIVITY_TIMEOUT_MS = 60_000;
 const DEFAULT_IMAGE_DELAY_MS = 3 * 60_000;
-const DEFAULT_SWEEP_MS = 5 * 60_000;
 /** The same pause image as Nomad's: a program of a few hundred kilobytes that only sleeps. */
 const INFRA_IMAGE = `registry.k8s.io/pause-${GO_ARCHITECTURE}:3.3`;
 
@@ -38,7 +37,7 @@ export function createDockerDriver(options: {
     enabled,
     ...(reason !== undefined && { reason }),
     ...connection(setting),
-    rules: rulesOf(setting),
+    rules: containerRules(setting),
     authFile: textOf(setting("auth.config")),
     authHelper: textOf(setting("auth.helper")),
     pullTimeoutMs: duration("image_pull_timeout", duration("pull_timeout", DEFAULT_PULL_TIMEOUT_MS)),
@@ -65,8 +64,6 @@ export function createDockerDriver(options: {
   });
 }
 
-type Setting = (key: string) => unknown;
-
 /** Chooses the engine's endpoints. The TLS variables of the environment apply only to DOCKER_HOST. */
 function connection(setting: Setting): Pick<DockerOptions, "endpoints" | "tls"> {
   const configured = textOf(setting("endpoint"));
@@ -75,31 +72,6 @@ function connection(setting: Setting): Pick<DockerOptions, "endpoints" | "tls"> 
   if (named !== "") return { endpoints: [named], tls: tlsOfEnvironment() };
   const usual = DEFAULT_SOCKETS.filter((file, i) => i === 0 || existsSync(file));
   return { endpoints: usual.map((file) => `unix://${file}`) };
-}
-
-function rulesOf(setting: Setting): DockerRules {
-  const modes = ["pid", "ipc", "userns", "uts", "network"].map((mode) => [
-    mode,
-    listOf(setting(`allowed_modes.${mode}`)) ?? [],
-  ]);
-  const runtimes = listOf(setting("allow_runtimes"));
-  const hasLogging = [setting("logging.type"), setting("logging.config")].some((value) => value !== undefined);
-  return {
-    privileged: isTrue(setting("allow_privileged") ?? setting("privileged.enabled")),
-    volumes: isTrue(setting("volumes.enabled")),
-    capabilities: listOf(setting("allow_caps") ?? setting("caps.allowlist")) ?? DEFAULT_CAPABILITIES,
-    ...(runtimes && { runtimes }),
-    modes: Object.fromEntries(modes) as Record<string, string[]>,
-    pidsLimit: Number(setting("pids_limit") ?? 0),
-    selinuxLabel: textOf(setting("volumes.selinuxlabel")),
-    ...(hasLogging && {
-      logging: {
-        type: textOf(setting("logging.type")),
-        config: stringMapOf(setting("logging.config")),
-      },
-    }),
-    labels: listOf(setting("extra_labels")) ?? [],
-  };
 }
 
 /** Reads the TLS variables as Docker's own client does (docs.docker.com, "docker", environment variables). */
@@ -115,17 +87,3 @@ function tlsOf(setting: Setting): EngineTls | undefined {
   return ca || cert || key ? { ca, cert, key, verify: true } : undefined;
 }
 
-const textOf = (value: unknown): string => (typeof value === "string" ? value : "");
-const isFalse = (value: unknown): boolean => value === false || value === "false";
-const isTrue = (value: unknown): boolean => value === true || value === "true";
-
-function listOf(value: unknown): string[] | undefined {
-  if (typeof value === "string") return value.split(",").map((item) => item.trim());
-  return Array.isArray(value) ? value.map(String) : undefined;
-}
-
-/** Reads a block of strings, which HCL's JSON form represents as a list of objects. */
-function stringMapOf(value: unknown): Record<string, string> {
-  const entries = [value].flat().flatMap((block) => Object.entries(block ?? {}));
-  return Object.fromEntries(entries.map(([name, text]) => [name, String(text)]));
-}

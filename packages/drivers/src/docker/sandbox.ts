@@ -5,8 +5,8 @@ import { errorMessage } from "@steppe/shared";
 import type { SandboxRequest } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import type { Engine } from "../engine/engine.js";
-import { inspectContainer, removeContainer } from "./containers.js";
-import type { Images } from "./images.js";
+import { ALLOCATION_LABEL, inspectContainer, OWNER_LABEL, removeContainer } from "../container/containers.js";
+import type { Images } from "../container/images.js";
 
 export interface SandboxRules {
   /** The image of the pause container. */
@@ -45,7 +45,7 @@ export async function createSandbox(
         // The container needs no graceful stop, and some engines would wait for one even on a forced removal.
         StopSignal: "SIGKILL",
         ...(hostname !== "" && { Hostname: hostname }),
-        Labels: { "com.hashicorp.nomad.alloc_id": allocationId, "steppe.owner": owner },
+        Labels: { [ALLOCATION_LABEL]: allocationId, [OWNER_LABEL]: owner },
         HostConfig: { NetworkMode: "none" },
       },
     });

@@ -3,7 +3,7 @@ import * as path from "node:path";
 import type { ConfigReader } from "../config/config-reader.js";
 import { errors } from "../contract/errors.js";
 import type { Engine } from "../engine/engine.js";
-import { volumeMounts } from "./container-mounts.js";
+import { volumeMounts } from "../container/container-mounts.js";
 
 /** The body of the Engine's "Create a volume". */
 interface VolumeSpec {

@@ -39,6 +39,9 @@ export interface EngineVersion {
   readonly Components?: readonly { readonly Name: string }[];
 }
 
+export const isPodman = ({ Components: components = [] }: EngineVersion): boolean =>
+  components.some(({ Name }) => Name === "Podman Engine");
+
 /** Paths of PEM files. They are read for each connection, because certificates are renewed while the agent runs. */
 export interface EngineTls {
   readonly ca?: string | undefined;
@@ -55,10 +58,12 @@ export class Engine {
   readonly #target: { socketPath: string } | { host: string; port: number };
   readonly #secure: boolean;
   readonly #tls: EngineTls | undefined;
+  readonly #timeoutMs: number;
   #cached: { readonly server: string; readonly version: EngineVersion } | undefined;
 
-  /** `tls` applies to `tcp://` and `https://` endpoints. @throws `badEndpoint` */
-  constructor(endpoint: string, tls?: EngineTls) {
+  /** `tls` applies to `tcp://` and `https://` endpoints. `timeoutMs` is the default of requests. @throws `badEndpoint` */
+  constructor(endpoint: string, tls?: EngineTls, timeoutMs = RESPONSE_TIMEOUT_MS) {
+    this.#timeoutMs = timeoutMs;
     this.endpoint = endpoint;
     this.#tls = tls;
     if (endpoint.startsWith("unix://")) {
@@ -138,7 +143,7 @@ export class Engine {
     extraHeaders: Record<string, string>,
     reject: (error: unknown) => void,
   ): http.ClientRequest {
-    const { method = "GET", path, body, headers, endless = false, timeoutMs = RESPONSE_TIMEOUT_MS, signal } = request;
+    const { method = "GET", path, body, headers, endless = false, timeoutMs = this.#timeoutMs, signal } = request;
     const options: https.RequestOptions = {
       ...this.#target,
       ...(this.#secure && readTls(this.#tls)),

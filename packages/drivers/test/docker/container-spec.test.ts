@@ -2,15 +2,17 @@ import { afterEach, describe, expect, test } from "@jest/globals";
 import type { CONFIG_FIELD_RULES } from "@steppe/structs";
 
 import { ConfigReader } from "../../src/config/config-reader.js";
-import { assertKnownFields, containerSpec } from "../../src/docker/container-spec.js";
+import { assertFields } from "../../src/config/fields.js";
+import { DOCKER_TASK_FIELDS } from "../../src/docker/task-fields.js";
+import { containerSpec } from "../../src/container/container-spec.js";
 import { DEFAULT_CAPABILITIES } from "../../src/config/capabilities.js";
-import type { DockerRules } from "../../src/docker/docker-rules.js";
-import { assertEngineSupports } from "../../src/docker/podman.js";
+import type { ContainerRules } from "../../src/container/container-rules.js";
+import { assertEngineSupports } from "../../src/docker/podman-service.js";
 import { preparedTask, removeTemporaryDirectories, taskConfig } from "../fixtures.js";
 
 afterEach(removeTemporaryDirectories);
 
-const CLOSED: DockerRules = { privileged: false, volumes: false, capabilities: DEFAULT_CAPABILITIES };
+const CLOSED: ContainerRules = { privileged: false, volumes: false, capabilities: DEFAULT_CAPABILITIES };
 
 interface Spec {
   readonly HostConfig: Readonly<Record<string, unknown>>;
@@ -18,8 +20,8 @@ interface Spec {
   readonly Labels: Readonly<Record<string, string>>;
 }
 
-function specOf(config: Record<string, unknown>, rules: Partial<DockerRules> = {}): Spec {
-  assertKnownFields(config);
+function specOf(config: Record<string, unknown>, rules: Partial<ContainerRules> = {}): Spec {
+  assertFields("docker", config, DOCKER_TASK_FIELDS);
   const task = taskConfig("/srv", { config });
   return containerSpec("x", new ConfigReader(config), task, { ...CLOSED, ...rules }, "o") as unknown as Spec;
 }
@@ -32,7 +34,7 @@ type Guarded = {
 
 const driver_config = [{ name: "local" }];
 /** What is refused by default, and what the node says to allow it: each such field needs a case. */
-const GUARDED: Readonly<Record<Guarded, readonly (readonly [value: unknown, allowing: Partial<DockerRules>])[]>> = {
+const GUARDED: Readonly<Record<Guarded, readonly (readonly [value: unknown, allowing: Partial<ContainerRules>])[]>> = {
   pid_mode: [
     ["host", { modes: { pid: ["host"] } }],
     ["container:x", { modes: { pid: ["cont*"] } }],

@@ -6,7 +6,7 @@ import { afterEach, expect, test } from "@jest/globals";
 import { systemClock } from "@steppe/shared";
 
 import type { Engine, EngineRequest } from "../../src/engine/engine.js";
-import { LogCopy } from "../../src/docker/log-copy.js";
+import { LogCopy } from "../../src/container/log-copy.js";
 import { quietLogger, removeTemporaryDirectories, temporaryDirectory } from "../fixtures.js";
 
 afterEach(removeTemporaryDirectories);

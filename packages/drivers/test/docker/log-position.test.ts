@@ -1,7 +1,7 @@
 import { expect, test } from "@jest/globals";
 import fc from "fast-check";
 
-import { LogPosition, type StoredPosition } from "../../src/docker/log-position.js";
+import { LogPosition, type StoredPosition } from "../../src/container/log-position.js";
 
 interface Entry {
   readonly time: string;

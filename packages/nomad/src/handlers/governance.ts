@@ -1,4 +1,4 @@
-import { type Job, type Namespace, type NodePool, poolServes, type Task } from "@steppe/structs";
+import { type Job, type Namespace, type NodePool, poolServes, runsContainers, type Task } from "@steppe/structs";
 
 interface PoolConfiguration {
   Default?: string;
@@ -43,8 +43,8 @@ export function governanceErrors(job: Job, namespace: Namespace, pool: NodePool 
 
 /** A container can have its own network mode instead of its group's, which the namespace must allow too. */
 function ownNetwork({ Driver: driver, Config: config }: Task): string[] {
-  const mode = driver === "docker" ? config?.["network_mode"] : undefined;
-  return typeof mode === "string" && mode !== "" ? [mode] : [];
+  const mode = runsContainers(driver) ? config?.["network_mode"] : undefined;
+  return typeof mode === "string" && mode !== "" && !mode.startsWith("task:") ? [mode] : [];
 }
 
 /** Patterns may end with `*`. If `enabled` is not empty, only its matches are allowed. */

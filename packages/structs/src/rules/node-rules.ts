@@ -70,7 +70,7 @@ export const NODE_RULES = rules({
   hostPath: {
     what: "Paths and volumes of the node in containers",
     byDefault: "none",
-    setting: 'plugin "docker" { config { volumes { enabled = true } } }',
+    setting: 'plugin "docker" { config { volumes { enabled = true } } }, or the same for "podman"',
     refusedBy: "node",
   },
   capability: {
@@ -84,6 +84,18 @@ export const NODE_RULES = rules({
     byDefault: "none",
     setting:
       'plugin "docker" { config { allow_privileged = true } }, plugin "exec" { config { default_pid_mode = "host" } }',
+    refusedBy: "node",
+  },
+  guestFile: {
+    what: "Images and kernels of virtual machines",
+    byDefault: "only files of the allocation",
+    setting: 'plugin "qemu" { config { image_paths = ["/srv/images"] } }',
+    refusedBy: "node",
+  },
+  guestArgument: {
+    what: "Arguments of QEMU",
+    byDefault: "none that name files, programs or devices of the node",
+    setting: 'plugin "qemu" { config { args_allowlist = ["-drive", "-device"] } }',
     refusedBy: "node",
   },
 });
@@ -300,9 +312,33 @@ export const CONFIG_FIELD_RULES = {
     ...rule("privileged", "pid_mode", "ipc_mode", "uts_mode", "userns_mode", "cgroupns"),
     devices: rule("privileged", "host_path", "container_path", "cgroup_permissions"),
   },
+  podman: {
+    ...own("command", "args", "entrypoint", "working_dir", "ports", "port_map", "labels", "hostname", "extra_hosts"),
+    ...own("ipv4_address", "ipv6_address", "cap_drop", "readonly_rootfs", "tmpfs", "tty", "init", "ulimit", "sysctl"),
+    ...own("shm_size", "pids_limit", "cpu_hard_limit", "cpu_cfs_period", "oom_score_adj", "memory_reservation"),
+    ...own("memory_swap", "memory_swappiness", "auth_soft_fail", "force_pull", "image_pull_timeout"),
+    ...own("os", "arch", "variant"),
+    auth: own("username", "password", "tls_verify"),
+    logging: { ...own("driver"), ...rule("hostPath", "options") },
+    ...rule("driver", "socket"),
+    ...rule("hostPath", "image", "volumes", "init_path"),
+    ...rule("network", "network_mode"),
+    ...rule("capability", "cap_add"),
+    ...rule("privileged", "privileged", "security_opt", "apparmor_profile", "selinux_opts", "devices"),
+    ...rule("privileged", "ipc_mode", "userns"),
+  },
+  qemu: {
+    ...own("drive_interface", "machine_type", "accelerator", "ports", "port_map", "graceful_shutdown", "guest_agent"),
+    ...rule("driver", "emulator"),
+    ...rule("guestFile", "image_path"),
+    ...rule("guestArgument", "args"),
+  },
   mock_driver: {
     ...own("stdout_string", "stdout_repeat", "stdout_repeat_duration", "stderr_string", "stderr_repeat"),
     ...own("stderr_repeat_duration", "start_error", "start_error_recoverable", "start_block_for", "run_for"),
     ...own("kill_after", "exit_code", "exit_signal", "exit_err_msg", "signal_error"),
   },
 };
+
+/** Whether tasks of this driver are containers. */
+export const runsContainers = (driver: string): boolean => driver === "docker" || driver === "podman";

@@ -11,6 +11,7 @@ import { JobType } from "../objects/status.js";
 import type { TaskGroup, VolumeRequest } from "../objects/task-group.js";
 import type { Consul, Template, VolumeMount } from "../objects/task-parts.js";
 import type { Task } from "../objects/task.js";
+import { runsContainers } from "../rules/node-rules.js";
 
 /** The job, group and task that contain an object. */
 interface Location {
@@ -104,7 +105,7 @@ export const FIELDS_WITHOUT_EFFECT = {
     Schedule: ["schedule", "the task runs at all times; use a periodic job"],
     ScalingPolicies: ["scaling", "only the count of a group is scaled"],
     Affinities: ["affinity", EVERY_NODE, onEveryNode],
-    VolumeMounts: ["volume_mount", "raw_exec tasks see the node's own files", ({ Driver }) => Driver === "raw_exec"],
+    VolumeMounts: ["volume_mount", "raw_exec and qemu mount nothing", ({ Driver }) => Driver === "raw_exec" || Driver === "qemu"],
   }),
   Resources: rows<Resources>({
     DiskMB: ["resources.disk", "use ephemeral_disk in the group"],
@@ -114,7 +115,7 @@ export const FIELDS_WITHOUT_EFFECT = {
   }),
   Template: rows<Template>({ VaultGrace: ["template.vault_grace", "secrets are renewed before they expire"] }),
   VolumeMount: rows<VolumeMount>({
-    SELinuxLabel: ["selinux_label", "only docker relabels volumes", (_, { task }) => task?.Driver !== "docker"],
+    SELinuxLabel: ["selinux_label", "only docker and podman relabel volumes", (_, { task }) => !runsContainers(task?.Driver ?? "")],
   }),
   WorkloadIdentity: rows<WorkloadIdentity>({
     ExtraClaims: ["identity.extra_claims", "tokens have the standard claims only"],

@@ -1,6 +1,7 @@
 import type { Job } from "../objects/job.js";
 import { JobType } from "../objects/status.js";
 import type { TaskGroup, VolumeRequest } from "../objects/task-group.js";
+import { runsContainers } from "../rules/node-rules.js";
 import { ACCESS_MODES, AccessMode, writesAlone } from "../rules/volume-access.js";
 
 const PROPAGATION_MODES: readonly string[] = ["", "private", "host-to-task", "bidirectional"];
@@ -16,8 +17,8 @@ export function volumeWarnings(job: Job, group: TaskGroup): string[] {
         warnings.push(`selinux_label "${label}" of task "${Name}" is unknown: use z or Z`);
       if (!PROPAGATION_MODES.includes(mode))
         warnings.push(`propagation_mode "${mode}" of task "${Name}" is unknown: the mount is private`);
-      else if (mode === "bidirectional" && Driver !== "docker")
-        warnings.push(`propagation_mode "bidirectional" of task "${Name}" needs docker: the mount is host-to-task`);
+      else if (mode === "bidirectional" && !runsContainers(Driver))
+        warnings.push(`propagation_mode "bidirectional" of task "${Name}" needs a container: the mount is host-to-task`);
     }
   }
   return warnings;

@@ -26,6 +26,8 @@ interface AllocationNetworkOptions extends NetworkContext {
   readonly network: NetworkResource;
   /** Where the network's resolv.conf is written. */
   readonly resolverFile: string;
+  /** Called before a lost network is created again. Tasks that still run are cut off in the old one. */
+  readonly onLost?: () => void;
 }
 
 const INTERFACE = "eth0";
@@ -45,6 +47,7 @@ export class AllocationNetwork {
   readonly #abort = new AbortController();
   #stored: StoredNetwork | undefined;
   #setup: Promise<void> | undefined;
+  #hostname = "";
 
   constructor(options: AllocationNetworkOptions) {
     this.#options = options;
@@ -57,7 +60,8 @@ export class AllocationNetwork {
     if (!this.#stored?.status || typeof programs === "string") return undefined;
     const { namespace, sandbox } = this.#stored;
     const enter = [programs.nsenter, `--net=${namespace}`];
-    return { enter, container: sandbox?.id, resolverFile: this.#options.resolverFile };
+    const { resolverFile } = this.#options;
+    return { enter, file: namespace, hostname: this.#hostname, container: sandbox?.id, resolverFile };
   }
 
   /** The addresses and DNS settings, for the tasks' environment and for the servers. */
@@ -66,15 +70,14 @@ export class AllocationNetwork {
   }
 
   /**
-   * Resolves when the network is ready. Concurrent callers share one attempt, and can retry after a failure. The
-   * network block is interpolated with the calling task's `environment`. @throws errors with a message for the user
+   * Resolves when the network is ready, and creates it again if it was lost. Concurrent callers share one attempt, and
+   * can retry after a failure. The network block is interpolated with the calling task's `environment`.
+   * @throws errors with a message for the user
    */
   async setUp(environment: TaskEnvironment, notify: (message: string) => void): Promise<void> {
     const network = environment.interpolateValue(this.#options.network) as NetworkResource;
-    this.#setup ??= this.#establish(network, notify).catch((error: unknown) => {
-      this.#setup = undefined;
-      throw error;
-    });
+    this.#hostname = network.Hostname ?? "";
+    this.#setup ??= this.#establish(network, notify).finally(() => (this.#setup = undefined));
     await this.#setup;
   }
 
@@ -97,9 +100,10 @@ export class AllocationNetwork {
     if (typeof programs === "string") throw errors.networkAbsent({ mode, reason: programs });
     const list = lists.get(mode);
     if (!list && mode !== "none") throw errors.networkAbsent({ mode, reason: "it is not configured" });
-    if (list) await networks.plugins.assertInstalled(list);
     const earlier = store.network(allocation.ID);
-    if (earlier?.status && (await isNamespace(earlier.namespace))) return;
+    if (earlier?.status && (await this.#isIntact(earlier))) return;
+    if (list) await networks.plugins.assertInstalled(list);
+    if (earlier?.status) this.#options.onLost?.();
     // An interrupted setup or a reboot may have left address leases and firewall rules behind.
     if (earlier) await tearDownStored(allocation.ID, earlier, this.#options);
     const namespace = namespaceFile(allocation.ID);
@@ -130,6 +134,14 @@ export class AllocationNetwork {
       // A retry can succeed: an engine may be restarting, or an address may be released.
       throw Object.assign(error as Error, { recoverable: true });
     }
+  }
+
+  /** A pause container is lost if somebody removes it, or if its engine restarts. No container can then join it. */
+  async #isIntact({ namespace, sandbox }: StoredNetwork): Promise<boolean> {
+    if (!(await isNamespace(namespace))) return false;
+    const running = sandbox && this.#options.drivers.get(sandbox.driver)?.isSandboxRunning?.(sandbox.id);
+    // An engine that does not respond is no proof of a loss.
+    return (await running?.catch(() => true)) ?? true;
   }
 
   /** Uses a pause container's namespace if some task can join only that. Otherwise creates a plain one. */

@@ -1,7 +1,15 @@
+import type { TaskChange } from "../../tasks/task-change.js";
 import * as events from "../../tasks/task-events.js";
 import type { AllocationContext, AllocationHook, HookProvider, TaskContext } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
 import { AllocationNetwork, ownNetwork, reviewNetworks } from "./allocation-network.js";
+
+const NETWORK_LOST: TaskChange = {
+  mode: "restart",
+  signal: "",
+  script: null,
+  reason: "The group's network was lost, and is created again",
+};
 
 /**
  * Gives a group its own network namespace. The first task to start creates it, so that a failure is retried under that
@@ -21,19 +29,26 @@ function allocationHook(
   const resource = ownNetwork(group);
   if (!resource) return undefined;
   const { resolverFile } = directory;
-  const network = new AllocationNetwork({ ...node, allocation, group, network: resource, resolverFile });
+  const tasks = new Map<string, TaskContext>();
+  const onLost = (): void => {
+    for (const task of tasks.values()) task.applyChangeMode(NETWORK_LOST);
+  };
+  const network = new AllocationNetwork({ ...node, allocation, group, network: resource, resolverFile, onLost });
   return {
     name: "network",
     get networkStatus() {
       return network.status;
     },
-    forTask: (context) => ({
-      name: "network",
-      get network() {
-        return network.namespace;
-      },
-      prepare: () => join(network, context),
-    }),
+    forTask: (context) => {
+      tasks.set(context.task.Name, context);
+      return {
+        name: "network",
+        get network() {
+          return network.namespace;
+        },
+        prepare: () => join(network, context),
+      };
+    },
     stop: (reason) => (reason === "finished" ? network.tearDown() : undefined),
   };
 }

@@ -1,12 +1,11 @@
 import { DEFAULT_CAPABILITIES } from "../config/capabilities.js";
 import { type ConfigReader, oomScore } from "../config/config-reader.js";
-import { assertFields } from "../config/fields.js";
 import { matchesAny } from "../config/patterns.js";
 import type { TaskConfig } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import { assertVolumes, binds, mounts } from "./container-mounts.js";
-import type { DockerRules } from "./docker-rules.js";
-import { DOCKER_TASK_FIELDS } from "./task-fields.js";
+import type { ContainerRules } from "./container-rules.js";
+import { ALLOCATION_LABEL, OWNER_LABEL } from "./containers.js";
 
 /** The capabilities that engines give a container by default. */
 const ENGINE_CAPABILITIES = [...DEFAULT_CAPABILITIES, "net_raw"];
@@ -14,22 +13,31 @@ const DEFAULT_RUNTIMES = ["runc", "nvidia"];
 /** By default a json-file log grows without limit. This size covers the output during a short outage of the agent. */
 const BOUNDED_LOG = { "max-size": "25m", "max-file": "2" };
 
-/** @throws `unknownField`, `fieldRefused`, `badConfig` */
-export const assertKnownFields = (config: Readonly<Record<string, unknown>>): void =>
-  assertFields("docker", config, DOCKER_TASK_FIELDS);
+/** The body of the Engine's "Create a container". Only the members that callers read are listed. */
+export interface ContainerSpec extends Readonly<Record<string, unknown>> {
+  readonly Cmd?: readonly string[] | null;
+  readonly Entrypoint?: readonly string[] | null;
+  readonly Tty: boolean;
+  readonly HostConfig: Readonly<Record<string, unknown>> & { readonly Binds: readonly string[] };
+}
 
-/** The body of the Engine's "Create a container". @throws `badConfig`, `notAllowed` */
+/**
+ * `reader` has the fields of the docker driver. `groupMode` is the network mode that joins the group's network, which
+ * applies unless the task sets `network_mode`. Engines reject ports and a hostname together with it.
+ * @throws `badConfig`, `notAllowed`
+ */
 export function containerSpec(
   image: string,
   reader: ConfigReader,
   task: TaskConfig,
-  rules: DockerRules,
+  rules: ContainerRules,
   owner: string,
-): Record<string, unknown> {
+  groupMode = task.network?.container && `container:${task.network.container}`,
+): ContainerSpec {
   const command = [reader.string("command"), ...reader.strings("args")].filter((part, i) => i > 0 || part !== "");
   const entrypoint = reader.strings("entrypoint");
-  const joined = joinedContainer(reader, task);
-  const networkMode = joined === undefined ? ownNetwork(reader, task, rules) : `container:${joined}`;
+  const joined = reader.string("network_mode") === "" ? groupMode : undefined;
+  const networkMode = joined ?? ownNetwork(reader, task, rules);
   const published = joined === undefined ? publishedPorts(reader, task) : {};
   return {
     Image: image,
@@ -55,24 +63,17 @@ export function containerSpec(
       ...security(reader, rules),
       ...limits(reader, task, rules),
       ...otherHostConfig(reader, rules),
+      ...dns(reader, task, rules, /^(container|ns):/.test(networkMode)),
     },
     NetworkingConfig: networking(reader, networkMode || "bridge"),
   };
 }
 
 /**
- * The group's pause container, unless the task sets `network_mode`. Engines reject ports and a hostname together with
- * it.
- */
-function joinedContainer(reader: ConfigReader, task: TaskConfig): string | undefined {
-  return reader.string("network_mode") === "" ? task.network?.container : undefined;
-}
-
-/**
  * Reads `network_mode`. Joining another container's network needs the node's permission, unless that container is in
  * the same allocation: `container:TASK-${NOMAD_ALLOC_ID}`.
  */
-function ownNetwork(reader: ConfigReader, { allocationId }: TaskConfig, rules: DockerRules): string {
+function ownNetwork(reader: ConfigReader, { allocationId }: TaskConfig, rules: ContainerRules): string {
   const mode = reader.string("network_mode");
   const isShared =
     /^(container|ns):/.test(mode) && !(mode.startsWith("container:") && mode.endsWith(`-${allocationId}`));
@@ -98,7 +99,7 @@ function publishedPorts(
   return published;
 }
 
-function labels(reader: ConfigReader, task: TaskConfig, rules: DockerRules, owner: string): Record<string, string> {
+function labels(reader: ConfigReader, task: TaskConfig, rules: ContainerRules, owner: string): Record<string, string> {
   const prefix = "com.hashicorp.nomad";
   const known = {
     job_name: task.jobName,
@@ -113,12 +114,12 @@ function labels(reader: ConfigReader, task: TaskConfig, rules: DockerRules, owne
   return {
     ...reader.map("labels"),
     ...Object.fromEntries(wanted.map(([name, value]) => [`${prefix}.${name}`, value])),
-    [`${prefix}.alloc_id`]: task.allocationId,
-    "steppe.owner": owner,
+    [ALLOCATION_LABEL]: task.allocationId,
+    [OWNER_LABEL]: owner,
   };
 }
 
-function security(reader: ConfigReader, rules: DockerRules): Record<string, unknown> {
+function security(reader: ConfigReader, rules: ContainerRules): Record<string, unknown> {
   const plain = (name: string): string => name.toLowerCase().replace(/^cap_/, "");
   const added = reader.strings("cap_add").map(plain);
   const allowed = new Set(rules.capabilities.map(plain));
@@ -145,7 +146,7 @@ function security(reader: ConfigReader, rules: DockerRules): Record<string, unkn
 /** Most security options remove protections. These two add some. */
 const HARMLESS_OPTION = /^(no-new-privileges([:=]true)?|apparmor[:=](?!unconfined$).+)$/;
 
-function securityOptions(reader: ConfigReader, rules: DockerRules): string[] {
+function securityOptions(reader: ConfigReader, rules: ContainerRules): string[] {
   const options = reader.strings("security_opt");
   const refused = rules.privileged ? undefined : options.find((option) => !HARMLESS_OPTION.test(option));
   if (refused !== undefined) throw notPrivileged(`containers with security_opt ${refused}`);
@@ -165,7 +166,7 @@ const MODES = [
 /** Matches modes that share a namespace: the host's, another container's, or one given by a file. */
 const SHARES = /^(host|container|ns)(:|$)/;
 
-function sharedNamespaces(reader: ConfigReader, rules: DockerRules): Record<string, string> {
+function sharedNamespaces(reader: ConfigReader, rules: ContainerRules): Record<string, string> {
   const wanted = MODES.map((mode) => ({ ...mode, value: reader.string(mode.field) })).filter(
     ({ value }) => value !== "",
   );
@@ -174,7 +175,7 @@ function sharedNamespaces(reader: ConfigReader, rules: DockerRules): Record<stri
 }
 
 /** @throws `notAllowed` */
-function assertShared(field: string, mode: string, value: string, rules: DockerRules): void {
+function assertShared(field: string, mode: string, value: string, rules: ContainerRules): void {
   const allowed = rules.modes?.[mode] ?? [];
   const listed = [value, value.split(":")[0] ?? ""].some((text) => matchesAny(text, allowed));
   if (rules.privileged || listed) return;
@@ -184,7 +185,7 @@ function assertShared(field: string, mode: string, value: string, rules: DockerR
   });
 }
 
-function runtime(reader: ConfigReader, { runtimes = DEFAULT_RUNTIMES }: DockerRules): { Runtime?: string } {
+function runtime(reader: ConfigReader, { runtimes = DEFAULT_RUNTIMES }: ContainerRules): { Runtime?: string } {
   const wanted = reader.string("runtime");
   if (wanted === "") return {};
   if (!runtimes.includes(wanted))
@@ -192,7 +193,7 @@ function runtime(reader: ConfigReader, { runtimes = DEFAULT_RUNTIMES }: DockerRu
   return { Runtime: wanted };
 }
 
-function devices(reader: ConfigReader, rules: DockerRules): object[] {
+function devices(reader: ConfigReader, rules: ContainerRules): object[] {
   const wanted = reader.blocks("devices").map((device) => ({
     PathOnHost: device.string("host_path"),
     PathInContainer: device.string("container_path") || device.string("host_path"),
@@ -203,7 +204,7 @@ function devices(reader: ConfigReader, rules: DockerRules): object[] {
 }
 
 /** Converts `resources` to CPU shares and a memory limit without swap. */
-function limits(reader: ConfigReader, task: TaskConfig, rules: DockerRules): Record<string, unknown> {
+function limits(reader: ConfigReader, task: TaskConfig, rules: ContainerRules): Record<string, unknown> {
   const { cpuShares, cores, memoryMB, memoryMaxMB } = task.resources;
   const hardMB = Math.max(memoryMB, memoryMaxMB, reader.number("memory_hard_limit"));
   const periodUs = reader.number("cpu_cfs_period") || 100_000;
@@ -230,24 +231,35 @@ function limits(reader: ConfigReader, task: TaskConfig, rules: DockerRules): Rec
   };
 }
 
-function pidsLimit(reader: ConfigReader, { pidsLimit: limit = 0 }: DockerRules): number {
+function pidsLimit(reader: ConfigReader, { pidsLimit: limit = 0 }: ContainerRules): number {
   const wanted = reader.number("pids_limit");
   if (limit > 0 && wanted > limit)
     throw errors.notAllowed({ what: `more than ${limit} processes`, option: "pids_limit" });
   return wanted > 0 ? wanted : limit;
 }
 
-function otherHostConfig(reader: ConfigReader, rules: DockerRules): Record<string, unknown> {
+function otherHostConfig(reader: ConfigReader, rules: ContainerRules): Record<string, unknown> {
   return {
     LogConfig: logging(reader, rules),
-    Dns: reader.strings("dns_servers"),
-    DnsSearch: reader.strings("dns_search_domains"),
-    DnsOptions: reader.strings("dns_options"),
     ExtraHosts: reader.strings("extra_hosts"),
     GroupAdd: reader.strings("group_add"),
     Sysctls: reader.map("sysctl"),
     StorageOpt: reader.map("storage_opt"),
     ...(reader.boolean("init") && { Init: true }),
+  };
+}
+
+/**
+ * The task's own settings override the group's `dns` block, and that the node's. A container that joins another
+ * network gets that network's resolv.conf instead.
+ */
+function dns(reader: ConfigReader, task: TaskConfig, rules: ContainerRules, joins: boolean): Record<string, unknown> {
+  const first = (field: string, ...others: (readonly string[] | undefined)[]): readonly string[] =>
+    [reader.strings(field), ...(joins ? [] : others)].find((list) => list?.length) ?? [];
+  return {
+    Dns: first("dns_servers", task.dns?.servers, rules.dnsServers),
+    DnsSearch: first("dns_search_domains", task.dns?.searches),
+    DnsOptions: first("dns_options", task.dns?.options),
   };
 }
 
@@ -258,7 +270,7 @@ const LOG_FILES = /^(path|syslog-tls-(ca-cert|cert|key)|splunk-capath)$/;
 const SOCKET = /^unix(gram)?:/;
 
 /** The task's `logging` block overrides the operator's. */
-function logging(reader: ConfigReader, rules: DockerRules): { Type: string; Config: Record<string, string> } {
+function logging(reader: ConfigReader, rules: ContainerRules): { Type: string; Config: Record<string, string> } {
   const [own] = reader.blocks("logging");
   const type = own?.string("type") || own?.string("driver") || (own ? "" : rules.logging?.type) || "json-file";
   const config = own ? own.map("config") : { ...rules.logging?.config };

@@ -11,7 +11,7 @@ import type { LogCopy } from "./log-copy.js";
 const OUTPUT_DRAIN_MS = 5_000;
 const RETRY_MS = 1_000;
 
-interface ContainerOptions {
+interface HandleOptions {
   readonly engine: Engine;
   readonly id: string;
   readonly address: string;
@@ -23,14 +23,14 @@ interface ContainerOptions {
 }
 
 /** A container that has been started. It may have exited since. */
-export class DockerHandle implements TaskHandle {
+export class ContainerHandle implements TaskHandle {
   readonly state: HandleState;
   readonly address: string;
-  readonly #options: ContainerOptions;
+  readonly #options: HandleOptions;
   readonly #stop = new AbortController();
   readonly #exited: Promise<ExitResult>;
 
-  constructor(options: ContainerOptions) {
+  constructor(options: HandleOptions) {
     this.#options = options;
     this.state = { containerId: options.id };
     this.address = options.address;

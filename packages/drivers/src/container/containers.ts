@@ -1,4 +1,14 @@
+import type { TaskConfig } from "../contract/driver.js";
 import { type Engine, engineStatus } from "../engine/engine.js";
+
+/** The same label as in Nomad, because log shippers and operators select containers by it. */
+export const ALLOCATION_LABEL = "com.hashicorp.nomad.alloc_id";
+export const OWNER_LABEL = "steppe.owner";
+
+/** The same name as in Nomad, because operators and scripts search for it. */
+export function containerName(task: Pick<TaskConfig, "taskName" | "allocationId">): string {
+  return `${task.taskName.replace(/[^A-Za-z0-9_.-]/g, "_")}-${task.allocationId}`;
+}
 
 /** Newer engines report addresses only under `Networks`. */
 interface Addresses {

@@ -1,11 +1,11 @@
 import * as path from "node:path";
 
-import { resolveInside } from "@steppe/linux";
+import { isWithin, resolveInside } from "@steppe/linux";
 
 import type { ConfigReader } from "../config/config-reader.js";
 import type { TaskConfig } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
-import type { DockerRules } from "./docker-rules.js";
+import type { ContainerRules } from "./container-rules.js";
 
 const MOUNT_TYPES = ["volume", "bind", "tmpfs"];
 const PROPAGATION = { "host-to-task": "rslave", bidirectional: "rshared" } as const;
@@ -15,8 +15,8 @@ const PROPAGATION = { "host-to-task": "rslave", bidirectional: "rshared" } as co
  * A source is a path below the task's directory or, if the node allows it, any path or volume name. `joined`: the
  * container uses the group's network, and so gets its resolv.conf.
  */
-export function binds(reader: ConfigReader, task: TaskConfig, rules: DockerRules, joined: boolean): string[] {
-  const { shared, local, secrets, task: taskDirectory } = task.directories;
+export function binds(reader: ConfigReader, task: TaskConfig, rules: ContainerRules, joined: boolean): string[] {
+  const { shared, local, secrets } = task.directories;
   const bind = (source: string, target: string, ...options: (string | false | undefined)[]): string =>
     [source, target, options.filter(Boolean).join(",")].filter(Boolean).join(":");
   const label = rules.selinuxLabel;
@@ -30,7 +30,11 @@ export function binds(reader: ConfigReader, task: TaskConfig, rules: DockerRules
     const [source = "", target = "", ...options] = volume.split(":");
     if (target === "") throw errors.badConfig({ field: "volumes", expected: '"SOURCE:TARGET" texts' });
     const relative = !path.isAbsolute(source) && driver === "";
-    own.push(bind(sourcePath(source, taskDirectory, rules, relative), target, ...options, relative && label));
+    const flags = options.flatMap((text) => text.split(","));
+    // Podman's options with a value, such as `upperdir=`, name directories of the node.
+    if (flags.some((flag) => flag.includes("="))) assertVolumes(rules, `mounts with the options ${flags.join(",")}`);
+    const needsLabel = relative && !flags.some((flag) => flag.toLowerCase() === "z");
+    own.push(bind(sourcePath(source, task, rules, relative), target, ...flags, needsLabel && label));
   }
   for (const mount of volumeMounts(reader).filter(hasNoCopy)) {
     volumeOptions(mount, rules);
@@ -50,21 +54,28 @@ export const volumeMounts = (reader: ConfigReader): ConfigReader[] =>
 const hasNoCopy = (mount: ConfigReader): boolean =>
   mount.string("source") !== "" && mount.blocks("volume_options").some((options) => options.boolean("no_copy"));
 
-function sourcePath(source: string, directory: string, rules: DockerRules, relative: boolean): string {
+function sourcePath(source: string, { directories }: TaskConfig, rules: ContainerRules, relative: boolean): string {
   if (!relative) {
     assertVolumes(rules, `mounts of the node's ${source}`);
     return source;
   }
+  const resolved = path.resolve(directories.task, source);
+  if (resolved === directories.shared) return resolved;
+  if (isWithin(directories.shared, resolved)) {
+    // A running task of the group could replace this path with a symlink before the engine mounts it.
+    assertVolumes(rules, `mounts of ${source}, which other tasks can change,`);
+    return resolved;
+  }
   // An earlier run of the task may have left a symlink there, which the engine would follow.
-  return resolveInside(directory, source);
+  return resolveInside(directories.task, source);
 }
 
 /** @throws `notAllowed` */
-export function assertVolumes(rules: DockerRules, what: string): void {
+export function assertVolumes(rules: ContainerRules, what: string): void {
   if (!rules.volumes) throw errors.notAllowed({ what, option: "volumes.enabled" });
 }
 
-export function mounts(reader: ConfigReader, task: TaskConfig, rules: DockerRules): object[] {
+export function mounts(reader: ConfigReader, task: TaskConfig, rules: ContainerRules): object[] {
   const blocks = mountBlocks(reader).filter((mount) => typeOf(mount) !== "volume" || !hasNoCopy(mount));
   return blocks.map((mount) => {
     const type = typeOf(mount);
@@ -76,7 +87,7 @@ export function mounts(reader: ConfigReader, task: TaskConfig, rules: DockerRule
       Target: mount.string("target"),
       ReadOnly: mount.boolean("readonly"),
       ...(type === "bind" && {
-        Source: sourcePath(source, task.directories.task, rules, !path.isAbsolute(source)),
+        Source: sourcePath(source, task, rules, !path.isAbsolute(source)),
         ...bindOptions(mount),
       }),
       ...(type === "volume" && { ...(source !== "" && { Source: source }), ...volumeOptions(mount, rules) }),
@@ -98,7 +109,7 @@ function tmpfsOptions(mount: ConfigReader): object {
 }
 
 /** Volumes need `volumes.enabled`, because a volume driver's options can name any directory of the node. */
-function volumeOptions(mount: ConfigReader, rules: DockerRules): object {
+function volumeOptions(mount: ConfigReader, rules: ContainerRules): object {
   const source = mount.string("source");
   const [options] = mount.blocks("volume_options");
   const [driver] = options?.blocks("driver_config") ?? [];

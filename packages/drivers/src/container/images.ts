@@ -7,6 +7,7 @@ import { openRegularFile } from "@steppe/linux";
 import { type Clock, errorMessage } from "@steppe/shared";
 import { readJson } from "@steppe/shared/json";
 
+import type { ConfigReader } from "../config/config-reader.js";
 import { errors } from "../contract/errors.js";
 import { type Engine, engineStatus } from "../engine/engine.js";
 import { progressFailure, progressLines, type PullProgress } from "../engine/progress.js";
@@ -33,6 +34,11 @@ export interface ImageRequest {
   readonly softFail: boolean;
   /** The path of an image archive to load instead of pulling. */
   readonly archive: string | undefined;
+  /**
+   * Use Podman's own API, with these parameters for the pull. It resolves short names by the node's registries.conf,
+   * and pulls `latest` only if it is missing.
+   */
+  readonly libpod?: Readonly<Record<string, string>>;
   readonly notify: (message: string) => void;
   readonly signal: AbortSignal;
 }
@@ -45,6 +51,7 @@ interface Download {
   readonly onActivity: () => void;
 }
 
+export const DEFAULT_PULL_TIMEOUT_MS = 5 * 60_000;
 const ACTIVITY_CHECK_MS = 1_000;
 const FIRST_REPORT_MS = 5_000;
 const REPORT_INTERVAL_MS = 30_000;
@@ -65,8 +72,8 @@ export class Images {
     const { image, archive } = request;
     if (archive !== undefined) await this.#load(archive, request.signal);
     const { name, tag } = parseReference(image);
-    const mutable = tag === "latest" && archive === undefined;
-    const known = await this.#idOf(image);
+    const mutable = tag === "latest" && archive === undefined && !request.libpod;
+    const known = await this.#idOf(request);
     if (known !== undefined && !request.forcePull && !mutable) return known;
     try {
       await this.#pullOnce(request, name, tag);
@@ -75,15 +82,16 @@ export class Images {
       if (known !== undefined && !request.forcePull) return known;
       throw error;
     }
-    const id = await this.#idOf(image);
+    const id = await this.#idOf(request);
     if (id === undefined)
       throw recoverable(errors.imageFailed({ image, reason: "the image is missing after the pull" }));
     return id;
   }
 
-  async #idOf(image: string): Promise<string | undefined> {
+  async #idOf({ image, libpod }: ImageRequest): Promise<string | undefined> {
+    const path = `${libpod ? "/libpod" : ""}/images/${encodeURIComponent(image)}/json`;
     try {
-      const { Id } = await this.#engine.json<{ Id: string }>({ path: `/images/${encodeURIComponent(image)}/json` });
+      const { Id } = await this.#engine.json<{ Id: string }>({ path });
       return Id;
     } catch (error) {
       if (engineStatus(error) === 404) return undefined;
@@ -92,7 +100,8 @@ export class Images {
   }
 
   async #pullOnce(request: ImageRequest, name: string, tag: string): Promise<void> {
-    const key = `${name}:${tag}\0${request.credentials?.username ?? ""}\0${request.credentials?.serverAddress ?? ""}`;
+    const { credentials, libpod } = request;
+    const key = JSON.stringify([name, tag, credentials?.username, credentials?.serverAddress, libpod]);
     let pull = this.#pulls.get(key);
     if (pull === undefined) {
       pull = this.#pull(request, name, tag).finally(() => this.#pulls.delete(key));
@@ -139,7 +148,9 @@ export class Images {
   ): Promise<void> {
     const body = await this.#engine.stream({
       method: "POST",
-      path: `/images/create?fromImage=${encodeURIComponent(name)}&tag=${encodeURIComponent(tag)}`,
+      path: request.libpod
+        ? `/libpod/images/pull?${new URLSearchParams({ reference: request.image, ...request.libpod }).toString()}`
+        : `/images/create?fromImage=${encodeURIComponent(name)}&tag=${encodeURIComponent(tag)}`,
       ...(credentials && { headers: { "X-Registry-Auth": registryAuth(credentials) } }),
       endless: true,
       signal,
@@ -151,7 +162,7 @@ export class Images {
       const failure = progressFailure(line);
       if (failure !== undefined) throw new Error(failure);
       if (line.id !== undefined && line.progressDetail !== undefined) layers.set(line.id, line);
-      if (this.#clock.monotonicMs() < reportAtMs) continue;
+      if (request.libpod || this.#clock.monotonicMs() < reportAtMs) continue;
       reportAtMs = this.#clock.monotonicMs() + REPORT_INTERVAL_MS;
       request.notify(`Docker image pull progress: ${describe(layers)}`);
     }
@@ -185,6 +196,37 @@ function registryOf(image: string): string {
   const first = image.split("/")[0] ?? "";
   const named = image.includes("/") && (/[.:]/.test(first) || first === "localhost");
   return !named || first === "docker.io" ? "https://index.docker.io/v1/" : first;
+}
+
+/** Where the node has registry credentials. */
+export interface CredentialSources {
+  /** The path of a file written by `docker login`, or "". */
+  readonly authFile: string;
+  /** The NAME of a program `docker-credential-NAME`, which is used if the file has no credentials for a registry. */
+  readonly authHelper?: string;
+}
+
+/** The credentials of a task's `auth` block, or else the node's. @throws `imageFailed` */
+export async function findCredentials(
+  image: string,
+  reader: ConfigReader,
+  { authFile, authHelper = "" }: CredentialSources,
+): Promise<RegistryCredentials | undefined> {
+  const [auth] = reader.blocks("auth");
+  const given = {
+    username: auth?.string("username") ?? "",
+    password: auth?.string("password") ?? "",
+    email: auth?.string("email") ?? "",
+    serverAddress: auth?.string("server_address") ?? "",
+  };
+  if (given.username !== "" || given.password !== "") return given;
+  try {
+    const found = authFile === "" ? undefined : await credentialsFromFile(authFile, image);
+    return found ?? (authHelper === "" ? undefined : await credentialsFromHelper(authHelper, image));
+  } catch (error) {
+    if (reader.boolean("auth_soft_fail")) return undefined;
+    throw error;
+  }
 }
 
 interface LoginFile {
@@ -264,7 +306,7 @@ const TOKEN_USER = "<token>";
  * Runs `docker-credential-NAME get` (docs.docker.com, "Credential helper protocol"), which reads the registry from
  * stdin and prints JSON. Returns undefined if it has no credentials. @throws `imageFailed`
  */
-export async function credentialsFromHelper(name: string, image: string): Promise<RegistryCredentials | undefined> {
+async function credentialsFromHelper(name: string, image: string): Promise<RegistryCredentials | undefined> {
   const registry = registryOf(image);
   const program = `docker-credential-${path.basename(name)}`;
   const output = await new Promise<string>((resolve, reject) => {

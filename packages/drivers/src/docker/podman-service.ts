@@ -1,7 +1,7 @@
 import type { ConfigReader } from "../config/config-reader.js";
 import { errors } from "../contract/errors.js";
-import type { EngineVersion } from "../engine/engine.js";
-import { volumeMounts } from "./container-mounts.js";
+import { type EngineVersion, isPodman } from "../engine/engine.js";
+import { volumeMounts } from "../container/container-mounts.js";
 
 /**
  * Fields that Podman's service accepts but ignores (tested with 4.3.1; Podman issue 28429), with the value that it
@@ -16,8 +16,8 @@ const IGNORED_FIELDS = [
  * Rejects fields that the engine would silently ignore: a job that asks for a sandboxed runtime must not run without
  * it. @throws `fieldRefused`
  */
-export function assertEngineSupports({ Components: components = [] }: EngineVersion, reader: ConfigReader): void {
-  if (!components.some(({ Name }) => Name === "Podman Engine")) return;
+export function assertEngineSupports(version: EngineVersion, reader: ConfigReader): void {
+  if (!isPodman(version)) return;
   const refuse = (field: string, reason: string): never => {
     throw errors.fieldRefused({ driver: "docker", field, reason });
   };

@@ -1,0 +1,248 @@
+import { type Clock, errorMessage, type Logger, sleep } from "@steppe/shared";
+
+import type { HandleState, TaskConfig, TaskHandle } from "../contract/driver.js";
+import { errors } from "../contract/errors.js";
+import { Engine, type EngineTls, type EngineVersion } from "../engine/engine.js";
+import { ContainerHandle, LostHandle } from "./container-handle.js";
+import {
+  addressOf,
+  ALLOCATION_LABEL,
+  containerName,
+  type ContainerState,
+  inspectContainer,
+  OWNER_LABEL,
+  removeContainer,
+} from "./containers.js";
+import { Images } from "./images.js";
+import { LogCopy } from "./log-copy.js";
+
+/** How to clean up dangling containers: those that this agent created and that belong to none of its allocations. */
+export interface SweepRules {
+  readonly enabled: boolean;
+  /** Only log them. */
+  readonly dryRun: boolean;
+  readonly periodMs: number;
+  /** Younger containers are skipped, except in the first sweep after the agent starts. */
+  readonly graceMs: number;
+}
+
+export interface ContainerHostOptions {
+  /** Tried in order until one responds. */
+  readonly endpoints: readonly string[];
+  readonly tls?: EngineTls | undefined;
+  /** The timeout of requests that neither stream nor block. */
+  readonly requestTimeoutMs?: number | undefined;
+  /** Do not copy the output of containers into the tasks' log files. */
+  readonly disableLogs?: boolean;
+  /** Do not remove the containers of tasks that have exited. */
+  readonly keepContainers?: boolean;
+  readonly sweep?: SweepRules;
+  /** The label value that marks this driver's containers. Other containers on the same engine are never touched. */
+  readonly owner: string;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+export interface EngineConnection {
+  readonly engine: Engine;
+  readonly version: EngineVersion;
+  readonly images: Images;
+}
+
+export interface ContainerOptions {
+  /** Attempts to remove a leftover container of the same task. */
+  readonly createAttempts?: number;
+  readonly advertiseIPv6?: boolean;
+  /** Called when the task's container is no longer needed. */
+  readonly onDispose?: () => void;
+}
+
+interface ListedContainer {
+  readonly Id: string;
+  readonly Labels?: Readonly<Record<string, string>>;
+  readonly Created?: number;
+}
+
+/** An engine that hangs must not block the agent's start. It is fingerprinted again later. */
+export const PING_TIMEOUT_MS = 10_000;
+export const DEFAULT_SWEEP_MS = 5 * 60_000;
+const RECOVER_TIMEOUT_MS = 30_000;
+const CREATE_ATTEMPTS = 5;
+/** Podman's error for a container whose namespaces other containers have joined. */
+const HAS_DEPENDENTS = /has dependent containers/;
+
+/** The life cycle of this agent's containers on one engine, for the drivers `docker` and `podman`. */
+export class ContainerHost {
+  readonly #options: ContainerHostOptions;
+  #connection: Omit<EngineConnection, "version"> | undefined;
+  #sweep: { readonly isLive: (allocationId: string) => boolean; atMs: number } | undefined;
+  /** Containers of exited tasks that can be removed only after those that joined them. */
+  readonly #joined = new Set<string>();
+
+  constructor(options: ContainerHostOptions) {
+    this.#options = options;
+  }
+
+  /** An engine that has stopped responding is unhealthy. One that never responded is not detected, which is normal. */
+  get hasResponded(): boolean {
+    return this.#connection !== undefined;
+  }
+
+  /** Returns the first endpoint that responds. Once one has, only that one is used. @throws `engineAbsent` */
+  async connect(): Promise<EngineConnection> {
+    const { endpoints, tls, requestTimeoutMs, clock } = this.#options;
+    const candidates = this.#connection
+      ? [this.#connection.engine]
+      : endpoints.map((endpoint) => new Engine(endpoint, tls, requestTimeoutMs));
+    const reasons: string[] = [];
+    for (const engine of candidates) {
+      try {
+        const version = await engine.version(PING_TIMEOUT_MS);
+        this.#connection ??= { engine, images: new Images(engine, clock) };
+        return { ...this.#connection, version };
+      } catch (error) {
+        reasons.push(errorMessage(error));
+      }
+    }
+    throw errors.engineAbsent({ reason: reasons.join("; ") || "no endpoint is configured" });
+  }
+
+  /** Containers keep running while their engine restarts, so recovery has to wait until the engine responds. */
+  async connectWithRetries(): Promise<EngineConnection> {
+    const { clock } = this.#options;
+    const deadlineMs = clock.monotonicMs() + RECOVER_TIMEOUT_MS;
+    for (;;) {
+      try {
+        return await this.connect();
+      } catch (error) {
+        if (clock.monotonicMs() > deadlineMs) throw error;
+        await sleep(clock, 500);
+      }
+    }
+  }
+
+  /** Creates and starts a task's container. @throws `containerFailed`, which is recoverable */
+  async run(engine: Engine, spec: { Tty: boolean }, task: TaskConfig, options: ContainerOptions): Promise<TaskHandle> {
+    const id = await this.#create(engine, spec, task, options.createAttempts || CREATE_ATTEMPTS);
+    try {
+      await engine.json({ method: "POST", path: `/containers/${id}/start` });
+    } catch (error) {
+      await this.#remove(engine, id);
+      throw startFailure(error);
+    }
+    const started = await inspectContainer(engine, id).catch(() => undefined);
+    return this.#handle(engine, { id, terminal: spec.Tty, found: started }, task, options);
+  }
+
+  /** See `Driver.recover`. */
+  async recover(
+    engine: Engine,
+    state: HandleState | undefined,
+    task: TaskConfig,
+    options: ContainerOptions,
+  ): Promise<TaskHandle | undefined> {
+    const known = state?.["containerId"];
+    const found = await inspectContainer(engine, typeof known === "string" ? known : containerName(task));
+    if (found === undefined) return typeof known === "string" ? new LostHandle(known) : undefined;
+    if (found.Config.Labels?.[ALLOCATION_LABEL] !== task.allocationId) return undefined;
+    if (found.State.Status === "created" || found.State.Status === "configured") {
+      // The earlier agent died between creating and starting the container.
+      await this.#remove(engine, found.Id);
+      return undefined;
+    }
+    return this.#handle(engine, { id: found.Id, terminal: found.Config.Tty ?? false, found }, task, options);
+  }
+
+  /** Removes containers of unknown allocations, which remain if an agent dies between a task's exit and its cleanup. */
+  async sweep(isLive: (allocationId: string) => boolean): Promise<void> {
+    if (this.#options.sweep?.enabled === false) return;
+    this.#sweep = { isLive, atMs: this.#options.clock.monotonicMs() };
+    const found = await this.connect().catch(() => undefined);
+    if (found !== undefined) await this.#removeDangling(found.engine, isLive, 0);
+  }
+
+  /** Sweeps periodically, because a start that the engine reported as failed may still have left a container. */
+  async sweepIfDue(engine: Engine): Promise<void> {
+    const { sweep, clock } = this.#options;
+    if (!sweep || !this.#sweep || clock.monotonicMs() - this.#sweep.atMs < sweep.periodMs) return;
+    this.#sweep.atMs = clock.monotonicMs();
+    await this.#removeDangling(engine, this.#sweep.isLive, sweep.graceMs);
+  }
+
+  async #removeDangling(engine: Engine, isLive: (allocationId: string) => boolean, graceMs: number): Promise<void> {
+    const { owner, sweep, keepContainers = false, clock, logger } = this.#options;
+    const rows = await listContainers(engine, `${OWNER_LABEL}=${owner}`, !keepContainers);
+    for (const { Id: id, Labels: labels, Created: createdSeconds = 0 } of rows) {
+      const allocation = labels?.[ALLOCATION_LABEL] ?? "";
+      if (isLive(allocation) || clock.nowMs() - createdSeconds * 1_000 < graceMs) continue;
+      if (sweep?.dryRun) logger.warn("a container belongs to no allocation", { container: id, allocation });
+      else await this.#remove(engine, id);
+    }
+  }
+
+  #handle(
+    engine: Engine,
+    { id, terminal, found }: { id: string; terminal: boolean; found: ContainerState | undefined },
+    task: TaskConfig,
+    { advertiseIPv6, onDispose }: ContainerOptions,
+  ): TaskHandle {
+    const { clock, logger, disableLogs = false, keepContainers = false } = this.#options;
+    const { stateDirectory, user } = task;
+    const logs = disableLogs ? undefined : task.logs;
+    const copy = logs && new LogCopy({ engine, containerId: id, terminal, logs, stateDirectory, clock, logger });
+    const address = found ? addressOf(found, advertiseIPv6 ? "GlobalIPv6Address" : "IPAddress") : "";
+    const dispose = async (): Promise<void> => {
+      if (!keepContainers) await this.#removeExited(engine, id);
+      onDispose?.();
+    };
+    return new ContainerHandle({ engine, id, address, user, copy, dispose, clock, logger });
+  }
+
+  /** Containers that joined this one may still be shutting down, so it stays until the last of them is removed. */
+  async #removeExited(engine: Engine, exited: string): Promise<void> {
+    for (const id of [exited, ...this.#joined]) {
+      this.#joined.delete(id);
+      await removeContainer(engine, id).catch((error: unknown) => {
+        if (!HAS_DEPENDENTS.test(errorMessage(error))) throw error;
+        this.#joined.add(id);
+      });
+    }
+  }
+
+  async #create(engine: Engine, spec: object, task: TaskConfig, attempts: number): Promise<string> {
+    const name = containerName(task);
+    const path = `/containers/create?name=${encodeURIComponent(name)}`;
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return (await engine.json<{ Id: string }>({ method: "POST", path, body: spec })).Id;
+      } catch (error) {
+        const old = await inspectContainer(engine, name).catch(() => undefined);
+        if (old?.Config.Labels?.[ALLOCATION_LABEL] !== task.allocationId || attempt >= attempts)
+          throw startFailure(error);
+        // An earlier start of the same task left this container.
+        await this.#remove(engine, old.Id);
+      }
+    }
+  }
+
+  /** Containers that joined this one have lost their network with it. They are removed too, so their tasks restart. */
+  async #remove(engine: Engine, id: string): Promise<void> {
+    try {
+      await removeContainer(engine, id).catch(async (error: unknown) => {
+        if (!HAS_DEPENDENTS.test(errorMessage(error))) throw error;
+        await engine.json({ method: "DELETE", path: `/libpod/containers/${id}?force=true&v=true&depend=true` });
+      });
+    } catch (error) {
+      this.#options.logger.warn("cannot remove a container", { container: id, error: errorMessage(error) });
+    }
+  }
+}
+
+/** `label` is `NAME` or `NAME=VALUE`. */
+export function listContainers(engine: Engine, label: string, withExited: boolean): Promise<ListedContainer[]> {
+  const filters = encodeURIComponent(JSON.stringify({ label: [label] }));
+  return engine.json<ListedContainer[]>({ path: `/containers/json?${withExited ? "all=1&" : ""}filters=${filters}` });
+}
+
+const startFailure = (error: unknown): Error =>
+  Object.assign(errors.containerFailed({ reason: errorMessage(error) }, error), { recoverable: true });

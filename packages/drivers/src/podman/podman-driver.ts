@@ -1,0 +1,155 @@
+import { errorMessage } from "@steppe/shared";
+
+import { ConfigReader } from "../config/config-reader.js";
+import { assertFields } from "../config/fields.js";
+import { ContainerHost, type ContainerHostOptions, PING_TIMEOUT_MS } from "../container/container-host.js";
+import type { ContainerRules } from "../container/container-rules.js";
+import type { ContainerSpec } from "../container/container-spec.js";
+import { type CredentialSources, DEFAULT_PULL_TIMEOUT_MS, findCredentials, type Images } from "../container/images.js";
+import type { Driver, DriverFingerprint, HandleState, TaskConfig, TaskHandle } from "../contract/driver.js";
+import { errors } from "../contract/errors.js";
+import { type EngineVersion, isPodman } from "../engine/engine.js";
+import { archiveFile, loadArchive } from "./archives.js";
+import { PODMAN_TASK_FIELDS } from "./podman-fields.js";
+import { initPath, podmanSpec, withOwnInit } from "./podman-spec.js";
+
+export const DEFAULT_SOCKET = "default";
+
+export interface PodmanOptions extends Omit<ContainerHostOptions, "endpoints">, CredentialSources {
+  readonly enabled: boolean;
+  /** Why the driver is disabled. */
+  readonly reason?: string | undefined;
+  /** The endpoints of Podman's services by name. The first is the default, unless one is named `default`. */
+  readonly sockets: ReadonlyMap<string, string>;
+  readonly rules: ContainerRules;
+}
+
+interface PodmanInfo {
+  readonly host?: { readonly cgroupVersion?: string; readonly security?: { readonly rootless?: boolean } };
+}
+
+/**
+ * Runs tasks as containers on Podman, with the fields of Nomad's plugin. Containers go through Podman's
+ * Docker-compatible API. Images go through its own, which resolves short names and knows its transports.
+ */
+export class PodmanDriver implements Driver {
+  readonly name = "podman";
+  readonly defaultKillSignal = "SIGTERM";
+  readonly inheritsHostVariables = false;
+  readonly isolated = true;
+  readonly refreshes = true;
+  readonly #options: PodmanOptions;
+  readonly #hosts: ReadonlyMap<string, ContainerHost>;
+  readonly #defaultSocket: string;
+  /** Cached until the service's version changes, because the request is expensive. */
+  readonly #infos = new WeakMap<EngineVersion, PodmanInfo>();
+
+  constructor(options: PodmanOptions) {
+    this.#options = options;
+    const { sockets } = options;
+    this.#hosts = new Map(
+      [...sockets].map(([name, endpoint]) => [name, new ContainerHost({ ...options, endpoints: [endpoint] })]),
+    );
+    this.#defaultSocket = sockets.has(DEFAULT_SOCKET) ? DEFAULT_SOCKET : ([...sockets.keys()][0] ?? DEFAULT_SOCKET);
+  }
+
+  needsDirectories(): boolean {
+    return true;
+  }
+
+  /** The driver is healthy while one of its services responds. */
+  async fingerprint(): Promise<DriverFingerprint> {
+    const { enabled, reason = "disabled", rules } = this.#options;
+    if (!enabled) return { detected: false, healthy: false, attributes: {}, description: reason };
+    const results = await Promise.allSettled([...this.#hosts].map(([name, host]) => this.#attributes(name, host)));
+    const found = results.flatMap((result) => (result.status === "fulfilled" ? result.value : []));
+    const failures = results.flatMap((result) => (result.status === "rejected" ? errorMessage(result.reason) : []));
+    if (found.length === 0) {
+      const detected = [...this.#hosts.values()].some((host) => host.hasResponded);
+      return { detected, healthy: false, attributes: {}, description: failures.join("; ") };
+    }
+    const attributes = {
+      "driver.podman": "true",
+      ...Object.fromEntries(found),
+      ...(rules.privileged && { "driver.podman.privileged.enabled": "true" }),
+      ...(rules.volumes && { "driver.podman.volumes.enabled": "true" }),
+    };
+    return { detected: true, healthy: true, attributes, description: ["Healthy", ...failures].join("; ") };
+  }
+
+  async start(task: TaskConfig): Promise<TaskHandle> {
+    assertFields(this.name, task.config, PODMAN_TASK_FIELDS);
+    const { rules, owner } = this.#options;
+    const reader = new ConfigReader(task.config);
+    const image = reader.string("image").replace(/^docker:\/\//, "");
+    if (image === "") throw errors.imageMissing({ driver: this.name });
+    // Validate the job before its image is pulled.
+    const spec = podmanSpec(task, rules, owner);
+    const archive = archiveFile(image, task, rules);
+    const host = this.#hostOf(reader);
+    const { engine, images } = await host.connect().catch((error: Error) => {
+      // The scheduler does not know which of several services is down, and this one may be restarting.
+      throw Object.assign(error, { recoverable: true });
+    });
+    const name = archive ? await loadArchive(engine, archive, task.abort) : await this.#pull(images, image, task);
+    const { Id: id, Config: config } = await engine.json<{ Id: string; Config: ContainerSpec }>({
+      path: `/libpod/images/${encodeURIComponent(name)}/json`,
+    });
+    const complete = { ...(initPath(reader) === "" ? spec : withOwnInit(spec, config)), Image: id };
+    return await host.run(engine, complete, task, {});
+  }
+
+  async recover(state: HandleState | undefined, task: TaskConfig): Promise<TaskHandle | undefined> {
+    const host = this.#hostOf(new ConfigReader(task.config));
+    return await host.recover((await host.connectWithRetries()).engine, state, task, {});
+  }
+
+  async sweep(isLive: (allocationId: string) => boolean): Promise<void> {
+    if (this.#options.enabled) await Promise.all([...this.#hosts.values()].map((host) => host.sweep(isLive)));
+  }
+
+  /** @throws `badConfig` */
+  #hostOf(reader: ConfigReader): ContainerHost {
+    const name = reader.string("socket") || DEFAULT_SOCKET;
+    const host = this.#hosts.get(name === DEFAULT_SOCKET ? this.#defaultSocket : name);
+    if (host) return host;
+    throw errors.badConfig({ field: "socket", expected: `a socket of this node: ${[...this.#hosts.keys()].join(", ")}` });
+  }
+
+  /** The node's attributes for one service. Those of other sockets than the default have its name in their keys. */
+  async #attributes(socket: string, host: ContainerHost): Promise<[string, string][]> {
+    const { engine, version } = await host.connect();
+    if (!isPodman(version)) throw errors.notPodman({ endpoint: engine.endpoint });
+    const info =
+      this.#infos.get(version) ?? (await engine.json<PodmanInfo>({ path: "/libpod/info", timeoutMs: PING_TIMEOUT_MS }));
+    this.#infos.set(version, info);
+    await host.sweepIfDue(engine);
+    const prefix = socket === this.#defaultSocket ? "driver.podman" : `driver.podman.${socket}`;
+    return [
+      [`${prefix}.version`, version.Version ?? ""],
+      [`${prefix}.rootless`, String(info.host?.security?.rootless ?? false)],
+      [`${prefix}.cgroupVersion`, info.host?.cgroupVersion ?? ""],
+    ];
+  }
+
+  async #pull(images: Images, image: string, task: TaskConfig): Promise<string> {
+    const reader = new ConfigReader(task.config);
+    const [auth] = reader.blocks("auth");
+    const fields = Object.entries({ OS: "os", Arch: "arch", Variant: "variant" });
+    const platform = fields.map(([key, field]) => [key, reader.string(field)] as const).filter(([, value]) => value);
+    // Without the parameter, Podman follows the node's registries.conf.
+    const skipsVerification = auth?.string("tls_verify") === "false";
+    return await images.ensure({
+      image,
+      // The node may have the image for another platform under the same name.
+      forcePull: reader.boolean("force_pull") || platform.length > 0,
+      timeoutMs: reader.durationMs("image_pull_timeout") ?? DEFAULT_PULL_TIMEOUT_MS,
+      credentials: await findCredentials(image, reader, this.#options),
+      softFail: reader.boolean("auth_soft_fail"),
+      archive: undefined,
+      libpod: { ...Object.fromEntries(platform), ...(skipsVerification && { tlsVerify: "false" }) },
+      notify: task.notify,
+      signal: task.abort,
+    });
+  }
+}

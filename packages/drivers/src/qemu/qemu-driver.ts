@@ -1,0 +1,153 @@
+import { stat } from "node:fs/promises";
+
+import { type Cgroup, type CgroupTree, findCgroupTree, findPrograms, findUser, type TaskUser } from "@steppe/linux";
+import type { Clock, Logger } from "@steppe/shared";
+
+import { ConfigReader } from "../config/config-reader.js";
+import { assertFields } from "../config/fields.js";
+import type { Driver, DriverFingerprint, HandleState, TaskConfig, TaskHandle } from "../contract/driver.js";
+import { errors } from "../contract/errors.js";
+import { startUnisolated } from "../process/raw-exec.js";
+import { recoverSupervised, type SupervisedOptions } from "../process/supervised-task.js";
+import { assertAllowed, type UserRules } from "../process/user-rules.js";
+import { qemuArguments } from "./command-line.js";
+import { architectureOf, emulatorVersion, findEmulators } from "./emulators.js";
+import { GuestFiles } from "./guest-files.js";
+import { guestHandle } from "./guest-handle.js";
+import { QEMU_TASK_FIELDS } from "./qemu-fields.js";
+
+export interface QemuRules extends UserRules {
+  readonly imagePaths: readonly string[];
+  /** The flags that jobs may pass with any value. If it is empty, `checkedArguments` has its own rules. */
+  readonly allowedArguments: readonly string[];
+  /** Empty for all. */
+  readonly allowedEmulators: readonly string[];
+}
+
+export interface QemuOptions {
+  readonly enabled: boolean;
+  /** Why the driver is disabled. */
+  readonly reason?: string;
+  readonly rules: QemuRules;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+const DEFAULT_EMULATOR = "x86_64";
+const DEFAULT_USER = "nobody";
+const KVM = "/dev/kvm";
+/** Joins the cgroups whose files precede `--`, and runs the rest. */
+const JOIN_SCRIPT = 'while [ "$1" != -- ]; do echo 0 >"$1" || exit 126; shift; done; shift; exec "$@"';
+
+const isRoot = (): boolean => process.getuid?.() === 0;
+
+/**
+ * Runs virtual machines. QEMU is a supervised process without isolation, so the job's files and arguments are checked
+ * first. An agent that runs as root starts it as an unprivileged user, in a cgroup with the task's limits.
+ */
+export class QemuDriver implements Driver {
+  readonly name = "qemu";
+  readonly defaultKillSignal = "SIGTERM";
+  readonly inheritsHostVariables = false;
+  readonly #options: QemuOptions;
+  #tree: Promise<CgroupTree | string> | undefined;
+
+  constructor(options: QemuOptions) {
+    this.#options = options;
+  }
+
+  async fingerprint(): Promise<DriverFingerprint> {
+    const { enabled, reason = "disabled", rules } = this.#options;
+    const absent = { detected: false, healthy: false, attributes: {} };
+    if (!enabled) return { ...absent, description: reason };
+    if (process.platform !== "linux") return { ...absent, description: "it needs Linux" };
+    const emulators = await findEmulators(rules.allowedEmulators);
+    const program = emulators.get(DEFAULT_EMULATOR) ?? [...emulators.values()][0];
+    const version = program && (await emulatorVersion(program));
+    if (!version) return { ...absent, description: "QEMU is not installed" };
+    const programs = await findPrograms(isRoot() ? ["setsid", "setpriv"] : ["setsid"]);
+    if (typeof programs === "string") return { ...absent, detected: true, description: programs };
+    const attributes = {
+      "driver.qemu": "true",
+      "driver.qemu.version": version,
+      "driver.qemu.emulators": [...emulators.keys()].join(","),
+    };
+    return { detected: true, healthy: true, description: "Healthy", attributes };
+  }
+
+  needsDirectories(): boolean {
+    return true;
+  }
+
+  async start(task: TaskConfig): Promise<TaskHandle> {
+    assertFields(this.name, task.config, QEMU_TASK_FIELDS);
+    const { rules, clock, logger } = this.#options;
+    const program = await this.#emulator(new ConfigReader(task.config).string("emulator"));
+    const user = await this.#user(task);
+    const args = await qemuArguments(task, rules.allowedArguments, new GuestFiles(task, rules.imagePaths, user));
+    const asUser = [...(user ? await switchUser(user) : []), program, ...args];
+    const group = await (await this.#cgroups())?.create(cgroupName(task), task.resources);
+    const command = group ? ["/bin/sh", "-c", JOIN_SCRIPT, "steppe-join", ...group.joinFiles, "--", ...asUser] : asUser;
+    // The task's variables cannot reach the guest, and some, such as LD_PRELOAD, would run a job's code on the node.
+    const env = { PATH: "/usr/sbin:/usr/bin:/sbin:/bin", TMPDIR: task.directories.tmp };
+    try {
+      const qemu = await startUnisolated({ ...task, env, user: "" }, command, this.#supervised(group));
+      return guestHandle(qemu, task, clock, logger);
+    } catch (error) {
+      await group?.remove();
+      throw error;
+    }
+  }
+
+  async recover(_state: HandleState | undefined, task: TaskConfig): Promise<TaskHandle | undefined> {
+    const group = (await this.#cgroups())?.open(cgroupName(task));
+    const qemu = await recoverSupervised(task.stateDirectory, this.#supervised(group));
+    return qemu && guestHandle(qemu, task, this.#options.clock, this.#options.logger);
+  }
+
+  #supervised(group: Cgroup | undefined): SupervisedOptions {
+    const { clock, logger } = this.#options;
+    return {
+      clock,
+      logger,
+      exec: () => Promise.reject(errors.guestSignal()),
+      ...(group && { oomKilled: () => group.oomKilled(), dispose: () => group.remove() }),
+    };
+  }
+
+  async #cgroups(): Promise<CgroupTree | undefined> {
+    const tree = isRoot() ? await (this.#tree ??= findCgroupTree(this.#options.clock)) : undefined;
+    return typeof tree === "string" ? undefined : tree;
+  }
+
+  /** @throws `badConfig` */
+  async #emulator(name: string): Promise<string> {
+    const emulators = await findEmulators(this.#options.rules.allowedEmulators);
+    const program = emulators.get(architectureOf(name || DEFAULT_EMULATOR));
+    if (program !== undefined) return program;
+    throw errors.badConfig({ field: "emulator", expected: `one of this node's: ${[...emulators.keys()].join(", ")}` });
+  }
+
+  /** Undefined if the agent cannot switch users, in which case QEMU runs as the agent's. @throws `notAllowed` */
+  async #user(task: TaskConfig): Promise<TaskUser | undefined> {
+    if (!isRoot() && task.user === "") return undefined;
+    const user = await findUser(task.user || DEFAULT_USER);
+    await assertAllowed(user, this.#options.rules);
+    if (isRoot()) return user;
+    if (user.uid === process.getuid?.()) return undefined;
+    throw errors.supervisorFailed({ reason: `user ${user.name} needs an agent that runs as root` });
+  }
+}
+
+/** The command prefix that drops root. QEMU keeps access to KVM, and can forward ports below 1024. */
+async function switchUser({ uid, gid, groups }: TaskUser): Promise<string[]> {
+  const programs = await findPrograms(["setpriv"]);
+  if (typeof programs === "string") throw errors.supervisorFailed({ reason: programs });
+  const kvm = await stat(KVM).catch(() => undefined);
+  const all = kvm === undefined || kvm.gid === 0 ? groups : [...groups, kvm.gid];
+  const capabilities = ["--inh-caps", "--ambient-caps"].map((option) => `${option}=-all,+net_bind_service`);
+  return [programs.setpriv, `--reuid=${uid}`, `--regid=${gid}`, `--groups=${all.join(",")}`, ...capabilities];
+}
+
+const cgroupName = (task: TaskConfig): string =>
+  `${task.allocationId}.${task.taskName.replace(/[^A-Za-z0-9_.-]/g, "_")}`;
