@@ -60,7 +60,10 @@ unlessMissing(missingForEngines || missingForGuests).describe("drivers on a node
   afterEach(stopJobs);
 
   afterAll(async () => {
-    await until(() => !execFileSync("ip", ["-o", "link"], { encoding: "utf8" }).includes(`master ${BRIDGE} `), "no ports");
+    await until(
+      () => !execFileSync("ip", ["-o", "link"], { encoding: "utf8" }).includes(`master ${BRIDGE} `),
+      "no ports",
+    );
     await cluster.dispose();
     await engines.stop();
     disks.closeAllConnections();
@@ -141,7 +144,8 @@ unlessMissing(missingForEngines || missingForGuests).describe("drivers on a node
 
     await stopJobs();
     const filters = encodeURIComponent(JSON.stringify({ label: [`com.hashicorp.nomad.alloc_id=${id}`] }));
-    const list = () => new Engine(engines.endpoint("podman")).json({ path: `/containers/json?all=1&filters=${filters}` });
+    const list = () =>
+      new Engine(engines.endpoint("podman")).json({ path: `/containers/json?all=1&filters=${filters}` });
     await until(async () => (await list()).length === 0, "the removal of both containers");
   });
 
@@ -182,10 +186,19 @@ unlessMissing(missingForEngines || missingForGuests).describe("drivers on a node
     const [task] = job.TaskGroups[0].Tasks;
     job.TaskGroups[0].Networks[0].Mode = "bridge";
     task.Artifacts[0].GetterSource = `http://127.0.0.1:${(disks.address() as AddressInfo).port}/disk.img`;
-    task.Config.args = ["-kernel", `${images}/vmlinuz`, "-initrd", `${images}/initrd`, "-append", "console=ttyS0 quiet"];
+    task.Config.args = [
+      "-kernel",
+      `${images}/vmlinuz`,
+      "-initrd",
+      `${images}/initrd`,
+      "-append",
+      "console=ttyS0 quiet",
+    ];
     const { id, get } = await run(job);
-    await runs(id, "guest", 0);
-    await until(async () => (await output(id, "guest")).includes("guest is up"), "the guest to boot");
+    await until(async () => {
+      await runs(id, "guest", 0);
+      return (await output(id, "guest")).includes("guest is up");
+    }, "the guest to boot");
     const guestMB = Number(/MemTotal: *(\d+)/.exec(await get("/meminfo"))?.[1]) / 1024;
     expect(guestMB).toBeGreaterThan(200);
     expect(guestMB).toBeLessThan(384 - 64);

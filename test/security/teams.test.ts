@@ -246,7 +246,9 @@ const CASES: Readonly<Record<NodeRuleName, readonly (readonly [Team, Wanted, str
     ["team-b", { task: { ...sh("id"), Config: { command: "id", cap_add: ["dac_override"] } } }, /not allowed/],
   ],
   privileged: [["team-b", { task: { ...sh("id"), Config: { command: "id", pid_mode: "host" } } }, /not allowed/]],
-  guestFile: [["team-b", { task: { Driver: "qemu", Config: { image_path: "/etc/passwd" } } }, /image_paths|not placed/]],
+  guestFile: [
+    ["team-b", { task: { Driver: "qemu", Config: { image_path: "/etc/passwd" } } }, /image_paths|not placed/],
+  ],
   guestArgument: [
     [
       "team-b",

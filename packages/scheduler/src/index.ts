@@ -19,3 +19,4 @@ export { schedule } from "./schedule.js";
 export { UsageCache } from "./nodes/usage.js";
 export { changedJob, type WhatIf } from "./explanation/what-if.js";
 export { isMalformedConstraint } from "./nodes/constraints.js";
+export { missingFeatures } from "./nodes/missing-features.js";

@@ -58,4 +58,3 @@ export function listOf(value: unknown): string[] | undefined {
   if (typeof value === "string") return value.split(",").map((item) => item.trim());
   return Array.isArray(value) ? value.map(String) : undefined;
 }
-

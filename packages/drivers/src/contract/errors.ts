@@ -22,7 +22,9 @@ export const errors = defineErrors({
   imageFailed: { message: "Failed to pull `{image}`: {reason}" },
   containerFailed: { message: "Failed to start container: {reason}" },
   guestFileMissing: { message: "the file {path} does not exist: download it with an artifact block" },
-  guestMemory: { message: "memory = {memory} is too little: QEMU itself needs {needed} MB, and the guest gets the rest" },
+  guestMemory: {
+    message: "memory = {memory} is too little: QEMU itself needs {needed} MB, and the guest gets the rest",
+  },
   guestSignal: { message: "The qemu driver cannot send signals or commands to a guest", status: 400 },
   mockStartError: { message: "{text}" },
   unknownSignal: { message: 'unknown signal "{signal}"', status: 400 },

@@ -5,7 +5,16 @@ import * as path from "node:path";
 import { GO_ARCHITECTURE } from "@steppe/linux";
 import type { Clock, Logger } from "@steppe/shared";
 
-import { configuredMs, driverEnabled, driverSetting, type DriverSettings, isFalse, isTrue, type Setting, textOf } from "../config/driver-settings.js";
+import {
+  configuredMs,
+  driverEnabled,
+  driverSetting,
+  type DriverSettings,
+  isFalse,
+  isTrue,
+  type Setting,
+  textOf,
+} from "../config/driver-settings.js";
 import { DEFAULT_SWEEP_MS } from "../container/container-host.js";
 import { containerRules } from "../container/container-rules.js";
 import { DEFAULT_PULL_TIMEOUT_MS } from "../container/images.js";
@@ -86,4 +95,3 @@ function tlsOf(setting: Setting): EngineTls | undefined {
   const [ca, cert, key] = ["tls.ca", "tls.cert", "tls.key"].map((name) => textOf(setting(name)));
   return ca || cert || key ? { ca, cert, key, verify: true } : undefined;
 }
-

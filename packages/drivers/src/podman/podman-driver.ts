@@ -113,7 +113,10 @@ export class PodmanDriver implements Driver {
     const name = reader.string("socket") || DEFAULT_SOCKET;
     const host = this.#hosts.get(name === DEFAULT_SOCKET ? this.#defaultSocket : name);
     if (host) return host;
-    throw errors.badConfig({ field: "socket", expected: `a socket of this node: ${[...this.#hosts.keys()].join(", ")}` });
+    throw errors.badConfig({
+      field: "socket",
+      expected: `a socket of this node: ${[...this.#hosts.keys()].join(", ")}`,
+    });
   }
 
   /** The node's attributes for one service. Those of other sockets than the default have its name in their keys. */

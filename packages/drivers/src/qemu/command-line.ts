@@ -21,7 +21,11 @@ const PROCESS_MB = 64;
 const GUEST_MB_MIN = 16;
 
 /** QEMU's arguments for a task. @throws `badConfig`, `notAllowed`, `guestMemory` */
-export async function qemuArguments(task: TaskConfig, allowlist: readonly string[], files: GuestFiles): Promise<string[]> {
+export async function qemuArguments(
+  task: TaskConfig,
+  allowlist: readonly string[],
+  files: GuestFiles,
+): Promise<string[]> {
   const reader = new ConfigReader(task.config);
   const image = reader.string("image_path");
   if (image === "") throw errors.badConfig({ field: "image_path", expected: "set" });

@@ -33,8 +33,18 @@ export class GuestFiles {
     this.#owner = owner;
   }
 
-  /** Returns the real path. A relative name is in the task's directory or in `local`. @throws `notAllowed` */
+  /** Returns the path for QEMU. A relative name is in the task's directory or in `local`. @throws `notAllowed` */
   async resolve(name: string): Promise<string> {
+    const file = await this.#find(name);
+    return (await this.#isOwn(file)) ? await this.#relative(file) : file;
+  }
+
+  /** QEMU's user may be unable to traverse the agent's data directory, but starts inside the task's directory. */
+  async #relative(file: string): Promise<string> {
+    return `./${path.relative(await realpath(this.#task.directories.task), file)}`;
+  }
+
+  async #find(name: string): Promise<string> {
     const { task, local } = this.#task.directories;
     const candidates = [task, local].map((directory) => path.resolve(directory, name));
     const found = (await realPaths(candidates))[0];
@@ -51,14 +61,14 @@ export class GuestFiles {
    * format is returned, so that QEMU does not guess it from bytes that the guest wrote. @throws `notAllowed`
    */
   async disk(name: string): Promise<{ file: string; format: string | undefined }> {
-    const file = await this.resolve(name);
+    const file = await this.#find(name);
     if (!(await this.#isOwn(file))) return { file, format: undefined };
     const handle = await openRegularFile(file);
     try {
       // A running task of the group may have replaced a directory of the path.
       if ((await readlink(descriptorPath(handle))) !== file) throw errors.guestFileMissing({ path: name });
       if (this.#owner) await handle.chown(this.#owner.uid, this.#owner.gid);
-      return { file, format: await this.#formatOf(handle, name) };
+      return { file: await this.#relative(file), format: await this.#formatOf(handle, name) };
     } finally {
       await handle.close();
     }

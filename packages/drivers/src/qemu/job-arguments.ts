@@ -91,7 +91,8 @@ async function checkedFlag(name: string, value: string, files: GuestFiles): Prom
   if (FILES.includes(name)) {
     const file = await files.resolve(value);
     // For a multiboot kernel, QEMU splits the value into several file names.
-    if (/[, ]/.test(file)) throw errors.badConfig({ field: `the file of ${flag}`, expected: "without commas or spaces" });
+    if (/[, ]/.test(file))
+      throw errors.badConfig({ field: `the file of ${flag}`, expected: "without commas or spaces" });
     return [flag, file];
   }
   if (Object.hasOwn(DISKS, name)) return ["-drive", `${await driveFile(value, undefined, files)},${DISKS[name]}`];

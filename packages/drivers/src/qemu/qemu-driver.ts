@@ -1,14 +1,22 @@
 import { stat } from "node:fs/promises";
 
-import { type Cgroup, type CgroupTree, findCgroupTree, findPrograms, findUser, type TaskUser } from "@steppe/linux";
+import {
+  type Cgroup,
+  cgroupName,
+  type CgroupTree,
+  findCgroupTree,
+  findPrograms,
+  findUser,
+  type TaskUser,
+} from "@steppe/linux";
 import type { Clock, Logger } from "@steppe/shared";
 
 import { ConfigReader } from "../config/config-reader.js";
 import { assertFields } from "../config/fields.js";
 import type { Driver, DriverFingerprint, HandleState, TaskConfig, TaskHandle } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
-import { startUnisolated } from "../process/raw-exec.js";
-import { recoverSupervised, type SupervisedOptions } from "../process/supervised-task.js";
+import { recoverUnisolated, startUnisolated } from "../process/raw-exec.js";
+import type { SupervisedOptions } from "../process/supervised-task.js";
 import { assertAllowed, type UserRules } from "../process/user-rules.js";
 import { qemuArguments } from "./command-line.js";
 import { architectureOf, emulatorVersion, findEmulators } from "./emulators.js";
@@ -86,10 +94,10 @@ export class QemuDriver implements Driver {
     const user = await this.#user(task);
     const args = await qemuArguments(task, rules.allowedArguments, new GuestFiles(task, rules.imagePaths, user));
     const asUser = [...(user ? await switchUser(user) : []), program, ...args];
-    const group = await (await this.#cgroups())?.create(cgroupName(task), task.resources);
+    const group = await (await this.#cgroups())?.create(cgroupName(task.allocationId, task.taskName), task.resources);
     const command = group ? ["/bin/sh", "-c", JOIN_SCRIPT, "steppe-join", ...group.joinFiles, "--", ...asUser] : asUser;
     // The task's variables cannot reach the guest, and some, such as LD_PRELOAD, would run a job's code on the node.
-    const env = { PATH: "/usr/sbin:/usr/bin:/sbin:/bin", TMPDIR: task.directories.tmp };
+    const env = { PATH: "/usr/sbin:/usr/bin:/sbin:/bin", TMPDIR: "./tmp" };
     try {
       const qemu = await startUnisolated({ ...task, env, user: "" }, command, this.#supervised(group));
       return guestHandle(qemu, task, clock, logger);
@@ -100,8 +108,8 @@ export class QemuDriver implements Driver {
   }
 
   async recover(_state: HandleState | undefined, task: TaskConfig): Promise<TaskHandle | undefined> {
-    const group = (await this.#cgroups())?.open(cgroupName(task));
-    const qemu = await recoverSupervised(task.stateDirectory, this.#supervised(group));
+    const group = (await this.#cgroups())?.open(cgroupName(task.allocationId, task.taskName), task.resources);
+    const qemu = await recoverUnisolated(task, this.#supervised(group));
     return qemu && guestHandle(qemu, task, this.#options.clock, this.#options.logger);
   }
 
@@ -148,6 +156,3 @@ async function switchUser({ uid, gid, groups }: TaskUser): Promise<string[]> {
   const capabilities = ["--inh-caps", "--ambient-caps"].map((option) => `${option}=-all,+net_bind_service`);
   return [programs.setpriv, `--reuid=${uid}`, `--regid=${gid}`, `--groups=${all.join(",")}`, ...capabilities];
 }
-
-const cgroupName = (task: TaskConfig): string =>
-  `${task.allocationId}.${task.taskName.replace(/[^A-Za-z0-9_.-]/g, "_")}`;

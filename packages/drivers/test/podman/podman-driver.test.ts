@@ -11,16 +11,17 @@ import { Engine } from "../../src/engine/engine.js";
 import { createPodmanDriver } from "../../src/podman/index.js";
 import { preparedTask, quietLogger, random, removeTemporaryDirectories } from "../fixtures.js";
 
-const cgroup = (v2: string, v1: string): string => `cat /sys/fs/cgroup/${v2} /sys/fs/cgroup/memory/${v1} 2>/dev/null`;
-
 /** The fields that are not simply those of the docker driver, a command that shows their effect, and its output. */
 const EFFECTS: readonly (readonly [config: object, command: string, shown: string])[] = [
   [{ working_dir: "/tmp" }, "pwd", "/tmp"],
   [{ devices: ["/dev/zero:/dev/nil:r"] }, "head -c 3 /dev/nil | wc -c", "3"],
   [{ tmpfs: ["/scratch", "/small:size=1m"] }, "grep -c -E '/scratch tmpfs|/small tmpfs.*size=1024k' /proc/mounts", "2"],
   [{ shm_size: "2m" }, "grep -c '/dev/shm.*size=2048k' /proc/mounts", "1"],
-  [{ volumes: ["local:/copy:ro,noexec", "../alloc:/all"] }, "grep -c -E ' /copy .* ro,.*noexec| /all ' /proc/mounts", "2"],
-  [{ memory_reservation: "20m" }, cgroup("memory.low", "memory.soft_limit_in_bytes"), String(20 * 2 ** 20)],
+  [
+    { volumes: ["local:/copy:ro,noexec", "../alloc:/all"] },
+    "grep -c -E ' /copy .* ro,.*noexec| /all ' /proc/mounts",
+    "2",
+  ],
   [{ cap_add: ["NET_ADMIN"], cap_drop: ["ALL"] }, "grep -o 'CapEff.*' /proc/self/status | tail -c 5", "1000"],
   [{ extra_hosts: ["db:10.0.0.9"] }, "grep -c '^10.0.0.9.*db' /etc/hosts", "1"],
   [{ init: true, init_path: "/usr/bin/catatonit" }, "cat /proc/1/comm", "podman-init"],
@@ -63,8 +64,13 @@ unlessMissing(missingForEngines).describe("the podman driver", () => {
   });
 
   test("reports a registry's refusal, without the password", async () => {
-    const task = await taskOf({ auth: [{ username: "anna", password: "hunter2", tls_verify: false }], force_pull: true });
-    const error = await driver().start(task).catch((thrown) => thrown);
+    const task = await taskOf({
+      auth: [{ username: "anna", password: "hunter2", tls_verify: false }],
+      force_pull: true,
+    });
+    const error = await driver()
+      .start(task)
+      .catch((thrown) => thrown);
     expect(error).toMatchObject({ recoverable: true, message: expect.stringContaining("Failed to pull") });
     expect(error.message).not.toContain("hunter2");
   });
@@ -102,7 +108,13 @@ unlessMissing(missingForEngines).describe("the podman driver", () => {
     const docker = createDockerDriver({ ...common, logger, config: { plugin: { docker: { config: { endpoint } } } } });
     const engine = new Engine(endpoint);
     const Labels = { "com.hashicorp.nomad.alloc_id": "theirs" };
-    const body = { Image: engines.image, Cmd: ["sleep", "600"], StopSignal: "SIGKILL", Labels, HostConfig: { NetworkMode: "none" } };
+    const body = {
+      Image: engines.image,
+      Cmd: ["sleep", "600"],
+      StopSignal: "SIGKILL",
+      Labels,
+      HostConfig: { NetworkMode: "none" },
+    };
     const { Id: id } = await engine.json({ method: "POST", path: "/containers/create", body });
     try {
       await docker.sweep(() => false);

@@ -75,7 +75,8 @@ test("a task joins the group's network by its file", () => {
 test("devices, swap and journald", () => {
   const logging = { driver: "journald", options: [{ tag: "redis" }] };
   const config = { devices: ["/dev/a:rw", "/dev/b:/dev/c"], memory_swap: "-1", memory_swappiness: 60, logging };
-  expect(spec(config, OPEN).HostConfig).toMatchObject({
+  expect(spec({ ...config, memory_reservation: "20m" }, OPEN).HostConfig).toMatchObject({
+    MemoryReservation: 20 * 2 ** 20,
     Devices: [
       { PathOnHost: "/dev/a", PathInContainer: "/dev/a", CgroupPermissions: "rw" },
       { PathOnHost: "/dev/b", PathInContainer: "/dev/c", CgroupPermissions: "rwm" },
@@ -112,7 +113,13 @@ test.each([
   [{ sockets: [] }, "sockets is not a field"],
 ])("a node with %j says why it has no podman", async (config, reason) => {
   const settings = { plugin: { "nomad-driver-podman": { config } } };
-  const drivers = createDrivers({ config: settings, devMode: false, owner: "n", clock: systemClock, logger: quietLogger });
+  const drivers = createDrivers({
+    config: settings,
+    devMode: false,
+    owner: "n",
+    clock: systemClock,
+    logger: quietLogger,
+  });
   const { detected, description } = await drivers.get("podman").fingerprint();
   expect({ detected, description }).toEqual({ detected: false, description: expect.stringContaining(reason) });
   expect(unreadDriverSettings(settings)).toEqual([]);

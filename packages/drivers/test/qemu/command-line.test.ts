@@ -48,7 +48,7 @@ async function line(config: object, overrides: object = {}, allowlist: string[] 
 
 test("the defaults", async () => {
   expect(await line({})).toBe(
-    `-machine type=pc -name t -accel tcg,tb-size=32 -m 408M -drive file=${local}/disk.img,format=raw,if=ide,id=image0 -nographic`,
+    `-machine type=pc -name t -accel tcg,tb-size=32 -m 408M -drive file=./local/disk.img,format=raw,if=ide,id=image0 -nographic`,
   );
   expect(await line({ accelerator: "kvm" }, { resources: { ...resources, cores: [2, 3] } })).toContain(
     "-accel kvm -m 440M -smp 2 ",
@@ -77,8 +77,8 @@ test("the guest and QEMU together stay within the task's limit", async () => {
 });
 
 test.each([
-  ["local/a,b.qcow2", `file=${local}/a,,b.qcow2,format=qcow2,if`],
-  ["overlay", `file=${local}/overlay,format=qcow2,if`],
+  ["local/a,b.qcow2", `file=./local/a,,b.qcow2,format=qcow2,if`],
+  ["overlay", `file=./local/overlay,format=qcow2,if`],
   [`${offered}/base`, `file=${offered}/base,if`],
 ])("an image that is allowed (%#)", async (name, drive) => expect(await line({ image_path: name })).toContain(drive));
 
@@ -118,7 +118,17 @@ test.each([
 });
 
 test("no combination of options brings in a path of the node", async () => {
-  const flag = fc.constantFrom("-drive", "-device", "-netdev", "-machine", "-boot", "-kernel", "-cdrom", "-usb", "-vnc");
+  const flag = fc.constantFrom(
+    "-drive",
+    "-device",
+    "-netdev",
+    "-machine",
+    "-boot",
+    "-kernel",
+    "-cdrom",
+    "-usb",
+    "-vnc",
+  );
   const key = fc.constantFrom("", "file=", "format=raw,file=", "romfile=", "splash=", "kernel=", "unix:", "user,tftp=");
   const start = fc.constantFrom("", "user,", "e1000,", "file=disk.img,", "file=disk.img,,", "id=a,");
   await fc.assert(

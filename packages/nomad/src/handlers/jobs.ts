@@ -1,3 +1,4 @@
+import { missingFeatures } from "@steppe/scheduler";
 import { nowNs } from "@steppe/shared";
 import { jobKey } from "@steppe/state";
 import {
@@ -76,6 +77,7 @@ export const jobHandlers = {
         ...clusterWarnings(context.state, job),
         ...consulWarnings(context, job),
         ...vault.warnings,
+        ...(problems.length > 0 ? [] : missingFeatures(context.state, job)),
       ]),
     };
     return { data };

@@ -105,7 +105,11 @@ export const FIELDS_WITHOUT_EFFECT = {
     Schedule: ["schedule", "the task runs at all times; use a periodic job"],
     ScalingPolicies: ["scaling", "only the count of a group is scaled"],
     Affinities: ["affinity", EVERY_NODE, onEveryNode],
-    VolumeMounts: ["volume_mount", "raw_exec and qemu mount nothing", ({ Driver }) => Driver === "raw_exec" || Driver === "qemu"],
+    VolumeMounts: [
+      "volume_mount",
+      "raw_exec and qemu mount nothing",
+      ({ Driver }) => Driver === "raw_exec" || Driver === "qemu",
+    ],
   }),
   Resources: rows<Resources>({
     DiskMB: ["resources.disk", "use ephemeral_disk in the group"],
@@ -115,7 +119,11 @@ export const FIELDS_WITHOUT_EFFECT = {
   }),
   Template: rows<Template>({ VaultGrace: ["template.vault_grace", "secrets are renewed before they expire"] }),
   VolumeMount: rows<VolumeMount>({
-    SELinuxLabel: ["selinux_label", "only docker and podman relabel volumes", (_, { task }) => !runsContainers(task?.Driver ?? "")],
+    SELinuxLabel: [
+      "selinux_label",
+      "only docker and podman relabel volumes",
+      (_, { task }) => !runsContainers(task?.Driver ?? ""),
+    ],
   }),
   WorkloadIdentity: rows<WorkloadIdentity>({
     ExtraClaims: ["identity.extra_claims", "tokens have the standard claims only"],

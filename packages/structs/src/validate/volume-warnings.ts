@@ -18,7 +18,9 @@ export function volumeWarnings(job: Job, group: TaskGroup): string[] {
       if (!PROPAGATION_MODES.includes(mode))
         warnings.push(`propagation_mode "${mode}" of task "${Name}" is unknown: the mount is private`);
       else if (mode === "bidirectional" && !runsContainers(Driver))
-        warnings.push(`propagation_mode "bidirectional" of task "${Name}" needs a container: the mount is host-to-task`);
+        warnings.push(
+          `propagation_mode "bidirectional" of task "${Name}" needs a container: the mount is host-to-task`,
+        );
     }
   }
   return warnings;
