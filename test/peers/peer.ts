@@ -78,23 +78,28 @@ const PROGRAMS = {
  * Starts the program, and waits until it takes requests. `config` is merged into the settings above by the program.
  * `options.port` is the first of three free ports, and `options.token` a token that `config` defines or, for Nomad,
  * the secret with which its ACLs are bootstrapped.
+ * `options.without` leaves out a block of the settings above, and `options.executable` takes the place of the program.
  */
 export async function startPeer(
   name: keyof typeof PROGRAMS,
   config: object = {},
-  options: { port?: number; token?: string } = {},
+  options: { port?: number; token?: string; without?: "server" | "client"; executable?: string } = {},
 ): Promise<Target> {
   const program: Program = PROGRAMS[name];
   const directory = mkdtempSync(join(tmpdir(), `${name}-`));
   const port = options.port ?? (await freePorts(3));
-  const flags = [program.configure(directory, port), config].map((content, index) => {
+  const base = Object.entries(program.configure(directory, port)).filter(([key]) => key !== options.without);
+  const flags = [Object.fromEntries(base), config].map((content, index) => {
     const file = join(directory, `${index}.json`);
     writeFileSync(file, JSON.stringify(content));
     return `${program.configFlag}=${file}`;
   });
   // The environment is not inherited: NOMAD_ADDR, CONSUL_HTTP_ADDR or a proxy would lead to other machines.
   const env = { PATH: process.env["PATH"], HOME: directory, TMPDIR: directory, CHECKPOINT_DISABLE: "1" };
-  const child = spawn(name, [...program.command, ...flags], { env, stdio: ["ignore", "pipe", "pipe"] });
+  const child = spawn(options.executable ?? name, [...program.command, ...flags], {
+    env,
+    stdio: ["ignore", "pipe", "pipe"],
+  });
   const closed = once(child, "close");
   let log = "";
   for (const output of [child.stdout, child.stderr])
@@ -111,6 +116,7 @@ export async function startPeer(
     unmountAllIn(directory);
     rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
   });
+  target.signal = (signal) => void child.kill(signal);
   target.token = options.token ?? "";
   if (options.token && name === "nomad")
     await until(() => target.json("PUT /v1/acl/bootstrap", { BootstrapSecret: options.token }), "the ACL bootstrap");

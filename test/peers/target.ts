@@ -9,6 +9,8 @@ export class Target {
   readonly stop: () => Promise<void>;
   /** Sent with every request, unless it is empty. */
   token = "";
+  /** Sends a signal to the program, if it is a process of its own. */
+  signal: ((signal: NodeJS.Signals) => void) | undefined;
 
   constructor(address: string, stop: () => Promise<void>) {
     this.address = address;

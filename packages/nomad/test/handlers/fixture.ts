@@ -234,6 +234,21 @@ export class TestServer {
     return { status: response.status, headers: response.headers, raw, text, json };
   }
 
+  /** Like `ask`, without the check of the contract, for tests that send thousands of requests. */
+  async send(
+    line: string,
+    body?: unknown,
+    headers: Record<string, string> = {},
+  ): Promise<{ status: number; text: string }> {
+    const [method = "", url = ""] = line.split(" ");
+    const bytes = bytesOf(body);
+    const response = await this.#pipeline.handle(
+      makeRequest({ method, url, headers, ...(bytes ? { body: bytes } : {}) }),
+    );
+    if (response.body instanceof Readable) throw new TypeError(`${url} responded with a stream`);
+    return { status: response.status, text: response.body.toString() };
+  }
+
   /** The answer of an endpoint whose body has no end. */
   async open(url: string, headers: Record<string, string> = {}): Promise<{ contentType: string; body: Readable }> {
     const { body, headers: sent } = await this.#pipeline.handle(makeRequest({ url, headers }));

@@ -1,0 +1,32 @@
+// Runs the table of test/interactions on real processes: on Nomad, to record and check its outcomes, and on Steppe, to
+// check that the simulated node agents of the quick test behave like real ones. A round takes about two minutes.
+import { fileURLToPath } from "node:url";
+
+import { describe, expect, test } from "@jest/globals";
+
+import { RealCluster } from "../interactions/real-cluster.js";
+import { runRound } from "../interactions/round.js";
+import { byCell, ROUNDS, type Row } from "../interactions/table.js";
+import { missingPrograms, unlessMissing } from "../prerequisite.js";
+
+const STEPPE = fileURLToPath(new URL("../../packages/cli/bin/steppe.js", import.meta.url));
+const ROUND_TIMEOUT_MS = 900_000;
+
+function testRounds(expected: (row: Row) => string, executable?: string): void {
+  test.concurrent.each(ROUNDS)(
+    "$event",
+    async ({ event, rows }) => {
+      const cluster = await RealCluster.start(event === "new leader" ? 3 : 1, executable);
+      try {
+        expect(byCell(rows, await runRound(cluster, event, rows))).toEqual(byCell(rows, rows.map(expected)));
+      } finally {
+        await cluster.stop();
+      }
+    },
+    ROUND_TIMEOUT_MS,
+  );
+}
+
+unlessMissing(missingPrograms("nomad")).describe("Nomad", () => testRounds((row) => (row.nomad ?? row).outcome));
+
+describe("Steppe", () => testRounds((row) => row.outcome, STEPPE));
