@@ -263,6 +263,24 @@ describe("interrupted batch work", () => {
     expect(world.of(0)).toMatchObject([{ Name: first.Name }]);
   });
 
+  test("of a sysbatch job does not displace the allocation that an earlier release started in its place", () => {
+    const world = new World(1);
+    world.run("a", { type: "sysbatch" });
+    const [first] = world.of(0) as [Allocation];
+    world.move(first);
+    const plan = {
+      evalID: "",
+      snapshotIndex: 0,
+      allocsUpdated: [],
+      deployment: null,
+      deploymentUpdates: [],
+      evaluations: [],
+    };
+    world.apply("planApply", { plans: [{ ...plan, allocsPlaced: [{ ...first, ID: world.random.uuid() }] }] });
+    world.again();
+    expect(world.running).toEqual(["n1 v0"]);
+  });
+
   test("of a sysbatch job that is lost is stopped with its job", () => {
     const world = new World(1);
     world.run("a", { type: "sysbatch" });

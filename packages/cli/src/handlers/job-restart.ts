@@ -20,6 +20,8 @@ export async function restartJob(invocation: Invocation): Promise<number> {
     throw errors.flagValue({ flag: "on-error", expected: "ask or fail", value: onError });
   const pause = pauseOf(invocation);
   const name = await resolveJob(api, invocation.arg(0));
+  if (flags.switch("reschedule") && (await api.request("getJob", byId(name))).Type === "sysbatch")
+    throw errors.invalid({ reason: "a sysbatch allocation that stops is not replaced: leave out -reschedule" });
   const running = await runningAllocations(invocation, name);
   const size = batchSize(flags.text("batch-size") ?? "1", running.length);
   if (!(await askForConfirmation(invocation, `Restart ${running.length} allocation(s) of the job "${name.ID}"?`)))

@@ -1,4 +1,11 @@
-import { type Allocation, EvalTrigger, serverTerminal, type TaskGroup } from "@steppe/structs";
+import {
+  AllocClientStatus,
+  type Allocation,
+  EvalTrigger,
+  NodeStatus,
+  serverTerminal,
+  type TaskGroup,
+} from "@steppe/structs";
 import type { EvaluationRun } from "../evaluation-run.js";
 import { StopReason } from "./reconciler.js";
 import { hasAttemptsLeft } from "./reschedule.js";
@@ -16,7 +23,13 @@ export function applyInterruptions(
   return interrupted.filter((alloc) => {
     const stopped = serverTerminal(alloc);
     const resumes = stopped && byOperator && hasAttemptsLeft(alloc, group.ReschedulePolicy, run.context.nowMs);
-    if (!stopped) run.stopAbsent({ alloc, reason: StopReason.interrupted });
+    const isLost = (run.view.get("nodes", alloc.NodeID)?.Status ?? NodeStatus.down) === NodeStatus.down;
+    if (!stopped)
+      run.stopAbsent({
+        alloc,
+        reason: StopReason.interrupted,
+        ...(isLost && { clientStatus: AllocClientStatus.lost }),
+      });
     // The decision is stored, because later evaluations have other triggers, and attempts expire.
     if (alloc.DesiredTransition && (resumes || !stopped))
       run.builder.change(alloc, {

@@ -67,6 +67,10 @@ export function sortSystemAllocations(run: EvaluationRun, input: SystemGroup): S
     // A drain stops system allocations last, and a node that is starting is evaluated when it is ready.
     else updates.Ignore++;
   }
+  // A stopped sysbatch allocation keeps further ones off its node, but does not displace one that runs there.
+  if (job.Type === JobType.sysbatch)
+    for (const alloc of [...lists.migrating, ...input.allocs.filter(wasInterrupted)])
+      if (isOfVersion(alloc, job)) taken.add(alloc.NodeID);
   updates.Ignore += sorted.current.length;
   updates.InPlaceUpdate = sorted.inPlace.length;
   return sorted;
@@ -75,11 +79,10 @@ export function sortSystemAllocations(run: EvaluationRun, input: SystemGroup): S
 const updatesInPlace = (alloc: Allocation, job: Job): boolean =>
   alloc.Job.CreateIndex === job.CreateIndex && !needsReplacement(alloc.Job, job, alloc.TaskGroup);
 
-/** A version of a sysbatch job runs once on a node, whether it succeeds, fails or is stopped there. */
-function finished({ job, allocs, lists }: SystemGroup): Allocation[] {
+/** A version of a sysbatch job runs once on a node, whether it succeeds or fails. */
+function finished({ job, lists }: SystemGroup): Allocation[] {
   if (job.Type !== JobType.sysbatch) return [];
-  const stopped = [...lists.failed, ...lists.migrating, ...allocs.filter(wasInterrupted)];
-  return [...lists.done, ...stopped.filter((alloc) => isOfVersion(alloc, job))];
+  return [...lists.done, ...lists.failed.filter((alloc) => isOfVersion(alloc, job))];
 }
 
 function reconcileUnreachable(run: EvaluationRun, { job, allocs, lists, updates }: SystemGroup): void {
