@@ -16,10 +16,10 @@ const task = (Name: string, runFor: string, Hook?: string, Sidecar = false): Tas
 
 async function run(tasks: Task[], type = "batch") {
   const server = await startServer();
-  await startClient(() => [server.address], await temporaryDirectory());
+  const client = await startClient(() => [server.address], await temporaryDirectory());
   const row = allocation(tasks, { type });
   server.assign(row);
-  return { server, id: row.ID };
+  return { server, client, id: row.ID };
 }
 
 const started = ({ TaskStates }: AllocClientUpdate): string[] =>
@@ -56,6 +56,17 @@ test("a poststart task runs although the main task has exited before its start",
   const { server, id } = await run([task("main", "1ms"), slow]);
   const events = (await server.status(id, "complete")).TaskStates?.["after"]?.Events ?? [];
   expect(events.map(({ Type }) => Type)).toEqual(["Received", "Task Setup", "Started", "Terminated"]);
+});
+
+test("a restart of all tasks does not count for a poststop task", async () => {
+  const { server, client, id } = await run([task("main", "1h"), task("last", "1ms", "poststop")]);
+  await server.status(id, "running");
+  client.allocation(id)?.restartAll();
+  const states = await until(async () => {
+    const { TaskStates } = await server.status(id, "running");
+    return TaskStates?.["main"]?.Restarts === 1 && TaskStates["main"].State === "running" && TaskStates;
+  }, "the restart");
+  expect(states["last"]).toMatchObject({ State: "pending", Restarts: 0, Events: [{ Type: "Received" }] });
 });
 
 test("a secret block waits for its variable, also through an outage of the servers", async () => {

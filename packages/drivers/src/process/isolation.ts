@@ -1,3 +1,4 @@
+import { existsSync } from "node:fs";
 import * as path from "node:path";
 
 import {
@@ -21,6 +22,7 @@ import { isolationScript } from "./isolation-mounts.js";
 import { canCloseDescriptors, splitLoaderVariables } from "./launch.js";
 import { startExec } from "./process-exec.js";
 import { recoverSupervised, startSupervised, type SupervisedOptions } from "./supervised-task.js";
+import { hasPipes } from "./supervisor.js";
 import { assertAllowed, type UserRules } from "./user-rules.js";
 
 /** The host paths that a task sees unless `chroot_env` is set. This is Nomad's list (drivers, "exec", chroot). */
@@ -127,11 +129,13 @@ export class Isolation {
     );
   }
 
-  recover(task: TaskConfig): Promise<TaskHandle | undefined> {
-    return recoverSupervised(
-      task.stateDirectory,
-      this.#supervised(task, this.#tree.open(groupName(task), task.resources)),
-    );
+  async recover(task: TaskConfig): Promise<TaskHandle | undefined> {
+    const current = this.#tree.open(groupName(task), task.resources);
+    // Earlier releases added no hash to a task name with unusual characters.
+    const earlier = `${task.allocationId}.${task.taskName.replace(/[^A-Za-z0-9_.-]/g, "_")}`;
+    const isEarlier = !existsSync(current.directory) && !(await hasPipes(task.stateDirectory));
+    const group = isEarlier ? this.#tree.open(earlier, task.resources) : current;
+    return await recoverSupervised(task.stateDirectory, this.#supervised(task, group));
   }
 
   #supervised(task: TaskConfig, group: Cgroup): SupervisedOptions {
@@ -234,8 +238,9 @@ export class Isolation {
     const into = [this.#programs.nsenter, `--target=${pid}`, "--mount", "--pid", "--ipc", "--net", "--cgroup"];
     return await startExec(request, {
       env,
-      // `nsenter --cgroup` enters only the namespace, not the group with its limits.
-      join: { files: group.joinFiles, required: true },
+      // `nsenter --cgroup` enters only the namespace, not the group with its limits. Tasks of earlier releases may
+      // lack a controller.
+      join: { files: group.joinFiles.filter((file) => existsSync(file)), required: true },
       workingDirectory: "/",
       user: undefined,
       prefix: [...into, ...entry],

@@ -48,10 +48,17 @@ async function findSupervisors(driversDirectory: string): Promise<Orphan[]> {
 async function killTree(supervisor: ProcessIdentity, clock: Clock): Promise<void> {
   const descendants = (await ProcessTable.read()).descendantsOf(supervisor.pid);
   for (const { pid } of descendants) send(pid, "SIGTERM");
-  const deadlineMs = clock.monotonicMs() + GRACE_MS;
-  while ((await anyAlive([supervisor, ...descendants])) && clock.monotonicMs() < deadlineMs) await sleep(clock, 50);
-  for (const process of [...descendants, ...(await ProcessTable.read()).descendantsOf(supervisor.pid), supervisor])
+  await waitForExit([supervisor, ...descendants], GRACE_MS, clock);
+  for (const process of [...descendants, ...(await ProcessTable.read()).descendantsOf(supervisor.pid)])
     if (await isAlive(process)) send(process.pid, "SIGKILL");
+  // The supervisor now kills the daemons in the task's cgroup, which are not its descendants.
+  await waitForExit([supervisor], GRACE_MS, clock);
+  if (await isAlive(supervisor)) send(supervisor.pid, "SIGKILL");
+}
+
+async function waitForExit(processes: readonly ProcessIdentity[], timeoutMs: number, clock: Clock): Promise<void> {
+  const deadlineMs = clock.monotonicMs() + timeoutMs;
+  while ((await anyAlive(processes)) && clock.monotonicMs() < deadlineMs) await sleep(clock, 50);
 }
 
 async function anyAlive(processes: readonly ProcessIdentity[]): Promise<boolean> {
