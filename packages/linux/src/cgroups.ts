@@ -97,8 +97,8 @@ export function cgroupName(allocationId: string, task: string): string {
 }
 
 /**
- * Finds the place for a tracking cgroup, without creating it: below the root of the hierarchy, or else below the agent's
- * own cgroup, if systemd has delegated that. Version 1 uses the freezer's hierarchy, which affects no resource.
+ * Finds the place for a tracking cgroup, without creating it: below the root of the hierarchy, or else below the
+ * agent's own cgroup, if systemd has delegated that. Version 1 uses the freezer's hierarchy, which limits nothing.
  */
 export async function findTrackingCgroup(name: string, root = ROOT): Promise<TrackingCgroup | undefined> {
   const isUnified = (await readFile(path.join(root, "cgroup.controllers")).catch(() => undefined)) !== undefined;

@@ -7,7 +7,7 @@ export const errors = defineErrors({
   commandNotExecutable: { message: "failed to launch command: {command} is not an executable file" },
   supervisorFailed: { message: "failed to launch command: {reason}" },
   classMissing: { message: "jar_path or class must be specified" },
-  mountPointUnsafe: { message: "{path} cannot be used as a mount point: {found} is not a directory" },
+  mountPointUnsafe: { message: "{path} cannot be used as a mount point: {found} is not a {kind}" },
   cgroupFailed: { message: "failed to set the task's limits: {reason}" },
   badConfig: { message: "config: {field} must be {expected}" },
   unknownField: { message: "config: {field} is not a field of the {driver} driver" },

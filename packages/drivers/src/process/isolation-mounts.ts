@@ -194,7 +194,8 @@ async function mountPoint(root: string, inside: string): Promise<string> {
   for (const part of path.normalize(`/${inside}`).split("/").filter(Boolean)) {
     current = path.join(current, part);
     await mkdir(current, { mode: 0o755 }).catch(ignoreExisting);
-    if (!(await lstat(current)).isDirectory()) throw errors.mountPointUnsafe({ path: inside, found: current });
+    if (!(await lstat(current)).isDirectory())
+      throw errors.mountPointUnsafe({ path: inside, found: current, kind: "directory" });
   }
   return current;
 }
@@ -204,7 +205,7 @@ async function fileMountPoint(root: string, inside: string): Promise<string> {
   const target = path.resolve("/", inside);
   const file = path.join(await mountPoint(root, path.dirname(target)), path.basename(target));
   await writeFile(file, "", { flag: "wx" }).catch(ignoreExisting);
-  if (!(await lstat(file)).isFile()) throw errors.mountPointUnsafe({ path: inside, found: file });
+  if (!(await lstat(file)).isFile()) throw errors.mountPointUnsafe({ path: inside, found: file, kind: "regular file" });
   return file;
 }
 

@@ -5,7 +5,7 @@ import { quoted } from "@steppe/linux";
 /** What a program starts with, in place of what it would inherit from the agent. */
 export interface LaunchSettings {
   readonly env: Readonly<Record<string, string>>;
-  /** The cgroups to join, as in `Cgroup.joinFiles`. Unless they are `required`, the program also starts without them. */
+  /** The cgroups to join, as in `Cgroup.joinFiles`. Unless they are `required`, the program can start without them. */
   readonly join?: { readonly files: readonly string[]; readonly required: boolean } | undefined;
   /** The program's `oom_score_adj`. 0 by default. */
   readonly oomScore?: number | undefined;
@@ -69,8 +69,8 @@ export function prepareLaunch({ env, join, oomScore = 0 }: LaunchSettings): Laun
 }
 
 /**
- * Separates the variables of the dynamic loader, as NAME=VALUE. The caller sets them with `env` after it has dropped its
- * privileges: with LD_PRELOAD, a job could otherwise run its code inside `chroot` or `setpriv`, as root.
+ * Separates the variables of the dynamic loader, as NAME=VALUE. The caller sets them with `env` after it has dropped
+ * its privileges: with LD_PRELOAD, a job could otherwise run its code inside `chroot` or `setpriv`, as root.
  */
 export function splitLoaderVariables(all: Readonly<Record<string, string>>): {
   env: Record<string, string>;

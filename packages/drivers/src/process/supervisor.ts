@@ -24,8 +24,8 @@ import { closeDescriptors, type LaunchSettings, prepareLaunch } from "./launch.j
 import { type OpenLog, startCopiers } from "./log-copier.js";
 
 /**
- * A task must outlive the agent, and its exit code and output must not get lost, so the agent cannot be its parent. Each
- * task gets a supervisor: a POSIX shell (a Node process would take 40 MB) in its own session.
+ * A task must outlive the agent, and its exit code and output must not get lost, so the agent cannot be its parent.
+ * Each task gets a supervisor: a POSIX shell (a Node process would take 40 MB) in its own session.
  *
  *   agent --(detached)--> sh (supervisor) --> task, leader of its own session and process group
  *                                         --> a copier for each of the task's two pipes (`log-copier.ts`)
