@@ -1,4 +1,5 @@
-import { readFile } from "node:fs/promises";
+import { readFile, writeFile } from "node:fs/promises";
+import { join } from "node:path";
 
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 import type { Browser, Page } from "playwright-core";
@@ -192,11 +193,14 @@ describeWithBrowser("Consul's side of the web interface", () => {
 
   test("a job that waits for a variable names it, and starts when it is created from the job's page", async () => {
     await link("Jobs").click();
-    await row(/webhooks.* 0\/1/).waitFor();
+    await row(/webhooks pending w is waiting: .*nomad\/jobs\/webhooks.* 0\/1/).waitFor();
+    await row(/shop .* check "listens" of service orders fails.* 0\/2/).waitFor();
     await picture(page, "jobs-1280");
     await link("webhooks").click();
-    await page.getByRole("navigation", { name: "Views of the job" }).getByText("Variables").click();
-    const missing = page.getByRole("listitem").filter({ hasText: "a template of w reads it, but it is missing" });
+    await link("View variables").waitFor();
+    await inspect("job-waiting");
+    await link("View variables").click();
+    const missing = page.getByRole("listitem").filter({ hasText: "Read by a template of task w, but missing" });
     await missing.waitFor();
     await inspect("job-variables");
     await missing.getByRole("link", { name: "Create" }).click();
@@ -216,6 +220,28 @@ describeWithBrowser("Consul's side of the web interface", () => {
     await link("Topology").click();
     await page.locator(".machine", { hasText: "shop ×2" }).scrollIntoViewIfNeeded();
     await picture(page, "topology-1280");
+  });
+
+  test("a check of the default provider that starts to fail shows on the job's page at once", async () => {
+    const flag = join(cluster.directory, "broken");
+    const Checks = [
+      { Name: "disk", Type: "script", Command: "/usr/bin/test", Args: ["!", "-e", flag], Interval: 1e9, Timeout: 60e9 },
+    ];
+    const Tasks = [
+      {
+        Name: "t",
+        Driver: "raw_exec",
+        Config: { command: "/bin/sleep", args: ["900"] },
+        Services: [{ Name: "mail", Checks }],
+      },
+    ];
+    const Job = { ID: "mail", TaskGroups: [{ Name: "g", Update: { MinHealthyTime: 1e8 }, Tasks }] };
+    await cluster.json("s", "/v1/jobs", { method: "PUT", body: { Job } });
+    await link("Jobs").click();
+    await link("mail").click();
+    await page.locator(".page-title").getByText("healthy", { exact: true }).waitFor();
+    await writeFile(flag, "");
+    await sees('check "disk" of service mail fails');
   });
 
   test("a key is created and edited, keeps its flags and line breaks, and a concurrent change is not overwritten", async () => {
@@ -239,6 +265,7 @@ describeWithBrowser("Consul's side of the web interface", () => {
     await consul("PUT", "/kv/app/db/url?flags=7", "theirs");
     await sees("Somebody else has saved this key");
     expect([await value().inputValue(), await button("Save").isEnabled()]).toEqual(["mine", false]);
+    expect(await page.getByRole("region", { name: "The saved version" }).innerText()).toBe("theirs");
     await inspect("key");
     await button("Keep mine").click();
     // Another change arrives while the page's request is under way.
@@ -309,7 +336,7 @@ describeWithBrowser("Consul's side of the web interface", () => {
     expect(await read("/kv/service/pg/leader")).toContain(ID);
     await link(ID.slice(0, 8)).click();
     await row(/patroni service\/pg\/leader db-1 1h/).waitFor();
-    await picture(page, "sessions-1280");
+    await inspect("sessions");
     await page.getByText("patroni").click();
     await sees("these keys are released");
     await inspect("session");

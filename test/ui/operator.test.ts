@@ -129,14 +129,14 @@ describeWithBrowser("the web interface at work", () => {
     const RestartPolicy = { Attempts: 50, Mode: "delay", Delay: 1e8, Interval: 60e9 };
     await runService("crasher", task("echo 'no database at db:5432' >&2; sleep 0.5; exit 3"), { RestartPolicy });
     await page.goto(url("/jobs"));
-    const row = page.getByRole("row", { name: /crasher crashing api has ended with exit code 3/ });
+    const row = page.getByRole("row", { name: /crasher crashing api exited with code 3/ });
     await row.waitFor({ timeout: PATIENCE_MS });
     expect(await row.getAttribute("aria-rowindex")).toBe("2");
     await row.getByRole("img", { name: "1 unhealthy" }).waitFor({ timeout: PATIENCE_MS });
     await page.getByRole("combobox", { name: "State" }).selectOption("broken");
     await row.press("Enter");
     await sees("no database at db:5432");
-    await sees(/restarted \d+ times: api has ended with exit code 3/);
+    await sees(/restarted \d+ times: api exited with code 3/);
     expect(await page.locator(".bar .good").count()).toBe(0);
     await cluster.json("s", "/v1/job/crasher?purge=true", { method: "DELETE" });
   });

@@ -48,5 +48,5 @@ function describeFailure(task: string, event: TaskEvent): string {
   if (event.Type !== "Terminated") return `${task}: ${event.DisplayMessage || event.Type}`;
   if (isOutOfMemory(event)) return `${task} exceeded its memory limit, and was killed`;
   if (event.Signal !== 0) return `${task} was ended by signal ${event.Signal}`;
-  return `${task} has ended with exit code ${event.ExitCode}`;
+  return `${task} exited with code ${event.ExitCode}`;
 }

@@ -43,7 +43,7 @@ describe("how a job is", () => {
     const running = allocation("running", 218, [event("Started", 25), ended(20, 3), event("Started", 4)]);
     expect(state({ allocations: [running], deployment: deployment("failed") })).toEqual([
       "crashing",
-      "web.g[0] restarted 218 times: t has ended with exit code 3",
+      "web.g[0] restarted 218 times: t exited with code 3",
     ]);
     const waiting = allocation("pending", 1, [ended(2), event("Restarting", 2)]);
     expect(state({ allocations: [waiting] })[0]).toBe("crashing");
@@ -83,10 +83,7 @@ describe("how a job is", () => {
     expect(state({ allocations: [allocation("failed", 0, [ended(5)], { ...tracker, TaskGroup: "g" })] })[0]).toBe(
       "crashing",
     );
-    expect(state({ allocations: [allocation("failed", 0, [ended(5)])] })).toEqual([
-      "failed",
-      "t has ended with exit code 1",
-    ]);
+    expect(state({ allocations: [allocation("failed", 0, [ended(5)])] })).toEqual(["failed", "t exited with code 1"]);
   });
 
   test("a crash says until when it counts, for the job and for the allocation", () => {
@@ -193,14 +190,14 @@ describe("an allocation that is placed and does not work", () => {
       RescheduleTracker: { Events: [{ RescheduleTime: agoNs(30) }] },
     };
     const givenUp = allocation("failed", 2, [ended(5, 3)], more);
-    const failed = ["failed", "t has ended with exit code 3"];
+    const failed = ["failed", "t exited with code 3"];
     expect(state({ allocations: [givenUp], deployment: deployment("failed") })).toEqual(failed);
     expect(state({ allocations: [givenUp], job: job({ Status: "dead" }) })).toEqual(failed);
     expect(withCrashingUntil({}, givenUp)).toEqual({});
     const two = job({ TaskGroups: [{ Name: "g", Count: 2, ReschedulePolicy: { Attempts: 0 } }] });
     expect(state({ job: two, allocations: [givenUp, allocation("running", 0, [], { ID: "a2" })] })).toEqual([
       "degraded",
-      "1 of 2 run: web.g[0]: t has ended with exit code 3; the allocation will not be rescheduled",
+      "1 of 2 run: web.g[0]: t exited with code 3; the allocation will not be rescheduled",
     ]);
   });
 });

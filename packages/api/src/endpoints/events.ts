@@ -9,6 +9,6 @@ export const eventEndpoints = defineEndpoints({
     capability: "none",
     responseTypes: ["application/json", "text/event-stream"],
     summary:
-      "Streams changes as JSON lines or Server-Sent Events. `topic=TOPIC` or `TOPIC:KEY`, repeatable; `index` is the start. `payload=false` sends no objects.",
+      "Streams changes as JSON lines or Server-Sent Events. `topic=TOPIC` or `TOPIC:KEY`, repeatable; `index` is the start. `payload=false` sends no objects, and includes services with the provider `consul`.",
   },
 });

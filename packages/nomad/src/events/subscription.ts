@@ -30,6 +30,7 @@ export class Subscription {
   }
 
   includes(event: EventDescriptor): boolean {
+    if (event.signalOnly && this.withPayload) return false;
     if (event.namespace !== "" && this.#namespace !== EVERYTHING && event.namespace !== this.#namespace) return false;
     return matches(this.#topics.get(EVERYTHING), event) || matches(this.#topics.get(event.topic), event);
   }

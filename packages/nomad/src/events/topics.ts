@@ -29,6 +29,8 @@ import { withoutSecrets } from "@steppe/access";
 
 /** An event before serialization. `?topic=TOPIC:KEY` is matched against `key` and `filterKeys`. */
 export interface EventDescriptor {
+  /** Only streams without payloads get it. The web interface learns from it that a job's health may have changed. */
+  readonly signalOnly: boolean;
   readonly topic: string;
   readonly type: string;
   readonly key: string;
@@ -50,8 +52,8 @@ interface TopicSpec<Row> {
   readonly filterKeys?: (row: Row) => readonly string[];
   /** The payload that readers see. It must contain no secrets. */
   readonly payload: (row: Row, deleted: boolean) => unknown;
-  /** Rows for which this is false have no events. */
-  readonly includes?: (row: Row) => boolean;
+  /** Rows for which this is false have no events in Nomad. See `EventDescriptor.signalOnly`. */
+  readonly inNomad?: (row: Row) => boolean;
   /** The event type for a write, unless `TYPES` has one for the command. */
   readonly written: string;
   /** The event type for a deletion. Without it, deletions have no event. */
@@ -182,7 +184,7 @@ const TOPICS: Readonly<Record<string, TopicSpec<never>>> = {
     namespace: namespaceOf,
     filterKeys: (row) => named(row.JobID, row.ServiceName),
     payload: (row) => ({ Service: toNomadService(row) }),
-    includes: isNomadService,
+    inNomad: isNomadService,
     ownType: true,
     written: "ServiceRegistration",
     deleted: "ServiceDeregistration",
@@ -263,11 +265,11 @@ export function eventOf(change: Change, command: CommandName, view: Rows): Event
   if (definition === undefined || row === undefined) return undefined;
   const deleted = change.after === undefined;
   if (deleted && definition.deleted === undefined) return undefined;
-  if (definition.includes?.(row) === false) return undefined;
   const namespace = definition.namespace === undefined ? "" : definition.namespace(row, view);
   if (namespace === undefined) return undefined;
   const own = deleted ? (definition.deleted ?? "") : definition.written;
   return {
+    signalOnly: definition.inNomad?.(row) === false,
     topic: definition.topic,
     type: definition.ownType ? own : (TYPES[command] ?? own),
     key: definition.key(row),

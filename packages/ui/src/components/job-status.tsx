@@ -8,14 +8,17 @@ export const JobStatus = ({ health }: { health: JobHealth }) => <Status value={h
 /** States that are normal or intended, and need no explanation. */
 const NORMAL_STATES: ReadonlySet<string> = new Set(["healthy", "deploying", "complete", "stopped"]);
 
-/** Why a job is unhealthy; "" in a normal state. */
-export const reasonOf = ({ State, Description }: JobHealth): string => (NORMAL_STATES.has(State) ? "" : Description);
+/** Why a job is unhealthy; "" in a normal state, unless an allocation has a problem. */
+export const reasonOf = ({ State, Description, Problems: problems = [] }: JobHealth): string =>
+  NORMAL_STATES.has(State) && problems.length === 0 ? "" : Description;
 
 /**
- * The status with its reason below, for lists. A crashing job shows its last failure: restarts have their own column.
+ * The status with its reason below, for lists. A row has room only for the cause: a crashing job's last failure, or the
+ * problem of the first allocation that has one.
  */
 export function JobStatusWithReason({ health }: { health: JobHealth }) {
-  const reason = (health.State === "crashing" && health.LastFailure?.Message) || reasonOf(health);
+  const reason =
+    (health.State === "crashing" && health.LastFailure?.Message) || health.Problems?.[0]?.Message || reasonOf(health);
   return (
     <span class="with-reason" title={health.Description}>
       <JobStatus health={health} />

@@ -2,6 +2,7 @@ import type { ComponentChildren } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 
 import { hasNavigated, Link } from "../router.js";
+import { useNarrow } from "./narrow.js";
 
 interface PageProps {
   readonly title: string;
@@ -59,10 +60,11 @@ interface TabsProps {
 
 export function Tabs({ label, tabs, current }: TabsProps) {
   const strip = useRef<HTMLElement>(null);
+  const narrow = useNarrow();
   // On a phone the strip is wider than the screen.
   useEffect(() => {
     strip.current?.querySelector('[aria-current="page"]')?.scrollIntoView({ block: "nearest", inline: "center" });
-  }, [current]);
+  }, [current, narrow]);
   return (
     <nav class="tabs" aria-label={label} ref={strip}>
       {tabs.map(([name, title, to]) => (

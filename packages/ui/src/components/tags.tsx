@@ -1,13 +1,27 @@
-/** Tags in one line of a table. Those that do not fit are shortened with an ellipsis or counted. */
-export function TagLine({ tags, shownMax = 2 }: { tags: readonly string[]; shownMax?: number }) {
+import { plural } from "../format.js";
+
+/** The width of a table's column of tags, in characters. A tag's border takes about four. */
+const LINE_CHARACTERS = 32;
+const BORDER_CHARACTERS = 4;
+
+/** The tags that fit whole into one line of a table, and the number of the others. */
+export function TagLine({ tags }: { tags: readonly string[] }) {
+  const shown: string[] = [];
+  let room = LINE_CHARACTERS;
+  for (const tag of tags) {
+    if (tag.length + BORDER_CHARACTERS > room) continue;
+    shown.push(tag);
+    room -= tag.length + BORDER_CHARACTERS;
+  }
+  const others = tags.length - shown.length;
   return (
     <span class="tag-line" title={tags.join("\n")}>
-      {tags.slice(0, shownMax).map((tag) => (
+      {shown.map((tag) => (
         <span key={tag} class="tag">
           {tag}
         </span>
       ))}
-      {tags.length > shownMax && <span class="muted">+{tags.length - shownMax}</span>}
+      {others > 0 && <span class="muted">{shown.length === 0 ? plural(others, "long tag") : `+${others}`}</span>}
     </span>
   );
 }

@@ -21,7 +21,7 @@ export const newestFirst = (deployments: readonly Deployment[]): Deployment[] =>
 const statusPath = (namespace: string, filter: string): string =>
   `/v1/jobs/statuses?${new URLSearchParams({ brief: "true", include_children: "true", namespace, filter }).toString()}`;
 
-const HEALTH_TOPICS = ["Job", "Allocation", "Evaluation", "Deployment"];
+export const HEALTH_TOPICS = ["Job", "Allocation", "Evaluation", "Deployment", "Service"];
 
 /** The live queries of a job's pages. */
 export const jobSpecs = {

@@ -20,13 +20,14 @@ export function variablesOf(job: Job): JobVariable[] {
   const groups = job.TaskGroups ?? [];
   for (const task of groups.flatMap(({ Tasks }) => Tasks ?? []))
     for (const { EmbeddedTmpl: text } of task.Templates ?? [])
-      for (const [, path = ""] of text.matchAll(TEMPLATE_CALL)) add(path, `a template of ${task.Name} reads it`, true);
+      for (const [, path = ""] of text.matchAll(TEMPLATE_CALL))
+        add(path, `Read by a template of task ${task.Name}`, true);
   const own = `nomad/jobs/${job.ParentID || job.ID}`;
-  add("nomad/jobs", "all jobs of the namespace may read it");
-  add(own, "all tasks of the job may read it");
+  add("nomad/jobs", "For all jobs of the namespace");
+  add(own, "For all tasks of this job");
   for (const group of groups) {
-    add(`${own}/${group.Name}`, `the tasks of the group ${group.Name} may read it`);
-    for (const { Name } of group.Tasks ?? []) add(`${own}/${group.Name}/${Name}`, `the task ${Name} may read it`);
+    add(`${own}/${group.Name}`, `For the tasks of group ${group.Name}`);
+    for (const { Name } of group.Tasks ?? []) add(`${own}/${group.Name}/${Name}`, `For task ${Name}`);
   }
   return [...variables.values()];
 }

@@ -10,6 +10,7 @@ import { WhenLoaded } from "../components/when-loaded.js";
 import { StatusBar } from "../components/status.js";
 import { type Column, Table } from "../components/table.js";
 import { Ago } from "../components/time.js";
+import { HEALTH_TOPICS } from "../data/job-requests.js";
 import { useLiveList } from "../data/live.js";
 import { useAt } from "../data/timer-hooks.js";
 import { usePermissions } from "../data/permissions.js";
@@ -41,7 +42,7 @@ export function Jobs() {
   const jobs = useLiveList<JobRow>({
     path: `/v1/jobs/statuses?brief=true&include_children=true&namespace=${encodeURIComponent(namespace)}`,
     list: "jobs",
-    topics: ["Job", "Allocation", "Evaluation", "Deployment"],
+    topics: HEALTH_TOPICS,
   });
   const validUntil = (jobs.value ?? []).reduce(
     (first, { Health }) => Math.min(first, Health.ValidUntil ?? first),

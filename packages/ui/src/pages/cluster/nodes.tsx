@@ -135,6 +135,12 @@ const COLUMNS: readonly Column<LoadedNode>[] = [
     wideOnly: true,
   },
   {
+    title: "Address",
+    width: "minmax(100px, 1fr)",
+    render: (row) => <code class="muted">{row.Address}</code>,
+    wideOnly: true,
+  },
+  {
     title: "Allocations",
     width: "80px",
     align: "end",
@@ -153,10 +159,4 @@ const COLUMNS: readonly Column<LoadedNode>[] = [
     (row) => row.NodeResources?.Memory.MemoryMB ?? 0,
     megabytes,
   ),
-  {
-    title: "Address",
-    width: "minmax(100px, 1fr)",
-    render: (row) => <code class="muted">{row.Address}</code>,
-    wideOnly: true,
-  },
 ];

@@ -21,6 +21,7 @@ import { Link } from "../../router.js";
 import { DeploymentCard } from "./deployment.js";
 import { JobTable } from "../jobs.js";
 import { LastFailure } from "./last-failure.js";
+import { Problems } from "./problems.js";
 import { TaskActions } from "./task-actions.js";
 import { Why } from "./why.js";
 
@@ -38,13 +39,21 @@ export function Overview({ name, job, summary, health }: OverviewProps) {
   const parent = job.Periodic !== null || (job.ParameterizedJob !== null && !job.Dispatched);
   const queued = Object.values(summary?.Summary ?? {}).reduce((sum, group) => sum + group.Queued, 0);
   const newest = useLiveList<AllocationRow>(parent ? undefined : jobSpecs.newestAllocations(name, NEWEST_MAX)).value;
-  const unwell = newest?.find((row) => row.healthy !== true && isActive(row) && hasChecks(job, row.TaskGroup));
-  const waiting = !job.Stop && !parent && (queued > 0 || (job.Status === "pending" && summary !== undefined));
+  const problems = health?.Problems ?? [];
+  // The checks of an allocation that is still starting, unless a problem already names the failing one.
+  const unwell = problems.some(({ Kind }) => Kind === "check")
+    ? undefined
+    : newest?.find((row) => row.healthy !== true && isActive(row) && hasChecks(job, row.TaskGroup));
+  const waiting =
+    !job.Stop &&
+    !parent &&
+    (queued > 0 || (job.Status === "pending" && summary !== undefined && problems.length === 0));
   const rolling =
     deployment !== undefined && deployment.JobVersion === job.Version && deployment.Status !== "successful";
   return (
     <div class="stack">
       {job.UI !== null && <UiBlock ui={job.UI} />}
+      <Problems job={job} problems={problems} />
       {health !== undefined && <LastFailure job={job} health={health} />}
       {unwell !== undefined && <Checks id={unwell.ID} title={`Health checks of ${unwell.Name}`} />}
       {waiting && <Why name={name} />}

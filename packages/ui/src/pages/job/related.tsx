@@ -11,6 +11,7 @@ import { consulSpecs } from "../../data/consul-requests.js";
 import { type JobName, jobSpecs } from "../../data/job-requests.js";
 import { variablesOf } from "../../data/job-variables.js";
 import { useLive, useLiveList } from "../../data/live.js";
+import { usePermissions } from "../../data/permissions.js";
 import type { AllocationRow } from "../../data/rows.js";
 import type { VariableMeta } from "../../data/variable.js";
 import { paths, withQuery } from "../../paths.js";
@@ -43,6 +44,7 @@ export function JobServices({ job }: { job: Job }) {
 /** The variables that the job's templates name, and those that its tasks may read without a policy. */
 export function JobVariables({ job }: { job: Job }) {
   const namespace = job.Namespace;
+  const { seesAll } = usePermissions(namespace);
   const stored = useLive<VariableMeta[]>({
     path: `/v1/vars?namespace=${encodeURIComponent(namespace)}`,
     topics: ["Variable"],
@@ -66,7 +68,7 @@ export function JobVariables({ job }: { job: Job }) {
                   <span class="muted">
                     {use}
                     {found === undefined && isNeeded && (
-                      <span class="bad-text">, but it is missing or hidden from you</span>
+                      <span class="bad-text">, but {seesAll ? "missing" : "missing or hidden from your token"}</span>
                     )}
                   </span>
                   {found === undefined ? (

@@ -14,7 +14,7 @@ import { shortId } from "../../format.js";
 import { paths } from "../../paths.js";
 import { Link, navigate, useQuery } from "../../router.js";
 import { crumbsOf } from "./index.js";
-import { type KeyContent, ValueEditor } from "./value-editor.js";
+import { type KeyContent, ValueEditor, ValuePreview } from "./value-editor.js";
 
 /** The page of a key, or the form for a new one. */
 export function KeyPage({ name }: { name: string }) {
@@ -172,7 +172,9 @@ function KeyForm({ name, stored, canWrite }: { name: string; stored: KeyValue | 
           title={`Somebody else has ${stored === null ? "deleted" : "saved"} this key`}
           onTake={discard}
           onKeep={keep}
-        />
+        >
+          {stored !== null && <ValuePreview label="The saved version" value={bytesOf(stored.Value)} />}
+        </ConflictNotice>
       )}
       <ValueEditor name={name} content={content} onChange={edit} onSubmit={start} readOnly={!canWrite} />
       {failure !== undefined && !isConflict && <Problem failure={failure} title="The key was not saved" />}

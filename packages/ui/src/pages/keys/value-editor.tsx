@@ -88,10 +88,17 @@ function BinaryValue({ value }: { value: Uint8Array }) {
         This value is not plain text, so editing it here would damage it. Download it, or replace it with a file.
         {value.length > HEX_BYTES_MAX && " This is only its beginning."}
       </p>
-      <pre class="key-value" tabIndex={0} role="region" aria-label="The value in hexadecimal">
-        {hexDump(value.subarray(0, HEX_BYTES_MAX))}
-      </pre>
+      <ValuePreview label="The value in hexadecimal" value={value} />
     </>
+  );
+}
+
+/** A value as text, or else its beginning in hexadecimal. */
+export function ValuePreview({ label, value }: { label: string; value: Uint8Array }) {
+  return (
+    <pre class="key-value" tabIndex={0} role="region" aria-label={label}>
+      {toEditableText(value)?.text ?? hexDump(value.subarray(0, HEX_BYTES_MAX))}
+    </pre>
   );
 }
 

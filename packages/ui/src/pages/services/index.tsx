@@ -113,7 +113,7 @@ const COLUMNS: readonly Column<ServiceOverview>[] = [
   },
   {
     title: "Health",
-    width: "minmax(100px, 2.4fr)",
+    width: "minmax(100px, 3fr)",
     render: (row) => (
       <HealthWithReason status={healthOf(row)} reason={row.Reason || (row.HasChecks ? "" : "no checks")} />
     ),
@@ -142,7 +142,7 @@ const COLUMNS: readonly Column<ServiceOverview>[] = [
     order: (row) => row.Sources.join(),
     wideOnly: true,
   },
-  { title: "Tags", width: "minmax(100px, 2.2fr)", render: (row) => <TagLine tags={row.Tags} />, wideOnly: true },
+  { title: "Tags", width: "minmax(100px, 230px)", render: (row) => <TagLine tags={row.Tags} />, wideOnly: true },
 ];
 
 const SINGLE_NAMESPACE_COLUMNS = COLUMNS.filter((column) => column !== NAMESPACE);
