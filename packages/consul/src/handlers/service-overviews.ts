@@ -1,6 +1,5 @@
 import type { ReadView } from "@steppe/state";
 import {
-  type CatalogCheck,
   type CatalogService,
   type InstanceCheck,
   type InstanceStatus,
@@ -17,6 +16,8 @@ import type { ConsulIdentity } from "../acl/identity.js";
 export interface InstanceFilter {
   readonly namespace: string;
   readonly service: string;
+  /** A part of the service's name. */
+  readonly search: string;
   readonly job: string;
   readonly node: string;
   readonly id: string;
@@ -37,22 +38,23 @@ export function findInstances(
   filter: InstanceFilter,
 ): ServiceInstanceDetails[] {
   const isIn = (namespace: string): boolean => filter.namespace === "*" || filter.namespace === namespace;
-  const service = filter.service.toLowerCase();
-  const matches = (name: string, node: string, id: string): boolean =>
-    (service === "" || name.toLowerCase() === service) && (filter.node || node) === node && (filter.id || id) === id;
+  const [service, search] = [filter.service.toLowerCase(), filter.search.toLowerCase()];
+  const isNamed = (name: string): boolean => (service || name) === name && name.includes(search);
+  const matches = (name: string, id: string): boolean => isNamed(name.toLowerCase()) && (filter.id || id) === id;
+  const isOn = (node: string): boolean => (filter.node || node) === node;
   const checksOn = checksByNode(view, caller);
   const instances: ServiceInstanceDetails[] = [];
   const ofReadableJobs = new Set<string>();
   for (const row of view.scan("serviceRegistrations")) {
-    if ((filter.job || row.JobID) !== row.JobID) continue;
+    if ((filter.job || row.JobID) !== row.JobID || !matches(row.ServiceName, row.ID)) continue;
     const node = view.get("nodes", row.NodeID)?.Name ?? row.NodeID;
-    if (!matches(row.ServiceName, node, row.ID) || !caller.allows("read-job", row.Namespace)) continue;
+    if (!isOn(node) || !caller.allows("read-job", row.Namespace)) continue;
     ofReadableJobs.add(row.ID);
     if (isIn(row.Namespace)) instances.push(jobInstance(row, node, checksOn(node, "")));
   }
   if (filter.job !== "" || !isIn("default")) return instances;
   for (const row of view.scan("catalogServices")) {
-    if (ofReadableJobs.has(row.ServiceID) || !matches(row.ServiceName, row.Node, row.ServiceID)) continue;
+    if (ofReadableJobs.has(row.ServiceID) || !matches(row.ServiceName, row.ServiceID) || !isOn(row.Node)) continue;
     instances.push(catalogInstance(view, row, [...checksOn(row.Node, row.ServiceID), ...checksOn(row.Node, "")]));
   }
   return instances;
@@ -60,16 +62,18 @@ export function findInstances(
 
 /** Returns a function that finds the checks of a service on a node, or with the ID "" those of the node itself. */
 function checksByNode(view: ReadView, { permissions }: ConsulIdentity) {
-  const nodes = new Map<string, Map<string, CatalogCheck[]>>();
-  return (node: string, serviceID: string): InstanceCheck[] => {
-    let services = nodes.get(node);
-    if (services === undefined) {
-      nodes.set(node, (services = new Map<string, CatalogCheck[]>()));
-      const readable = permissions.allows("node", "read", node) ? view.byIndex("catalogChecks", "byNode", node) : [];
-      for (const check of readable) services.set(check.ServiceID, [...(services.get(check.ServiceID) ?? []), check]);
+  const nodes = new Map<string, Map<string, InstanceCheck[]>>();
+  const read = (node: string): Map<string, InstanceCheck[]> => {
+    const services = new Map<string, InstanceCheck[]>();
+    nodes.set(node, services);
+    if (!permissions.allows("node", "read", node)) return services;
+    for (const check of view.byIndex("catalogChecks", "byNode", node)) {
+      const earlier = services.get(check.ServiceID) ?? [];
+      services.set(check.ServiceID, [...earlier, checkOf(check.CheckID, check, check.ServiceID === "")]);
     }
-    return (services.get(serviceID) ?? []).map((check) => checkOf(check.CheckID, check, serviceID === ""));
+    return services;
   };
+  return (node: string, serviceID: string): InstanceCheck[] => (nodes.get(node) ?? read(node)).get(serviceID) ?? [];
 }
 
 function checkOf(ID: string, check: Omit<RegisteredCheck, "ID">, OfNode: boolean): InstanceCheck {

@@ -28,9 +28,7 @@ export const webInterfaceHandlers: HandlersOf<typeof webInterfaceEndpoints> = {
 
   listServiceOverviews: (view, request) => {
     const { rows, SeesAll, ...meta } = readableInstances(view, request);
-    const search = (request.query.get("search") ?? "").toLowerCase();
-    const found = search === "" ? rows : rows.filter(({ Name }) => Name.toLowerCase().includes(search));
-    return { data: { Rows: summarizeServices(found), SeesAll }, ...meta };
+    return { data: { Rows: summarizeServices(rows), SeesAll }, ...meta };
   },
 
   listInstanceDetails: (view, request) => {
@@ -101,6 +99,7 @@ function readableInstances(view: ReadView, request: ParsedRequest) {
   const all = findInstances(view, request.identity as ConsulIdentity, {
     namespace: parameter("namespace") || "*",
     service: parameter("service"),
+    search: parameter("search"),
     job: parameter("job"),
     node: parameter("node"),
     id: parameter("id"),

@@ -149,6 +149,8 @@ describe("the event stream", () => {
     const Config = { OIDCClientSecret: "secret" };
     server.apply("authMethodUpsert", { methods: [{ Name: "work", Type: "OIDC", Config }] } as never);
     server.apply("bindingRuleUpsert", { rules: [{ ID: uuid("4"), AuthMethod: "work" }] } as never);
+    const signals = await lines(server, "/v1/event/stream?topic=Service&payload=false");
+    expect((await signals.next()).Events?.map(({ Key }) => Key)).toEqual(["hidden", "one"]);
     const topics = ["Service:shop", "HostVolume:data", "ACLAuthMethod", "ACLBindingRule:work"];
     const stream = await lines(server, `/v1/event/stream?${topics.map((topic) => `topic=${topic}`).join("&")}`);
     const seen: unknown[] = [];
