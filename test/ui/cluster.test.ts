@@ -230,14 +230,14 @@ describeWithBrowser("the web interface of a cluster", () => {
       await plan(CANARIES(version));
       await sees(version === "1" ? "2 to create" : /1 to create as canaries/);
       await run();
-      await sees(version === "1" ? /^2 running$/ : "1 of 1 canaries");
+      await sees(version === "1" ? /^2 running$/ : "1 of 1 canary");
     }
     const promote = page.getByRole("button", { name: "Promote" });
     await until(() => promote.isEnabled(), "healthy canaries");
     await picture(page, "canaries");
     await promote.click();
     await follow("Deployments");
-    await sees("1 of 1 canaries, promoted");
+    await sees("1 of 1 canary, promoted");
     await page
       .getByRole("region", { name: "Deployment of version 1" })
       .getByText("successful", { exact: true })

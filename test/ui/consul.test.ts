@@ -225,7 +225,14 @@ describeWithBrowser("Consul's side of the web interface", () => {
   test("a check of the default provider that starts to fail shows on the job's page at once", async () => {
     const flag = join(cluster.directory, "broken");
     const Checks = [
-      { Name: "disk", Type: "script", Command: "/usr/bin/test", Args: ["!", "-e", flag], Interval: 1e9, Timeout: 60e9 },
+      {
+        Name: "disk",
+        Type: "script",
+        Command: "/bin/sh",
+        Args: ["-c", `test ! -e ${flag} || exit 2`],
+        Interval: 1e9,
+        Timeout: 60e9,
+      },
     ];
     const Tasks = [
       {

@@ -128,6 +128,7 @@ function jobStub(at: number) {
     ...{ ID, ParentID: "", Name: ID, Namespace: "default", Datacenters: ["dc1"], NodePool: "default" },
     ...{ Type: at % 3 === 0 ? "batch" : "service", Priority: 50, Stop: false, Status: "running", Periodic: false },
     ...{ ParameterizedJob: false, SubmitTime: 0, CreateIndex: at, ModifyIndex: 50 },
+    GroupCountSum: 5000,
     Health: { State: "healthy", Description: "", Restarts: 0, Unhealthy: {}, LastFailure: null },
     JobSummary: { JobID: ID, Namespace: "default", Summary: { g: counts }, Children: null, ModifyIndex: 50 },
   };

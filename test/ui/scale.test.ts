@@ -109,7 +109,7 @@ describeWithBrowser("the web interface of a cluster with 5,000 jobs and 20,000 a
     const sentBytes = cluster.sentBytes;
     const calls = await callsOf(async () => {
       cluster.changeJob(3, 4321);
-      await until(async () => (await figure.innerText()) === "4,321", "the new number");
+      await until(async () => (await figure.innerText()) === "4,321/5,000", "the new number");
     });
     expect(await page.evaluate("[...changedRows]")).toEqual(["job-0003"]);
     expect(cluster.sentBytes - sentBytes).toBeLessThan(BYTES_OF_AN_UPDATE_MAX);

@@ -97,7 +97,7 @@ const TASKS: Readonly<Record<string, readonly [number, () => Promise<void>]>> = 
     5,
     async () => {
       await follow("crasher");
-      await see(/exit code 3/);
+      await see(/exited with code 3/);
       await see("no database");
     },
   ],
