@@ -35,7 +35,7 @@ export const TIERS = {
     command: "npm run test:system",
     notice: `These tests change the machine. As far as its programs and your rights allow, they
   - install Python packages and build Go modules, in temporary directories and in pip's and Go's caches,
-  - start Chromium, PostgreSQL, Prometheus, Traefik, dnsmasq, and the nomad, consul and vault on the PATH,
+  - start Chromium, PostgreSQL, Prometheus, Traefik, dnsmasq, and the nomad, consul, vault and tofu on the PATH,
   - build an image, replace the tag steppe:local, and use the ports 4646 to 4696,
   - as root: start dockerd, podman and QEMU, mount file systems, add network interfaces and firewall rules,
     download Debian, and boot it in namespaces.`,

@@ -5,6 +5,8 @@ export const NO_PEERING = "Steppe has no cluster peering. Join regions instead";
 const ENTERPRISE = "it is a feature of Consul Enterprise";
 const KEYRING = "the gossip key is the setting server.encrypt";
 const LEGACY_ACL = "Steppe has no legacy ACLs. Use policies and tokens";
+const TEMPLATES = "the templates are builtin/service and builtin/node, and cannot be listed or previewed";
+const USAGE = "count the services in /v1/catalog/services instead";
 const INTERNAL = "it is internal to Consul's own web interface";
 
 /** An endpoint that responds with 501 and the reason. */
@@ -41,10 +43,13 @@ export const unsupportedEndpoints = defineEndpoints({
   createConsulNamespace: unsupported("PUT", "/v1/namespace", ENTERPRISE),
   readConsulNamespace: unsupported("GET", "/v1/namespace/:rest+", ENTERPRISE),
   writeConsulNamespace: unsupported("PUT", "/v1/namespace/:rest+", ENTERPRISE),
+  deleteConsulNamespace: unsupported("DELETE", "/v1/namespace/:rest+", ENTERPRISE),
   listPartitions: unsupported("GET", "/v1/partitions", ENTERPRISE),
   createPartition: unsupported("PUT", "/v1/partition", ENTERPRISE),
   readPartition: unsupported("GET", "/v1/partition/:rest+", ENTERPRISE),
   writePartition: unsupported("PUT", "/v1/partition/:rest+", ENTERPRISE),
+  deletePartition: unsupported("DELETE", "/v1/partition/:rest+", ENTERPRISE),
+  readConsulUsage: unsupported("GET", "/v1/operator/usage", USAGE),
   readConsulLicense: unsupported("GET", "/v1/operator/license", ENTERPRISE),
   writeConsulLicense: unsupported("PUT", "/v1/operator/license", ENTERPRISE),
   listAreas: unsupported("GET", "/v1/operator/area", ENTERPRISE),
@@ -54,6 +59,9 @@ export const unsupportedEndpoints = defineEndpoints({
   listGossipKeys: unsupported("GET", "/v1/operator/keyring", KEYRING),
   writeGossipKey: unsupported("PUT", "/v1/operator/keyring", KEYRING),
   deleteGossipKey: unsupported("DELETE", "/v1/operator/keyring", KEYRING),
+  listTemplatedPolicies: unsupported("GET", "/v1/acl/templated-policies", TEMPLATES),
+  readTemplatedPolicy: unsupported("GET", "/v1/acl/templated-policy/:rest+", TEMPLATES),
+  previewTemplatedPolicy: unsupported("PUT", "/v1/acl/templated-policy/:rest+", TEMPLATES),
   translateRules: unsupported("PUT", "/v1/acl/rules/translate", LEGACY_ACL),
   translateTokenRules: unsupported("GET", "/v1/acl/rules/translate/:rest+", LEGACY_ACL),
   createLegacyToken: unsupported("PUT", "/v1/acl/create", LEGACY_ACL),

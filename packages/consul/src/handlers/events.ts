@@ -60,7 +60,7 @@ export const eventHandlers = ({
   },
 });
 
-/** Returns a test for the pattern, which caches its results. RE2 cannot backtrack. @throws `invalidEventFilter` */
+/** Returns a test for the pattern. RE2 cannot backtrack. @throws `invalidEventFilter` */
 function compileFilter(name: string, source: string): (text: string) => boolean {
   if (source.length > FILTER_CHARACTERS_MAX)
     throw errors.invalidEventFilter({ name, reason: `it is longer than ${FILTER_CHARACTERS_MAX} characters` });
@@ -70,15 +70,20 @@ function compileFilter(name: string, source: string): (text: string) => boolean 
   } catch (error) {
     throw errors.invalidEventFilter({ name, reason: errorMessage(error) }, error);
   }
+  return (text) => pattern.matcher(text).find();
+}
+
+/** The instances of a service repeat its name and tags, so each text is matched only once. */
+function memoized(matches: (text: string) => boolean): (text: string) => boolean {
   const results = new Map<string, boolean>();
   return (text) => {
-    if (!results.has(text)) results.set(text, pattern.matcher(text).find());
+    if (!results.has(text)) results.set(text, matches(text));
     return results.get(text) === true;
   };
 }
 
 function nodesWithService(services: readonly CatalogService[], service: string, tag: string): string[] {
-  const [matchesName, matchesTag] = [compileFilter("service", service), compileFilter("tag", tag)];
+  const [matchesName, matchesTag] = [memoized(compileFilter("service", service)), memoized(compileFilter("tag", tag))];
   const matching = services.filter(
     ({ ServiceName, ServiceTags }) => matchesName(ServiceName) && (tag === "" || ServiceTags.some(matchesTag)),
   );
