@@ -4,7 +4,7 @@ import { expect } from "@jest/globals";
 import fc from "fast-check";
 
 /** Sends a request that must succeed, and returns its JSON, if it has any. */
-export type Send = (line: string, body?: unknown) => Promise<any>;
+export type Send = (line: string, body?: unknown) => Promise<ReturnType<typeof JSON.parse>>;
 
 export interface ObjectKind {
   readonly name: string;

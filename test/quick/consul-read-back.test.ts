@@ -4,10 +4,19 @@ import { consulEndpointEntries } from "../../packages/consul/src/endpoints/index
 import { TestConsul } from "../../packages/consul/test/fixture.js";
 import { checkReadBack, OBJECT_KINDS, prepareObjects, type Send } from "../peers/consul-objects.js";
 
-/** The endpoints with a body that is no object to be read back. Keys, events and coordinates have tests of their own. */
+/** Endpoints whose body is no object to be read back. Keys, events and coordinates have tests of their own. */
 const OTHER_BODIES = [
-  ...["writeKey", "transact", "fireEvent", "updateCoordinate", "deregisterEntity", "setAgentToken"],
-  ...["bootstrapConsulAcl", "cloneConsulToken", "loginConsul", "beginConsulOidc", "completeConsulOidc"],
+  "writeKey",
+  "transact",
+  "fireEvent",
+  "updateCoordinate",
+  "deregisterEntity",
+  "setAgentToken",
+  "bootstrapConsulAcl",
+  "cloneConsulToken",
+  "loginConsul",
+  "beginConsulOidc",
+  "completeConsulOidc",
 ];
 
 let consul: TestConsul;

@@ -75,8 +75,20 @@ const JWT = struct({ Providers: structs({ Name: text, VerifyClaims: structs({ Pa
 const meshTls = struct({ TLSMinVersion: text, TLSMaxVersion: text, CipherSuites: texts });
 const RATES = { ReadRate: number, WriteRate: number };
 const LIMITED_AREAS = [
-  ...["ACL", "Catalog", "ConfigEntry", "ConnectCA", "Coordinate", "DiscoveryChain", "ServerDiscovery", "Health"],
-  ...["Intention", "KV", "Tenancy", "PreparedQuery", "Session", "Txn"],
+  "ACL",
+  "Catalog",
+  "ConfigEntry",
+  "ConnectCA",
+  "Coordinate",
+  "DiscoveryChain",
+  "ServerDiscovery",
+  "Health",
+  "Intention",
+  "KV",
+  "Tenancy",
+  "PreparedQuery",
+  "Session",
+  "Txn",
 ];
 
 const KINDS: Readonly<Record<string, Members>> = {

@@ -111,7 +111,7 @@ function isFor(event: UserEvent, node: string): boolean {
 
 /**
  * `consul watch` finds the last event that it has handled by comparing the index of the previous response with the XOR
- * of the two halves of each ID. So the second half is derived from the index. Events of earlier versions keep their IDs.
+ * of the two halves of each ID. So the second half is derived from the index. Older events keep their IDs.
  */
 function publicID({ ID, CreateIndex, ServiceNodes }: UserEvent): string {
   if (ServiceNodes === undefined) return ID;

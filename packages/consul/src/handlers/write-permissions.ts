@@ -29,13 +29,13 @@ export function requireRegistration(
   }
 }
 
-/** Changing a check needs write permission on its service, or on the node for a node check. @throws `permissionDenied` */
+/** Changing a check needs write permission on its service, or on the node for a node check. */
 export function requireCheckWrite(request: ParsedRequest, { Node, ServiceID, ServiceName }: CatalogCheck): void {
   if (ServiceID === "") requirePermission(request, "node", "write", Node);
   else requirePermission(request, "service", "write", ServiceName);
 }
 
-/** Checks are identified by node and ID, so a request can name a check of another service than the one that it gives. */
+/** Checks are identified by node and ID, so a request can name the check of another service. */
 function requireStoredCheck(view: ReadView, request: ParsedRequest, { Node, CheckID }: CatalogCheck): void {
   const stored = view.get("catalogChecks", checkKey(Node, CheckID));
   if (stored === undefined) return;
