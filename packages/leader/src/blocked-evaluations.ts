@@ -1,15 +1,7 @@
 import { type Timer, timestampNs } from "@steppe/shared";
 import { type Change, jobKey } from "@steppe/state";
-import { unmetReason } from "@steppe/scheduler";
-import {
-  clientTerminal,
-  type Evaluation,
-  EvalStatus,
-  hasShrunk,
-  HostVolumeState,
-  type Node,
-  nodeReady,
-} from "@steppe/structs";
+import { admittedChildren, unmetReason } from "@steppe/scheduler";
+import { clientTerminal, EvalStatus, type Evaluation, hasShrunk, HostVolumeState, type Node, nodeReady, QUEUED } from "@steppe/structs";
 import type { EvaluationBroker } from "./evaluation-broker.js";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
 
@@ -74,7 +66,7 @@ export class BlockedEvaluations implements LeaderLoop {
       if (change.table === "evaluations") this.#evaluationChanged(change);
       else if (change.table === "nodes") this.#nodeChanged(change, index);
       else if (change.table === "allocations") this.#allocationChanged(change, index);
-      else if (change.table === "jobs") this.#jobProgressed(change.key);
+      else if (change.table === "jobs") this.#jobChanged(change);
       else if (change.table === "quotas") this.#quotaChanged(change.key);
       else if (change.table === "quotaUsages") this.#usageChanged(change);
       else if (change.table === "namespaces") this.#quotaChanged(change.before?.Quota ?? "");
@@ -135,6 +127,12 @@ export class BlockedEvaluations implements LeaderLoop {
     if (waiting) waiting.add(by);
     else this.#dependents.set(awaited, new Set([by]));
     this.#jobProgressed(awaited);
+  }
+
+  #jobChanged({ key, before, after }: Change<"jobs">): void {
+    const { Namespace = "", ParentID = "" } = after ?? before ?? {};
+    this.#jobProgressed(key);
+    if (ParentID !== "") this.#jobProgressed(jobKey(Namespace, ParentID));
   }
 
   /** A job or one of its allocations has changed, which may meet another job's dependency. */
@@ -208,15 +206,22 @@ export class BlockedEvaluations implements LeaderLoop {
   /** Enqueues evaluations for which at least one dependency is now met. The scheduler checks the rest. */
   #wakeDependents(): void {
     const { state } = this.#context;
-    const waiting = new Set([...this.#pendingJobs].flatMap((key) => [...(this.#dependents.get(key) ?? [])]));
+    const waiting = new Set([...this.#pendingJobs].flatMap((key) => this.#mayProceed(key)));
     this.#pendingJobs.clear();
     for (const key of waiting) {
       const evaluation = this.#byJob.get(key);
       const met = evaluation?.AwaitedJobs?.some(
-        ({ JobID, ...rest }) => unmetReason(state, { ...rest, Job: JobID }) === undefined,
+        ({ JobID, ...rest }) => rest.Condition === QUEUED || unmetReason(state, { ...rest, Job: JobID }) === undefined,
       );
       if (evaluation && met) this.#broker.enqueue(evaluation);
     }
+  }
+
+  /** The jobs that wait for this one. Of its queue of children, which can be very long, only those at the front. */
+  #mayProceed(key: string): string[] {
+    const waiting = this.#dependents.get(key) ?? new Set();
+    const admitted = admittedChildren(this.#context.state, key)?.map(({ Namespace, ID }) => jobKey(Namespace, ID));
+    return admitted?.filter((child) => waiting.has(child)) ?? [...waiting];
   }
 
   #cancelSuperseded(): void {

@@ -1,19 +1,5 @@
 import { awaitsPromotion } from "@steppe/leader";
-import {
-  type AllocMetric,
-  type Allocation,
-  type AllocationProblem,
-  clientTerminal,
-  deploymentActive,
-  DeploymentStatus,
-  type Evaluation,
-  EvalStatus,
-  isFullyRunning,
-  type JobHealth,
-  JobHealthState,
-  JobType,
-  needsEvaluation,
-} from "@steppe/structs";
+import { type Allocation, type AllocationProblem, type AllocMetric, clientTerminal, deploymentActive, DeploymentStatus, describeAwaited, EvalStatus, type Evaluation, isFullyRunning, type JobHealth, JobHealthState, JobType, needsEvaluation } from "@steppe/structs";
 
 import {
   allocationProblems,
@@ -168,6 +154,8 @@ function blocked(evaluations: readonly Evaluation[]): string | undefined {
       newest = evaluation;
   const [group] = Object.entries(newest?.FailedTGAllocs ?? {});
   if (newest === undefined) return undefined;
+  const [awaited] = newest.AwaitedJobs ?? [];
+  if (awaited !== undefined) return `waits ${describeAwaited(awaited)}`;
   return group === undefined ? "waits for resources" : `cannot place group ${group[0]}: ${reasonOf(group[1])}`;
 }
 

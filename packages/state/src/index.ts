@@ -13,6 +13,7 @@ export {
   type CommandName,
   commandVersion,
   laterFields,
+  payloadNeeds,
   LOG_VERSION,
   type PayloadOf,
   type ResultOf,

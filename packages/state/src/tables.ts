@@ -131,6 +131,13 @@ export const tables = {
     (row: Job) => jobKey(row.Namespace, row.ID),
     {
       byParent: { value: (row: Job) => (row.ParentID ? jobKey(row.Namespace, row.ParentID) : undefined) },
+      /** The unfinished children of each parent: those that run first, and then in the order of creation. */
+      byQueue: {
+        value: (row: Job) =>
+          row.ParentID && row.Status !== "dead"
+            ? `${jobKey(row.Namespace, row.ParentID)}\0${row.Status === "running" ? 0 : 1}${createKey(row)}`
+            : undefined,
+      },
       byModify: { value: modifyKey, unique: true },
       /** System and sysbatch jobs by type. */
       onEveryNode: { value: ({ Type }: Job) => (Type === "system" || Type === "sysbatch" ? Type : undefined) },

@@ -23,6 +23,7 @@ export * from "./objects/key-value.js";
 export * from "./api/list-stubs.js";
 export type * from "./api/web-interface.js";
 export * from "./metrics.js";
+export * from "./rules/job-features.js";
 export * from "./rules/multiregion.js";
 export * from "./objects/namespace.js";
 export * from "./objects/network.js";

@@ -36,15 +36,20 @@ export async function printLaunches(
   const { Pending, Running, Dead } = children ?? { Pending: 0, Running: 0, Dead: 0 };
   out.line();
   out.heading(dispatched ? "Parameterized Job Summary" : "Children Job Summary");
-  out.table(["Pending", "Running", "Dead"], [[Pending, Running, Dead]]);
+  const limit = job.Periodic?.MaxRunning ?? job.ParameterizedJob?.MaxRunning;
+  if (limit === undefined) out.table(["Pending", "Running", "Dead"], [[Pending, Running, Dead]]);
+  else out.table(["Pending", "Running", "Dead", "Max Running"], [[Pending, Running, Dead, limit]]);
   const jobs = await api.request("listJobs", { query: { namespace: job.Namespace, prefix: `${job.ID}/` } });
   const launched = jobs.filter((one) => one.ParentID === job.ID).sort((a, b) => b.SubmitTime - a.SubmitTime);
+  const pending = launched.filter(({ Status }) => Status === "pending").sort((a, b) => a.CreateIndex - b.CreateIndex);
+  const queued = pending.slice(Math.max(0, (limit ?? Infinity) - Running));
+  const positions = new Map(queued.map(({ ID }, at) => [ID, ` (number ${at + 1} in the queue)`]));
   out.line();
   out.heading(dispatched ? "Dispatched Jobs" : "Previously Launched Jobs");
   if (launched.length === 0) out.line(`No instances of the job ${dispatched ? "dispatched" : "launched"}`);
   else
     out.table(
       ["ID", "Status"],
-      launched.map(({ ID, Status }) => [ID, Status]),
+      launched.map(({ ID, Status }) => [ID, Status + (positions.get(ID) ?? "")]),
     );
 }

@@ -55,6 +55,7 @@ export function describeFailure({ out }: Invocation, group: string, metric: Allo
 
 export function waitLines(awaited: readonly AwaitedJob[] | null | undefined): string[] {
   return (awaited ?? []).map(({ TaskGroup, JobID, Group, Condition, Reason }) => {
+    if (Condition === "queued") return `Task Group "${TaskGroup}" waits in the queue of job "${JobID}": ${Reason}`;
     const group = Group === "" ? "" : ` group "${Group}"`;
     return `Task Group "${TaskGroup}" waits for job "${JobID}"${group} to be ${Condition}: ${Reason}`;
   });

@@ -73,6 +73,9 @@ export function withInitial(attribute: Field, initial: unknown): Field {
   return { ...attribute, initial };
 }
 
+/** An attribute that Nomad does not have. Its key is absent unless the file sets it. */
+export const extension = (attribute: Field): Field => withInitial(attribute, undefined);
+
 export const one = (name: string, block: BlockSpec, extra: Partial<Child> = {}): Child => ({
   name,
   block,

@@ -403,6 +403,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       crons: ["", "Several schedules."],
       time_zone: ["`UTC`", "Such as `Europe/Berlin`."],
       prohibit_overlap: ["`false`", "Skip a run while the last one is active."],
+      max_running: ["no limit", "How many launches run at once. The others [wait in order](../batch-jobs.md#limit-how-many-run-at-once)."],
       enabled: ["`true`", "Whether it runs."],
     },
   },
@@ -413,6 +414,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       payload: ["`optional`", "A file for the job: `required`, `optional` or `forbidden`."],
       meta_required: ["", "Required metadata."],
       meta_optional: ["", "Optional metadata."],
+      max_running: ["no limit", "How many dispatched jobs run at once. The others [wait in order](../batch-jobs.md#limit-how-many-run-at-once)."],
     },
   },
   dispatch_payload: {

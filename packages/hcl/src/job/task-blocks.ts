@@ -4,6 +4,8 @@ import {
   boolOrNull,
   duration,
   durationOrNull,
+  extension,
+  int,
   intOrNull,
   list,
   one,
@@ -183,12 +185,13 @@ export const PERIODIC: BlockSpec = {
     crons: texts("Specs"),
     prohibit_overlap: boolOrNull("ProhibitOverlap", false),
     time_zone: textOrNull("TimeZone", "UTC"),
+    max_running: extension(int("MaxRunning")),
   },
   constants: { SpecType: "cron" },
 };
 
 export const PARAMETERIZED: BlockSpec = {
-  attributes: { payload: text("Payload"), meta_required: texts("MetaRequired"), meta_optional: texts("MetaOptional") },
+  attributes: { payload: text("Payload"), meta_required: texts("MetaRequired"), meta_optional: texts("MetaOptional"), max_running: extension(int("MaxRunning")) },
 };
 
 export const UI: BlockSpec = {

@@ -1,13 +1,5 @@
 import { defineErrors } from "@steppe/shared";
-import {
-  type CommandName,
-  commandVersion,
-  encodeCommand,
-  laterFields,
-  type PayloadOf,
-  type ResultOf,
-  type StateStore,
-} from "@steppe/state";
+import { type CommandName, commandVersion, encodeCommand, laterFields, payloadNeeds, type PayloadOf, type ResultOf, type StateStore } from "@steppe/state";
 
 import type { ProposeOptions, Raft } from "./raft.js";
 
@@ -35,19 +27,19 @@ export function makePropose(
   state: Pick<StateStore, "index" | "appliedIndex">,
 ): Propose {
   return async (name, payload, options) => {
-    requireKnown(name);
+    requireKnown({ name, since: commandVersion(name) });
+    requireKnown(payloadNeeds(name, payload));
     const { index, result } = await raft.propose(encodeCommand(name, withKnownFields(name, payload)), options);
     if (result instanceof Error) throw result;
     // After a restore the state's indexes are ahead of positions in the log.
     return { index: index + state.index - state.appliedIndex, result: result as never };
   };
 
-  /** Rejects a command that a server on an older version could not apply. */
-  function requireKnown(name: CommandName): void {
-    const version = commandVersion(name);
-    if (version === 1) return;
-    const id = olderThan(version);
-    if (id !== undefined) throw errors.olderServer({ id, name });
+  /** Rejects what a server on an older version could not apply, or would not act on. */
+  function requireKnown(needed: { name: string; since: number } | undefined): void {
+    if (needed === undefined || needed.since === 1) return;
+    const id = olderThan(needed.since);
+    if (id !== undefined) throw errors.olderServer({ id, name: needed.name });
   }
 
   /** Omits the payload fields that a server on an older version would ignore. */

@@ -1,25 +1,8 @@
 import { jobKey, type ReadView } from "@steppe/state";
-import {
-  type Allocation,
-  AllocClientStatus,
-  type AllocMetric,
-  type AwaitedJob,
-  type Deployment,
-  deploymentActive,
-  DeploymentStatus,
-  type Evaluation,
-  evalTerminal,
-  isFullyRunning,
-  isParameterized,
-  isPeriodic,
-  type Job,
-  JobType,
-  type NodeScore,
-  type TaskGroup,
-  terminalStatus,
-} from "@steppe/structs";
+import { type Allocation, AllocClientStatus, type AllocMetric, type AwaitedJob, type Deployment, deploymentActive, DeploymentStatus, describeAwaited, evalTerminal, type Evaluation, isFullyRunning, isParameterized, isPeriodic, type Job, JobType, type NodeScore, QUEUED, type TaskGroup, terminalStatus } from "@steppe/structs";
 import { type SchedulerContext, SchedulerCache } from "../context.js";
 import { EvaluationRun } from "../evaluation-run.js";
+import { describeQueue } from "../reconciliation/launch-queue.js";
 import { JobOverlay } from "./job-overlay.js";
 import { type NodeSurvey, surveyNodes } from "./nearest-nodes.js";
 import { allocationName } from "../reconciliation/allocation-row.js";
@@ -155,7 +138,7 @@ export function* explain(
     JobVersion: job.Version,
     SnapshotIndex: view.index,
     WhatIf: whatIf ?? null,
-    Notes: [...notes(view, wanted), ...claimNotes(run, wanted, namesNodes)].slice(0, MAX_NOTES),
+    Notes: [...[describeQueue(view, wanted) ?? []].flat(), ...notes(view, wanted), ...claimNotes(run, wanted, namesNodes)].slice(0, MAX_NOTES),
     Groups: groups,
   };
 }
@@ -185,6 +168,7 @@ function groupSummary(group: TaskGroup, missing: number, { awaits, quota, survey
 }
 
 function waitSummary({ Name }: TaskGroup, missing: number, awaits: readonly AwaitedJob[]): string {
+  if (awaits[0]?.Condition === QUEUED) return `group ${Name}: waits ${describeAwaited(awaits[0])}`;
   const conditions = awaits.map(({ JobID, Group, Condition, Reason }) => {
     return `job ${JobID}${Group === "" ? "" : ` group ${Group}`} to be ${Condition} (${Reason})`;
   });

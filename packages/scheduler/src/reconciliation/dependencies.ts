@@ -17,6 +17,8 @@ import {
   wasInterrupted,
 } from "@steppe/structs";
 
+import { awaitedQueue } from "./launch-queue.js";
+
 /**
  * The unmet dependencies that block a group's placements. Dependencies gate only the start: a group no longer waits
  * once it has an allocation with the same dependencies that is intended to run or has finished. The result depends on
@@ -28,6 +30,8 @@ export function unmetDependencies(
   group: TaskGroup,
   allocs: readonly Allocation[],
 ): readonly AwaitedJob[] {
+  const queue = awaitedQueue(view, job, group);
+  if (queue.length > 0) return queue;
   const dependencies = dependenciesOf(job, group.Name);
   if (dependencies.length === 0 || hasStarted(job, group, dependencies, allocs)) return [];
   return dependencies.flatMap((dependency) => {

@@ -17,6 +17,8 @@ export interface Command<Payload, Result> {
    * supports them: a server that ignored them would diverge from the others.
    */
   readonly later?: { readonly [Field in keyof Payload]?: number };
+  /** A part of this payload that older servers would store but not act on, and the log version that knows it. */
+  readonly needs?: (payload: Payload) => { readonly name: string; readonly since: number } | undefined;
   readonly apply: (txn: Txn, payload: Payload) => Result;
   /**
    * For a command that restores a snapshot: the staged snapshot that replaces the whole state after `apply`, which

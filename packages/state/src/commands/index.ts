@@ -202,6 +202,10 @@ for (const [id, name] of Object.entries(names)) {
 /** The version of the log from which servers can apply a command. */
 export const commandVersion = (name: CommandName): number => (commands[name] as Command<unknown, unknown>).since ?? 1;
 
+/** The part of a payload that not all log versions know, if there is one. */
+export const payloadNeeds = (name: CommandName, payload: unknown): { name: string; since: number } | undefined =>
+  (commands[name] as Command<unknown, unknown>).needs?.(payload);
+
 /** The payload fields that were added after the command itself, each with its log version. */
 export const laterFields = (name: CommandName): [field: string, version: number][] =>
   Object.entries((commands[name] as Command<unknown, unknown>).later ?? {});

@@ -153,9 +153,9 @@ function plainFields(
   before: Values | null | undefined,
   after: Values | null | undefined,
 ): FieldDiff[] {
-  const fields = shape.fields.map(([name, node]) =>
-    fieldDiff(name, fieldText(node, before, name), fieldText(node, after, name)),
-  );
+  const fields = shape.fields
+    .filter(([name, node]) => node.extension !== true || (before?.[name] ?? after?.[name]) !== undefined)
+    .map(([name, node]) => fieldDiff(name, fieldText(node, before, name), fieldText(node, after, name)));
   for (const name of shape.maps) {
     const [old, now] = [new Map<string, string>(), new Map<string, string>()];
     for (const [side, into] of [

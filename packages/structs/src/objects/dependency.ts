@@ -17,6 +17,9 @@ export const DependencySchema = struct("JobDependency", {
 });
 export interface Dependency extends Static<typeof DependencySchema> {}
 
+/** The condition of an `AwaitedJob` that is the parent of a child which `max_running` holds back. */
+export const QUEUED = "queued";
+
 /** A dependency that was unmet during an evaluation, with the reason. */
 export const AwaitedJobSchema = struct("AwaitedJob", {
   TaskGroup: str(),
@@ -27,6 +30,12 @@ export const AwaitedJobSchema = struct("AwaitedJob", {
   Reason: str(),
 });
 export interface AwaitedJob extends Static<typeof AwaitedJobSchema> {}
+
+/** The rest of a sentence that begins with "waits". */
+export function describeAwaited({ JobID, Group, Condition, Reason }: AwaitedJob): string {
+  if (Condition === QUEUED) return `in the queue of job "${JobID}": ${Reason}`;
+  return `for job "${JobID}"${Group === "" ? "" : ` group "${Group}"`} to be ${Condition}: ${Reason}`;
+}
 
 /** The fields of a canonical job that determine its dependencies. */
 interface Dependent {

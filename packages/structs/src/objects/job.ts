@@ -2,7 +2,7 @@ import type { Static } from "@sinclair/typebox";
 import { DependencySchema } from "./dependency.js";
 import { AffinitySchema, ConstraintSchema, SpreadSchema } from "./constraint.js";
 import { MigrateStrategySchema, ReschedulePolicySchema, UpdateStrategySchema } from "./policies.js";
-import { always, bool, int, type Input, list, map, nanos, omit, ptr, str, struct, uint } from "../schema/builders.js";
+import { always, bool, extension, int, type Input, list, map, nanos, omit, ptr, str, struct, uint } from "../schema/builders.js";
 import { TaskGroupSchema } from "./task-group.js";
 
 export const PeriodicConfigSchema = struct("PeriodicConfig", {
@@ -12,6 +12,7 @@ export const PeriodicConfigSchema = struct("PeriodicConfig", {
   SpecType: str("cron"),
   ProhibitOverlap: bool(),
   TimeZone: str("UTC"),
+  MaxRunning: extension(int()),
 });
 export interface PeriodicConfig extends Static<typeof PeriodicConfigSchema> {}
 
@@ -19,6 +20,7 @@ export const ParameterizedJobConfigSchema = struct("ParameterizedJobConfig", {
   Payload: str("optional"),
   MetaRequired: list(str()),
   MetaOptional: list(str()),
+  MaxRunning: extension(int()),
 });
 export interface ParameterizedJobConfig extends Static<typeof ParameterizedJobConfigSchema> {}
 

@@ -243,8 +243,8 @@ export const JOB_FIELD_RULES: FieldRules<Job> = {
     Regions: { ...own("Name", "Count", "Datacenters", "Meta"), ...rule("pool", "NodePool") },
     ...own("Hash"),
   },
-  Periodic: own("Enabled", "Spec", "Specs", "SpecType", "ProhibitOverlap", "TimeZone"),
-  ParameterizedJob: own("Payload", "MetaRequired", "MetaOptional"),
+  Periodic: own("Enabled", "Spec", "Specs", "SpecType", "ProhibitOverlap", "TimeZone", "MaxRunning"),
+  ParameterizedJob: own("Payload", "MetaRequired", "MetaOptional", "MaxRunning"),
   UI: { ...own("Description"), Links: own("Label", "URL") },
   VersionTag: own("Name", "Description", "TaggedTime"),
   TaskGroups: {

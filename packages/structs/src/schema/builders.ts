@@ -90,6 +90,10 @@ export const needed = <S extends TSchema>(schema: S): S => ({ ...schema, needed:
 export const omit = <S extends TSchema>(schema: S): TOptional<TUnsafe<Static<S> | undefined>> =>
   Type.Optional(Type.Unsafe<Static<S> | undefined>({ ...schema }));
 
+/** A field that Nomad does not have. A job that does not use it shows it nowhere, not even in a diff. */
+export const extension = <S extends TSchema>(schema: S): ReturnType<typeof omit<S>> =>
+  omit({ ...schema, extension: true });
+
 /**
  * The form of `T` that a client may send: every key may be missing or null. Free-form values keep their type, and any
  * value that was read can be sent back.

@@ -4,6 +4,7 @@ import type { TSchema } from "@sinclair/typebox";
 export interface SchemaNode {
   readonly type?: string;
   readonly properties?: Readonly<Record<string, SchemaNode>>;
+  readonly extension?: boolean;
   readonly required?: readonly string[];
   readonly items?: SchemaNode;
   readonly additionalProperties?: SchemaNode;

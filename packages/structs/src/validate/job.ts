@@ -6,6 +6,7 @@ import type { Job } from "../objects/job.js";
 import { validateMultiregion } from "../rules/multiregion.js";
 import { periodicErrors } from "../rules/periodic.js";
 import { isPeriodic, JOB_MAX_PRIORITY, JOB_MIN_PRIORITY, JobType } from "../objects/status.js";
+import { MAX_RUNNING_MAX } from "../rules/job-features.js";
 import { shortDurationWarnings } from "./short-durations.js";
 import { groupWarnings, validateGroup } from "./group.js";
 import { validateConstraints } from "./constraint.js";
@@ -73,6 +74,12 @@ function validateGroups(job: Job, errors: string[]): void {
 
 function validateLaunch(job: Job, errors: string[]): void {
   const batch = job.Type === JobType.batch || job.Type === JobType.sysbatch;
+  for (const limit of [job.Periodic?.MaxRunning ?? 0, job.ParameterizedJob?.MaxRunning ?? 0])
+    if (limit < 0 || limit > MAX_RUNNING_MAX) errors.push(`max_running must be between 0 and ${MAX_RUNNING_MAX}`);
+  if (job.Periodic?.MaxRunning && job.Periodic.ProhibitOverlap)
+    errors.push("max_running queues a launch and prohibit_overlap skips it: use only one of them");
+  if (job.Periodic && job.ParameterizedJob?.MaxRunning)
+    errors.push("in a job that is also periodic, max_running belongs into the periodic block");
   if (job.Periodic) {
     if (!batch) errors.push('Periodic can only be used with "batch" or "sysbatch" scheduler');
     const { Spec, Specs, SpecType, Enabled } = job.Periodic;

@@ -1,13 +1,4 @@
-import {
-  dependencyCycle,
-  findGroup,
-  isParameterized,
-  isPeriodic,
-  jobSpecEqual,
-  JobStatus,
-  JobType,
-  type ScalingPolicy,
-} from "@steppe/structs";
+import { dependencyCycle, findGroup, firstFeatureOf, isParameterized, isPeriodic, JOB_FEATURES_LOG_VERSION, jobSpecEqual, JobStatus, JobType, type ScalingPolicy } from "@steppe/structs";
 import { errors } from "../../errors.js";
 import { changedSince, type LeaderDecision } from "../../retention.js";
 import { type Evaluation, type Job, jobKey, type JobSubmission, versionKey } from "../../rows.js";
@@ -48,6 +39,10 @@ export interface JobDeregisterPayload {
 }
 
 export const jobRegister = command<JobRegisterPayload, JobWriteResult>({
+  needs: ({ job }) => {
+    const name = firstFeatureOf(job);
+    return name === undefined ? undefined : { name, since: JOB_FEATURES_LOG_VERSION };
+  },
   later: { keepStable: 3 },
   apply: (txn, { job, evaluation, submission, enforceIndex, preserveCounts, keepStable }) => {
     const existing = txn.get("jobs", jobKey(job.Namespace, job.ID));

@@ -1,0 +1,33 @@
+import type { Job } from "../objects/job.js";
+import type { TaskGroup } from "../objects/task-group.js";
+
+/** The log version from which servers know the features below. */
+export const JOB_FEATURES_LOG_VERSION = 4;
+
+interface JobFeature {
+  readonly isUsedBy: (group: TaskGroup, job: Job) => boolean;
+  /** Whether the node agent has a part in it. */
+  readonly needsNode: boolean;
+}
+
+/** The features of jobs that agents of release `06cd51e` would ignore, by their names in a job file. */
+const JOB_FEATURES: Readonly<Record<string, JobFeature>> = {
+  max_running: { isUsedBy: (_group, job) => maxRunningOf(job) > 0, needsNode: false },
+};
+
+/** The name of a feature that the job uses, if any. */
+export const firstFeatureOf = (job: Job): string | undefined =>
+  Object.entries(JOB_FEATURES).find(([, { isUsedBy }]) => job.TaskGroups.some((group) => isUsedBy(group, job)))?.[0];
+
+/** The features that a node needs for a group. */
+export const nodeFeaturesOf = (group: TaskGroup, job: Job): string[] =>
+  NODE_FEATURES.filter((name) => JOB_FEATURES[name]?.isUsedBy(group, job));
+
+/** The features that this version's node agent has. */
+export const NODE_FEATURES = Object.keys(JOB_FEATURES).filter((name) => JOB_FEATURES[name]?.needsNode);
+
+export const MAX_RUNNING_MAX = 10_000;
+
+/** How many children of a periodic or parameterized job may run at once; 0 for any number. */
+export const maxRunningOf = ({ Periodic, ParameterizedJob }: Pick<Job, "Periodic" | "ParameterizedJob">): number =>
+  Periodic?.MaxRunning ?? ParameterizedJob?.MaxRunning ?? 0;
