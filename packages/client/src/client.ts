@@ -42,6 +42,9 @@ import { UsageHistory } from "./usage/usage-history.js";
 import { UsageSampler } from "./usage/usage-sampler.js";
 import { HostVolumes } from "./volumes/host-volumes.js";
 
+/** How long a `pre_stop` command waits for servers that cannot be reached. */
+const DEREGISTRATION_WAIT_MS = 5000;
+
 /** The agent serves HTTP requests before its client has started. */
 const STATS_BEFORE_START: ClientStats = {
   nodeId: "",
@@ -273,6 +276,7 @@ class NodeAgent implements Client {
       hooks: hooks.map((createProvider) => createProvider(nodeContext)),
       allocationsDirectory,
       driversDirectory: path.join(clientDirectory, "drivers"),
+      servicesSent: () => services.drain(DEREGISTRATION_WAIT_MS),
       maxKillTimeoutMs: settings.max_kill_timeout,
       hostVariables: inheritedVariables(config, process.env),
       rotator,

@@ -1,7 +1,16 @@
 import { type Timer, timestampNs } from "@steppe/shared";
 import { type Change, jobKey } from "@steppe/state";
 import { admittedChildren, unmetReason } from "@steppe/scheduler";
-import { clientTerminal, EvalStatus, type Evaluation, hasShrunk, HostVolumeState, type Node, nodeReady, QUEUED } from "@steppe/structs";
+import {
+  clientTerminal,
+  EvalStatus,
+  type Evaluation,
+  hasShrunk,
+  HostVolumeState,
+  type Node,
+  nodeReady,
+  QUEUED,
+} from "@steppe/structs";
 import type { EvaluationBroker } from "./evaluation-broker.js";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
 

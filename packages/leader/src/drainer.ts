@@ -1,9 +1,10 @@
 import { inBackground, MonotonicDeadline, type Timer } from "@steppe/shared";
-import { parseTimestampMs } from "@steppe/scheduler";
+import { parseTimestampMs, succeeds } from "@steppe/scheduler";
 import { type Change, jobKey } from "@steppe/state";
 import {
   type Allocation,
   allowsRescheduling,
+  type DesiredTransition,
   EvalTrigger,
   findGroup,
   JobType,
@@ -12,7 +13,7 @@ import {
 } from "@steppe/structs";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
 import type { PlanApplier } from "./plan-applier.js";
-import { moveAllocations } from "./rules/move-allocations.js";
+import { moveAllocations, withoutDelay } from "./rules/move-allocations.js";
 
 const CHECK_MS = 1000;
 const COALESCE_MS = 50;
@@ -21,12 +22,16 @@ const COALESCE_MS = 50;
  * Empties draining nodes. Service allocations migrate a few at a time, as the group's `migrate` block allows; batch
  * allocations are left to finish; system allocations stop last. At the deadline, the remaining services migrate and
  * batch work stops. The drain is complete when the node is empty.
+ *
+ * The moves of a rebalance share that pace. With `start_first`, an allocation stops when its replacement is healthy.
  */
 export class Drainer implements LeaderLoop {
   readonly #context: LeaderContext;
   readonly #applier: Pick<PlanApplier, "isPlacingOn">;
   /** The deadline of each draining node. */
   readonly #draining = new Map<string, MonotonicDeadline>();
+  /** The allocations that a rebalance moves, or that wait for their replacements. */
+  readonly #marked = new Set<string>();
   #checkTimer: Timer | undefined;
   #soonTimer: Timer | undefined;
   #busy = false;
@@ -42,6 +47,7 @@ export class Drainer implements LeaderLoop {
 
   start(): void {
     for (const node of this.#context.state.scan("nodes")) this.#track(node.ID, node.DrainStrategy);
+    for (const alloc of this.#context.state.scan("allocations")) if (isMarked(alloc)) this.#marked.add(alloc.ID);
     this.#checkTimer = this.#context.clock.every(CHECK_MS, () => inBackground(this.#check()), true);
     if (this.#draining.size > 0) this.#checkSoon();
   }
@@ -52,6 +58,7 @@ export class Drainer implements LeaderLoop {
     this.#checkTimer = undefined;
     this.#soonTimer = undefined;
     this.#draining.clear();
+    this.#marked.clear();
   }
 
   observe(changes: readonly Change[]): void {
@@ -60,7 +67,11 @@ export class Drainer implements LeaderLoop {
         const { key, after } = change;
         this.#track(key, after?.DrainStrategy);
         if (after?.DrainStrategy) this.#checkSoon();
-      } else if (change.table === "allocations" && this.#draining.size > 0) this.#checkSoon();
+      } else if (change.table === "allocations") {
+        if (change.after && isMarked(change.after)) this.#marked.add(change.key);
+        else this.#marked.delete(change.key);
+        if (this.#draining.size + this.#marked.size > 0) this.#checkSoon();
+      }
     }
   }
 
@@ -83,7 +94,7 @@ export class Drainer implements LeaderLoop {
   }
 
   async #check(): Promise<void> {
-    if (this.#busy || this.#draining.size === 0) return;
+    if (this.#busy || this.#draining.size + this.#marked.size === 0) return;
     this.#busy = true;
     try {
       const moves = new Map<string, Allocation>();
@@ -91,13 +102,49 @@ export class Drainer implements LeaderLoop {
         const node = this.#context.state.get("nodes", nodeID);
         if (node?.DrainStrategy) await this.#drain(node, moves);
       }
-      if (moves.size > 0)
-        await moveAllocations(this.#context, [...moves.values()], EvalTrigger.nodeDrain, staysStopped);
+      this.#advanceMarked(moves);
+      const allocs = [...moves.values()];
+      const trigger = allocs.some(({ NodeID }) => this.#draining.has(NodeID))
+        ? EvalTrigger.nodeDrain
+        : EvalTrigger.allocStop;
+      if (allocs.length > 0) await moveAllocations(this.#context, allocs, trigger, (alloc) => this.#detailsOf(alloc));
     } catch (error) {
       this.#context.logger.warn("cannot advance a drain, will retry", { error: String(error) });
     } finally {
       this.#busy = false;
     }
+  }
+
+  /** Starts the next moves of a rebalance, and releases the allocations that need not wait any longer. */
+  #advanceMarked(moves: Map<string, Allocation>): void {
+    const { state } = this.#context;
+    const marked = [...this.#marked].flatMap((id) => state.get("allocations", id) ?? []);
+    /** Groups whose next move has to wait, so that their allocations are not counted again for each mark. */
+    const full = new Set<string>();
+    for (const alloc of marked) {
+      const key = jobKey(alloc.Namespace, alloc.JobID);
+      const { Migrate, StartFirst } = alloc.DesiredTransition ?? {};
+      if (Migrate) {
+        const isReady = (other: Allocation) =>
+          succeeds(other, alloc) && !terminalStatus(other) && countsAsHealthy(other);
+        const isReplaced = StartFirst === true && state.byIndex("allocations", "byJob", key).some(isReady);
+        if (isReplaced || this.#isOverdue(alloc)) moves.set(alloc.ID, alloc);
+      } else if (!full.has(`${key}\0${alloc.TaskGroup}`)) {
+        this.#chooseWithinMaxParallel([alloc], moves);
+        if (!moves.has(alloc.ID)) full.add(`${key}\0${alloc.TaskGroup}`);
+      }
+    }
+  }
+
+  #isOverdue({ NodeID }: Allocation): boolean {
+    return this.#draining.get(NodeID)?.hasPassed === true;
+  }
+
+  #detailsOf(alloc: Allocation): Partial<DesiredTransition> {
+    if (staysStopped(alloc)) return { MigrateDisablePlacement: true };
+    if (alloc.DesiredTransition?.Migrate || this.#isOverdue(alloc)) return withoutDelay(alloc);
+    const startsFirst = findGroup(alloc.Job, alloc.TaskGroup)?.Migrate?.StartFirst === true;
+    return startsFirst && alloc.ClientStatus === "running" ? { StartFirst: true } : {};
   }
 
   async #drain(node: Node, moves: Map<string, Allocation>): Promise<void> {
@@ -162,6 +209,9 @@ export class Drainer implements LeaderLoop {
     if (!alloc.DesiredTransition?.Migrate) moves.set(alloc.ID, alloc);
   }
 }
+
+const isMarked = (alloc: Allocation): boolean =>
+  Boolean(alloc.DesiredTransition?.StartFirst || alloc.DesiredTransition?.MoveTo) && !terminalStatus(alloc);
 
 /** Batch work moves only if it has not started yet, and its job allows rescheduling. */
 function staysStopped(alloc: Allocation): boolean {

@@ -15,6 +15,8 @@ export { jobEvaluation } from "./rules/job-evaluation.js";
 export { moveAllocations } from "./rules/move-allocations.js";
 export { nodeEvaluations } from "./rules/node-evaluations.js";
 export { launchPeriodic } from "./rules/periodic-launch.js";
+export { describeMoves, withoutDelay } from "./rules/move-allocations.js";
+export { describeRollingRestarts } from "./rules/rolling-restart.js";
 export { SCHEDULER_KINDS } from "./scheduler-kinds.js";
 export { heapBudgetBytes, stateLimitBytes } from "./snapshot/heap-budget.js";
 export { inspectArchive } from "./snapshot/inspect.js";

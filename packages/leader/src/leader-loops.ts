@@ -12,6 +12,7 @@ import type { LeaderContext, LeaderLoop } from "./leader-context.js";
 import { PeriodicDispatcher } from "./periodic-dispatcher.js";
 import { PlanApplier } from "./plan-applier.js";
 import type { GarbageThresholds } from "./rules/garbage.js";
+import { RestartCoordinator } from "./restart-coordinator.js";
 import { StrandedAllocations } from "./stranded-allocations.js";
 import { TokenExpiry } from "./token-expiry.js";
 import { VariableLocks } from "./variable-locks.js";
@@ -68,6 +69,7 @@ export class LeaderLoops implements LeaderLoop {
       new StrandedAllocations(context),
       this.deploymentWatcher,
       this.drainer,
+      new RestartCoordinator(context),
       this.periodic,
       this.garbageCollector,
       new TokenExpiry(context, options.tokenGarbageMs),

@@ -123,6 +123,8 @@ export const errors = defineErrors({
   invalidNodeStatus: { message: "invalid status for node", status: 400 },
   evaluationNotFound: { message: "eval not found", status: 404 },
   whatIf: { message: "what_if is not a change that can be tried: {reason}", status: 400 },
+  rebalance: { message: "cannot rebalance: {reason}", status: 400 },
+  rebalanceOutdated: { message: "{name} has changed since the plan: make a new plan", status: 409 },
   consulDatacenterInvalid: {
     message: 'invalid datacenter name: use at most 63 letters, digits, "-" and "_"',
     status: 400,

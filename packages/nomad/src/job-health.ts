@@ -1,5 +1,20 @@
-import { awaitsPromotion } from "@steppe/leader";
-import { type Allocation, type AllocationProblem, type AllocMetric, clientTerminal, deploymentActive, DeploymentStatus, describeAwaited, EvalStatus, type Evaluation, isFullyRunning, type JobHealth, JobHealthState, JobType, needsEvaluation } from "@steppe/structs";
+import { awaitsPromotion, describeRollingRestarts } from "@steppe/leader";
+import {
+  type Allocation,
+  type AllocationProblem,
+  type AllocMetric,
+  clientTerminal,
+  deploymentActive,
+  DeploymentStatus,
+  describeAwaited,
+  EvalStatus,
+  type Evaluation,
+  isFullyRunning,
+  type JobHealth,
+  JobHealthState,
+  JobType,
+  needsEvaluation,
+} from "@steppe/structs";
 
 import {
   allocationProblems,
@@ -81,7 +96,15 @@ function find(facts: Findings): Finding {
           `its last run has failed${lastRun.Description === "" ? "" : `: ${lastRun.Description}`}`,
         ]
       : [JobHealthState.healthy, ""];
-  return crashed(facts) ?? ended(facts) ?? rollingOut(facts) ?? incomplete(facts) ?? [JobHealthState.healthy, ""];
+  const [state, description] = crashed(facts) ??
+    ended(facts) ??
+    rollingOut(facts) ??
+    incomplete(facts) ?? [JobHealthState.healthy, ""];
+  const [restarts] = describeRollingRestarts(job, facts.allocations);
+  if (restarts === undefined) return [state, description];
+  return state === JobHealthState.healthy
+    ? [JobHealthState.deploying, restarts]
+    : [state, `${description}; ${restarts}`];
 }
 
 function crashed({ crashing, failure }: Findings): Finding | undefined {

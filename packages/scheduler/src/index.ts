@@ -16,6 +16,8 @@ export { annotateDiff } from "./plans/plan-annotations.js";
 export { type InFlight, type PlanFit, planFits } from "./plans/plan-fits.js";
 export { QuotaBudget, quotaOf } from "./nodes/quotas.js";
 export { rescheduleDecision } from "./reconciliation/reschedule.js";
+export { planRebalance, reasonToStay, REBALANCE_MOVES_MAX } from "./rebalance.js";
+export { succeeds } from "./reconciliation/start-first.js";
 export { schedule } from "./schedule.js";
 export { UsageCache } from "./nodes/usage.js";
 export { changedJob, type WhatIf } from "./explanation/what-if.js";

@@ -1,4 +1,9 @@
-import { JobPlanRequestSchema, JobPlanResponseSchema } from "@steppe/structs";
+import {
+  JobPlanRequestSchema,
+  JobPlanResponseSchema,
+  RebalancePlanSchema,
+  RebalanceRequestSchema,
+} from "@steppe/structs";
 
 import { defineEndpoints } from "../endpoint.js";
 import { SUBMITTED_JOB } from "./targets.js";
@@ -14,5 +19,24 @@ export const planEndpoints = defineEndpoints({
     responseSchema: JobPlanResponseSchema,
     target: SUBMITTED_JOB,
     summary: "Shows what registering a job would do.",
+  },
+  planRebalance: {
+    method: "GET",
+    path: "/v1/jobs/rebalance",
+    kind: "local",
+    capability: "read-job",
+    responseSchema: RebalancePlanSchema,
+    summary: "Plans moves to better nodes, for `job` or for the services of `node_pool`. It also needs `node:read`.",
+  },
+  rebalance: {
+    method: "PUT",
+    path: "/v1/jobs/rebalance",
+    kind: "write",
+    capability: "alloc-lifecycle",
+    namespaceOf: "object",
+    body: "required",
+    bodySchema: RebalanceRequestSchema,
+    responseTypes: [],
+    summary: "Carries out the `Moves` of such a plan.",
   },
 });

@@ -301,4 +301,16 @@ export const jobCommands: readonly Command[] = [
     flags: { ...OUTPUT_FLAGS, ...VERBOSE },
     run: async (invocation) => (await import("../handlers/job-why.js")).whyJob(invocation),
   },
+  {
+    name: "job rebalance",
+    arguments: "[JOB]",
+    summary: "moves allocations to better nodes, after showing the plan",
+    flags: {
+      "node-pool": flag.text("instead of one job: the services of this pool"),
+      yes: flag.switch("carry out the plan without asking"),
+      detach: flag.switch("do not wait for the moves"),
+      ...VERBOSE,
+    },
+    run: async (invocation) => (await import("../handlers/job-rebalance.js")).rebalance(invocation),
+  },
 ];

@@ -123,6 +123,10 @@ export const CLIENT = block({
     ),
     "Directories that jobs can mount, by name",
   ),
+  resource: named(
+    block({ count: integer(0, "How many this node has") }, "", ["count"]),
+    "Licences, slots and other things that the scheduler counts, by name",
+  ),
   host_volumes_dir: text("", "The directory for volumes created through the API", {
     otherwise: "`host_volumes` in `data_dir`",
   }),

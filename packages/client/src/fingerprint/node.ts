@@ -1,5 +1,5 @@
 import type { Driver } from "@steppe/drivers";
-import { type Node, NodeEligibility, NodeStatus } from "@steppe/structs";
+import { type Node, NODE_FEATURES, NodeEligibility, NodeStatus } from "@steppe/structs";
 
 import type { ClientConfig } from "../config/config.js";
 import { CLIENT, type ClientSettings } from "../config/settings.js";
@@ -55,6 +55,7 @@ export async function fingerprintNode(description: NodeDescription): Promise<Nod
     "cpu.totalcompute": String(totalMHz),
     "cpu.usablecompute": String(Math.max(0, totalMHz - reservedMHz)),
     "nomad.service_discovery": "true",
+    "steppe.features": NODE_FEATURES.join(","),
     // The datacenter and node name in the built-in Consul catalog.
     "consul.datacenter": description.region,
     "unique.consul.name": description.name,
@@ -139,7 +140,9 @@ function nodeResources(
 ): Node["NodeResources"] {
   const { processors } = host;
   const coreIds = processors.map(({ id }) => id);
+  const custom = Object.entries(settings.resource).map(([name, { count }]) => [name, count] as const);
   return {
+    ...(custom.length > 0 && { Custom: Object.fromEntries(custom) }),
     Cpu: { CpuShares: totalMHz, TotalCpuCores: processors.length, ReservableCpuCores: coreIds },
     Processors: {
       Topology: {

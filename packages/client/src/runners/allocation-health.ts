@@ -1,5 +1,13 @@
 import { type Clock, formatDuration, type Timer } from "@steppe/shared";
-import { type Allocation, JobType, type Task, type TaskGroup, type TaskState, TaskStateName } from "@steppe/structs";
+import {
+  type Allocation,
+  JobType,
+  type MigrateStrategy,
+  type Task,
+  type TaskGroup,
+  type TaskState,
+  TaskStateName,
+} from "@steppe/structs";
 
 /** The rules for an allocation's deployment health. Times are in milliseconds. */
 export interface HealthRules {
@@ -23,7 +31,11 @@ export function healthRules(allocation: Allocation, group: TaskGroup): HealthRul
   const deploying = (allocation.DeploymentID ?? "") !== "";
   if (!deploying && allocation.Job.Type !== JobType.service) return undefined;
   const strategy = deploying ? group.Update : group.Migrate;
-  if (!strategy || strategy.HealthCheck === "manual") return undefined;
+  return strategy && strategy.HealthCheck !== "manual" ? rulesOf(strategy) : undefined;
+}
+
+/** The health rules of an `update` or `migrate` block. */
+export function rulesOf(strategy: MigrateStrategy): HealthRules {
   return {
     minHealthyMs: strategy.MinHealthyTime / 1e6,
     deadlineMs: strategy.HealthyDeadline / 1e6,

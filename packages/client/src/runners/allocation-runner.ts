@@ -25,6 +25,7 @@ import { type StopCause, newGate, type PhaseGate, taskOrder, type TaskPhase, tas
 import { AllocationHealth, healthRules, type HealthVerdict } from "./allocation-health.js";
 import { AllocationHooks } from "./allocation-hooks.js";
 import { type ClientStatus, clientStatus } from "./client-status.js";
+import { RollingRestarts } from "./rolling-restart.js";
 import { RunLimit } from "./run-limit.js";
 import { NEW_TASK_STATE, TaskRunner } from "./task-runner.js";
 
@@ -39,6 +40,8 @@ export interface RunnerContext {
   driversDirectory: string;
   maxKillTimeoutMs: number;
   hostVariables: Readonly<Record<string, string | undefined>>;
+  /** Resolves when the servers have the node's current services, or after a few seconds. */
+  servicesSent: () => Promise<void>;
   rotator: LogRotator;
   store: StateStore;
   clock: Clock;
@@ -66,6 +69,7 @@ export class AllocationRunner implements AllocationContext {
   #health: AllocationHealth | undefined;
   readonly #hooks: AllocationHooks;
   readonly #runLimit: RunLimit;
+  readonly #rolling: RollingRestarts;
   readonly #abort = new AbortController();
   #ready = false;
   #stopping = false;
@@ -83,6 +87,8 @@ export class AllocationRunner implements AllocationContext {
     this.directory = new AllocationDirectory({ ...context, allocationId: allocation.ID });
     this.done = new Promise((resolve) => (this.#markDone = resolve));
     this.#runLimit = new RunLimit(context.clock, stored?.startedAtMs, (limitNs) => this.#timeOut(limitNs));
+    this.#rolling = new RollingRestarts(this, context.clock, () => this.#hooks.healthy);
+    this.signal.addEventListener("abort", () => this.#rolling.stop());
     // An allocation whose job lacks its group fails at once, and needs no hooks.
     this.#hooks = new AllocationHooks(this.#group ? context.hooks : [], this, context.logger);
     for (const phase of ["prestart", "main", "poststart", "poststop"] as const) this.#gates.set(phase, newGate());
@@ -171,6 +177,7 @@ export class AllocationRunner implements AllocationContext {
       this.#health = undefined;
       this.#watchHealth();
     }
+    this.#rolling.observe();
   }
 
   /**
@@ -241,6 +248,7 @@ export class AllocationRunner implements AllocationContext {
 
   onHealthChange(): void {
     this.#health?.observe(this.#states());
+    this.#rolling.observe();
   }
 
   localAllocation(id: string): AllocationRunner | undefined {
@@ -323,6 +331,7 @@ export class AllocationRunner implements AllocationContext {
       node: node(),
       phaseOpened: this.#gate(taskPhase(task)).opened,
       onStopping: (runner) => this.#beforeTaskStops(runner),
+      onRollingChange: (runner, reason) => this.#rolling.request(runner, reason),
       onChange: () => this.#taskChanged(),
       stored,
     });
@@ -335,6 +344,7 @@ export class AllocationRunner implements AllocationContext {
     this.#health?.observe(states);
     if (this.#runLimit.startedAtMs === undefined) this.#limitRun();
     this.#coordinate();
+    this.#rolling.observe();
     this.#saveProgress();
     this.#context.onChange(this);
   }

@@ -1,6 +1,6 @@
 import { type ExitResult, isRecoverable, type TaskHandle } from "@steppe/drivers";
 import { type Clock, errorMessage, inBackground, type Random } from "@steppe/shared";
-import { type Task, type TaskState, TaskStateName } from "@steppe/structs";
+import { type RollingRestart, type Task, type TaskState, TaskStateName } from "@steppe/structs";
 
 import type { LogRotator } from "../directory/log-files.js";
 import { errors } from "../errors/index.js";
@@ -9,6 +9,7 @@ import { execInTask } from "../tasks/exec-in-task.js";
 import type { TaskChange } from "../tasks/task-change.js";
 import type { TaskEnvironment } from "../tasks/task-environment.js";
 import * as events from "../tasks/task-events.js";
+import { type PreStopOptions, runPreStop } from "./pre-stop.js";
 import { type RestartDecision, RestartTracker } from "./restart-tracker.js";
 import { logTaskEvent } from "./task-log.js";
 import { TaskSetup, type TaskSetupOptions } from "./task-setup.js";
@@ -22,6 +23,9 @@ export interface TaskRunnerOptions extends TaskSetupOptions {
   phaseOpened: Promise<void>;
   /** Called before the running task is killed or restarted. Returns its shutdown delay in nanoseconds. */
   onStopping: (runner: TaskRunner) => number;
+  /** Called when a change with `change_mode = "rolling"` asks for a restart. */
+  onRollingChange: (runner: TaskRunner, reason: string) => void;
+  servicesSent: PreStopOptions["servicesSent"];
   /** Called after each change of `state` and of what `stored` returns. */
   onChange: () => void;
   /** What an earlier agent stored about this task. */
@@ -67,6 +71,7 @@ export class TaskRunner {
   #setupFailed = false;
   #skipsShutdownDelay = false;
   #endDelay: () => void = () => undefined;
+  #onDetach: () => void = () => undefined;
   readonly #setup: TaskSetup;
 
   constructor(options: TaskRunnerOptions) {
@@ -126,6 +131,10 @@ export class TaskRunner {
     this.#change({}, draft);
   }
 
+  setRollingRestart(RollingRestart: RollingRestart, ...drafts: events.EventDraft[]): void {
+    this.#change({ RollingRestart }, ...drafts);
+  }
+
   /** Kills the task without a restart. Only the first call's reason is recorded. `run` resolves when it has exited. */
   kill(reason?: events.EventDraft): void {
     if (this.dead || this.#interrupt === "kill" || this.#interrupt === "detach") return;
@@ -169,6 +178,7 @@ export class TaskRunner {
 
   /** Applies the `change_mode` of a template or identity that has changed. */
   async #applyChangeMode({ mode, signal, script, reason }: TaskChange): Promise<void> {
+    if (mode === "rolling") return this.#options.onRollingChange(this, reason);
     const handle = this.#handle;
     if (!handle || this.#state.State !== TaskStateName.running) return;
     try {
@@ -192,6 +202,7 @@ export class TaskRunner {
   detach(): void {
     this.#setup.abort();
     this.#setInterrupt("detach");
+    this.#onDetach();
     this.#endDelay();
   }
 
@@ -270,6 +281,7 @@ export class TaskRunner {
     if (interrupt) {
       if (interrupt === "kill" && this.#killDraft) this.emit(this.#killDraft);
       await this.#awaitShutdownDelay(exited);
+      if (!exit && !this.#isDetached) await this.#runPreStop(handle, exited);
       // The agent is exiting. The next agent kills the task if the servers still want it stopped.
       if (this.#isDetached) {
         await handle.detach();
@@ -302,6 +314,15 @@ export class TaskRunner {
     timer.clear();
   }
 
+  async #runPreStop(handle: TaskHandle, exited: Promise<unknown>): Promise<void> {
+    if (!this.#task.PreStop) return;
+    const { maxKillTimeoutMs: timeoutMaxMs, servicesSent } = this.#options;
+    const emit = (draft: events.EventDraft): void => void (this.#handle === handle && this.emit(draft));
+    const options = { handle, environment: this.environment, timeoutMaxMs, servicesSent, emit };
+    const detached = new Promise<void>((resolve) => (this.#onDetach = resolve));
+    await Promise.race([runPreStop(this.#task.PreStop, options), exited, detached]);
+  }
+
   async #killHandle(handle: TaskHandle, interrupt: Interrupt): Promise<void> {
     const { maxKillTimeoutMs, driver } = this.#options;
     const timeoutMs = Math.min(this.#task.KillTimeout / 1e6, maxKillTimeoutMs);
@@ -328,6 +349,7 @@ export class TaskRunner {
       await this.#dispose(handle);
       return undefined;
     }
+    this.#handle = handle;
     this.#setRotation(handle);
     this.#stored = { handle: handle.state, ended: false };
     // The earlier agent may have died between starting the task and recording that.

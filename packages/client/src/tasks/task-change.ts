@@ -2,7 +2,7 @@ import type { Template } from "@steppe/structs";
 
 /** A change of a template or identity that a running task has to be notified of. */
 export interface TaskChange {
-  /** The `change_mode`: `restart`, `signal` or `script`. A change with `noop` is never reported. */
+  /** The `change_mode`: `restart`, `rolling`, `signal` or `script`. A change with `noop` is never reported. */
   readonly mode: string;
   readonly signal: string;
   readonly script: Template["ChangeScript"];

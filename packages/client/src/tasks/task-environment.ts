@@ -230,6 +230,7 @@ function portVariables(allocation: Allocation, task: Task): Record<string, strin
     }
   }
   for (const port of shared.Ports ?? []) add(port.Label, port.HostIP, port.Value, port.To);
+  for (const { Label, Count } of shared.Ports ?? []) if (Count) variables[`NOMAD_PORT_COUNT_${Label}`] = String(Count);
   return variables;
 }
 

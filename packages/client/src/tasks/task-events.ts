@@ -97,6 +97,18 @@ export const driverMessage = (message: string): EventDraft => ({
   Details: { driver_message: message },
 });
 
+export const preStop = (message: string): EventDraft => ({
+  Type: "Pre-Stop",
+  Message: message,
+  DisplayMessage: message,
+});
+
+export const waitingForRollingRestart = (reason: string): EventDraft => ({
+  Type: "Restart Waiting",
+  Message: reason,
+  DisplayMessage: `${reason}: waiting for the servers to allow the restart`,
+});
+
 export const templateMessage = (message: string): EventDraft => ({
   Type: "Template",
   Message: message,

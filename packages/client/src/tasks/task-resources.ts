@@ -1,6 +1,6 @@
 import type { TaskConfig } from "@steppe/drivers";
 import type { TaskLimits } from "@steppe/linux";
-import type { Allocation, Node, Task, TaskGroup } from "@steppe/structs";
+import { type Allocation, type Node, singlePorts, type Task, type TaskGroup } from "@steppe/structs";
 
 import { networkPorts } from "./task-environment.js";
 
@@ -20,7 +20,7 @@ export function taskLimits(allocation: Allocation, task: Task, node: Node): Task
 
 /** The group's ports, and the task's own ports of older jobs. */
 export function taskPorts(allocation: Allocation, task: Task): TaskConfig["ports"] {
-  const { Tasks: tasks, Shared: shared } = allocation.AllocatedResources;
+  const { Tasks: tasks } = allocation.AllocatedResources;
   const own = (tasks?.[task.Name]?.Networks ?? []).flatMap((network) =>
     networkPorts(network).map((port) => ({
       label: port.Label,
@@ -29,7 +29,7 @@ export function taskPorts(allocation: Allocation, task: Task): TaskConfig["ports
       to: port.To ?? 0,
     })),
   );
-  const common = (shared.Ports ?? []).map((port) => ({
+  const common = singlePorts(allocation).map((port) => ({
     label: port.Label,
     hostIP: port.HostIP,
     hostPort: port.Value,

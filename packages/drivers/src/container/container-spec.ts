@@ -87,12 +87,15 @@ function publishedPorts(
 ): Record<string, { HostIp: string; HostPort: string }[]> {
   const published: Record<string, { HostIp: string; HostPort: string }[]> = {};
   const publish = (label: string, to: number): void => {
-    const port = task.ports.find((other) => other.label === label);
-    if (port === undefined)
+    // A range of ports has several entries with one label.
+    const ports = task.ports.filter((other) => other.label === label);
+    if (ports.length === 0)
       throw errors.badConfig({ field: "ports", expected: `labels of the group's ports: ${label} is not one of them` });
-    const target = to > 0 ? to : port.to > 0 ? port.to : port.hostPort;
-    for (const protocol of ["tcp", "udp"])
-      (published[`${target}/${protocol}`] ??= []).push({ HostIp: port.hostIP, HostPort: String(port.hostPort) });
+    for (const [at, port] of ports.entries()) {
+      const target = to > 0 ? to + at : port.to > 0 ? port.to : port.hostPort;
+      for (const protocol of ["tcp", "udp"])
+        (published[`${target}/${protocol}`] ??= []).push({ HostIp: port.hostIP, HostPort: String(port.hostPort) });
+    }
   };
   for (const label of reader.strings("ports")) publish(label, 0);
   for (const [label, to] of Object.entries(reader.map("port_map"))) publish(label, Number(to));

@@ -33,7 +33,7 @@ export const SECRET_BLOCKS_MANUAL = {
       namespace: ["", "The Vault namespace."],
       env: ["`true`", "Set `VAULT_TOKEN`."],
       disable_file: ["`false`", "Do not write `secrets/vault_token`."],
-      change_mode: ["`restart`", "What to do after the token was replaced: `noop`, `restart` or `signal`."],
+      change_mode: ["`restart`", "What to do after the token was replaced: `noop`, `restart`, `rolling` or `signal`."],
       change_signal: ["`SIGHUP`", "The signal."],
       allow_token_expiration: ["`false`", "Never renew or replace the token."],
       policies: ["", "No effect: the role has the policies."],

@@ -1,3 +1,4 @@
+import { EXTENSION_BLOCKS_MANUAL } from "./manual-extensions.js";
 import { SECRET_BLOCKS_MANUAL } from "./manual-secrets.js";
 
 /** The documentation of one block and its arguments. The job file reference page is generated from it. */
@@ -94,6 +95,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     fields: {
       static: ["one that is free", "A fixed port of the node."],
       to: ["the same", "With `bridge` and in containers: the port that the task listens on."],
+      count: ["`1`", "[A range](../jobs.md#ranges-of-ports) of so many ports, which begins at this one."],
       host_network: ["`default`", "The node's `host_network` to open it on."],
       ignore_collision: ["`false`", "Several groups can share this static port, with `SO_REUSEPORT`."],
     },
@@ -182,7 +184,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       source: ["", "A file in the task's directory with the template."],
       destination: ["", "The file to write, such as `local/app.conf`."],
       env: ["`false`", "Make its lines `NAME=value` environment variables."],
-      change_mode: ["`restart`", "What to do after a change: `restart`, `signal`, `script` or `noop`."],
+      change_mode: ["`restart`", "What to do after a change: `restart`, `rolling`, `signal`, `script` or `noop`."],
       change_signal: ["", "The signal."],
       splay: ["`5s`", "A random delay up to this, so that not all tasks restart at once."],
       perms: ["`0644`", "File permissions."],
@@ -234,6 +236,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     },
   },
   ...SECRET_BLOCKS_MANUAL,
+  ...EXTENSION_BLOCKS_MANUAL,
   action: {
     parentBlocks: "`task`",
     about: "A command for `steppe job action`.",
@@ -298,6 +301,10 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       health_check: ["`checks`", "As in `update`."],
       min_healthy_time: ["`10s`", "As in `update`."],
       healthy_deadline: ["`5m`", "As in `update`."],
+      start_first: [
+        "`false`",
+        "Stop an allocation only [when its replacement is healthy](../nodes.md#drain-without-downtime).",
+      ],
     },
   },
   disconnect: {
@@ -403,7 +410,10 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       crons: ["", "Several schedules."],
       time_zone: ["`UTC`", "Such as `Europe/Berlin`."],
       prohibit_overlap: ["`false`", "Skip a run while the last one is active."],
-      max_running: ["no limit", "How many launches run at once. The others [wait in order](../batch-jobs.md#limit-how-many-run-at-once)."],
+      max_running: [
+        "no limit",
+        "How many launches run at once. The others [wait in order](../batch-jobs.md#limit-how-many-run-at-once).",
+      ],
       enabled: ["`true`", "Whether it runs."],
     },
   },
@@ -414,7 +424,10 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       payload: ["`optional`", "A file for the job: `required`, `optional` or `forbidden`."],
       meta_required: ["", "Required metadata."],
       meta_optional: ["", "Optional metadata."],
-      max_running: ["no limit", "How many dispatched jobs run at once. The others [wait in order](../batch-jobs.md#limit-how-many-run-at-once)."],
+      max_running: [
+        "no limit",
+        "How many dispatched jobs run at once. The others [wait in order](../batch-jobs.md#limit-how-many-run-at-once).",
+      ],
     },
   },
   dispatch_payload: {

@@ -1,4 +1,16 @@
-import { type BlockSpec, bool, int, intOrNull, list, one, text, textMap, texts, type Values } from "./block.js";
+import {
+  type BlockSpec,
+  bool,
+  extension,
+  int,
+  intOrNull,
+  list,
+  one,
+  text,
+  textMap,
+  texts,
+  type Values,
+} from "./block.js";
 
 const PORT: BlockSpec = {
   labels: ["Label"],
@@ -7,6 +19,7 @@ const PORT: BlockSpec = {
     to: int("To"),
     host_network: text("HostNetwork"),
     ignore_collision: bool("IgnoreCollision"),
+    count: extension(int("Count")),
   },
 };
 

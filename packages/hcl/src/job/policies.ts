@@ -3,14 +3,15 @@ import {
   bool,
   boolOrNull,
   durationOrNull,
+  extension,
   freeform,
   int,
   intOrNull,
   list,
-  withInitial,
   text,
   textOrNull,
   type Values,
+  withInitial,
 } from "./block.js";
 
 /** Specs of the placement, update, restart, scaling and identity blocks that jobs, groups and tasks share. */
@@ -76,6 +77,7 @@ export const MIGRATE: BlockSpec = {
     health_check: textOrNull("HealthCheck"),
     min_healthy_time: durationOrNull("MinHealthyTime"),
     healthy_deadline: durationOrNull("HealthyDeadline"),
+    start_first: extension(bool("StartFirst")),
   },
 };
 

@@ -26,6 +26,12 @@ const DEVICE: BlockSpec = {
   blocks: { constraint: list("Constraints", CONSTRAINT), affinity: list("Affinities", AFFINITY) },
 };
 
+const CUSTOM_RESOURCE: BlockSpec = { labels: ["Name"], attributes: { count: withInitial(int("Count"), 1) } };
+
+export const PRE_STOP: BlockSpec = {
+  attributes: { command: text("Command"), args: texts("Args"), timeout: withInitial(duration("Timeout"), 30e9) },
+};
+
 export const RESOURCES: BlockSpec = {
   attributes: {
     cpu: intOrNull("CPU"),
@@ -39,6 +45,7 @@ export const RESOURCES: BlockSpec = {
   blocks: {
     network: list("Networks", NETWORK),
     device: list("Devices", DEVICE),
+    resource: { ...list("Custom", CUSTOM_RESOURCE), omitted: true },
     numa: one("NUMA", { attributes: { affinity: text("Affinity", "none"), devices: texts("Devices") } }),
   },
 };
@@ -191,7 +198,12 @@ export const PERIODIC: BlockSpec = {
 };
 
 export const PARAMETERIZED: BlockSpec = {
-  attributes: { payload: text("Payload"), meta_required: texts("MetaRequired"), meta_optional: texts("MetaOptional"), max_running: extension(int("MaxRunning")) },
+  attributes: {
+    payload: text("Payload"),
+    meta_required: texts("MetaRequired"),
+    meta_optional: texts("MetaOptional"),
+    max_running: extension(int("MaxRunning")),
+  },
 };
 
 export const UI: BlockSpec = {

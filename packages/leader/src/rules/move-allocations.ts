@@ -1,15 +1,15 @@
 import type { ServerContext } from "@steppe/server-context";
 import { jobKey } from "@steppe/state";
-import type { Allocation, Evaluation } from "@steppe/structs";
+import { type Allocation, type DesiredTransition, type Evaluation, terminalStatus } from "@steppe/structs";
 
 import { jobEvaluation } from "./job-evaluation.js";
 
-/** Marks allocations for migration, with one evaluation for each of their jobs. `staysStopped` forbids a replacement. */
+/** Marks allocations for migration, with one evaluation for each of their jobs. `detailsOf` adds to the mark. */
 export async function moveAllocations(
   context: Pick<ServerContext, "clock" | "random" | "propose">,
   allocs: readonly Allocation[],
   trigger: string,
-  staysStopped: (alloc: Allocation) => boolean = () => false,
+  detailsOf: (alloc: Allocation) => Partial<DesiredTransition> = () => ({}),
 ): Promise<void> {
   const evaluations = new Map<string, Evaluation>();
   for (const { Namespace, JobID: ID, Job, NodeID } of allocs) {
@@ -18,12 +18,26 @@ export async function moveAllocations(
       evaluations.set(key, jobEvaluation(context, { ...Job, Namespace, ID }, trigger, { NodeID }));
   }
   await context.propose("allocDesiredTransition", {
-    allocs: Object.fromEntries(
-      allocs.map((alloc) => [
-        alloc.ID,
-        { Migrate: true, ...(staysStopped(alloc) && { MigrateDisablePlacement: true }) },
-      ]),
-    ),
+    allocs: Object.fromEntries(allocs.map((alloc) => [alloc.ID, { Migrate: true, ...detailsOf(alloc) }])),
     evaluations: [...evaluations.values()],
   });
+}
+
+/** Ends what keeps a migrating allocation running: the wait for its replacement's health, or for room to rebalance. */
+export const withoutDelay = ({ DesiredTransition: marks }: Allocation): Partial<DesiredTransition> => ({
+  ...(marks?.StartFirst && { StartFirst: false }),
+  ...(marks?.MoveTo && { MoveTo: "" }),
+});
+
+/** Sentences about the allocations that keep running although they are to move. */
+export function describeMoves(allocs: readonly Allocation[]): string[] {
+  const live = allocs.filter((alloc) => !terminalStatus(alloc));
+  const overlapping = live.filter(({ DesiredTransition: marks }) => marks?.StartFirst).map(({ Name }) => Name);
+  const planned = live.filter(({ DesiredTransition: marks }) => marks?.MoveTo && !marks.StartFirst).length;
+  return [
+    ...(overlapping.length === 0
+      ? []
+      : [`start_first: ${overlapping.join(", ")} will stop when a replacement is healthy`]),
+    ...(planned === 0 ? [] : [`a rebalance has ${planned} more to move`]),
+  ];
 }

@@ -7,7 +7,7 @@ import { withCrashingUntil } from "../crash.js";
 import { requireNamespace } from "./access.js";
 import { errors } from "../errors.js";
 import { checkIDPrefix, parseID } from "./ids.js";
-import { jobEvaluation } from "@steppe/leader";
+import { jobEvaluation, withoutDelay } from "@steppe/leader";
 
 /** Parses `?resources=` and `?task_states=`. */
 export function stubOptions(query: Query): { resources: boolean; taskStates: boolean } {
@@ -82,7 +82,7 @@ export const allocationHandlers = {
       allocs: {
         [id]: {
           // An allocation that is already stopped has its replacement, so only the other flags still apply.
-          ...(serverTerminal(alloc) ? {} : { Migrate: true }),
+          ...(serverTerminal(alloc) ? {} : { Migrate: true, ...withoutDelay(alloc) }),
           ...(noDelay ? { NoShutdownDelay: true } : {}),
           ...(reschedule ? { Reschedule: true } : {}),
         },

@@ -36,6 +36,7 @@ import { previousDiskHandlers } from "./previous-disk.js";
 import { nodeHandlers } from "./nodes.js";
 import { operatorHandlers } from "./operator.js";
 import { planHandlers } from "./plans.js";
+import { rebalanceHandlers } from "./rebalance.js";
 import { whyHandlers } from "./why.js";
 import { quotaHandlers } from "./quotas.js";
 import { referenceHandlers } from "./reference.js";
@@ -77,6 +78,7 @@ export const handlers: Handlers = {
   ...operatorHandlers,
   ...planHandlers,
   ...whyHandlers,
+  ...rebalanceHandlers,
   ...referenceHandlers,
   ...searchHandlers,
   ...volumeHandlers,

@@ -27,7 +27,7 @@ import { errors } from "../errors.js";
 import { parseID } from "./ids.js";
 import { consulWarnings } from "./consul-checks.js";
 import { checkVaultUse } from "./vault-checks.js";
-import { jobEvaluation } from "@steppe/leader";
+import { describeMoves, describeRollingRestarts, jobEvaluation } from "@steppe/leader";
 
 /** The default and the maximum of `?nodes=`: the number of near misses and placements to list. */
 const DEFAULT_NODES = 5;
@@ -98,6 +98,7 @@ async function explainPlacement(
   const evaluation = jobEvaluation(context, job, EvalTrigger.jobRegister);
   const slices = new EventLoopSlices(clock);
   const explanation = await slices.run(explain(view, job, evaluation, scope, { maxNodes, whatIf, evalID, namesNodes }));
+  const allocs = view.byIndex("allocations", "byJob", jobKey(job.Namespace, job.ID));
   const vault = checkVaultUse(context, job);
   const problems = allocationProblems(problemFacts(view, job, scope.nowMs));
   return {
@@ -106,7 +107,14 @@ async function explainPlacement(
       ...group,
       Problems: problems.filter(({ Group }) => Group === group.Name).slice(0, PROBLEMS_MAX),
     })),
-    Notes: [...explanation.Notes, ...vault.errors, ...vault.warnings, ...consulWarnings(context, job)],
+    Notes: [
+      ...explanation.Notes,
+      ...describeRollingRestarts(job, allocs),
+      ...describeMoves(allocs),
+      ...vault.errors,
+      ...vault.warnings,
+      ...consulWarnings(context, job),
+    ],
   };
 }
 

@@ -1,5 +1,14 @@
 import { defineErrors } from "@steppe/shared";
-import { type CommandName, commandVersion, encodeCommand, laterFields, payloadNeeds, type PayloadOf, type ResultOf, type StateStore } from "@steppe/state";
+import {
+  type CommandName,
+  commandVersion,
+  encodeCommand,
+  laterFields,
+  payloadNeeds,
+  type PayloadOf,
+  type ResultOf,
+  type StateStore,
+} from "@steppe/state";
 
 import type { ProposeOptions, Raft } from "./raft.js";
 

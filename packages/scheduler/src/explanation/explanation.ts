@@ -1,5 +1,25 @@
 import { jobKey, type ReadView } from "@steppe/state";
-import { type Allocation, AllocClientStatus, type AllocMetric, type AwaitedJob, type Deployment, deploymentActive, DeploymentStatus, describeAwaited, evalTerminal, type Evaluation, isFullyRunning, isParameterized, isPeriodic, type Job, JobType, type NodeScore, QUEUED, type TaskGroup, terminalStatus } from "@steppe/structs";
+import {
+  type Allocation,
+  AllocClientStatus,
+  type AllocMetric,
+  type AwaitedJob,
+  type Deployment,
+  deploymentActive,
+  DeploymentStatus,
+  describeAwaited,
+  evalTerminal,
+  type Evaluation,
+  isFullyRunning,
+  isParameterized,
+  isPeriodic,
+  type Job,
+  JobType,
+  type NodeScore,
+  QUEUED,
+  type TaskGroup,
+  terminalStatus,
+} from "@steppe/structs";
 import { type SchedulerContext, SchedulerCache } from "../context.js";
 import { EvaluationRun } from "../evaluation-run.js";
 import { describeQueue } from "../reconciliation/launch-queue.js";
@@ -138,7 +158,11 @@ export function* explain(
     JobVersion: job.Version,
     SnapshotIndex: view.index,
     WhatIf: whatIf ?? null,
-    Notes: [...[describeQueue(view, wanted) ?? []].flat(), ...notes(view, wanted), ...claimNotes(run, wanted, namesNodes)].slice(0, MAX_NOTES),
+    Notes: [
+      ...[describeQueue(view, wanted) ?? []].flat(),
+      ...notes(view, wanted),
+      ...claimNotes(run, wanted, namesNodes),
+    ].slice(0, MAX_NOTES),
     Groups: groups,
   };
 }

@@ -1,11 +1,13 @@
 import type { Random } from "@steppe/shared";
-import type { NetworkResource, Node, Port, TaskGroup } from "@steppe/structs";
+import { type NetworkResource, type Node, type Port, type TaskGroup } from "@steppe/structs";
 
 /** A port that a group requests; `value` is 0 for a dynamic port. */
 export interface PortRequest {
   readonly label: string;
   readonly value: number;
   readonly to: number;
+  /** How many consecutive ports. */
+  readonly count: number;
   readonly hostNetwork: string;
   /** Several allocations can hold the port at once (SO_REUSEPORT). */
   readonly shared: boolean;
@@ -53,6 +55,7 @@ function request(port: Port, value: number, task: string): PortRequest {
     label: port.Label,
     value,
     to: port.To ?? 0,
+    count: port.Count ?? 1,
     hostNetwork: port.HostNetwork || "default",
     shared: port.IgnoreCollision ?? false,
     task,
@@ -145,23 +148,35 @@ export function assignPorts(
       return `network: missing host network "${request.hostNetwork}" for port "${request.label}"`;
     const busy = (port: number): boolean =>
       node.reserved.has(port) || taken.has(address, port) || (used?.has(address, port) ?? false);
-    const value = request.value === 0 ? freePort(node, busy, random) : request.value;
+    const value = request.value === 0 ? freePorts(node, request.count, busy, random) : request.value;
     if (value === undefined) return "network: dynamic port selection failed";
-    if (request.value !== 0 && !request.shared && busy(value))
-      return `network: reserved port collision ${request.label}=${value}`;
-    taken.add(address, value);
+    for (let port = value; port < value + request.count; port++) {
+      if (request.value !== 0 && !request.shared && busy(port))
+        return `network: reserved port collision ${request.label}=${port}`;
+      taken.add(address, port);
+    }
     grants.push({ request, value, address });
   }
   return grants;
 }
 
-function freePort(node: NodePorts, busy: (port: number) => boolean, random: Random): number | undefined {
+/** The first of `count` consecutive free ports. The search wraps around, but a range does not. */
+function freePorts(
+  node: NodePorts,
+  count: number,
+  busy: (port: number) => boolean,
+  random: Random,
+): number | undefined {
   const size = node.maxDynamicPort - node.minDynamicPort + 1;
   if (size <= 0) return undefined;
-  const start = Math.floor(random.next() * size);
-  for (let i = 0; i < size; i++) {
+  const drawn = Math.floor(random.next() * size);
+  // Ranges start at multiples of their length where they can, or a few of them would fragment all ports.
+  const start = drawn - (drawn % count);
+  let free = 0;
+  for (let i = 0; i < size + count - 1; i++) {
     const port = node.minDynamicPort + ((start + i) % size);
-    if (!busy(port)) return port;
+    free = busy(port) ? 0 : port === node.minDynamicPort ? 1 : free + 1;
+    if (free === count) return port - count + 1;
   }
   return undefined;
 }

@@ -4,7 +4,9 @@ import {
   type AllocatedResources,
   type Allocation,
   comparableResources,
+  customResourcesOf,
   type Node,
+  portNumbers,
   type RequestedDevice,
   type TaskGroup,
 } from "@steppe/structs";
@@ -19,6 +21,9 @@ import {
   UsedPorts,
 } from "./ports.js";
 
+/** Amounts of the resources that the operator has defined, with their names. */
+type CustomAmounts = readonly (readonly [name: string, count: number])[];
+
 /** The resources that one allocation needs from a node. */
 export interface Demand {
   /** Excludes whole cores, whose MHz differ from node to node. */
@@ -29,6 +34,7 @@ export interface Demand {
   readonly cores: readonly { readonly task: string; readonly count: number }[];
   readonly devices: readonly { readonly task: string; readonly request: RequestedDevice }[];
   readonly ports: readonly PortRequest[];
+  readonly custom: CustomAmounts;
 }
 
 /** A node's resources, less its own reservations. */
@@ -81,6 +87,7 @@ export function groupDemand(group: TaskGroup): Demand {
       (Resources.Devices ?? []).map((request) => ({ task: Name, request })),
     ),
     ports: portRequests(group),
+    custom: Object.entries(customResourcesOf(group) ?? {}),
   };
 }
 
@@ -109,6 +116,7 @@ export interface HeldResources {
   /** Keys of device instances. */
   readonly devices: readonly string[];
   readonly ports: readonly { readonly value: number; readonly address: string; readonly shared: boolean }[];
+  readonly custom: CustomAmounts;
 }
 
 const NOTHING: readonly never[] = [];
@@ -119,6 +127,7 @@ const NO_RESOURCES: HeldResources = {
   cores: NOTHING,
   devices: NOTHING,
   ports: NOTHING,
+  custom: NOTHING,
 };
 /** Caches the totals for each resources object: rows are frozen, and most allocations of a group share one object. */
 const heldResourcesCache = new WeakMap<object, HeldResources>();
@@ -141,11 +150,9 @@ function readHeldResources(resources: AllocatedResources): HeldResources {
   );
   const heldPorts = ports
     .filter(({ Value }) => Value > 0)
-    .map(({ Value, HostIP, IgnoreCollision }) => ({
-      value: Value,
-      address: HostIP,
-      shared: IgnoreCollision ?? false,
-    }));
+    .flatMap(({ Value, Count, HostIP, IgnoreCollision }) =>
+      portNumbers(Value, Count).map((value) => ({ value, address: HostIP, shared: IgnoreCollision ?? false })),
+    );
   return {
     cpuShares,
     memoryMB,
@@ -153,6 +160,7 @@ function readHeldResources(resources: AllocatedResources): HeldResources {
     cores: cores.length === 0 ? NOTHING : cores,
     devices: devices.length === 0 ? NOTHING : devices,
     ports: heldPorts.length === 0 ? NOTHING : heldPorts,
+    custom: resources.Shared.Custom ? Object.entries(resources.Shared.Custom) : NOTHING,
   };
 }
 
@@ -190,6 +198,7 @@ export class NodeUsage {
   allocs = 0;
   readonly #cores = new Set<number>();
   readonly #devices = new Set<string>();
+  #custom: Map<string, number> | undefined;
   #ports: UsedPorts | undefined;
   #nodePorts: NodePorts | undefined;
 
@@ -206,6 +215,7 @@ export class NodeUsage {
     copy.allocs = this.allocs;
     for (const core of this.#cores) copy.#cores.add(core);
     for (const device of this.#devices) copy.#devices.add(device);
+    copy.#custom = this.#custom && new Map(this.#custom);
     copy.#ports = this.#ports?.copy();
     copy.#nodePorts = this.#nodePorts;
     return copy;
@@ -230,6 +240,16 @@ export class NodeUsage {
     this.cpuShares += sign * held.cpuShares;
     this.memoryMB += sign * held.memoryMB;
     this.diskMB += sign * held.diskMB;
+    for (const [name, count] of held.custom)
+      (this.#custom ??= new Map<string, number>()).set(name, (this.#custom.get(name) ?? 0) + sign * count);
+  }
+
+  #customShortages(amounts: CustomAmounts): Shortage[] {
+    return amounts.flatMap(([name, wanted]) => {
+      const offered = this.node.NodeResources.Custom ?? {};
+      const free = ((Object.hasOwn(offered, name) && offered[name]) || 0) - (this.#custom?.get(name) ?? 0);
+      return wanted > free ? { dimension: `resource: ${name}`, unit: name, wanted, free } : [];
+    });
   }
 
   /** The MHz that a demand takes on this node. */
@@ -251,6 +271,8 @@ export class NodeUsage {
     if (this.memoryMB + demand.memoryMB > capacity.memoryMB) return EXHAUSTED.memory;
     if (this.diskMB + demand.diskMB > capacity.diskMB) return EXHAUSTED.disk;
     if (capacity.maxAllocs > 0 && this.allocs >= capacity.maxAllocs) return EXHAUSTED.maxAllocs;
+    const short = demand.custom.length === 0 ? undefined : this.#customShortages(demand.custom)[0];
+    if (short) return { ok: false, dimension: short.dimension };
     if (demand.ports.length + demand.cores.length + demand.devices.length === 0) return FITS;
     const cores = this.#assignCores(demand);
     if (!cores) return EXHAUSTED.cores;
@@ -276,6 +298,7 @@ export class NodeUsage {
         wanted: 1,
         free: capacity.maxAllocs - this.allocs,
       });
+    measured.push(...this.#customShortages(demand.custom));
     const cores = demand.cores.reduce((sum, { count }) => sum + count, 0);
     if (cores > 0) measured.push({ dimension: "cores", unit: "cores", wanted: cores, free: this.freeCores().length });
     for (const { request } of demand.devices) {
@@ -296,6 +319,8 @@ export class NodeUsage {
     if (this.memoryMB + held.memoryMB > capacity.memoryMB) return EXHAUSTED.memory.dimension;
     if (this.diskMB + held.diskMB > capacity.diskMB) return EXHAUSTED.disk.dimension;
     if (capacity.maxAllocs > 0 && this.allocs >= capacity.maxAllocs) return EXHAUSTED.maxAllocs.dimension;
+    const short = held.custom.length === 0 ? undefined : this.#customShortages(held.custom)[0];
+    if (short) return short.dimension;
     if (held.cores.some((core) => this.#cores.has(core))) return EXHAUSTED.cores.dimension;
     if (held.devices.some((device) => this.#devices.has(device))) return EXHAUSTED.devices.dimension;
     const collision = held.ports.find((port) => !port.shared && this.#ports?.has(port.address, port.value));

@@ -51,6 +51,17 @@ export interface PlacementRequest {
   readonly index: number;
 }
 
+/** How well a node suits an allocation. Higher is better in each part. */
+export interface Assessment {
+  readonly node: Node;
+  readonly grant: Grant;
+  readonly antiAffinity: number;
+  /** The job's affinities and spreads. */
+  readonly preference: number;
+  /** How empty the node is, with the algorithm `spread`; 0 with `binpack`. */
+  readonly load: number;
+}
+
 /** Batch jobs compare only two candidates, which is enough for a good fit. */
 const BATCH_CANDIDATES = 2;
 const EVICTIONS_PER_SLICE = 32;
@@ -157,6 +168,21 @@ export class GroupPlacer {
     if (eviction) return this.#evicting(eviction, metric);
     countRejection(metric, node, verdict);
     return metric;
+  }
+
+  /** Undefined if the allocation cannot run on the node. */
+  assess(node: Node, index: number): Assessment | undefined {
+    const verdict = this.checkNode(node, index);
+    if ("kind" in verdict) return undefined;
+    const { binpack, antiAffinity, affinity, spread = 0 } = this.#score(node, verdict.grant, false);
+    const load = this.#scope.algorithm === "spread" ? binpack : 0;
+    return { node, grant: verdict.grant, antiAffinity, preference: affinity + spread, load };
+  }
+
+  /** Whether no other node can have a better assessment. */
+  isIdeal({ antiAffinity }: Assessment): boolean {
+    const hasPreferences = this.#affinities.length > 0 || this.#spread.active || this.#scope.algorithm === "spread";
+    return antiAffinity === 0 && !hasPreferences;
   }
 
   /** Returns the grant if a node is feasible and has capacity, and otherwise the rejection. */

@@ -1,13 +1,14 @@
-import type {
-  AllocatedResources,
-  AllocatedPort,
-  AllocatedTaskResources,
-  Job,
-  NetworkResource,
-  Node,
-  Port,
-  Resources,
-  TaskGroup,
+import {
+  type AllocatedPort,
+  type AllocatedResources,
+  type AllocatedTaskResources,
+  customResourcesOf,
+  type Job,
+  type NetworkResource,
+  type Node,
+  type Port,
+  type Resources,
+  type TaskGroup,
 } from "@steppe/structs";
 import type { PortGrant } from "../nodes/ports.js";
 import { type Grant, nodeCapacity } from "../nodes/resources.js";
@@ -90,6 +91,7 @@ function buildRows(group: TaskGroup, grant: Grant, sharesPerCore: number, oversu
       Devices: grant.devices.has(Name) ? [...(grant.devices.get(Name) ?? [])] : null,
     };
   }
+  const Custom = customResourcesOf(group);
   return {
     Resources: { ...shared, ...sum },
     SharedResources: shared,
@@ -97,7 +99,12 @@ function buildRows(group: TaskGroup, grant: Grant, sharesPerCore: number, oversu
     AllocatedResources: {
       Tasks: tasks,
       TaskLifecycles: Object.fromEntries(group.Tasks.map((task) => [task.Name, task.Lifecycle])),
-      Shared: { Networks: networks, DiskMB: group.EphemeralDisk.SizeMB, Ports: grantedPorts(ports) },
+      Shared: {
+        Networks: networks,
+        DiskMB: group.EphemeralDisk.SizeMB,
+        Ports: grantedPorts(ports),
+        ...(Custom && { Custom }),
+      },
     },
   };
 }
@@ -136,6 +143,7 @@ function grantedPorts(ports: readonly PortGrant[]): AllocatedPort[] | null {
     ...(request.to === 0 ? {} : { To: request.to === SAME_PORT ? value : request.to }),
     HostIP: address,
     ...(request.hostNetwork === "default" ? {} : { HostNetwork: request.hostNetwork }),
+    ...(request.count === 1 ? {} : { Count: request.count }),
     ...(request.shared ? { IgnoreCollision: true } : {}),
   }));
 }

@@ -13,6 +13,7 @@ import { type ClassifiedAllocations, isOfVersion, needsStop } from "./classifica
 import type { Rollout } from "./deployments.js";
 import { reconnectWinner } from "./disconnection.js";
 import { NameIndexes, newestByName } from "./names.js";
+import { separateSucceeded } from "./start-first.js";
 import { PLACEMENTS_PER_BATCH } from "../placement-batches.js";
 
 /** Nomad's messages for why an allocation is stopped, shown to the user as `DesiredDescription`. */
@@ -127,6 +128,7 @@ export function* reconcileGroup(
 ): Generator<void, GroupChanges> {
   const changes = noChanges();
   resolveReconnects(lists, changes);
+  for (const alloc of separateSucceeded(lists, group)) changes.stops.push({ alloc, reason: StopReason.migrating });
   const canaries = separateCanaries(lists, rollout);
   for (const alloc of canaries.stale) if (needsStop(alloc)) changes.stops.push({ alloc, reason: StopReason.notNeeded });
   stopLost([...lists.lost, ...lists.stopping, ...canaries.lost], changes);

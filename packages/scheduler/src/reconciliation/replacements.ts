@@ -57,9 +57,10 @@ function* placeOne(
 ): Generator<void, void> {
   const { name, previous, cause, job = newest } = placement;
   const group = job === newest ? newestGroup : (findGroup(job, newestGroup.Name) ?? newestGroup);
-  const running = previous !== null && FREES_RESOURCES.has(cause) && previous.ClientStatus !== "failed";
-  // A drain has a deadline, so its allocations stop even if no replacement fits. An update waits for capacity.
-  const leaves = running && cause === "migrate";
+  const { StartFirst: overlaps = false, MoveTo = "" } = (cause === "migrate" && previous?.DesiredTransition) || {};
+  const running = previous !== null && FREES_RESOURCES.has(cause) && previous.ClientStatus !== "failed" && !overlaps;
+  // A drain has a deadline, so its allocations stop even if no replacement fits. An update or a rebalance waits.
+  const leaves = running && cause === "migrate" && MoveTo === "";
   const index = Math.max(nameIndex({ Name: name }), 0);
   const uses = groupVolumeUses(group, index);
   const claim = uses.map((use) => run.volumes.claim(group, index, use)).find((each) => each !== undefined);
@@ -71,10 +72,10 @@ function* placeOne(
   }
   if (job !== newest) yield* run.loadNodes(job);
   if (running) run.release(previous);
-  const penalized = previous && reschedules(placement) ? penalizedNodes(previous) : NO_PENALTY;
+  const penalized = previous && (MoveTo !== "" || reschedules(placement)) ? penalizedNodes(previous) : NO_PENALTY;
   const chosen = yield* run.placer(job, group).choose({
     penalized,
-    preferred: claim ? run.view.get("nodes", claim.NodeID) : preferredNode(run, group, placement),
+    preferred: claim || MoveTo ? run.view.get("nodes", claim?.NodeID ?? MoveTo) : preferredNode(run, group, placement),
     index,
   });
   const outcome = isChoice(chosen) ? run.withinQuota(job, group, chosen) : chosen;
@@ -92,13 +93,14 @@ function* placeOne(
       group,
       deploymentID: job === newest && usesDeployments(job, group) ? run.deploymentID : "",
       canary: placement.canary ?? false,
-      previous,
+      // A node agent starts an allocation only after its predecessor on the same node has stopped.
+      previous: overlaps && previous?.NodeID === outcome.node.ID ? null : previous,
       rescheduleTracker: trackerOf(placement, group, run.context.nowMs),
     },
     outcome,
   );
   const reason = STOP_REASONS[cause];
-  if (previous && reason !== undefined) run.builder.stop({ alloc: previous, reason });
+  if (previous && reason !== undefined && !overlaps) run.builder.stop({ alloc: previous, reason });
 }
 
 /** The causes for which the predecessor is stopped when its replacement is placed. */

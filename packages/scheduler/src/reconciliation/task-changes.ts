@@ -46,7 +46,7 @@ function connectParts(group: TaskGroup): unknown {
 }
 
 function destructiveTaskFields(job: Job, group: TaskGroup, task: Task): unknown {
-  const { CPU, Cores, MemoryMB, MemoryMaxMB, Networks, Devices, NUMA, SecretsMB } = task.Resources;
+  const { CPU, Cores, MemoryMB, MemoryMaxMB, Networks, Devices, NUMA, Custom, SecretsMB } = task.Resources;
   return [
     task.Driver,
     task.User,
@@ -67,7 +67,7 @@ function destructiveTaskFields(job: Job, group: TaskGroup, task: Task): unknown 
     task.RestartPolicy.RenderTemplates,
     task.DispatchPayload,
     { ...job.Meta, ...group.Meta, ...task.Meta },
-    [CPU, Cores, MemoryMB, MemoryMaxMB, Networks, Devices, NUMA, SecretsMB],
+    [CPU, Cores, MemoryMB, MemoryMaxMB, Networks, Devices, NUMA, Custom, SecretsMB],
   ];
 }
 

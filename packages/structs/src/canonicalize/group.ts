@@ -1,12 +1,13 @@
 import { must } from "@steppe/shared";
 import { findGroup } from "../objects/find-group.js";
+import { nodeFeaturesOf } from "../rules/job-features.js";
 import { canonicalNetwork } from "./network.js";
 import { canonicalService } from "./service.js";
 import { canonicalTask } from "./task.js";
 import type { Constraint } from "../objects/constraint.js";
 import { DEFAULT_RESTART, DEFAULT_UPDATE } from "../defaults.js";
 import type { Job } from "../objects/job.js";
-import { merge, mergeUpdate } from "./merge.js";
+import { merge, mergeMigrate, mergeUpdate } from "./merge.js";
 import type { MigrateStrategy, ReschedulePolicy, UpdateStrategy } from "../objects/policies.js";
 import type { Input } from "../schema/builders.js";
 import type { TaskGroup } from "../objects/task-group.js";
@@ -62,7 +63,7 @@ export function canonicalGroup(input: Input<TaskGroup>, group: TaskGroup, defaul
     const task = group.Tasks[i];
     if (task) canonicalTask(input.Tasks?.[i] ?? {}, task, { job, group });
   }
-  addImplicitConstraints(group);
+  addImplicitConstraints(group, job);
 }
 
 function canonicalPolicies(input: Input<TaskGroup>, group: TaskGroup, defaults: JobDefaults): void {
@@ -71,7 +72,7 @@ function canonicalPolicies(input: Input<TaskGroup>, group: TaskGroup, defaults: 
   group.RestartPolicy = merge(base, input.RestartPolicy);
   group.RestartPolicy.Mode ||= base.Mode;
   group.Update = defaults.update || input.Update ? mergeUpdate(defaults.update ?? DEFAULT_UPDATE, input.Update) : null;
-  group.Migrate = defaults.migrate ? merge(defaults.migrate, input.Migrate) : group.Migrate;
+  group.Migrate = defaults.migrate ? mergeMigrate(defaults.migrate, input.Migrate) : group.Migrate;
   // System and sysbatch jobs have no default. Keep any policy that the client sent, so that validation rejects it.
   if (defaults.reschedule) group.ReschedulePolicy = merge(defaults.reschedule, input.ReschedulePolicy);
 }
@@ -86,12 +87,14 @@ function canonicalScaling(input: Input<TaskGroup>, group: TaskGroup, { job, cont
 }
 
 /** Adds the node constraints that the group's services and Vault blocks imply. */
-function addImplicitConstraints(group: TaskGroup): void {
+function addImplicitConstraints(group: TaskGroup, job: Job): void {
   const services = [...(group.Services ?? []), ...group.Tasks.flatMap((task) => task.Services ?? [])];
   const needed: Readonly<Constraint>[] = [];
   if (group.Tasks.some((task) => task.Vault)) needed.push(VAULT);
   if (services.some((service) => service.Provider === "nomad")) needed.push(NOMAD_SERVICES);
   if (services.some((service) => service.Provider === "consul")) needed.push(CONSUL_SERVICES);
+  for (const RTarget of nodeFeaturesOf(group, job))
+    needed.push({ LTarget: "${attr.steppe.features}", RTarget, Operand: "set_contains" });
   for (const constraint of needed) {
     const present = (group.Constraints ?? []).some(
       (other) =>

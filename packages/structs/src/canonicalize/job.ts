@@ -2,7 +2,7 @@ import { canonicalGroup, type CanonicalizeContext, type JobDefaults } from "./gr
 import { canonicalDependencies } from "../objects/dependency.js";
 import { DEFAULT_MIGRATE, DEFAULT_RESCHEDULE, DEFAULT_UPDATE, NO_UPDATE } from "../defaults.js";
 import { type Job, type JobInput, JobSchema } from "../objects/job.js";
-import { merge, mergeUpdate } from "./merge.js";
+import { merge, mergeMigrate, mergeUpdate } from "./merge.js";
 import { fill } from "../decode/normalize.js";
 import { JOB_DEFAULT_PRIORITY, JobType, NAMESPACE_DEFAULT, NODE_POOL_DEFAULT } from "../objects/status.js";
 
@@ -40,7 +40,7 @@ function jobDefaults(input: JobInput, job: Job, context: CanonicalizeContext): J
   const hasRollingUpdates = job.Type === JobType.service || job.Type === JobType.system;
   const given = isNoUpdate(input.Update) ? null : input.Update;
   const update = given || hasRollingUpdates ? mergeUpdate(DEFAULT_UPDATE, given) : null;
-  const migrate = input.Migrate || job.Type === JobType.service ? merge(DEFAULT_MIGRATE, input.Migrate) : null;
+  const migrate = input.Migrate || job.Type === JobType.service ? mergeMigrate(DEFAULT_MIGRATE, input.Migrate) : null;
   const reschedule = DEFAULT_RESCHEDULE[job.Type];
   return { job, update, migrate, reschedule: reschedule ? merge(reschedule, input.Reschedule) : null, context };
 }

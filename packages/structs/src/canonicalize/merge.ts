@@ -1,4 +1,4 @@
-import type { UpdateStrategy } from "../objects/policies.js";
+import type { MigrateStrategy, UpdateStrategy } from "../objects/policies.js";
 import type { Input } from "../schema/builders.js";
 
 /** Returns `base`, overridden by the non-null values of `input`. */
@@ -17,4 +17,10 @@ export function mergeUpdate(base: UpdateStrategy, input: Input<UpdateStrategy> |
   const out = merge(base, input);
   out.HealthCheck ||= base.HealthCheck;
   return out;
+}
+
+/** Like `merge`, but `StartFirst` is present only where it is true. */
+export function mergeMigrate(base: MigrateStrategy, input: Input<MigrateStrategy> | null | undefined): MigrateStrategy {
+  const { StartFirst, ...out } = merge<MigrateStrategy>({ StartFirst: false, ...base }, input);
+  return StartFirst === true ? { ...out, StartFirst } : out;
 }

@@ -105,6 +105,7 @@ const SINGULAR: Readonly<Record<string, string>> = {
   Actions: "Action",
   Checks: "Check",
   Devices: "Device",
+  Custom: "Resource",
   Regions: "Region",
   Upstreams: "Upstream",
   Paths: "Path",

@@ -3,7 +3,21 @@ import { AllocMetricSchema } from "./alloc-metric.js";
 import { type Job, JobSchema } from "./job.js";
 import { DNSConfigSchema } from "./network.js";
 import { AllocatedResourcesSchema, ResourcesSchema } from "./resources.js";
-import { bool, duration, list, map, nanos, omit, ptr, str, struct, time, uint } from "../schema/builders.js";
+import {
+  bool,
+  duration,
+  extension,
+  int,
+  list,
+  map,
+  nanos,
+  omit,
+  ptr,
+  str,
+  struct,
+  time,
+  uint,
+} from "../schema/builders.js";
 import { TaskStateSchema } from "./task-state.js";
 
 /** Transitions that the servers request for an allocation, beyond its desired status. Null means not requested. */
@@ -13,6 +27,12 @@ export const DesiredTransitionSchema = struct("DesiredTransition", {
   ForceReschedule: ptr(bool()),
   NoShutdownDelay: ptr(bool()),
   MigrateDisablePlacement: ptr(bool()),
+  /** With `Migrate`: true while the allocation keeps running beside its replacement, and false once it may stop. */
+  StartFirst: extension(bool()),
+  /** The node to which a rebalance moves the allocation. */
+  MoveTo: extension(str()),
+  /** The newest `RollingRestart.Request` of its tasks that the leader has granted. */
+  RestartGranted: extension(int()),
 });
 export interface DesiredTransition extends Static<typeof DesiredTransitionSchema> {}
 

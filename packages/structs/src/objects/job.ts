@@ -2,7 +2,21 @@ import type { Static } from "@sinclair/typebox";
 import { DependencySchema } from "./dependency.js";
 import { AffinitySchema, ConstraintSchema, SpreadSchema } from "./constraint.js";
 import { MigrateStrategySchema, ReschedulePolicySchema, UpdateStrategySchema } from "./policies.js";
-import { always, bool, extension, int, type Input, list, map, nanos, omit, ptr, str, struct, uint } from "../schema/builders.js";
+import {
+  always,
+  bool,
+  extension,
+  int,
+  type Input,
+  list,
+  map,
+  nanos,
+  omit,
+  ptr,
+  str,
+  struct,
+  uint,
+} from "../schema/builders.js";
 import { TaskGroupSchema } from "./task-group.js";
 
 export const PeriodicConfigSchema = struct("PeriodicConfig", {

@@ -1,5 +1,5 @@
 import type { Static } from "@sinclair/typebox";
-import { bool, int, list, map, omit, ptr, str, struct } from "../schema/builders.js";
+import { bool, extension, int, list, map, omit, ptr, str, struct } from "../schema/builders.js";
 
 /**
  * A port that a group or task requests, or has been assigned if `Value` is set. `To` is the port inside the network
@@ -11,6 +11,8 @@ export const PortSchema = struct("Port", {
   To: omit(int()),
   HostNetwork: omit(str()),
   IgnoreCollision: omit(bool()),
+  /** A range of so many ports, which begins at `Value`. */
+  Count: extension(int()),
 });
 export interface Port extends Static<typeof PortSchema> {}
 
@@ -44,5 +46,7 @@ export const AllocatedPortSchema = struct("AllocatedPortMapping", {
   HostIP: str(),
   HostNetwork: omit(str()),
   IgnoreCollision: omit(bool()),
+  /** A range of so many ports, which begins at `Value`. */
+  Count: extension(int()),
 });
 export interface AllocatedPort extends Static<typeof AllocatedPortSchema> {}

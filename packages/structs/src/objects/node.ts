@@ -1,6 +1,20 @@
 import type { Static } from "@sinclair/typebox";
 import { NetworkResourceSchema } from "./network.js";
-import { always, any, bool, duration, int, list, map, ptr, str, struct, time, uint } from "../schema/builders.js";
+import {
+  always,
+  any,
+  bool,
+  duration,
+  extension,
+  int,
+  list,
+  map,
+  ptr,
+  str,
+  struct,
+  time,
+  uint,
+} from "../schema/builders.js";
 
 export const DriverInfoSchema = struct("DriverInfo", {
   Attributes: always(map(str()), {}),
@@ -85,6 +99,8 @@ export const NodeResourcesSchema = struct("NodeResources", {
   Networks: list(NetworkResourceSchema),
   MinDynamicPort: int(20000),
   MaxDynamicPort: int(32000),
+  /** The resources that the operator has defined, by name. */
+  Custom: extension(map(int())),
 });
 export interface NodeResources extends Static<typeof NodeResourcesSchema> {}
 

@@ -1,5 +1,5 @@
 import type { Static } from "@sinclair/typebox";
-import { bool, duration, int, ptr, str, struct } from "../schema/builders.js";
+import { bool, duration, extension, int, ptr, str, struct } from "../schema/builders.js";
 
 /** How a group's allocations are replaced when the job changes. */
 export const UpdateStrategySchema = struct("UpdateStrategy", {
@@ -21,6 +21,7 @@ export const MigrateStrategySchema = struct("MigrateStrategy", {
   HealthCheck: str("checks"),
   MinHealthyTime: duration(10e9),
   HealthyDeadline: duration(300e9),
+  StartFirst: extension(bool()),
 });
 export interface MigrateStrategy extends Static<typeof MigrateStrategySchema> {}
 

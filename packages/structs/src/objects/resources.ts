@@ -1,7 +1,7 @@
 import type { Static } from "@sinclair/typebox";
 import { AffinitySchema, ConstraintSchema } from "./constraint.js";
 import { AllocatedPortSchema, NetworkResourceSchema } from "./network.js";
-import { bool, int, list, map, ptr, str, struct, uint } from "../schema/builders.js";
+import { bool, extension, int, list, map, ptr, str, struct, uint } from "../schema/builders.js";
 
 export const RequestedDeviceSchema = struct("RequestedDevice", {
   Name: str(),
@@ -26,6 +26,8 @@ export const ResourcesSchema = struct("Resources", {
   Devices: list(RequestedDeviceSchema),
   NUMA: ptr(NUMASchema),
   SecretsMB: int(),
+  /** Resources that the operator has defined. */
+  Custom: extension(list(struct("CustomResource", { Name: str(), Count: int(1) }))),
 });
 export interface Resources extends Static<typeof ResourcesSchema> {}
 
@@ -51,6 +53,8 @@ export const AllocatedSharedResourcesSchema = struct("AllocatedSharedResources",
   Networks: list(NetworkResourceSchema),
   DiskMB: int(),
   Ports: list(AllocatedPortSchema),
+  /** The custom resources of all tasks, by name. */
+  Custom: extension(map(int())),
 });
 export interface AllocatedSharedResources extends Static<typeof AllocatedSharedResourcesSchema> {}
 

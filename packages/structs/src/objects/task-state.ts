@@ -1,5 +1,19 @@
 import type { Static } from "@sinclair/typebox";
-import { always, bool, duration, int, list, map, nanos, ptr, str, struct, time, uint } from "../schema/builders.js";
+import {
+  always,
+  bool,
+  duration,
+  extension,
+  int,
+  list,
+  map,
+  nanos,
+  ptr,
+  str,
+  struct,
+  time,
+  uint,
+} from "../schema/builders.js";
 
 /** An event in a task's lifecycle. `Time`, `KillTimeout` and `StartDelay` are in nanoseconds. */
 export const TaskEventSchema = struct("TaskEvent", {
@@ -30,6 +44,24 @@ export const TaskEventSchema = struct("TaskEvent", {
 });
 export interface TaskEvent extends Static<typeof TaskEventSchema> {}
 
+export const RollingRestartStatus = {
+  waiting: "waiting",
+  restarting: "restarting",
+  failed: "failed",
+  done: "done",
+} as const;
+
+/** The last restart that `change_mode = "rolling"` has caused. */
+const RollingRestartSchema = struct("RollingRestart", {
+  Status: str(),
+  /** It grows with every change. */
+  Request: int(),
+  Reason: str(),
+  /** The `StartedAt` of the process that has the old value. */
+  OutdatedStart: str(),
+});
+export interface RollingRestart extends Static<typeof RollingRestartSchema> {}
+
 /** The state of one task: `State` is pending, running or dead. Times are RFC 3339 or null. */
 export const TaskStateSchema = struct("TaskState", {
   State: str(),
@@ -40,5 +72,6 @@ export const TaskStateSchema = struct("TaskState", {
   FinishedAt: ptr(time()),
   Events: list(TaskEventSchema),
   Paused: str(),
+  RollingRestart: extension(ptr(RollingRestartSchema)),
 });
 export interface TaskState extends Static<typeof TaskStateSchema> {}

@@ -4,7 +4,7 @@ import { WorkloadIdentitySchema } from "./identity.js";
 import { RestartPolicySchema } from "./policies.js";
 import { LifecycleSchema, ResourcesSchema } from "./resources.js";
 import { ScalingPolicySchema } from "./scaling.js";
-import { any, bool, duration, list, map, ptr, str, struct } from "../schema/builders.js";
+import { any, bool, duration, extension, list, map, ptr, str, struct } from "../schema/builders.js";
 import { ServiceSchema } from "./service.js";
 import {
   ActionSchema,
@@ -18,6 +18,10 @@ import {
   VaultSchema,
   VolumeMountSchema,
 } from "./task-parts.js";
+
+/** A command that runs in a task before it is stopped. */
+const PreStopSchema = struct("PreStop", { Command: str(), Args: list(str()), Timeout: duration(30e9) });
+export interface PreStop extends Static<typeof PreStopSchema> {}
 
 /** One process of a group. The driver defines the schema of `Config`. */
 export const TaskSchema = struct("Task", {
@@ -52,5 +56,6 @@ export const TaskSchema = struct("Task", {
   Identities: list(WorkloadIdentitySchema),
   Actions: list(ActionSchema),
   Schedule: ptr(ScheduleSchema),
+  PreStop: extension(ptr(PreStopSchema)),
 });
 export interface Task extends Static<typeof TaskSchema> {}

@@ -69,3 +69,14 @@ export function networkPorts(network: NetworkResource): AllocatedPort[] {
     HostIP: network.IP ?? "",
   }));
 }
+
+/** The ports of an allocation's group, with one entry for each port of a range. */
+export function singlePorts({ AllocatedResources }: Pick<Allocation, "AllocatedResources">): AllocatedPort[] {
+  return (AllocatedResources.Shared.Ports ?? []).flatMap(({ Count = 1, ...port }) =>
+    Array.from({ length: Count }, (_, at) => ({
+      ...port,
+      Value: port.Value + at,
+      ...(port.To && { To: port.To + at }),
+    })),
+  );
+}

@@ -1,4 +1,6 @@
 import type { Job } from "../objects/job.js";
+import type { NetworkResource } from "../objects/network.js";
+import type { Task } from "../objects/task.js";
 import type { TaskGroup } from "../objects/task-group.js";
 
 /** The log version from which servers know the features below. */
@@ -13,7 +15,31 @@ interface JobFeature {
 /** The features of jobs that agents of release `06cd51e` would ignore, by their names in a job file. */
 const JOB_FEATURES: Readonly<Record<string, JobFeature>> = {
   max_running: { isUsedBy: (_group, job) => maxRunningOf(job) > 0, needsNode: false },
+  start_first: { isUsedBy: ({ Migrate }) => Migrate?.StartFirst === true, needsNode: false },
+  resource: { isUsedBy: ({ Tasks }) => Tasks.some(({ Resources }) => Resources.Custom?.length), needsNode: false },
+  pre_stop: { isUsedBy: ({ Tasks }) => Tasks.some(({ PreStop }) => PreStop), needsNode: true },
+  rolling_restart: { isUsedBy: ({ Tasks }) => Tasks.some(restartsRolling), needsNode: true },
+  port_count: { isUsedBy: ({ Networks }) => (Networks ?? []).some(hasPortRange), needsNode: true },
 };
+
+export function restartsRolling({ Templates, Vault }: Task): boolean {
+  return [Vault, ...(Templates ?? [])].some((block) => block?.ChangeMode === "rolling");
+}
+
+export function hasPortRange({ ReservedPorts, DynamicPorts }: NetworkResource): boolean {
+  return [...(ReservedPorts ?? []), ...(DynamicPorts ?? [])].some(({ Count = 1 }) => Count !== 1);
+}
+
+/** The custom resources of all tasks of a group, by name; undefined if it needs none. */
+export function customResourcesOf({ Tasks }: TaskGroup): Record<string, number> | undefined {
+  const sums = new Map<string, number>();
+  for (const { Resources } of Tasks)
+    for (const { Name, Count } of Resources.Custom ?? []) sums.set(Name, (sums.get(Name) ?? 0) + Count);
+  return sums.size === 0 ? undefined : Object.fromEntries(sums);
+}
+
+/** The numbers of a port, or of a range of ports. */
+export const portNumbers = (first: number, count = 1): number[] => Array.from({ length: count }, (_, at) => first + at);
 
 /** The name of a feature that the job uses, if any. */
 export const firstFeatureOf = (job: Job): string | undefined =>

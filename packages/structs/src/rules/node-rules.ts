@@ -125,7 +125,7 @@ const CONSTRAINT = own("LTarget", "RTarget", "Operand");
 const AFFINITY = own("LTarget", "RTarget", "Operand", "Weight");
 const SPREAD = { ...own("Attribute", "Weight"), SpreadTarget: own("Value", "Percent") };
 const DEPENDENCY = own("Job", "Group", "Namespace", "Condition");
-const MIGRATE = own("MaxParallel", "HealthCheck", "MinHealthyTime", "HealthyDeadline");
+const MIGRATE = own("MaxParallel", "HealthCheck", "MinHealthyTime", "HealthyDeadline", "StartFirst");
 const RESCHEDULE = own("Attempts", "Interval", "Delay", "DelayFunction", "MaxDelay", "Unlimited");
 const RESTART = own("Attempts", "Interval", "Delay", "Mode", "RenderTemplates");
 const UPDATE = {
@@ -140,7 +140,7 @@ const IDENTITY = {
   ...own("Name", "Audience", "ChangeMode", "ChangeSignal", "Env", "File", "ServiceName", "TTL", "ExtraClaims"),
   ...rule("path", "Filepath"),
 };
-const PORT = own("Label", "Value", "To", "HostNetwork", "IgnoreCollision");
+const PORT = own("Label", "Value", "To", "HostNetwork", "IgnoreCollision", "Count");
 const NETWORK = {
   ...own("Device", "CIDR", "IP", "Hostname", "MBits"),
   DNS: own("Servers", "Searches", "Options"),
@@ -151,6 +151,7 @@ const NETWORK = {
 };
 const RESOURCES = {
   ...own("CPU", "Cores", "MemoryMB", "MemoryMaxMB", "DiskMB", "IOPS", "SecretsMB"),
+  Custom: own("Name", "Count"),
   NUMA: own("Affinity", "Devices"),
   Networks: NETWORK,
   Devices: { ...own("Name", "Count"), Constraints: CONSTRAINT, Affinities: AFFINITY },
@@ -204,6 +205,7 @@ const TASK = {
   ScalingPolicies: SCALING,
   Lifecycle: own("Hook", "Sidecar"),
   Resources: RESOURCES,
+  PreStop: own("Command", "Args", "Timeout"),
   Actions: own("Name", "Command", "Args"),
   Schedule: { Cron: own("Start", "End", "Timezone") },
   ...rule("driver", "Driver"),

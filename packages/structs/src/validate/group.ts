@@ -5,6 +5,7 @@ import type { NetworkResource, Port } from "../objects/network.js";
 import type { Service } from "../objects/service.js";
 import { JobType } from "../objects/status.js";
 import type { TaskGroup } from "../objects/task-group.js";
+import { validateFeatures } from "./features.js";
 import { validateTask } from "./task.js";
 import { vaultWarnings } from "./vault-warnings.js";
 import { validateConstraints } from "./constraint.js";
@@ -34,6 +35,7 @@ export function validateGroup(job: Job, group: TaskGroup): string[] {
   validateReschedule(job, group, errors);
   validateUpdate(job, group, errors);
   validateMigrate(job, group, errors);
+  validateFeatures(job, group, errors);
   if (group.EphemeralDisk.SizeMB < 10) errors.push(`Minimum DiskMB value is 10; got ${group.EphemeralDisk.SizeMB}`);
   validateScaling(group, errors);
   validateTasks(group, errors);

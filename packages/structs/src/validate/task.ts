@@ -97,7 +97,7 @@ function templateError(template: NonNullable<Task["Templates"]>[number]): string
   }
   if (template.DestPath === "") return "Must specify a destination for the template";
   if (pathEscapes(template.DestPath, 2)) return "template destination escapes allocation directory";
-  if (!["noop", "restart", "signal", "script"].includes(template.ChangeMode)) {
+  if (!["noop", "restart", "rolling", "signal", "script"].includes(template.ChangeMode)) {
     return `unknown change mode "${template.ChangeMode}"`;
   }
   if (template.ChangeMode === "signal" && template.ChangeSignal === "") {

@@ -15,7 +15,7 @@ export function vaultWarnings({ Name: name, Vault: vault, Secrets: secrets }: Ta
     );
   if (vault.Cluster !== "" && vault.Cluster !== "default")
     warnings.push(`vault.cluster of task "${name}" has no effect: a cluster uses one Vault`);
-  if (!["", "noop", "restart", "signal"].includes(vault.ChangeMode))
+  if (!["", "noop", "restart", "rolling", "signal"].includes(vault.ChangeMode))
     warnings.push(
       `vault.change_mode "${vault.ChangeMode}" of task "${name}" is unknown and means restart: use noop, restart or signal`,
     );

@@ -1,6 +1,12 @@
 import type { Driver, TaskNetwork } from "@steppe/drivers";
 import { errorMessage, type Logger } from "@steppe/shared";
-import type { Allocation, AllocNetworkStatus, NetworkResource, TaskGroup } from "@steppe/structs";
+import {
+  type Allocation,
+  type AllocNetworkStatus,
+  type NetworkResource,
+  singlePorts,
+  type TaskGroup,
+} from "@steppe/structs";
 
 import { errors } from "../../errors/index.js";
 import { addressesOf, type AttachmentResult, type PortMapping } from "../../network/cni.js";
@@ -231,7 +237,7 @@ async function tearDownStored(
 
 /** The port mappings from the host into the namespace, for both TCP and UDP, because jobs do not specify a protocol. */
 export function portMappings(allocation: Allocation, bindsAddresses: boolean): PortMapping[] {
-  return (allocation.AllocatedResources.Shared.Ports ?? []).flatMap(({ Value, To = 0, HostIP, HostNetwork }) =>
+  return singlePorts(allocation).flatMap(({ Value, To = 0, HostIP, HostNetwork }) =>
     (["tcp", "udp"] as const).map((protocol) => ({
       hostPort: Value,
       containerPort: To > 0 ? To : Value,

@@ -322,6 +322,8 @@ export class TaskTemplates {
     const { ChangeMode: mode, ChangeSignal: signal, ChangeScript: script, Once: once } = template;
     if (once || mode === "noop") return;
     const reason = `Template with change_mode ${mode} re-rendered`;
+    // The servers space these restarts out, and must learn of all allocations before the first has restarted.
+    if (mode === "rolling") return this.#options.onChange({ mode, signal, script, reason });
     this.#changes.set(`${mode}\0${signal}\0${JSON.stringify(script)}`, { mode, signal, script, reason });
     if (this.#splay) return;
     // Splay: a random delay, because restarting all tasks that read the same data at once would cause an outage.

@@ -160,7 +160,12 @@ export class TokenHook implements TaskHook {
     const { ChangeMode: mode, ChangeSignal: signal } = this.#block;
     if (mode === "noop" || this.#stop.signal.aborted) return;
     const reason = "Vault: new Vault token acquired";
-    this.#context.applyChangeMode({ mode: mode === "signal" ? mode : "restart", signal, script: null, reason });
+    this.#context.applyChangeMode({
+      mode: mode === "signal" || mode === "rolling" ? mode : "restart",
+      signal,
+      script: null,
+      reason,
+    });
   }
 
   /** The response shows the version of the key/value store, so the block's `engine` is not needed. */

@@ -1,4 +1,10 @@
-import { type AllocClientUpdate, clientTerminal, type DesiredTransition, serverTerminal } from "@steppe/structs";
+import {
+  type AllocClientUpdate,
+  clientTerminal,
+  type DesiredTransition,
+  JOB_FEATURES_LOG_VERSION,
+  serverTerminal,
+} from "@steppe/structs";
 import type { Allocation, Evaluation } from "../../rows.js";
 import { command } from "../command.js";
 import { putEvaluations } from "./evaluations.js";
@@ -61,6 +67,10 @@ const NO_TRANSITION: DesiredTransition = {
 
 /** Asks the scheduler to move or replace allocations. */
 export const allocDesiredTransition = command<AllocDesiredTransitionPayload, { index: number }>({
+  needs: ({ allocs }) =>
+    Object.values(allocs).some(({ MoveTo }) => MoveTo)
+      ? { name: "rebalance", since: JOB_FEATURES_LOG_VERSION }
+      : undefined,
   apply: (txn, { allocs, evaluations }) => {
     for (const id of Object.keys(allocs).sort()) {
       const existing = txn.get("allocations", id);
@@ -68,9 +78,11 @@ export const allocDesiredTransition = command<AllocDesiredTransitionPayload, { i
       const requested = Object.entries(allocs[id] ?? {}).filter(([, value]) => value !== null);
       const transition = { ...NO_TRANSITION, ...existing.DesiredTransition, ...Object.fromEntries(requested) };
       // The agent normally learns of a transition through the stop that follows it. An allocation that is already
-      // stopping gets no further stop, so its AllocModifyIndex must advance now.
+      // stopping gets no further stop, nor does one that may restart, so their AllocModifyIndex must advance now.
       const skipsShutdownDelay = transition.NoShutdownDelay && !existing.DesiredTransition?.NoShutdownDelay;
-      const AllocModifyIndex = skipsShutdownDelay && serverTerminal(existing) ? txn.index : existing.AllocModifyIndex;
+      const grantsRestart = transition.RestartGranted !== existing.DesiredTransition?.RestartGranted;
+      const AllocModifyIndex =
+        grantsRestart || (skipsShutdownDelay && serverTerminal(existing)) ? txn.index : existing.AllocModifyIndex;
       txn.put("allocations", { ...existing, DesiredTransition: transition, AllocModifyIndex });
     }
     putEvaluations(txn, evaluations);

@@ -1,4 +1,15 @@
-import { dependencyCycle, findGroup, firstFeatureOf, isParameterized, isPeriodic, JOB_FEATURES_LOG_VERSION, jobSpecEqual, JobStatus, JobType, type ScalingPolicy } from "@steppe/structs";
+import {
+  dependencyCycle,
+  findGroup,
+  firstFeatureOf,
+  isParameterized,
+  isPeriodic,
+  JOB_FEATURES_LOG_VERSION,
+  jobSpecEqual,
+  JobStatus,
+  JobType,
+  type ScalingPolicy,
+} from "@steppe/structs";
 import { errors } from "../../errors.js";
 import { changedSince, type LeaderDecision } from "../../retention.js";
 import { type Evaluation, type Job, jobKey, type JobSubmission, versionKey } from "../../rows.js";

@@ -1,0 +1,20 @@
+import type { BlockManual } from "./manual.js";
+
+/** The manual of blocks of tasks that Nomad does not have. */
+export const EXTENSION_BLOCKS_MANUAL: Readonly<Record<string, BlockManual>> = {
+  pre_stop: {
+    parentBlocks: "`task`",
+    about: "[A command that runs in the task](../jobs.md#a-command-before-the-stop) before it is stopped or restarted.",
+    fields: {
+      command: ["", "The program."],
+      args: ["", "Its arguments."],
+      timeout: ["`30s`", "Its time limit, at most the node's `max_kill_timeout`."],
+    },
+  },
+  resource: {
+    parentBlocks: "`resources`",
+    about:
+      "[A resource that the operator has defined](../placement.md#licences-slots-and-other-resources), by its name.",
+    fields: { count: ["`1`", "How many the task needs."] },
+  },
+};

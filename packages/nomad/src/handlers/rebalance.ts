@@ -1,0 +1,58 @@
+import { planRebalance, reasonToStay, REBALANCE_MOVES_MAX } from "@steppe/scheduler";
+import { EventLoopSlices } from "@steppe/shared";
+import { jobKey, type ReadView } from "@steppe/state";
+import { decode, findGroup, type Job, JobType, RebalanceRequestSchema, terminalStatus } from "@steppe/structs";
+
+import type { ParsedRequest } from "@steppe/pipeline";
+import { errors } from "../errors.js";
+import { requireNamespace } from "./access.js";
+import type { Handlers } from "./nomad-context.js";
+
+/** Moves allocations to better nodes. The leader carries the moves out like those of a drain. */
+export const rebalanceHandlers = {
+  planRebalance: async ({ state, clock, random }, request) => {
+    // The plan names nodes.
+    if (!request.identity.allows("node:read")) throw errors.permissionDenied();
+    const view = state.snapshotView();
+    return { data: await new EventLoopSlices(clock).run(planRebalance(view, jobsOf(view, request), random)) };
+  },
+
+  rebalance: async ({ state, propose }, request) => {
+    const { Moves } = decode(RebalanceRequestSchema, request.body ?? {});
+    if (Moves.length > REBALANCE_MOVES_MAX) throw errors.rebalance({ reason: `at most ${REBALANCE_MOVES_MAX} moves` });
+    if (Moves.length === 0) throw errors.rebalance({ reason: "the request has no Moves" });
+    const marks = Moves.map(({ AllocID, NodeID }) => {
+      const alloc = state.get("allocations", AllocID);
+      if (alloc === undefined) throw errors.allocationNotFound();
+      requireNamespace(request, alloc.Namespace);
+      const group = findGroup(alloc.Job, alloc.TaskGroup);
+      const reason = group && reasonToStay(alloc.Job, group);
+      if (reason !== undefined) throw errors.rebalance({ reason: `${alloc.Name} stays: ${reason}` });
+      const isOutdated = NodeID !== "" && (NodeID === alloc.NodeID || !state.get("nodes", NodeID));
+      if (isOutdated || terminalStatus(alloc) || alloc.DesiredTransition?.Migrate)
+        throw errors.rebalanceOutdated({ name: alloc.Name });
+      return [AllocID, { MoveTo: NodeID }] as const;
+    });
+    const { index } = await propose("allocDesiredTransition", { allocs: Object.fromEntries(marks), evaluations: [] });
+    return { index };
+  },
+} satisfies Partial<Handlers>;
+
+/** The job of `?job=`, or the services of `?node_pool=` that the caller may read. @throws 400, 403, 404 */
+function jobsOf(view: ReadView, request: ParsedRequest): Job[] {
+  const { query, namespace, identity } = request;
+  const [id, pool] = [query.get("job"), query.get("node_pool")];
+  if (!id === !pool) throw errors.rebalance({ reason: "name either a job or a node pool" });
+  if (id) {
+    requireNamespace(request, namespace);
+    const job = view.get("jobs", jobKey(namespace, id));
+    if (job === undefined) throw errors.jobNotFound();
+    return [job];
+  }
+  if (!view.get("nodePools", pool ?? "")) throw errors.rebalance({ reason: `there is no node pool "${pool}"` });
+  const jobs = view.scan("jobs", namespace === "*" ? {} : { prefix: `${namespace}\0` });
+  return [...jobs].filter(
+    (job) =>
+      job.NodePool === pool && job.Type === JobType.service && !job.Stop && identity.allows("read-job", job.Namespace),
+  );
+}

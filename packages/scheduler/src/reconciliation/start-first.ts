@@ -1,0 +1,23 @@
+import { type Allocation, nameIndex, type TaskGroup } from "@steppe/structs";
+
+import { isCanary } from "./canaries.js";
+import { allocationLists, type ClassifiedAllocations } from "./classification.js";
+
+/** Whether an allocation has taken the place of one that migrates with `start_first`. */
+export const succeeds = (successor: Allocation, leaving: Allocation): boolean =>
+  successor.Name === leaving.Name &&
+  successor.CreateIndex > leaving.CreateIndex &&
+  isCanary(successor) === isCanary(leaving);
+
+/**
+ * Takes the allocations whose replacements have been started first out of the lists, so that they do not count twice.
+ * Returns those that are to stop now: the leader has released them, or the group has shrunk.
+ */
+export function separateSucceeded(lists: ClassifiedAllocations, group: TaskGroup): Allocation[] {
+  const leaving = lists.migrating.filter((alloc) => alloc.DesiredTransition?.StartFirst !== undefined);
+  if (leaving.length === 0) return [];
+  const others = allocationLists.flatMap((name) => lists[name]);
+  const succeeded = new Set(leaving.filter((alloc) => others.some((other) => succeeds(other, alloc))));
+  lists.migrating = lists.migrating.filter((alloc) => !succeeded.has(alloc));
+  return [...succeeded].filter((alloc) => !alloc.DesiredTransition?.StartFirst || nameIndex(alloc) >= group.Count);
+}
