@@ -113,6 +113,8 @@ export const ROUTES: Readonly<Record<string, readonly [method: HttpMethod, path:
   saveSnapshot: ["GET", "/v1/operator/snapshot"],
   restoreSnapshot: ["PUT", "/v1/operator/snapshot"],
   planJob: ["PUT", "/v1/job/:id+/plan"],
+  planRebalance: ["GET", "/v1/jobs/rebalance"],
+  rebalance: ["PUT", "/v1/jobs/rebalance"],
   getOpenApi: ["GET", "/v1/openapi.json"],
   getReference: ["GET", "/docs"],
   getReferenceFile: ["GET", "/docs/:file"],

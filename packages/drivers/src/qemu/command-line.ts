@@ -75,15 +75,18 @@ function word(reader: ConfigReader, field: string, byDefault: string): string {
 function forwardedPorts(reader: ConfigReader, { ports, network }: TaskConfig): string[] {
   const mapped = reader.map("port_map");
   const rules = [...new Set([...reader.strings("ports"), ...Object.keys(mapped)])].flatMap((label) => {
-    const port = ports.find((other) => other.label === label);
-    if (port === undefined)
+    // A range of ports has several entries with one label.
+    const range = ports.filter((other) => other.label === label);
+    if (range.length === 0)
       throw errors.badConfig({ field: "ports", expected: `labels of the group's ports: ${label} is not one of them` });
+    return range.flatMap((port, at) => {
     const inside = port.to > 0 ? port.to : port.hostPort;
-    const guest = Object.hasOwn(mapped, label) ? Number(mapped[label]) : inside;
+    const guest = Object.hasOwn(mapped, label) ? Number(mapped[label]) + at : inside;
     if (!Number.isInteger(guest) || guest < 1 || guest > 65_535)
       throw errors.badConfig({ field: `port_map.${label}`, expected: "a port from 1 to 65535" });
     const listener = network ? `:${inside}` : `${isIPv4(port.hostIP) ? port.hostIP : ""}:${port.hostPort}`;
     return ["tcp", "udp"].map((protocol) => `hostfwd=${protocol}:${listener}-:${guest}`);
+    });
   });
   if (rules.length === 0) return [];
   return ["-netdev", `user,id=user.0,${rules.join(",")}`, "-device", "virtio-net,netdev=user.0"];
