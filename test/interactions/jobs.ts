@@ -11,6 +11,8 @@ export interface JobKind {
   readonly update?: object;
   /** Merged into the `disconnect` block, if the event gives the job one. */
   readonly disconnect?: object;
+  /** Fields that Nomad does not have. */
+  readonly extensions?: { readonly job?: object; readonly group?: object; readonly task?: object };
 }
 
 const RESCHEDULE = { Attempts: 5, Interval: HOUR, Unlimited: false, Delay: 5 * SECOND, DelayFunction: "constant" };
@@ -31,6 +33,28 @@ export const JOB_KINDS: Readonly<Record<string, JobKind>> = {
   periodic: { type: "batch", launch: "periodic" },
   "periodic sysbatch": { type: "sysbatch", launch: "periodic" },
   parameterized: { type: "batch", launch: "dispatch" },
+  // The replacement stays unproved for longer than a round takes, so that events meet both copies.
+  "service with start_first": {
+    type: "service",
+    extensions: { group: { Migrate: { StartFirst: true, MinHealthyTime: HOUR / 2, HealthyDeadline: HOUR } } },
+  },
+  "service with rolling restarts": {
+    type: "service",
+    extensions: { task: { Templates: [{ DestPath: "local/b", EmbeddedTmpl: "b", ChangeMode: "rolling" }] } },
+  },
+  "service with pre_stop": { type: "service", extensions: { task: { PreStop: { Command: "/bin/true" } } } },
+  "service with licence and range": {
+    type: "service",
+    extensions: {
+      group: { Networks: [{ DynamicPorts: [{ Label: "range", Count: 10 }] }] },
+      task: { Resources: { CPU: 10, MemoryMB: 10, Custom: [{ Name: "licence" }] } },
+    },
+  },
+  "parameterized with max_running": {
+    type: "batch",
+    launch: "dispatch",
+    extensions: { job: { ParameterizedJob: { MaxRunning: 1 } } },
+  },
 };
 
 export const runsOnEveryNode = ({ type }: JobKind): boolean => type === "system" || type === "sysbatch";
@@ -68,6 +92,7 @@ export function buildJob(id: string, kind: JobKind, options: JobOptions, release
     Resources: { CPU: 10, MemoryMB: 10 },
     LogConfig: { Disabled: true, MaxFiles: 1, MaxFileSizeMB: 1 },
     Templates: options.waits ? [{ DestPath: "local/a", EmbeddedTmpl: `{{ with nomadVar "${id}" }}a{{ end }}` }] : [],
+    ...kind.extensions?.task,
   };
   const disconnect = { LostAfter: (options.lostAfterSeconds ?? 0) * SECOND, Reconcile: "keep_original" };
   const group = {
@@ -80,6 +105,7 @@ export function buildJob(id: string, kind: JobKind, options: JobOptions, release
     ...(fails && { Update: { MaxParallel: 0 } }),
     ...(!runsOnEveryNode(kind) && { ReschedulePolicy: { ...RESCHEDULE, ...(fails ? NEVER : kind.reschedule) } }),
     ...(disconnect.LostAfter > 0 && { Disconnect: { ...disconnect, ...kind.disconnect } }),
+    ...kind.extensions?.group,
   };
   return {
     ID: id,
@@ -87,5 +113,6 @@ export function buildJob(id: string, kind: JobKind, options: JobOptions, release
     TaskGroups: [group],
     ...(launch === "periodic" && { Periodic: { Enabled: true, SpecType: "cron", Spec: "0 0 29 2 *" } }),
     ...(launch === "dispatch" && { ParameterizedJob: { Payload: "optional" } }),
+    ...kind.extensions?.job,
   };
 }

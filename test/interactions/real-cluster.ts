@@ -33,7 +33,12 @@ export class RealCluster implements Cluster {
       min_heartbeat_ttl: "3s",
       heartbeat_grace: "8s",
     };
-    const client = { servers: addresses(executable ? 0 : 1), memory_total_mb: 8000, gc_max_allocs: 1000 };
+    const client = {
+      servers: addresses(executable ? 0 : 1),
+      memory_total_mb: 8000,
+      gc_max_allocs: 1000,
+      ...(executable && { resource: { licence: { count: 100 } } }),
+    };
     const limits = { http_max_conns_per_client: 0 };
     const agents = await Promise.all([
       ...ports.map((port, index) =>

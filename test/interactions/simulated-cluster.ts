@@ -1,5 +1,5 @@
 import { jobKey, type ReadView } from "@steppe/state";
-import { type Allocation, clientTerminal, findGroup, serverTerminal } from "@steppe/structs";
+import { type Allocation, clientTerminal, findGroup, NODE_FEATURES, serverTerminal } from "@steppe/structs";
 
 import { LeaderLoops } from "../../packages/leader/src/leader-loops.js";
 import { secretOf, TestServer, uuid } from "../../packages/nomad/test/handlers/fixture.js";
@@ -40,7 +40,17 @@ export class SimulatedCluster implements Cluster {
     this.#leader.start();
     for (const [Name, ID] of Object.entries(NODE_IDS)) {
       const base = makeNode(random);
-      const Node = { ...base, ID, Name, SecretID: "", Drivers: { mock_driver: base.Drivers?.["raw_exec"] } };
+      const Attributes = { ...base.Attributes, "steppe.features": NODE_FEATURES.join() };
+      const NodeResources = { ...base.NodeResources, Custom: { licence: 100 } };
+      const Node = {
+        ...base,
+        Attributes,
+        NodeResources,
+        ID,
+        Name,
+        SecretID: "",
+        Drivers: { mock_driver: base.Drivers?.["raw_exec"] },
+      };
       await this.#asNode(ID, "register", { Node });
     }
   }
@@ -111,7 +121,7 @@ export class SimulatedCluster implements Cluster {
 function statusOnNode(view: ReadView, alloc: Allocation): string {
   if (serverTerminal(alloc)) return "complete";
   const task = findGroup(alloc.Job, alloc.TaskGroup)?.Tasks[0];
-  const waits = (task?.Templates ?? []).length > 0;
+  const waits = (task?.Templates ?? []).some(({ EmbeddedTmpl }) => EmbeddedTmpl.includes("nomadVar"));
   if (waits && !view.get("variables", jobKey(alloc.Namespace, alloc.Job.ParentID || alloc.JobID))) return "pending";
   if (task?.Config?.["run_for"] !== "1ms") return "running";
   return task.Config["exit_code"] === 0 ? "complete" : "failed";

@@ -43,6 +43,10 @@ async function drain(cluster: Cluster): Promise<void> {
   await cluster.wait(4000);
 }
 
+async function slowDrain(cluster: Cluster): Promise<void> {
+  await call(cluster, `PUT /v1/node/${(await findNode(cluster, "n1"))?.ID}/drain`, { DrainSpec: { Deadline: 0 } });
+}
+
 const ineligible = (cluster: Cluster) => setEligibility(cluster, "n1", "ineligible");
 const eligible = (cluster: Cluster) => setEligibility(cluster, "n1", "eligible");
 const pause = (cluster: Cluster) => cluster.pauseNode();
@@ -66,6 +70,14 @@ export const EVENTS: Readonly<Record<string, Event>> = {
   "scale to 0": { job: (job) => job.scale(0), undo: (job) => job.scale(countOf(job.kind)) },
   revert: { job: (job) => job.revert() },
   "new leader": { cluster: [(cluster) => cluster.changeLeader()] },
+  "slow drain": { cluster: [slowDrain] },
+  "slow drain and deadline": { cluster: [slowDrain, drain] },
+  "slow drain and node lost": { cluster: [slowDrain, pause, delay] },
+  "slow drain and update": { cluster: [slowDrain], job: (job) => job.run("c") },
+  "slow drain and scale": { cluster: [slowDrain], job: (job) => job.scale(0), undo: (job) => job.scale(2) },
+  "slow drain and stop": { cluster: [slowDrain], job: (job) => job.stop() },
+  "slow drain and new leader": { cluster: [slowDrain, (cluster) => cluster.changeLeader()] },
+  rebalance: { job: (job) => job.rebalance() },
   "alloc stop": { job: (job) => job.stopAllocation() },
   "alloc reschedule": { job: (job) => job.stopAllocation("?reschedule=true") },
 };

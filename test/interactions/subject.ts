@@ -53,6 +53,11 @@ export class Subject {
     return this.#attempt(`PUT /v1/job/${this.#id}/scale`, { Count, Target: { Group: "g" } });
   }
 
+  async rebalance(): Promise<void> {
+    const { Moves } = await call<{ Moves: unknown[] }>(this.#cluster, `GET /v1/jobs/rebalance?job=${this.#workerID}`);
+    if (Moves.length > 0) await this.#attempt("PUT /v1/jobs/rebalance", { Moves });
+  }
+
   revert(): Promise<void> {
     return this.#attempt(`PUT /v1/job/${this.#id}/revert`, { JobID: this.#id, JobVersion: 0 });
   }

@@ -4,6 +4,7 @@ import { fileURLToPath } from "node:url";
 
 import { describe, expect, test } from "@jest/globals";
 
+import { JOB_KINDS } from "../interactions/jobs.js";
 import { RealCluster } from "../interactions/real-cluster.js";
 import { runRound } from "../interactions/round.js";
 import { byCell, ROUNDS, type Row } from "../interactions/table.js";
@@ -11,9 +12,13 @@ import { missingPrograms, unlessMissing } from "../prerequisite.js";
 
 const STEPPE = fileURLToPath(new URL("../../packages/cli/bin/steppe.js", import.meta.url));
 const ROUND_TIMEOUT_MS = 900_000;
+const NOMAD_ROUNDS = ROUNDS.map(({ event, rows }) => ({
+  event,
+  rows: rows.filter(({ job }) => JOB_KINDS[job].extensions === undefined),
+})).filter(({ rows }) => rows.length > 0);
 
-function testRounds(expected: (row: Row) => string, executable?: string): void {
-  test.concurrent.each(ROUNDS)(
+function testRounds(rounds: typeof ROUNDS, expected: (row: Row) => string, executable?: string): void {
+  test.concurrent.each(rounds)(
     "$event",
     async ({ event, rows }) => {
       const cluster = await RealCluster.start(event === "new leader" ? 3 : 1, executable);
@@ -27,6 +32,8 @@ function testRounds(expected: (row: Row) => string, executable?: string): void {
   );
 }
 
-unlessMissing(missingPrograms("nomad")).describe("Nomad", () => testRounds((row) => (row.nomad ?? row).outcome));
+unlessMissing(missingPrograms("nomad")).describe("Nomad", () =>
+  testRounds(NOMAD_ROUNDS, (row) => (row.nomad ?? row).outcome),
+);
 
-describe("Steppe", () => testRounds((row) => row.outcome, STEPPE));
+describe("Steppe", () => testRounds(ROUNDS, (row) => row.outcome, STEPPE));
