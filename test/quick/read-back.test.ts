@@ -39,6 +39,7 @@ const OTHERS = {
   setConsulDatacenter: "one field, in packages/consul/test/acl/datacenter-name.test.ts",
   setAutopilotConfiguration: "omitted settings stay, as docs/compatibility.md says",
   putQuota: "only Nomad's paid edition has quotas",
+  rebalance: "the read is a new plan",
   setRecoveryKey: "the read is a fingerprint",
   setSchedulerWorkers: "Steppe has one worker",
 };

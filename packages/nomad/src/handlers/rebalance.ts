@@ -11,10 +11,11 @@ import type { Handlers } from "./nomad-context.js";
 /** Moves allocations to better nodes. The leader carries the moves out like those of a drain. */
 export const rebalanceHandlers = {
   planRebalance: async ({ state, clock, random }, request) => {
-    // The plan names nodes.
-    if (!request.identity.allows("node:read")) throw errors.permissionDenied();
     const view = state.snapshotView();
-    return { data: await new EventLoopSlices(clock).run(planRebalance(view, jobsOf(view, request), random)) };
+    const plan = await new EventLoopSlices(clock).run(planRebalance(view, jobsOf(view, request), random));
+    // A caller without `node:read` learns only the IDs of the other nodes.
+    if (!request.identity.allows("node:read")) for (const move of plan.Moves) move.NodeName = move.NodeID.slice(0, 8);
+    return { data: plan };
   },
 
   rebalance: async ({ state, propose }, request) => {

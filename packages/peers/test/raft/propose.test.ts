@@ -1,30 +1,37 @@
 import { expect, test } from "@jest/globals";
+import { decodeCommand } from "@steppe/state";
 
-import { makeJob } from "../../../scheduler/test/fixtures.js";
 import { makePropose } from "../../src/raft/propose.js";
 
-/** A region in which the server "old" is of release 06cd51e. */
-const propose = makePropose(
-  { propose: () => Promise.resolve({ index: 1, result: "applied" }), configuration: () => [] },
-  { olderThan: (version) => (version > 2 ? "old" : undefined) },
-  { index: 0, appliedIndex: 0 },
-);
+/** What goes into the log of a region whose oldest server knows this version of it. */
+function logOf(oldest: number): { entries: unknown[]; propose: ReturnType<typeof makePropose> } {
+  const entries: unknown[] = [];
+  const raft = {
+    configuration: () => [],
+    propose: (data: Uint8Array) => {
+      entries.push(decodeCommand(data).payload);
+      return Promise.resolve({ index: entries.length, result: undefined });
+    },
+  };
+  const membership = { olderThan: (version: number) => (version > oldest ? "s2" : undefined) };
+  return { entries, propose: makePropose(raft as never, membership, { index: 0, appliedIndex: 0 }) };
+}
 
-test.each([
-  ["max_running", { type: "batch", job: { ParameterizedJob: { MaxRunning: 1 } } }],
-  ["start_first", { group: { Migrate: { StartFirst: true } } }],
-  ["resource", { task: { Resources: { Custom: [{ Name: "licence" }] } } }],
-  ["pre_stop", { task: { PreStop: { Command: "true" } } }],
-  ["rolling_restart", { task: { Templates: [{ EmbeddedTmpl: "a", DestPath: "a", ChangeMode: "rolling" }] } }],
-  ["port_count", { group: { Networks: [{ DynamicPorts: [{ Label: "a", Count: 2 }] }] } }],
-])("a job with %s is refused while a server would ignore it", async (name, options) => {
-  await expect(propose("jobRegister", { job: makeJob(options), evaluation: null })).rejects.toThrow(
-    `server old cannot do this yet (${name}): upgrade all servers`,
+test("a command that a server does not know is not proposed, and the error names that server", async () => {
+  const { entries, propose } = logOf(1);
+  await expect(propose("hostReinstate", { hostID: "h", nowMs: 1, evaluations: [] })).rejects.toThrow(
+    "server s2 cannot do this yet (hostReinstate): upgrade all servers of the region first",
   );
+  expect(entries).toEqual([]);
 });
 
-test("so is a rebalance, but not a job without these features", async () => {
-  const allocs = { id: { MoveTo: "node" } };
-  await expect(propose("allocDesiredTransition", { allocs, evaluations: [] })).rejects.toThrow("(rebalance)");
-  expect((await propose("jobRegister", { job: makeJob(), evaluation: null })).result).toBe("applied");
+test("a field that a server would pass over is left out until all know it", async () => {
+  for (const [oldest, payload] of [
+    [1, { plans: [] }],
+    [2, { plans: [], nowNs: 5 }],
+  ] as const) {
+    const { entries, propose } = logOf(oldest);
+    await propose("planApply", { plans: [], nowNs: 5 });
+    expect(entries).toEqual([payload]);
+  }
 });
