@@ -10,10 +10,12 @@ import {
   EvalStatus,
   type Evaluation,
   isFullyRunning,
+  type Job,
   type JobHealth,
   JobHealthState,
   JobType,
   needsEvaluation,
+  wasInterrupted,
 } from "@steppe/structs";
 
 import {
@@ -128,7 +130,20 @@ function ended(facts: Findings): Finding | undefined {
     return [JobHealthState.failed, failure?.Message ?? `${failed[0]?.Name} is ${failed[0]?.ClientStatus}`];
   if (job.Status !== "dead") return undefined;
   const isBatch = job.Type === JobType.batch || job.Type === JobType.sysbatch;
+  const interrupted = isBatch && !job.Stop ? unfinishedWork(job, allocations) : undefined;
+  if (interrupted)
+    return [JobHealthState.failed, `${interrupted.Name} was stopped on ${interrupted.NodeName} before it had finished`];
   return isBatch && allocations.length > 0 ? [JobHealthState.complete, ""] : [JobHealthState.stopped, ""];
+}
+
+/** An allocation that a drain or `alloc stop` has ended, and whose work has not been started again. */
+function unfinishedWork(job: Job, allocations: readonly Allocation[]): Allocation | undefined {
+  return allocations.find(
+    (alloc) =>
+      wasInterrupted(alloc) &&
+      alloc.Job.Version === job.Version &&
+      (job.Type === JobType.sysbatch || alloc.DesiredTransition?.MigrateDisablePlacement === true),
+  );
 }
 
 function rollingOut({ job, deployment, current, evaluations, problems }: Findings): Finding | undefined {

@@ -124,6 +124,17 @@ describe("how a job is", () => {
   test("what has come to its end says how", () => {
     const batch = (more: object) => job({ Type: "batch", Status: "dead", ...more });
     expect(state({ job: batch({}), allocations: [allocation("complete")] })[0]).toBe("complete");
+    const DesiredTransition = { Migrate: true, MigrateDisablePlacement: true };
+    const drained = allocation("complete", 0, [], {
+      DesiredStatus: "stop",
+      DesiredTransition,
+      NodeName: "n1",
+      Job: job(),
+    });
+    expect(state({ job: batch({}), allocations: [drained] })).toEqual([
+      "failed",
+      "web.g[0] was stopped on n1 before it had finished",
+    ]);
     expect(state({ job: batch({}), allocations: [allocation("failed", 0, [ended(9)])] })[0]).toBe("failed");
     expect(state({ job: batch({ Stop: true }), allocations: [allocation("failed")] })[0]).toBe("stopped");
     const periodic = job({ Type: "batch", Periodic: { Enabled: true } });
