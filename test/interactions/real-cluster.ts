@@ -90,7 +90,7 @@ export class RealCluster implements Cluster {
     const servers = async () =>
       (await this.request<{ Servers: { ID: string; Leader: boolean }[] }>("GET /v1/operator/raft/configuration")).json
         ?.Servers ?? [];
-    const next = (await servers()).find(({ Leader }) => !Leader)?.ID;
+    const next = await until(async () => (await servers()).find(({ Leader }) => !Leader)?.ID, "a follower");
     await call(this, `PUT /v1/operator/raft/transfer-leadership?id=${next}`);
     await until(async () => (await servers()).some(({ ID, Leader }) => Leader && ID === next), "the new leader");
   }
