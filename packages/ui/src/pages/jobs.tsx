@@ -186,7 +186,7 @@ const NAMESPACE: Column<JobRow> = {
 const COLUMNS: readonly Column<JobRow>[] = [
   {
     title: "Name",
-    width: "minmax(110px, 1.7fr)",
+    width: "minmax(110px, 1.5fr)",
     render: (row) => (
       <Link to={paths.job(row.ID, row.Namespace)} class="strong">
         {row.Name}
@@ -210,7 +210,7 @@ const COLUMNS: readonly Column<JobRow>[] = [
   },
   {
     title: "Allocations",
-    width: "minmax(104px, 1fr)",
+    width: "minmax(104px, 0.5fr)",
     render: (row) => <Running row={row} />,
     order: (row) => row.counts["Running"] ?? 0,
     wideOnly: true,
