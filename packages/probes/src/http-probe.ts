@@ -13,7 +13,7 @@ export interface HttpProbe extends TlsProbe {
   readonly body: string;
   /** How much of the response body is returned. 3 KB by default. */
   readonly outputBytesMax?: number;
-  /** How many consecutive redirects are followed. None by default, because a check names the page that it tests. */
+  /** How many consecutive redirects are followed. None by default. */
   readonly redirectsMax?: number;
 }
 

@@ -1,4 +1,8 @@
 // Which jobs are accepted, and which changes replace an allocation.
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+
 import { until } from "../../until.js";
 import type { Scenario } from "../scenario.js";
 import type { Target } from "../target.js";
@@ -9,6 +13,11 @@ interface Fields {
   readonly job?: object;
   readonly group?: object;
   readonly task?: object;
+}
+
+interface CheckResult {
+  readonly Check: string;
+  readonly Status: string;
 }
 
 const makeTask = (Name: string, fields: object = {}) => ({
@@ -166,6 +175,36 @@ export const NOMAD_JOB_SCENARIOS: readonly Scenario[] = [
       return outcome;
     },
     expected: Object.fromEntries(Object.entries(CHANGES).map(([name, [, update]]) => [name, update])),
+  },
+  {
+    name: "an HTTP check follows redirects",
+    async run(target) {
+      const server = createServer(({ url = "" }, response) => {
+        if (url.startsWith("/to")) response.writeHead(302, { Location: url.slice(3) }).end();
+        else response.writeHead(Number(url.slice(1))).end();
+      }).listen(0, "127.0.0.1");
+      await once(server, "listening");
+      const PortLabel = "web";
+      const Networks = [{ ReservedPorts: [{ Label: PortLabel, Value: (server.address() as AddressInfo).port }] }];
+      const check = (Path: string) => ({ Name: Path, Type: "http", Path, Interval: SECOND, Timeout: 30 * SECOND });
+      const Services = [{ Name: "web", Provider: "nomad", PortLabel, Checks: ["/to/200", "/to/500"].map(check) }];
+      try {
+        await target.json("PUT /v1/jobs", makeJob("redirected", { group: { Networks, Services } }));
+        return await until(async () => {
+          const [alloc] = await target.json<{ ID: string }[]>("GET /v1/job/redirected/allocations");
+          if (!alloc) return undefined;
+          const path = `GET /v1/client/allocation/${alloc.ID}/checks`;
+          const results = Object.values((await target.json<Record<string, CheckResult> | null>(path)) ?? {});
+          const lines = results.filter(({ Status }) => Status !== "pending").map((one) => `${one.Check} ${one.Status}`);
+          return lines.length === 2 && lines.sort();
+        }, "the results of both checks");
+      } finally {
+        await target.json("DELETE /v1/job/redirected?purge=true");
+        server.closeAllConnections();
+        server.close();
+      }
+    },
+    expected: ["/to/200 success", "/to/500 failure"],
   },
   {
     name: "a stop is a version, and a revert to the version before it runs the job again",

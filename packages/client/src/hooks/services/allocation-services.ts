@@ -23,6 +23,9 @@ import { type ProbeResult, probeResult, probeScript } from "./check-probes.js";
 import { CheckRunner, type CheckRunnerOptions } from "./check-runner.js";
 import { ConsulCheck, type ConsulServices } from "./consul-services.js";
 
+/** As in Nomad and Consul. A check of `/` often leads to a login page. */
+const CHECK_REDIRECTS_MAX = 10;
+
 export interface AllocationServicesOptions {
   readonly allocation: Allocation;
   readonly group: TaskGroup;
@@ -326,6 +329,7 @@ export class AllocationServices {
               body: check.Body,
               tlsServerName,
               tlsSkipVerify,
+              redirectsMax: CHECK_REDIRECTS_MAX,
             },
             timeoutMs,
             signal,
