@@ -59,7 +59,7 @@ export async function showAllocation(invocation: Invocation): Promise<number> {
       ports.map((port) => [
         port.Label,
         "yes",
-        `${port.HostIP}:${port.Value}${(port.To ?? 0) > 0 ? ` -> ${port.To}` : ""}`,
+        `${port.HostIP}:${port.Value}${port.Count ? `-${port.Value + port.Count - 1}` : ""}${(port.To ?? 0) > 0 ? ` -> ${port.To}` : ""}`,
       ]),
     );
   }

@@ -110,6 +110,7 @@ async function showNode(invocation: Invocation, id: string): Promise<number> {
     ["CPU", `${node.NodeResources.Cpu.CpuShares} MHz`],
     ["Memory", `${node.NodeResources.Memory.MemoryMB} MiB`],
     ["Disk", `${node.NodeResources.Disk.DiskMB} MiB`],
+    ...Object.entries(node.NodeResources.Custom ?? {}).map(([name, count]) => [`Resource ${name}`, count] as const),
   ]);
   const allocations = await api.request("listNodeAllocations", { id });
   if (!flags.switch("short")) await printDetails(invocation, node, allocations);

@@ -43,7 +43,13 @@ function About({ allocation }: { allocation: Allocation }) {
         ["Node", <Link to={paths.node(allocation.NodeID)}>{allocation.NodeName}</Link>],
         ["Job version", allocation.Job?.Version ?? "–"],
         ["Reserved", `${megahertz(cpu)}, ${megabytes(memory)}`],
-        ...ports.map((port) => [`Port ${port.Label}`, `${port.HostIP}:${port.Value}`] as const),
+        ...Object.entries(allocation.AllocatedResources?.Shared?.Custom ?? {}).map(
+          ([name, count]) => [`Resource ${name}`, count] as const,
+        ),
+        ...ports.map(
+          ({ Label, HostIP, Value, Count }) =>
+            [`Port ${Label}`, `${HostIP}:${Value}${Count ? `–${Value + Count - 1}` : ""}`] as const,
+        ),
         ["Created", <Ago time={allocation.CreateTime} />],
         ["Changed", <Ago time={allocation.ModifyTime} />],
         ...(allocation.PreviousAllocation

@@ -198,6 +198,7 @@ function About({ node }: { node: NodeData }) {
         ["Kernel", node.Attributes["kernel.version"] ?? "–"],
         ["Cores", node.NodeResources.Cpu.TotalCpuCores],
         ["Disk", megabytes(node.NodeResources.Disk.DiskMB)],
+        ...Object.entries(node.NodeResources.Custom ?? {}).map(([name, count]) => [`Resource ${name}`, count] as const),
       ]}
     />
   );

@@ -15,6 +15,7 @@ import { DispatchDialog, LaunchDialog, StartDialog, StopDialog } from "./actions
 import { JobAllocations, JobDeployments, JobEvaluations } from "./lists.js";
 import { JobLogs } from "./logs.js";
 import { Overview } from "./overview.js";
+import { RebalanceDialog } from "./rebalance.js";
 import { JobServices, JobTerminal, JobVariables } from "./related.js";
 import { Definition } from "./definition.js";
 import { Versions } from "./versions.js";
@@ -109,7 +110,7 @@ function Aside({ job, health }: Pick<TabProps, "job" | "health">) {
 }
 
 function Actions({ job, name }: { job: JobData; name: JobName }) {
-  const [dialog, setDialog] = useState<"stop" | "start" | "dispatch" | "launch">();
+  const [dialog, setDialog] = useState<"stop" | "start" | "dispatch" | "launch" | "rebalance">();
   const close = (): void => setDialog(undefined);
   const { can } = usePermissions(name.namespace);
   return (
@@ -122,6 +123,11 @@ function Actions({ job, name }: { job: JobData; name: JobName }) {
       {can("forcePeriodicJob") && job.Periodic !== null && !job.Stop && (
         <button type="button" onClick={() => setDialog("launch")}>
           Launch now
+        </button>
+      )}
+      {can("rebalance") && job.Type === "service" && !job.Stop && (
+        <button type="button" onClick={() => setDialog("rebalance")}>
+          Rebalance
         </button>
       )}
       {can("registerJob") && (
@@ -137,6 +143,7 @@ function Actions({ job, name }: { job: JobData; name: JobName }) {
       {dialog === "stop" && <StopDialog name={name} onClose={close} />}
       {dialog === "start" && <StartDialog job={job} onClose={close} />}
       {dialog === "dispatch" && <DispatchDialog job={job} name={name} onClose={close} />}
+      {dialog === "rebalance" && <RebalanceDialog name={name} onClose={close} />}
       {dialog === "launch" && <LaunchDialog name={name} onClose={close} />}
     </>
   );

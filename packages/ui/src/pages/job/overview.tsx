@@ -118,6 +118,20 @@ function Schedule({ job, periodic }: { job: Job; periodic: NonNullable<Job["Peri
   );
 }
 
+/** The settings that change how the job starts, moves and stops, and that Nomad does not have. */
+function featureFacts({ Periodic, ParameterizedJob, TaskGroups }: Job): (readonly [string, string])[] {
+  const tasks = TaskGroups.flatMap(({ Tasks }) => Tasks);
+  const names = (all: readonly { Name: string }[]): string => all.map(({ Name }) => Name).join(", ");
+  const isRolling = (block: { ChangeMode: string } | null): boolean => block?.ChangeMode === "rolling";
+  const facts = [
+    ["Runs at once", String(Periodic?.MaxRunning ?? ParameterizedJob?.MaxRunning ?? "")],
+    ["Replacement starts first", names(TaskGroups.filter(({ Migrate }) => Migrate?.StartFirst))],
+    ["Rolling restarts", names(tasks.filter(({ Vault, Templates }) => isRolling(Vault) || Templates?.some(isRolling)))],
+    ["Command before the stop", names(tasks.filter(({ PreStop }) => PreStop))],
+  ] as const;
+  return facts.filter(([, value]) => value !== "");
+}
+
 function About({ job }: { job: Job }) {
   const meta = Object.entries(job.Meta ?? {});
   return (
@@ -129,6 +143,7 @@ function About({ job }: { job: Job }) {
         ["Datacenters", (job.Datacenters ?? []).join(", ")],
         ["Node pool", job.NodePool],
         ["Namespace", job.Namespace],
+        ...featureFacts(job),
         ...meta.map(([key, value]) => [`meta.${key}`, value] as const),
       ]}
     />
