@@ -4,14 +4,14 @@ export { admitAuthMethod, admitBindingRule, requireOnlyDefault } from "./login/a
 export { aclErrors } from "./acl/errors.js";
 export { contentHash } from "./acl/hash.js";
 export { parsePolicyRules } from "./acl/policy-rules.js";
-export { withoutSecrets } from "./acl/redaction.js";
+export { REDACTED, withoutSecrets } from "./acl/redaction.js";
 export {
   REPLICATED_TABLES,
   type ReplicatedTable,
   type ReplicationResponse,
   type Row,
 } from "./acl/replicated-tables.js";
-export { admitToken, checkedBootstrapSecret, expirationOf, newToken } from "./acl/token-admission.js";
+export { admitToken, checkedBootstrapSecret, copiedToken, expirationOf, newToken } from "./acl/token-admission.js";
 export { activeFromMs, retiredAtMs, signaturesEndMs } from "./keyring/key-periods.js";
 export { keyringErrors } from "./keyring/errors.js";
 export { awaitActiveKey } from "./keyring/key-wait.js";

@@ -12,8 +12,9 @@ export function overview(): string {
   const lines = [...groups]
     .sort(([left], [right]) => (left < right ? -1 : 1))
     .map(([name, members]) => {
-      const alone = members.length === 1 && members[0]?.name === name;
-      return `  ${name.padEnd(12)} ${alone ? (members[0]?.summary ?? "") : wrapped(verbs(name, members))}`;
+      const own = members.filter((command) => command.name === name).map(({ summary }) => summary);
+      const others = members.filter((command) => command.name !== name);
+      return `  ${name.padEnd(12)} ${wrapped([...own, ...verbs(name, others)])}`;
     });
   return `Usage: steppe COMMAND [arguments]\n\n  ${"agent".padEnd(12)} starts an agent: a server, a client (node agent), or both\n${lines.join("\n")}\n\nrun, plan, stop, status, validate, inspect, init, logs, exec and fs work without their first word.\n\`steppe COMMAND -help\` describes a command and its flags.\n`;
 }

@@ -2,6 +2,7 @@ import type { Command } from "./command.js";
 import { clusterCommands } from "./commands/cluster.js";
 import { hostAgentCommands } from "./commands/host-agent.js";
 import { jobCommands } from "./commands/job.js";
+import { migrateCommands } from "./commands/migrate.js";
 import { objectCommands } from "./commands/objects.js";
 import { securityCommands } from "./commands/security.js";
 import { volumeCommands } from "./commands/volumes.js";
@@ -16,6 +17,7 @@ export const commands: readonly Command[] = [
   ...clusterCommands,
   ...securityCommands,
   ...hostAgentCommands,
+  ...migrateCommands,
 ];
 
 /** Commands by each of their names. */

@@ -1,6 +1,15 @@
 export { AclReplication } from "./acl-replication.js";
 export { readAutopilotConfiguration, readAutopilotHealth, setAutopilotConfiguration } from "./cluster/autopilot.js";
 export { serverStatistics } from "./cluster/statistics.js";
+export {
+  importErrors,
+  type Importer,
+  type Importers,
+  importObjects,
+  type ImportScope,
+  isOwnObject,
+  requireAuthoritative,
+} from "./cluster/imports.js";
 export { memberName, removePeer, transferLeadership } from "./cluster/peers.js";
 export { restoreSnapshot, saveSnapshot } from "./cluster/snapshots.js";
 export { awaitsPromotion, deploymentEvaluation, healthyCanaries } from "./rules/deployment-progress.js";

@@ -90,7 +90,7 @@ interface Findings extends JobFacts {
 
 function find(facts: Findings): Finding {
   const { job, lastRun } = facts;
-  if (job.Stop) return [JobHealthState.stopped, ""];
+  if (job.Stop) return [JobHealthState.stopped, job.StatusDescription];
   if (!needsEvaluation(job))
     return lastRun?.State === JobHealthState.failed || lastRun?.State === JobHealthState.crashing
       ? [
@@ -197,7 +197,7 @@ function blocked(evaluations: readonly Evaluation[]): string | undefined {
   return group === undefined ? "waits for resources" : `cannot place group ${group[0]}: ${reasonOf(group[1])}`;
 }
 
-function reasonOf(metric: AllocMetric): string {
+export function reasonOf(metric: AllocMetric): string {
   const reasons = { ...metric.ConstraintFiltered, ...metric.ClassFiltered, ...metric.DimensionExhausted };
   const [most] = Object.entries(reasons).sort(([, a], [, b]) => b - a);
   if ((metric.QuotaExhausted ?? []).length > 0) return "the quota of the namespace is used up";

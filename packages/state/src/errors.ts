@@ -2,6 +2,7 @@ import { defineErrors } from "@steppe/shared";
 
 /** Why a command was rejected. The error is thrown to the proposer, and nothing was written. */
 export const errors = defineErrors({
+  importInUse: { message: "it was deleted there, but {user} here still uses it", status: 409 },
   enforceIndexConflict: {
     message: "Enforcing job modify index {index}: job exists with conflicting job modify index: {actual}",
     status: 409,

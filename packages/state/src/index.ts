@@ -64,6 +64,7 @@ export {
   catalogServiceKey,
   checkKey,
   createKey,
+  importKey,
   jobKey,
   type MetaRow,
   modifyKey,
@@ -106,3 +107,11 @@ export type { TableChecksums } from "./content-hash.js";
 export { RetainedBytes } from "./retained-bytes.js";
 export { isUnusedCatalogIndex } from "./commands/consul/catalog.js";
 export { rowHeapBytes, stateHeapBytes } from "./heap-size.js";
+export {
+  decideImport,
+  type ImportedObject,
+  importedRowKey,
+  type ImportKind,
+  type ImportValue,
+  isUnchangedCopy,
+} from "./commands/imports.js";

@@ -82,6 +82,8 @@ export const createKey = (row: { CreateIndex: number; ID: string }): string =>
 export const modifyKey = (row: { ModifyIndex: number; Namespace: string; ID: string }): string =>
   `${padded(row.ModifyIndex, 20)}.${jobKey(row.Namespace, row.ID)}`;
 
+export const importKey = (kind: string, key: string): string => `${kind}/${key}`;
+
 export const restorePartKey = (restoreID: string, number: number): string => `${restoreID}\0${padded(number, 10)}`;
 
 /** The lookup key for catalog node and service names, which preserve their case but match case-insensitively. */

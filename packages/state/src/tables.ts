@@ -10,6 +10,7 @@ import type {
   ConsulTokenGrants,
   DynamicHostVolume,
   EncryptedVariable,
+  ImportRecord,
   OneTimeToken,
   QuotaSpec,
   QuotaUsage,
@@ -36,6 +37,7 @@ import {
   type EngineBuild,
   type EngineInstance,
   type Evaluation,
+  importKey,
   type Job,
   jobKey,
   modifyKey,
@@ -336,6 +338,8 @@ export const tables = {
       unique: true,
     },
   }),
+  /** The objects that `steppe migrate` has copied from another cluster. */
+  imports: table("imports", (row: ImportRecord) => importKey(row.Kind, row.Key), {}, { addedLater: true }),
   /** Parts of a snapshot that is being restored; empty at other times. */
   restoreParts: table(
     "restoreParts",

@@ -16,6 +16,7 @@ export * from "./objects/host-volume.js";
 export * from "./rules/pending-tasks.js";
 export * from "./rules/volume-access.js";
 export * from "./objects/identity.js";
+export * from "./objects/import.js";
 export * from "./api/job-responses.js";
 export * from "./objects/job-summary.js";
 export * from "./objects/job.js";

@@ -57,6 +57,28 @@ function importedIDs({ view }: TokenAdmission, request: AclTokenRequest): Pick<A
   return { AccessorID, SecretID };
 }
 
+/**
+ * Validates a token that `steppe migrate` copies with its IDs and times. Its links are not resolved, and its lifetime
+ * is not limited: it is valid in the old cluster as it is. @throws 400
+ */
+export function copiedToken(
+  view: TokenAdmission["view"],
+  given: Omit<AclToken, "Hash" | "CreateIndex" | "ModifyIndex">,
+): AclToken {
+  const { AccessorID, SecretID, Name, Type, Policies, Roles, CreateTime, ExpirationTime } = given;
+  if (!UUID.test(AccessorID) || !UUID.test(SecretID)) throw refuse("AccessorID and SecretID must be UUIDs");
+  if (Type !== TokenType.client && Type !== TokenType.management)
+    throw refuse("token type must be client or management");
+  if (Name.length > NAME_CHARACTERS_MAX) throw refuse("token name too long");
+  if ((Policies?.length ?? 0) + (Roles?.length ?? 0) > LINKS_MAX)
+    throw refuse(`token has more than ${LINKS_MAX} policies and roles`);
+  if ([CreateTime, ExpirationTime ?? CreateTime].some((time) => Number.isNaN(Date.parse(time))))
+    throw refuse("its times must be in RFC 3339");
+  const [holder] = view.byIndex("aclTokens", "bySecret", SecretID);
+  if (holder && holder.AccessorID !== AccessorID) throw refuse(`token ${holder.AccessorID} has the same secret`);
+  return withHash({ ...given, Hash: null, CreateIndex: 0, ModifyIndex: 0 });
+}
+
 type TokenLinks = Pick<AclToken, "Policies" | "Roles">;
 
 function changedToken(existing: AclToken, request: AclTokenRequest, links: TokenLinks): AclToken {

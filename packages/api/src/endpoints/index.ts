@@ -7,6 +7,7 @@ import { clientEndpoints } from "./client.js";
 import { deploymentEndpoints } from "./deployments.js";
 import { eventEndpoints } from "./events.js";
 import { evaluationEndpoints } from "./evaluations.js";
+import { importEndpoints } from "./imports.js";
 import { jobParseEndpoints } from "./job-parse.js";
 import { jobStatusEndpoints } from "./job-statuses.js";
 import { jobEndpoints } from "./jobs.js";
@@ -57,6 +58,7 @@ export const endpoints = {
   ...agentEndpoints,
   ...unsupportedEndpoints,
   ...volumeEndpoints,
+  ...importEndpoints,
 } as const;
 
 export type Endpoints = typeof endpoints;

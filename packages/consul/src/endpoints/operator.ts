@@ -17,6 +17,15 @@ export const operatorEndpoints = defineEndpoints({
     capability: "management",
     summary: "Restores a snapshot, replacing the whole state.",
   },
+  importConsulObjects: {
+    method: "PUT",
+    putOnly: true,
+    path: "/v1/imports",
+    kind: "write",
+    capability: "management",
+    body: "required",
+    summary: "Copies objects from a Consul cluster with their IDs, for `steppe migrate`.",
+  },
   removeConsulPeer: {
     method: "DELETE",
     path: "/v1/operator/raft/peer",

@@ -68,7 +68,7 @@ function requireEntry(request: ParsedRequest, access: Access, kind: string, name
   else if (access === "write") requirePermission(request, "operator", access, "");
 }
 
-function parseConfigEntry(body: unknown): ConfigEntry {
+export function parseConfigEntry(body: unknown): ConfigEntry {
   const fields = new Fields(body);
   const [kind, name] = [fields.text("Kind"), fields.text("Name")];
   const shape = CONFIG_ENTRY_SHAPES.get(kind);

@@ -21,7 +21,7 @@ import { requirePrefixWrite, requireOperation, canReadResult } from "./write-per
 import { formerNode, requireFreeName, canonicalNodeName } from "./service-instances.js";
 
 /** The largest value of a key. */
-const VALUE_BYTES_MAX = 512 * 1024;
+export const VALUE_BYTES_MAX = 512 * 1024;
 const OPERATIONS_MAX = 128;
 /**
  * The maximum number of keys that one `get-tree` may read in a transaction that also writes. Every server reads them
@@ -251,7 +251,7 @@ function condition({ query }: ParsedRequest) {
 }
 
 /** An unsigned 64-bit number, in decimal. @throws `invalidFlags` */
-function flagsOf(value: string | undefined): string {
+export function flagsOf(value: string | undefined): string {
   if (value === undefined || value === "") return "0";
   if (!/^\d{1,20}$/.test(value) || BigInt(value) >= 1n << 64n) throw errors.invalidFlags({ value });
   return BigInt(value).toString();

@@ -19,6 +19,7 @@ import { errors } from "../errors.js";
 import { Fields } from "../fields.js";
 import type { ConsulDependencies } from "../dependencies.js";
 import type { AgentContext } from "./agent.js";
+import { importConsulObjects } from "./imports.js";
 import { nodeNameOf } from "./members.js";
 
 /** The default membership (Serf) port. */
@@ -39,7 +40,7 @@ const TOKEN_NAMES: Readonly<Record<string, AgentTokenName>> = {
 };
 
 export function operatorHandlers(deps: ConsulDependencies): HandlersOf<typeof operatorEndpoints> {
-  return { ...clusterHandlers, ...agentHandlers(deps), readConsulOpenApi: openApi(deps) };
+  return { ...clusterHandlers, ...agentHandlers(deps), readConsulOpenApi: openApi(deps), importConsulObjects };
 }
 
 type ClusterNames =

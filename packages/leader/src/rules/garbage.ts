@@ -1,4 +1,4 @@
-import { hasTaggedVersion, jobFinished, jobKey, type ReadView } from "@steppe/state";
+import { hasTaggedVersion, isUnchangedCopy, jobFinished, jobKey, type ReadView } from "@steppe/state";
 import {
   AllocClientStatus,
   type Allocation,
@@ -41,6 +41,8 @@ export function isGarbageJob(view: ReadView, job: Job, run: CollectionRun): bool
   const key = jobKey(job.Namespace, job.ID);
   const isOld = (timeNs: number): boolean => olderThan(run, timeNs, run.thresholds.jobMs);
   if (!jobFinished(job) || !isOld(job.SubmitTime) || run.dependedOn.has(key)) return false;
+  // A copy is stopped, but waits for its switch. The next import deletes it if the original is gone.
+  if (isUnchangedCopy(view, "job", `${job.Namespace}/${job.ID}`)) return false;
   if (hasTaggedVersion(job, view.withPrefix("jobVersions", `${key}\0`))) return false;
   return (
     view.byIndex("jobs", "byParent", key).length === 0 &&

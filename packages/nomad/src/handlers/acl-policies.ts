@@ -102,7 +102,7 @@ function policyStub({ Name, Description, JobACL, Hash, CreateIndex, ModifyIndex 
 }
 
 /** Validates a request body and returns the policy to store. @throws 400 */
-function admitPolicy(body: unknown, pathName: string): AclPolicy {
+export function admitPolicy(body: unknown, pathName: string, onUnknownKey?: (problem: string) => void): AclPolicy {
   const {
     Name: name,
     Description: description,
@@ -122,7 +122,7 @@ function admitPolicy(body: unknown, pathName: string): AclPolicy {
   const JobACL = job?.Namespace ? job : null;
   let parsed;
   try {
-    parsed = parsePolicyRules(rules);
+    parsed = parsePolicyRules(rules, onUnknownKey);
   } catch (error) {
     throw refuse(errorMessage(error), error);
   }
@@ -141,17 +141,25 @@ function admitPolicy(body: unknown, pathName: string): AclPolicy {
 
 async function putRole(context: ServerContext, request: ParsedRequest, id: string | undefined): Promise<WriteResult> {
   requireAcl(context);
-  const input = decode(AclRoleRequestSchema, request.body ?? {});
-  if (id !== undefined && input.ID !== id) throw aclErrors.roleMismatch();
+  const given = admitRole(request.body ?? {}, id);
+  if (given.ID !== "" && !context.state.get("aclRoles", given.ID)) throw aclErrors.rolesMissing({ id: given.ID });
+  const role = { ...given, ID: given.ID || context.random.uuid() };
+  const { index, result } = await context.propose("aclRoleUpsert", { roles: [role] });
+  return { data: result.rows[0], index };
+}
+
+/** Validates a request body and returns the role to store, with the body's ID. @throws 400 */
+export function admitRole(body: unknown, pathID?: string): AclRole {
+  const input = decode(AclRoleRequestSchema, body);
+  if (pathID !== undefined && input.ID !== pathID) throw aclErrors.roleMismatch();
   const refuse = (reason: string): Error => aclErrors.roleInvalid({ reason });
   if (!ROLE_NAME.test(input.Name)) throw refuse(`invalid name '${input.Name}'`);
   if (input.Description.length > DESCRIPTION_CHARACTERS_MAX)
     throw refuse(`description longer than ${DESCRIPTION_CHARACTERS_MAX}`);
   const names = [...new Set((input.Policies ?? []).map((policy) => policy.Name))];
   if (names.length === 0) throw refuse("at least one policy should be specified");
-  if (input.ID !== "" && !context.state.get("aclRoles", input.ID)) throw aclErrors.rolesMissing({ id: input.ID });
-  const role: AclRole = {
-    ID: input.ID || context.random.uuid(),
+  return {
+    ID: input.ID,
     Name: input.Name,
     Description: input.Description,
     Policies: names.map((Name) => ({ Name })),
@@ -159,6 +167,4 @@ async function putRole(context: ServerContext, request: ParsedRequest, id: strin
     CreateIndex: 0,
     ModifyIndex: 0,
   };
-  const { index, result } = await context.propose("aclRoleUpsert", { roles: [role] });
-  return { data: result.rows[0], index };
 }

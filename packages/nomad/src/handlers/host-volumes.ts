@@ -168,7 +168,7 @@ function nodeFor(context: ServerContext, volume: DynamicHostVolume): Node {
 }
 
 /** Sends a volume operation to the node agent. @throws `volumeConflict` or `volumeRefused` with the agent's reason */
-async function callNodeAgent<T>(
+export async function callNodeAgent<T>(
   context: ServerContext,
   node: Node,
   verb: "create" | "register" | "delete",

@@ -29,6 +29,7 @@ import { jobHandlers } from "./jobs.js";
 import { aclPermissionHandlers } from "./acl-permissions.js";
 import { keyringHandlers } from "./keyring.js";
 import { identityHandlers } from "./identities.js";
+import { importHandlers } from "./imports.js";
 import { namespaceHandlers } from "./namespaces.js";
 import { nodeAgentHandlers } from "./node-agent.js";
 import { introductionHandlers } from "./node-introductions.js";
@@ -90,6 +91,7 @@ export const handlers: Handlers = {
   ...quotaHandlers,
   ...identityHandlers,
   ...variableHandlers,
+  ...importHandlers,
   ...keyringHandlers,
   ...recoveryKeyHandlers,
   ...aclPolicyHandlers,

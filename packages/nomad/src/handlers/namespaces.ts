@@ -123,7 +123,14 @@ async function putNamespace(
   request: ParsedRequest,
   pathName: string | undefined,
 ): Promise<WriteResult> {
-  const namespace: Namespace = decode(NamespaceSchema, request.body ?? {});
+  const row = admitNamespace(request.body ?? {}, pathName);
+  const { index } = await context.propose("namespaceUpsert", { namespaces: [row] });
+  return { index };
+}
+
+/** Validates a request body and returns the namespace to store. @throws 400 */
+export function admitNamespace(body: unknown, pathName?: string): Namespace {
+  const namespace: Namespace = decode(NamespaceSchema, body);
   if (pathName !== undefined && namespace.Name !== pathName) throw errors.namespaceMismatch();
   const { Name: name } = namespace;
   const refuse = (reason: string): Error => errors.namespaceInvalid({ name, reason });
@@ -133,9 +140,7 @@ async function putNamespace(
   if ((pools?.Allowed?.length ?? 0) > 0 && (pools?.Denied?.length ?? 0) > 0)
     throw refuse("node pools may be allowed or denied, not both");
   const { CreateIndex: _created, ModifyIndex: _modified, Hash: _hash, ...content } = namespace;
-  const row = { ...namespace, Hash: contentHash(content), CreateIndex: 0, ModifyIndex: 0 };
-  const { index } = await context.propose("namespaceUpsert", { namespaces: [row] });
-  return { index };
+  return { ...namespace, Hash: contentHash(content), CreateIndex: 0, ModifyIndex: 0 };
 }
 
 /**
@@ -177,18 +182,23 @@ async function putPool(
   { body, identity }: ParsedRequest,
   pathName: string | undefined,
 ): Promise<WriteResult> {
-  const pool: NodePool = decode(NodePoolSchema, body ?? {});
+  const row = admitPool(body ?? {}, pathName);
+  if (!identity.allowsPool("write", row.Name)) throw errors.permissionDenied();
+  const { index } = await context.propose("nodePoolUpsert", { pools: [row] });
+  return { index };
+}
+
+/** Validates a request body and returns the pool to store. @throws 400 */
+export function admitPool(body: unknown, pathName?: string): NodePool {
+  const pool: NodePool = decode(NodePoolSchema, body);
   if (pathName !== undefined && pool.Name !== pathName) throw errors.poolMismatch();
   const { Name: name } = pool;
   const refuse = (reason: string): Error => errors.poolInvalid({ name, reason });
   if (!POOL_NAME.test(name)) throw refuse(`invalid name "${name}", must match regex ^[a-zA-Z0-9-_]{1,128}$`);
   if (BUILT_IN_NODE_POOLS.has(name)) throw refuse(`modifying built-in node pool "${name}" is not allowed`);
   checkLengths(NODE_POOL_FIELDS, pool, refuse);
-  if (!identity.allowsPool("write", name)) throw errors.permissionDenied();
   const { CreateIndex: _created, ModifyIndex: _modified, Hash: _hash, ...content } = pool;
-  const row = { ...pool, Hash: contentHash(content), CreateIndex: 0, ModifyIndex: 0 };
-  const { index } = await context.propose("nodePoolUpsert", { pools: [row] });
-  return { index };
+  return { ...pool, Hash: contentHash(content), CreateIndex: 0, ModifyIndex: 0 };
 }
 
 /** @throws 409 with all reasons why the pool cannot be deleted */

@@ -87,7 +87,7 @@ export const operatorHandlers = {
 } satisfies Partial<Handlers>;
 
 /** Parses a scheduler configuration. Absent flags are false, and an absent algorithm is the default. @throws 400 */
-function schedulerConfig(body: unknown): SchedulerConfig {
+export function schedulerConfig(body: unknown): SchedulerConfig {
   const given = decodeInput(SchedulerConfigSchema, body ?? {}) as Partial<SchedulerConfig>;
   const algorithm = given.SchedulerAlgorithm || DEFAULT_SCHEDULER_CONFIG.SchedulerAlgorithm;
   if (algorithm !== "binpack" && algorithm !== "spread") throw errors.schedulerAlgorithm({ algorithm });

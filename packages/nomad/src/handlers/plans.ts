@@ -89,7 +89,7 @@ function nextVersion(job: Job, existing: Job | undefined): Job {
 }
 
 /** Runs the scheduler for a job as if it were registered, and stores nothing. */
-async function dryRun(context: ServerContext, view: ReadView, job: Job): Promise<SchedulerResult> {
+export async function dryRun(context: ServerContext, view: ReadView, job: Job): Promise<SchedulerResult> {
   const { clock, random } = context;
   const evaluation: Evaluation = { ...jobEvaluation(context, job, EvalTrigger.jobRegister), AnnotatePlan: true };
   const config = view.get("schedulerConfig", SCHEDULER_CONFIG_KEY);

@@ -8,6 +8,7 @@ import {
   formatErrors,
   formatWarnings,
   inputWarnings,
+  isHeld,
   type Job,
   JOB_MAX_PRIORITY,
   type JobInput,
@@ -33,6 +34,8 @@ import { jobEvaluation } from "@steppe/leader";
 
 /** The response fields for a job that was registered only in other regions. */
 const NO_EVALUATION = { EvalID: "", EvalCreateIndex: 0, JobModifyIndex: 0 };
+
+const HELD_WARNING = "this job still runs in the old cluster: `steppe migrate switch` stops it there";
 
 /** Registers the job in the body. `pathID` is the job ID in the path, if there is one. */
 export async function register(context: ServerContext, request: ParsedRequest, pathID?: string): Promise<WriteResult> {
@@ -109,11 +112,12 @@ export function admit(
   const { namespace } = request;
   const governing = state.get("namespaces", namespace);
   const pool = input.NodePool ? undefined : defaultPool(governing);
+  const existing = state.get("jobs", jobKey(namespace, input.ID ?? ""));
   const job = canonicalizeJob(pool === undefined ? input : { ...input, NodePool: pool }, {
     nowNs: nowNs(context.clock),
     namespace,
     region: config.region,
-    existing: state.get("jobs", jobKey(namespace, input.ID ?? "")),
+    existing,
     uuid: () => random.uuid(),
   });
   resetServerFields(job, config.region);
@@ -137,6 +141,7 @@ export function admit(
       ...consulWarnings(context, job),
       ...vault.warnings,
       ...dependencyWarnings,
+      ...(existing && isHeld(existing) ? [HELD_WARNING] : []),
       ...(job.Stop ? ['the job has "Stop": true, so nothing runs: `steppe job start` starts it'] : []),
     ],
   };

@@ -57,7 +57,7 @@ export const variableHandlers = {
     if (modes[0] === "lock-renew") return renew(context, request, lockIDOf(body.Lock));
     if (modes[0] === "lock-release") return release(context, request, lockIDOf(body.Lock));
     if (body.Items === null || Object.keys(body.Items).length === 0) throw variableErrors.itemsMissing();
-    const variable = await newVariable(context, request, body.Items);
+    const variable = await newVariable(context, namespace, params.path, body.Items);
     const lockID = body.Lock?.ID ?? "";
     const { region } = context.config;
     const payload = { variable, checkIndex: casOf(request), lockID, region };
@@ -85,7 +85,7 @@ function metadata(row: VariableMetadata, writer: boolean): VariableMetadata {
   return { Namespace, Path, Lock: lock, CreateIndex, CreateTime, ModifyIndex, ModifyTime };
 }
 
-function checkName(namespace: string, path: string): void {
+export function checkName(namespace: string, path: string): void {
   if (namespace === "*") throw variableErrors.wildcard();
   if (!PATH.test(path)) throw variableErrors.pathInvalid({ path });
   if (path !== "nomad" && !path.startsWith("nomad/")) return;
@@ -99,9 +99,10 @@ function casOf({ query }: VariableRequest): number | null {
   return Number(value);
 }
 
-async function newVariable(
+export async function newVariable(
   context: ServerContext,
-  { namespace, params }: VariableRequest,
+  namespace: string,
+  path: string,
   items: Items,
 ): Promise<EncryptedVariable> {
   let bytes = 0;
@@ -111,14 +112,14 @@ async function newVariable(
   const now = nowNs(context.clock);
   return {
     Namespace: namespace,
-    Path: params.path,
+    Path: path,
     Lock: null,
     FreeAtMs: 0,
     CreateIndex: 0,
     CreateTime: now,
     ModifyIndex: 0,
     ModifyTime: now,
-    ...encryptItems(context.keyring, namespace, params.path, items),
+    ...encryptItems(context.keyring, namespace, path, items),
   };
 }
 
@@ -167,7 +168,7 @@ async function acquire(
     LockDelay: lockDuration(input?.LockDelay, "LockDelay", 0),
     ID: input?.ID || context.random.uuid(),
   };
-  const variable = { ...(await newVariable(context, request, items ?? {})), Lock: lock };
+  const variable = { ...(await newVariable(context, request.namespace, request.params.path, items ?? {})), Lock: lock };
   const nowMs = context.duties.timeForLockMs(variable.Namespace, variable.Path);
   const payload = { variable, withItems: items !== null, nowMs, region: context.config.region };
   const { index, result } = await context.propose("variableLockAcquire", payload);

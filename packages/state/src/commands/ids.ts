@@ -40,6 +40,8 @@ export const COMMAND_IDS = {
   35: "quotaDelete",
   36: "restoreStageRows",
   37: "restoreCommit",
+  50: "objectsImport",
+  51: "importsForget",
   60: "aclBootstrap",
   61: "aclTokenUpsert",
   62: "aclTokenDelete",

@@ -48,6 +48,7 @@ import { controllerCollect, instanceRegister, instancesEnd } from "./controller/
 import { engineDelete, engineWrite } from "./controller/engines.js";
 import { evalDelete, evalUpsert } from "./jobs/evaluations.js";
 import { COMMAND_IDS } from "./ids.js";
+import { importsForget, objectsImport } from "./imports.js";
 import { jobLaunch, periodicSkip } from "./jobs/job-launches.js";
 import { jobStability, jobVersionTag } from "./jobs/job-versions.js";
 import { jobDeregister, jobRegister, jobsGarbageCollect } from "./jobs/jobs.js";
@@ -107,6 +108,8 @@ export const commands = {
   restoreAbandon,
   restoreStageRows,
   restoreCommit,
+  objectsImport,
+  importsForget,
   keyValueSet,
   keyValueDelete,
   transaction,

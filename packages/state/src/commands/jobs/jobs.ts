@@ -87,6 +87,8 @@ function putNextVersion(txn: Txn, job: Job, submission: JobSubmission | null | u
   job.JobModifyIndex = txn.index;
   job.Stable = false;
   job.VersionTag = null;
+  // Only an imported job has a description, which says why it is stopped.
+  if (!job.Stop) job.StatusDescription = "";
   if (existing) {
     supersedeVersion(txn, existing, keepStable);
     job.Version = existing.Version + 1;
@@ -171,7 +173,7 @@ function stoppedJob(job: Job, index: number, submitTimeNs: number): Job {
 }
 
 /** Deletes a job and its dependent rows. Its allocations and evaluations remain until they are garbage-collected. */
-function deleteJob(txn: Txn, job: Job, cause: "purge" | "collection"): void {
+export function deleteJob(txn: Txn, job: Job, cause: "purge" | "collection"): void {
   deleteVolumeClaims(txn, job, cause);
   deleteVersions(txn, job);
   txn.delete("jobSubmissions", versionKey(job.Namespace, job.ID, job.Version));

@@ -1,0 +1,167 @@
+// The mirror of services with `provider = "nomad"`.
+import { type Allocation, type Job, MIRROR_NODE_ID, type ServiceRegistration } from "@steppe/structs";
+
+import { errors } from "../errors.js";
+import { type ClusterApi, jobPath, mapConcurrently } from "./clusters.js";
+import { readChecks } from "./job-runs.js";
+import { type JobStub, STAND_IN_JOB } from "./nomad-objects.js";
+import { hashRevision } from "./originals.js";
+
+/** How long an allocation that passes all its checks is not asked again. */
+const RECHECK_MS = 5000;
+
+interface AllocationHealth {
+  /** Whether its services without a check are ready. */
+  readonly isReady: boolean;
+  /** For each service with checks, whether all pass. */
+  readonly passing: ReadonlyMap<string, boolean>;
+  readonly atMs: number;
+}
+
+/** Reads one cluster's own service instances. Its catalog also lists those that fail or do not listen yet. */
+export class HealthyInstances {
+  readonly #api: ClusterApi;
+  #index: unknown;
+  #instances: ServiceRegistration[] = [];
+  #health = new Map<string, AllocationHealth>();
+
+  constructor(api: ClusterApi) {
+    this.#api = api;
+  }
+
+  async read(): Promise<ServiceRegistration[]> {
+    await this.#readCatalog();
+    const allocations = [...new Map(this.#instances.map(({ AllocID, Namespace }) => [AllocID, Namespace]))];
+    this.#health = new Map(
+      await mapConcurrently(allocations, async ([id, namespace]) => [id, await this.#healthOf(id, namespace)] as const),
+    );
+    return this.#instances.filter(({ AllocID, ServiceName }) => {
+      const health = this.#health.get(AllocID);
+      return health?.passing.get(ServiceName) ?? health?.isReady;
+    });
+  }
+
+  async #readCatalog(): Promise<void> {
+    type Services = { Namespace: string; Services: { ServiceName: string }[] }[] | null;
+    const path = "/v1/services?namespace=*";
+    const { text, headers } = await this.#api.read(path);
+    const index = headers["x-nomad-index"];
+    if (index !== undefined && index === this.#index) return;
+    const paths = (this.#api.parse<Services>(text, path) ?? []).flatMap(({ Namespace, Services }) =>
+      Services.map(({ ServiceName }) => `/v1/service/${encodeURIComponent(ServiceName)}?namespace=${Namespace}`),
+    );
+    const all = await mapConcurrently(paths, (one) => this.#api.list<ServiceRegistration>(one));
+    this.#instances = all.flat().filter(({ NodeID, JobID }) => NodeID !== MIRROR_NODE_ID && JobID !== STAND_IN_JOB);
+    this.#index = index;
+  }
+
+  async #healthOf(id: string, namespace: string): Promise<AllocationHealth> {
+    const known = this.#health.get(id);
+    const isWell = known?.isReady === true && [...known.passing.values()].every(Boolean);
+    if (isWell && performance.now() - known.atMs < RECHECK_MS) return known;
+    const passing = new Map<string, boolean>();
+    for (const { Service, Status } of (await readChecks(this.#api, id, namespace)) ?? [])
+      passing.set(Service, Status === "success" && passing.get(Service) !== false);
+    // An allocation stays ready when a later deployment updates it in place.
+    const isReady = known?.isReady === true || (await this.#isReady(id, namespace));
+    return { isReady, passing, atMs: performance.now() };
+  }
+
+  async #isReady(id: string, namespace: string): Promise<boolean> {
+    const alloc = await this.#api.find<Allocation>(`/v1/allocation/${id}?namespace=${namespace}`);
+    return alloc?.ClientStatus === "running" && (!alloc.DeploymentID || alloc.DeploymentStatus?.Healthy === true);
+  }
+}
+
+/** Makes Steppe list exactly these instances of Nomad. Resolves with their number. */
+export async function publishHere(here: ClusterApi, Services: readonly ServiceRegistration[]): Promise<number> {
+  await here.send("PUT", "/v1/imports/services", { Services });
+  return Services.length;
+}
+
+/**
+ * Makes Nomad list exactly these instances of Steppe. Its catalog cannot be written, so each namespace gets a job that
+ * only sleeps, and has a service with a fixed address for each instance. Nomad updates such a job in place.
+ */
+export async function publishInNomad(nomad: ClusterApi, instances: readonly ServiceRegistration[]): Promise<number> {
+  type Stub = JobStub & { Meta?: Record<string, string> | null };
+  const stubs = await nomad.list<Stub>(`/v1/jobs?namespace=*&meta=true&prefix=${STAND_IN_JOB}`);
+  const standIns = new Map(stubs.filter(({ ID }) => ID === STAND_IN_JOB).map((stub) => [stub.Namespace, stub]));
+  // No caller in Nomad can ask for a namespace that only Steppe has.
+  const namespaces = instances.length === 0 ? [] : await nomad.list<{ Name: string }>("/v1/namespaces");
+  let count = 0;
+  for (const Namespace of new Set([...standIns.keys(), ...namespaces.map(({ Name }) => Name)])) {
+    const groups = serviceGroups(instances.filter((instance) => instance.Namespace === Namespace));
+    const [name, standIn, revision] = [{ ID: STAND_IN_JOB, Namespace }, standIns.get(Namespace), hashRevision(groups)];
+    count += groups.flat().length;
+    if (groups.length === 0) {
+      if (standIn) await nomad.send("DELETE", `${jobPath(name)}&purge=true`);
+    } else if (standIn?.Meta?.["revision"] !== revision || standIn.Stop)
+      await nomad.send("PUT", jobPath(name), {
+        Job: { ...name, ...(await standInJob(nomad, name, groups, revision)) },
+      });
+  }
+  return count;
+}
+
+/** The services of a group must differ in name or port, so instances with the same static port need several groups. */
+function serviceGroups(instances: readonly ServiceRegistration[]): object[][] {
+  const groups: object[][] = [];
+  const seen = new Map<string, number>();
+  for (const { ServiceName, Address, Port, Tags } of instances.toSorted((a, b) => a.CreateIndex - b.CreateIndex)) {
+    const position = seen.get(`${ServiceName} ${Port}`) ?? 0;
+    seen.set(`${ServiceName} ${Port}`, position + 1);
+    const service = { Name: ServiceName, Provider: "nomad", Address, PortLabel: Port > 0 ? String(Port) : "", Tags };
+    (groups[position] ??= []).push(service);
+  }
+  return groups;
+}
+
+const SLEEP = { command: "/bin/sleep", args: ["2147483647"] };
+/** The task of the stand-in by driver, the cheapest first. */
+const SLEEPERS: Readonly<Record<string, object>> = {
+  raw_exec: SLEEP,
+  exec: SLEEP,
+  docker: { ...SLEEP, image: "busybox:1" },
+};
+
+async function standInJob(
+  nomad: ClusterApi,
+  name: { ID: string; Namespace: string },
+  groups: object[][],
+  revision: string,
+): Promise<object> {
+  // An existing job keeps its placement, because a change would replace its allocations.
+  const existing = await nomad.find<Job>(jobPath(name));
+  const { Datacenters, NodePool, Driver } = existing
+    ? { ...existing, Driver: existing.TaskGroups[0]?.Tasks[0]?.Driver ?? "" }
+    : await placementOf(nomad);
+  const Tasks = [{ Name: "sleep", Driver, Config: SLEEPERS[Driver], Resources: { CPU: 1, MemoryMB: 16 } }];
+  const TaskGroups = groups.map((Services, position) => ({
+    Name: `instances-${position}`,
+    Services,
+    Tasks,
+    // Without deployments, a change is applied at once.
+    Update: { MaxParallel: 0 },
+  }));
+  return { Type: "service", Datacenters, NodePool, Meta: { revision }, TaskGroups };
+}
+
+async function placementOf(nomad: ClusterApi): Promise<{ Datacenters: string[]; NodePool: string; Driver: string }> {
+  type Drivers = Record<string, { Healthy: boolean } | undefined> | null;
+  type NodeStub = {
+    Status: string;
+    SchedulingEligibility: string;
+    Datacenter: string;
+    NodePool?: string;
+    Drivers: Drivers;
+  };
+  const nodes = (await nomad.list<NodeStub>("/v1/nodes")).filter(
+    ({ Status, SchedulingEligibility }) => Status === "ready" && SchedulingEligibility === "eligible",
+  );
+  const Driver = Object.keys(SLEEPERS).find((name) => nodes.some(({ Drivers }) => Drivers?.[name]?.Healthy));
+  if (Driver === undefined)
+    throw errors.invalid({ reason: `no node of Nomad can run "${STAND_IN_JOB}": it needs raw_exec, exec or docker` });
+  const Datacenters = [...new Set(nodes.map(({ Datacenter }) => Datacenter))];
+  return { Datacenters, NodePool: nodes.some(({ NodePool }) => NodePool) ? "all" : "", Driver };
+}
