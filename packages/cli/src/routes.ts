@@ -242,4 +242,8 @@ export const ROUTES: Readonly<Record<string, readonly [method: HttpMethod, path:
   listVolumeClaims: ["GET", "/v1/volumes/claims"],
   listPlugins: ["GET", "/v1/plugins"],
   getPlugin: ["GET", "/v1/plugin/csi/:id"],
+  listImports: ["GET", "/v1/imports"],
+  importObjects: ["PUT", "/v1/imports"],
+  forgetImports: ["DELETE", "/v1/imports"],
+  setMirroredServices: ["PUT", "/v1/imports/services"],
 };

@@ -101,12 +101,13 @@ async function switchJob(move: Move, record: ImportStatus | undefined, forcesSto
   const [runsOnOld, runsOnTarget] = [old, target].map(([job]) => job?.Stop === false) as [boolean, boolean];
   if (!runsOnOld && runsOnTarget) return say(`it runs in ${to.name} already`);
   // An interrupted switch leaves the job stopped on both sides.
-  const canResume = to === here ? target.some(isHeld) : record.ChangedHere;
+  const canResume = to === here ? target[0] !== undefined && isHeld(target[0]) : record.ChangedHere;
+  const [latest] = [...old, ...target] as [Job];
+  if (/batch/.test(latest.Type) && !placesNothing(latest))
+    throw refuse(`a batch job would run a second time: let it finish in ${from.name}`);
   if (!runsOnOld && !canResume) throw refuse("it is stopped in both clusters: `steppe job start` starts it here");
   const source = await chooseSource(move, old, target);
   const { job } = source;
-  if (/batch/.test(job.Type) && !placesNothing(job))
-    throw refuse(`a batch job would run a second time: let it finish in ${from.name}`);
   if (runsOnOld && !runsOnTarget && to === here) await refreshCopy(move, false);
   await requirePlacement(to, job);
   const reason = forcesStopFirst ? "-stop-first" : await reasonToStopFirst(from, job);

@@ -1,0 +1,83 @@
+// `steppe migrate switch` and `mirror` with a real Nomad and Consul. test/soak/migration.test.ts has the long runs.
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { afterAll, beforeAll, expect, test } from "@jest/globals";
+
+import { missingPrograms, unlessMissing } from "../../prerequisite.js";
+import { until } from "../../until.js";
+import type { Target } from "../target.js";
+import { serviceJob, startCalls } from "./calls.js";
+import * as move from "./clusters.js";
+import { deployed, migrate, startMirror, write } from "./clusters.js";
+
+let nomad: Target, consul: Target, here: Target;
+const listed = async (target: Target) => (await target.json("GET /v1/service/web")).map(({ JobID }) => JobID);
+
+unlessMissing(missingPrograms("nomad", "consul", "perl")).describe("a switch between Nomad and Steppe", () => {
+  beforeAll(async () => {
+    here = await move.startNewCluster();
+    const [{ Name }] = await here.json("GET /v1/nodes");
+    [nomad, consul] = [await move.startNomad({ name: Name }), await move.startConsul()];
+  });
+  afterAll(() => Promise.all([nomad?.stop(), consul?.stop(), here?.stop()]));
+
+  test("a service moves and returns, while callers on both sides find it", async () => {
+    await write(nomad, "PUT /v1/jobs", { Job: serviceJob("web") });
+    await deployed(nomad, "web");
+    expect(await migrate({ here, nomad })).toMatchObject({ code: 0 });
+    await using _mirror = await startMirror({ here, nomad });
+    await until(async () => (await listed(here)).length === 2, "Nomad's instances here");
+    await using calls = startCalls({ nomad, here }, ["web"]);
+
+    expect(await migrate({ here, nomad }, "switch", "web")).toEqual({
+      code: 0,
+      text: expect.stringContaining("runs in Steppe"),
+    });
+    expect([await listed(nomad), await listed(here)]).toEqual([
+      ["steppe-mirror", "steppe-mirror"],
+      ["web", "web"],
+    ]);
+    expect(await migrate({ here, nomad }, "switch", "-back", "web")).toEqual({
+      code: 0,
+      text: expect.stringContaining("runs in Nomad"),
+    });
+    expect([await listed(nomad), await listed(here)]).toEqual([
+      ["web", "web"],
+      ["", ""],
+    ]);
+
+    expect(await calls.stop()).toEqual({ calls: expect.any(Number), failures: [] });
+    expect((await migrate({ here, nomad }, "status")).text).toMatch(/^default +web +Nomad +running +held$/m);
+  });
+
+  test("Consul's healthy instances are listed here, and no longer when they fail", async () => {
+    const Check = { TTL: "1h", Status: "passing" };
+    await write(consul, "PUT /v1/agent/service/register", { Name: "cache", Port: 6379, Check });
+    const agent = { CheckID: "serfHealth", Name: "agent", Status: "passing" };
+    const api = { Node: "n", Address: "10.0.0.1", Service: { Service: "api", Port: 80 }, Check: agent };
+    await write(here, "PUT /consul/v1/catalog/register", api);
+    await using _mirror = await startMirror({ here, nomad, consul });
+    const cache = async () =>
+      (await here.json("GET /consul/v1/health/service/cache")).map(({ Service }) => Service.Port);
+    await until(async () => (await cache()).join() === "6379", "Consul's instance here");
+    await until(async () => (await consul.json("GET /v1/catalog/service/api"))[0]?.ServiceAddress === "10.0.0.1");
+    await write(consul, "PUT /v1/agent/check/fail/service:cache");
+    await until(async () => (await cache()).length === 0, "the failed instance to go");
+  });
+
+  test("a volume is registered with its ID and directory on the node of the same name", async () => {
+    const HostPath = mkdtempSync(join(tmpdir(), "volume-"));
+    const [{ ID: NodeID }] = await nomad.json("GET /v1/nodes");
+    const { Volume } = await nomad.json("PUT /v1/volume/host/register", { Volume: { Name: "data", NodeID, HostPath } });
+    await until(async () => (await nomad.json(`GET /v1/volume/host/${Volume.ID}`)).State === "ready");
+    expect(move.countsOf((await migrate({ here, nomad })).text, "volumes")).toEqual([1, 0, 0, 0, 0]);
+    const copy = await here.json(`GET /v1/volume/host/${Volume.ID}`);
+    expect(copy).toMatchObject({ Name: "data", HostPath, State: "ready" });
+    await until(async () => (await here.json(`GET /v1/node/${copy.NodeID}`)).HostVolumes?.data, "the node's volume");
+    await write(nomad, `DELETE /v1/volume/host/${Volume.ID}`);
+    expect(move.countsOf((await migrate({ here, nomad })).text, "volumes")).toEqual([0, 0, 1, 0, 0]);
+    rmSync(HostPath, { recursive: true });
+  });
+});
