@@ -40,7 +40,7 @@ export const PAGES = {
     "monitoring",
     "policies",
     "consul",
-    "nomad",
+    "migration",
   ].map((name) => `docs/${name}.md`),
   /** test/manual/laptop.test.ts, on the default ports of a private network. */
   laptop: ["README.md", "docs/service-discovery.md", "docs/controller.md"],

@@ -4,7 +4,7 @@ import { reservePorts } from "../../packages/testing/src/ports.js";
 import { stepsOf } from "./blocks.js";
 import { Terminal } from "./terminal.js";
 
-const WITH_ACLS = ["docs/policies.md", "docs/consul.md", "docs/nomad.md"];
+const WITH_ACLS = ["docs/policies.md", "docs/consul.md", "docs/migration.md"];
 
 /** A cluster in place of the development agent, a terminal that talks to it, and a page's steps with its addresses. */
 export async function openPage(page: string, env: Record<string, string> = {}) {

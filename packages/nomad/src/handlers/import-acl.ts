@@ -83,7 +83,11 @@ function* ownHolders(view: ReadView, policy: string): Generator<string> {
 }
 
 function importedToken(value: unknown, scope: ImportScope): AclToken {
-  const token = copiedToken(scope.context.state, decode(AclTokenSchema, value));
+  const given = decode(AclTokenSchema, value);
+  // Decoding makes an empty list null, and Nomad returns both forms.
+  for (const links of ["Policies", "Roles"] as const)
+    if (Array.isArray((value as Partial<AclToken>)[links])) given[links] ??= [];
+  const token = copiedToken(scope.context.state, given);
   if (token.Global) requireAuthoritative(scope.context);
   if (token.Type === TokenType.management) scope.note("right", "a management token here also manages Consul's data");
   noteOwnPolicies(token.Policies ?? [], scope);
