@@ -7,7 +7,7 @@ import { missingPrograms, unlessMissing } from "../prerequisite.js";
 
 /** The pages that need only a development agent: every block, in order, with the output that the page shows. */
 unlessMissing(missingPrograms("curl", "jq")).describe("every block does what the page says", () => {
-  test.each(PAGES.inProcess.filter((page) => !/nomad|tutorial/.test(page)))("%s", async (page) => {
+  test.each(PAGES.inProcess.filter((page) => !/migration|tutorial/.test(page)))("%s", async (page) => {
     await using reader = await openPage(page);
     expect(reader.steps).not.toEqual([]);
     await reader.terminal.follow(reader.steps);

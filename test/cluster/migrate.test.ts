@@ -124,7 +124,7 @@ test("a namespace is switched, a change made here goes back too, and the migrati
 
   await using mirror = await startMirror({ here, nomad });
   expect(await run("mirror")).toEqual({ code: 1, text: expect.stringContaining("another mirror is running") });
-  const switched = await run("switch", "-all", "-drain", "1ms", "-timeout", "4m");
+  const switched = await run("switch", "-all", "-drain", "1ms", "-timeout", "90s");
   expect(switched).toEqual({
     code: 0,
     text: expect.stringContaining("stopping it in Nomad first (it has a schedule)"),

@@ -128,7 +128,7 @@ unlessMissing(missingPrograms("nomad", "consul", "perl")).describe("steppe migra
           Number((await here.request("GET /v1/imports?kind=none")).headers.get("x-nomad-index"));
         const codes = [];
         for (let kill = 0; kill < 10; kill++) {
-          const wanted = (await index()) + 1 + Math.floor(random.float() * 5);
+          const wanted = (await index()) + 1 + Math.floor(random.next() * 5);
           const run = startMigrate({ here, nomad, consul });
           let hasEnded = false;
           const ending = run.ended.then(() => (hasEnded = true));

@@ -38,11 +38,14 @@ export async function runMirror(invocation: Invocation): Promise<number> {
   const stop = (): void => stopping.abort();
   const ID = await acquireLock(here.nomad);
   for (const signal of ["SIGINT", "SIGTERM"] as const) process.once(signal, stop);
+  // `pause` does not keep the process alive, and neither do idle connections.
+  const keepAlive = systemClock.every(RENEWAL_MS, () => undefined);
   try {
     const loops = Object.entries(directions).map(([name, round]) => repeat(invocation, name, round, stopping.signal));
     await Promise.all([...loops, holdLock(here.nomad, ID, stopping.signal)]);
   } finally {
     stop();
+    keepAlive.clear();
     for (const signal of ["SIGINT", "SIGTERM"] as const) process.off(signal, stop);
   }
   await here.nomad.send("PUT", `${LOCK_PATH}&lock-release`, { Lock: { ID } });

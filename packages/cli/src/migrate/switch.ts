@@ -214,6 +214,7 @@ async function waitUntilMirrored({ name, here, from, to, timeoutMs, say }: Move,
   if (!(await isMirrorRunning(here)))
     return say(`no mirror runs, so callers in ${from.name} find it only through a Consul that both clusters use`);
   await waitFor(timeoutMs, async () => {
+    if (!(await isMirrorRunning(here))) throw refuse("the mirror has stopped");
     const instances = await to.list<ServiceRegistration>(jobPath(name, "/services"));
     for (const service of new Set(instances.map(({ ServiceName }) => ServiceName))) {
       const path = `/v1/service/${encodeURIComponent(service)}?namespace=${encodeURIComponent(name.Namespace)}`;
@@ -223,7 +224,7 @@ async function waitUntilMirrored({ name, here, from, to, timeoutMs, say }: Move,
       if (
         instances.some(({ ServiceName, Address, Port }) => ServiceName === service && !listed.has(`${Address} ${Port}`))
       )
-        return `the mirror has not listed the service "${service}" in ${from.name}`;
+        return `the mirror has not listed the service "${service}" in ${from.name}: see its output`;
     }
     return undefined;
   });
