@@ -73,9 +73,26 @@ test("a copy over TLS only reads, and another address of the same cluster is acc
   });
   const { code, text } = await migrate(
     { here },
-    ...["-from", proxy.url, "-from-ca-cert", ca, "-from-client-cert", cert, "-from-client-key", key],
-    ...["-consul", `${proxy.url}/consul`, "-consul-ca-cert", ca, "-consul-client-cert", cert],
-    ...["-consul-client-key", key, "-from-tls-server-name", "old.test", "-consul-tls-server-name", "old.test"],
+    "-from",
+    proxy.url,
+    "-from-ca-cert",
+    ca,
+    "-from-client-cert",
+    cert,
+    "-from-client-key",
+    key,
+    "-consul",
+    `${proxy.url}/consul`,
+    "-consul-ca-cert",
+    ca,
+    "-consul-client-cert",
+    cert,
+    "-consul-client-key",
+    key,
+    "-from-tls-server-name",
+    "old.test",
+    "-consul-tls-server-name",
+    "old.test",
   );
   expect([code, countsOf(text, "variables"), countsOf(text, "keys")]).toEqual([0, [1, 0, 0, 0, 0], [1, 0, 0, 0, 0]]);
   expect([...proxy.methods]).toEqual(["GET"]);
@@ -96,7 +113,7 @@ test("a job that fails here is left running there, also if it was stopped first"
   const group = {
     Tasks: [{ ...Tasks[0], Config }],
     RestartPolicy: { Attempts: 0, Mode: "fail" },
-    Update: { MinHealthyTime: 3e9 },
+    Update: { MinHealthyTime: 60e9 },
   };
   await write(nomad, "PUT /v1/jobs", { Job: mockJob("picky", group) });
   expect(await run("switch", "picky")).toEqual({ code: 1, text: expect.stringContaining("it was not copied") });

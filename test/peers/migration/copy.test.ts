@@ -42,7 +42,11 @@ async function fillNomad(): Promise<void> {
   await write(nomad, "PUT /v1/var/leader?lock-acquire", { Lock: { TTL: "1h" } });
   for (let version = 0; version < 9; version++) {
     const Scaling = { Min: 0, Max: 5, Enabled: true, Policy: { cooldown: "1m" } };
-    const Job = mockJob("web", { Count: 0, Scaling, Update: { MaxParallel: 0 } }, { Namespace: "shop", Meta: { version: `${version}` } });
+    const Job = mockJob(
+      "web",
+      { Count: 0, Scaling, Update: { MaxParallel: 0 } },
+      { Namespace: "shop", Meta: { version: `${version}` } },
+    );
     await write(nomad, "PUT /v1/jobs", { Job, Submission: { Source: `# version ${version}`, Format: "hcl2" } });
     if (version === 0) await write(nomad, "PUT /v1/job/web/versions/first/tag?namespace=shop", { Version: 0 });
   }
@@ -123,9 +127,16 @@ unlessMissing(missingPrograms("nomad", "consul")).describe("a copy from Nomad an
 
   test("Nomad's objects read back equal", async () => {
     const paths = [
-      ...["namespace/shop", "node/pool/gpu", "acl/policy/read", `acl/role/${made.role.ID}`, "var/db?namespace=shop"],
-      ...[`acl/token/${made.ci.AccessorID}`, `acl/binding-rule/${made.rule.ID}`, "acl/auth-method/sso"],
-      ...["job/web/submission?namespace=shop&version=7", "scaling/policies?namespace=*"],
+      "namespace/shop",
+      "node/pool/gpu",
+      "acl/policy/read",
+      `acl/role/${made.role.ID}`,
+      "var/db?namespace=shop",
+      `acl/token/${made.ci.AccessorID}`,
+      `acl/binding-rule/${made.rule.ID}`,
+      "acl/auth-method/sso",
+      "job/web/submission?namespace=shop&version=7",
+      "scaling/policies?namespace=*",
     ];
     for (const path of paths) {
       const read = async (target: Target) =>

@@ -24,9 +24,22 @@ const GLOBAL_MANAGEMENT = "00000000-0000-0000-0000-000000000001";
 const BUILT_IN_POLICIES = [GLOBAL_MANAGEMENT, "00000000-0000-0000-0000-000000000002"];
 /** Consul has no list of all config entries. Steppe refuses the kinds that it lacks, so that the report names them. */
 const CONFIG_KINDS = [
-  ...["service-defaults", "proxy-defaults", "service-resolver", "service-router", "service-splitter"],
-  ...["service-intentions", "mesh", "exported-services", "jwt-provider", "control-plane-request-limit"],
-  ...["ingress-gateway", "terminating-gateway", "api-gateway", "http-route", "tcp-route", "inline-certificate"],
+  "service-defaults",
+  "proxy-defaults",
+  "service-resolver",
+  "service-router",
+  "service-splitter",
+  "service-intentions",
+  "mesh",
+  "exported-services",
+  "jwt-provider",
+  "control-plane-request-limit",
+  "ingress-gateway",
+  "terminating-gateway",
+  "api-gateway",
+  "http-route",
+  "tcp-route",
+  "inline-certificate",
 ];
 
 type Identified = Indexed & { readonly ID: string; readonly Name?: string };

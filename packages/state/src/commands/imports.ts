@@ -196,7 +196,7 @@ function stampOf(read: Reader, kind: ImportKind, key: string): string {
   }
   const rows = [read.get(table, rowKey) as { ModifyIndex: number } | undefined];
   if (kind === "consulToken") rows.push(read.get("aclTokens", rowKey));
-  const index = Math.max(...rows.map((row) => row?.ModifyIndex ?? 0));
+  const index = rows.reduce((most, row) => Math.max(most, row?.ModifyIndex ?? 0), 0);
   return index <= SEED_INDEX ? "" : String(index);
 }
 
