@@ -45,7 +45,7 @@ import {
   TEXT_TYPE,
 } from "../messages/response.js";
 import { RevalidatedIdentity } from "./revalidated-identity.js";
-import { parseWait, WAIT_PARAMETERS, type WaitSpec } from "../blocking/wait-spec.js";
+import { parseWait, type WaitSpec } from "../blocking/wait-spec.js";
 
 export interface PipelineOptions {
   readonly context: PipelineContext;
@@ -362,9 +362,12 @@ function trackProposal(propose: PipelineContext["propose"], scope: { proposed: b
   };
 }
 
-/** The request without its blocking parameters, for forwarding it after it has already waited. */
+/**
+ * The request for forwarding after it has already waited. It keeps `index`, from which handlers know what the client
+ * has: without it, a leader that is too busy to renew its lease would send every node all its allocations again.
+ */
 function withoutWait(request: ParsedRequest): Mutable<ParsedRequest> {
   const { source } = request;
-  const query = new Query(withoutParameters(source.query.text, WAIT_PARAMETERS));
+  const query = new Query(`${withoutParameters(source.query.text, ["wait"])}&wait=1ms`);
   return { ...request, query, source: withChanges(source, { query, body: request.rawBody, signal: undefined }) };
 }

@@ -128,6 +128,20 @@ describe("blocking queries", () => {
     expect(server.raft.readIndexes).toBe(1);
   });
 
+  test("a query keeps its index through a lapse of the lease", async () => {
+    const getJob = (view, { query }) => ({ data: query.get("index"), index: view.tableIndex("jobs") });
+    const echo = await run({ handlers: { getJob } });
+    echo.cluster.register("a");
+    const { index } = echo.cluster;
+    const answer = echo.get(`/v1/job/a?index=${index}&wait=60s`);
+    await until(() => echo.pipeline.waiting === 1);
+    echo.raft.lease = false;
+    echo.cluster.register("b");
+    const received = (await answer).json();
+    await echo.stop();
+    expect(received).toBe(String(index));
+  });
+
   test("an evaluation that fails answers those who wait with the error", async () => {
     let broken = false;
     const failing = await run({
