@@ -20,7 +20,7 @@ export async function scrape(target: Target): Promise<Series[]> {
   }));
 }
 
-/** Leaves a running job, a running and a complete child, a job that failed after a restart, and two allocations without room. */
+/** Leaves a running job, a running and a complete child, a failed job, and two allocations without room. */
 export async function runWorkload(target: Target): Promise<void> {
   const register = (ID: string, Type: string, script: string, job = {}, Count = 1, MemoryMB = 32) => {
     const Config = { command: "/bin/sh", args: ["-c", script] };

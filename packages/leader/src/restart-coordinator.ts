@@ -3,7 +3,7 @@ import { type Change, jobKey } from "@steppe/state";
 import { type Allocation, RollingRestartStatus, terminalStatus } from "@steppe/structs";
 
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
-import { nextRestarts, openRequest, restartRequests } from "./rules/rolling-restart.js";
+import { newestRequest, nextRestarts, openRequest } from "./rules/rolling-restart.js";
 
 const COALESCE_MS = 50;
 const RETRY_MS = 1000;
@@ -85,7 +85,10 @@ export class RestartCoordinator implements LeaderLoop {
   #grantsOf(key: string): Allocation[] {
     const { state } = this.#context;
     const [job, allocs] = [state.get("jobs", key), state.byIndex("allocations", "byJob", key)];
-    if (job === undefined || !allocs.some(openRequest)) return (this.#jobs.delete(key), []);
+    if (job === undefined || !allocs.some(openRequest)) {
+      this.#jobs.delete(key);
+      return [];
+    }
     return job.TaskGroups.flatMap(
       (group) => nextRestarts(job, group, allocs, this.#jobs.get(key)?.has(group.Name) === true).granted,
     );
@@ -93,7 +96,6 @@ export class RestartCoordinator implements LeaderLoop {
 }
 
 function becameHealthy(before: Allocation | undefined, after: Allocation): boolean {
-  const newest = (alloc: Allocation | undefined): number =>
-    Math.max(0, ...restartRequests(alloc, RollingRestartStatus.done).map(({ Request }) => Request));
-  return !terminalStatus(after) && newest(after) > newest(before);
+  const { done } = RollingRestartStatus;
+  return !terminalStatus(after) && newestRequest(after, done) > newestRequest(before, done);
 }

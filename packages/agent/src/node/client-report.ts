@@ -35,7 +35,8 @@ function tickCounter(clock: Clock): (gauges: readonly LabelledGauge[]) => Labell
   let lastMs = clock.monotonicMs();
   return (gauges) => {
     const [before, seconds] = [totals, (clock.monotonicMs() - lastMs) / 1000];
-    [totals, lastMs] = [new Map(), clock.monotonicMs()];
+    totals = new Map();
+    lastMs = clock.monotonicMs();
     for (const { name, labels, value } of gauges) {
       if (name !== "nomad.client.host.cpu.total_ticks" && name !== "nomad.client.allocs.cpu.total_ticks") continue;
       const key = JSON.stringify(labels);

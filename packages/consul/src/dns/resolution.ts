@@ -55,7 +55,8 @@ export class DnsResolution {
     const targets = answers.flatMap((one) =>
       one.type === "SRV" && !known.has(one.data.target) ? one.data.target : [],
     );
-    for (const target of targets) additionals.push(...(await this.#follow(target, "ANY", visited)));
+    for (const target of targets)
+      for (const record of await this.#follow(target, "ANY", visited)) additionals.push(record);
     return { code, answers, additionals };
   }
 

@@ -10,12 +10,16 @@ import {
 
 const { waiting, restarting, failed, done } = RollingRestartStatus;
 
-export const restartRequests = (alloc: Allocation | undefined, status: string): RollingRestart[] =>
+const restartRequests = (alloc: Allocation | undefined, status: string): RollingRestart[] =>
   Object.values(alloc?.TaskStates ?? {}).flatMap(({ RollingRestart: one }) => (one?.Status === status ? one : []));
+
+/** The number of the newest request with this status; 0 if there is none. */
+export const newestRequest = (alloc: Allocation | undefined, status: string): number =>
+  restartRequests(alloc, status).reduce((newest, { Request }) => Math.max(newest, Request), 0);
 
 /** The number of the newest request that the leader has not granted yet; 0 if there is none. */
 export function openRequest(alloc: Allocation): number {
-  const newest = Math.max(0, ...restartRequests(alloc, waiting).map(({ Request }) => Request));
+  const newest = newestRequest(alloc, waiting);
   return !terminalStatus(alloc) && newest > (alloc.DesiredTransition?.RestartGranted ?? 0) ? newest : 0;
 }
 

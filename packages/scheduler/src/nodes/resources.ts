@@ -298,7 +298,7 @@ export class NodeUsage {
         wanted: 1,
         free: capacity.maxAllocs - this.allocs,
       });
-    measured.push(...this.#customShortages(demand.custom));
+    for (const shortage of this.#customShortages(demand.custom)) measured.push(shortage);
     const cores = demand.cores.reduce((sum, { count }) => sum + count, 0);
     if (cores > 0) measured.push({ dimension: "cores", unit: "cores", wanted: cores, free: this.freeCores().length });
     for (const { request } of demand.devices) {
