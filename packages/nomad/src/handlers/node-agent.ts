@@ -218,11 +218,14 @@ async function heartbeatResponse(
 /** Whether an allocation that should be running has just finished, so that the scheduler may have to replace it. */
 function needsReplacing(alloc: Allocation, status: string): boolean {
   if (status === alloc.ClientStatus || alloc.DesiredStatus !== AllocDesiredStatus.run) return false;
-  // A service never completes by itself. Its node agent has stopped it, for example while shutting down.
-  if (status === AllocClientStatus.complete)
-    return alloc.Job.Type === JobType.service || alloc.Job.Type === JobType.system;
-  if (status !== AllocClientStatus.failed || alloc.FollowupEvalID) return false;
   const group = findGroup(alloc.Job, alloc.TaskGroup);
+  if (status === AllocClientStatus.complete) {
+    // A group without main tasks completes by itself, and so would each replacement, without end.
+    if (group?.Tasks.every((task) => task.Lifecycle)) return false;
+    // Any other service has been stopped by its node agent, for example while shutting down.
+    return alloc.Job.Type === JobType.service || alloc.Job.Type === JobType.system;
+  }
+  if (status !== AllocClientStatus.failed || alloc.FollowupEvalID) return false;
   return group?.ReschedulePolicy !== null;
 }
 

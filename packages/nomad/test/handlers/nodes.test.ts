@@ -52,6 +52,21 @@ describe("node agents", () => {
     }
   });
 
+  test("a service that has only lifecycle tasks is not placed again when it completes", async () => {
+    const server = new TestServer();
+    await addWorker(server, N);
+    const job = jobInput("web");
+    const [group] = job.TaskGroups;
+    const TaskGroups = [{ ...group, Tasks: [{ ...group.Tasks[0], Lifecycle: { Hook: "prestart" } }] }];
+    await server.ask("PUT", "/v1/jobs", { Job: { ...job, TaskGroups } });
+    settle(server);
+    const [first] = server.state.scan("allocations");
+    const report = { Allocs: [{ ID: first.ID, ClientStatus: "complete" }] };
+    await server.ask("PUT", `/v1/node/${N}/allocations`, report, secretOf(N));
+    settle(server);
+    expect([...server.state.scan("allocations")].map(({ ClientStatus }) => ClientStatus)).toEqual(["complete"]);
+  });
+
   test("nothing without the node's secret", async () => {
     const server = await placed();
     const other = { "x-steppe-node-secret": `secret-of-${A}` };
