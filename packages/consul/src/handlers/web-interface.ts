@@ -104,7 +104,7 @@ function readableInstances(view: ReadView, request: ParsedRequest) {
     node: parameter("node"),
     id: parameter("id"),
   });
-  const index = Math.max(...SERVICE_TABLES.map((table) => view.tableIndex(table)));
+  const index = SERVICE_TABLES.reduce((newest, table) => Math.max(newest, view.tableIndex(table)), 0);
   // A job without instances has nothing to hide, so its page must not ask anybody to sign in.
   if (parameter("job") !== "") return { rows: all, SeesAll: true, index };
   const visible = readable(

@@ -57,7 +57,9 @@ function renderToken(token: MarkedToken): ComponentChildren {
     case "space":
     case "def":
       return null;
-    default:
+    case "checkbox":
+    case "html":
+    case "list_item":
       return token.raw;
   }
 }
