@@ -114,7 +114,9 @@ function crashed({ crashing, failure }: Findings): Finding | undefined {
   if (first === undefined) return undefined;
   const others = crashing.size === 1 ? "" : ` and ${crashing.size - 1} more`;
   const because = failure === undefined ? "" : `: ${failure.Message}`;
-  return [JobHealthState.crashing, `${first.Name}${others} restarted ${times(restartsOf(first))}${because}`];
+  const restarts = restartsOf(first);
+  const history = restarts === 0 ? "will be rescheduled" : `restarted ${times(restarts)}`;
+  return [JobHealthState.crashing, `${first.Name}${others} ${history}${because}`];
 }
 
 const restartsOf = (alloc: Allocation): number =>

@@ -194,6 +194,11 @@ describe("an allocation that is placed and does not work", () => {
     ]);
   });
 
+  test("a first failure that waits for its replacement says so", () => {
+    const waiting = allocation("failed", 0, [ended(5, 3)], { TaskGroup: "g", FollowupEvalID: "e1" });
+    expect(state({ allocations: [waiting] })[1]).toBe("web.g[0] will be rescheduled: t exited with code 3");
+  });
+
   test("a service that the scheduler has given up has failed, however often it was rescheduled", () => {
     const more = {
       TaskGroup: "g",

@@ -144,6 +144,22 @@ const CHANGES: Record<string, readonly [Fields, "InPlaceUpdate" | "DestructiveUp
   env: [{ task: { Env: { A: "b" } } }, "DestructiveUpdate"],
 };
 
+/** Registers a version, waits for its deployment to have the status, and returns the allocations that are to run. */
+async function deploy(target: Target, id: string, fields: Fields, status: string): Promise<string[]> {
+  await target.json("PUT /v1/jobs", makeJob(id, { job: { Update: { MinHealthyTime: 1e6 } }, ...fields }));
+  const { Version } = await target.json<{ Version: number }>(`GET /v1/job/${id}`);
+  await until(async () => {
+    const deployment = await target.json<{ JobVersion: number; Status: string } | null>(`GET /v1/job/${id}/deployment`);
+    return deployment?.JobVersion === Version && deployment.Status === status;
+  }, `a deployment that is ${status}`);
+  type Stub = { Name: string; JobVersion: number; DesiredStatus: string };
+  const allocs = await target.json<Stub[]>(`GET /v1/job/${id}/allocations`);
+  return allocs
+    .filter((one) => one.DesiredStatus === "run")
+    .map((one) => `${one.Name} v${one.JobVersion}`)
+    .sort();
+}
+
 export const NOMAD_JOB_SCENARIOS: readonly Scenario[] = [
   {
     name: "the jobs that Nomad accepts are accepted",
@@ -205,6 +221,24 @@ export const NOMAD_JOB_SCENARIOS: readonly Scenario[] = [
       }
     },
     expected: ["/to/200 success", "/to/500 failure"],
+  },
+  {
+    name: "a bad version with a higher count stops no working allocation",
+    async run(target) {
+      await deploy(target, "grown", { group: { Count: 1 } }, "successful");
+      const group = { Count: 2, RestartPolicy: { Attempts: 0 }, ReschedulePolicy: { Attempts: 0, Unlimited: false } };
+      return deploy(target, "grown", { group, task: { Config: { start_error: "bad" } } }, "failed");
+    },
+    expected: ["grown.g[0] v0", "grown.g[1] v1"],
+  },
+  {
+    name: "a canary with a higher count leaves each allocation its own name",
+    async run(target) {
+      const job = { Update: { Canary: 1, AutoPromote: true, MinHealthyTime: 1e6 } };
+      await deploy(target, "canary", { job, group: { Count: 1 } }, "successful");
+      return deploy(target, "canary", { job, group: { Count: 2 }, task: { Env: { A: "b" } } }, "successful");
+    },
+    expected: ["canary.g[0] v1", "canary.g[1] v1"],
   },
   {
     name: "a stop is a version, and a revert to the version before it runs the job again",

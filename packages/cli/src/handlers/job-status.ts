@@ -30,8 +30,8 @@ async function listJobs(invocation: Invocation): Promise<number> {
 const UNHEALTHY_JOBS_SHOWN = 20;
 
 /**
- * A job's status is `running` even if no task runs. Scripts parse the table by position, so the jobs that have a problem
- * are named on standard error.
+ * A job's status is `running` even if no task runs. Scripts parse the table by position, so the jobs that have a
+ * problem are named on standard error.
  */
 async function noteUnhealthyJobs(invocation: Invocation): Promise<void> {
   const { api } = invocation;

@@ -145,14 +145,20 @@ export function* reconcileGroup(
   const canarying = inCanaryPhase(group, canaries, rollout, outdated.destructive.length);
   changes.desiredCanaries = canarying ? rollout.canaries : 0;
   replace(job, group, { lists, replaced, moved, names, keepVersion: canarying }, changes);
-  const limit = canarying ? 0 : rollout.replacements;
+  const missing = rollout.mayPlace && !canarying ? Math.max(group.Count - kept.length - replaced.size, 0) : 0;
+  // Added allocations count against `max_parallel`: they try the new version before a working allocation is stopped.
+  const limit = canarying ? 0 : Math.max(rollout.replacements - missing, 0);
   const due = outdated.destructive.slice(0, limit);
-  for (const previous of due) changes.placements.push({ name: previous.Name, previous, cause: "update" });
+  const taken = due.length === 0 ? undefined : namesNotOutdated(kept, outdated.destructive);
+  for (const previous of due) {
+    // If the count has grown, an old allocation can outlast the promotion of the canary that has its name.
+    const name = taken?.has(previous.Name) ? allocationName(job, group.Name, names.next()) : previous.Name;
+    changes.placements.push({ name, previous, cause: "update" });
+  }
   changes.skipped = outdated.skipped;
   changes.waiting = outdated.destructive.length - due.length;
   for (const each of outdated.inPlace) changes.inPlace.push(each);
   if (canarying) placeCanaries(job, group, { canaries, rollout, outdated: outdated.destructive, names }, changes);
-  const missing = rollout.mayPlace && !canarying ? Math.max(group.Count - kept.length - replaced.size, 0) : 0;
   changes.missing = missing;
   changes.nextMissing = () => ({
     name: allocationName(job, group.Name, names.next()),
@@ -164,6 +170,11 @@ export function* reconcileGroup(
   for (const each of lists.later.filter(({ alloc }) => staying.has(alloc))) changes.later.push(each);
   countUpdates({ kept, replaced, moved, due, missing, lists }, changes);
   return changes;
+}
+
+function namesNotOutdated(kept: readonly Allocation[], outdated: readonly Allocation[]): Set<string> {
+  const old = new Set(outdated);
+  return new Set(kept.filter((alloc) => !old.has(alloc)).map(({ Name }) => Name));
 }
 
 /** Whether the group is in its canary phase, which lasts until promotion. */

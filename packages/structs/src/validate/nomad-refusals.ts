@@ -89,7 +89,10 @@ function* disconnectProblems({ Type }: Job, { Disconnect }: TaskGroup): Generato
 function* rescheduleProblems(policy: ReschedulePolicy): Generator<string> {
   const { Attempts, Unlimited, Interval, Delay, DelayFunction } = policy;
   if (Attempts <= 0) return;
-  if (Unlimited) return yield "reschedule.attempts has no effect unless you set unlimited = false";
+  if (Unlimited) {
+    yield "reschedule.attempts has no effect unless you set unlimited = false";
+    return;
+  }
   if (Interval < RESCHEDULE_INTERVAL_MIN_NS) yield "reschedule.interval must be at least 15s";
   if (DelayFunction === "constant" && Attempts * Delay > Interval)
     yield `${Attempts} attempts of reschedule do not fit into its interval: lengthen the interval`;
