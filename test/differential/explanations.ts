@@ -1,0 +1,86 @@
+// The known differences between Steppe and Nomad 1.11.3 under random moves, and why Steppe keeps its outcome.
+import { isDeepStrictEqual } from "node:util";
+
+import type { Difference, Outcome } from "./driver.js";
+
+/** Whether both outcomes are equal after the change. */
+const equalAfter = ({ steppe, nomad }: Difference, change: (outcome: Outcome) => object): boolean =>
+  isDeepStrictEqual({ ...change(steppe), refusal: !steppe.refusal }, { ...change(nomad), refusal: !nomad.refusal });
+
+const withLive = (change: (live: readonly string[]) => string[]) => (outcome: Outcome) => ({
+  ...outcome,
+  live: change(outcome.live),
+});
+const hasBadVersion = ({ moves }: Difference): boolean => moves.some((move) => move.startsWith("bad version"));
+const hasOwnDeployment = ({ version, deployment }: Outcome): boolean => deployment.startsWith(`v${version} `);
+
+const EXPLANATIONS: Record<string, (difference: Difference) => boolean> = {
+  "Nomad's auto_revert returns to the version of a stop, and so stops the job": ({ moves, steppe, nomad }) =>
+    moves.includes("stop") &&
+    steppe.version === nomad.version &&
+    steppe.deployment.endsWith("successful") &&
+    nomad.deployment === `v${nomad.version - 1} failed` &&
+    nomad.status === "dead",
+  "Nomad makes no deployment for a version that follows a failed one": ({ steppe, nomad }) =>
+    steppe.version === nomad.version &&
+    hasOwnDeployment(steppe) &&
+    !hasOwnDeployment(nomad) &&
+    nomad.deployment.endsWith("failed") &&
+    nomad.live.every((alloc) => steppe.live.includes(alloc)),
+  "Nomad stops a system allocation on an ineligible node for a change that Steppe makes in place": (difference) => {
+    const ineligible = difference.moves.includes("drain") ? " n2" : " n1";
+    const onEligible = withLive((live) => live.filter((alloc) => !alloc.includes(ineligible)));
+    return (
+      difference.type === "system" &&
+      difference.steppe.live.length > difference.nomad.live.length &&
+      equalAfter(difference, onEligible)
+    );
+  },
+  "on a node that joins during the canaries of a system job, only Steppe marks the allocation as a canary": (
+    difference,
+  ) =>
+    difference.type === "system" &&
+    equalAfter(
+      difference,
+      withLive((live) => live.map((alloc) => alloc.replace(" canary", ""))),
+    ),
+  "Nomad loses a canary whose node is drained": ({ moves, steppe, nomad }) =>
+    moves.at(-1) === "drain" &&
+    isDeepStrictEqual(
+      steppe.live.filter((alloc) => !alloc.endsWith("canary")),
+      nomad.live,
+    ),
+  "Nomad runs a batch job again that a drain has stopped and that forbids rescheduling": ({
+    type,
+    moves,
+    steppe,
+    nomad,
+  }) => type === "batch" && moves.includes("drain") && steppe.status === "dead" && nomad.created > steppe.created,
+  "after a failure, Nomad leaves a gap in the indexes of allocations": (difference) =>
+    hasBadVersion(difference) &&
+    new Set(difference.steppe.live).size === difference.steppe.live.length &&
+    !isDeepStrictEqual(difference.steppe.live, difference.nomad.live) &&
+    equalAfter(difference, (outcome) => ({
+      ...outcome,
+      created: 0,
+      live: outcome.live.map((alloc) => alloc.replace(/\[\d+\]/, "")).sort(),
+    })),
+  "the same allocations run, after another number of failed attempts": (difference) =>
+    hasBadVersion(difference) && equalAfter(difference, (outcome) => ({ ...outcome, created: 0 })),
+  "two groups fail, and the first decides whether the job is reverted": (difference) => {
+    const bad = difference.moves.findLast((move) => move.includes(" bad ")) ?? "";
+    const groups = bad.split(", ").filter((group) => group.includes(" bad "));
+    const reverting = groups.filter((group) => group.includes(" revert"));
+    return (
+      groups.length === 2 &&
+      reverting.length === 1 &&
+      Math.abs(difference.steppe.version - difference.nomad.version) === 1
+    );
+  },
+};
+
+/** The reason for a difference, if it is a known one. A job that Nomad has collected has no outcome. */
+export function explain(difference: Difference): string | undefined {
+  if (!Object.hasOwn(difference.nomad, "live")) return "Nomad has collected the dead job early";
+  return Object.entries(EXPLANATIONS).find(([, applies]) => applies(difference))?.[0];
+}
