@@ -158,6 +158,24 @@ unlessMissing(missingForEngines || missingForGuests).describe("drivers on a node
     await visitorReachesServer(id);
   });
 
+  test("exec and podman: the dns block counts in the host's network too", async () => {
+    const job = pod("resolving");
+    const [group] = job.TaskGroups;
+    group.Networks[0].DNS = { Servers: ["192.0.2.53"], Searches: ["${NOMAD_JOB_ID}.example"] };
+    const show = { command: "cat", args: ["/etc/resolv.conf"] };
+    const Config = { ...show, image: engines.image, auth: [engines.credentials], network_mode: "host" };
+    group.Tasks = [
+      { Name: "exec", Driver: "exec", Config: show },
+      { Name: "podman", Driver: "podman", Config },
+    ];
+    const { id } = await run({ ...job, Type: "batch" });
+    await until(async () => ["complete", "failed"].includes((await allocation(id)).ClientStatus), "both tasks");
+    for (const task of ["exec", "podman"]) {
+      const lines = (await output(id, task)).split("\n").filter((line) => /^(nameserver|search) /.test(line));
+      expect(lines.sort()).toEqual(["nameserver 192.0.2.53", "search resolving.example"]);
+    }
+  });
+
   test("docker: a group recovers from the loss of its pause container", async () => {
     const docker = new Engine(engines.endpoint("docker"));
     const auth = Buffer.from(JSON.stringify(engines.credentials)).toString("base64");

@@ -101,3 +101,14 @@ test("whose health is judged", () => {
   expect(rules({ type: "service", DeploymentID: "d", group: manual })).toBeUndefined();
   expect(rules({ type: "service", DeploymentID: "d", group: { Update: null } })).toBeUndefined();
 });
+
+test.each([
+  ["system", { Stagger: 60e9 }, 60_000],
+  ["system", { Stagger: 60e9, MinHealthyTime: 2e9 }, 2_000],
+  ["system", { Stagger: 600e9 }, 10_000],
+  ["system", {}, 10_000],
+  ["service", { Stagger: 60e9 }, 10_000],
+])("a %s job with the update %j must be healthy for %i ms", (Type, fields, minHealthyMs) => {
+  const Update = { Stagger: 30e9, MinHealthyTime: 10e9, HealthyDeadline: 300e9, ...fields };
+  expect(healthRules({ DeploymentID: "d", Job: { Type } }, { Update })).toMatchObject({ minHealthyMs });
+});

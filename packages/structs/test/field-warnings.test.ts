@@ -47,7 +47,7 @@ const EXAMPLES: Record<string, Parts> = {
   "NetworkResource.CIDR": network({ CIDR: "10.0.0.0/8" }),
   "NetworkResource.IP": network({ IP: "10.0.0.1" }),
   "NetworkResource.Hostname": network({ Hostname: "db" }),
-  "NetworkResource.DNS": network({ DNS: { Servers: ["10.0.0.1"] } }),
+  "NetworkResource.DNS": { ...network({ DNS: { Servers: ["10.0.0.1"] } }), task: { Driver: "raw_exec" } },
   "NetworkResource.CNI": network({ CNI: { Args: { a: "b" } } }),
   "VolumeRequest.MountOptions": volume({ MountOptions: { FSType: "ext4" } }),
   "VolumeRequest.Sticky": system(volume({ Sticky: true })),
@@ -93,6 +93,8 @@ test.each<Parts>([
   volume({ Sticky: true, AttachmentMode: "file-system", AccessMode: "single-node-single-writer" }),
   mount({ SELinuxLabel: "Z", PropagationMode: "bidirectional" }, "docker"),
   resources({ NUMA: {} }),
+  { ...network({ DNS: { Servers: ["10.0.0.1"] } }), task: { Driver: "docker" } },
+  { job: { Type: "system", Update: { Stagger: 5e9 } } },
 ])("%j has its effect and gives none", (parts) => {
   expect(warnings(parts)).toEqual([]);
 });

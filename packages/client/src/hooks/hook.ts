@@ -89,6 +89,8 @@ export interface TaskHook extends Hook {
   readonly mounts?: readonly TaskMount[];
   /** The network namespace that the task joins. */
   readonly network?: TaskNetwork | undefined;
+  /** The resolv.conf of a task in the host's network. */
+  readonly resolverFile?: string;
   readonly credentials?: TaskCredentials;
   readonly secretSource?: SecretSource;
   /** The task event that reports a failure of `prepare`. The default is "Setup Failure". */

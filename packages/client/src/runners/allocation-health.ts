@@ -7,6 +7,7 @@ import {
   type TaskGroup,
   type TaskState,
   TaskStateName,
+  usesStagger,
 } from "@steppe/structs";
 
 /** The rules for an allocation's deployment health. Times are in milliseconds. */
@@ -31,7 +32,10 @@ export function healthRules(allocation: Allocation, group: TaskGroup): HealthRul
   const deploying = (allocation.DeploymentID ?? "") !== "";
   if (!deploying && allocation.Job.Type !== JobType.service) return undefined;
   const strategy = deploying ? group.Update : group.Migrate;
-  return strategy && strategy.HealthCheck !== "manual" ? rulesOf(strategy) : undefined;
+  if (!strategy || strategy.HealthCheck === "manual") return undefined;
+  const { Update: update } = group;
+  const staggers = update && usesStagger(allocation.Job.Type, update);
+  return rulesOf(staggers ? { ...strategy, MinHealthyTime: update.Stagger } : strategy);
 }
 
 /** The health rules of an `update` or `migrate` block. */

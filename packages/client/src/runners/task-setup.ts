@@ -185,6 +185,7 @@ export class TaskSetup implements TaskContext {
       resources: taskLimits(allocation, task, node),
       ports: taskPorts(allocation, task),
       network: this.#hooks.all.find((hook) => hook.network)?.network,
+      resolverFile: this.#hooks.all.find((hook) => hook.resolverFile)?.resolverFile,
       dns: taskDns(this.group, task, (text) => environment.interpolate(text)),
       mounts: this.#hooks.all.flatMap((hook) => hook.mounts ?? []),
       namespace: allocation.Namespace,

@@ -63,7 +63,7 @@ export function containerSpec(
       ...security(reader, rules),
       ...limits(reader, task, rules),
       ...otherHostConfig(reader, rules),
-      ...dns(reader, task, rules, /^(container|ns):/.test(networkMode)),
+      ...dns(reader, task, rules, /^(container:|ns:|none$)/.test(networkMode)),
     },
     NetworkingConfig: networking(reader, networkMode || "bridge"),
   };
@@ -254,7 +254,7 @@ function otherHostConfig(reader: ConfigReader, rules: ContainerRules): Record<st
 
 /**
  * The task's own settings override the group's `dns` block, and that the node's. A container that joins another
- * network gets that network's resolv.conf instead.
+ * network gets that network's resolv.conf instead, and Podman rejects name servers without any network.
  */
 function dns(reader: ConfigReader, task: TaskConfig, rules: ContainerRules, joins: boolean): Record<string, unknown> {
   const first = (field: string, ...others: (readonly string[] | undefined)[]): readonly string[] =>

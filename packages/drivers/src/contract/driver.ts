@@ -47,6 +47,8 @@ export interface TaskConfig {
   network?: TaskNetwork | undefined;
   /** The group's `dns` block, for tasks that are not in a network namespace of the group. */
   dns?: Readonly<Record<"servers" | "searches" | "options", readonly string[]>> | undefined;
+  /** The same as a resolv.conf, for isolated tasks. Undefined if the group has no such block. */
+  resolverFile?: string | undefined;
   /** The volumes to mount into the task. */
   mounts: readonly TaskMount[];
   namespace: string;

@@ -117,8 +117,9 @@ async function createMountPoints({ task, user: { uid, gid }, hostPaths }: Isolat
     const to = await (isFile ? fileMountPoint : mountPoint)(root, taskPath);
     mounts.push({ from: hostPath, to, readOnly, propagates: propagation !== undefined });
   }
-  if (task.network)
-    mounts.push({ from: task.network.resolverFile, to: await resolverMountPoint(root), readOnly: true });
+  const resolverFile = task.network?.resolverFile ?? task.resolverFile;
+  if (resolverFile !== undefined)
+    mounts.push({ from: resolverFile, to: await resolverMountPoint(root), readOnly: true });
   else mounts.push(...(await resolverTargetMounts(root, mounts)));
   return mounts;
 }

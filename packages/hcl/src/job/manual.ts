@@ -102,7 +102,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
   },
   dns: {
     parentBlocks: "`network`",
-    about: "For groups with a network of their own.",
+    about: "For containers, and for tasks of `exec` and `java`.",
     fields: {
       servers: ["the node's", "Name servers."],
       searches: ["the node's", "Search domains."],
@@ -290,7 +290,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       min_healthy_time: ["`10s`", "How long an allocation must run without a fault to be healthy."],
       healthy_deadline: ["`5m`", "Time limit for an allocation to become healthy."],
       progress_deadline: ["`10m`", "The deployment fails after this time without progress."],
-      stagger: ["`30s`", "No effect: `max_parallel` and `min_healthy_time` set the pace."],
+      stagger: ["`30s`", "In system jobs, the old name of `min_healthy_time`. No effect in others."],
     },
   },
   migrate: {

@@ -8,6 +8,7 @@ import {
   clientTerminal,
   decodeInput,
   EvalTrigger,
+  driverFieldWarnings,
   formatErrors,
   formatWarnings,
   inputWarnings,
@@ -77,7 +78,7 @@ export const jobHandlers = {
         ...clusterWarnings(context.state, job),
         ...consulWarnings(context, job),
         ...vault.warnings,
-        ...(problems.length > 0 ? [] : missingFeatures(context.state, job)),
+        ...(problems.length > 0 ? [] : [...driverFieldWarnings(job), ...missingFeatures(context.state, job)]),
       ]),
     };
     return { data };

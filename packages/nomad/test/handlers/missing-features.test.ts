@@ -39,3 +39,9 @@ test("one suitable node is enough, if the job can use it", async () => {
 test("a cluster without nodes gets no such warning", async () => {
   expect(await warnings(withDriver("lxc"), {}, [])).toBe("");
 });
+
+test("job validate names the fields that a task's driver does not have", async () => {
+  const Tasks = [{ Name: "t", Driver: "docker", Config: { image: "x", tmpfs: ["/tmp"], working_dir: "/" } }];
+  expect(await warnings({ Tasks }, {}, [])).toContain("the docker driver has no field tmpfs, working_dir in config");
+  expect(await warnings({ Tasks: [{ ...Tasks[0], Driver: "podman" }] }, {}, [])).toBe("");
+});

@@ -11,7 +11,8 @@ import { JobType } from "../objects/status.js";
 import type { TaskGroup, VolumeRequest } from "../objects/task-group.js";
 import type { Consul, Template, VolumeMount } from "../objects/task-parts.js";
 import type { Task } from "../objects/task.js";
-import { runsContainers } from "../rules/node-rules.js";
+import { CONFIG_FIELD_RULES, runsContainers } from "../rules/node-rules.js";
+import { usesStagger } from "../rules/update-pace.js";
 
 /** The job, group and task that contain an object. */
 interface Location {
@@ -40,6 +41,12 @@ const REPLACED = "the disconnect block takes its place";
 const onEveryNode = (_: unknown, { job }: Location): boolean =>
   job.Type === JobType.system || job.Type === JobType.sysbatch;
 const usesHostNetwork = ({ Mode = "" }: NetworkResource): boolean => Mode === "" || Mode === "host";
+/** Only a task with its own file system can have its own resolv.conf, and only a container one for itself alone. */
+function ignoresDns(network: NetworkResource, { group, task }: Location): boolean {
+  if (task) return !runsContainers(task.Driver);
+  const isIsolated = ({ Driver }: Task): boolean => runsContainers(Driver) || Driver === "exec" || Driver === "java";
+  return usesHostNetwork(network) && !group?.Tasks.some(isIsolated);
+}
 const hasDisconnect = ({ Disconnect }: TaskGroup): boolean => Disconnect !== null;
 const isOtherThanDefault = (name: string): boolean => name !== "" && name !== "default";
 const namesOtherCatalog = ({ Consul: consul }: { Consul: Consul | null }): boolean =>
@@ -70,7 +77,7 @@ export const FIELDS_WITHOUT_EFFECT = {
     Stagger: [
       "stagger",
       "max_parallel and min_healthy_time set the pace of an update",
-      ({ Stagger }) => Stagger !== DEFAULT_UPDATE.Stagger,
+      (update, { job }) => update.Stagger !== DEFAULT_UPDATE.Stagger && !usesStagger(job.Type, update),
     ],
   }),
   NetworkResource: rows<NetworkResource>({
@@ -78,7 +85,7 @@ export const FIELDS_WITHOUT_EFFECT = {
     CIDR: ["network.cidr", NODE_CHOOSES],
     IP: ["network.ip", NODE_CHOOSES],
     Hostname: ["network.hostname", 'it needs mode = "bridge"', usesHostNetwork],
-    DNS: ["network.dns", 'it needs mode = "bridge", or dns_servers of the docker driver', usesHostNetwork],
+    DNS: ["network.dns", "tasks of this driver use the node's name servers", ignoresDns],
     CNI: ["network.cni", 'it needs mode = "bridge" or "cni/NAME"', usesHostNetwork],
   }),
   VolumeRequest: rows<VolumeRequest>({
@@ -179,6 +186,18 @@ export function fieldWarnings(job: Job): string[] {
 export function inputWarnings({ Type, Reschedule }: Pick<JobInput, "Type" | "Reschedule">): string[] {
   const isIgnored = Reschedule && (Type === JobType.system || Type === JobType.sysbatch);
   return isIgnored ? [`reschedule of the job has no effect: ${EVERY_NODE}`] : [];
+}
+
+/** Warns about fields of `config` that a built-in driver does not have. The node rejects such a task when it starts. */
+export function driverFieldWarnings(job: Job): string[] {
+  const drivers = new Map<string, object>(Object.entries(CONFIG_FIELD_RULES));
+  return job.TaskGroups.flatMap(({ Tasks }) => Tasks).flatMap(({ Name, Driver, Config }) => {
+    const known = drivers.get(Driver);
+    const given = Object.entries(Config ?? {}).filter(([, value]) => value !== null);
+    const unknown = known ? given.map(([name]) => name).filter((name) => !Object.hasOwn(known, name)) : [];
+    if (unknown.length === 0) return [];
+    return [`task "${Name}" will fail: the ${Driver} driver has no field ${unknown.join(", ")} in config`];
+  });
 }
 
 function nameOf({ group, task }: Location): string {

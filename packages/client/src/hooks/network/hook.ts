@@ -1,8 +1,11 @@
+import type { NetworkResource } from "@steppe/structs";
+
 import type { TaskChange } from "../../tasks/task-change.js";
 import * as events from "../../tasks/task-events.js";
 import type { AllocationContext, AllocationHook, HookProvider, TaskContext } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
 import { AllocationNetwork, ownNetwork, reviewNetworks } from "./allocation-network.js";
+import { writeResolver } from "./resolver.js";
 
 const NETWORK_LOST: TaskChange = {
   mode: "restart",
@@ -27,8 +30,8 @@ function allocationHook(
   { allocation, group, directory }: AllocationContext,
 ): AllocationHook | undefined {
   const resource = ownNetwork(group);
-  if (!resource) return undefined;
   const { resolverFile } = directory;
+  if (!resource) return resolverHook(group.Networks?.[0]?.DNS, resolverFile);
   const tasks = new Map<string, TaskContext>();
   const onLost = (): void => {
     for (const task of tasks.values()) task.applyChangeMode(NETWORK_LOST);
@@ -51,6 +54,20 @@ function allocationHook(
     },
     stop: (reason) => (reason === "finished" ? network.tearDown() : undefined),
   };
+}
+
+/** Writes the resolv.conf of a group that uses the host's network with a `dns` block. Its tasks share one write. */
+function resolverHook(dns: NetworkResource["DNS"] | undefined, resolverFile: string): AllocationHook | undefined {
+  if (!dns) return undefined;
+  let written: Promise<void> | undefined;
+  const write = ({ environment }: TaskContext): Promise<void> =>
+    (written ??= writeResolver(resolverFile, environment.interpolateValue(dns) as typeof dns).catch(
+      (error: unknown) => {
+        written = undefined;
+        throw error;
+      },
+    ));
+  return { name: "network", forTask: (context) => ({ name: "network", resolverFile, prepare: () => write(context) }) };
 }
 
 /** A task that is killed meanwhile stops waiting. The setup continues, because other tasks may be waiting for it. */
