@@ -25,6 +25,7 @@ export const errors = defineErrors({
   guestMemory: {
     message: "memory = {memory} is too little: QEMU itself needs {needed} MB, and the guest gets the rest",
   },
+  noKvm: { message: 'KVM is not available: {reason}. Without it, use accelerator = "tcg"' },
   guestSignal: { message: "The qemu driver cannot send signals or commands to a guest", status: 400 },
   mockStartError: { message: "{text}" },
   unknownSignal: { message: 'unknown signal "{signal}"', status: 400 },

@@ -80,7 +80,8 @@ export class Engine {
 
   /**
    * Pings the engine and returns its version. The version is cached until the ping's headers change, because `/version`
-   * costs Podman half a second of CPU time, and `/info` costs any engine more. @throws the same as `json`
+   * costs Podman half a second of CPU time, and `/info` costs any engine more. `timeoutMs` applies only to the
+   * ping, since on a busy machine the version takes many seconds. @throws the same as `json`
    */
   async version(timeoutMs = RESPONSE_TIMEOUT_MS): Promise<EngineVersion> {
     // Both requests omit the API version prefix, which every engine accepts.
@@ -88,10 +89,7 @@ export class Engine {
     ping.resume();
     const server = ["server", "api-version"].map((name) => String(ping.headers[name])).join(" ");
     if (this.#cached?.server === server) return this.#cached.version;
-    const version = await readJson<EngineVersion>(
-      await this.#request({ path: "/version", timeoutMs }, ""),
-      this.endpoint,
-    );
+    const version = await readJson<EngineVersion>(await this.#request({ path: "/version" }, ""), this.endpoint);
     this.#cached = { server, version };
     return version;
   }

@@ -2,7 +2,7 @@ import { errorMessage } from "@steppe/shared";
 
 import { ConfigReader } from "../config/config-reader.js";
 import { assertFields } from "../config/fields.js";
-import { ContainerHost, type ContainerHostOptions, PING_TIMEOUT_MS } from "../container/container-host.js";
+import { ContainerHost, type ContainerHostOptions } from "../container/container-host.js";
 import type { ContainerRules } from "../container/container-rules.js";
 import type { ContainerSpec } from "../container/container-spec.js";
 import { type CredentialSources, DEFAULT_PULL_TIMEOUT_MS, findCredentials, type Images } from "../container/images.js";
@@ -12,6 +12,7 @@ import { type EngineVersion, isPodman } from "../engine/engine.js";
 import { archiveFile, loadArchive } from "./archives.js";
 import { PODMAN_TASK_FIELDS } from "./podman-fields.js";
 import { initPath, podmanSpec, withOwnInit } from "./podman-spec.js";
+import { admitServiceUser } from "./rootless.js";
 
 export const DEFAULT_SOCKET = "default";
 
@@ -96,6 +97,7 @@ export class PodmanDriver implements Driver {
       path: `/libpod/images/${encodeURIComponent(name)}/json`,
     });
     const complete = { ...(initPath(reader) === "" ? spec : withOwnInit(spec, config)), Image: id };
+    await admitServiceUser(engine.endpoint, task.directories);
     return await host.run(engine, complete, task, {});
   }
 
@@ -123,8 +125,7 @@ export class PodmanDriver implements Driver {
   async #attributes(socket: string, host: ContainerHost): Promise<[string, string][]> {
     const { engine, version } = await host.connect();
     if (!isPodman(version)) throw errors.notPodman({ endpoint: engine.endpoint });
-    const info =
-      this.#infos.get(version) ?? (await engine.json<PodmanInfo>({ path: "/libpod/info", timeoutMs: PING_TIMEOUT_MS }));
+    const info = this.#infos.get(version) ?? (await engine.json<PodmanInfo>({ path: "/libpod/info" }));
     this.#infos.set(version, info);
     await host.sweepIfDue(engine);
     const prefix = socket === this.#defaultSocket ? "driver.podman" : `driver.podman.${socket}`;

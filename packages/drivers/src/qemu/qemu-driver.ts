@@ -93,6 +93,7 @@ export class QemuDriver implements Driver {
     const program = await this.#emulator(new ConfigReader(task.config).string("emulator"));
     const user = await this.#user(task);
     const args = await qemuArguments(task, rules.allowedArguments, new GuestFiles(task, rules.imagePaths, user));
+    if (args.includes("kvm") || args.includes("-enable-kvm")) await assertKvm(user);
     const asUser = [...(user ? await switchUser(user) : []), program, ...args];
     const group = await (await this.#cgroups())?.create(cgroupName(task.allocationId, task.taskName), task.resources);
     const command = group ? ["/bin/sh", "-c", JOIN_SCRIPT, "steppe-join", ...group.joinFiles, "--", ...asUser] : asUser;
@@ -145,6 +146,14 @@ export class QemuDriver implements Driver {
     if (user.uid === process.getuid?.()) return undefined;
     throw errors.supervisorFailed({ reason: `user ${user.name} needs an agent that runs as root` });
   }
+}
+
+/** Fails before the start, because QEMU's own message would reach only the task's stderr. @throws `noKvm` */
+async function assertKvm(user: TaskUser | undefined): Promise<void> {
+  const kvm = await stat(KVM).catch(() => undefined);
+  if (kvm === undefined) throw errors.noKvm({ reason: `this node has no ${KVM}` });
+  if (user && user.uid !== 0 && kvm.uid === 0 && (kvm.mode & 0o066) === 0)
+    throw errors.noKvm({ reason: `only root can open ${KVM}; give it the group kvm and the mode 0660` });
 }
 
 /** The command prefix that drops root. QEMU keeps access to KVM, and can forward ports below 1024. */

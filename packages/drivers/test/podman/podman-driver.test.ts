@@ -1,5 +1,5 @@
-import { execFileSync } from "node:child_process";
-import { readFile, writeFile } from "node:fs/promises";
+import { execFileSync, spawnSync } from "node:child_process";
+import { chmod, chown, readFile, writeFile } from "node:fs/promises";
 
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 import { systemClock } from "@steppe/shared";
@@ -9,6 +9,7 @@ import { unlessMissing } from "../../../../test/prerequisite.js";
 import { createDockerDriver } from "../../src/docker/index.js";
 import { Engine } from "../../src/engine/engine.js";
 import { createPodmanDriver } from "../../src/podman/index.js";
+import { admitServiceUser } from "../../src/podman/rootless.js";
 import { preparedTask, quietLogger, random, removeTemporaryDirectories } from "../fixtures.js";
 
 /** The fields that are not simply those of the docker driver, a command that shows their effect, and its output. */
@@ -98,6 +99,17 @@ unlessMissing(missingForEngines).describe("the podman driver", () => {
     } finally {
       podman("rmi", name);
     }
+  });
+
+  test("lets the user of a rootless service reach a task's directories, but not change them", async () => {
+    const { directories } = await preparedTask();
+    const socket = `${directories.shared}/podman.sock`;
+    await writeFile(socket, "");
+    await chown(socket, 65_534, 65_534);
+    await chmod(directories.task, 0o700);
+    await admitServiceUser(`unix://${socket}`, directories);
+    const asService = (...command: string[]) => spawnSync("test", command, { uid: 65_534, gid: 65_534 }).status === 0;
+    expect([asService("-d", directories.local), asService("-w", directories.task)]).toEqual([true, false]);
   });
 
   test("the docker driver warns if Nomad has containers on its engine", async () => {
