@@ -137,8 +137,8 @@ async function findPlugins(directories: readonly string[]): Promise<ReadonlyMap<
 
 /**
  * A plugin that is run without an operation prints its version: "CNI bridge plugin v1.5.0". Debian's print
- * "unknown" there, and then the newest protocol version of the next line counts, as in Nomad: jobs that Nomad has stored
- * require a version. One shell runs them all, because each spawn blocks the agent's event loop briefly.
+ * "unknown" there, and then the newest protocol version of the next line counts, as in Nomad: jobs that Nomad has
+ * stored require a version. One shell runs them all, because each spawn blocks the agent's event loop briefly.
  */
 async function pluginVersions(files: Iterable<string>): Promise<Record<string, string>> {
   const script = 'for file; do printf "%s\\n" "$("$file" </dev/null 2>&1)" & done; wait';

@@ -28,7 +28,11 @@ export function guestHandle(qemu: TaskHandle, task: TaskConfig, clock: Clock, lo
     const repeater = clock.every(PRESS_INTERVAL_MS, press, true);
     await new Promise<void>((resolve) => {
       const timer = clock.after(timeoutMs, resolve);
-      inBackground(qemu.wait().then(() => (timer.clear(), resolve())));
+      const onExit = (): void => {
+        timer.clear();
+        resolve();
+      };
+      inBackground(qemu.wait().then(onExit));
     });
     repeater.clear();
     await qemu.kill(signal, FLUSH_MS);
