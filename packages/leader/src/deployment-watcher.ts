@@ -25,7 +25,7 @@ const DEADLINE_CHECK_MS = 1000;
 /** A group's progress deadline. */
 interface Progress {
   readonly deadline: MonotonicDeadline;
-  /** When the group last lacked nothing, on the monotonic clock. If it then loses a node, it gets the full time again. */
+  /** When the group last lacked nothing, on the monotonic clock. After a setback it gets the full time again. */
   onTrackMs: number;
 }
 

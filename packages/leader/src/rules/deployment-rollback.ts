@@ -11,7 +11,7 @@ export interface Rollback {
   readonly description: string;
 }
 
-/** Finds the latest stable version to revert to, if one of the failed groups has `auto_revert`. By default all have failed. */
+/** Finds the latest stable version to revert to, if a failed group has `auto_revert`. By default all have failed. */
 export function rollbackOf(
   view: ReadView,
   deployment: Deployment,

@@ -19,7 +19,7 @@ import {
   rescheduleDecision,
 } from "./reschedule.js";
 
-/** A group's allocations, classified for the reconciler. An allocation is in at most one list, apart from `later` and `awaited`. */
+/** A group's allocations, classified for the reconciler. Only `later` and `awaited` overlap other lists. */
 export interface ClassifiedAllocations {
   /** Running or pending. */
   live: Allocation[];
@@ -130,7 +130,7 @@ export function* classifyAllocations(
   return lists;
 }
 
-/** Whether a batch allocation has been told to stop, by a drain or with a request to reschedule, and is not replaced. */
+/** Whether a batch allocation is stopped, by a drain or with a request to reschedule, and is not replaced. */
 function staysStopped(alloc: Allocation, group: TaskGroup, { nowMs }: ClassificationScope): boolean {
   const { Migrate, MigrateDisablePlacement, Reschedule } = alloc.DesiredTransition ?? {};
   if (!Migrate || alloc.NextAllocation) return false;

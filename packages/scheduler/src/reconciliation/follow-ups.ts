@@ -23,7 +23,7 @@ export class FollowUps {
       this.#waiting.push({ alloc, atMs, trigger });
   }
 
-  /** Requests an evaluation for a delayed replacement, where `FollowupEvalID` is needed for the disconnect's timeout. */
+  /** Requests an evaluation for a delayed replacement, and leaves `FollowupEvalID` to the disconnect's timeout. */
   wakeAt(atMs: number): void {
     this.#wakeUpsMs.add(atMs);
   }
