@@ -149,7 +149,7 @@ unlessMissing(missingPrograms("nomad", "consul", "perl")).describe("steppe migra
   );
 
   test(
-    "ten services move and return under calls, and a periodic job is launched once for each time",
+    "ten services move and return, and no call fails",
     async () => {
       await using nomad = await disposable(move.startNomad());
       await using here = await disposable(
@@ -171,7 +171,18 @@ unlessMissing(missingPrograms("nomad", "consul", "perl")).describe("steppe migra
         print(`${count} calls, ${failures.length} failed`);
         expect(failures).toEqual([]);
       }
-      const Job = mockJob("tick", {}, { Type: "batch", Periodic: { Spec: "* * * * * * *" } }, { run_for: "1ms" });
+    },
+    HOUR_MS,
+  );
+
+  test(
+    "a periodic job is never launched on both sides",
+    async () => {
+      await using nomad = await disposable(move.startNomad());
+      await using here = await disposable(move.startNewCluster());
+      const run = async (...words: string[]) =>
+        expect(await migrate({ here, nomad }, ...words)).toMatchObject({ code: 0 });
+      const Job = mockJob("tick", {}, { Type: "batch", Periodic: { Spec: "*/2 * * * * * *" } }, { run_for: "1ms" });
       await write(nomad, "PUT /v1/jobs", { Job });
       await run();
       for (const [side, ...flags] of [[here], [nomad, "-back"], [here], [nomad, "-back"]]) {

@@ -5,6 +5,9 @@ import { join } from "node:path";
 
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
 
+import { Flags } from "../../../packages/cli/src/flags.js";
+import { oldNomad } from "../../../packages/cli/src/migrate/clusters.js";
+import { publishInNomad } from "../../../packages/cli/src/migrate/mirror-nomad.js";
 import { missingPrograms, unlessMissing } from "../../prerequisite.js";
 import { until } from "../../until.js";
 import type { Target } from "../target.js";
@@ -50,6 +53,36 @@ unlessMissing(missingPrograms("nomad", "consul", "perl")).describe("a switch bet
 
     expect(await calls.stop()).toEqual({ calls: expect.any(Number), failures: [] });
     expect((await migrate({ here, nomad }, "status")).text).toMatch(/^default +web +Nomad +running +held$/m);
+  });
+
+  test("a change of the mirrored instances keeps the stand-in's allocation, so that the others stay listed", async () => {
+    const flags = new Flags();
+    flags.add("from", nomad.address);
+    flags.add("token", nomad.token);
+    const instance = (Port: number) => ({
+      Namespace: "default",
+      ServiceName: "many",
+      Address: "10.0.0.1",
+      Port,
+      CreateIndex: Port,
+    });
+    const allocations = new Set<string>();
+    for (const ports of [[1], [1, 2], [1, 2, 3], [1, 3]]) {
+      await publishInNomad(oldNomad(flags), ports.map(instance));
+      await until(async () => {
+        const instances = await nomad.json("GET /v1/service/many");
+        if (allocations.size > 0) expect(instances.map(({ Port }) => Port)).toContain(1);
+        for (const { AllocID } of instances) allocations.add(AllocID);
+        return (
+          instances
+            .map(({ Port }) => Port)
+            .sort()
+            .join() === ports.join()
+        );
+      });
+    }
+    expect(allocations.size).toBe(1);
+    await publishInNomad(oldNomad(flags), []);
   });
 
   test("Consul's healthy instances are listed here, and no longer when they fail", async () => {

@@ -1,11 +1,10 @@
 // The mirror of services with `provider = "nomad"`.
-import { type Allocation, type Job, MIRROR_NODE_ID, type ServiceRegistration } from "@steppe/structs";
+import { type Allocation, type Job, MIRROR_NODE_ID, type Service, type ServiceRegistration } from "@steppe/structs";
 
 import { errors } from "../errors.js";
 import { type ClusterApi, jobPath, mapConcurrently } from "./clusters.js";
 import { readChecks } from "./job-runs.js";
 import { type JobStub, STAND_IN_JOB } from "./nomad-objects.js";
-import { hashRevision } from "./originals.js";
 
 /** How long an allocation that passes all its checks is not asked again. */
 const RECHECK_MS = 5000;
@@ -84,29 +83,35 @@ export async function publishHere(here: ClusterApi, Services: readonly ServiceRe
  * only sleeps, and has a service with a fixed address for each instance. Nomad updates such a job in place.
  */
 export async function publishInNomad(nomad: ClusterApi, instances: readonly ServiceRegistration[]): Promise<number> {
-  type Stub = JobStub & { Meta?: Record<string, string> | null };
-  const stubs = await nomad.list<Stub>(`/v1/jobs?namespace=*&meta=true&prefix=${STAND_IN_JOB}`);
-  const standIns = new Map(stubs.filter(({ ID }) => ID === STAND_IN_JOB).map((stub) => [stub.Namespace, stub]));
+  const stubs = await nomad.list<JobStub>(`/v1/jobs?namespace=*&prefix=${STAND_IN_JOB}`);
+  const withStandIn = new Set(stubs.filter(({ ID }) => ID === STAND_IN_JOB).map(({ Namespace }) => Namespace));
   // No caller in Nomad can ask for a namespace that only Steppe has.
   const namespaces = instances.length === 0 ? [] : await nomad.list<{ Name: string }>("/v1/namespaces");
   let count = 0;
-  for (const Namespace of new Set([...standIns.keys(), ...namespaces.map(({ Name }) => Name)])) {
+  for (const Namespace of new Set([...withStandIn, ...namespaces.map(({ Name }) => Name)])) {
     const groups = serviceGroups(instances.filter((instance) => instance.Namespace === Namespace));
-    const [name, standIn, revision] = [{ ID: STAND_IN_JOB, Namespace }, standIns.get(Namespace), hashRevision(groups)];
+    const name = { ID: STAND_IN_JOB, Namespace };
+    const existing = withStandIn.has(Namespace) ? await nomad.find<Job>(jobPath(name)) : undefined;
+    // The services themselves are compared. A revision in the job's meta would replace the allocation at each change.
+    const isCurrent =
+      existing?.Stop === false && textOf(existing.TaskGroups.map(({ Services }) => Services ?? [])) === textOf(groups);
     count += groups.flat().length;
     if (groups.length === 0) {
-      if (standIn) await nomad.send("DELETE", `${jobPath(name)}&purge=true`);
-    } else if (standIn?.Meta?.["revision"] !== revision || standIn.Stop)
-      await nomad.send("PUT", jobPath(name), {
-        Job: { ...name, ...(await standInJob(nomad, name, groups, revision)) },
-      });
+      if (existing) await nomad.send("DELETE", `${jobPath(name)}&purge=true`);
+    } else if (!isCurrent)
+      await nomad.send("PUT", jobPath(name), { Job: { ...name, ...(await standInJob(nomad, existing, groups)) } });
   }
   return count;
 }
 
+type StandInService = Pick<Service, "Name" | "Provider" | "Address" | "PortLabel" | "Tags">;
+
+const textOf = (groups: readonly (readonly StandInService[])[]): string =>
+  JSON.stringify(groups.map((group) => group.map((one) => [one.Name, one.Address, one.PortLabel, one.Tags ?? []])));
+
 /** The services of a group must differ in name or port, so instances with the same static port need several groups. */
-function serviceGroups(instances: readonly ServiceRegistration[]): object[][] {
-  const groups: object[][] = [];
+function serviceGroups(instances: readonly ServiceRegistration[]): StandInService[][] {
+  const groups: StandInService[][] = [];
   const seen = new Map<string, number>();
   for (const { ServiceName, Address, Port, Tags } of instances.toSorted((a, b) => a.CreateIndex - b.CreateIndex)) {
     const position = seen.get(`${ServiceName} ${Port}`) ?? 0;
@@ -125,14 +130,8 @@ const SLEEPERS: Readonly<Record<string, object>> = {
   docker: { ...SLEEP, image: "busybox:1" },
 };
 
-async function standInJob(
-  nomad: ClusterApi,
-  name: { ID: string; Namespace: string },
-  groups: object[][],
-  revision: string,
-): Promise<object> {
+async function standInJob(nomad: ClusterApi, existing: Job | undefined, groups: StandInService[][]): Promise<object> {
   // An existing job keeps its placement, because a change would replace its allocations.
-  const existing = await nomad.find<Job>(jobPath(name));
   const { Datacenters, NodePool, Driver } = existing
     ? { ...existing, Driver: existing.TaskGroups[0]?.Tasks[0]?.Driver ?? "" }
     : await placementOf(nomad);
@@ -144,7 +143,7 @@ async function standInJob(
     // Without deployments, a change is applied at once.
     Update: { MaxParallel: 0 },
   }));
-  return { Type: "service", Datacenters, NodePool, Meta: { revision }, TaskGroups };
+  return { Type: "service", Datacenters, NodePool, TaskGroups };
 }
 
 async function placementOf(nomad: ClusterApi): Promise<{ Datacenters: string[]; NodePool: string; Driver: string }> {
