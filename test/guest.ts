@@ -8,8 +8,16 @@ import { missingPrograms, missingRoot } from "./prerequisite.js";
 const KERNEL = "/var/cache/steppe-tests/kernel";
 /** In the order of their dependencies: the network card, then the power button. */
 const MODULES = [
-  ...["virtio_ring", "virtio", "virtio_pci_legacy_dev", "virtio_pci_modern_dev", "virtio_pci"],
-  ...["failover", "net_failover", "virtio_net", "evdev", "button"],
+  "virtio_ring",
+  "virtio",
+  "virtio_pci_legacy_dev",
+  "virtio_pci_modern_dev",
+  "virtio_pci",
+  "failover",
+  "net_failover",
+  "virtio_net",
+  "evdev",
+  "button",
 ];
 
 export const missingForGuests =

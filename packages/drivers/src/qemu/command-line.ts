@@ -39,7 +39,10 @@ export async function qemuArguments(
     throw errors.guestMemory({ memory: task.resources.memoryMB, needed: task.resources.memoryMB - guestMB });
   const { length: cores } = task.resources.cores;
   return [
-    ...["-machine", `type=${word(reader, "machine_type", "pc")}`, "-name", escapeValue(task.taskName)],
+    "-machine",
+    `type=${word(reader, "machine_type", "pc")}`,
+    "-name",
+    escapeValue(task.taskName),
     ...(choosesAccelerator ? [] : ["-accel", cacheMB > 0 ? `tcg,tb-size=${cacheMB}` : accelerator]),
     ...(has("m") ? [] : ["-m", `${guestMB}M`]),
     ...(cores > 0 && !has("smp") ? ["-smp", String(cores)] : []),
@@ -80,12 +83,12 @@ function forwardedPorts(reader: ConfigReader, { ports, network }: TaskConfig): s
     if (range.length === 0)
       throw errors.badConfig({ field: "ports", expected: `labels of the group's ports: ${label} is not one of them` });
     return range.flatMap((port, at) => {
-    const inside = port.to > 0 ? port.to : port.hostPort;
-    const guest = Object.hasOwn(mapped, label) ? Number(mapped[label]) + at : inside;
-    if (!Number.isInteger(guest) || guest < 1 || guest > 65_535)
-      throw errors.badConfig({ field: `port_map.${label}`, expected: "a port from 1 to 65535" });
-    const listener = network ? `:${inside}` : `${isIPv4(port.hostIP) ? port.hostIP : ""}:${port.hostPort}`;
-    return ["tcp", "udp"].map((protocol) => `hostfwd=${protocol}:${listener}-:${guest}`);
+      const inside = port.to > 0 ? port.to : port.hostPort;
+      const guest = Object.hasOwn(mapped, label) ? Number(mapped[label]) + at : inside;
+      if (!Number.isInteger(guest) || guest < 1 || guest > 65_535)
+        throw errors.badConfig({ field: `port_map.${label}`, expected: "a port from 1 to 65535" });
+      const listener = network ? `:${inside}` : `${isIPv4(port.hostIP) ? port.hostIP : ""}:${port.hostPort}`;
+      return ["tcp", "udp"].map((protocol) => `hostfwd=${protocol}:${listener}-:${guest}`);
     });
   });
   if (rules.length === 0) return [];
