@@ -65,6 +65,11 @@ const EXPLANATIONS: Record<string, (difference: Difference) => boolean> = {
       created: 0,
       live: outcome.live.map((alloc) => alloc.replace(/\[\d+\]/, "")).sort(),
     })),
+  "Nomad calls a deployment successful that leaves out a group whose allocations have failed": (difference) =>
+    hasBadVersion(difference) &&
+    difference.steppe.deployment.endsWith("failed") &&
+    difference.nomad.created < difference.steppe.created &&
+    equalAfter(difference, (outcome) => ({ ...outcome, created: 0, deployment: outcome.deployment.split(" ")[0] })),
   "the same allocations run, after another number of failed attempts": (difference) =>
     hasBadVersion(difference) && equalAfter(difference, (outcome) => ({ ...outcome, created: 0 })),
   "two groups fail, and the first decides whether the job is reverted": (difference) => {

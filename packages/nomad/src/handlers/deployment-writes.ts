@@ -70,7 +70,11 @@ export const deploymentWriteHandlers = {
     const { index } = await context.propose("deploymentPromote", {
       deploymentID: deployment.ID,
       groups: names,
-      update: { DeploymentID: deployment.ID, Status: DeploymentStatus.running, StatusDescription },
+      // A paused deployment stays paused until it is resumed.
+      update:
+        deployment.Status === DeploymentStatus.paused
+          ? null
+          : { DeploymentID: deployment.ID, Status: DeploymentStatus.running, StatusDescription },
       evaluation,
       nowNs: nowNs(context.clock),
     });

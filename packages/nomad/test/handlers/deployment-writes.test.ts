@@ -86,6 +86,14 @@ const write = (server: TestServer, action: string, body: object = {}) =>
 const read = async (server: TestServer) => (await server.get(`/v1/deployment/${ID}`)).json as Deployment;
 
 describe("pause and resume", () => {
+  test("a promotion does not resume a paused deployment", async () => {
+    const server = await deployed({}, { PlacedCanaries: [uuid("1")] });
+    placeCanary(server, uuid("1"), true);
+    await write(server, "pause", { Pause: true });
+    expect((await write(server, "promote", { All: true })).status).toBe(200);
+    expect(await read(server)).toMatchObject({ Status: "paused", TaskGroups: { g: { Promoted: true } } });
+  });
+
   test("no evaluation to pause, one to go on, with new deadlines", async () => {
     const server = await deployed();
     const paused = (await write(server, "pause", { Pause: true })).json;
