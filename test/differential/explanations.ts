@@ -70,6 +70,10 @@ const EXPLANATIONS: Record<string, (difference: Difference) => boolean> = {
     difference.steppe.deployment.endsWith("failed") &&
     difference.nomad.created < difference.steppe.created &&
     equalAfter(difference, (outcome) => ({ ...outcome, created: 0, deployment: outcome.deployment.split(" ")[0] })),
+  "a revert to a version that was scaled while the job was stopped starts the job": ({ moves }) =>
+    moves.at(-1)?.startsWith("revert") === true &&
+    moves.includes("stop") &&
+    moves.slice(moves.indexOf("stop")).some((move) => move.startsWith("scale")),
   "the same allocations run, after another number of failed attempts": (difference) =>
     hasBadVersion(difference) && equalAfter(difference, (outcome) => ({ ...outcome, created: 0 })),
   "two groups fail, and the first decides whether the job is reverted": (difference) => {
