@@ -22,6 +22,11 @@ test("the schema for editors knows the job's fields, their types, and nothing el
   expect(JSON.stringify(jobJsonSchema())).not.toContain("goType");
 });
 
+test("the schema has the fields that Nomad lacks", () => {
+  const text = JSON.stringify(jobJsonSchema());
+  for (const field of ["MaxRunning", "StartFirst", "PreStop", "Custom"]) expect(text).toContain(`"${field}":`);
+});
+
 test("a typed job", () => {
   expect(job({ ID: "web", TaskGroups: [{ Name: "g", ShutdownDelay: duration(90, "s") }] })).toEqual({
     ID: "web",

@@ -1,7 +1,5 @@
-import type { BlockManual } from "./manual.js";
-
 /** The manual of blocks of tasks that Nomad does not have. */
-export const EXTENSION_BLOCKS_MANUAL: Readonly<Record<string, BlockManual>> = {
+export const EXTENSION_BLOCKS_MANUAL = {
   pre_stop: {
     parentBlocks: "`task`",
     about: "[A command that runs in the task](../jobs.md#a-command-before-the-stop) before it is stopped or restarted.",
@@ -17,4 +15,4 @@ export const EXTENSION_BLOCKS_MANUAL: Readonly<Record<string, BlockManual>> = {
       "[A resource that the operator has defined](../placement.md#licences-slots-and-other-resources), by its name.",
     fields: { count: ["`1`", "How many the task needs."] },
   },
-};
+} as const;
