@@ -12,6 +12,7 @@ const OTHER_BODIES = [
   "updateCoordinate",
   "deregisterEntity",
   "setAgentToken",
+  "importConsulObjects",
   "bootstrapConsulAcl",
   "cloneConsulToken",
   "loginConsul",
