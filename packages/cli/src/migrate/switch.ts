@@ -1,6 +1,6 @@
 // A switch records nothing: each step follows from what both clusters show. After an interruption, the same command
 // continues it, and the command with the opposite direction undoes it.
-import { errorMessage, sleep, systemClock } from "@steppe/shared";
+import { errorMessage, must, sleep, systemClock } from "@steppe/shared";
 import { type ImportResult, type ImportStatus, isHeld, type Job, type ServiceRegistration } from "@steppe/structs";
 
 import { errors } from "../errors.js";
@@ -148,7 +148,7 @@ function hasOwnChanges(versions: readonly Job[]): boolean {
 async function chooseSource({ here, from, to }: Move, old: Job[], target: Job[]): Promise<JobSource> {
   const usesTarget = old.length === 0 || (from === here && target.length > 0 && !hasOwnChanges(old));
   const [api, versions] = usesTarget ? [to, target] : [from, old];
-  const job = versions.find((version) => !version.Stop || isHeld(version)) ?? (versions[0] as Job);
+  const job = must(versions.find((one) => !one.Stop || isHeld(one)) ?? versions[0], "one side has the job");
   return { job, submission: await readSubmission(api, job) };
 }
 
@@ -166,7 +166,7 @@ async function refreshCopy({ name, here, there }: Move, Reclaim: boolean): Promi
 async function reasonToStopFirst(api: ClusterApi, job: Job): Promise<string | undefined> {
   if (job.Periodic) return "it has a schedule";
   const tasks = job.TaskGroups.flatMap(({ Tasks }) => Tasks);
-  const configs = tasks.map(({ Config }) => (Config ?? {}) as Record<string, unknown>);
+  const configs = tasks.map(({ Config }) => Config ?? {});
   // A relative source is in the task's own directory.
   const mounts = configs.flatMap((config) =>
     [config["volumes"] ?? [], config["mount"] ?? [], config["mounts"] ?? []].flat(),
