@@ -39,8 +39,12 @@ export function taskPorts(allocation: Allocation, task: Task): TaskConfig["ports
 }
 
 /** The `dns` block of the group's network, or of the task's own network of older jobs. */
-export function taskDns(group: TaskGroup, task: Task, interpolate: (text: string) => string): TaskConfig["dns"] {
-  const dns = group.Networks?.[0]?.DNS ?? task.Resources.Networks?.[0]?.DNS;
+export function taskDns(
+  group: TaskGroup,
+  task: Partial<Task>,
+  interpolate: (text: string) => string,
+): TaskConfig["dns"] {
+  const dns = group.Networks?.[0]?.DNS ?? task.Resources?.Networks?.[0]?.DNS;
   if (!dns) return undefined;
   const list = (values: readonly string[] | null | undefined): string[] => (values ?? []).map(interpolate);
   return { servers: list(dns.Servers), searches: list(dns.Searches), options: list(dns.Options) };
