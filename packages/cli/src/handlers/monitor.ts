@@ -3,6 +3,7 @@ import type { AllocMetric, AwaitedJob, Evaluation } from "@steppe/structs";
 
 import { idText, nowText } from "../formatting.js";
 import type { Invocation } from "../invocation.js";
+import { printDeployment } from "./deployment-output.js";
 
 type Deployment = ResponseOf<"getDeployment">;
 
@@ -104,7 +105,6 @@ export async function monitorDeployment(invocation: Invocation, id: string): Pro
     }
     if (!["running", "pending", "initializing", "blocked", "unblocking", "paused"].includes(data.Status)) {
       out.line(`==> ${nowText()}: Deployment "${idText(id, verbose)}" finished with status "${data.Status}"`);
-      const { printDeployment } = await import("./job-status.js");
       out.line();
       printDeployment(invocation, data);
       return data.Status === "successful" ? 0 : 1;
