@@ -40,6 +40,7 @@ const OTHERS = {
   setAutopilotConfiguration: "omitted settings stay, as docs/compatibility.md says",
   putQuota: "only Nomad's paid edition has quotas",
   rebalance: "the read is a new plan",
+  importObjects: "test/peers compares what steppe migrate has copied",
   setRecoveryKey: "the read is a fingerprint",
   setSchedulerWorkers: "Steppe has one worker",
 };

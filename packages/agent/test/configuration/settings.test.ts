@@ -38,7 +38,7 @@ test("every setting without effect gives a warning, unless its value is what the
 test.each([
   [{ ui: { enabled: false } }, "ui has no effect"],
   [{ client: { options: { "driver.whitelist": "docker" } } }, 'client.options."driver.whitelist" has no effect'],
-  [{ plugin: { "nomad-driver-podman": { config: {} } } }, 'plugin "nomad-driver-podman" has no effect'],
+  [{ plugin: { "nomad-driver-lxc": { config: {} } } }, 'plugin "nomad-driver-lxc" has no effect'],
   [{ plugin: { exec: { config: { no_pivot_root: true } } } }, 'no_pivot_root of plugin "exec" has no effect'],
 ])("%j gives a warning", (file, warning) => {
   expect(configurationWarnings(file)).toEqual([expect.stringContaining(warning)]);

@@ -18,6 +18,7 @@ const CONTENT = Buffer.alloc(3_000_000, "state");
 const make = () =>
   createArchive({
     ...{ directory, id: "a", chunks: Readable.from([CONTENT.subarray(0, 1000), CONTENT.subarray(1000)]), nowMs: 0 },
+    envelope: "steppe",
     metadata: { Version: 1, ID: "a", Index: 7, Term: 2, Configuration: { Servers: [] } },
   });
 
