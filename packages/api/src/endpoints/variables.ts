@@ -84,7 +84,8 @@ export const variableEndpoints = defineEndpoints({
     kind: "write",
     capability: "operator:keyring-rotate",
     responseSchema: KeyRotationSchema,
-    summary: "Creates a new root key. `full` encrypts all variables again, `prepublish` delays its use.",
+    summary:
+      "Creates a new root key. `full` encrypts all variables again, `prepublish` (a duration) or `publish_time` (Unix nanoseconds) delays its use.",
   },
   deleteRootKey: {
     method: "DELETE",

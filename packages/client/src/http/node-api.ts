@@ -72,7 +72,7 @@ export class NodeApi {
       statAllocationFile: async (runner, request) => jsonResponse(await filesOf(runner).stat(pathOf(request))),
       catAllocationFile: (runner, request) => this.#read(runner, request, 0, Infinity),
       readAllocationFileAt: (runner, request) =>
-        this.#read(runner, request, countOf(request, "offset", 0), countOf(request, "limit", 0) || Infinity),
+        this.#read(runner, request, countOf(request, "offset", 0), limitOf(request)),
       streamAllocationFile: (runner, request) => this.#stream(runner, request),
       streamAllocationLogs: (runner, request) => this.#logs(runner, request),
       getAllocationStatistics: (runner, request) => this.#statistics(runner, request),
@@ -322,4 +322,9 @@ function textOf(body: ReadonlyMap<string, unknown>, key: string): string {
   const value = body.get(key) ?? "";
   if (typeof value !== "string") throw errors.badBody({ reason: `${key} must be a text` });
   return value;
+}
+
+/** 0 means no limit, and so does the -1 that `nomad alloc fs -tail` sends. */
+function limitOf(request: NodeRequest): number {
+  return request.query.get("limit") === "-1" ? Infinity : countOf(request, "limit", 0) || Infinity;
 }

@@ -19,7 +19,7 @@ export const keyringHandlers = {
 
   rotateRootKey: async (context, { query }) => {
     const full = query.bool("full") ?? query.has("full");
-    const prepublish = query.get("prepublish") ?? "";
+    const prepublish = query.get("prepublish") ?? delayUntil(query.get("publish_time"), nowNs(context.clock));
     if (full && prepublish !== "") throw keyringErrors.fullAndPrepublish();
     const afterNs = prepublish === "" ? 0 : parseDuration(prepublish);
     if (afterNs === undefined || afterNs < 0) throw keyringErrors.publishTime({ value: prepublish });
@@ -86,6 +86,13 @@ function checkUnused({ state, clock, config }: ServerContext, key: RootKey): voi
   );
   const [first] = holders;
   if (first !== undefined) throw keyringErrors.keySigned({ count: holders.length, id: first.ID });
+}
+
+/** Nomad's clients send the time of publication in nanoseconds. Returns it as a delay, or "" if there is none. */
+function delayUntil(time: string | undefined, currentNs: number): string {
+  if (time === undefined || time === "" || time === "0") return "";
+  if (!/^\d{1,19}$/.test(time)) throw keyringErrors.publishTime({ value: time });
+  return `${Math.max(0, Math.round((Number(time) - currentNs) / 1e6))}ms`;
 }
 
 /** A root key without its key material, not even in encrypted form. */
