@@ -18,9 +18,8 @@ export interface Shown {
   readonly err: string;
 }
 
-/** Calls the command in this process, as if in a terminal so wide. */
-export async function call(words: readonly string[], columns: number): Promise<Shown> {
-  const written = { out: "", err: "" };
+/** Calls the command in this process, as if in a terminal so wide. `written` grows while the command runs. */
+export async function call(words: readonly string[], columns: number, written = { out: "", err: "" }): Promise<Shown> {
   const capture =
     (stream: keyof typeof written) =>
     (chunk: string | Uint8Array): boolean => {

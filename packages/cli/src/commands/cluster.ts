@@ -213,7 +213,10 @@ export const clusterCommands: readonly Command[] = [
         now: flag.switch("use it now (the default)"),
         prepublish: flag.duration("use it after this time"),
       }),
-      ...(verb === "remove" && { force: flag.switch("even if it is used") }),
+      ...(verb === "remove" && {
+        force: flag.switch("even if it is used"),
+        verbose: flag.switch("accepted for compatibility"),
+      }),
     },
     run: async (invocation) => (await cluster()).keyring(invocation),
   })),

@@ -203,7 +203,7 @@ export const jobCommands: readonly Command[] = [
     arguments: "JOB",
     summary: "prints a job as JSON, or the submitted job file",
     flags: {
-      json: flag.switch("the default"),
+      json: flag.switch("accepted for compatibility: JSON is the default"),
       t: flag.text("print the answer through a Go template"),
       version: flag.number("this version"),
       hcl: flag.switch("print the submitted job file"),

@@ -68,7 +68,7 @@ const ROLE = {
   name: flag.text("name"),
   description: flag.text("description"),
   policy: flag.list("a policy's name"),
-  "no-merge": flag.switch("update: clear everything that no flag sets"),
+  "no-merge": flag.switch("clear everything that no flag sets"),
 };
 const TOKEN = {
   ...OUTPUT_FLAGS,
@@ -167,7 +167,13 @@ export const objectCommands: readonly Command[] = [
       ? { ...command, flags: { ...command.flags, "by-name": flag.switch("accepted for compatibility") } }
       : command,
   ),
-  ...writes("acl role", "ACL role", ROLE, "NAME_OR_ID", async (invocation) => (await access()).writeRole(invocation)),
+  ...writes("acl role", "ACL role", ROLE, "NAME_OR_ID", async (invocation) =>
+    (await access()).writeRole(invocation),
+  ).map((command) =>
+    command.name === "acl role create"
+      ? { ...command, flags: { ...command.flags, "no-merge": flag.switch("accepted for compatibility") } }
+      : command,
+  ),
   ...common("acl auth-method", "authMethod", "auth method"),
   ...writes("acl auth-method", "auth method", AUTH_METHOD, "NAME", async (invocation) =>
     (await access()).writeAuthMethod(invocation),
@@ -213,7 +219,7 @@ export const objectCommands: readonly Command[] = [
     name: "node pool jobs",
     arguments: "NAME",
     summary: "lists a pool's jobs",
-    flags: { ...OUTPUT_FLAGS, ...VERBOSE, ...PAGE_FLAGS, ...FILTER },
+    flags: { ...OUTPUT_FLAGS, verbose: flag.switch("accepted for compatibility"), ...PAGE_FLAGS, ...FILTER },
     run: async (invocation) => (await pools()).listPoolJobs(invocation),
   },
   {
@@ -251,7 +257,7 @@ export const objectCommands: readonly Command[] = [
       ...OUTPUT_FLAGS,
       ...PAGE_FLAGS,
       prefix: flag.text("only paths that start with this"),
-      filter: flag.text("only rows that match this expression"),
+      filter: flag.text("only rows that match this expression; fields start with VariableMetadata."),
       out: flag.text("table, terse, json or go-template (table; in a pipe json)"),
       ...TEMPLATE,
     },

@@ -4,6 +4,7 @@ const DETACH = { detach: flag.switch("do not wait for the result") };
 const JOB = { job: flag.switch("ALLOC is a job: use one of its allocations") };
 const GROUP = { group: flag.text("with -job: only this group") };
 const SELF = { self: flag.switch("this agent's node") };
+const UNUSED_VERBOSE = { verbose: flag.switch("accepted for compatibility") };
 const node = () => import("../handlers/node.js");
 const identities = () => import("../handlers/node-identities.js");
 const allocation = () => import("../handlers/allocation.js");
@@ -156,7 +157,7 @@ export const workloadCommands: readonly Command[] = [
     flags: {
       ...JOB,
       ...GROUP,
-      ...VERBOSE,
+      ...UNUSED_VERBOSE,
       f: flag.switch("follow new output"),
       stdout: flag.switch("stdout (the default; -f alone follows stderr too)"),
       stderr: flag.switch("stderr"),
@@ -191,7 +192,7 @@ export const workloadCommands: readonly Command[] = [
     flags: {
       ...JOB,
       ...GROUP,
-      ...VERBOSE,
+      ...UNUSED_VERBOSE,
       json: flag.switch("print the answer as JSON"),
       H: flag.switch("sizes in bytes"),
       bytes: flag.switch("sizes in bytes"),
@@ -214,7 +215,7 @@ export const workloadCommands: readonly Command[] = [
     name: "alloc signal",
     arguments: "ALLOC [TASK]",
     summary: "sends a signal to an allocation's tasks",
-    flags: { ...VERBOSE, s: flag.text("the signal (SIGKILL)"), task: flag.text("only this task") },
+    flags: { ...UNUSED_VERBOSE, s: flag.text("the signal (SIGKILL)"), task: flag.text("only this task") },
     run: async (invocation) => (await allocation()).signalAllocation(invocation),
   },
   {
@@ -254,7 +255,11 @@ export const workloadCommands: readonly Command[] = [
     name: `deployment ${verb}`,
     arguments: "DEPLOYMENT",
     summary: `${verb}s a deployment`,
-    flags: { ...DETACH, ...VERBOSE, ...(verb === "promote" && { group: flag.list("only this group") }) },
+    flags: {
+      ...DETACH,
+      ...(verb === "pause" ? UNUSED_VERBOSE : VERBOSE),
+      ...(verb === "promote" && { group: flag.list("only this group") }),
+    },
     run: async (invocation) => (await deployment()).changeDeployment(invocation, verb),
   })),
   {

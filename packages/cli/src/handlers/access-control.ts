@@ -120,6 +120,7 @@ export async function writeAuthMethod(invocation: Invocation): Promise<number> {
   const { api, flags, command } = invocation;
   const Name = flags.text("name") ?? invocation.args[0];
   if (Name === undefined) throw errors.flagMissing({ flag: "name" });
+  if (Name !== (invocation.args[0] ?? Name)) throw errors.invalid({ reason: "an auth method cannot be renamed" });
   const config = flags.text("config");
   const body: BodyOf<"createAuthMethod"> = {
     Name,

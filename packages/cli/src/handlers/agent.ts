@@ -169,8 +169,7 @@ export async function showMetrics(invocation: Invocation): Promise<number> {
   if (format === "prometheus") await out.copy(await api.stream("getMetrics", { query: { format } }));
   else {
     const metrics = await api.request("getMetrics");
-    if (!flags.has("t")) out.json(metrics);
-    else await invocation.printed(metrics);
+    if (!(await invocation.printed(metrics))) out.json(metrics);
   }
   return 0;
 }

@@ -229,8 +229,9 @@ export async function showChecks(invocation: Invocation): Promise<number> {
   if (rows.length === 0) out.line("No checks");
   else
     out.table(
-      ["Name", "Service", "Task", "Mode", "Status", "Last", "Output"],
+      [...(invocation.verbose ? ["ID"] : []), "Name", "Service", "Task", "Mode", "Status", "Last", "Output"],
       rows.map((one) => [
+        ...(invocation.verbose ? [one.ID] : []),
         one.Check,
         one.Service,
         one.Task || "(group)",

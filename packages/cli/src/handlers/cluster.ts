@@ -3,7 +3,7 @@ import type { BodyOf, RowOf } from "@steppe/api";
 import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
 import { idText, timeText } from "../formatting.js";
-import { printRow, splitCamelCase } from "./object-output.js";
+import { printRow, splitCamelCase, toCell } from "./object-output.js";
 import type { Row } from "./row.js";
 
 async function showRow(invocation: Invocation, row: Row): Promise<number> {
@@ -12,7 +12,7 @@ async function showRow(invocation: Invocation, row: Row): Promise<number> {
 }
 
 export async function listMembers(invocation: Invocation): Promise<number> {
-  const { api, out } = invocation;
+  const { api, out, verbose } = invocation;
   const response = await api.request("listMembers");
   if (response.Warning !== undefined) invocation.note(`Warning: ${response.Warning}\n`);
   if (await invocation.printed(response.Members)) return 0;
@@ -20,7 +20,18 @@ export async function listMembers(invocation: Invocation): Promise<number> {
   for (const region of new Set(response.Members.map((member) => member.Tags["region"] ?? "")))
     leaders.set(region, await api.request("getLeader", { query: { region } }).catch(() => ""));
   out.table(
-    ["Name", "Address", "Port", "Status", "Leader", "Raft Version", "Build", "Datacenter", "Region"],
+    [
+      "Name",
+      "Address",
+      "Port",
+      "Status",
+      "Leader",
+      "Raft Version",
+      "Build",
+      "Datacenter",
+      "Region",
+      ...(verbose ? ["Tags"] : []),
+    ],
     response.Members.map(({ Name, Addr, Port, Status, Tags }) => [
       Name,
       Addr,
@@ -31,6 +42,7 @@ export async function listMembers(invocation: Invocation): Promise<number> {
       Tags["build"],
       Tags["dc"],
       Tags["region"],
+      ...(verbose ? [toCell(Tags)] : []),
     ]),
   );
   return 0;
@@ -242,6 +254,8 @@ export async function keyring(invocation: Invocation): Promise<number> {
   const { api, out, flags, command } = invocation;
   const verb = command.name.split(" ").at(-1);
   if (verb === "rotate") {
+    if (flags.switch("now") && flags.has("prepublish"))
+      throw errors.invalid({ reason: "give either -now or -prepublish" });
     const response = await api.request("rotateRootKey", {
       query: { full: flags.switch("full") || undefined, prepublish: flags.text("prepublish") },
     });
@@ -253,7 +267,7 @@ export async function keyring(invocation: Invocation): Promise<number> {
     const keys = (await api.request("listRootKeys")).filter((key) => key.KeyID.startsWith(prefix));
     const id = (keys.length === 1 ? keys[0]?.KeyID : undefined) ?? prefix;
     await api.request("deleteRootKey", { id, query: { force: flags.switch("force") || undefined } });
-    out.line(`Removed encryption key ${id}`);
+    if (!(await invocation.printed({ KeyID: id }))) out.line(`Removed encryption key ${id}`);
     return 0;
   }
   const rows = await api.request("listRootKeys");

@@ -92,6 +92,8 @@ async function restartInPlace({ api, flags }: Invocation, id: string): Promise<v
   await until(api, id, (one) => {
     if (one.ClientStatus === "failed") throw errors.invalid({ reason: `allocation ${id} has failed` });
     if (one.DesiredStatus !== "run") return true;
+    // With -all-tasks the allocation is pending again while its prestart tasks run.
+    if (one.ClientStatus === "pending") return false;
     return before.every(([name, { StartedAt }]) => one.TaskStates?.[name]?.StartedAt !== StartedAt);
   });
 }

@@ -12,6 +12,28 @@ export async function listPage<N extends ListEndpointName>(
   const { api, flags } = invocation;
   const query = { ...request.query, per_page: flags.number("per-page"), next_token: flags.text("page-token") };
   const { data, nextToken } = await api.list(name, { ...request, query });
-  if (nextToken !== "") invocation.noteAtEnd(`There are more rows; for the next page use -page-token '${nextToken}'`);
+  noteNextPage(invocation, nextToken);
   return data;
+}
+
+function noteNextPage(invocation: Invocation, token: string): void {
+  if (token !== "") invocation.noteAtEnd(`There are more rows; for the next page use -page-token '${token}'`);
+}
+
+/** Applies -prefix, -filter and the page flags to a list that the API returns whole, sorted by `keyOf`. */
+export async function selectRows<R extends object>(
+  invocation: Invocation,
+  all: readonly R[],
+  keyOf: (row: R) => string,
+): Promise<R[]> {
+  const { flags } = invocation;
+  const [prefix = "", filter, first = ""] = [flags.text("prefix"), flags.text("filter"), flags.text("page-token")];
+  const compiled = filter ? (await import("@steppe/api")).compileFilter(filter) : undefined;
+  const rows = all.filter(
+    (row) => keyOf(row).startsWith(prefix) && keyOf(row) >= first && (compiled?.matches(row) ?? true),
+  );
+  const size = Math.max(0, flags.number("per-page") ?? 0) || rows.length;
+  const next = rows[size];
+  if (next !== undefined) noteNextPage(invocation, keyOf(next));
+  return rows.slice(0, size);
 }

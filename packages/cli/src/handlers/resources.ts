@@ -15,7 +15,7 @@ import type { Invocation } from "../invocation.js";
 import { type Cell, cellText } from "../output.js";
 import type { ApiRequest, Query } from "../request.js";
 import { linkNames, printObject, toCell } from "./object-output.js";
-import { listPage } from "./paging.js";
+import { listPage, selectRows } from "./paging.js";
 import { resolveId } from "./resolve.js";
 import type { Row } from "./row.js";
 
@@ -42,9 +42,30 @@ const NOUNS = {
 function table<N extends ListEndpointName>(name: N, request: ParamsOf<N> & ApiRequest<N>, columns: Column<RowOf<N>>[]) {
   return async (invocation: Invocation, query: Query) => {
     const rows = await listPage(invocation, name, { ...request, query: { ...request.query, ...query } });
-    const cells = rows.map((row) => columns.map(([, value]) => value(row, invocation.verbose)));
-    return { rows, headings: columns.map(([heading]) => heading), cells };
+    return layOut(invocation, rows, columns);
   };
+}
+
+/** Like `table`, for a list that the API neither filters nor pages. */
+function shortTable<N extends ListEndpointName>(
+  name: N,
+  request: ParamsOf<N> & ApiRequest<N>,
+  key: keyof RowOf<N>,
+  columns: Column<RowOf<N>>[],
+) {
+  return async (invocation: Invocation) => {
+    const { data } = await invocation.api.list(name, request);
+    return layOut(
+      invocation,
+      await selectRows(invocation, data as (RowOf<N> & object)[], (row) => String(row[key])),
+      columns,
+    );
+  };
+}
+
+function layOut<R>({ verbose }: Invocation, rows: readonly R[], columns: Column<R>[]) {
+  const cells = rows.map((row) => columns.map(([, value]) => value(row, verbose)));
+  return { rows, headings: columns.map(([heading]) => heading), cells };
 }
 
 /** The columns of a kind whose fields are described in `@steppe/structs/fields`. */
@@ -66,9 +87,9 @@ const isPast = (time: string | null | undefined): boolean =>
   typeof time === "string" && !time.startsWith("0001") && Date.parse(time) < Date.now();
 
 const LISTS = {
-  namespace: table("listNamespaces", {}, fieldColumns(NAMESPACE_FIELDS)),
+  namespace: shortTable("listNamespaces", {}, "Name", fieldColumns(NAMESPACE_FIELDS)),
   pool: table("listNodePools", {}, fieldColumns(NODE_POOL_FIELDS)),
-  policy: table("listAclPolicies", {}, [NAME, DESCRIPTION]),
+  policy: shortTable("listAclPolicies", {}, "Name", [NAME, DESCRIPTION]),
   token: table("listAclTokens", {}, [
     NAME,
     TYPE,
@@ -76,10 +97,10 @@ const LISTS = {
     ["Accessor ID", (token) => token.AccessorID],
     ["Expired", (token) => isPast(token.ExpirationTime)],
   ]),
-  role: table("listAclRoles", {}, [ID, NAME, DESCRIPTION, ["Policies", (role) => linkNames(role.Policies)]]),
-  authMethod: table("listAuthMethods", {}, [NAME, TYPE, ["Default", (method) => method.Default]]),
-  bindingRule: table("listBindingRules", {}, [ID, ["Auth Method", (rule) => rule.AuthMethod], DESCRIPTION]),
-  quota: table("listQuotas", {}, fieldColumns(QUOTA_FIELDS)),
+  role: shortTable("listAclRoles", {}, "ID", [ID, NAME, DESCRIPTION, ["Policies", (role) => linkNames(role.Policies)]]),
+  authMethod: shortTable("listAuthMethods", {}, "Name", [NAME, TYPE, ["Default", (method) => method.Default]]),
+  bindingRule: shortTable("listBindingRules", {}, "ID", [ID, ["Auth Method", (rule) => rule.AuthMethod], DESCRIPTION]),
+  quota: shortTable("listQuotas", {}, "Name", fieldColumns(QUOTA_FIELDS)),
   variable: table("listVariables", {}, [
     NAMESPACE,
     ["Path", (variable) => variable.Path],

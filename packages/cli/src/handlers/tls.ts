@@ -28,7 +28,7 @@ export async function createCertificateAuthority({ flags, out }: Invocation): Pr
       C: flags.text("country") ?? "US",
       ST: flags.text("province") ?? "CA",
       L: flags.text("locality") ?? "San Francisco",
-      STREET: flags.text("street-address") ?? "",
+      "2.5.4.9": flags.text("street-address") ?? "",
       "2.5.4.17": flags.text("postal-code") ?? "",
       O: flags.text("organization") ?? "Steppe",
       OU: flags.text("organizational-unit") ?? "",

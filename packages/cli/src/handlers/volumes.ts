@@ -10,12 +10,12 @@ import { readSpecification } from "./specification.js";
 export async function showVolumes(invocation: Invocation, kind: "csiVolume" | "hostVolume"): Promise<number> {
   const { api, flags, out } = invocation;
   if (invocation.args.length > 0) return showResource(invocation, kind);
-  const node = flags.text("node");
+  const [node, plugin] = [flags.text("node"), flags.text("plugin_id")];
   if (kind === "hostVolume" && !flags.switch("json") && !flags.has("t")) out.heading("Dynamic Host Volumes");
   return listResource(invocation, kind, {
     node_id: node === undefined ? undefined : await resolveId(api, "node", node),
     node_pool: flags.text("node-pool"),
-    plugin_id: flags.text("plugin_id"),
+    filter: plugin === undefined ? undefined : `PluginID == ${JSON.stringify(plugin)}`,
   });
 }
 

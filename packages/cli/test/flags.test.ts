@@ -1,0 +1,59 @@
+import { mkdtempSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { afterAll, beforeAll, expect, test } from "@jest/globals";
+import { createCluster } from "@steppe/testing";
+
+import { CONNECTION_FLAGS } from "../src/command.js";
+import { commands } from "../src/table.js";
+import { accessAreas } from "./flags/access.js";
+import { allocationAreas } from "./flags/allocations.js";
+import { Caller, type Stage } from "./flags/caller.js";
+import { jobAreas } from "./flags/jobs.js";
+import { localAreas } from "./flags/local.js";
+import { migrationAreas } from "./flags/migration.js";
+import { nodeAreas } from "./flags/nodes.js";
+import { objectAreas } from "./flags/objects.js";
+import { operatorAreas } from "./flags/operator.js";
+
+// Each function in flags/ calls commands against a real cluster, and asserts what their flags do. The last test fails
+// for a flag that none of these calls has passed, or that its command has not read. Later areas use the objects of
+// earlier ones.
+const AREAS = [
+  localAreas,
+  accessAreas,
+  objectAreas,
+  jobAreas,
+  allocationAreas,
+  nodeAreas,
+  operatorAreas,
+  migrationAreas,
+].flat();
+const environment = { ...process.env };
+const started = process.cwd();
+const steppe = new Caller();
+let stage: Stage;
+
+beforeAll(async () => {
+  const client = { cpu_total_compute: 40_000, memory_total_mb: 81_920, disk_total_mb: 500_000 };
+  const server = { encrypt: Buffer.alloc(32, 1).toString("base64") };
+  const cluster = await createCluster({ servers: 1, nodes: 2, acl: true, configuration: { server, client } });
+  stage = { steppe, cluster };
+  process.chdir(mkdtempSync(join(tmpdir(), "steppe-flags-")));
+  Object.assign(process.env, { NOMAD_ADDR: cluster.address, NOMAD_TOKEN: cluster.token });
+});
+
+afterAll(async () => {
+  process.chdir(started);
+  process.env = environment;
+  await stage?.cluster.stop();
+});
+
+test.each(AREAS.map((area) => [area.name, area] as const))("flags of %s", (_name, area) => area(stage));
+
+test("every flag of every command has been used", () => {
+  const all = commands.flatMap(({ name, flags = {} }) => Object.keys(flags).map((flag) => `${name} -${flag}`));
+  const general = Object.keys(CONNECTION_FLAGS).map((flag) => `-${flag}`);
+  expect([...all, ...general].filter((flag) => !steppe.used.has(flag))).toEqual([]);
+});
