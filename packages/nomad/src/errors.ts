@@ -166,7 +166,6 @@ export const errors = defineErrors({
   exportUnit: { message: "service_name must be a systemd unit name that contains nomad or steppe", status: 400 },
   exportSince: { message: "logs_since must be a duration, such as 72h", status: 400 },
   logLevel: { message: "Unknown log level: {level}", status: 400 },
-  monitorFormats: { message: "log_json and plain cannot both be true", status: 400 },
   answerTooLong: {
     message: "The other agent's response is too large to forward: send the request to that agent directly",
     status: 502,

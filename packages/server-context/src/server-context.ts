@@ -82,7 +82,8 @@ export interface NodeAgents {
 export interface LogStreamOptions {
   /** The lowest level to include: error, warn, info, debug or trace. */
   readonly level: string;
-  readonly format: "frames" | "plain" | "json";
+  /** Lines of text or of JSON, as they are or in Nomad's frames. */
+  readonly format: "plain" | "json" | "frames" | "json-frames";
 }
 
 /** Options for exporting an agent's past log. */

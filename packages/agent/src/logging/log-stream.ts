@@ -17,7 +17,7 @@ export function followLog(logger: winston.Logger, { level, format }: LogStreamOp
   const stream = new LogStream(format);
   const transport = new winston.transports.Stream({
     level,
-    format: format === "json" ? winston.format.json() : lineFormat,
+    format: format === "json" || format === "json-frames" ? winston.format.json() : lineFormat,
     stream: new Writable({
       write: (line: Buffer, _encoding, done) => {
         stream.offer(line);
@@ -30,7 +30,7 @@ export function followLog(logger: winston.Logger, { level, format }: LogStreamOp
   return stream;
 }
 
-/** Log lines as text, or in Nomad's frames: `{"Data": BASE64}`, with `{}` as a heartbeat. */
+/** Log lines as they are, or in Nomad's frames: `{"Data": BASE64}`, with `{}` as a heartbeat. */
 class LogStream extends Readable {
   readonly #frames: boolean;
   readonly #heartbeat: Timer | undefined;
@@ -38,7 +38,7 @@ class LogStream extends Readable {
 
   constructor(format: LogStreamOptions["format"]) {
     super();
-    this.#frames = format === "frames";
+    this.#frames = format === "frames" || format === "json-frames";
     if (this.#frames) this.#heartbeat = systemClock.every(HEARTBEAT_MS, () => this.#beat(), true);
   }
 

@@ -65,7 +65,7 @@ export const agentEndpoints = defineEndpoints({
     capability: "agent:read",
     responseTypes: ["application/json", "text/plain"],
     summary:
-      "Follows the log from `log_level` on, of another agent with `node_id` or `server_id`. `plain=true` is text, `log_json=true` JSON lines.",
+      "Follows the log from `log_level` on, of another agent with `node_id` or `server_id`. `plain=true` omits the frames, `log_json=true` gives JSON.",
   },
   exportLogs: {
     ...agentLocal,

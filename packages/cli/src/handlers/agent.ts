@@ -47,7 +47,7 @@ export async function monitorAgent(invocation: Invocation): Promise<number> {
       node_id: node === undefined ? undefined : await resolveId(api, "node", node),
       server_id: flags.text("server-id"),
       log_json: flags.switch("json") || undefined,
-      plain: !flags.switch("json") || undefined,
+      plain: true,
     },
     timeoutMs: 0,
   });

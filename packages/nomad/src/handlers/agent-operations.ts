@@ -118,13 +118,13 @@ export async function agentHost(id: string): Promise<{ AgentID: string; HostData
   return { AgentID: id, HostData: await describeHost() };
 }
 
-/** Streams an agent's live log in the requested level and format. @throws `logLevel`, `monitorFormats` */
+/** Streams an agent's live log in the requested level and format. @throws `logLevel` */
 export function agentLog(query: ParsedRequest["query"], follow: AgentOperations["followLogs"]): StreamResult {
   const level = query.get("log_level") ?? "info";
   const plain = query.bool("plain") ?? false;
   const json = query.bool("log_json") ?? false;
-  if (plain && json) throw errors.monitorFormats();
-  const format = plain ? "plain" : json ? "json" : "frames";
+  const formats = json ? (["json", "json-frames"] as const) : (["plain", "frames"] as const);
+  const format = formats[plain ? 0 : 1];
   const stream = follow({ level: level === "" ? "info" : level.toLowerCase(), format });
   if (stream === undefined) throw errors.logLevel({ level });
   return { stream, contentType: plain ? "text/plain" : "application/json", headers: { "Cache-Control": "no-cache" } };
