@@ -40,7 +40,6 @@ const FIELDS_ELSEWHERE: Record<string, string> = {
   "Service.OnUpdate": DEFAULT_FOR_OTHERS,
   "Vault.Policies": "vaultWarnings warns",
   "TaskGroup.RestartPolicy": DEFAULT_FOR_OTHERS,
-  "UpdateStrategy.HealthyDeadline": "read as a MigrateStrategy",
   "VolumeRequest.Name": "repeats the key in Volumes",
 };
 
