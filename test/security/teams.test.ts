@@ -192,6 +192,8 @@ afterAll(async () => {
   rmSync(files, { recursive: true, force: true });
 });
 
+/** With enough memory for a guest, so that the rule is the only reason to refuse it. */
+const guest = (Config: object): Wanted => ({ task: { Driver: "qemu", Config, Resources: { CPU: 20, MemoryMB: 256 } } });
 const volume = { v: { Name: "v", Type: "host", Source: "data" } };
 const mounted = { VolumeMounts: [{ Volume: "v", Destination: "/v" }] };
 const raw = { Driver: "raw_exec", Config: { command: "/usr/bin/id", args: ["-u"] } };
@@ -246,15 +248,9 @@ const CASES: Readonly<Record<NodeRuleName, readonly (readonly [Team, Wanted, str
     ["team-b", { task: { ...sh("id"), Config: { command: "id", cap_add: ["dac_override"] } } }, /not allowed/],
   ],
   privileged: [["team-b", { task: { ...sh("id"), Config: { command: "id", pid_mode: "host" } } }, /not allowed/]],
-  guestFile: [
-    ["team-b", { task: { Driver: "qemu", Config: { image_path: "/etc/passwd" } } }, /image_paths|not placed/],
-  ],
+  guestFile: [["team-b", guest({ image_path: "/etc/passwd" }), /image_paths|not placed/]],
   guestArgument: [
-    [
-      "team-b",
-      { task: { Driver: "qemu", Config: { image_path: "x", args: ["-serial", "file:/tmp/x"] } } },
-      /args_allowlist|not placed/,
-    ],
+    ["team-b", guest({ image_path: "x", args: ["-serial", "file:/tmp/x"] }), /args_allowlist|not placed/],
   ],
 };
 
