@@ -158,6 +158,7 @@ unlessMissing(offered.detected ? undefined : offered.description).describe("exec
       const mounts = await readFile(`/proc/${first}/mountinfo`, "utf8");
       expect(mounts).toContain("/t/alloc");
       expect(mounts).not.toContain("unused-disk");
+      expect(mounts).not.toMatch(/ \/proc(\/self)? .* - tmpfs /);
       expect(await readFile("/proc/self/mountinfo", "utf8")).toContain("unused-disk");
     } finally {
       await promisify(execFile)("umount", [disk]);

@@ -50,7 +50,11 @@ export async function isolationScript(isolated: IsolatedTask): Promise<(group: C
     privatePid
       ? row("proc", path.join(root, "proc"), "proc", "nosuid,nodev,noexec")
       : bindRow({ from: "/proc", to: path.join(root, "proc"), readOnly: false }),
+    // `umount` parses /proc/self/mountinfo again for each argument, which takes 15 s on a host with 1,500 mounts. These
+    // two rows cover /proc, so that it finds an empty file there. Its last argument removes them.
+    ...["/proc", "/proc/self"].map((directory) => row("tmpfs", directory, "tmpfs", "size=4k")),
   ];
+  const unmounted = [...unused, "/proc"].map(quoted).join(" ");
   return (group) =>
     [
       "set -e",
@@ -59,10 +63,11 @@ export async function isolationScript(isolated: IsolatedTask): Promise<(group: C
       // One `mount` process makes all mounts, because a node can start hundreds of tasks at once.
       `printf '%s\\n' ${quoted(rows(group).join("\n"))} >${table}`,
       `${programs.mount} --all --fstab ${table}`,
+      ": >/proc/self/mountinfo",
       "set +e",
       // From here on, only the task writes to its stderr: neither `umount`, nor this shell about a killed child.
       "exec 3>&2 2>/dev/null",
-      `${programs.umount} --lazy --no-mtab --no-canonicalize --internal-only ${unused.map(quoted).join(" ")}`,
+      `${programs.umount} --lazy --no-mtab --no-canonicalize --internal-only ${unmounted}`,
       '(exec "$@" 2>&3 3>&-)',
       "exit $?",
     ].join("\n");
