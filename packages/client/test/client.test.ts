@@ -486,6 +486,8 @@ describe("order and health", () => {
     const row = allocation([mockTask({ run_for: "5ms", exit_code: 1 }), mockTask({ run_for: "1h" }, { Name: "u" })], {
       type: "service",
       DeploymentID: "d1",
+      // The task must fail before the allocation counts as healthy, however slow the machine is.
+      group: { Update: { HealthCheck: "checks", MinHealthyTime: 3_600e9, HealthyDeadline: 7_200e9, MaxParallel: 1 } },
     });
     server.assign(row);
     const update = await until(() => {
