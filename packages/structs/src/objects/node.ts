@@ -1,4 +1,5 @@
 import type { Static } from "@sinclair/typebox";
+import { CSIInfoSchema } from "./csi-plugin.js";
 import { NetworkResourceSchema } from "./network.js";
 import {
   always,
@@ -151,8 +152,8 @@ export interface HostNetwork extends Static<typeof HostNetworkSchema> {}
 /** A machine that runs tasks. `SecretID` is stored but never returned. `StatusUpdatedAt` is in seconds. */
 export const NodeSchema = struct("Node", {
   Attributes: always(map(str()), {}),
-  CSIControllerPlugins: always(map(any()), {}),
-  CSINodePlugins: always(map(any()), {}),
+  CSIControllerPlugins: always(map(CSIInfoSchema), {}),
+  CSINodePlugins: always(map(CSIInfoSchema), {}),
   CgroupParent: str(),
   ComputedClass: str(),
   CreateIndex: uint(),
