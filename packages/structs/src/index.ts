@@ -3,6 +3,7 @@ export * from "./api/agent.js";
 export * from "./objects/alloc-metric.js";
 export * from "./objects/allocation.js";
 export * from "./objects/catalog.js";
+export * from "./objects/mesh.js";
 export * from "./api/client-responses.js";
 export * from "./objects/usage-history.js";
 export * from "./api/cluster-responses.js";

@@ -7,9 +7,6 @@ import { RulePermissions } from "./permissions.js";
 
 const TOKEN = /^node\/([^/]+)\/(.+)$/;
 
-/** The token for a node agent's own requests. The servers know the node's secret from its registration. */
-export const nodeToken = (id: string, secret: string): string => `node/${id}/${secret}`;
-
 /** The node that a node token authenticates, or undefined for any other token. */
 export function nodeOfToken(view: ReadView, token: string): Node | undefined {
   const [, id = "", secret] = TOKEN.exec(token) ?? [];

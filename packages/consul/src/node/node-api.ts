@@ -13,10 +13,9 @@ import {
   type Responder,
 } from "@steppe/pipeline";
 import type { Clock, Logger, Random } from "@steppe/shared";
-import { type CatalogCheck, CheckStatus } from "@steppe/structs";
+import { type CatalogCheck, CheckStatus, nodeToken } from "@steppe/structs";
 
 import { AgentTokens } from "../acl/agent-tokens.js";
-import { nodeToken } from "../acl/node-tokens.js";
 import { withQuery } from "../agent-middleware.js";
 import { aliasResult, type ProbeResult } from "../agent/probes.js";
 import { type AgentSettings, AgentRuntime, getJsonFrom } from "../agent-runtime.js";

@@ -12,6 +12,17 @@ export const RegisteredCheckSchema = struct("RegisteredCheck", {
 });
 export interface RegisteredCheck extends Static<typeof RegisteredCheckSchema> {}
 
+/** What a sidecar or a gateway forwards. A gateway has no destination, and one upstream for each listener. */
+const RegisteredProxySchema = struct("RegisteredProxy", {
+  DestinationServiceName: omit(str()),
+  DestinationServiceID: omit(str()),
+  LocalServiceAddress: omit(str()),
+  LocalServicePort: omit(int()),
+  Upstreams: omit(
+    list(struct("RegisteredUpstream", { DestinationName: str(), LocalBindAddress: omit(str()), LocalBindPort: int() })),
+  ),
+});
+
 /** One instance of a service, which belongs to one allocation and has one address. */
 export const ServiceRegistrationSchema = struct("ServiceRegistration", {
   ID: str(),
@@ -34,6 +45,11 @@ export const ServiceRegistrationSchema = struct("ServiceRegistration", {
   TaggedAddresses: omit(map(str())),
   EnableTagOverride: omit(bool()),
   Checks: omit(list(RegisteredCheckSchema)),
+  /** A `ServiceKind`, for a sidecar or a gateway. */
+  Kind: omit(str()),
+  /** The service itself accepts connections of the mesh. */
+  Native: omit(bool()),
+  Proxy: omit(ptr(RegisteredProxySchema)),
 });
 export interface ServiceRegistration extends Static<typeof ServiceRegistrationSchema> {}
 
