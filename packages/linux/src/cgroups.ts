@@ -91,10 +91,15 @@ async function vacateContainerRoot(root: string): Promise<void> {
 
 /** A name for a task's cgroup. Tasks whose names differ only in characters that it cannot have get different ones. */
 export function cgroupName(allocationId: string, task: string): string {
-  const plain = task.replace(/[^A-Za-z0-9_.-]/g, "_").slice(0, 180);
+  const plain = plainName(task).slice(0, 180);
   const hash = plain === task ? "" : `.${createHash("sha256").update(task).digest("hex").slice(0, 8)}`;
   return `${allocationId}.${plain}${hash}`;
 }
+
+/** The name that earlier releases gave to a task's cgroup. Tasks that they started still have it. */
+export const unhashedCgroupName = (allocationId: string, task: string): string => `${allocationId}.${plainName(task)}`;
+
+const plainName = (task: string): string => task.replace(/[^A-Za-z0-9_.-]/g, "_");
 
 /**
  * Finds the place for a tracking cgroup, without creating it: below the root of the hierarchy, or else below the

@@ -1,6 +1,7 @@
 export { GO_ARCHITECTURE } from "./architecture.js";
 export {
   cgroupName,
+  unhashedCgroupName,
   findCgroupTree,
   findTrackingCgroup,
   type CgroupTree,

@@ -5,6 +5,7 @@ import { type Cgroup, isWithin, quoted, type TaskUser } from "@steppe/linux";
 
 import type { TaskConfig } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
+import { joinLines } from "./launch.js";
 
 const DEVICES = ["null", "zero", "full", "random", "urandom", "tty"];
 /** The GID of the `tty` group on every distribution. */
@@ -58,7 +59,7 @@ export async function isolationScript(isolated: IsolatedTask): Promise<(group: C
   return (group) =>
     [
       "set -e",
-      ...group.joinFiles.map((file) => `echo 0 >${quoted(file)}`),
+      ...joinLines({ files: group.joinFiles, required: true }),
       ...deviceLines(path.join(root, "dev"), programs),
       // One `mount` process makes all mounts, because a node can start hundreds of tasks at once.
       `printf '%s\\n' ${quoted(rows(group).join("\n"))} >${table}`,

@@ -11,6 +11,7 @@ import {
   cgroupName,
   type Cgroup,
   type TaskUser,
+  unhashedCgroupName,
 } from "@steppe/linux";
 import type { Clock, Logger } from "@steppe/shared";
 
@@ -21,9 +22,10 @@ import { errors } from "../contract/errors.js";
 import { isolationScript } from "./isolation-mounts.js";
 import { canCloseDescriptors, splitLoaderVariables } from "./launch.js";
 import { startExec } from "./process-exec.js";
+import { ambientFlags, onlyCapabilities, userFlags } from "./setpriv-flags.js";
 import { recoverSupervised, startSupervised, type SupervisedOptions } from "./supervised-task.js";
 import { hasPipes } from "./supervisor.js";
-import { assertAllowed, type UserRules } from "./user-rules.js";
+import { assertAllowed, DEFAULT_USER, type UserRules } from "./user-rules.js";
 
 /** The host paths that a task sees unless `chroot_env` is set. This is Nomad's list (drivers, "exec", chroot). */
 const DEFAULT_CHROOT: Readonly<Record<string, string>> = Object.fromEntries(
@@ -41,7 +43,6 @@ const ADDED_CAPABILITIES = ["audit_write", "kill", "net_bind_service", "setpcap"
 const NEEDED_CAPABILITIES = ["sys_chroot", "setuid", "setgid"];
 /** The capabilities needed to enter the chroot after switching user, because its parent directories are private. */
 const ROOT_CAPABILITIES = ["sys_chroot", "dac_read_search"];
-const DEFAULT_USER = "nobody";
 const DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 type Programs = Readonly<Record<(typeof PROGRAMS)[number], string>>;
@@ -131,8 +132,7 @@ export class Isolation {
 
   async recover(task: TaskConfig): Promise<TaskHandle | undefined> {
     const current = this.#tree.open(groupName(task), task.resources);
-    // Earlier releases added no hash to a task name with unusual characters.
-    const earlier = `${task.allocationId}.${task.taskName.replace(/[^A-Za-z0-9_.-]/g, "_")}`;
+    const earlier = unhashedCgroupName(task.allocationId, task.taskName);
     const isEarlier = !existsSync(current.directory) && !(await hasPipes(task.stateDirectory));
     const group = isEarlier ? this.#tree.open(earlier, task.resources) : current;
     return await recoverSupervised(task.stateDirectory, this.#supervised(task, group));
@@ -171,7 +171,7 @@ export class Isolation {
     const { setpriv, chroot } = this.#programs;
     const { kept, added } = this.#capabilities(reader, uid);
     const bounding = (needed: readonly string[]): string =>
-      `--bounding-set=-all,${capabilityList([...kept, ...added, ...needed])}`;
+      `--bounding-set=${onlyCapabilities([...kept, ...added, ...needed])}`;
     const root = task.directories.task;
     const directory = reader.string("work_dir");
     const change = directory === "" ? [] : ["/bin/sh", "-c", 'cd "$0" && exec "$@"', directory];
@@ -187,18 +187,15 @@ export class Isolation {
         ...change,
       ];
     }
-    const switchUser = [`--reuid=${uid}`, `--regid=${gid}`, `--groups=${groups.join(",")}`];
-    const ambient = (names: readonly string[]): string[] =>
-      ["--inh-caps", "--ambient-caps"].map((option) => `${option}=-all,${capabilityList(names)}`);
     const inside = await this.#findInside("setpriv", task);
     const outer = [
       setpriv,
       "--no-new-privs",
       bounding(ROOT_CAPABILITIES),
-      ...switchUser,
-      ...ambient([...added, ...ROOT_CAPABILITIES]),
+      ...userFlags({ uid, gid, groups }),
+      ...ambientFlags([...added, ...ROOT_CAPABILITIES]),
     ];
-    return [...outer, chroot, root, inside, ...ambient(added), ...change];
+    return [...outer, chroot, root, inside, ...ambientFlags(added), ...change];
   }
 
   /** The default capabilities that the task keeps, and those that it adds. @throws `notAllowed` */
@@ -247,8 +244,6 @@ export class Isolation {
     });
   }
 }
-
-const capabilityList = (names: readonly string[]): string => [...new Set(names)].map((name) => `+${name}`).join(",");
 
 /**
  * Reads `pid_mode` or `ipc_mode`. The node must allow `host`, because it exposes the command lines and environments of

@@ -45,6 +45,12 @@ steppe_count=0; while steppe_next pass; do set -- "$steppe_entry" "$@"; done
 [ $steppe_count = 1 ] || set -- /usr/bin/env -- "$@"
 steppe_count=0; while steppe_next export; do export "$steppe_entry"; done`;
 
+/** The lines of a shell script that move its own process into cgroups. */
+export function joinLines({ files, required }: NonNullable<LaunchSettings["join"]>): string[] {
+  const lines = files.map((file) => `echo 0 >${quoted(file)}`);
+  return lines.map((line) => (required ? `${line} || exit 126` : `{ ${line}; } 2>/dev/null`));
+}
+
 /**
  * Prepares the last step before a program of a job. The job's variables travel under other names until then, because
  * the earlier steps run with the agent's privileges, and must not obey them. Arguments would be world-readable.
@@ -58,9 +64,8 @@ export function prepareLaunch({ env, join, oomScore = 0 }: LaunchSettings): Laun
     const kind = SHELL_NAME.test(name) && !SHELL_OWNED.test(name) ? "export" : "pass";
     packed[`steppe_${kind}_${counts[kind]++}`] = `${name}=${value}`;
   }
-  const joins = (join?.files ?? []).map((file) => `echo 0 >${quoted(file)}`);
   const lines = [
-    ...joins.map((line) => (join?.required ? `${line} || exit 126` : `{ ${line}; } 2>/dev/null`)),
+    ...(join ? joinLines(join) : []),
     `{ echo ${oomScore} >/proc/self/oom_score_adj\n${RESET_LIMITS}; } 2>/dev/null`,
     RESTORE_ENVIRONMENT,
     'exec "$@"',

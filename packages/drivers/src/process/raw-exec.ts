@@ -28,7 +28,7 @@ import type {
 } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import { findCommand } from "./find-command.js";
-import { type LaunchSettings, splitLoaderVariables } from "./launch.js";
+import { canCloseDescriptors, type LaunchSettings, splitLoaderVariables } from "./launch.js";
 import { startExec } from "./process-exec.js";
 import { RAW_EXEC_TASK_FIELDS } from "./process-fields.js";
 import { recoverSupervised, startSupervised, type SupervisedOptions } from "./supervised-task.js";
@@ -158,9 +158,12 @@ export async function startUnisolated(
   const { enter, ids } = await enterAs(task.network?.enter ?? [], await userOf(task));
   const cgroup = await trackingGroup(task);
   const { setLoader, ...settings } = launchSettings(task, cgroup);
+  const fields = { allocation: task.allocationId, task: task.taskName };
+  if (!(await canCloseDescriptors()))
+    options.logger.warn("a task inherits the agent's open files: install bash, which closes them", fields);
   await cgroup?.create(task.resources).catch((error: unknown) => {
-    const fields = { allocation: task.allocationId, task: task.taskName, error: errorMessage(error) };
-    options.logger.warn("a task gets no cgroup, so daemons that it starts can outlive it", fields);
+    const message = "a task gets no cgroup, so daemons that it starts can outlive it";
+    options.logger.warn(message, { ...fields, error: errorMessage(error) });
   });
   const command = {
     ...settings,

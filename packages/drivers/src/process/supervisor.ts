@@ -22,6 +22,7 @@ import { errors } from "../contract/errors.js";
 import type { TaskLogs } from "../contract/task-logs.js";
 import { closeDescriptors, type LaunchSettings, prepareLaunch } from "./launch.js";
 import { type OpenLog, startCopiers } from "./log-copier.js";
+import { userFlags } from "./setpriv-flags.js";
 
 /**
  * A task must outlive the agent, and its exit code and output must not get lost, so the agent cannot be its parent.
@@ -159,10 +160,9 @@ export async function enterAs(
   user: TaskUser | undefined,
 ): Promise<{ enter: readonly string[]; ids?: { uid: number; gid: number } }> {
   if (!user) return { enter };
-  const { uid, gid, groups } = user;
+  const { uid, gid } = user;
   const setpriv = process.getuid?.() === 0 ? await (setprivPath ??= findSetpriv()) : undefined;
-  if (setpriv !== undefined)
-    return { enter: [...enter, setpriv, `--reuid=${uid}`, `--regid=${gid}`, `--groups=${groups.join(",")}`] };
+  if (setpriv !== undefined) return { enter: [...enter, setpriv, ...userFlags(user)] };
   return enter.length > 0 ? { enter: [...enter, `--setgid=${gid}`, `--setuid=${uid}`] } : { enter, ids: { uid, gid } };
 }
 

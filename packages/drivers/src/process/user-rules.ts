@@ -2,6 +2,9 @@ import { localUserIds, type TaskUser } from "@steppe/linux";
 
 import { errors } from "../contract/errors.js";
 
+/** The user of an isolated task or a virtual machine whose job names none. */
+export const DEFAULT_USER = "nobody";
+
 /** The users and groups that the operator denies to tasks. */
 export interface UserRules {
   /** User names or UIDs. */

@@ -15,9 +15,11 @@ import { ConfigReader } from "../config/config-reader.js";
 import { assertFields } from "../config/fields.js";
 import type { Driver, DriverFingerprint, HandleState, TaskConfig, TaskHandle } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
+import { joinLines } from "../process/launch.js";
 import { recoverUnisolated, startUnisolated } from "../process/raw-exec.js";
+import { ambientFlags, userFlags } from "../process/setpriv-flags.js";
 import type { SupervisedOptions } from "../process/supervised-task.js";
-import { assertAllowed, type UserRules } from "../process/user-rules.js";
+import { assertAllowed, DEFAULT_USER, type UserRules } from "../process/user-rules.js";
 import { qemuArguments } from "./command-line.js";
 import { architectureOf, emulatorVersion, findEmulators } from "./emulators.js";
 import { GuestFiles } from "./guest-files.js";
@@ -42,10 +44,7 @@ export interface QemuOptions {
 }
 
 const DEFAULT_EMULATOR = "x86_64";
-const DEFAULT_USER = "nobody";
 const KVM = "/dev/kvm";
-/** Joins the cgroups whose files precede `--`, and runs the rest. */
-const JOIN_SCRIPT = 'while [ "$1" != -- ]; do echo 0 >"$1" || exit 126; shift; done; shift; exec "$@"';
 
 const isRoot = (): boolean => process.getuid?.() === 0;
 
@@ -96,7 +95,8 @@ export class QemuDriver implements Driver {
     if (args.includes("kvm") || args.includes("-enable-kvm")) await assertKvm(user);
     const asUser = [...(user ? await switchUser(user) : []), program, ...args];
     const group = await (await this.#cgroups())?.create(cgroupName(task.allocationId, task.taskName), task.resources);
-    const command = group ? ["/bin/sh", "-c", JOIN_SCRIPT, "steppe-join", ...group.joinFiles, "--", ...asUser] : asUser;
+    const join = [...joinLines({ files: group?.joinFiles ?? [], required: true }), 'exec "$@"'].join("\n");
+    const command = group ? ["/bin/sh", "-c", join, "steppe-join", ...asUser] : asUser;
     // The task's variables cannot reach the guest, and some, such as LD_PRELOAD, would run a job's code on the node.
     const env = { PATH: "/usr/sbin:/usr/bin:/sbin:/bin", TMPDIR: "./tmp" };
     try {
@@ -162,6 +162,5 @@ async function switchUser({ uid, gid, groups }: TaskUser): Promise<string[]> {
   if (typeof programs === "string") throw errors.supervisorFailed({ reason: programs });
   const kvm = await stat(KVM).catch(() => undefined);
   const all = kvm === undefined || kvm.gid === 0 ? groups : [...groups, kvm.gid];
-  const capabilities = ["--inh-caps", "--ambient-caps"].map((option) => `${option}=-all,+net_bind_service`);
-  return [programs.setpriv, `--reuid=${uid}`, `--regid=${gid}`, `--groups=${all.join(",")}`, ...capabilities];
+  return [programs.setpriv, ...userFlags({ uid, gid, groups: all }), ...ambientFlags(["net_bind_service"])];
 }
