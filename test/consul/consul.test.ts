@@ -322,8 +322,8 @@ describe("sessions", () => {
   });
 });
 
-test("the service mesh is refused in so many words", async () => {
-  const answer = await ask("one", "/v1/connect/ca/roots");
+test("routing in the mesh is refused in so many words", async () => {
+  const answer = await ask("one", "/v1/discovery-chain/web");
   expect(answer.status).toBe(501);
-  expect(answer.text).toContain("no service mesh");
+  expect(answer.text).toContain("no routers, splitters or resolvers");
 });

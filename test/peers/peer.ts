@@ -57,6 +57,7 @@ const PROGRAMS = {
       disable_update_check: true,
       server: true,
       bootstrap_expect: 1,
+      connect: { enabled: true },
       performance: { raft_multiplier: 1 },
     }),
     waitUntilReady: waitForConsulNode,

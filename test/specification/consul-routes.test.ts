@@ -138,10 +138,9 @@ const TOKENS: readonly Row[] = [
   ["POST /v1/acl/logout", 403],
 ];
 
-/** The service mesh and Enterprise: each says that it is not there. */
+/** Routing in the mesh, peering and Enterprise: each says that it is not there. */
 const WITHOUT: readonly Row[] = [
-  "/connect/ca/roots",
-  "/catalog/connect/web",
+  "/discovery-chain/web",
   "/peerings",
   "/internal/ui/services",
   "/namespaces",

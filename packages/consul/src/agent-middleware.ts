@@ -41,6 +41,8 @@ export interface AgentMiddlewareOptions {
   readonly tokenRegion: TokenRegion;
   /** This agent's tokens. The default token is added here, so that it also applies when a request is forwarded. */
   readonly tokens: AgentTokens;
+  /** Creates the mesh's certificate authority unless it exists. Resolves with an error's response if that fails. */
+  readonly ensureAuthority: () => Promise<ApiResponse | undefined>;
 }
 
 /** The maximum number of regions that a failover tries. */
@@ -97,6 +99,8 @@ export class AgentMiddleware implements RequestServer {
     const { server, region, tokenRegion } = this.#options;
     const nodeName = this.#agentOf(request);
     if (name === "executeQuery") return this.#execute(request, match);
+    if (name === "listMeshRoots" || name === "listAgentMeshRoots")
+      return this.#options.ensureAuthority().then((failure) => failure ?? server.serve(request, match));
     if (tokenRegion.mayForward(name, request)) return this.#serveInTokenRegion(request, match, name);
     // A session belongs to the receiving agent's node. On the leader's node, its locks would be lost with the leader.
     const isHere = (request.query.get("dc") || region) === region;

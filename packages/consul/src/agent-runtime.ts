@@ -16,6 +16,7 @@ import { AntiEntropy, type AntiEntropyOptions } from "./agent/anti-entropy.js";
 import { CheckRunner, type CheckRunnerOptions } from "./agent/check-runner.js";
 import { LocalAgent } from "./agent/local-agent.js";
 import { RegistrationFile } from "./agent/registration-file.js";
+import type { JsonResponse } from "./dependencies.js";
 import { DnsServer } from "./dns/dns-server.js";
 import { type DnsOptions, dnsSettings } from "./dns/settings.js";
 import { jsonOf } from "./translated-addresses.js";
@@ -137,15 +138,11 @@ export class AgentRuntime {
 }
 
 /** Sends an in-process GET request with the given token, and returns the response's status and JSON. */
-export async function getJsonFrom(
-  server: RequestServer,
-  url: string,
-  token: string,
-): Promise<{ readonly status: number; readonly data: unknown }> {
+export async function getJsonFrom(server: RequestServer, url: string, token: string): Promise<JsonResponse> {
   const headers: Record<string, string> = token === "" ? {} : { "x-consul-token": token };
   const request = makeRequest({ url, headers });
   const respond = server.find(request.path);
-  if (respond === undefined) return { status: 404, data: undefined };
+  if (respond === undefined) return { status: 404, data: undefined, headers: {} };
   const response = await respond(request);
-  return { status: response.status, data: await jsonOf(response) };
+  return { status: response.status, data: await jsonOf(response), headers: response.headers };
 }

@@ -2,14 +2,16 @@ import { catalogServiceKey, type Operation, type ReadView } from "@steppe/state"
 import {
   type CatalogCheck,
   type CatalogNode,
+  type CatalogProxy,
   type CatalogService,
   CheckStatus,
   limitCheckCopies,
 } from "@steppe/structs";
 
+import { PROXY } from "./config-entry-kinds.js";
 import { errors } from "./errors.js";
 import type { Fields } from "./fields.js";
-import { bool, duration, mapOf, number, struct, text, texts } from "./shapes.js";
+import { anything, bool, duration, listOf, mapOf, number, struct, text, texts } from "./shapes.js";
 
 /** Converts request bodies to catalog rows, and catalog rows to the JSON that clients see. */
 
@@ -36,8 +38,49 @@ export function serviceRow(fields: Fields, node: string, lookupOnly = false): Ca
     ServicePort: fields.number("Port"),
     ServiceSocketPath: fields.text("SocketPath"),
     ServiceEnableTagOverride: fields.bool("EnableTagOverride"),
+    ...(fields.text("Kind") !== "" && { ServiceProxy: proxyOf(fields) }),
+    ...(fields.object("Connect")?.bool("Native") === true && { ServiceNative: true }),
     ...INDEXES,
   };
+}
+
+const upstreamShape = struct(
+  {
+    DestinationType: text,
+    DestinationName: text,
+    Datacenter: text,
+    LocalBindAddress: text,
+    LocalBindPort: number,
+    LocalBindSocketPath: text,
+    LocalBindSocketMode: text,
+    Config: mapOf(anything),
+  },
+  "drop",
+);
+
+const proxyShape = struct(
+  {
+    DestinationServiceName: text,
+    DestinationServiceID: text,
+    LocalServiceAddress: text,
+    LocalServicePort: number,
+    LocalServiceSocketPath: text,
+    Mode: text,
+    Config: mapOf(anything),
+    Upstreams: listOf((value, path) => ({
+      DestinationType: "service",
+      ...upstreamShape(value, path),
+      MeshGateway: {},
+    })),
+    TransparentProxy: PROXY.TransparentProxy,
+    Expose: PROXY.Expose,
+  },
+  "drop",
+);
+
+/** The result does not depend on how often it is parsed, because anti-entropy compares it with the catalog's. */
+export function proxyOf(fields: Fields): CatalogProxy {
+  return { Expose: {}, ...proxyShape(fields.raw("Proxy") ?? {}, "Proxy") } as CatalogProxy;
 }
 
 const taggedAddress = struct({ Address: text, Port: number }, "drop");
@@ -191,8 +234,12 @@ export function nodeView(row: CatalogNode): Record<string, unknown> {
   return { ID, Node, Address, Datacenter, TaggedAddresses, Meta, CreateIndex, ModifyIndex };
 }
 
-/** Proxy settings that clients expect on every service, although Steppe does not use them. */
+/** Clients expect these on every service. */
 const NO_PROXY = { Mode: "", MeshGateway: {}, Expose: {} };
+
+const proxyView = ({ ServiceProxy }: CatalogService): object =>
+  ServiceProxy === undefined ? NO_PROXY : { ...NO_PROXY, ...ServiceProxy };
+const connectView = ({ ServiceNative }: CatalogService): object => (ServiceNative ? { Native: true } : {});
 
 /** A service merged with its node, as in `/v1/catalog/service`. */
 export function serviceNodeView(node: CatalogNode, service: CatalogService): Record<string, unknown> {
@@ -214,8 +261,8 @@ export function serviceNodeView(node: CatalogNode, service: CatalogService): Rec
     ServicePort: service.ServicePort,
     ServiceSocketPath: service.ServiceSocketPath,
     ServiceEnableTagOverride: service.ServiceEnableTagOverride,
-    ServiceProxy: NO_PROXY,
-    ServiceConnect: {},
+    ServiceProxy: proxyView(service),
+    ServiceConnect: connectView(service),
     CreateIndex: service.CreateIndex,
     ModifyIndex: service.ModifyIndex,
   };
@@ -235,8 +282,8 @@ export function serviceView(service: CatalogService): Record<string, unknown> {
     ...(service.ServiceSocketPath === "" ? {} : { SocketPath: service.ServiceSocketPath }),
     Weights: service.ServiceWeights,
     EnableTagOverride: service.ServiceEnableTagOverride,
-    Proxy: NO_PROXY,
-    Connect: {},
+    Proxy: proxyView(service),
+    Connect: connectView(service),
     PeerName: "",
     CreateIndex: service.CreateIndex,
     ModifyIndex: service.ModifyIndex,

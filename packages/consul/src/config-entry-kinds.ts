@@ -1,3 +1,6 @@
+import { SteppeError } from "@steppe/shared";
+import type { ConfigEntry } from "@steppe/structs";
+
 import {
   anything,
   bool,
@@ -26,7 +29,7 @@ const MeshGateway = struct({ Mode: text });
 const PrioritizeByLocality = struct({ Mode: text });
 const FailoverPolicy = struct({ Mode: text, Regions: texts });
 
-const PROXY = {
+export const PROXY = {
   Mode: text,
   MutualTLSMode: text,
   MeshGateway,
@@ -73,6 +76,8 @@ const headerChanges = struct({ Add: textMap, Set: textMap, Remove: texts });
 const DESTINATION = { ...TARGET, RequestHeaders: headerChanges, ResponseHeaders: headerChanges };
 const JWT = struct({ Providers: structs({ Name: text, VerifyClaims: structs({ Path: texts, Value: text }) }) });
 const meshTls = struct({ TLSMinVersion: text, TLSMaxVersion: text, CipherSuites: texts });
+const gatewayTls = struct({ Enabled: bool });
+const EMPTY = struct({});
 const RATES = { ReadRate: number, WriteRate: number };
 const LIMITED_AREAS = [
   "ACL",
@@ -194,6 +199,23 @@ const KINDS: Readonly<Record<string, Members>> = {
       LegacyUpdateTime: text,
     }),
   },
+  "ingress-gateway": {
+    TLS: gatewayTls,
+    Listeners: structs({
+      Port: number,
+      Protocol: lowerCase,
+      TLS: gatewayTls,
+      // Nomad sends the last three as empty objects.
+      Services: structs({
+        ...TENANCY,
+        Name: text,
+        Hosts: texts,
+        TLS: EMPTY,
+        RequestHeaders: EMPTY,
+        ResponseHeaders: EMPTY,
+      }),
+    }),
+  },
   mesh: {
     TransparentProxy: struct({ MeshDestinationsOnly: bool }),
     AllowEnablingPermissiveMutualTLS: bool,
@@ -270,7 +292,7 @@ const COMMON = {
   Hash: anything,
 };
 
-/** The kinds that Steppe stores. They configure the service mesh, so they have no effect. */
+/** The kinds that Steppe stores. */
 export const CONFIG_ENTRY_SHAPES = new Map(
   Object.entries(KINDS).map(([kind, fields]) => [kind, struct({ ...COMMON, ...fields })]),
 );
@@ -279,5 +301,16 @@ export const CONFIG_ENTRY_SHAPES = new Map(
 export function defaultsOfKind(kind: string): Record<string, unknown> {
   if (kind === "service-defaults" || kind === "proxy-defaults")
     return { TransparentProxy: {}, MeshGateway: {}, Expose: {} };
+  if (kind === "ingress-gateway") return { TLS: { Enabled: false } };
   return kind === "mesh" ? { TransparentProxy: { MeshDestinationsOnly: false } } : {};
+}
+
+/** Earlier versions stored an entry as it was sent. One that is not valid today is returned unchanged. */
+export function canonicalEntry(kind: string, entry: ConfigEntry["Entry"]): ConfigEntry["Entry"] {
+  try {
+    return CONFIG_ENTRY_SHAPES.get(kind)?.(entry, "") ?? entry;
+  } catch (error) {
+    if (error instanceof SteppeError) return entry;
+    throw error;
+  }
 }

@@ -1,5 +1,5 @@
 import { datacenterNames } from "@steppe/peers";
-import { makeRequest, Pipeline, staleMeta } from "@steppe/pipeline";
+import { bodyText, makeRequest, Pipeline, staleMeta } from "@steppe/pipeline";
 import type { SideApiOptions } from "@steppe/server-context";
 import type { CatalogNode } from "@steppe/structs";
 
@@ -8,7 +8,7 @@ import { ConsulAccess } from "./acl/consul-access.js";
 import { TokenRegion } from "./acl/token-region.js";
 import type { LocalAgent } from "./agent/local-agent.js";
 import { aliasResult, type ProbeResult } from "./agent/probes.js";
-import { type AgentSettings, AgentRuntime } from "./agent-runtime.js";
+import { type AgentSettings, AgentRuntime, getJsonFrom } from "./agent-runtime.js";
 import { AgentMiddleware } from "./agent-middleware.js";
 import { AgentCache } from "./cache.js";
 import { consulDialect } from "./dialect.js";
@@ -18,9 +18,11 @@ import { otherRegions } from "./handlers/members.js";
 import { consulHandlers } from "./handlers/index.js";
 import { queryToken } from "./handlers/prepared-queries.js";
 import { JobServices } from "./leader/job-services.js";
+import { MeshUpkeep } from "./leader/mesh-upkeep.js";
 import { managedNode, NodePresence } from "./leader/node-presence.js";
 import { ServersToken } from "./leader/servers-token.js";
 import { SessionTimers } from "./leader/session-timers.js";
+import { Leaves } from "./mesh/leaves.js";
 import { jsonOf } from "./translated-addresses.js";
 
 export interface ConsulApiOptions extends SideApiOptions, AgentSettings {
@@ -44,6 +46,8 @@ export class ConsulApi {
   readonly #sessionTimers: SessionTimers;
   readonly #presence: NodePresence;
   readonly #jobServices: JobServices;
+  readonly #meshUpkeep: MeshUpkeep;
+  readonly #leaves: Leaves;
   readonly #serversToken: ServersToken;
   readonly #tokens: ServerTokens;
   readonly #runtime: AgentRuntime;
@@ -59,6 +63,8 @@ export class ConsulApi {
     this.#serversToken = new ServersToken(context);
     this.#tokens = new ServerTokens(context.state, options.defaultToken);
     this.#jobServices = new JobServices(context);
+    this.#meshUpkeep = new MeshUpkeep(context);
+    this.#leaves = new Leaves(context, () => this.#createAuthority());
     this.#runtime = new AgentRuntime({
       settings: options,
       region: context.config.region,
@@ -89,6 +95,9 @@ export class ConsulApi {
         agent: this.agent,
         tokens: this.#tokens,
         identityOf: (secret) => this.#access.identityOf(secret),
+        authenticate: (request) => this.#access.authenticate(request),
+        readServers: (url) => getJsonFrom(this.middleware, `${url}&stale`, this.#tokens.serversToken()),
+        leaves: this.#leaves,
         translateWanAddresses: options.translateWanAddresses ?? false,
         scriptChecks: options.scriptChecks ?? false,
         endpoints: consulEndpointEntries,
@@ -115,6 +124,11 @@ export class ConsulApi {
       tokenRegion: new TokenRegion(context),
       tokens: this.#tokens,
       queryToken: (idOrName) => queryToken(context.state, idOrName),
+      ensureAuthority: () =>
+        this.#leaves.authority().then(
+          () => undefined,
+          (error: unknown) => dialect.error(error, ""),
+        ),
     });
   }
 
@@ -125,29 +139,30 @@ export class ConsulApi {
 
   async stop(): Promise<void> {
     this.lead(false);
+    this.#leaves.stop();
     this.#cache.stop();
     await this.#runtime.stop();
   }
 
   /**
    * Starts or stops the leader loops. If this server does not listen on the Consul API's port, the loops start only
-   * once the catalog has a node, which shows that another agent uses the API.
+   * once the catalog has a node or the mesh an authority, which shows that another agent uses the API.
    */
   lead(leading: boolean): void {
     const { state } = this.#options.context;
     this.#stopLeading();
     if (!leading) return;
     this.#serversToken.start();
-    const loops = [this.#sessionTimers, this.#presence, this.#jobServices];
+    const loops = [this.#sessionTimers, this.#presence, this.#jobServices, this.#meshUpkeep];
     const begin = (): void => loops.forEach((loop) => loop.start());
     let unsubscribe: () => void = () => undefined;
     this.#stopLeading = () => {
       unsubscribe();
       for (const loop of [...loops, this.#serversToken]) loop.stop();
     };
-    if (this.#runtime.isListening || state.count("catalogNodes") > 0) return begin();
+    if (this.#runtime.isListening || state.count("catalogNodes") + state.count("meshAuthority") > 0) return begin();
     unsubscribe = state.subscribe((changes) => {
-      if (!changes.some(({ table }) => table === "catalogNodes")) return;
+      if (!changes.some(({ table }) => table === "catalogNodes" || table === "meshAuthority")) return;
       unsubscribe();
       begin();
     });
@@ -162,6 +177,12 @@ export class ConsulApi {
     if (status < 300) return jsonOf(response);
     const answer = typeof given === "string" || Buffer.isBuffer(given) ? given.toString().slice(0, 200) : "";
     throw errors.catalogRefused({ path: url, status, answer });
+  }
+
+  async #createAuthority(): Promise<void> {
+    const response = await this.pipeline.handle(makeRequest({ method: "PUT", url: "/v1/connect/ca/create" }));
+    const reason = await bodyText(response, 4096);
+    if (response.status !== 200) throw errors.authorityUnavailable({ reason });
   }
 
   #node(): CatalogNode {

@@ -1,10 +1,17 @@
 import type { Session } from "@steppe/structs";
 
 import type { Endpoint } from "@steppe/api";
-import type { Identity } from "@steppe/pipeline";
+import type { AccessControl, Identity } from "@steppe/pipeline";
 
 import type { AgentTokens } from "./acl/agent-tokens.js";
 import type { LocalAgent } from "./agent/local-agent.js";
+import type { Leaves } from "./mesh/leaves.js";
+
+export interface JsonResponse {
+  readonly status: number;
+  readonly data: unknown;
+  readonly headers: Readonly<Record<string, string>>;
+}
 
 /** Restarts a session's timer on the leader. */
 export interface SessionRenewal {
@@ -27,6 +34,10 @@ export interface ConsulDependencies {
   readonly tokens: AgentTokens;
   /** The identity of a token secret. @throws `tokenUnknown` */
   readonly identityOf: (secret: string) => Identity;
+  readonly authenticate: AccessControl["authenticate"];
+  /** Reads from the API with the agent's own token. It also answers while there is no leader. `url` has a query. */
+  readonly readServers: (url: string) => Promise<JsonResponse>;
+  readonly leaves: Leaves;
   /** The endpoint table, for the OpenAPI document. */
   readonly endpoints: readonly (readonly [string, Endpoint])[];
 }

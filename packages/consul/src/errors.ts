@@ -68,6 +68,25 @@ export const errors = defineErrors({
   invalidQuery: { message: "Invalid prepared query: {reason}", status: 400 },
   invalidConfigEntry: { message: "Invalid config entry: {reason}", status: 400 },
   configEntryNotFound: { message: 'Config entry not found for "{kind}" / "{name}"', status: 404 },
+  invalidAuthority: { message: "Invalid CA configuration: {reason}", status: 400 },
+  authorityUnavailable: { message: "The mesh has no certificate authority yet: {reason}", status: 503 },
+  authorityChanged: { message: "The certificate authority was changed meanwhile: try again", status: 409 },
+  authorityLocked: {
+    message:
+      "This server cannot decrypt the key of the certificate authority ({reason}). If no server can, replace the root: steppe mesh rotate -revoke",
+    status: 503,
+  },
+  invalidLeafName: { message: "Bad request: a service's name has 1 to {limit} characters, and no *", status: 400 },
+  leafNotOnNode: {
+    message: 'Permission denied: no allocation on node {node} has the service "{service}" with a connect block',
+    status: 403,
+  },
+  invalidIntention: { message: "Invalid intention: {reason}", status: 400 },
+  duplicateIntention: { message: "duplicate intention found: {intention}", status: 409 },
+  intentionNotFound: { message: "Intention not found", status: 404 },
+  intentionsUnavailable: { message: "The intentions cannot be read from the servers (status {status})", status: 500 },
+  badRequest: { message: "Bad request: {reason}", status: 400 },
+  invalidSidecar: { message: "Invalid SidecarService: {reason}", status: 400 },
   permissionDenied: { message: "Permission denied: {who} lacks permission '{right}'{on}{hint}", status: 403 },
   taskRoleMissing: {
     message:

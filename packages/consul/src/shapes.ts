@@ -68,7 +68,8 @@ export function struct(
     for (const [key, given] of entriesOf(value, path)) {
       const field = known.get(normalizedKey(key));
       if (field === undefined && unknownKeys === "refuse") {
-        const reason = `invalid config key ${JSON.stringify(child(path, key))}: use ${Object.keys(fields).join(", ")}`;
+        const advice = known.size === 0 ? "leave it out" : `use ${Object.keys(fields).join(", ")}`;
+        const reason = `invalid config key ${JSON.stringify(child(path, key))}: ${advice}`;
         throw errors.invalidBody({ reason });
       }
       if (field === undefined || given === null) continue;

@@ -14,6 +14,9 @@ export const TRANSLATED_ENDPOINTS: ReadonlySet<string> = new Set([
   "readNodeServices",
   "listServiceNodes",
   "readServiceHealth",
+  "listConnectNodes",
+  "readConnectHealth",
+  "readIngressHealth",
   "executeQuery",
 ]);
 

@@ -1,5 +1,5 @@
 import { errorMessage, nowNs, type Timer, yieldToEventLoop } from "@steppe/shared";
-import type { EncryptedVariable, RootKey } from "@steppe/structs";
+import { type EncryptedVariable, MESH_AUTHORITY_KEY, type RootKey } from "@steppe/structs";
 
 import {
   activeFromMs,
@@ -61,6 +61,7 @@ export class KeyringManager implements LeaderLoop {
     if (active === undefined) return this.#createFirst();
     await shareRootKeys(this.#context);
     if ((await this.#transferIfUnable()) || !this.#context.keyring.canOpen(active)) return;
+    await this.#rekeyAuthority(active);
     const nowMs = this.#context.clock.nowMs();
     const rotationMs = this.#context.config.settings.root_key_rotation_threshold;
     const waiting = keys.filter((key) => key.State === KeyState.prepublished);
@@ -141,6 +142,17 @@ export class KeyringManager implements LeaderLoop {
       await propose("rootKeyUpsert", { key: { ...done, State: KeyState.inactive }, previous: KeyState.inactive });
   }
 
+  /** Keeps the key of the mesh's certificate authority encrypted with the active key. */
+  async #rekeyAuthority({ KeyID }: RootKey): Promise<void> {
+    const { state, keyring, propose } = this.#context;
+    const authority = state.get("meshAuthority", MESH_AUTHORITY_KEY);
+    const previous = authority && state.get("rootKeys", authority.KeyID);
+    if (!authority || !previous || previous.KeyID === KeyID || !keyring.canOpen(previous)) return;
+    const privateKey = keyring.decrypt(previous.KeyID, authority.Data, MESH_AUTHORITY_KEY);
+    const Data = keyring.encrypt(KeyID, privateKey, MESH_AUTHORITY_KEY);
+    await propose("meshAuthoritySet", { authority: { ...authority, KeyID, Data } });
+  }
+
   #reencrypted(row: EncryptedVariable) {
     const { keyring } = this.#context;
     const { Namespace, Path, ModifyIndex } = row;
@@ -152,6 +164,7 @@ export class KeyringManager implements LeaderLoop {
 
   async #delete(key: RootKey): Promise<void> {
     if (this.#context.state.byIndex("variables", "byKey", key.KeyID).length > 0) return;
+    if (this.#context.state.get("meshAuthority", MESH_AUTHORITY_KEY)?.KeyID === key.KeyID) return;
     await this.#context.propose("rootKeyDelete", { keyIDs: [key.KeyID], force: false });
   }
 }

@@ -61,6 +61,7 @@ export type { RangeOptions, ReadView } from "./read-view.js";
 export { type LoadedRows, MemoryRowStore, type RowStore, type RowWrite } from "./row-store.js";
 export {
   caselessName,
+  configEntryKey,
   catalogServiceKey,
   checkKey,
   createKey,

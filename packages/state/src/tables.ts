@@ -11,13 +11,16 @@ import type {
   DynamicHostVolume,
   EncryptedVariable,
   ImportRecord,
+  MeshAuthority,
   OneTimeToken,
   QuotaSpec,
   QuotaUsage,
   RootKey,
   ServiceRegistration,
+  VirtualAddress,
   VolumeClaim,
 } from "@steppe/structs";
+import { MESH_AUTHORITY_KEY, meshDestinationOf } from "@steppe/structs";
 import {
   type Allocation,
   allocJobKey,
@@ -205,6 +208,7 @@ export const tables = {
   catalogServices: table("catalogServices", (row: CatalogService) => catalogServiceKey(row.Node, row.ServiceID), {
     byNode: { value: (row: CatalogService) => row.Node, fixed: true },
     byName: { value: (row: CatalogService) => caselessName(row.ServiceName) },
+    byDestination: { value: (row: CatalogService) => caselessName(meshDestinationOf(row) ?? "") || undefined },
   }),
   catalogChecks: table("catalogChecks", (row: CatalogCheck) => checkKey(row.Node, row.CheckID), {
     byNode: { value: (row: CatalogCheck) => row.Node, fixed: true },
@@ -217,6 +221,8 @@ export const tables = {
     bySession: { value: (row: PreparedQuery) => row.Session || undefined },
   }),
   configEntries: table("configEntries", (row: ConfigEntry) => configEntryKey(row.Kind, row.Name), {}),
+  meshAuthority: table("meshAuthority", (_: MeshAuthority) => MESH_AUTHORITY_KEY, {}, { addedLater: true }),
+  virtualAddresses: table("virtualAddresses", (row: VirtualAddress) => row.Service, {}, { addedLater: true }),
   userEvents: table("userEvents", (row: UserEvent) => userEventKey(row), {}),
   nodeCoordinates: table("nodeCoordinates", (row: NodeCoordinate) => row.Node, {}),
   periodicLaunches: table("periodicLaunches", (row: PeriodicLaunch) => jobKey(row.Namespace, row.ID), {}),

@@ -22,9 +22,10 @@ export const isSecretNeeded = (key: RootKey, hasVariables: boolean): boolean =>
 
 /** The root keys of a state whose secrets are still needed. */
 export function neededRootKeys(view: Pick<ReadView, "scan" | "scanIndex">): RootKey[] {
+  const [authority] = view.scan("meshAuthority");
   return [...view.scan("rootKeys")].filter((key) => {
     const [variable] = view.scanIndex("variables", "byKey", { prefix: key.KeyID });
-    return isSecretNeeded(key, variable !== undefined);
+    return isSecretNeeded(key, variable !== undefined) || key.KeyID === authority?.KeyID;
   });
 }
 

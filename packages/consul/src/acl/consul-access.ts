@@ -17,8 +17,10 @@ import {
   directPolicies,
   policiesOf,
   rulesOf,
+  serviceIdentityPolicy,
   taskRoleName,
 } from "./grants.js";
+import { nativeServicesOf } from "./mesh-entitlements.js";
 import { ALL_PERMISSIONS, RulePermissions } from "./permissions.js";
 import { type ConsulIdentity, consulIdentity, isAuthenticated, assertAllowed } from "./identity.js";
 import type { Access, Resource } from "./rules.js";
@@ -95,7 +97,8 @@ export class ConsulAccess implements AccessControl {
   readonly authorize: AccessControl["authorize"] = (identity, endpoint, _namespace, params) => {
     const { workload } = identity;
     // Without this error a task would get empty lists, and would render its templates from them with no hint why.
-    if (endpoint.capability !== "none" && workload !== undefined && this.#taskRole(workload.namespace) === undefined)
+    const hasNoRights = workload !== undefined && (identity as ConsulIdentity).grantingPolicies.length === 0;
+    if (endpoint.capability !== "none" && hasNoRights && this.#taskRole(workload.namespace) === undefined)
       throw errors.taskRoleMissing({ namespace: workload.namespace, role: taskRoleName(workload.namespace) });
     authorizeEndpoint(identity, endpoint, params, this.#options.nodeName);
   };
@@ -111,7 +114,7 @@ export class ConsulAccess implements AccessControl {
     return known;
   }
 
-  /** Tasks get their permissions from one role per namespace, and have none if that role does not exist. */
+  /** Apart from their native services, tasks get their permissions from one role per namespace. */
   #taskRole(namespace: string): ConsulRole | undefined {
     return roleOf(this.#options.state, taskRoleName(namespace));
   }
@@ -121,7 +124,8 @@ export class ConsulAccess implements AccessControl {
     const { state, region } = this.#options;
     if (identity.workload !== undefined) {
       const role = this.#taskRole(identity.workload.namespace);
-      return role === undefined ? [] : directPolicies(state, role, region);
+      const ownServices = nativeServicesOf(state, identity.workload).map(serviceIdentityPolicy);
+      return [...(role === undefined ? [] : directPolicies(state, role, region)), ...ownServices];
     }
     const accessor = isAuthenticated(identity) ? identity.token?.AccessorID : ANONYMOUS_ACCESSOR;
     const grants = accessor === undefined ? undefined : state.get("consulTokenGrants", accessor);

@@ -94,7 +94,7 @@ function synthetic(what: string, name: string, rules: RulesByName): GrantingPoli
   return { ID: Name, Name, Description: `What a ${what} identity grants`, Rules };
 }
 
-const serviceIdentityPolicy = (name: string): GrantingPolicy =>
+export const serviceIdentityPolicy = (name: string): GrantingPolicy =>
   synthetic("service", name, {
     service: { [name]: "write", [`${name}-sidecar-proxy`]: "write" },
     service_prefix: { "": "read" },

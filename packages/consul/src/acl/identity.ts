@@ -12,6 +12,8 @@ export interface ConsulIdentity extends Identity {
   readonly authenticated: boolean;
   /** The policies from which the permissions were computed. */
   readonly grantingPolicies: readonly GrantingPolicy[];
+  /** Set if the caller is a node agent. */
+  readonly nodeID?: string;
 }
 
 /** Adds permissions to an identity. `inner` may be a class instance, so its methods are wrapped rather than copied. */
@@ -77,6 +79,13 @@ function describeCaller({ authenticated, token, workload }: ConsulIdentity): str
 /** Checks a permission of a request's caller. @throws `permissionDenied` */
 export const requirePermission = (request: ParsedRequest, resource: Resource, access: Access, name: string): void =>
   assertAllowed(request.identity as ConsulIdentity, resource, access, name);
+
+/** Intentions to `*` apply to every service, so writing them needs the permission on all. @throws `permissionDenied` */
+export function requireIntentions(request: ParsedRequest, access: Access, destination: string): void {
+  if (destination !== "*" || access !== "write") return requirePermission(request, "intention", access, destination);
+  if (!permissionsOf(request).allowsPrefix("intention", access, ""))
+    throw permissionDenied(request.identity as ConsulIdentity, "intention", access, destination);
+}
 
 export interface AclFiltered<T> {
   readonly rows: T[];

@@ -21,5 +21,5 @@ export function nodeIdentity({ ID, Name }: Node): ConsulIdentity {
     { resource: "node", name: "", prefix: true, access: "read" },
     { resource: "service", name: "", prefix: true, access: "write" },
   ]);
-  return agentIdentity(`node ${ID}`, permissions);
+  return { ...agentIdentity(`node ${ID}`, permissions), nodeID: ID };
 }

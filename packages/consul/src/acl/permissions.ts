@@ -29,7 +29,13 @@ export class RulePermissions implements Permissions {
   readonly #rules = new Map<Resource, NameRules>();
 
   constructor(rules: readonly Rule[]) {
-    for (const rule of rules) this.#add(rule);
+    for (const rule of rules) {
+      this.#add(rule);
+      if (rule.resource !== "service") continue;
+      // A service may read its intentions, but does not decide who may call it.
+      const { intentions = rule.access === "deny" ? "deny" : "read" } = rule;
+      this.#add({ ...rule, resource: "intention", access: intentions });
+    }
     for (const { prefixes } of this.#rules.values()) prefixes.sort((a, b) => b.prefix.length - a.prefix.length);
   }
 

@@ -7,7 +7,8 @@ import { errors } from "../errors.js";
 const NAMED_RESOURCES = ["agent", "event", "key", "node", "query", "service", "session"] as const;
 /** Resources without names, as in `operator = "read"`. */
 const SINGLE_RESOURCES = ["acl", "keyring", "mesh", "operator", "peering"] as const;
-export type Resource = (typeof NAMED_RESOURCES)[number] | (typeof SINGLE_RESOURCES)[number];
+/** `intention` has no rules of its own: a `service` rule gives it, for intentions with that destination. */
+export type Resource = (typeof NAMED_RESOURCES)[number] | (typeof SINGLE_RESOURCES)[number] | "intention";
 
 export const ACCESS_LEVELS = ["deny", "read", "list", "write"] as const;
 /** Each level includes the ones before it. `list` applies to keys only. */
@@ -19,13 +20,15 @@ export interface Rule {
   readonly name: string;
   readonly prefix: boolean;
   readonly access: Access;
+  /** The `intentions` of a service rule. */
+  readonly intentions?: Access;
 }
 
 const RULES_CHARACTERS_MAX = 256 * 1024;
 const NAMED: ReadonlySet<string> = new Set(NAMED_RESOURCES);
 const SINGLE: ReadonlySet<string> = new Set(SINGLE_RESOURCES);
-/** Keys of a rule block that are accepted and ignored, because Steppe has no service mesh and no Sentinel. */
-const IGNORED: ReadonlySet<string> = new Set(["intentions", "sentinel"]);
+/** Further keys of a rule block. `sentinel` has no effect. */
+const OPTIONAL_KEYS: ReadonlySet<string> = new Set(["intentions", "sentinel"]);
 
 type Block = Readonly<Record<string, unknown>>;
 
@@ -64,8 +67,12 @@ function namedRules(resource: Resource, prefix: boolean, value: unknown): Rule[]
       (Array.isArray(bodies) ? (bodies as unknown[]) : [bodies]).map((body): Rule => {
         const { policy, ...rest } = block(body, `${resource} "${name}"`);
         for (const key of Object.keys(rest))
-          if (!IGNORED.has(key)) refuse(`unknown key "${key}" in ${resource} "${name}"`);
-        return { resource, name, prefix, access: accessOf(resource, policy) };
+          if (!OPTIONAL_KEYS.has(key)) refuse(`unknown key "${key}" in ${resource} "${name}"`);
+        const rule = { resource, name, prefix, access: accessOf(resource, policy) };
+        const { intentions = "" } = rest;
+        if (resource !== "service" || intentions === "") return rule;
+        // Earlier versions stored policies with any value here, and those must still parse.
+        return { ...rule, intentions: intentions === "read" || intentions === "write" ? intentions : "deny" };
       }),
     ),
   );

@@ -5,6 +5,7 @@ import {
   type CatalogService,
   CheckStatus,
   limitCheckCopies,
+  SIDECAR_SUFFIX,
 } from "@steppe/structs";
 
 import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from "../catalog-names.js";
@@ -14,6 +15,11 @@ import { Waiters } from "../waiters.js";
 import type { CheckDefinition } from "./check-definition.js";
 import type { CheckRunner, RunningCheck } from "./check-runner.js";
 import type { RegistrationFile, StoredRegistrations } from "./registration-file.js";
+
+export interface LocalService extends CatalogService {
+  /** It was registered as a part of another service, and is deregistered with that. */
+  readonly IsSidecar?: true;
+}
 
 /** A check that is registered with this agent: its definition and its current state. */
 export interface LocalCheck {
@@ -46,7 +52,7 @@ const maintenanceOf = (id: string): string => SERVICE_MAINTENANCE_PREFIX + id;
  * to the catalog. Registrations and each check's last status are persisted, so that a restart causes no outage.
  */
 export class LocalAgent {
-  readonly services = new Map<string, CatalogService>();
+  readonly services = new Map<string, LocalService>();
   readonly checks = new Map<string, LocalCheck>();
   /** Services that were registered since their last sync. Their local tags override those in the catalog. */
   readonly newlyRegistered = new Set<string>();
@@ -73,7 +79,7 @@ export class LocalAgent {
     for (const check of this.checks.values()) stopCheck(check);
   }
 
-  registerService(service: CatalogService, checks: readonly CheckDefinition[], replaceChecks: boolean): void {
+  registerService(service: LocalService, checks: readonly CheckDefinition[], replaceChecks: boolean): void {
     const id = service.ServiceID;
     const wanted = new Set(checks.map((check) => check.id));
     this.#limitChecks(service, wanted, replaceChecks);
@@ -92,6 +98,7 @@ export class LocalAgent {
     for (const check of this.#checksOf(id)) this.#remove(check);
     this.services.delete(id);
     this.newlyRegistered.delete(id);
+    if (this.services.get(id + SIDECAR_SUFFIX)?.IsSidecar) this.deregisterService(id + SIDECAR_SUFFIX);
     this.#changed();
   }
 

@@ -5,6 +5,9 @@ import { CONSUL_SERVICE } from "../catalog-names.js";
 /** The meaning of a queried name. Names and regions are in lower case. */
 export type DnsLookup =
   | { readonly kind: "service"; readonly service: string; readonly tag: string; readonly datacenter: string }
+  /** A service's sidecars and native instances, its ingress gateways, or its address for transparent proxies. */
+  | { readonly kind: "connect" | "ingress"; readonly service: string; readonly tag: ""; readonly datacenter: string }
+  | { readonly kind: "virtual"; readonly service: string; readonly datacenter: string }
   | { readonly kind: "node"; readonly node: string; readonly datacenter: string }
   | { readonly kind: "query"; readonly query: string; readonly datacenter: string }
   | { readonly kind: "address"; readonly address: string }
@@ -16,13 +19,15 @@ export type DnsLookup =
   | { readonly kind: "none" };
 
 const KINDS: ReadonlySet<string> = new Set(["service", "node", "query", "addr"]);
+const MESH_KINDS = ["connect", "ingress", "virtual"] as const;
 const NONE: DnsLookup = { kind: "none" };
 
 /**
  * Parses a name. Returns undefined if it is outside `domain`, which must be in lower case without a trailing dot.
  *
  * The forms are `[TAG.]NAME.service`, `_NAME._TAG[.service]` (RFC 2782; `_tcp` and `_udp` are not tags), `NAME.node`,
- * `NAME.query` and `HEX.addr`, each optionally followed by `.DC` or `.DC.dc`, and reverse names under `in-addr.arpa`
+ * `NAME.query`, `NAME.connect`, `NAME.ingress`, `NAME.virtual` and `HEX.addr`,
+ * each optionally followed by `.DC` or `.DC.dc`, and reverse names under `in-addr.arpa`
  * and `ip6.arpa`.
  *
  * Sources: Consul's documentation, "Discover services with DNS"; RFC 1035 3.5, RFC 3596 2.5.
@@ -37,7 +42,8 @@ export function parseName(name: string, domain: string): DnsLookup | undefined {
   const labels = lower.slice(0, -domain.length - 1).split(".");
   const at = labels.findLastIndex((label) => KINDS.has(label));
   const kind = labels[at];
-  if (kind === undefined || at === 0) return isRfc2782(labels) ? rfc2782(labels.slice(0, 2), labels.slice(2)) : NONE;
+  if (kind === undefined || at === 0)
+    return isRfc2782(labels) ? rfc2782(labels.slice(0, 2), labels.slice(2)) : meshLookup(labels);
   const before = labels.slice(0, at);
   if (kind === "service" && isRfc2782(before))
     return before.length === 2 ? rfc2782(before, labels.slice(at + 1)) : NONE;
@@ -55,6 +61,14 @@ export function parseName(name: string, domain: string): DnsLookup | undefined {
   }
 }
 
+/** These forms come second, because a region may be named like one of them. */
+function meshLookup([service = "", label, ...rest]: readonly string[]): DnsLookup {
+  const kind = MESH_KINDS.find((one) => one === label);
+  const datacenter = datacenterOf(rest);
+  if (kind === undefined || datacenter === undefined) return NONE;
+  return kind === "virtual" ? { kind, service, datacenter } : { kind, service, tag: "", datacenter };
+}
+
 /**
  * The datacenter of a name that only has other names below it, such as `service.consul` or `dc1.consul`; "" for this
  * region. Returns undefined for any other name.
@@ -66,7 +80,8 @@ export function datacenterOfParent(name: string, domain: string): string | undef
     .slice(0, -domain.length - 1)
     .split(".");
   if (labels.join(".") === "dc") return "";
-  return datacenterOf(KINDS.has(labels[0] ?? "") ? labels.slice(1) : labels);
+  const hasKind = [...KINDS, ...MESH_KINDS].includes(labels[0] ?? "");
+  return datacenterOf(hasKind ? labels.slice(1) : labels);
 }
 
 /** Parses a reverse name. Returns undefined if it is not a complete address. */

@@ -1,7 +1,7 @@
 import { isIP, isIPv4, isIPv6 } from "node:net";
 
 import { parseDuration, type Random, shuffle } from "@steppe/shared";
-import { CheckStatus } from "@steppe/structs";
+import { CheckStatus, type VirtualAddress } from "@steppe/structs";
 import type { Answer, RecordType } from "dns-packet";
 
 import { CONSUL_SERVICE } from "../catalog-names.js";
@@ -84,7 +84,11 @@ export class DnsResolution {
         return this.#node(name, type, lookup);
       case "reverse":
         return type === "PTR" || type === "ANY" ? this.#nodesAt(name, lookup.address) : emptyResolution("NOERROR");
+      case "virtual":
+        return this.#virtual(name, type, lookup);
       case "service":
+      case "connect":
+      case "ingress":
         return this.#instances(name, type, await this.#service(lookup));
       case "query":
         return this.#instances(name, type, await this.#query(lookup));
@@ -137,6 +141,16 @@ export class DnsResolution {
     return { ...emptyResolution("NOERROR"), answers: [...addressRecords(name, Address, type, ttl), ...texts] };
   }
 
+  async #virtual(name: string, type: RecordType | "ANY", lookup: Extract<DnsLookup, { kind: "virtual" }>) {
+    const { service, datacenter } = lookup;
+    const url = `/v1/connect/virtual-addresses?${parameters(datacenter)}&service=${encodeURIComponent(service)}`;
+    const { status, data } = await this.#getJson(url);
+    if (status !== 200) return emptyResolution("SERVFAIL");
+    const [found] = data as readonly VirtualAddress[];
+    if (found === undefined || service === "") return emptyResolution("NXDOMAIN");
+    return { ...emptyResolution("NOERROR"), answers: addressRecords(name, found.Address, type, 0) };
+  }
+
   /** The names of the nodes with that address. */
   async #nodesAt(name: string, address: string): Promise<Resolution> {
     const filter = encodeURIComponent(`Address == ${JSON.stringify(address)}`);
@@ -150,10 +164,10 @@ export class DnsResolution {
   }
 
   /** Returns undefined if the request to the catalog fails. */
-  async #service(lookup: Extract<DnsLookup, { kind: "service" }>): Promise<Found | undefined> {
-    const { service, tag, datacenter } = lookup;
+  async #service(lookup: Extract<DnsLookup, { tag: string }>): Promise<Found | undefined> {
+    const { kind, service, tag, datacenter } = lookup;
     const tagged = tag === "" ? "" : `&tag=${encodeURIComponent(tag)}`;
-    const url = `/v1/health/service/${encodeURIComponent(service)}?${parameters(datacenter)}${tagged}`;
+    const url = `/v1/health/${kind}/${encodeURIComponent(service)}?${parameters(datacenter)}${tagged}`;
     const { status, data } = await this.#getJson(url);
     if (status !== 200) return undefined;
     const ownName = `${service}.service.${this.#settings.domain}`;

@@ -106,6 +106,15 @@ export const agentEndpoints = defineEndpoints({
     capability: "service:read@name",
     summary: "The health of the agent's services with this name. The worst one decides the status.",
   },
+  authorizeConnection: {
+    method: "POST",
+    path: "/v1/agent/connect/authorize",
+    kind: "local",
+    regional: false,
+    body: "required",
+    capability: "service:write@body",
+    summary: "Tells whether the intentions allow a connection from the holder of a certificate.",
+  },
   listAgentChecks: {
     method: "GET",
     path: "/v1/agent/checks",

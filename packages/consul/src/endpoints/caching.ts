@@ -9,6 +9,6 @@ export type CacheKind = "simple" | "refresh";
 /** Endpoints that do not support blocking queries but are worth caching. */
 const SIMPLE: ReadonlySet<string> = new Set(["listDatacenters", "executeQuery"]);
 
-/** Every blocking endpoint uses background refresh. */
+/** Every blocking endpoint uses background refresh. The handler of leaves blocks by itself. */
 export const cacheKindOf = (name: string, { blocking }: Endpoint): CacheKind | undefined =>
-  blocking === true ? "refresh" : SIMPLE.has(name) ? "simple" : undefined;
+  blocking === true || name === "readMeshLeaf" ? "refresh" : SIMPLE.has(name) ? "simple" : undefined;

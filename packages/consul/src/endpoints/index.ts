@@ -4,6 +4,7 @@ import { agentEndpoints } from "./agent.js";
 import { catalogEndpoints } from "./catalog.js";
 import { clusterEndpoints } from "./cluster.js";
 import { kvEndpoints } from "./kv.js";
+import { authorityEndpoints, intentionEndpoints } from "./mesh.js";
 import { operatorEndpoints } from "./operator.js";
 import { sessionEndpoints } from "./sessions.js";
 import { unsupportedEndpoints } from "./unsupported.js";
@@ -17,6 +18,8 @@ const consulEndpoints = {
   ...aclEndpoints,
   ...agentEndpoints,
   ...clusterEndpoints,
+  ...authorityEndpoints,
+  ...intentionEndpoints,
   ...operatorEndpoints,
   ...webInterfaceEndpoints,
   ...unsupportedEndpoints,

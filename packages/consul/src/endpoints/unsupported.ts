@@ -1,6 +1,6 @@
 import { defineEndpoints, type Endpoint } from "@steppe/api";
 
-export const NO_MESH = "Steppe has no service mesh";
+const NO_ROUTING = "Steppe's mesh has no routers, splitters or resolvers";
 export const NO_PEERING = "Steppe has no cluster peering. Join regions instead";
 const ENTERPRISE = "it is a feature of Consul Enterprise";
 const KEYRING = "the gossip key is the setting server.encrypt";
@@ -22,17 +22,8 @@ const unsupported = <const Path extends string>(method: Endpoint["method"], path
   }) as const;
 
 export const unsupportedEndpoints = defineEndpoints({
-  readConnect: unsupported("GET", "/v1/connect/:rest+", NO_MESH),
-  writeConnect: unsupported("PUT", "/v1/connect/:rest+", NO_MESH),
-  deleteConnect: unsupported("DELETE", "/v1/connect/:rest+", NO_MESH),
-  readAgentConnect: unsupported("GET", "/v1/agent/connect/:rest+", NO_MESH),
-  writeAgentConnect: unsupported("PUT", "/v1/agent/connect/:rest+", NO_MESH),
-  listConnectNodes: unsupported("GET", "/v1/catalog/connect/:rest+", NO_MESH),
-  readConnectHealth: unsupported("GET", "/v1/health/connect/:rest+", NO_MESH),
-  readIngressHealth: unsupported("GET", "/v1/health/ingress/:rest+", NO_MESH),
-  listGatewayServices: unsupported("GET", "/v1/catalog/gateway-services/:rest+", NO_MESH),
-  readDiscoveryChain: unsupported("GET", "/v1/discovery-chain/:rest+", NO_MESH),
-  compileDiscoveryChain: unsupported("PUT", "/v1/discovery-chain/:rest+", NO_MESH),
+  readDiscoveryChain: unsupported("GET", "/v1/discovery-chain/:rest+", NO_ROUTING),
+  compileDiscoveryChain: unsupported("PUT", "/v1/discovery-chain/:rest+", NO_ROUTING),
   readPeering: unsupported("GET", "/v1/peering/:rest+", NO_PEERING),
   writePeering: unsupported("PUT", "/v1/peering/:rest+", NO_PEERING),
   deletePeering: unsupported("DELETE", "/v1/peering/:rest+", NO_PEERING),

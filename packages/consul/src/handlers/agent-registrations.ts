@@ -2,12 +2,13 @@ import { isIP } from "node:net";
 
 import type { ParsedRequest } from "@steppe/pipeline";
 import type { Logger } from "@steppe/shared";
-import type { CatalogService } from "@steppe/structs";
+import { type CatalogService, ServiceKind } from "@steppe/structs";
 
 import { type ConsulIdentity, permissionDenied, permissionsOf, requirePermission } from "../acl/identity.js";
 import type { Access } from "../acl/rules.js";
 import { type CheckDefinition, parseCheck } from "../agent/check-definition.js";
 import type { LocalAgent } from "../agent/local-agent.js";
+import { sidecarDefinition } from "../agent/sidecar-definition.js";
 import {
   CONSUL_SERVICE,
   isJobService,
@@ -18,33 +19,47 @@ import {
 } from "../catalog-names.js";
 import { serviceRow } from "../catalog-rows.js";
 import type { ConsulDependencies } from "../dependencies.js";
-import { NO_MESH } from "../endpoints/unsupported.js";
 import { errors } from "../errors.js";
 import { Fields } from "../fields.js";
-import { requireCheckWrite } from "./write-permissions.js";
+import { requireCheckWrite, requireDestination } from "./write-permissions.js";
 
 // An agent syncs its registrations with its own token, which may write everything on its node. So the caller's
 // permission on whatever a registration replaces in the catalog must be checked here.
 
-export type AgentDependencies = Pick<ConsulDependencies, "agent" | "nodeName" | "scriptChecks">;
+export type AgentDependencies = Pick<ConsulDependencies, "agent" | "nodeName" | "scriptChecks" | "readServers">;
 
-/** Parses, authorizes and registers a service with its checks. */
+/** Parses, authorizes and registers a service with its checks and its sidecar. */
 export function registerService(request: ParsedRequest, deps: AgentDependencies, logger: Logger): void {
-  const { agent, nodeName } = deps;
+  const { agent } = deps;
   const fields = new Fields(request.body);
+  const main = admitService(fields, request, deps);
+  const sidecarFields = sidecarDefinition(fields, main.service, agent.services);
+  const sidecar = sidecarFields && admitService(sidecarFields, request, deps);
+  const replaceChecks = request.query.has("replace-existing-checks");
+  agent.registerService(main.service, main.checks, replaceChecks);
+  if (sidecar) agent.registerService({ ...sidecar.service, IsSidecar: true }, sidecar.checks, replaceChecks);
+  // Earlier versions accepted such services, and the response has no field for a warning.
+  const problem = meshProblemOf(main.service);
+  if (problem) logger.warn(`consul: service ${JSON.stringify(main.service.ServiceID)} is not in the mesh: ${problem}`);
+}
+
+function admitService(
+  fields: Fields,
+  request: ParsedRequest,
+  deps: AgentDependencies,
+): { service: CatalogService; checks: CheckDefinition[] } {
+  const { agent, nodeName } = deps;
   const service = withAddressTags(serviceRow(fields, nodeName));
   const { ServiceID: id, ServiceName: name } = service;
   requireService(agent, request, "write", id);
   requirePermission(request, "service", "write", name);
+  requireDestination(request, service);
   if (id === CONSUL_SERVICE) requirePermission(request, "service", "write", CONSUL_SERVICE);
   if (isJobService(id)) requireAllServices(request);
   if (fields.object("Weights")?.number("Passing") === 0) throw errors.missingWeight();
   const checks = serviceChecks(fields, service, deps);
   for (const check of checks) requireCheckID(agent, request, check.id);
-  agent.registerService(service, checks, request.query.has("replace-existing-checks"));
-  // The service itself works, and clients have no field in which the response could warn them.
-  if (usesMesh(fields))
-    logger.warn(`consul: service ${JSON.stringify(id)} has Connect or a Kind, which is not supported: ${NO_MESH}`);
+  return { service, checks };
 }
 
 /** Parses, authorizes and registers a check. */
@@ -88,9 +103,11 @@ function requireAllServices(request: ParsedRequest): void {
     throw permissionDenied(request.identity as ConsulIdentity, "service", "write", "");
 }
 
-function usesMesh(fields: Fields): boolean {
-  const connect = fields.object("Connect");
-  return connect?.has("SidecarService") === true || connect?.bool("Native") === true || fields.text("Kind") !== "";
+function meshProblemOf({ ServiceKind: kind, ServiceProxy, ServicePort }: CatalogService): string | undefined {
+  if (kind === "" || kind === ServiceKind.ingress) return undefined;
+  if (kind !== ServiceKind.proxy) return `the Kind ${JSON.stringify(kind)} is not supported`;
+  if (ServiceProxy?.DestinationServiceName === undefined) return "a proxy needs Proxy.DestinationServiceName";
+  return ServicePort === 0 ? "a proxy needs a Port" : undefined;
 }
 
 /** Consul's agents tag a service's IP address with its family. */

@@ -22,11 +22,14 @@ import {
   requireCheck,
   requireService,
 } from "./agent-registrations.js";
+import { authorizeConnection } from "./intentions.js";
 import { countMembers, listMembers, memberView, otherRegions } from "./members.js";
 import { applyQueryFilter } from "./query-filters.js";
 import { TTL_MIN_NS } from "./sessions.js";
 
 const HASH_WAIT_MAX_MS = 600_000;
+/** How soon a waiting proxy learns of changed defaults. */
+const DEFAULTS_POLL_MS = 10_000;
 
 /** The context of the handlers that both servers and node agents have. */
 export interface AgentContext {
@@ -92,7 +95,7 @@ function agentInfoHandlers({ agent }: AgentDependencies): Part<AgentInfoNames> {
 
 type ServiceNames =
   | ("listAgentServices" | "readAgentService" | "registerAgentService" | "deregisterAgentService")
-  | ("maintainAgentService" | "readAgentServiceHealthById" | "readAgentServiceHealthByName");
+  | ("maintainAgentService" | "readAgentServiceHealthById" | "readAgentServiceHealthByName" | "authorizeConnection");
 
 function serviceHandlers(deps: AgentDependencies): Part<ServiceNames> {
   const { agent } = deps;
@@ -108,6 +111,7 @@ function serviceHandlers(deps: AgentDependencies): Part<ServiceNames> {
       };
     },
     readAgentService: (context, request) => hashedService(context, request, deps),
+    authorizeConnection: (_, request) => authorizeConnection(request, deps),
     registerAgentService: ({ logger }, request) => {
       registerService(request, deps, logger);
       return done;
@@ -187,8 +191,23 @@ function enableOf({ query }: ParsedRequest): boolean {
 }
 
 function agentServiceView(service: CatalogService, deps: AgentDependencies): Record<string, unknown> {
-  const { CreateIndex: _, ModifyIndex: __, Connect: ___, Proxy: ____, ...view } = serviceView(service);
-  return { ...view, Datacenter: deps.agent.node.Datacenter };
+  const { CreateIndex: _, ModifyIndex: __, Connect, Proxy, ...view } = serviceView(service);
+  const mesh = { ...(service.ServiceProxy && { Proxy }), ...(service.ServiceNative && { Connect }) };
+  return { ...view, ...mesh, Datacenter: deps.agent.node.Datacenter };
+}
+
+/** Adds `proxy-defaults`, and the protocol of `service-defaults`, to a proxy's configuration. */
+async function withDefaults(service: CatalogService, { readServers }: AgentDependencies): Promise<CatalogService> {
+  const { ServiceProxy: proxy } = service;
+  if (proxy?.DestinationServiceName === undefined) return service;
+  const read = async (entry: string): Promise<{ Config?: object; Protocol?: string }> => {
+    const { status, data } = await readServers(`/v1/config/${entry}?`);
+    return status === 200 ? (data as object) : {};
+  };
+  const { Config: common } = await read("proxy-defaults/global");
+  const { Protocol: protocol } = await read(`service-defaults/${encodeURIComponent(proxy.DestinationServiceName)}`);
+  const Config = { ...common, ...(protocol && { protocol }), ...proxy.Config };
+  return Object.keys(Config).length === 0 ? service : { ...service, ServiceProxy: { ...proxy, Config } };
 }
 
 /** Reads a local service. With `?hash=`, blocks until the hash of its content differs from the client's. */
@@ -204,12 +223,16 @@ async function hashedService(
     const service = deps.agent.services.get(request.params.id);
     if (service === undefined) return { status: 404, text: `unknown service ID: ${request.params.id}` };
     requirePermission(request, "service", "read", service.ServiceName);
-    const view = agentServiceView(service, deps);
+    const view = agentServiceView(await withDefaults(service, deps), deps);
+    if (deps.agent.services.get(request.params.id) !== service) continue;
     const hash = createHash("sha256").update(JSON.stringify(view)).digest("hex").slice(0, 16);
     const remainingMs = deadlineMs - context.clock.monotonicMs();
-    if (hash !== known || remainingMs <= 0)
+    if (hash !== known || remainingMs <= 0 || request.source.signal?.aborted === true)
       return { data: { ...view, ContentHash: hash }, headers: { "X-Consul-Contenthash": hash } };
-    await deps.agent.nextChange(remainingMs, request.source.signal);
+    await deps.agent.nextChange(
+      Math.min(remainingMs, service.ServiceProxy ? DEFAULTS_POLL_MS : Infinity),
+      request.source.signal,
+    );
   }
 }
 

@@ -1,13 +1,22 @@
 import { datacenterNames } from "@steppe/peers";
 import type { HandlersOf, ServerContext } from "@steppe/server-context";
 import type { ParsedRequest, ReadResult } from "@steppe/pipeline";
-import { caselessName, type Operation, type ReadView } from "@steppe/state";
-import { type CatalogCheck, type CatalogNode, type CatalogService, CheckStatus, makeRecord } from "@steppe/structs";
+import { SteppeError } from "@steppe/shared";
+import { caselessName, type CatalogRegistration, type Operation, type ReadView } from "@steppe/state";
+import {
+  type CatalogCheck,
+  type CatalogNode,
+  type CatalogService,
+  CheckStatus,
+  makeRecord,
+  ServiceKind,
+} from "@steppe/structs";
 
 import { requirePermission, filterByAcl } from "../acl/identity.js";
 import type { catalogEndpoints } from "../endpoints/catalog.js";
 import { errors } from "../errors.js";
 import { Fields } from "../fields.js";
+import { listIngressRoutes } from "../mesh/ingress.js";
 import { byDistance } from "./coordinates.js";
 import {
   checkRow,
@@ -26,7 +35,10 @@ import { requireDeregistration, requireRegistration } from "./write-permissions.
 import {
   findNode,
   formerNode,
-  instancesOf,
+  type FoundInstances,
+  ingressInstances,
+  meshInstances,
+  plainInstances,
   nodeIndex,
   requireFreeName,
   canReadCheck,
@@ -58,7 +70,7 @@ export const catalogHandlers: HandlersOf<typeof catalogEndpoints> = {
       return { data: true };
     }
     const registration = { node, skipNodeUpdate: fields.bool("SkipNodeUpdate"), checks, ...(row && { service: row }) };
-    await context.propose("catalogRegister", { registrations: [registration], nowMs: context.clock.nowMs() });
+    await register(context, registration);
     return { data: true };
   },
 
@@ -113,18 +125,33 @@ export const catalogHandlers: HandlersOf<typeof catalogEndpoints> = {
     return { data, index: view.tableIndex("catalogServices"), headers };
   },
 
-  listServiceNodes: (view, request) => {
-    const { query, params } = request;
-    const { rows, headers } = filterByAcl(request, instancesOf(view, params.name), canReadInstance);
-    const instances = rows
-      .filter(({ service }) => tagFilter(query)(service.ServiceTags))
-      .filter(nodeFilter(query, ({ node }) => node));
-    const sorted = byDistance(view, request, instances, ({ node }) => node.Node);
-    const data = applyQueryFilter(
-      query,
-      sorted.map(({ node, service }) => serviceNodeView(node, service)),
+  listServiceNodes: (view, request) => listNodes(view, request, plainInstances(view, request.params.name)),
+  listConnectNodes: (view, request) => listNodes(view, request, meshInstances(view, request.params.name)),
+
+  listGatewayServices: (view, request) => {
+    const routes = listIngressRoutes(view).filter(({ gateway }) => gateway === request.params.name);
+    const { rows, headers } = filterByAcl(request, routes, (permissions, { service }) =>
+      permissions.allows("service", "read", service),
     );
-    return { data, index: serviceIndex(view, params.name), headers };
+    const data = rows.map(({ gateway, service, port }) => ({
+      Gateway: { Name: gateway },
+      Service: { Name: service },
+      GatewayKind: ServiceKind.ingress,
+      Port: port,
+      Protocol: "tcp",
+    }));
+    return { data, index: view.tableIndex("configEntries"), headers };
+  },
+
+  listVirtualAddresses: (view, request) => {
+    const name = request.query.get("service");
+    const all = name
+      ? [view.get("virtualAddresses", caselessName(name)) ?? []].flat()
+      : [...view.scan("virtualAddresses")];
+    const { rows, headers } = filterByAcl(request, all, (permissions, { Service }) =>
+      permissions.allows("service", "read", Service),
+    );
+    return { rows, index: view.tableIndex("virtualAddresses"), headers };
   },
 
   readCatalogNode: (view, request) =>
@@ -157,20 +184,16 @@ export const catalogHandlers: HandlersOf<typeof catalogEndpoints> = {
 
   readServiceHealth: (view, request) => {
     const { query, params } = request;
-    const passing = query.has("passing") && query.get("passing") !== "false";
-    const { rows, headers } = filterByAcl(request, instancesOf(view, params.name), canReadInstance);
-    const instances = rows
-      .filter(({ service }) => tagFilter(query)(service.ServiceTags))
-      .filter(nodeFilter(query, ({ node }) => node))
-      .filter(({ checks }) => !passing || checks.every((check) => check.Status === CheckStatus.passing));
-    const sorted = byDistance(view, request, instances, ({ node }) => node.Node);
-    const data = sorted.map(({ node, service, checks }) => ({
-      Node: nodeView(node),
-      Service: serviceView(service),
-      Checks: checks.map(checkView),
-    }));
-    return { data: applyQueryFilter(query, data), index: serviceIndex(view, params.name), headers };
+    const find =
+      query.get("connect") === "true"
+        ? meshInstances
+        : query.get("ingress") === "true"
+          ? ingressInstances
+          : plainInstances;
+    return listHealth(view, request, find(view, params.name));
   },
+  readConnectHealth: (view, request) => listHealth(view, request, meshInstances(view, request.params.name)),
+  readIngressHealth: (view, request) => listHealth(view, request, ingressInstances(view, request.params.name)),
 
   listChecksInState: (view, request) => {
     const { query, params } = request;
@@ -187,6 +210,51 @@ export const catalogHandlers: HandlersOf<typeof catalogEndpoints> = {
     return { data: applyQueryFilter(query, sorted.map(checkView)), index, headers };
   },
 };
+
+function listNodes(view: ReadView, request: ParsedRequest, found: FoundInstances): ReadResult {
+  const { query } = request;
+  const { rows, headers } = filterByAcl(request, found.instances, canReadInstance);
+  const instances = rows
+    .filter(({ service }) => tagFilter(query)(service.ServiceTags))
+    .filter(nodeFilter(query, ({ node }) => node));
+  const sorted = byDistance(view, request, instances, ({ node }) => node.Node);
+  const data = applyQueryFilter(
+    query,
+    sorted.map(({ node, service }) => serviceNodeView(node, service)),
+  );
+  return { data, index: found.index, headers };
+}
+
+function listHealth(view: ReadView, request: ParsedRequest, found: FoundInstances): ReadResult {
+  const { query } = request;
+  const passing = query.has("passing") && query.get("passing") !== "false";
+  const { rows, headers } = filterByAcl(request, found.instances, canReadInstance);
+  const instances = rows
+    .filter(({ service }) => tagFilter(query)(service.ServiceTags))
+    .filter(nodeFilter(query, ({ node }) => node))
+    .filter(({ checks }) => !passing || checks.every((check) => check.Status === CheckStatus.passing));
+  const sorted = byDistance(view, request, instances, ({ node }) => node.Node);
+  const data = sorted.map(({ node, service, checks }) => ({
+    Node: nodeView(node),
+    Service: serviceView(service),
+    Checks: checks.map(checkView),
+  }));
+  return { data: applyQueryFilter(query, data), index: found.index, headers };
+}
+
+/**
+ * Until all servers know the mesh, a service is registered without its part in it, as earlier versions did. Its agent's
+ * next full sync adds that.
+ */
+async function register({ propose, clock }: ServerContext, registration: CatalogRegistration): Promise<void> {
+  try {
+    await propose("catalogRegister", { registrations: [registration], nowMs: clock.nowMs() });
+  } catch (error) {
+    if (!(error instanceof SteppeError && error.code === "olderServer") || !registration.service) throw error;
+    const { ServiceProxy: _proxy, ServiceNative: _native, ...service } = registration.service;
+    await propose("catalogRegister", { registrations: [{ ...registration, service }], nowMs: clock.nowMs() });
+  }
+}
 
 /** Renames a node in one transaction, so that readers never see both nodes or neither. */
 async function replaceNode(

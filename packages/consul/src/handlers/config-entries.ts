@@ -1,14 +1,17 @@
 import type { HandlersOf } from "@steppe/server-context";
 import type { ParsedRequest } from "@steppe/pipeline";
-import { SteppeError } from "@steppe/shared";
-import type { ConfigEntry } from "@steppe/structs";
+import { caselessName, type ReadView } from "@steppe/state";
+import { type ConfigEntry, ServiceKind } from "@steppe/structs";
 
-import { requirePermission, filterByAcl } from "../acl/identity.js";
+import { filterByAcl, permissionsOf, requireIntentions, requirePermission } from "../acl/identity.js";
 import type { Access, Resource } from "../acl/rules.js";
-import { CONFIG_ENTRY_SHAPES, defaultsOfKind } from "../config-entry-kinds.js";
+import { isJobService } from "../catalog-names.js";
+import { canonicalEntry, CONFIG_ENTRY_SHAPES, defaultsOfKind } from "../config-entry-kinds.js";
 import type { clusterEndpoints } from "../endpoints/cluster.js";
 import { errors } from "../errors.js";
 import { Fields } from "../fields.js";
+import { checkIngressEntry } from "../mesh/ingress.js";
+import { checkIntentionsEntry, INTENTIONS_KIND } from "../mesh/intentions.js";
 
 type Names = "setConfigEntry" | "listConfigEntries" | "readConfigEntry" | "deleteConfigEntry";
 
@@ -17,11 +20,16 @@ export const configEntryHandlers: Pick<HandlersOf<typeof clusterEndpoints>, Name
     const cas = request.query.integer("cas");
     const entry = parseConfigEntry(request.body);
     requireEntry(request, "write", entry.Kind, entry.Name);
+    refuseJobGateway(context.state, entry.Kind, entry.Name);
     const { result } = await context.propose("configEntrySet", {
       entry,
       ...(cas === undefined ? {} : { index: cas }),
     });
-    return { data: result };
+    const warning = warningOf(entry);
+    if (warning === undefined) return { data: result };
+    // Consul's response has no field for a warning.
+    context.logger.warn(`consul: ${warning}`, { name: entry.Name });
+    return { data: result, headers: { "X-Steppe-Warning": warning } };
   },
   listConfigEntries: (view, request) => {
     const all = view.withPrefix("configEntries", `${request.params.kind}\0`);
@@ -44,6 +52,7 @@ export const configEntryHandlers: Pick<HandlersOf<typeof clusterEndpoints>, Name
     const cas = request.query.integer("cas");
     const { kind, name } = request.params;
     requireEntry(request, "write", kind, name);
+    refuseJobGateway(context.state, kind, name);
     const { result } = await context.propose("configEntryDelete", {
       kind,
       name,
@@ -58,14 +67,32 @@ export const configEntryHandlers: Pick<HandlersOf<typeof clusterEndpoints>, Name
  * defaults.
  */
 function permissionFor(kind: string, name: string): { resource: Resource; name: string } | undefined {
+  if (kind === INTENTIONS_KIND) return { resource: "intention", name };
   if (kind.startsWith("service-")) return { resource: "service", name };
   return kind === "proxy-defaults" ? undefined : { resource: "operator", name: "" };
 }
 
 function requireEntry(request: ParsedRequest, access: Access, kind: string, name: string): void {
   const permission = permissionFor(kind, name);
+  if (kind === INTENTIONS_KIND) return requireIntentions(request, access, name);
+  if (kind === ServiceKind.ingress && permissionsOf(request).allows("mesh", access, "")) return;
   if (permission !== undefined) requirePermission(request, permission.resource, access, permission.name);
   else if (access === "write") requirePermission(request, "operator", access, "");
+}
+
+/** A job's gateway takes its listeners from the job, so a change of its entry would have no effect. */
+function refuseJobGateway(view: ReadView, kind: string, name: string): void {
+  if (kind !== ServiceKind.ingress) return;
+  const instances = view.byIndex("catalogServices", "byName", caselessName(name));
+  if (instances.some((one) => one.ServiceKind === kind && isJobService(one.ServiceID)))
+    throw errors.invalidConfigEntry({ reason: `a job runs the gateway "${name}": change its listeners in the job` });
+}
+
+/** Earlier versions accepted these kinds, and ignoring them gives nobody access, so they are not refused. */
+export function warningOf({ Kind }: ConfigEntry): string | undefined {
+  if (Kind === INTENTIONS_KIND || Kind === ServiceKind.ingress) return undefined;
+  const effect = Kind.endsWith("-defaults") ? "has no effect on Steppe's sidecars" : "has no effect";
+  return `a ${Kind} entry is stored, but ${effect}: the mesh forwards TCP to all healthy instances of a service`;
 }
 
 export function parseConfigEntry(body: unknown): ConfigEntry {
@@ -80,19 +107,12 @@ export function parseConfigEntry(body: unknown): ConfigEntry {
   if (kind === "proxy-defaults" && name !== "global")
     throw errors.invalidConfigEntry({ reason: 'the name of proxy-defaults must be "global"' });
   const { CreateIndex: _created, ModifyIndex: _modified, Hash: _hash, ...entry } = shape(body, "");
-  return { Kind: kind, Name: name || "mesh", Entry: entry, CreateIndex: 0, ModifyIndex: 0 };
+  const row = { Kind: kind, Name: name || "mesh", Entry: entry, CreateIndex: 0, ModifyIndex: 0 };
+  if (kind === INTENTIONS_KIND) checkIntentionsEntry(row);
+  if (kind === ServiceKind.ingress) checkIngressEntry(row);
+  return row;
 }
 
 function configView({ Kind, Name, Entry, CreateIndex, ModifyIndex }: ConfigEntry): Record<string, unknown> {
   return { ...defaultsOfKind(Kind), ...canonicalEntry(Kind, Entry), Kind, Name, CreateIndex, ModifyIndex };
-}
-
-/** Earlier versions stored an entry as it was sent. One that is not valid today is returned unchanged. */
-function canonicalEntry(kind: string, entry: ConfigEntry["Entry"]): ConfigEntry["Entry"] {
-  try {
-    return CONFIG_ENTRY_SHAPES.get(kind)?.(entry, "") ?? entry;
-  } catch (error) {
-    if (error instanceof SteppeError) return entry;
-    throw error;
-  }
 }

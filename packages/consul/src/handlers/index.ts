@@ -10,7 +10,9 @@ import { aclTokenHandlers } from "./acl-tokens.js";
 import { agentHandlers } from "./agent.js";
 import { catalogHandlers } from "./catalog.js";
 import { clusterHandlers, unsupportedHandlers } from "./cluster.js";
+import { intentionHandlers } from "./intentions.js";
 import { kvHandlers } from "./kv.js";
+import { authorityHandlers } from "./mesh-authority.js";
 import { operatorHandlers } from "./operator.js";
 import { sessionHandlers } from "./sessions.js";
 import { webInterfaceHandlers } from "./web-interface.js";
@@ -27,6 +29,8 @@ export function consulHandlers(deps: ConsulDependencies): HandlersOf<ConsulEndpo
     ...aclLoginHandlers,
     ...agentHandlers(deps),
     ...clusterHandlers(deps),
+    ...authorityHandlers(deps),
+    ...intentionHandlers,
     ...operatorHandlers(deps),
     ...webInterfaceHandlers,
     ...unsupportedHandlers(unsupportedEndpoints),

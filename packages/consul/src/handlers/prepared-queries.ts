@@ -5,7 +5,7 @@ import { caselessName, type ReadView } from "@steppe/state";
 import { CheckStatus, type PreparedQuery } from "@steppe/structs";
 
 import { filterByAcl } from "../acl/identity.js";
-import { NO_MESH, NO_PEERING } from "../endpoints/unsupported.js";
+import { NO_PEERING } from "../endpoints/unsupported.js";
 import { errors } from "../errors.js";
 import type { Fields } from "../fields.js";
 import { checkView, nodeView, serviceView } from "../catalog-rows.js";
@@ -55,7 +55,8 @@ function parseFailover(fields: Fields | undefined): QueriedService["Failover"] {
 
 /** Ignoring these criteria would return other instances than the client has asked for. @throws `notSupported` */
 function refuseUnsupported(service: Fields): void {
-  if (service.bool("Connect")) throw errors.notSupported({ what: "A query with Connect", reason: NO_MESH });
+  if (service.bool("Connect"))
+    throw errors.notSupported({ what: "A query with Connect", reason: "use /v1/health/connect/SERVICE" });
   for (const name of ["Peer", "SamenessGroup"])
     if (service.text(name) !== "") throw errors.notSupported({ what: `A query with ${name}`, reason: NO_PEERING });
 }

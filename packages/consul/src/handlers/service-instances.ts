@@ -1,11 +1,12 @@
 import type { ReadView } from "@steppe/state";
 import { isUUID } from "@steppe/shared";
 import { caselessName, checkKey, nodeSubject, serviceSubject } from "@steppe/state";
-import { type CatalogCheck, type CatalogNode, type CatalogService, CheckStatus } from "@steppe/structs";
+import { type CatalogCheck, type CatalogNode, type CatalogService, CheckStatus, ServiceKind } from "@steppe/structs";
 
 import { isManaged, SERF_HEALTH } from "../catalog-names.js";
 import type { Permissions } from "../acl/permissions.js";
 import { errors } from "../errors.js";
+import { listIngressRoutes } from "../mesh/ingress.js";
 
 /** One instance of a service: its node, and the checks of both. */
 export interface ServiceInstance {
@@ -19,8 +20,46 @@ export interface ServiceInstance {
  * position.
  */
 export function instancesOf(view: ReadView, name: string): ServiceInstance[] {
+  return withNodes(view, view.byIndex("catalogServices", "byName", caselessName(name)));
+}
+
+/** Instances, with the index for a blocking query on them. */
+export interface FoundInstances {
+  readonly instances: ServiceInstance[];
+  readonly index: number;
+}
+
+export const plainInstances = (view: ReadView, name: string): FoundInstances => ({
+  instances: instancesOf(view, name),
+  index: serviceIndex(view, name),
+});
+
+/** The sidecars of a service, and its native instances. */
+export function meshInstances(view: ReadView, name: string): FoundInstances {
+  const destination = caselessName(name);
+  const services = view.byIndex("catalogServices", "byDestination", destination);
+  let index = view.valueIndex("catalogServices", "byDestination", destination);
+  for (const own of new Set(services.map(({ ServiceName }) => ServiceName)))
+    index = Math.max(index, serviceIndex(view, own));
+  return { instances: withNodes(view, services), index };
+}
+
+/** The gateways that lead to a service. Each has the port of its listener for that service. */
+export function ingressInstances(view: ReadView, name: string): FoundInstances {
+  let index = view.tableIndex("configEntries");
+  const routes = listIngressRoutes(view).filter(({ service }) => caselessName(service) === caselessName(name));
+  const instances = routes.flatMap(({ gateway, port }) => {
+    index = Math.max(index, serviceIndex(view, gateway));
+    return instancesOf(view, gateway)
+      .filter(({ service }) => service.ServiceKind === ServiceKind.ingress)
+      .map((one) => ({ ...one, service: { ...one.service, ServicePort: port } }));
+  });
+  return { instances, index };
+}
+
+function withNodes(view: ReadView, services: readonly CatalogService[]): ServiceInstance[] {
   const instances: ServiceInstance[] = [];
-  for (const service of view.byIndex("catalogServices", "byName", caselessName(name))) {
+  for (const service of services) {
     const node = view.get("catalogNodes", service.Node);
     if (node === undefined) continue;
     const checks = view

@@ -1,6 +1,6 @@
 import type { ParsedRequest } from "@steppe/pipeline";
 import { catalogServiceKey, checkKey, type Operation, type OperationResult, type ReadView } from "@steppe/state";
-import type { CatalogCheck, CatalogNode, CatalogService } from "@steppe/structs";
+import { type CatalogCheck, type CatalogNode, type CatalogService, meshDestinationOf } from "@steppe/structs";
 
 import { type ConsulIdentity, permissionDenied, requirePermission, permissionsOf } from "../acl/identity.js";
 import type { Permissions } from "../acl/permissions.js";
@@ -20,6 +20,7 @@ export function requireRegistration(
   if (!keepsNode) requirePermission(request, "node", "write", node.Node);
   if (service !== undefined) {
     requirePermission(request, "service", "write", service.ServiceName);
+    requireDestination(request, service);
     requireStoredService(view, request, node.Node, service.ServiceID);
   }
   for (const check of checks) {
@@ -27,6 +28,12 @@ export function requireRegistration(
     else if (check.ServiceID !== service?.ServiceID) requireStoredService(view, request, node.Node, check.ServiceID);
     requireStoredCheck(view, request, check);
   }
+}
+
+/** A proxy receives the connections of its destination, so registering it needs write permission on that too. */
+export function requireDestination(request: ParsedRequest, service: CatalogService): void {
+  const destination = meshDestinationOf(service);
+  if (destination !== undefined) requirePermission(request, "service", "write", destination);
 }
 
 /** Changing a check needs write permission on its service, or on the node for a node check. */
@@ -98,6 +105,7 @@ export function requireOperation(view: ReadView, request: ParsedRequest, operati
     const { Node, ServiceID, ServiceName } = operation.row;
     const stored = view.get("catalogServices", catalogServiceKey(Node, ServiceID))?.ServiceName;
     const puts = operation.verb === "set" || operation.verb === "cas";
+    if (puts) requireDestination(request, operation.row);
     // A read or delete affects the stored service, whatever name the request gives.
     if (puts || stored === undefined) requirePermission(request, "service", access, ServiceName);
     if (stored !== undefined) requirePermission(request, "service", access, stored);

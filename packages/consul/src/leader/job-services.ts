@@ -5,17 +5,23 @@ import {
   type CatalogDeregistration,
   type CatalogRegistration,
   type Change,
+  configEntryKey,
   serviceKey,
 } from "@steppe/state";
 import {
   type CatalogCheck,
+  type CatalogProxy,
   type CatalogService,
   CheckStatus,
   type RegisteredCheck,
+  ServiceKind,
   type ServiceRegistration,
+  SIDECAR_SUFFIX,
 } from "@steppe/structs";
 
 import { JOB_CHECK_PREFIX, isJobService } from "../catalog-names.js";
+import { aliasResult } from "../agent/probes.js";
+import { ingressEntryOf } from "../mesh/ingress.js";
 import { catalogNodeOf } from "./node-presence.js";
 
 /** How long changes are batched before they are proposed. */
@@ -72,11 +78,34 @@ export class JobServices {
       const row = change.before ?? change.after;
       // Keep the oldest version since the last sync, because that is the one in the catalog.
       if (row !== undefined && !this.#changed.has(change.key)) this.#changed.set(change.key, row);
+      const sidecar = row && this.#sidecarOf(row);
+      if (sidecar !== undefined) this.#mark(sidecar);
     }
     if (this.#changed.size > 0) this.#schedule(BATCH_DELAY_MS);
     // Deleting a catalog node also deletes its services, whose jobs may still be running.
     if (changes.some(({ table, after }) => table === "catalogNodes" && after === undefined))
       inBackground(this.#compare());
+  }
+
+  #sidecarOf({ Namespace, ServiceName, ID }: ServiceRegistration): ServiceRegistration | undefined {
+    const key = serviceKey({ Namespace, ServiceName: ServiceName + SIDECAR_SUFFIX, ID: ID + SIDECAR_SUFFIX });
+    return this.#context.state.get("serviceRegistrations", key);
+  }
+
+  /** A sidecar is only as healthy as its service, so it has one more check than its node reports. */
+  #checksOf(row: ServiceRegistration): RegisteredCheck[] {
+    const { DestinationServiceName: ServiceName, DestinationServiceID: ID } = row.Proxy ?? {};
+    if (row.Kind !== ServiceKind.proxy || !ServiceName || !ID) return row.Checks ?? [];
+    const service = this.#context.state.get("serviceRegistrations", serviceKey({ ...row, ServiceName, ID }));
+    const { status: Status, output: Output } =
+      service === undefined
+        ? { status: CheckStatus.critical, output: "The service is not registered" }
+        : aliasResult(
+            (service.Checks ?? []).map((check) => checkOf(check, service, "")),
+            ID,
+          );
+    const alias = { ID: `alias-${row.ID}`, Name: `Connect Sidecar Aliasing ${ID}`, Type: "alias", Status, Output };
+    return [...(row.Checks ?? []), alias];
   }
 
   #schedule(delayMs: number): void {
@@ -114,7 +143,17 @@ export class JobServices {
     }
     const nowMs = clock.nowMs();
     if (deregistrations.length > 0) await this.#context.propose("catalogDeregister", { deregistrations, nowMs });
+    for (const { service } of registrations)
+      if (service?.ServiceKind === ServiceKind.ingress) await this.#writeIngressEntry(service);
     if (registrations.length > 0) await this.#context.propose("catalogRegister", { registrations, nowMs });
+  }
+
+  /** As with Nomad, the entry stays when the job is gone. */
+  async #writeIngressEntry({ ServiceName, ServiceProxy = {} }: CatalogService): Promise<void> {
+    const entry = ingressEntryOf(ServiceName, ServiceProxy);
+    const stored = this.#context.state.get("configEntries", configEntryKey(entry.Kind, entry.Name));
+    if (JSON.stringify(stored?.Entry) !== JSON.stringify(entry.Entry))
+      await this.#context.propose("configEntrySet", { entry });
   }
 
   /** What to deregister after a registration has changed: the whole service, or the checks that were removed. */
@@ -124,7 +163,7 @@ export class JobServices {
     // The services of a deleted node leave the catalog together with the node.
     if (node === undefined) return [];
     if (now === undefined || now.NodeID !== before.NodeID) return [{ node, serviceID: before.ID }];
-    const remaining = new Set((now.Checks ?? []).map(checkID));
+    const remaining = new Set(this.#checksOf(now).map(checkID));
     return state
       .byIndex("catalogChecks", "byNode", node)
       .filter((check) => check.ServiceID === before.ID && !remaining.has(check.CheckID))
@@ -144,7 +183,7 @@ export class JobServices {
       node: catalogNodeOf(node, config.region),
       skipNodeUpdate: true,
       service: serviceOf(tagged, node.Name),
-      checks: (row.Checks ?? []).map((check) => checkOf(check, tagged, node.Name)),
+      checks: this.#checksOf(row).map((check) => checkOf(check, tagged, node.Name)),
     };
   }
 
@@ -204,7 +243,7 @@ function serviceOf(row: ServiceRegistration, node: string): CatalogService {
     Node: node,
     ServiceID: row.ID,
     ServiceName: row.ServiceName,
-    ServiceKind: "",
+    ServiceKind: row.Kind ?? "",
     ServiceTags: row.Tags ?? [],
     ServiceAddress: row.Address,
     ServiceTaggedAddresses: taggedAddressesOf(row),
@@ -213,10 +252,17 @@ function serviceOf(row: ServiceRegistration, node: string): CatalogService {
     ServicePort: row.Port,
     ServiceSocketPath: "",
     ServiceEnableTagOverride: row.EnableTagOverride ?? false,
+    ...(row.Proxy && { ServiceProxy: proxyOf(row.Proxy) }),
+    ...(row.Native === true && { ServiceNative: true }),
     CreateIndex: 0,
     ModifyIndex: 0,
   };
 }
+
+const proxyOf = ({ Upstreams, ...proxy }: NonNullable<ServiceRegistration["Proxy"]>): CatalogProxy => ({
+  ...proxy,
+  Upstreams: (Upstreams ?? []).map((upstream) => ({ DestinationType: "service", ...upstream })),
+});
 
 /** A weight goes into DNS answers as 16 bits. */
 const weightOf = (weight: number | undefined, least: number): number => Math.min(Math.max(weight ?? 1, least), 65_535);

@@ -70,10 +70,11 @@ export class NodeConsulApi implements RequestServer {
     });
     const { agent } = this.#runtime;
     const dialect = consulDialect(true);
+    const readServers = (url: string) => getJsonFrom(this, `${url}&cached`, this.#ownToken());
     const local: LocalDispatch = {
       access: new NodeAccess({ nodeName, clock, forward }),
       handlers: {
-        ...localAgentHandlers({ agent, nodeName, scriptChecks }),
+        ...localAgentHandlers({ agent, nodeName, scriptChecks, readServers }),
         ...localOperatorHandlers(this.#tokens),
         readAgentSelf: () => ({ data: this.#self() }),
       },
@@ -104,7 +105,11 @@ export class NodeConsulApi implements RequestServer {
     const match = this.#router.match(path);
     return (
       match &&
-      ((request) => this.#cache.serve(this.#withAgentName(this.#tokens.withDefaultToken(request), match), match))
+      ((request) =>
+        this.#cache.serve(
+          this.#withAgentName(this.#tokens.withDefaultToken(withCaching(request, match)), match),
+          match,
+        ))
     );
   }
 
@@ -153,6 +158,13 @@ export class NodeConsulApi implements RequestServer {
       Stats: { ...agentStatistics(this.#runtime.agent, context.config.version), consul: { server: "false" } },
     };
   }
+}
+
+/** Proxies need their certificates also while the servers are unreachable, so these always come from the cache. */
+function withCaching(request: ApiRequest, match: Match): ApiRequest {
+  const name = match.route.methods.get(request.method)?.name;
+  const isCached = (name === "listAgentMeshRoots" || name === "readMeshLeaf") && !request.query.has("consistent");
+  return isCached ? withQuery(request, { cached: "" }) : request;
 }
 
 /** If this request were forwarded, the server would apply it to itself, although the caller meant this agent. */

@@ -1,5 +1,5 @@
 import { nowNs, parseDuration } from "@steppe/shared";
-import { clientTerminal, type RootKey } from "@steppe/structs";
+import { clientTerminal, MESH_AUTHORITY_KEY, type RootKey } from "@steppe/structs";
 
 import type { Handlers } from "./nomad-context.js";
 import { keyringErrors, KeyState, retiredAtMs, sealingKeys, signaturesEndMs } from "@steppe/access";
@@ -71,11 +71,12 @@ export const keyringHandlers = {
 /**
  * A key cannot be deleted while a variable is encrypted with it, or a task may hold an identity that it signed. Servers
  * do not record which key signed what, so every live allocation from before the key's retirement counts.
- * @throws `keyInUse`, `keySigned`
+ * @throws `keyInUse`, `keyHoldsAuthority`, `keySigned`
  */
 function checkUnused({ state, clock, config }: ServerContext, key: RootKey): void {
   const count = state.byIndex("variables", "byKey", key.KeyID).length;
   if (count > 0) throw keyringErrors.keyInUse({ count });
+  if (state.get("meshAuthority", MESH_AUTHORITY_KEY)?.KeyID === key.KeyID) throw keyringErrors.keyHoldsAuthority();
   if (key.State === KeyState.prepublished) return;
   const keys = [...state.scan("rootKeys")];
   if (signaturesEndMs(key, keys, config.settings.root_key_rotation_threshold) <= clock.nowMs()) return;

@@ -91,6 +91,8 @@ export const COMMAND_IDS = {
   128: "consulAuthMethodDelete",
   129: "consulAclCopy",
   130: "catalogIndexCollect",
+  131: "meshAuthoritySet",
+  132: "virtualAddressesAssign",
   140: "hostRegister",
   141: "hostMode",
   142: "hostRemove",

@@ -70,6 +70,7 @@ import { quotaDelete, quotaUpsert } from "./cluster/quotas.js";
 import { jobScale } from "./jobs/scaling.js";
 import { restoreAbandon, restoreCommit, restoreSnapshot, restoreStage, restoreStageRows } from "./restore.js";
 import { serviceDelete, servicesUpdate } from "./jobs/services.js";
+import { meshAuthoritySet, virtualAddressesAssign } from "./consul/mesh.js";
 import { sessionCreate, sessionDestroy } from "./consul/sessions.js";
 import { transaction } from "./consul/transaction.js";
 import { workAbort, workAccept, workChange, workRelease, workSubmit, workTurn } from "./controller/work-items.js";
@@ -123,6 +124,8 @@ export const commands = {
   preparedQueryDelete,
   configEntrySet,
   configEntryDelete,
+  meshAuthoritySet,
+  virtualAddressesAssign,
   nodeCoordinatesSet,
   jobLaunch,
   periodicSkip,

@@ -1,5 +1,7 @@
 /** The rows of the Consul-compatible API's service catalog. */
 
+import { ServiceKind } from "./mesh.js";
+
 export interface TaggedAddress {
   Address: string;
   Port: number;
@@ -16,6 +18,16 @@ export interface CatalogNode {
   ModifyIndex: number;
 }
 
+/** What a proxy forwards. It has further fields, which only the proxy reads. */
+export interface CatalogProxy {
+  DestinationServiceName?: string | undefined;
+  DestinationServiceID?: string | undefined;
+  LocalServiceAddress?: string | undefined;
+  LocalServicePort?: number | undefined;
+  Config?: Record<string, unknown>;
+  Upstreams?: { DestinationType?: string; DestinationName?: string; LocalBindPort?: number }[];
+}
+
 /** A service on one node, registered through an agent or through the catalog endpoint. */
 export interface CatalogService {
   Node: string;
@@ -30,8 +42,18 @@ export interface CatalogService {
   ServicePort: number;
   ServiceSocketPath: string;
   ServiceEnableTagOverride: boolean;
+  /** Only for a sidecar or a gateway. */
+  ServiceProxy?: CatalogProxy;
+  /** The service itself accepts connections of the mesh. */
+  ServiceNative?: true;
   CreateIndex: number;
   ModifyIndex: number;
+}
+
+/** The service that the mesh reaches at this instance: a sidecar's destination, or a native service itself. */
+export function meshDestinationOf(service: CatalogService): string | undefined {
+  if (service.ServiceKind === ServiceKind.proxy) return service.ServiceProxy?.DestinationServiceName;
+  return service.ServiceNative && service.ServiceName;
 }
 
 export const CheckStatus = { passing: "passing", warning: "warning", critical: "critical" } as const;

@@ -35,7 +35,10 @@ export interface MeshRoots {
   Roots: MeshRoot[];
 }
 
-/** The region's certificate authority: the only row of its table. */
+/** The key of the only row of the table `meshAuthority`. It is also the associated data of the row's ciphertext. */
+export const MESH_AUTHORITY_KEY = "mesh-authority";
+
+/** The region's certificate authority. */
 export interface MeshAuthority {
   TrustDomain: string;
   /** The settings, by their names in Consul's API. Never contains a key. */

@@ -1,4 +1,10 @@
-import { type CatalogCheck, type CatalogNode, type CatalogService, CheckStatus } from "@steppe/structs";
+import {
+  type CatalogCheck,
+  type CatalogNode,
+  type CatalogService,
+  CheckStatus,
+  MESH_LOG_VERSION,
+} from "@steppe/structs";
 import { errors } from "../../errors.js";
 import type { ReadView } from "../../read-view.js";
 import { catalogServiceKey, checkKey, nodeSubject, serviceSubject } from "../../rows.js";
@@ -25,6 +31,7 @@ export interface CatalogDeregistration {
 
 /** Registers nodes, services and checks. An unchanged row is not rewritten, so it keeps its index. */
 export const catalogRegister = command<{ registrations: CatalogRegistration[]; nowMs: number }, { index: number }>({
+  needs: ({ registrations }) => meshNeeds(registrations.map(({ service }) => service)),
   apply: (txn, { registrations, nowMs }) => {
     for (const { node, skipNodeUpdate, service, checks } of registrations) {
       if (skipNodeUpdate !== true || txn.get("catalogNodes", node.Node) === undefined) putNode(txn, node);
@@ -34,6 +41,12 @@ export const catalogRegister = command<{ registrations: CatalogRegistration[]; n
     return { index: txn.index };
   },
 });
+
+/** Older servers lack the index `byDestination`, so they must not get services that belong in it. */
+export const meshNeeds = (services: readonly (CatalogService | undefined)[]) =>
+  services.some((service) => service?.ServiceProxy ?? service?.ServiceNative)
+    ? { name: "the service mesh", since: MESH_LOG_VERSION }
+    : undefined;
 
 /** Deregisters nodes (with their services and checks), services or checks. Unknown ones are ignored. */
 export const catalogDeregister = command<

@@ -4,7 +4,7 @@ import { errors } from "../../errors.js";
 import { catalogServiceKey, checkKey } from "../../rows.js";
 import type { ReadView } from "../../read-view.js";
 import type { Txn } from "../../txn.js";
-import { putCheck, putNode, putService, removeCheck, removeNode, removeService } from "./catalog.js";
+import { meshNeeds, putCheck, putNode, putService, removeCheck, removeNode, removeService } from "./catalog.js";
 import { command } from "../command.js";
 import { deleteKeys, setKey } from "./key-values.js";
 
@@ -46,6 +46,7 @@ export interface OperationError {
  * @throws `transactionRolledBack`, whose cause is the list of `OperationError`s
  */
 export const transaction = command<{ operations: Operation[]; nowMs: number }, OperationResult[]>({
+  needs: ({ operations }) => meshNeeds(operations.map((one) => (one.type === "Service" ? one.row : undefined))),
   apply: (txn, { operations, nowMs }) =>
     runOperations(operations, (operation) => {
       if (operation.type !== "KV") return catalogStep(txn, operation, nowMs);

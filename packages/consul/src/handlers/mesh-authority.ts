@@ -1,0 +1,78 @@
+import { parseWait } from "@steppe/pipeline";
+import type { HandlersOf } from "@steppe/server-context";
+import type { ReadView } from "@steppe/state";
+import { MESH_AUTHORITY_KEY, type MeshRoots } from "@steppe/structs";
+
+import { assertAllowed, type ConsulIdentity } from "../acl/identity.js";
+import { nodeRunsService } from "../acl/mesh-entitlements.js";
+import type { ConsulDependencies } from "../dependencies.js";
+import type { authorityEndpoints } from "../endpoints/mesh.js";
+import { errors } from "../errors.js";
+import { activeRootOf, authorityOf, configureAuthority, createAuthority, rotateRoot } from "../mesh/authority.js";
+import { DEFAULT_CONFIG, parseAuthoritySettings } from "../mesh/authority-settings.js";
+import { NAME_LENGTH_MAX, WILDCARD } from "../mesh/intentions.js";
+
+export function authorityHandlers({ leaves, authenticate }: ConsulDependencies): HandlersOf<typeof authorityEndpoints> {
+  return {
+    listMeshRoots: listRoots,
+    listAgentMeshRoots: listRoots,
+
+    readMeshLeaf: async ({ state }, { params: { service }, query, source, identity }) => {
+      if (service.length > NAME_LENGTH_MAX || service.includes(WILDCARD))
+        throw errors.invalidLeafName({ limit: NAME_LENGTH_MAX });
+      const wait = parseWait(query);
+      let issued = await leaves.current(entitledHolder(state, identity as ConsulIdentity, service), service);
+      // Any other index is that of another leaf, which may be from another server.
+      if (wait?.minIndex === issued.leaf.ModifyIndex && (await leaves.untilDue(issued, wait.waitMs, source.signal))) {
+        // The caller may have lost its permission while it waited.
+        const caller = (await authenticate(source)) as ConsulIdentity;
+        issued = await leaves.current(entitledHolder(state, caller, service), service);
+      }
+      const headers = { "X-Consul-Index": String(issued.leaf.ModifyIndex), "Cache-Control": "no-store" };
+      return { data: issued.leaf, headers };
+    },
+
+    readMeshAuthority: (view) => {
+      const { Config = DEFAULT_CONFIG, CreateIndex = 0, ModifyIndex = 0 } = authorityOf(view) ?? {};
+      const data = { Provider: "consul", Config, State: null, ForceWithoutCrossSigning: false };
+      return { data: { ...data, CreateIndex, ModifyIndex }, index: authorityIndex(view) };
+    },
+
+    configureMeshAuthority: async (context, { body }) => {
+      await configureAuthority(context, parseAuthoritySettings(body));
+      return {};
+    },
+
+    rotateMeshRoot: async (context, { query }) => {
+      await rotateRoot(context, query.flag("revoke"));
+      return { data: listRoots(context.state).data };
+    },
+
+    createMeshAuthority: async (context) => {
+      await createAuthority(context);
+      return {};
+    },
+  };
+}
+
+const authorityIndex = (view: ReadView): number => view.rowIndex("meshAuthority", MESH_AUTHORITY_KEY);
+
+function listRoots(view: ReadView): { data: MeshRoots; index: number } {
+  const authority = authorityOf(view);
+  const index = authorityIndex(view);
+  if (authority === undefined) return { data: { ActiveRootID: "", TrustDomain: "", Roots: [] }, index };
+  const { TrustDomain, CreateIndex, ModifyIndex } = authority;
+  const Roots = authority.Roots.map(({ Root }) => ({ ...Root, CreateIndex, ModifyIndex }));
+  return { data: { ActiveRootID: activeRootOf(authority).ID, TrustDomain, Roots }, index };
+}
+
+/**
+ * Checks that the caller may speak for the service, and returns the name under which its leaves are kept. A node may
+ * register any service, so its permissions are not enough. @throws `leafNotOnNode`, `permissionDenied`
+ */
+function entitledHolder(view: ReadView, identity: ConsulIdentity, service: string): string {
+  const { nodeID } = identity;
+  if (nodeID === undefined) assertAllowed(identity, "service", "write", service);
+  else if (!nodeRunsService(view, nodeID, service)) throw errors.leafNotOnNode({ node: nodeID, service });
+  return nodeID ?? identity.workload?.allocationID ?? identity.token?.AccessorID ?? "";
+}

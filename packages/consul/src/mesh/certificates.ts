@@ -1,0 +1,96 @@
+// @peculiar/x509 uses dependency injection, and needs this polyfill to be loaded first.
+import "reflect-metadata";
+
+import { createHash, createPublicKey, type KeyObject, randomBytes, webcrypto } from "node:crypto";
+
+import {
+  AuthorityKeyIdentifierExtension,
+  BasicConstraintsExtension,
+  ExtendedKeyUsage,
+  ExtendedKeyUsageExtension,
+  type Extension,
+  KeyUsageFlags,
+  KeyUsagesExtension,
+  SubjectAlternativeNameExtension,
+  SubjectKeyIdentifierExtension,
+  X509Certificate,
+  X509CertificateGenerator,
+} from "@peculiar/x509";
+
+/** A root in the form in which it signs. */
+export interface Signer {
+  readonly name: string;
+  readonly keyID: string;
+  readonly key: webcrypto.CryptoKey;
+}
+
+export interface CertificateRequest {
+  readonly commonName: string;
+  readonly uri: string;
+  /** The key that the certificate is for. Only its public half is used. */
+  readonly key: KeyObject;
+  readonly isAuthority: boolean;
+  readonly notBeforeMs: number;
+  readonly notAfterMs: number;
+}
+
+/** A certificate. Its identifiers are hexadecimal. */
+export interface Certificate {
+  readonly pem: string;
+  readonly serialNumber: string;
+  readonly fingerprint: string;
+  readonly keyID: string;
+}
+
+const CURVE = { name: "ECDSA", namedCurve: "P-256" } as const;
+const SIGNATURE = { name: "ECDSA", hash: "SHA-256" } as const;
+
+const publicBytes = (key: KeyObject): Buffer => createPublicKey(key).export({ type: "spki", format: "der" });
+const keyIDOf = (key: KeyObject): string => createHash("sha256").update(publicBytes(key)).digest("hex");
+
+export const subjectOf = (pem: string): string => new X509Certificate(pem).subject;
+
+/** `name` is the subject of the root's certificate. */
+export async function makeSigner(name: string, privateKey: KeyObject): Promise<Signer> {
+  const bytes = privateKey.export({ type: "pkcs8", format: "der" });
+  const key = await webcrypto.subtle.importKey("pkcs8", bytes, CURVE, false, ["sign"]);
+  return { name, keyID: keyIDOf(privateKey), key };
+}
+
+export async function sign(signer: Signer, request: CertificateRequest): Promise<Certificate> {
+  const { commonName, uri, key, isAuthority, notBeforeMs, notAfterMs } = request;
+  // The API shows a root's serial number as a JSON number, so it must stay below 2^53. The first byte keeps it positive.
+  const serialNumber = `01${randomBytes(isAuthority ? 6 : 16).toString("hex")}`;
+  const keyID = keyIDOf(key);
+  const certificate = await X509CertificateGenerator.create(
+    {
+      serialNumber,
+      subject: `CN=${commonName}`,
+      issuer: signer.name,
+      notBefore: new Date(notBeforeMs),
+      notAfter: new Date(notAfterMs),
+      publicKey: new Uint8Array(publicBytes(key)),
+      signingKey: signer.key,
+      signingAlgorithm: SIGNATURE,
+      extensions: [
+        new BasicConstraintsExtension(isAuthority, undefined, true),
+        ...usages(isAuthority),
+        new SubjectKeyIdentifierExtension(keyID),
+        new AuthorityKeyIdentifierExtension(signer.keyID),
+        new SubjectAlternativeNameExtension([{ type: "url", value: uri }]),
+      ],
+    },
+    webcrypto,
+  );
+  const fingerprint = createHash("sha1").update(Buffer.from(certificate.rawData)).digest("hex");
+  return { pem: `${certificate.toString("pem")}\n`, serialNumber, fingerprint, keyID };
+}
+
+function usages(isAuthority: boolean): Extension[] {
+  const { digitalSignature, keyCertSign, cRLSign, keyAgreement } = KeyUsageFlags;
+  if (isAuthority) return [new KeyUsagesExtension(digitalSignature | keyCertSign | cRLSign, true)];
+  return [
+    new KeyUsagesExtension(digitalSignature | keyAgreement, true),
+    new ExtendedKeyUsageExtension([ExtendedKeyUsage.clientAuth, ExtendedKeyUsage.serverAuth]),
+  ];
+}
