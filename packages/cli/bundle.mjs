@@ -36,7 +36,7 @@ const packageFiles = {
 };
 
 /** CommonJS packages that are imported dynamically. As chunks they have only a default export. */
-const BY_DEFAULT = ["prom-client", "unbzip2-stream", "xz-decompress", "yauzl"];
+const BY_DEFAULT = ["prom-client", "protobufjs", "unbzip2-stream", "xz-decompress", "yauzl"];
 
 /** CommonJS packages call it for Node's own modules. */
 const REQUIRE = {

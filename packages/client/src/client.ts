@@ -10,6 +10,7 @@ import type { Client, ClientOptions, ClientStats } from "./client-interface.js";
 import { type ClientConfig, inheritedVariables } from "./config/config.js";
 import { CLIENT } from "./config/settings.js";
 import { ExternalConsul } from "./consul/external-consul.js";
+import { NodeCsi } from "./csi/node-csi.js";
 import { LogRotator } from "./directory/log-files.js";
 import { computedClass } from "./fingerprint/computed-class.js";
 import { fingerprintNode, hostVolumes, type NodeDescription } from "./fingerprint/node.js";
@@ -89,6 +90,7 @@ interface Parts {
   queue: UpdateQueue;
   services: ServiceRegistrar;
   consul: ExternalConsul | undefined;
+  csi: NodeCsi;
   allocations: AllocationSet;
   api: NodeApi;
   drivers: DriverWatch;
@@ -248,6 +250,8 @@ class NodeAgent implements Client {
       onChange: () => changeNode(volumes.fingerprint(node.row, hostVolumes(config))),
       runners: () => allocations.values(),
     });
+    const onPluginChange = (): void => changeNode(csi.plugins.fingerprint(node.row));
+    const csi: NodeCsi = await NodeCsi.open({ directory: clientDirectory, clock, onChange: onPluginChange });
     const changeNode = (row: Node): void => {
       node.row = { ...row, ComputedClass: computedClass(row) };
       registration.renew();
@@ -259,7 +263,7 @@ class NodeAgent implements Client {
     const { pool, registration, queue, services } = contact;
     const rotator = new LogRotator({ clock, logger });
     const { region, tls, sockaddr, hooks = HOOKS } = this.#options;
-    const common = { node: () => node.row, region, drivers, store, consul, clock, random, logger };
+    const common = { node: () => node.row, region, drivers, store, consul, csi, clock, random, logger };
     const nodeContext: NodeContext = {
       ...common,
       config,
@@ -285,9 +289,9 @@ class NodeAgent implements Client {
     const allocations = new AllocationSet({ context, queue, keepTerminal: settings.gc_max_allocs, onDiskFull });
     const watch = this.#followServers(identity, contact, allocations);
     const shared = { config, allocations, allocationsDirectory, clock, logger };
-    const http = makeNodeApi({ ...shared, node, metadata, proof, volumes });
+    const http = makeNodeApi({ ...shared, node, metadata, proof, volumes, csi });
     const guards = createGuards({ ...shared, registration, drivers, hooks: context.hooks, node, changeNode });
-    return { ...contact, identity, node, store, consul, rotator, watch, allocations, ...http, ...guards };
+    return { ...contact, identity, node, store, consul, csi, rotator, watch, allocations, ...http, ...guards };
   }
 
   /** Creates the watch on assignments, and resends the node's state after every reconnect. */
@@ -376,6 +380,7 @@ class NodeAgent implements Client {
     if (leaveTasksRunning) allocations.detachAll();
     else await allocations.stopAll();
     await Promise.all([
+      parts.csi.stop(),
       queue.drain(FINAL_FLUSH_MS),
       services.drain(FINAL_FLUSH_MS),
       parts.consul?.stop(FINAL_FLUSH_MS),
@@ -407,11 +412,12 @@ function makeNodeApi(options: {
   metadata: NodeMetadata;
   proof: NodeProof;
   volumes: HostVolumes;
+  csi: NodeCsi;
   allocationsDirectory: string;
   clock: Clock;
   logger: Logger;
 }): Pick<Parts, "api" | "history"> {
-  const { node, config, allocations, metadata, proof, volumes, allocationsDirectory, clock, logger } = options;
+  const { node, config, allocations, metadata, proof, volumes, csi, allocationsDirectory, clock, logger } = options;
   const coreMHz = (): number => {
     const { CpuShares: totalMHz, TotalCpuCores: cores } = node.row.NodeResources.Cpu;
     return totalMHz / Math.max(1, cores);
@@ -429,6 +435,7 @@ function makeNodeApi(options: {
     metadata,
     proof,
     volumes,
+    csi,
     host: new HostStatistics({ clock, coreMHz, allocationsDirectory }),
     sampler: new UsageSampler(clock, coreMHz),
     history,

@@ -1,4 +1,5 @@
 import { artifactsHook } from "./hooks/artifacts/hook.js";
+import { csiPluginHook, csiVolumeHook } from "./hooks/csi/hook.js";
 import { directoryHook } from "./hooks/directory/hook.js";
 import { identityHook } from "./hooks/identity/hook.js";
 import { networkHook } from "./hooks/network/hook.js";
@@ -20,6 +21,8 @@ export const HOOKS: readonly HookFactory[] = [
   previousAllocationHook,
   networkHook,
   volumesHook,
+  csiVolumeHook,
+  csiPluginHook,
   directoryHook,
   taskApiHook,
   identityHook,

@@ -22,6 +22,8 @@ export class FakeServer {
   readonly batches: number[] = [];
   /** The next requests to these routes are answered with the status. */
   readonly failures = new Map<string, { status: number; times: number }>();
+  /** Answers a node's claim or release of a CSI volume. */
+  csi: (action: string, body: Record<string, unknown>) => object = () => ({});
   address = "";
   #server: http.Server | undefined;
   #allocations = new Map<string, Allocation>();
@@ -129,6 +131,8 @@ export class FakeServer {
       for (const { ID } of body["Upserts"] as ServiceKey[]) this.services.add(ID);
       for (const { ID } of body["Deletes"] as ServiceKey[]) this.services.delete(ID);
       response.end(JSON.stringify({ Index: this.#index }));
+    } else if (route === "PUT csi") {
+      response.end(JSON.stringify(this.csi(url.pathname.split("/")[5] ?? "", body)));
     } else {
       const waitMs = Number.parseInt(url.searchParams.get("wait") ?? "", 10);
       this.#assignments(Number(url.searchParams.get("index")), waitMs, response);

@@ -95,6 +95,8 @@ export interface TaskHook extends Hook {
   readonly secretSource?: SecretSource;
   /** The task event that reports a failure of `prepare`. The default is "Setup Failure". */
   readonly failureEvent?: (message: string) => EventDraft;
+  /** Delays the kill of a running task that is stopped for good. Must resolve within a limit, and never rejects. */
+  beforeKill?(): Promise<void>;
 }
 
 /** How a hook authenticates to the servers on behalf of a task. */
@@ -111,6 +113,8 @@ export interface LocalAllocation {
   readonly directory: AllocationDirectory;
   /** No task is running, and none will start. */
   readonly terminal: boolean;
+  /** Aborted when the allocation is stopped or the agent exits. */
+  readonly signal: AbortSignal;
   /** Resolves when all tasks have exited and the hooks have stopped. */
   readonly done: Promise<void>;
 }

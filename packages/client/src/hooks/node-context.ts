@@ -5,6 +5,7 @@ import type { Node, ServiceRegistration } from "@steppe/structs";
 
 import type { ClientConfig } from "../config/config.js";
 import type { ExternalConsul } from "../consul/external-consul.js";
+import type { NodeCsi } from "../csi/node-csi.js";
 import type { NodeNetworks } from "../network/node-networks.js";
 import type { IdentitySigner } from "../servers/identity-signer.js";
 import type { ServerPool } from "../servers/server-pool.js";
@@ -19,6 +20,7 @@ export interface NodeContext {
   readonly region: string;
   readonly drivers: ReadonlyMap<string, Driver>;
   readonly networks: NodeNetworks;
+  readonly csi: NodeCsi;
   /** The directory of the secret provider plugins. */
   readonly providersDirectory: string;
   readonly store: StateStore;

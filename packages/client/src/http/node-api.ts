@@ -3,6 +3,7 @@ import * as path from "node:path";
 import { type Clock, formatDuration, inBackground, type Logger, must, pause } from "@steppe/shared";
 import type { Node } from "@steppe/structs";
 
+import type { NodeCsi } from "../csi/node-csi.js";
 import { packDisk } from "../directory/disk-transfer.js";
 import { errors } from "../errors/index.js";
 import type { AllocationSet } from "../node/allocation-set.js";
@@ -15,6 +16,7 @@ import type { UsageHistory } from "../usage/usage-history.js";
 import { sumUsage, type TaskStatistics, usageOfTask, type UsageSampler } from "../usage/usage-sampler.js";
 import type { HostVolumes } from "../volumes/host-volumes.js";
 import { ConfinedFiles } from "./confined-files.js";
+import { csiOperations } from "./csi-operations.js";
 import { serveExec } from "./exec-session.js";
 import { followFile, jsonFrames, type StreamItem, plainBytes } from "./file-stream.js";
 import { followLogs } from "./log-stream.js";
@@ -38,6 +40,7 @@ export interface NodeApiOptions {
   readonly proof: NodeProof;
   readonly host: HostStatistics;
   readonly volumes: HostVolumes;
+  readonly csi: NodeCsi;
   readonly sampler: UsageSampler;
   readonly history: UsageHistory;
   readonly execDisabled: boolean;
@@ -105,6 +108,7 @@ export class NodeApi {
         return jsonResponse(metadata.show());
       },
       ...volumeOperations(options.volumes),
+      ...csiOperations(options.csi, options.allocations),
     };
   }
 

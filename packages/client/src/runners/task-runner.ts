@@ -282,6 +282,7 @@ export class TaskRunner {
       if (interrupt === "kill" && this.#killDraft) this.emit(this.#killDraft);
       await this.#awaitShutdownDelay(exited);
       if (!exit && !this.#isDetached) await this.#runPreStop(handle, exited);
+      if (!exit && !this.#isDetached && interrupt === "kill") await this.#awaitHooks(exited);
       // The agent is exiting. The next agent kills the task if the servers still want it stopped.
       if (this.#isDetached) {
         await handle.detach();
@@ -321,6 +322,11 @@ export class TaskRunner {
     const options = { handle, environment: this.environment, timeoutMaxMs, servicesSent, emit };
     const detached = new Promise<void>((resolve) => (this.#onDetach = resolve));
     await Promise.race([runPreStop(this.#task.PreStop, options), exited, detached]);
+  }
+
+  async #awaitHooks(exited: Promise<unknown>): Promise<void> {
+    const delay = this.#setup.beforeKill();
+    if (delay) await Promise.race([delay, exited, new Promise<void>((resolve) => (this.#onDetach = resolve))]);
   }
 
   async #killHandle(handle: TaskHandle, interrupt: Interrupt): Promise<void> {

@@ -157,6 +157,12 @@ export class TaskSetup implements TaskContext {
     this.#hooks.update({ kind: "job" });
   }
 
+  /** Undefined if no hook delays a kill. */
+  beforeKill(): Promise<unknown> | undefined {
+    const delays = this.#hooks.all.flatMap((hook) => hook.beforeKill?.() ?? []);
+    return delays.length === 0 ? undefined : Promise.all(delays);
+  }
+
   /** Cancels a start that is in progress. */
   abort(): void {
     this.#abort.abort();

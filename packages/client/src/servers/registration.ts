@@ -34,6 +34,7 @@ export class Registration {
   #retry: Backoff;
   #wake = new AbortController();
   #registered = false;
+  #renewals = 0;
   #awaitsClusterId = false;
   #eligibility: string | undefined;
   #lastContactMs: number | undefined;
@@ -101,6 +102,7 @@ export class Registration {
 
   /** Registers again at once. Call this if the servers do not know the node, or if its attributes have changed. */
   renew(): void {
+    this.#renewals++;
     this.#registered = false;
     this.#wake.abort();
   }
@@ -125,10 +127,12 @@ export class Registration {
       } else {
         // Register as ready: fingerprinting and task recovery are complete before the first request. A node that
         // registered as `initializing` would get no placements until its first heartbeat.
+        const renewals = this.#renewals;
         const node = { ...this.#node(), Status: NodeStatus.ready };
         const proof = { ...this.#proof.credentials(), ...this.#proof.renewalRequest() };
         await this.#accept(await this.#put("register", { Node: node, ...proof }));
-        this.#registered = true;
+        // The servers do not have a change that was made during the request.
+        this.#registered = renewals === this.#renewals;
         this.#logger.info("node registered", { node: node.ID });
       }
       if (this.#retry.hasFailed) this.#logger.info("the servers answer again");

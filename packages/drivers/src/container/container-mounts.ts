@@ -22,7 +22,9 @@ export function binds(reader: ConfigReader, task: TaskConfig, rules: ContainerRu
   const label = rules.selinuxLabel;
   const own = [bind(shared, "/alloc", label), bind(local, "/local", label), bind(secrets, "/secrets", label)];
   if (joined) own.push(bind(task.network?.resolverFile ?? "", "/etc/resolv.conf", "ro", label));
-  for (const { hostPath, taskPath, readOnly, propagation, selinuxLabel } of task.mounts)
+  for (const { hostPath, taskPath, readOnly, propagation, selinuxLabel } of task.mounts.filter(
+    (each) => !each.isDevice,
+  ))
     own.push(bind(hostPath, taskPath, readOnly && "ro", propagation && PROPAGATION[propagation], selinuxLabel));
   const driver = reader.string("volume_driver");
   if (driver !== "") assertVolumes(rules, `volumes of driver ${driver}`);

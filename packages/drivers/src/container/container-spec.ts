@@ -61,6 +61,7 @@ export function containerSpec(
       Mounts: mounts(reader, task, rules),
       ...(reader.string("volume_driver") !== "" && { VolumeDriver: reader.string("volume_driver") }),
       ...security(reader, rules),
+      Devices: [...devices(reader, rules), ...volumeDevices(task)],
       ...limits(reader, task, rules),
       ...otherHostConfig(reader, rules),
       ...dns(reader, task, rules, /^(container:|ns:|none$)/.test(networkMode)),
@@ -142,7 +143,6 @@ function security(reader: ConfigReader, rules: ContainerRules): Record<string, u
     ReadonlyRootfs: reader.boolean("readonly_rootfs"),
     ...sharedNamespaces(reader, rules),
     ...runtime(reader, rules),
-    Devices: devices(reader, rules),
   };
 }
 
@@ -204,6 +204,17 @@ function devices(reader: ConfigReader, rules: ContainerRules): object[] {
   }));
   if (wanted.length > 0 && !rules.privileged) throw notPrivileged("containers with devices of the node");
   return wanted;
+}
+
+/** Block volumes need no privileges: the servers have checked that the job may use them. */
+function volumeDevices({ mounts: volumes }: TaskConfig): object[] {
+  return volumes
+    .filter(({ isDevice }) => isDevice)
+    .map(({ hostPath, taskPath, readOnly }) => ({
+      PathOnHost: hostPath,
+      PathInContainer: taskPath,
+      CgroupPermissions: readOnly ? "r" : "rw",
+    }));
 }
 
 /** Converts `resources` to CPU shares and a memory limit without swap. */

@@ -210,6 +210,8 @@ export interface TaskMount {
   readonly readOnly: boolean;
   /** The direction in which later mounts below the path propagate. By default they do not. */
   readonly propagation?: "host-to-task" | "bidirectional" | undefined;
+  /** The path is a block device, which a container may open only if its engine is told so. */
+  readonly isDevice?: boolean;
   /** `z` or `Z`, as in Docker. */
   readonly selinuxLabel?: string | undefined;
 }

@@ -1,7 +1,7 @@
-import { chmod, chown, lstat, mkdir, readFile, readlink, realpath, stat, symlink, writeFile } from "node:fs/promises";
+import { chmod, chown, lstat, mkdir, readlink, realpath, stat, symlink, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
-import { type Cgroup, isWithin, quoted, type TaskUser } from "@steppe/linux";
+import { type Cgroup, isWithin, quoted, readMountTable, type TaskUser } from "@steppe/linux";
 
 import type { TaskConfig } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
@@ -80,9 +80,7 @@ export async function isolationScript(isolated: IsolatedTask): Promise<(group: C
  */
 async function unusedHostMounts(needed: readonly string[]): Promise<string[]> {
   const kept = [...needed, ...(await Promise.all(needed.map((file) => realpath(file).catch(() => file))))];
-  const lines = (await readFile("/proc/self/mountinfo", "utf8")).trim().split("\n");
-  const unescape = (_match: string, octal: string): string => String.fromCharCode(Number.parseInt(octal, 8));
-  const points = lines.map((line) => (line.split(" ")[4] ?? "/").replace(/\\([0-7]{3})/g, unescape));
+  const points = (await readMountTable()).map(({ point }) => point);
   const unused = points.filter((point) => point !== "/" && !kept.some((file) => isWithin(point, file)));
   const all = new Set(unused);
   const isBelowUnused = (point: string): boolean =>

@@ -1,5 +1,6 @@
 import type { NetworkResource } from "@steppe/structs";
 
+import { waitUnlessAborted } from "../../tasks/abortable-wait.js";
 import type { TaskChange } from "../../tasks/task-change.js";
 import * as events from "../../tasks/task-events.js";
 import type { AllocationContext, AllocationHook, HookProvider, TaskContext } from "../hook.js";
@@ -70,14 +71,7 @@ function resolverHook(dns: NetworkResource["DNS"] | undefined, resolverFile: str
   return { name: "network", forTask: (context) => ({ name: "network", resolverFile, prepare: () => write(context) }) };
 }
 
-/** A task that is killed meanwhile stops waiting. The setup continues, because other tasks may be waiting for it. */
-async function join(network: AllocationNetwork, context: TaskContext): Promise<void> {
-  const { signal } = context;
-  signal.throwIfAborted();
-  let onAbort = (): void => undefined;
-  const aborted = new Promise<void>((resolve) => (onAbort = resolve));
-  signal.addEventListener("abort", onAbort);
-  const ready = network.setUp(context.environment, (message) => context.emit(events.driverMessage(message)));
-  await Promise.race([ready, aborted]).finally(() => signal.removeEventListener("abort", onAbort));
-  signal.throwIfAborted();
+function join(network: AllocationNetwork, context: TaskContext): Promise<void> {
+  const notify = (message: string): void => context.emit(events.driverMessage(message));
+  return waitUnlessAborted(context.signal, () => network.setUp(context.environment, notify));
 }

@@ -9,7 +9,7 @@ import type { SecretSource, SecretSubscriber } from "../../tasks/secret-source.j
 import type { StopReason, TaskContext, TaskHook } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
 import { vaultEvent } from "./events.js";
-import { Redactor } from "./redactor.js";
+import { Redactor } from "../../tasks/redactor.js";
 import { hasVaultSecrets, readSecretBlocks, waitForSecretBlocks } from "./secret-blocks.js";
 import { SecretCache } from "./secret-cache.js";
 import { fetchSecret } from "./secret-request.js";

@@ -12,7 +12,7 @@ import { encodePath, type VariableResponse } from "../../servers/variables.js";
 import type { SecretSource, TemplatePass } from "../../tasks/secret-source.js";
 import type { TaskContext, TaskHook } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
-import { Redactor } from "./redactor.js";
+import { Redactor } from "../../tasks/redactor.js";
 import { hasVaultSecrets, readSecretBlocks, waitForSecretBlocks } from "./secret-blocks.js";
 import { secretValue } from "./template-values.js";
 

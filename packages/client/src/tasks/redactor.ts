@@ -3,7 +3,7 @@ const LENGTH_MIN = 4;
 /** Bounds the memory of a task whose credentials rotate for months. */
 const VALUES_MAX = 10_000;
 
-/** Remembers the secrets that templates have seen, because the error of a template function may quote its argument. */
+/** Remembers secrets and removes them from messages: the error of a template function or a plugin may quote one. */
 export class Redactor {
   readonly #values = new Set<string>();
 

@@ -1,0 +1,58 @@
+import { writeDurably } from "@steppe/shared/small-file";
+import type { CSIVolumeUse } from "@steppe/structs";
+
+import { readState } from "../state/state-file.js";
+
+/** An allocation's volume that may be staged or published on this node. It has no secrets. */
+export interface MountRecord {
+  readonly use: CSIVolumeUse;
+  /** Relative to the plugin's directory of mounts. All users of a volume on a node share the first one's. */
+  readonly staging: string;
+  /** `published`: the plugin has reported success without making a mount that this agent can see. */
+  readonly step: "publishing" | "published" | "mounted";
+}
+
+/** A record is written before the first call to the plugin, and removed after the last. */
+export class MountJournal {
+  readonly #file: string;
+  #records: readonly MountRecord[];
+  #lastWrite: Promise<unknown> = Promise.resolve();
+
+  private constructor(file: string, records: readonly MountRecord[]) {
+    this.#file = file;
+    this.#records = records;
+  }
+
+  /** @throws `stateUnreadable` */
+  static async open(file: string): Promise<MountJournal> {
+    return new MountJournal(file, await readState<MountRecord[]>(file, []));
+  }
+
+  /** What is on disk. */
+  get records(): readonly MountRecord[] {
+    return this.#records;
+  }
+
+  get(allocationId: string, volumeId: string): MountRecord | undefined {
+    return this.#records.find(({ use }) => use.AllocID === allocationId && use.VolumeID === volumeId);
+  }
+
+  put(record: MountRecord): Promise<void> {
+    return this.#replace(record.use, [record]);
+  }
+
+  remove(use: CSIVolumeUse): Promise<void> {
+    return this.#replace(use, []);
+  }
+
+  #replace({ AllocID, VolumeID }: CSIVolumeUse, replacement: readonly MountRecord[]): Promise<void> {
+    const written = this.#lastWrite.then(async () => {
+      const old = this.get(AllocID, VolumeID);
+      const records = [...this.#records.filter((record) => record !== old), ...replacement];
+      await writeDurably(this.#file, JSON.stringify(records));
+      this.#records = records;
+    });
+    this.#lastWrite = written.catch(() => undefined);
+    return written;
+  }
+}

@@ -1,0 +1,62 @@
+import { Backoff, errorMessage, pause, SteppeError } from "@steppe/shared";
+import type { CSIClaimResponse } from "@steppe/structs";
+
+import { hasStatus } from "../../csi/plugin-call.js";
+import { errors } from "../../errors/index.js";
+import type { NodeContext } from "../node-context.js";
+
+/** A server holds a claim's request for some seconds, and may first have to wait for an election. */
+const REQUEST_TIMEOUT_MS = 30_000;
+/** After this time a plugin that stays unavailable fails the allocation, which can then be placed elsewhere. */
+const PLUGIN_PATIENCE_MS = 5 * 60_000;
+/** The plugin is restarting, or is still busy with an earlier call. */
+const TRANSIENT = ["UNAVAILABLE", "ABORTED", "DEADLINE_EXCEEDED", "CANCELLED"];
+
+export interface Claim {
+  readonly AllocID: string;
+  readonly VolumeID: string;
+}
+
+export async function sendClaim<T>(node: NodeContext, action: "claim" | "release", body: Claim): Promise<T> {
+  const path = `/v1/node/${node.node().ID}/csi/${action}`;
+  const { signal } = node.csi;
+  return (await node.pool.request<T>({ method: "PUT", path, body, timeoutMs: REQUEST_TIMEOUT_MS, signal })).data;
+}
+
+/**
+ * Claims a volume and publishes it on this node. `onWait` gets each new reason for a delay. Every attempt claims again,
+ * so that the plugin is called only while the claim holds. @throws `csiVolumeFailed`, or the signal's reason
+ */
+export async function acquireVolume(
+  node: NodeContext,
+  claim: Claim,
+  signal: AbortSignal,
+  onWait: (reason: string) => void,
+): Promise<void> {
+  const { csi, clock, random } = node;
+  if (await csi.mounter.isPublished(claim.AllocID, claim.VolumeID)) return;
+  const retry = new Backoff({ minMs: 250, maxMs: 5_000, random });
+  const failure = (reason: string): Error => errors.csiVolumeFailed({ volume: claim.VolumeID, reason });
+  let failingSinceMs: number | undefined;
+  for (;;) {
+    signal.throwIfAborted();
+    const response = await sendClaim<CSIClaimResponse>(node, "claim", claim).catch(
+      (error: unknown) => ({ Status: "waiting", Message: errorMessage(error) }) as const,
+    );
+    if (response.Status === "failed") throw failure(response.Message);
+    let reason: string;
+    try {
+      if (response.Status === "ready") return await csi.mounter.publish(response.Mount, signal);
+      reason = response.Message;
+    } catch (error) {
+      reason = errorMessage(error);
+      if (!(error instanceof SteppeError && error.code === "csiVolumeBusy")) {
+        failingSinceMs ??= clock.monotonicMs();
+        if (!hasStatus(error, ...TRANSIENT) || clock.monotonicMs() - failingSinceMs > PLUGIN_PATIENCE_MS)
+          throw failure(reason);
+      }
+    }
+    if (!signal.aborted && retry.isNewReason(reason)) onWait(reason);
+    await pause(clock, retry.nextMs(), signal);
+  }
+}

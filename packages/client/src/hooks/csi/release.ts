@@ -1,0 +1,42 @@
+import { Backoff, errorMessage, pause } from "@steppe/shared";
+
+import type { NodeContext } from "../node-context.js";
+import { type Claim, sendClaim } from "./claim.js";
+
+/** A plugin's message may differ each time, and each reported failure is a write to the replicated state. */
+const REPORTS_MAX = 3;
+
+/**
+ * Unpublishes and unstages a volume, and only then gives up its claim, on which the servers detach it from the node.
+ * Retries until that has succeeded or the agent exits. Never rejects.
+ */
+export async function releaseVolume(
+  node: NodeContext,
+  claim: Claim,
+  onFailure?: (reason: string) => void,
+): Promise<void> {
+  const { csi, clock, random, logger } = node;
+  const retry = new Backoff({ minMs: 250, maxMs: 15_000, random });
+  let reports = 0;
+  while (!csi.signal.aborted) {
+    try {
+      const record = csi.journal.get(claim.AllocID, claim.VolumeID);
+      if (record) await csi.mounter.unpublish(record.use);
+      await sendClaim(node, "release", claim);
+      return;
+    } catch (error) {
+      const reason = errorMessage(error);
+      // The first attempt after a restart of the agent usually comes before the plugin's first probe.
+      if (!csi.signal.aborted && retry.failures > 0 && reports < REPORTS_MAX && retry.isNewReason(reason)) {
+        reports++;
+        logger.warn("cannot release a CSI volume", {
+          allocation: claim.AllocID,
+          volume: claim.VolumeID,
+          error: reason,
+        });
+        onFailure?.(reason);
+      }
+      await pause(clock, retry.nextMs(), csi.signal);
+    }
+  }
+}
