@@ -52,6 +52,7 @@ class Components {
     for (const [key, value] of Object.entries(schema)) {
       if (key === "items" || key === "additionalProperties")
         converted[key] = typeof value === "object" ? this.convert(value as TSchema, side) : value;
+      else if (key === "anyOf") converted[key] = (value as TSchema[]).map((one) => this.convert(one, side));
       else if (key === "enum") converted[key] = enumValues(value as readonly string[], schema, side);
       else converted[key] = value;
     }

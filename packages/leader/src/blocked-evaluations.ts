@@ -1,5 +1,5 @@
 import { type Timer, timestampNs } from "@steppe/shared";
-import { type Change, jobKey } from "@steppe/state";
+import { type Change, jobKey, pluginIDsOf, pluginStateOn } from "@steppe/state";
 import { admittedChildren, unmetReason } from "@steppe/scheduler";
 import {
   clientTerminal,
@@ -152,6 +152,9 @@ export class BlockedEvaluations implements LeaderLoop {
   }
 
   #nodeChanged({ before, after }: Change<"nodes">, index: number): void {
+    // A CSI controller serves all nodes, even if its own is not eligible.
+    if (after && pluginIDsOf(after).some((id) => pluginStateOn(before, id) !== pluginStateOn(after, id)))
+      this.#capacityGained(ANY_CLASS, index);
     if (!after || !nodeReady(after)) return;
     const gained = !before || !nodeReady(before) || changedForPlacement(before, after);
     if (gained) this.#capacityGained(after.ComputedClass, index);
@@ -251,8 +254,13 @@ export class BlockedEvaluations implements LeaderLoop {
 /** A volume may accept requests that it rejected before, or a claim no longer binds its allocation to a node. */
 function freesVolume(change: Change): boolean {
   if (change.table === "volumeClaims") return change.after?.Released === true;
+  if (change.table === "csiClaims") return change.after === undefined;
+  if (change.table === "csiVolumes") return change.after !== undefined && !(change.before && onlyCountsClaims(change));
   return change.table === "hostVolumes" && change.after?.State === HostVolumeState.ready;
 }
+
+const onlyCountsClaims = ({ before, after }: Change<"csiVolumes">): boolean =>
+  before?.CurrentReaders !== after?.CurrentReaders || before?.CurrentWriters !== after?.CurrentWriters;
 
 function keyOf(evaluation: Evaluation): string {
   return jobKey(evaluation.Namespace, evaluation.JobID);

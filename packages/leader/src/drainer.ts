@@ -9,6 +9,7 @@ import {
   findGroup,
   JobType,
   type Node,
+  runsNodePlugin,
   terminalStatus,
 } from "@steppe/structs";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
@@ -17,11 +18,13 @@ import { moveAllocations, withoutDelay } from "./rules/move-allocations.js";
 
 const CHECK_MS = 1000;
 const COALESCE_MS = 50;
+/** How long CSI plugins stay after the deadline, for volumes that are not detached yet. */
+const RELEASE_GRACE_MS = 120_000;
 
 /**
  * Empties draining nodes. Service allocations migrate a few at a time, as the group's `migrate` block allows; batch
- * allocations are left to finish; system allocations stop last. At the deadline, the remaining services migrate and
- * batch work stops. The drain is complete when the node is empty.
+ * allocations are left to finish; system allocations stop next, and CSI node plugins last. At the deadline, the
+ * remaining services migrate and batch work stops. The drain is complete when the node is empty.
  *
  * The moves of a rebalance share that pace. With `start_first`, an allocation stops when its replacement is healthy.
  */
@@ -32,6 +35,8 @@ export class Drainer implements LeaderLoop {
   readonly #draining = new Map<string, MonotonicDeadline>();
   /** The allocations that a rebalance moves, or that wait for their replacements. */
   readonly #marked = new Set<string>();
+  /** Since when each overdue node has only waited for its CSI volumes to be detached. */
+  readonly #releasingSinceMs = new Map<string, number>();
   #checkTimer: Timer | undefined;
   #soonTimer: Timer | undefined;
   #busy = false;
@@ -59,6 +64,7 @@ export class Drainer implements LeaderLoop {
     this.#soonTimer = undefined;
     this.#draining.clear();
     this.#marked.clear();
+    this.#releasingSinceMs.clear();
   }
 
   observe(changes: readonly Change[]): void {
@@ -76,6 +82,7 @@ export class Drainer implements LeaderLoop {
   }
 
   #track(nodeID: string, strategy: Node["DrainStrategy"] | undefined): void {
+    if (!strategy) this.#releasingSinceMs.delete(nodeID);
     if (!strategy) return void this.#draining.delete(nodeID);
     const dueAtMs = deadlineMs(strategy);
     if (this.#draining.get(nodeID)?.dueAtMs === dueAtMs) return;
@@ -152,10 +159,8 @@ export class Drainer implements LeaderLoop {
     if (!strategy) return;
     const { state, clock, propose } = this.#context;
     const left = state.byIndex("allocations", "byNode", node.ID).filter((alloc) => !terminalStatus(alloc));
-    const system = left.filter(isSystem);
-    const others = left.filter((alloc) => !isSystem(alloc));
-    const remaining = strategy.IgnoreSystemJobs ? others : left;
-    if (remaining.length === 0) {
+    const leaving = strategy.IgnoreSystemJobs ? left.filter((alloc) => !isSystem(alloc)) : left;
+    if (leaving.length === 0) {
       // A plan that was accepted before the drain began could still place an allocation on this node.
       if (this.#applier.isPlacingOn(node.ID)) return;
       await propose("nodeDrain", {
@@ -168,12 +173,30 @@ export class Drainer implements LeaderLoop {
       });
       return;
     }
+    const remaining = this.#withoutNeededPlugins(node, leaving);
     if (this.#draining.get(node.ID)?.hasPassed) {
       for (const alloc of remaining) this.#choose(alloc, moves);
       return;
     }
+    const others = remaining.filter((alloc) => !isSystem(alloc));
     this.#chooseWithinMaxParallel(others, moves);
-    if (others.length === 0 && !strategy.IgnoreSystemJobs) for (const alloc of system) this.#choose(alloc, moves);
+    if (others.length === 0) for (const alloc of remaining) this.#choose(alloc, moves);
+  }
+
+  /** CSI node plugins leave last, when the volumes of the allocations that have left are detached. */
+  #withoutNeededPlugins({ ID }: Node, leaving: readonly Allocation[]): readonly Allocation[] {
+    const { state, clock } = this.#context;
+    const others = leaving.filter((alloc) => !runsNodePlugin(findGroup(alloc.Job, alloc.TaskGroup)));
+    if (others.length > 0) return others;
+    const isReleasing = state.byIndex("csiClaims", "byNode", ID).some(({ AllocID }) => {
+      const alloc = state.get("allocations", AllocID);
+      return !alloc || terminalStatus(alloc);
+    });
+    if (!isReleasing) return leaving;
+    if (!this.#draining.get(ID)?.hasPassed) return [];
+    const sinceMs = this.#releasingSinceMs.get(ID) ?? clock.monotonicMs();
+    this.#releasingSinceMs.set(ID, sinceMs);
+    return clock.monotonicMs() - sinceMs < RELEASE_GRACE_MS ? [] : leaving;
   }
 
   /** Chooses service allocations up to each group's `max_parallel`. Batch allocations are left to finish. */

@@ -1,6 +1,6 @@
 import type { InFlight } from "@steppe/scheduler";
 import type { PlanPayload } from "@steppe/state";
-import { addAmounts, type Allocation, isZero, noAmounts, type QuotaAmounts } from "@steppe/structs";
+import { addAmounts, type Allocation, csiUses, isZero, noAmounts, type QuotaAmounts } from "@steppe/structs";
 
 const NOTHING: InFlight = { placed: [], stopped: new Set() };
 
@@ -19,10 +19,20 @@ export interface QuotaShare {
 export class InFlightPlans {
   readonly #byNode = new Map<string, NodePlans>();
   readonly #byQuota = new Map<string, QuotaAmounts>();
+  readonly #withCSIVolumes = new Map<string, Allocation>();
 
   on(nodeID: string): InFlight {
     const plans = this.#byNode.get(nodeID);
     return plans ? { placed: [...plans.placed.values()], stopped: plans.stopped } : NOTHING;
+  }
+
+  /** The placements on all nodes that use CSI volumes. */
+  withCSIVolumes(): Iterable<Allocation> {
+    return this.#withCSIVolumes.values();
+  }
+
+  isStopping({ ID, NodeID }: Allocation): boolean {
+    return this.#byNode.get(NodeID)?.stopped.has(ID) ?? false;
   }
 
   /** The amounts that in-flight plans take from a quota. */
@@ -42,6 +52,7 @@ export class InFlightPlans {
 
   place(alloc: Allocation): void {
     this.#of(alloc.NodeID).placed.set(alloc.ID, alloc);
+    if (csiUses(alloc).length > 0) this.#withCSIVolumes.set(alloc.ID, alloc);
   }
 
   stop(nodeID: string, allocID: string): void {
@@ -55,6 +66,7 @@ export class InFlightPlans {
   ): void {
     for (const { ID, NodeID } of plan.allocsPlaced) {
       this.#byNode.get(NodeID)?.placed.delete(ID);
+      this.#withCSIVolumes.delete(ID);
       this.#forgetIfEmpty(NodeID);
     }
     for (const { nodeID, allocID } of stopped) {
@@ -66,6 +78,7 @@ export class InFlightPlans {
   clear(): void {
     this.#byNode.clear();
     this.#byQuota.clear();
+    this.#withCSIVolumes.clear();
   }
 
   #of(nodeID: string): NodePlans {

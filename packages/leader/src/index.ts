@@ -14,6 +14,16 @@ export { memberName, removePeer, transferLeadership } from "./cluster/peers.js";
 export { restoreSnapshot, saveSnapshot } from "./cluster/snapshots.js";
 export { awaitsPromotion, deploymentEvaluation, healthyCanaries } from "./rules/deployment-progress.js";
 export { rollbackOf } from "./rules/deployment-rollback.js";
+export { CSIClaimDriver } from "./csi/claim-driver.js";
+export {
+  callController,
+  controllerAbilities,
+  expandOnNode,
+  ignoreNotFound,
+  releaseOnNode,
+  volumeUseOf,
+  wasRefused,
+} from "./csi/plugin-calls.js";
 export { Deadlines } from "./deadlines.js";
 export { KeyringManager, shareRootKeys } from "./keyring-manager.js";
 export type { LeaderContext, LeaderLoop } from "./leader-context.js";

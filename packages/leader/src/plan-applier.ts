@@ -12,6 +12,7 @@ import {
   type QuotaAmounts,
   serverTerminal,
 } from "@steppe/structs";
+import { csiConflicts } from "./csi/plan-conflicts.js";
 import { InFlightPlans, type QuotaShare } from "./in-flight-plans.js";
 import type { LeaderContext } from "./leader-context.js";
 
@@ -142,7 +143,12 @@ export class PlanApplier {
     if (generation !== this.#generation) return { complete: false, committed: Promise.resolve(false) };
     // Nothing below may wait: limits that span nodes are checked and reserved in one step.
     if (state.tableIndex("nodes") > checkedFrom) this.#rejectChangedNodes(plan, checkedFrom, rejected);
-    this.#rejectOverQuota(plan, rejected);
+    // Rejecting a node drops the plan's stops on it, which the other check may have counted on.
+    for (let before = -1; before < rejected.size;) {
+      this.#rejectOverQuota(plan, rejected);
+      before = rejected.size;
+      for (const nodeID of csiConflicts(state, plan, rejected, this.#inFlight)) rejected.add(nodeID);
+    }
     const complete = rejected.size === 0;
     metrics.sample("nomad.nomad.plan.evaluate", clock.monotonicMs() - startedMs);
     if (!complete) {

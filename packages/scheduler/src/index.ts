@@ -23,3 +23,4 @@ export { UsageCache } from "./nodes/usage.js";
 export { changedJob, type WhatIf } from "./explanation/what-if.js";
 export { isMalformedConstraint } from "./nodes/constraints.js";
 export { missingFeatures } from "./nodes/missing-features.js";
+export { CSIUsage } from "./nodes/csi-volumes.js";

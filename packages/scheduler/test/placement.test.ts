@@ -191,7 +191,7 @@ test("each allocation may ask for a host volume of its own", () => {
 
 test("a volume that no node can have keeps an allocation from being placed, and is named", () => {
   const state = new TestState();
-  state.addNode();
+  state.addNode({ Attributes: { "steppe.features": "csi" } });
   const result = place(state, { group: { Volumes: { data: { Type: "csi", Source: "disk" } } } });
   expect(result.live).toEqual([]);
   expect(failure(result)?.ConstraintFiltered).toEqual({ "missing CSI Volume disk": 1 });

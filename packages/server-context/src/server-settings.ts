@@ -2,7 +2,6 @@ import { block, choice, decimal, duration, integer, text, texts, toggle, unused 
 
 const NO_SUCH_SETTING = "there is no such setting here";
 const ALL_VOTE = "every server votes, and is replaced as docs/cluster.md says";
-const NO_CSI = "there are no CSI plugins";
 
 const joinSettings = () => ({
   retry_join: texts([], "Addresses of servers to join", { addresses: true }),
@@ -79,8 +78,8 @@ export const SERVER_SETTINGS = block({
   eval_gc_threshold: duration("1h", "How long to keep finished evaluations and allocations"),
   batch_eval_gc_threshold: duration("24h", "The same for batch jobs"),
   deployment_gc_threshold: duration("1h", "How long to keep finished deployments"),
-  csi_volume_claim_gc_threshold: unused("duration", NO_CSI),
-  csi_plugin_gc_threshold: unused("duration", NO_CSI),
+  csi_volume_claim_gc_threshold: unused("duration", "a claim is released as soon as its allocation has finished"),
+  csi_plugin_gc_threshold: unused("duration", "a plugin is gone as soon as its jobs and tasks are"),
   acl_token_gc_threshold: duration("1h", "How long to keep expired tokens"),
   root_key_gc_interval: unused("duration", NO_SUCH_SETTING),
   root_key_gc_threshold: unused("duration", NO_SUCH_SETTING),

@@ -65,6 +65,7 @@ export {
   catalogServiceKey,
   checkKey,
   createKey,
+  csiClaimKey,
   importKey,
   jobKey,
   type MetaRow,
@@ -76,6 +77,7 @@ export {
   serviceKey,
   serviceSubject,
   statusPrefix,
+  storageKey,
   versionKey,
 } from "./rows.js";
 export type { CatalogDeregistration, CatalogRegistration } from "./commands/consul/catalog.js";
@@ -102,6 +104,15 @@ export { formatTimestamp } from "./timestamp.js";
 export { type TrackedView, tracked } from "./tracked-view.js";
 export type { Change } from "./transaction.js";
 export { indexWatch, rowWatch, tableWatch } from "./watchers.js";
+export { blockingClaim, describeHolder, isActiveClaim, newCSIClaim } from "./csi-claims.js";
+export {
+  csiPlugins,
+  csiPluginsIndex,
+  healthyControllers,
+  needsController,
+  pluginIDsOf,
+  pluginStateOn,
+} from "./csi-plugins.js";
 export { claimSlot, volumeClaimsOf } from "./volume-claims.js";
 export { SEED_INDEX } from "./seed.js";
 export type { TableChecksums } from "./content-hash.js";

@@ -1,4 +1,4 @@
-import type { Job, WorkItem } from "@steppe/structs";
+import type { CSIClaim, Job, WorkItem } from "@steppe/structs";
 
 export type {
   Allocation,
@@ -130,3 +130,13 @@ function padded(value: number, digits: number): string {
   const text = String(value);
   return ZEROS.slice(0, digits - text.length) + text;
 }
+
+export const csiClaimKey = (claim: Pick<CSIClaim, "Namespace" | "VolumeID" | "AllocID">): string =>
+  `${claim.Namespace}\0${claim.VolumeID}\0${claim.AllocID}`;
+
+/** Identifies a volume of a storage system, which can be registered under several names. */
+export const storageKey = ({ PluginID, ExternalID }: Pick<CSIClaim, "PluginID" | "ExternalID">): string =>
+  `${PluginID}\0${ExternalID}`;
+
+/** The only value of the indexes that select the jobs and nodes with CSI plugins. */
+export const CSI_INDEX_VALUE = "csi";

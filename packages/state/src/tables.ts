@@ -8,6 +8,8 @@ import type {
   ConsulPolicy,
   ConsulRole,
   ConsulTokenGrants,
+  CSIClaim,
+  CSIVolume,
   DynamicHostVolume,
   EncryptedVariable,
   ImportRecord,
@@ -35,6 +37,8 @@ import {
   configEntryKey,
   type ControllerHost,
   createKey,
+  CSI_INDEX_VALUE,
+  csiClaimKey,
   type Deployment,
   type Engine,
   type EngineBuild,
@@ -67,6 +71,7 @@ import {
   type SchedulerConfig,
   type Session,
   statusPrefix,
+  storageKey,
   timeKey,
   type UserEvent,
   userEventKey,
@@ -130,6 +135,14 @@ const allocationWithoutJob = (row: Allocation): unknown => ({
 const endKey = (row: { EndedAtMs: number; ID: string }): string | undefined =>
   row.EndedAtMs > 0 ? timeKey(row.EndedAtMs, row.ID) : undefined;
 
+const runsCSIPlugin = ({ TaskGroups }: Job): boolean =>
+  TaskGroups?.some(({ Tasks }) => Tasks?.some(({ CSIPluginConfig }) => CSIPluginConfig));
+
+const ifAny = (plugins: object | null | undefined): string | undefined =>
+  Object.keys(plugins ?? {}).length > 0 ? CSI_INDEX_VALUE : undefined;
+
+const byStorage = { value: storageKey, fixed: true };
+
 export const tables = {
   jobs: table(
     "jobs",
@@ -146,6 +159,7 @@ export const tables = {
       byModify: { value: modifyKey, unique: true },
       /** System and sysbatch jobs by type. */
       onEveryNode: { value: ({ Type }: Job) => (Type === "system" || Type === "sysbatch" ? Type : undefined) },
+      withCSIPlugin: { value: (row: Job) => (!row.Stop && runsCSIPlugin(row) ? CSI_INDEX_VALUE : undefined) },
     },
     { changesKept: CHANGES_KEPT },
   ),
@@ -173,7 +187,11 @@ export const tables = {
   nodes: table(
     "nodes",
     (row: Node) => row.ID,
-    { byPool: { value: (row: Node) => row.NodePool } },
+    {
+      byPool: { value: (row: Node) => row.NodePool },
+      withCSIController: { value: (row: Node) => ifAny(row.CSIControllerPlugins) },
+      withCSINodePlugin: { value: (row: Node) => ifAny(row.CSINodePlugins) },
+    },
     { changesKept: CHANGES_KEPT },
   ),
   allocations: table(
@@ -264,6 +282,18 @@ export const tables = {
     (row: VolumeClaim) => row.ID,
     { byJob, byNode: { value: (row: VolumeClaim) => row.NodeID } },
     { changesKept: CHANGES_KEPT, addedLater: true },
+  ),
+  csiVolumes: table(
+    "csiVolumes",
+    (row: CSIVolume) => jobKey(row.Namespace, row.ID),
+    { byStorage },
+    { changesKept: LONG_CHANGES_KEPT, addedLater: true },
+  ),
+  csiClaims: table(
+    "csiClaims",
+    (row: CSIClaim) => csiClaimKey(row),
+    { byStorage, byNode: { value: (row: CSIClaim) => row.NodeID, fixed: true } },
+    { addedLater: true },
   ),
   consulPolicies: table("consulPolicies", (row: ConsulPolicy) => row.ID, {
     byName: { value: (row: ConsulPolicy) => row.Name, unique: true },

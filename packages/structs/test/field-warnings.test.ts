@@ -61,7 +61,6 @@ const EXAMPLES: Record<string, Parts> = {
   }),
   "Task.Consul": { task: { Consul: { Partition: "team" } } },
   "Task.Kind": { task: { Kind: "connect-proxy:web" } },
-  "Task.CSIPluginConfig": { task: { CSIPluginConfig: { ID: "ebs", Type: "node" } } },
   "Task.Schedule": { task: { Schedule: { Cron: { Start: "0 9 * * *", End: "0 17" } } } },
   "Task.ScalingPolicies": { task: { ScalingPolicies: [{ Type: "vertical_cpu", Max: 500 }] } },
   "Task.Affinities": system({ task: { Affinities } }),

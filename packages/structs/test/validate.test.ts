@@ -54,12 +54,12 @@ describe("errors", () => {
 });
 
 test("what would have no effect is said", () => {
-  const Volumes = { data: { Name: "data", Type: "csi", Source: "disk" } };
+  const Volumes = { data: { Name: "data", Type: "nfs", Source: "disk" } };
   const group = { Name: "g", Tasks: [{ ...task, Vault: { Policies: ["db"] } }], Volumes };
   expect(judge({ ID: "a", TaskGroups: [group] } as JobInput)).toEqual({
     errors: [],
     warnings: [
-      'volume "data" is of type csi, which no node has: use a host volume',
+      'volume "data" is of type "nfs", which no node has: write type = "host" or "csi"',
       'vault.policies of task "t" is ignored, because the token gets the policies of its role: ' +
         "list them in token_policies of a role in Vault, and set vault.role",
     ],

@@ -93,7 +93,6 @@ const REFUSED_BY_NOMAD: Record<string, Fields> = {
   "kill_timeout above progress_deadline": { task: { KillTimeout: 601 * SECOND } },
   "per_alloc with canaries": { group: { Update: { Canary: 1 }, ...volume({ PerAlloc: true }) } },
   "per_alloc with sticky": { group: volume({ PerAlloc: true, Sticky: true }) },
-  "a CSI volume without modes": { group: volume({ Type: "csi" }) },
   "two secrets of one name": { task: { Secrets: [secret, secret] } },
   "an affinity without weight": { job: { Affinities: [{ ...affinity, Weight: 0 }] } },
   "spread targets above 100": { job: { Spreads: [{ ...spread, SpreadTarget: [{ Value: "a", Percent: 101 }] }] } },

@@ -6,6 +6,7 @@ import { EventBroker, type MetricsRegistry, type NodeForwarder, type NomadContex
 import {
   AbandonedRestores,
   AclReplication,
+  CSIClaimDriver,
   KeyringManager,
   LeaderLoops,
   LogVersions,
@@ -142,6 +143,7 @@ function makeLoops(
     failoverHeartbeatTTLMs: server.failover_heartbeat_ttl,
     more: [
       new KeyringManager(context),
+      new CSIClaimDriver(context),
       new AbandonedRestores(context),
       new LogVersions(context, raft, membership),
       new MultiregionWatcher(context, {

@@ -4,6 +4,7 @@ import { aclLoginEndpoints } from "./acl-logins.js";
 import { agentEndpoints } from "./agent.js";
 import { allocationEndpoints } from "./allocations.js";
 import { clientEndpoints } from "./client.js";
+import { csiEndpoints } from "./csi.js";
 import { deploymentEndpoints } from "./deployments.js";
 import { eventEndpoints } from "./events.js";
 import { evaluationEndpoints } from "./evaluations.js";
@@ -58,6 +59,7 @@ export const endpoints = {
   ...agentEndpoints,
   ...unsupportedEndpoints,
   ...volumeEndpoints,
+  ...csiEndpoints,
   ...importEndpoints,
 } as const;
 

@@ -20,3 +20,9 @@ export const SUBMITTED_VOLUME = {
   namespace: ["Volume.Namespace", "?namespace", "Namespace"],
   region: QUERY_THEN_BODY.region,
 } as const satisfies TargetSources;
+
+/** The handler checks the namespaces of any further volumes. */
+export const SUBMITTED_VOLUMES = {
+  namespace: ["Volumes.0.Namespace", "?namespace", "Namespace"],
+  region: QUERY_THEN_BODY.region,
+} as const satisfies TargetSources;

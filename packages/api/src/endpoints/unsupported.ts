@@ -4,7 +4,6 @@ const ALL: readonly HttpMethod[] = ["GET", "PUT", "POST", "DELETE"];
 const WRITES: readonly HttpMethod[] = ["PUT", "POST"];
 
 const ENTERPRISE = "Nomad Enterprise only endpoint";
-const CSI = "CSI plugins are not supported: name host volumes as host_volume in the client's configuration";
 
 /** A path of Nomad's API that Steppe does not implement. The response gives the reason. */
 function unsupported<const Path extends string>(path: Path, methods: readonly HttpMethod[], reason: string) {
@@ -23,12 +22,5 @@ export const unsupportedEndpoints = defineEndpoints({
   recommendationById: unsupported("/v1/recommendation/:id", ALL, ENTERPRISE),
   setLicense: unsupported("/v1/operator/license", WRITES, ENTERPRISE),
   exportUtilization: unsupported("/v1/operator/utilization", WRITES, ENTERPRISE),
-  registerCSIVolumes: unsupported("/v1/volumes", WRITES, CSI),
-  listExternalVolumes: unsupported("/v1/volumes/external", ["GET"], CSI),
-  volumeSnapshots: unsupported("/v1/volumes/snapshot", ALL, CSI),
-  changeCSIVolume: unsupported("/v1/volume/csi/:id", ["PUT", "DELETE"], CSI),
-  createCSIVolume: unsupported("/v1/volume/csi/:id/create", ["PUT"], CSI),
-  deleteCSIVolume: unsupported("/v1/volume/csi/:id/delete", ["DELETE"], CSI),
-  detachCSIVolume: unsupported("/v1/volume/csi/:id/detach", ["DELETE"], CSI),
   pauseTasks: unsupported("/v1/client/allocation/:id/pause", ["GET", "PUT", "POST"], ENTERPRISE),
 });

@@ -1,5 +1,7 @@
-import { Type } from "@sinclair/typebox";
+import { type Static, Type } from "@sinclair/typebox";
 import {
+  type CSIVolumeStub,
+  CSIVolumeStubSchema,
   HostVolumeResponseSchema,
   HostVolumeRequestSchema,
   HostVolumeStubSchema,
@@ -13,23 +15,21 @@ import { SUBMITTED_VOLUME } from "./targets.js";
 
 const read = { method: "GET", kind: "read", blocking: true } as const;
 
+/** Not a union for the compiler: programs that list host volumes read their fields without a check of the type. */
+const VolumeStubSchema = Type.Unsafe<Static<typeof HostVolumeStubSchema> & Partial<CSIVolumeStub>>(
+  Type.Union([HostVolumeStubSchema, CSIVolumeStubSchema]),
+);
+
 /** Dynamic host volumes. Static ones, from a client's configuration, appear only in its node's `HostVolumes`. */
 export const volumeEndpoints = defineEndpoints({
   listVolumes: {
     ...read,
     path: "/v1/volumes",
-    capability: "csi-list-volume|host-volume-read",
+    capability: "csi-list-volume|csi-read-volume|csi-mount-volume|list-jobs|host-volume-read",
     list: list(),
-    rowKey: ["ID"],
-    responseSchema: Type.Array(HostVolumeStubSchema),
-    summary: "Lists volumes by `type`: `csi` or `host`.",
-  },
-  getCSIVolume: {
-    ...read,
-    path: "/v1/volume/csi/:id",
-    capability: "csi-read-volume",
-    responseSchema: any<Record<string, unknown>>(),
-    summary: "Reads a CSI volume.",
+    rowKey: ["Namespace", "ID"],
+    responseSchema: Type.Array(VolumeStubSchema),
+    summary: "Lists volumes by `type`: `csi` or `host`. Also by `node_id` and `plugin_id`.",
   },
   getHostVolume: {
     ...read,
@@ -88,19 +88,5 @@ export const volumeEndpoints = defineEndpoints({
     rowKey: ["ID"],
     responseSchema: Type.Array(VolumeClaimSchema),
     summary: "Lists claims on sticky volumes, by `job_id`, `task_group` and `volume_name`.",
-  },
-  listPlugins: {
-    ...read,
-    path: "/v1/plugins",
-    capability: "plugin:list",
-    responseSchema: Type.Array(any<Record<string, unknown>>()),
-    summary: "Lists CSI plugins.",
-  },
-  getPlugin: {
-    ...read,
-    path: "/v1/plugin/csi/:id",
-    capability: "plugin:read",
-    responseSchema: any(),
-    summary: "Reads a CSI plugin.",
   },
 });

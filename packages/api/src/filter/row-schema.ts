@@ -1,5 +1,6 @@
 import {
   AllocationSchema,
+  CSIVolumeStubSchema,
   DeploymentSchema,
   DynamicHostVolumeSchema,
   VolumeClaimSchema,
@@ -46,6 +47,7 @@ export const filterRowSchemas: Readonly<Record<string, RowSchema>> = {
   deployments: DeploymentSchema as RowSchema,
   variables: VariableFilterSchema as RowSchema,
   nodePools: NodePoolSchema as RowSchema,
+  csiVolumes: CSIVolumeStubSchema as RowSchema,
   hostVolumes: DynamicHostVolumeSchema as RowSchema,
   volumeClaims: VolumeClaimSchema as RowSchema,
   // The fields that belong to Consul's catalog are not part of Nomad's API.

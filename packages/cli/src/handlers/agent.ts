@@ -182,7 +182,14 @@ export async function pluginStatus(invocation: Invocation): Promise<number> {
   if (await invocation.printed(rows)) return 0;
   if (rows.length === 0) invocation.out.line("No CSI plugins");
   else {
-    const columns = ["ID", "Provider", "ControllersHealthy", "ControllersExpected", "NodesHealthy", "NodesExpected"];
+    const columns = [
+      "ID",
+      "Provider",
+      "ControllersHealthy",
+      "ControllersExpected",
+      "NodesHealthy",
+      "NodesExpected",
+    ] as const;
     invocation.out.table(
       columns,
       rows.map((row) => columns.map((one) => toCell(row[one]))),

@@ -99,6 +99,7 @@ export function isGarbageNode(view: ReadView, node: Node, run: CollectionRun): b
     olderThan(run, node.StatusUpdatedAt * 1e9, run.thresholds.nodeMs) &&
     // The Controller removes a host together with its node.
     view.get("controllerHosts", node.ID) === undefined &&
+    view.byIndex("csiClaims", "byNode", node.ID).length === 0 &&
     view.byIndex("hostVolumes", "byNode", node.ID).length === 0 &&
     view.byIndex("allocations", "byNode", node.ID).every(clientTerminal)
   );

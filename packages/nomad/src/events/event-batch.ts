@@ -1,7 +1,7 @@
 import type { Change, CommandName, ReadView } from "@steppe/state";
 
 import type { Subscription } from "./subscription.js";
-import { type EventDescriptor, eventOf } from "./topics.js";
+import { type EventDescriptor, eventsOf } from "./topics.js";
 
 /** An event with its lazily serialized JSON. */
 interface BatchEvent {
@@ -71,8 +71,7 @@ export class EventBatch {
 
   #all(): BatchEvent[] {
     return (this.#events ??= this.#changes
-      .map((change) => eventOf(change, this.#command, this.#view))
-      .filter((facts) => facts !== undefined)
+      .flatMap((change) => eventsOf(change, this.#command, this.#view))
       .map((facts) => ({ facts })));
   }
 

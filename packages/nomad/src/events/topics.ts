@@ -1,4 +1,12 @@
-import { type Change, type CommandName, namespaceOfEngine, namespaceOfInstance, type ReadView } from "@steppe/state";
+import {
+  type Change,
+  type CommandName,
+  namespaceOfEngine,
+  namespaceOfInstance,
+  pluginIDsOf,
+  pluginStateOn,
+  type ReadView,
+} from "@steppe/state";
 import {
   type AclPolicy,
   type AclRole,
@@ -7,6 +15,9 @@ import {
   type AuthMethod,
   type BindingRule,
   type ControllerHost,
+  controllerPluginOf,
+  type CSIInfo,
+  type CSIVolume,
   type Deployment,
   type DynamicHostVolume,
   type EncryptedVariable,
@@ -17,8 +28,11 @@ import {
   type Job,
   type Namespace,
   type Node,
+  nodePluginOf,
   type NodePool,
+  NodeStatus,
   type QuotaSpec,
+  redactedVolume,
   type ServiceRegistration,
   toDeploymentResponse,
   toNomadService,
@@ -199,6 +213,15 @@ const TOPICS: Readonly<Record<string, TopicSpec<never>>> = {
     written: "HostVolumeRegistered",
     deleted: "HostVolumeDeleted",
   }),
+  csiVolumes: spec<CSIVolume>({
+    topic: "CSIVolume",
+    key: (row) => row.ID,
+    namespace: namespaceOf,
+    filterKeys: (row) => named(row.Name, row.PluginID),
+    payload: (row) => ({ Volume: redactedVolume(row) }),
+    written: "CSIVolumeRegistered",
+    deleted: "CSIVolumeDeregistered",
+  }),
   controllerHosts: spec<ControllerHost>({
     topic: "Host",
     key: (row) => row.ID,
@@ -256,10 +279,32 @@ const TYPES: Readonly<Partial<Record<CommandName, string>>> = {
   deploymentPromote: "DeploymentPromotion",
   deploymentAllocHealth: "DeploymentAllocHealth",
   allocDesiredTransition: "AllocationUpdateDesiredStatus",
+  csiClaimAttach: "CSIVolumeClaim",
+  csiClaimUpdate: "CSIVolumeClaim",
 };
 
-/** The event for a change, or undefined if it has none. */
-export function eventOf(change: Change, command: CommandName, view: Rows): EventDescriptor | undefined {
+export function eventsOf(change: Change, command: CommandName, view: Rows): EventDescriptor[] {
+  const event = eventOf(change, command, view);
+  return [...(event ? [event] : []), ...(change.table === "nodes" ? pluginEvents(change) : [])];
+}
+
+/** CSI plugins have no rows. An event tells how a plugin has changed on one node. */
+function pluginEvents({ key: NodeID, before, after }: Change<"nodes">): EventDescriptor[] {
+  const ids = new Set([before, after].flatMap((node) => (node ? pluginIDsOf(node) : [])));
+  return [...ids]
+    .filter((ID) => pluginStateOn(before, ID) !== pluginStateOn(after, ID))
+    .map((ID) => {
+      const onNode = (info: CSIInfo | undefined) =>
+        info && after?.Status !== NodeStatus.down ? { [NodeID]: info } : {};
+      const Controllers = onNode(after && controllerPluginOf(after, ID));
+      const payload = () => ({ Plugin: { ID, NodeID, Controllers, Nodes: onNode(after && nodePluginOf(after, ID)) } });
+      const type = "CSIPluginUpdated";
+      return { signalOnly: false, topic: "CSIPlugin", type, key: ID, namespace: "", filterKeys: null, payload };
+    });
+}
+
+/** The event for a change of a row, or undefined if it has none. */
+function eventOf(change: Change, command: CommandName, view: Rows): EventDescriptor | undefined {
   const definition = TOPICS[change.table] as TopicSpec<unknown> | undefined;
   const row: unknown = change.after ?? change.before;
   if (definition === undefined || row === undefined) return undefined;

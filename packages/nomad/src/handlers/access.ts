@@ -1,8 +1,9 @@
 import type { ReadView } from "@steppe/state";
-import { type Allocation, findGroup, type Job, type Node } from "@steppe/structs";
+import { type Allocation, findGroup, groupCSIUses, type Job, type Node } from "@steppe/structs";
 
 import { NODE_SECRET_HEADER, type ParsedRequest, sameSecret } from "@steppe/pipeline";
 import { errors } from "../errors.js";
+import { csiErrors } from "./csi-errors.js";
 
 /**
  * Checks the endpoint's capability in an object's own namespace, whatever the query gives (`namespaceOf: "object"`).
@@ -13,14 +14,27 @@ export function requireNamespace(request: ParsedRequest, namespace: string): voi
 }
 
 /**
- * Checks that the caller may mount the job's host volumes. Namespace permissions do not cover a node's directories.
+ * Checks that the caller may mount the job's volumes. Namespace permissions do not cover a node's directories.
  * @throws 403
  */
-export function requireHostVolumes({ identity }: Pick<ParsedRequest, "identity">, job: Job): void {
+export function requireVolumes({ identity }: Pick<ParsedRequest, "identity">, job: Job): void {
+  requireCSI({ identity }, job);
   for (const { Type, Source, ReadOnly } of job.TaskGroups.flatMap((group) => Object.values(group.Volumes ?? {}))) {
     if (Type !== "host" || identity.allowsHostVolume("mount-readwrite", Source)) continue;
     if (!ReadOnly || !identity.allowsHostVolume("mount-readonly", Source))
       throw errors.hostVolumeDenied({ volume: Source, policy: ReadOnly ? "read" : "write" });
+  }
+}
+
+/** Checks that the caller may run the job's CSI plugins, which get their node's devices, and mount its CSI volumes. */
+function requireCSI({ identity }: Pick<ParsedRequest, "identity">, { Namespace, TaskGroups }: Job): void {
+  const runsPlugin = TaskGroups.some(({ Tasks }) => Tasks.some(({ CSIPluginConfig }) => CSIPluginConfig));
+  if (runsPlugin && !identity.allows("csi-register-plugin", Namespace))
+    throw csiErrors.denied({ subject: "a task with csi_plugin", needed: "the capability csi-register-plugin" });
+  const mounts = TaskGroups.some((group) => groupCSIUses(group, 0).length > 0);
+  if (mounts && !identity.allows("csi-mount-volume+plugin:read", Namespace)) {
+    const needed = 'the capability csi-mount-volume, and plugin { policy = "read" }';
+    throw csiErrors.denied({ subject: "a CSI volume", needed });
   }
 }
 

@@ -1,6 +1,15 @@
 import { isMalformedConstraint } from "@steppe/scheduler";
-import { type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
-import { admitsRequest, groupVolumeUses, type Job, nodeVolume, type VolumeUse, writesAlone } from "@steppe/structs";
+import { jobKey, type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
+import {
+  admitsRequest,
+  groupCSIUses,
+  groupVolumeUses,
+  hasCapability,
+  type Job,
+  nodeVolume,
+  type VolumeUse,
+  writesAlone,
+} from "@steppe/structs";
 
 /** The maximum number of a job's volumes to look up, which bounds the work of one request. */
 const VOLUMES_CHECKED = 16;
@@ -11,10 +20,12 @@ const PATTERN_CHARACTERS_CHECKED = 512;
 /** Warnings about parts of a job that have no effect, or prevent placement, in this cluster's configuration. */
 export function clusterWarnings(state: ReadView, job: Job): string[] {
   const uses = job.TaskGroups.flatMap((group) => groupVolumeUses(group, 0)).slice(0, VOLUMES_CHECKED);
+  const csiUses = job.TaskGroups.flatMap((group) => groupCSIUses(group, 0)).slice(0, VOLUMES_CHECKED);
   return [
     ...constraintWarnings(job),
     ...oversubscriptionWarnings(state, job),
     ...uses.flatMap((use) => accessWarnings(state, job, use)),
+    ...csiUses.flatMap((use) => csiWarnings(state, job, use)),
   ];
 }
 
@@ -48,6 +59,13 @@ function accessWarnings(state: ReadView, { Namespace }: Job, { name, request }: 
       return [`access_mode of volume "${request.Name}" has no effect on a static host volume: use "volume register"`];
   }
   return [];
+}
+
+function csiWarnings(state: ReadView, { Namespace }: Job, { name, request }: VolumeUse): string[] {
+  const volume = state.get("csiVolumes", jobKey(Namespace, name));
+  if (!volume) return [`volume "${request.Name}" waits for the CSI volume ${name}: create or register it`];
+  if (hasCapability(volume, request)) return [];
+  return [`CSI volume ${name} has no capability ${request.AccessMode} as ${request.AttachmentMode}: nothing is placed`];
 }
 
 /** `memory_max` has an effect only if the scheduler's configuration or the job's node pool enables oversubscription. */

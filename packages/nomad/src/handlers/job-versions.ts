@@ -18,7 +18,7 @@ import {
 
 import type { Handlers } from "./nomad-context.js";
 import type { Query } from "@steppe/pipeline";
-import { requireHostVolumes } from "./access.js";
+import { requireVolumes } from "./access.js";
 import { readMeta, writeMeta, writeResult } from "./response-meta.js";
 import { requireRegistrationEnabled } from "./registration.js";
 import { errors } from "../errors.js";
@@ -55,7 +55,7 @@ export const jobVersionHandlers = {
     if (!target) throw errors.jobVersionNotFound({ jobID: JobID, namespace, version: JobVersion });
     const Stop = recordsStop(context.state, target);
     if (target === current && Stop === current.Stop) throw errors.revertToCurrent();
-    requireHostVolumes(request, target);
+    requireVolumes(request, target);
     // A revert applies to this region only, so it does not wait for the other regions.
     const job = {
       ...withoutRolloutCoordination(target),

@@ -21,7 +21,7 @@ import { templateProblems } from "@steppe/template";
 
 import type { ServerContext } from "@steppe/server-context";
 import type { ParsedRequest, WriteResult } from "@steppe/pipeline";
-import { requireHostVolumes } from "./access.js";
+import { requireVolumes } from "./access.js";
 import { writeMeta } from "./response-meta.js";
 import { clusterWarnings } from "./cluster-warnings.js";
 import { errors } from "../errors.js";
@@ -130,7 +130,7 @@ export function admit(
   }
   const forbidden = governanceErrors(job, governing, state.get("nodePools", job.NodePool));
   if (forbidden.length > 0) throw errors.invalidJob({ text: formatErrors(forbidden) });
-  requireHostVolumes(request, job);
+  requireVolumes(request, job);
   const dependencyWarnings = checkDependencies(state, request, job);
   return {
     job,

@@ -1,6 +1,8 @@
 import type { Identity } from "@steppe/pipeline";
-import type { ReadView, TableName } from "@steppe/state";
+import { csiPlugins, type ReadView, type TableName } from "@steppe/state";
 import type { FuzzyMatch, Job } from "@steppe/structs";
+
+import { CSI_LIST_CAPABILITY } from "./csi-volumes.js";
 
 /** A row that a prefix search has found. */
 export interface Candidate {
@@ -126,6 +128,19 @@ function* variableNames(view: ReadView, namespace: string): Generator<NamedCandi
     yield { context: "vars", namespace: own, match: { ID, Scope: [own, ID] } };
 }
 
+function* pluginIDs(view: ReadView, prefix: string): Generator<Candidate> {
+  for (const id of csiPlugins(view).keys()) if (id.startsWith(prefix)) yield { id, namespace: "" };
+}
+
+function* pluginNames(view: ReadView): Generator<NamedCandidate> {
+  for (const ID of csiPlugins(view).keys()) yield { context: "plugins", namespace: "", match: { ID, Scope: [] } };
+}
+
+function* volumeIDs(view: ReadView, prefix: string, namespace: string): Generator<Candidate> {
+  for (const { ID, Namespace } of view.scan("csiVolumes", namespace === EVERYWHERE ? {} : { prefix: `${namespace}\0` }))
+    if (ID.startsWith(prefix)) yield { id: ID, namespace: Namespace };
+}
+
 const NOTHING = { ids: () => [], tables: [] };
 
 /** All search contexts, in the order in which error messages list them. */
@@ -142,8 +157,8 @@ export const SEARCH_CONTEXTS: readonly SearchContext[] = [
   },
   { name: "evals", tables: ["evaluations"], capability: "read-job", ids: byID("evaluations") },
   { name: "deployment", tables: ["deployments"], capability: "read-job", ids: byID("deployments") },
-  { name: "plugins", capability: "plugin:list", ...NOTHING, names: () => [] },
-  { name: "volumes", capability: "csi-list-volume", ...NOTHING },
+  { name: "plugins", tables: ["jobs", "nodes"], capability: "plugin:list", ids: pluginIDs, names: pluginNames },
+  { name: "volumes", tables: ["csiVolumes"], capability: CSI_LIST_CAPABILITY, ids: volumeIDs },
   { name: "scaling_policy", tables: ["jobs"], capability: "read-job", ids: scalingPolicyIDs },
   {
     name: "vars",

@@ -1,22 +1,28 @@
 import { aclErrors } from "@steppe/access";
-import { listSource, type ReadResult } from "@steppe/pipeline";
+import { listSource } from "@steppe/pipeline";
 import type { Handlers } from "./nomad-context.js";
 import { requireNamespace } from "./access.js";
 import { errors } from "../errors.js";
+import { csiClaimHandlers } from "./csi-claims.js";
+import { csiPluginHandlers } from "./csi-plugins.js";
+import { CSI_LIST_CAPABILITY, csiVolumeHandlers, csiVolumeList } from "./csi-volumes.js";
 import { hostVolumeHandlers, hostVolumeStub } from "./host-volumes.js";
 
-/** Steppe has no CSI volumes, so this result never changes and has the lowest index. */
-const NONE: ReadResult = { data: [], index: 1 };
-
-/** Host volumes and their claims, and the CSI endpoints, which report no volumes or plugins. */
+/** Volumes of both types, and their claims. */
 export const volumeHandlers = {
   ...hostVolumeHandlers,
-  listVolumes: (_view, { query, identity, namespace }) => {
-    const type = query.get("type") ?? "csi";
-    if (type !== "csi" && type !== "host") throw errors.volumeType();
+  ...csiVolumeHandlers,
+  ...csiClaimHandlers,
+  ...csiPluginHandlers,
+  listVolumes: (view, request) => {
+    const { query, identity, namespace } = request;
+    // As in Nomad, the list without a type is empty.
+    const type = query.get("type");
+    if (type !== undefined && type !== "csi" && type !== "host") throw errors.volumeType();
     const isHost = type === "host";
-    if (isHost && namespace !== "*" && !identity.allows("host-volume-read", namespace))
+    if (type !== undefined && namespace !== "*" && !identity.allows(isHost ? "host-volume-read" : CSI_LIST_CAPABILITY, namespace))
       throw aclErrors.permissionDenied();
+    if (type === "csi") return csiVolumeList(view, request);
     const [nodeID, nodePool] = [query.get("node_id") ?? "", query.get("node_pool") ?? ""];
     return listSource({
       table: "hostVolumes",
@@ -29,7 +35,6 @@ export const volumeHandlers = {
       variant: JSON.stringify([type, nodeID, nodePool]),
     });
   },
-  getCSIVolume: () => ({ missing: "volume not found", index: 1 }),
   listVolumeClaims: (_view, { query }) => {
     const wanted = ["job_id", "task_group", "volume_name"].map((name) => query.get(name) ?? "");
     return listSource({
@@ -49,6 +54,4 @@ export const volumeHandlers = {
     const { index } = await context.propose("volumeClaimDelete", { id: claim.ID });
     return { index };
   },
-  listPlugins: () => NONE,
-  getPlugin: () => ({ missing: "plugin not found", index: 1 }),
 } satisfies Partial<Handlers>;

@@ -38,7 +38,8 @@ function valueAt(place: string, { query, params, body }: RequestParts): string {
 
 /** Matches keys as Go's JSON decoder does: in any case, and the last match wins. */
 function fieldOf(object: unknown, name: string): unknown {
-  if (typeof object !== "object" || object === null || Array.isArray(object)) return undefined;
+  if (typeof object !== "object" || object === null) return undefined;
+  if (Array.isArray(object)) return object[Number(name)];
   const wanted = name.toLowerCase();
   let found: unknown;
   for (const [key, value] of Object.entries(object))

@@ -73,6 +73,8 @@ export function obstaclesOn(
       : wanted !== undefined && { Wanted: wanted(index), Actual: actual?.(node, index) ?? null };
     obstacles.push({ Stage: kind, Reason: reason, ...values, ...(constraint ? { Constraint: constraint } : {}) });
   }
+  const csi = placer.csiObstacle(node, index);
+  if (csi) obstacles.push({ Stage: "volume", Reason: csi.detail ? `${csi.reason} (${csi.detail})` : csi.reason });
   const contention = placer.volumeContention(node, index);
   if (contention) {
     const { Namespace, Name } = contention.holder;

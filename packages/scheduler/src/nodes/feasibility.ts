@@ -170,10 +170,11 @@ function networkFilters(group: TaskGroup): NodeFilter[] {
 }
 
 function volumeFilters(view: ReadView, { Namespace }: Job, group: TaskGroup): NodeFilter[] {
-  return Object.values(group.Volumes ?? {}).map((request) => {
-    // CSI plugins are not supported, so no node can provide the volume.
+  // The placer checks CSI volumes. As filters they would stop running allocations whenever a plugin restarts.
+  const requests = Object.values(group.Volumes ?? {}).filter(({ Type }) => Type !== "csi");
+  return requests.map((request) => {
     if (request.Type !== "host")
-      return { reason: `missing CSI Volume ${request.Source}`, kind: "volume", holds: () => false };
+      return { reason: `unknown type of volume ${request.Source}`, kind: "volume", holds: () => false };
     const unfit = (node: Node, index: number): string | null =>
       volumeUnfit(view, node, Namespace, { name: volumeName(request, index), request });
     return {

@@ -15,6 +15,7 @@ import {
   volumeUses,
   writesAlone,
 } from "@steppe/structs";
+import { CSIUsage } from "./csi-volumes.js";
 
 /** Why a node's volume cannot serve a request, ignoring its other users; null if it can. */
 export function volumeUnfit(
@@ -56,6 +57,7 @@ export function volumeContention(
 
 /** The volumes that one evaluation's job has claimed, and the users of volumes as its plan would leave them. */
 export class VolumeUsage {
+  readonly csi: CSIUsage;
   readonly #view: ReadView;
   readonly #job: Job | undefined;
   readonly #stops: (alloc: Allocation) => boolean;
@@ -67,6 +69,7 @@ export class VolumeUsage {
     this.#view = view;
     this.#job = job;
     this.#stops = stops;
+    this.csi = new CSIUsage(view, stops);
   }
 
   /** The claims that bind allocations of the group to nodes. */
@@ -113,6 +116,7 @@ export class VolumeUsage {
   }
 
   place(alloc: Allocation): void {
+    this.csi.place(alloc);
     if (volumeUses(alloc).length === 0) return;
     const placed = this.#placed.get(alloc.NodeID);
     if (placed) placed.push(alloc);

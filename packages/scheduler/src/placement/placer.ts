@@ -3,11 +3,13 @@ import type { ReadView } from "@steppe/state";
 import {
   type Allocation,
   type AllocMetric,
+  groupCSIUses,
   groupVolumeUses,
   type Job,
   type Node,
   type TaskGroup,
 } from "@steppe/structs";
+import type { CSIObstacle } from "../nodes/csi-volumes.js";
 import type { GroupFeasibility } from "../nodes/feasibility.js";
 import type { JobPlacements, PropertyCounter } from "./job-placements.js";
 import { countRejection, newMetric, type Rejection, type ScoredNode, topScores } from "./metrics.js";
@@ -96,6 +98,8 @@ export class GroupPlacer {
   #activeCount: number;
   #cursor: number;
   readonly #rejections = new Map<number, Rejection>();
+  /** The reasons of rejections that the stop of an allocation on any node can end. */
+  readonly #csiContentions = new Set<string>();
 
   constructor(scope: PlacementScope, group: TaskGroup, feasibility: GroupFeasibility) {
     this.#scope = scope;
@@ -191,10 +195,19 @@ export class GroupPlacer {
     if (reason !== null) return { kind: "filtered", reason };
     const distinct = this.distinctRejection(node);
     if (distinct) return distinct;
+    const csi = this.csiObstacle(node, index);
+    if (csi?.contended) this.#csiContentions.add(csi.reason);
+    if (csi) return { kind: "filtered", reason: csi.reason };
     const contention = this.volumeContention(node, index);
     if (contention) return { kind: "exhausted", reason: contention.reason };
     const fit = this.#scope.usage.of(node).fits(this.demand, this.#scope.random);
     return fit.ok ? fit : { kind: "exhausted", reason: fit.dimension };
+  }
+
+  csiObstacle(node: Node, index: number): CSIObstacle | undefined {
+    if (!this.#group.Volumes) return undefined;
+    const { Namespace, ID: JobID } = this.#scope.job;
+    return this.#scope.volumes.csi.obstacle(node, { Namespace, JobID }, groupCSIUses(this.#group, index));
   }
 
   /** Finds an allocation whose use of a volume on the node conflicts with this one. */
@@ -224,7 +237,7 @@ export class GroupPlacer {
 
   #evictionOn(node: Node, index: number): Eviction | undefined {
     // Preemption frees capacity, but never takes a volume from its writer.
-    if (this.volumeContention(node, index)) return undefined;
+    if (this.volumeContention(node, index) || this.csiObstacle(node, index)) return undefined;
     const { view, usage, job, random } = this.#scope;
     return findEviction(view, usage, node, job, this.demand, random);
   }
@@ -240,13 +253,14 @@ export class GroupPlacer {
     return { node, grant, metric, victims };
   }
 
-  /** Called when an allocation stops. Its node, and the nodes rejected for a distinct property, are tried again. */
+  /** Called when an allocation stops. Its node is tried again, and those rejected for a property or a volume. */
   released(nodeID: string): void {
     const position = this.#scope.nodeSet.positions.get(nodeID);
     if (position !== undefined) this.#reactivate(position);
-    if (this.#properties.length === 0) return;
+    if (this.#properties.length + this.#csiContentions.size === 0) return;
     for (const [other, rejection] of this.#rejections) {
-      if (this.#properties.some((property) => property.rejection === rejection)) this.#reactivate(other);
+      const isProperty = this.#properties.some((property) => property.rejection === rejection);
+      if (isProperty || this.#csiContentions.has(rejection.reason)) this.#reactivate(other);
     }
   }
 

@@ -61,6 +61,14 @@ import {
   variableRekey,
   variableSet,
 } from "./cluster/variables.js";
+import {
+  csiClaimAttach,
+  csiClaimRelease,
+  csiClaimUpdate,
+  csiVolumeDeregister,
+  csiVolumeRetire,
+  csiVolumeUpsert,
+} from "./cluster/csi-volumes.js";
 import { hostVolumeDelete, hostVolumeUpsert, volumeClaimDelete } from "./cluster/host-volumes.js";
 import { namespaceDelete, namespaceUpsert, nodePoolDelete, nodePoolUpsert } from "./cluster/namespaces.js";
 import { nodeDelete, nodeDrain, nodeEligibility, nodeRegister, nodeStatusUpdate } from "./cluster/nodes.js";
@@ -144,6 +152,12 @@ export const commands = {
   hostVolumeUpsert,
   hostVolumeDelete,
   volumeClaimDelete,
+  csiVolumeUpsert,
+  csiVolumeRetire,
+  csiVolumeDeregister,
+  csiClaimAttach,
+  csiClaimUpdate,
+  csiClaimRelease,
   oneTimeTokenUpsert,
   oneTimeTokenExchange,
   aclExpire,

@@ -1,5 +1,6 @@
 import type { Static } from "@sinclair/typebox";
 import { AffinitySchema, ConstraintSchema, SpreadSchema } from "./constraint.js";
+import { CSIMountOptionsSchema } from "./csi-volume.js";
 import { DependencySchema } from "./dependency.js";
 import { NetworkResourceSchema } from "./network.js";
 import {
@@ -25,7 +26,7 @@ export const VolumeRequestSchema = struct("VolumeRequest", {
   Sticky: bool(),
   AccessMode: str(),
   AttachmentMode: str(),
-  MountOptions: ptr(struct("CSIMountOptions", { FSType: str(), MountFlags: list(str()) })),
+  MountOptions: ptr(CSIMountOptionsSchema),
   PerAlloc: bool(),
 });
 export interface VolumeRequest extends Static<typeof VolumeRequestSchema> {}

@@ -1,3 +1,4 @@
+import { CSI_LOG_VERSION } from "../objects/csi-volume.js";
 import type { Job } from "../objects/job.js";
 import type { NetworkResource } from "../objects/network.js";
 import type { Task } from "../objects/task.js";
@@ -10,6 +11,8 @@ interface JobFeature {
   readonly isUsedBy: (group: TaskGroup, job: Job) => boolean;
   /** Whether the node agent has a part in it. */
   readonly needsNode: boolean;
+  /** The log version from which servers know it, if that is not `JOB_FEATURES_LOG_VERSION`. */
+  readonly since?: number;
 }
 
 /** The features of jobs that agents of release `06cd51e` would ignore, by their names in a job file. */
@@ -20,6 +23,13 @@ const JOB_FEATURES: Readonly<Record<string, JobFeature>> = {
   pre_stop: { isUsedBy: ({ Tasks }) => Tasks.some(({ PreStop }) => PreStop), needsNode: true },
   rolling_restart: { isUsedBy: ({ Tasks }) => Tasks.some(restartsRolling), needsNode: true },
   port_count: { isUsedBy: ({ Networks }) => (Networks ?? []).some(hasPortRange), needsNode: true },
+  csi: {
+    isUsedBy: ({ Tasks, Volumes }) =>
+      Tasks.some(({ CSIPluginConfig }) => CSIPluginConfig) ||
+      Object.values(Volumes ?? {}).some(({ Type }) => Type === "csi"),
+    needsNode: true,
+    since: CSI_LOG_VERSION,
+  },
 };
 
 export function restartsRolling({ Templates, Vault }: Task): boolean {
@@ -41,9 +51,12 @@ export function customResourcesOf({ Tasks }: TaskGroup): Record<string, number> 
 /** The numbers of a port, or of a range of ports. */
 export const portNumbers = (first: number, count = 1): number[] => Array.from({ length: count }, (_, at) => first + at);
 
-/** The name of a feature that the job uses, if any. */
-export const firstFeatureOf = (job: Job): string | undefined =>
-  Object.entries(JOB_FEATURES).find(([, { isUsedBy }]) => job.TaskGroups.some((group) => isUsedBy(group, job)))?.[0];
+/** The newest feature that the job uses, if any, with the log version that knows it. */
+export const newestFeatureOf = (job: Job): { name: string; since: number } | undefined =>
+  Object.entries(JOB_FEATURES)
+    .filter(([, { isUsedBy }]) => job.TaskGroups.some((group) => isUsedBy(group, job)))
+    .map(([name, { since = JOB_FEATURES_LOG_VERSION }]) => ({ name, since }))
+    .sort((a, b) => b.since - a.since)[0];
 
 /** The features that a node needs for a group. */
 export const nodeFeaturesOf = (group: TaskGroup, job: Job): string[] =>

@@ -108,7 +108,6 @@ export const FIELDS_WITHOUT_EFFECT = {
     Consul: ["consul", ONE_CATALOG, namesOtherCatalog],
     Kind: ["kind", NO_MESH],
     DispatchPayload: ["dispatch_payload", "the job is not parameterized", (_, { job }) => !job.ParameterizedJob],
-    CSIPluginConfig: ["csi_plugin", "there are no CSI volumes"],
     Schedule: ["schedule", "the task runs at all times; use a periodic job"],
     ScalingPolicies: ["scaling", "only the count of a group is scaled"],
     Affinities: ["affinity", EVERY_NODE, onEveryNode],

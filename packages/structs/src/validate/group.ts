@@ -9,6 +9,7 @@ import { validateFeatures } from "./features.js";
 import { validateTask } from "./task.js";
 import { vaultWarnings } from "./vault-warnings.js";
 import { validateConstraints } from "./constraint.js";
+import { validateCSI } from "./csi.js";
 import { NAME_CHARACTERS_MAX, nest, quote } from "./text.js";
 import { volumeWarnings } from "./volume-warnings.js";
 
@@ -36,6 +37,7 @@ export function validateGroup(job: Job, group: TaskGroup): string[] {
   validateUpdate(job, group, errors);
   validateMigrate(job, group, errors);
   validateFeatures(job, group, errors);
+  validateCSI(job, group, errors);
   if (group.EphemeralDisk.SizeMB < 10) errors.push(`Minimum DiskMB value is 10; got ${group.EphemeralDisk.SizeMB}`);
   validateScaling(group, errors);
   validateTasks(group, errors);

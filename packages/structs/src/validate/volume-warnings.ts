@@ -3,6 +3,7 @@ import { JobType } from "../objects/status.js";
 import type { TaskGroup, VolumeRequest } from "../objects/task-group.js";
 import { runsContainers } from "../rules/node-rules.js";
 import { ACCESS_MODES, AccessMode, writesAlone } from "../rules/volume-access.js";
+import { csiVolumeWarnings } from "./csi.js";
 
 const PROPAGATION_MODES: readonly string[] = ["", "private", "host-to-task", "bidirectional"];
 
@@ -28,8 +29,8 @@ export function volumeWarnings(job: Job, group: TaskGroup): string[] {
 
 function requestProblems(job: Job, group: TaskGroup, request: VolumeRequest): string[] {
   const { Type, Source, AccessMode: mode, ReadOnly, PerAlloc, Sticky } = request;
-  if (Type === "csi") return ["is of type csi, which no node has: use a host volume"];
-  if (Type !== "host") return [`is of type "${Type}", which no node has: write type = "host"`];
+  if (Type === "csi") return csiVolumeWarnings(job, group, request);
+  if (Type !== "host") return [`is of type "${Type}", which no node has: write type = "host" or "csi"`];
   const problems: string[] = [];
   if (Source === "") problems.push("has no source: name the node's volume");
   if (mode !== "" && !ACCESS_MODES.includes(mode))

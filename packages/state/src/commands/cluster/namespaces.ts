@@ -47,6 +47,8 @@ function deletionBlocker(txn: Txn, namespace: string): string | undefined {
     if (hasTaggedVersion(job, txn.list("jobVersions", { prefix: `${jobKey(namespace, job.ID)}\0` })))
       return `job "${job.ID}" with a tagged version: purge it first`;
   }
+  const csiVolume = txn.list("csiVolumes", { prefix: `${namespace}\0` })[0];
+  if (csiVolume) return `CSI volume "${csiVolume.ID}": delete or deregister it first`;
   const volume = txn.list("hostVolumes").find((row) => row.Namespace === namespace);
   return volume && `host volume "${volume.Name}": delete it first`;
 }

@@ -1,10 +1,9 @@
 import {
   dependencyCycle,
   findGroup,
-  firstFeatureOf,
   isParameterized,
   isPeriodic,
-  JOB_FEATURES_LOG_VERSION,
+  newestFeatureOf,
   jobSpecEqual,
   JobStatus,
   JobType,
@@ -50,10 +49,7 @@ export interface JobDeregisterPayload {
 }
 
 export const jobRegister = command<JobRegisterPayload, JobWriteResult>({
-  needs: ({ job }) => {
-    const name = firstFeatureOf(job);
-    return name === undefined ? undefined : { name, since: JOB_FEATURES_LOG_VERSION };
-  },
+  needs: ({ job }) => newestFeatureOf(job),
   later: { keepStable: 3 },
   apply: (txn, { job, evaluation, submission, enforceIndex, preserveCounts, keepStable }) => {
     const existing = txn.get("jobs", jobKey(job.Namespace, job.ID));

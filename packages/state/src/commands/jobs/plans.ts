@@ -6,6 +6,7 @@ import {
   type DeploymentStatusUpdate,
   type Evaluation,
 } from "@steppe/structs";
+import { reserveCSIVolumes } from "../../csi-claims.js";
 import { jobOfVersion } from "../../row-codec.js";
 import type { Allocation } from "../../rows.js";
 import type { Txn } from "../../txn.js";
@@ -143,6 +144,7 @@ function place(txn: Txn, placed: PlacedAllocation, keepNewerWrites: boolean): bo
   if (existing) keepClientFields(row, existing);
   if (keepNewerWrites && existing?.DesiredTransition) row.DesiredTransition = existing.DesiredTransition;
   putServerSide(txn, row);
+  if (!existing) reserveCSIVolumes(txn, row);
   if (!existing && row.PreviousAllocation) linkPrevious(txn, row.PreviousAllocation, row.ID);
   return true;
 }

@@ -1,0 +1,265 @@
+import {
+  callController,
+  controllerAbilities,
+  expandOnNode,
+  ignoreNotFound,
+  volumeUseOf,
+  wasRefused,
+} from "@steppe/leader";
+import { listSource, type ParsedRequest, type WriteResult } from "@steppe/pipeline";
+import type { ServerContext } from "@steppe/server-context";
+import { errorMessage, must, nowNs } from "@steppe/shared";
+import { csiPlugins, csiPluginsIndex, jobKey, type ReadView, stateErrors, type StateStore } from "@steppe/state";
+import {
+  capabilityMessage,
+  type CSICapacityRangeMessage,
+  CSIClaimStep,
+  type CSITopology,
+  type CSITopologyMessage,
+  type CSIVolume,
+  type CSIVolumeCapabilityMessage,
+  CSIVolumeRequestSchema,
+  decode,
+  deepEqual,
+  nodePluginOf,
+  NodeStatus,
+  terminalStatus,
+} from "@steppe/structs";
+
+import { errors } from "../errors.js";
+import { requireNamespace } from "./access.js";
+import { csiErrors } from "./csi-errors.js";
+import { hasController, ITEMS_PER_REQUEST_MAX, requireAbility, secretsOf } from "./csi-plugins.js";
+import { claimsOf, healthOf, volumeResponse, volumeStub } from "./csi-views.js";
+import { checkCSIVolume, type CSIVerb, newVolume, updatedVolume } from "./csi-volume-rules.js";
+import type { Handlers } from "./nomad-context.js";
+import { readMeta } from "./response-meta.js";
+
+export const CSI_LIST_CAPABILITY = "csi-list-volume|csi-read-volume|csi-mount-volume|list-jobs";
+
+/** CSI volumes. The leader calls the plugin's controller, and records the outcome. */
+export const csiVolumeHandlers = {
+  getCSIVolume: (view, { namespace, params }) => {
+    const volume = view.get("csiVolumes", jobKey(namespace, params.id));
+    if (!volume) return { missing: "volume not found", index: view.tableIndex("csiVolumes") };
+    const data = volumeResponse(view, volume);
+    const latest = Math.max(volume.ModifyIndex, csiPluginsIndex(view), view.tableIndex("csiClaims"));
+    return { data, index: data.Allocations.reduce((max, { ModifyIndex }) => Math.max(max, ModifyIndex), latest) };
+  },
+
+  registerCSIVolumes: (context, request) => putVolumes(context, request, "register"),
+  changeCSIVolume: (context, request) => putVolumes(context, request, "register"),
+  createCSIVolume: (context, request) => putVolumes(context, request, "create"),
+
+  deregisterCSIVolume: (context, { namespace, params: { id }, query }) =>
+    exclusively(context, namespace, id, async () => {
+      const force = query.bool("force") === true;
+      return { index: (await context.propose("csiVolumeDeregister", { namespace, id, force })).index };
+    }),
+
+  deleteCSIVolume: (context, request) =>
+    exclusively(context, request.namespace, request.params.id, async () => {
+      const { namespace, params } = request;
+      const volume = existingVolume(context.state, namespace, params.id);
+      return { index: await deleteVolume(context, volume, secretsOf(request)) };
+    }),
+} satisfies Partial<Handlers>;
+
+export function csiVolumeList(view: ReadView, { query }: ParsedRequest): ReturnType<typeof listSource> {
+  const plugins = csiPlugins(view);
+  const [pluginID, nodeID] = [query.get("plugin_id") ?? "", query.get("node_id") ?? ""];
+  const claims = nodeID === "" ? [] : view.byIndex("csiClaims", "byNode", nodeID);
+  const onNode = new Set(claims.map(({ Namespace, VolumeID }) => jobKey(Namespace, VolumeID)));
+  const stub = (volume: CSIVolume): object => volumeStub(volume, plugins.get(volume.PluginID));
+  return listSource({
+    table: "csiVolumes",
+    order: "namespace",
+    stub,
+    // A filter on the row would let a client guess its secrets.
+    datum: stub,
+    allowed: (caller, { Namespace }) => caller.allows(CSI_LIST_CAPABILITY, Namespace),
+    where: ({ Namespace, ID, PluginID }) =>
+      (pluginID === "" || PluginID === pluginID) && (nodeID === "" || onNode.has(jobKey(Namespace, ID))),
+    // The entries are cached, so the variant has everything in them that does not come from the row.
+    variant: JSON.stringify(["csi", pluginID, nodeID, [...onNode], [...plugins].map(([id, p]) => [id, healthOf(p)])]),
+  });
+}
+
+export function existingVolume(view: ReadView, namespace: string, id: string): CSIVolume {
+  const volume = view.get("csiVolumes", jobKey(namespace, id));
+  if (!volume) throw stateErrors.csiVolumeNotFound({ id });
+  return volume;
+}
+
+/** The volumes that a request is changing, on each server. A change is several steps with calls to a plugin between. */
+const changing = new WeakMap<StateStore, Set<string>>();
+
+async function exclusively<T>({ state }: ServerContext, namespace: string, id: string, change: () => Promise<T>) {
+  const keys = changing.get(state) ?? new Set();
+  const key = jobKey(namespace, id);
+  if (keys.has(key)) throw csiErrors.busy({ id });
+  changing.set(state, keys.add(key));
+  try {
+    return await change();
+  } finally {
+    keys.delete(key);
+  }
+}
+
+/** The plugin is asked only after the log has confirmed that the volume has no claims, and can get none. */
+async function deleteVolume(context: ServerContext, volume: CSIVolume, given: Record<string, string>): Promise<number> {
+  const { Namespace: namespace, ID: id, PluginID, ExternalID: volume_id } = volume;
+  requireAbility(context, PluginID, "SupportsCreateDelete", "delete volumes: deregister it instead");
+  await context.propose("csiVolumeRetire", { namespace, id });
+  try {
+    const secrets = { ...volume.Secrets, ...given };
+    await callController(context, PluginID, "DeleteVolume", { volume_id, secrets }).catch(ignoreNotFound);
+  } catch (error) {
+    if (!wasRefused(error)) throw csiErrors.deletionUnknown({ id, reason: errorMessage(error) });
+    await context.propose("csiVolumeUpsert", { volume });
+    throw error;
+  }
+  return (await context.propose("csiVolumeDeregister", { namespace, id, force: false })).index;
+}
+
+async function putVolumes(context: ServerContext, request: ParsedRequest, verb: CSIVerb): Promise<WriteResult> {
+  const { state } = context;
+  const given = decode(CSIVolumeRequestSchema, request.body ?? {}).Volumes ?? [];
+  if (given.length === 0) throw csiErrors.noVolumes();
+  if (given.length > ITEMS_PER_REQUEST_MAX) throw csiErrors.tooMany({ max: ITEMS_PER_REQUEST_MAX });
+  const wanted = given.map((volume) => ({ ...volume, Namespace: volume.Namespace || request.namespace }));
+  for (const volume of wanted) {
+    requireNamespace(request, volume.Namespace);
+    if (!state.get("namespaces", volume.Namespace))
+      throw errors.volumeInvalid({ reason: `no namespace "${volume.Namespace}"` });
+    checkCSIVolume(volume, verb);
+  }
+  const Volumes = [];
+  for (const volume of wanted) {
+    const { Namespace, ID } = volume;
+    Volumes.push(volumeResponse(state, await exclusively(context, Namespace, ID, () => put(context, volume, verb))));
+  }
+  return { data: { Volumes, Warnings: "", ...readMeta(state.index) }, index: state.index };
+}
+
+async function put(context: ServerContext, given: CSIVolume, verb: CSIVerb): Promise<CSIVolume> {
+  const existing = context.state.get("csiVolumes", jobKey(given.Namespace, given.ID));
+  if (!existing) {
+    const volume = newVolume(given, nowNs(context.clock));
+    return await store(context, await (verb === "create" ? created(context, volume) : validated(context, volume)));
+  }
+  if (existing.Deleting && verb === "create") throw stateErrors.csiVolumeDeleting({ id: given.ID });
+  const { Deleting, ...updated } = updatedVolume(context.state, existing, given);
+  if (verb === "register" || !deepEqual(updated.RequestedCapabilities, existing.RequestedCapabilities))
+    await validated(context, updated);
+  // A registered volume's capacity is unknown. It is expanded only when more is requested than before.
+  const grows = updated.RequestedCapacityMin > (existing.Capacity || existing.RequestedCapacityMin);
+  const changed = grows ? await expanded(context, updated) : updated;
+  const stored = Deleting || !deepEqual(changed, existing) ? await store(context, changed) : existing;
+  return stored.NodeExpansionPending ? await expandOnNodes(context, stored) : stored;
+}
+
+async function store(context: ServerContext, volume: CSIVolume): Promise<CSIVolume> {
+  await context.propose("csiVolumeUpsert", { volume: { ...volume, ModifyTime: nowNs(context.clock) } });
+  return existingVolume(context.state, volume.Namespace, volume.ID);
+}
+
+const capabilitiesOf = ({ RequestedCapabilities, MountOptions }: CSIVolume): CSIVolumeCapabilityMessage[] =>
+  (RequestedCapabilities ?? []).map((capability) => capabilityMessage(capability, MountOptions));
+
+const rangeOf = (volume: CSIVolume): CSICapacityRangeMessage => ({
+  required_bytes: volume.RequestedCapacityMin,
+  limit_bytes: volume.RequestedCapacityMax,
+});
+
+const topologyMessages = (topologies: readonly CSITopology[] | null): CSITopologyMessage[] =>
+  (topologies ?? []).map(({ Segments }) => ({ segments: Segments ?? {} }));
+
+async function created(context: ServerContext, volume: CSIVolume): Promise<CSIVolume> {
+  const { PluginID: plugin, SnapshotID: snapshot_id, CloneID: volume_id, RequestedTopologies: topologies } = volume;
+  requireAbility(context, plugin, "SupportsCreateDelete", "create volumes: register an existing one");
+  if (volume_id !== "") requireAbility(context, plugin, "SupportsClone", "clone volumes");
+  const hasRange = volume.RequestedCapacityMin + volume.RequestedCapacityMax > 0;
+  const { volume: made } = await callController(context, plugin, "CreateVolume", {
+    name: volume.Name,
+    volume_capabilities: capabilitiesOf(volume),
+    parameters: volume.Parameters ?? {},
+    secrets: volume.Secrets ?? {},
+    ...(hasRange && { capacity_range: rangeOf(volume) }),
+    ...(snapshot_id !== "" && { volume_content_source: { snapshot: { snapshot_id } } }),
+    ...(volume_id !== "" && { volume_content_source: { volume: { volume_id } } }),
+    ...(topologies && {
+      accessibility_requirements: {
+        requisite: topologyMessages(topologies.Required),
+        preferred: topologyMessages(topologies.Preferred),
+      },
+    }),
+  });
+  if (!made?.volume_id) throw csiErrors.emptyResponse({ plugin, call: "CreateVolume" });
+  return {
+    ...volume,
+    ExternalID: made.volume_id,
+    Capacity: made.capacity_bytes ?? 0,
+    Context: { ...volume.Context, ...made.volume_context },
+    Topologies: (made.accessible_topology ?? []).map(({ segments }) => ({ Segments: { ...segments } })),
+  };
+}
+
+/** A plugin without a controller has no way to validate a volume. */
+async function validated(context: ServerContext, volume: CSIVolume): Promise<CSIVolume> {
+  if (!hasController(context, volume.PluginID)) return volume;
+  const { confirmed, message } = await callController(context, volume.PluginID, "ValidateVolumeCapabilities", {
+    volume_id: volume.ExternalID,
+    volume_context: volume.Context ?? {},
+    volume_capabilities: capabilitiesOf(volume),
+    parameters: volume.Parameters ?? {},
+    secrets: volume.Secrets ?? {},
+  });
+  // Some plugins validate nothing, and respond with neither field.
+  if (!confirmed && message) throw csiErrors.notConfirmed({ id: volume.ID, reason: message.slice(0, 500) });
+  return volume;
+}
+
+async function expanded(context: ServerContext, volume: CSIVolume): Promise<CSIVolume> {
+  const { PluginID, ExternalID, AccessMode, MountOptions } = volume;
+  if (
+    volume.Capacity === 0 &&
+    !(hasController(context, PluginID) && controllerAbilities(context, PluginID).SupportsExpand)
+  )
+    return volume;
+  requireAbility(context, PluginID, "SupportsExpand", "expand volumes");
+  const modes = AccessMode === "" ? must(volume.RequestedCapabilities?.[0], "A volume has a capability.") : volume;
+  const response = await callController(context, PluginID, "ControllerExpandVolume", {
+    volume_id: ExternalID,
+    capacity_range: rangeOf(volume),
+    secrets: volume.Secrets ?? {},
+    volume_capability: capabilityMessage(modes, MountOptions),
+  });
+  const Capacity = response.capacity_bytes || volume.RequestedCapacityMin;
+  return { ...volume, Capacity, ...(response.node_expansion_required && { NodeExpansionPending: true }) };
+}
+
+/** Grows the file system on each node that has the volume mounted. A failure leaves the volume marked for a retry. */
+async function expandOnNodes(context: ServerContext, volume: CSIVolume): Promise<CSIVolume> {
+  const { state } = context;
+  const mounted = claimsOf(state, volume).filter(({ Step, AllocID }) => {
+    const alloc = state.get("allocations", AllocID);
+    return Step === CSIClaimStep.attached && alloc && !terminalStatus(alloc);
+  });
+  for (const claim of new Map(mounted.map((each) => [each.NodeID, each])).values()) {
+    const node = state.get("nodes", claim.NodeID);
+    if (node?.Status !== NodeStatus.ready || !nodePluginOf(node, claim.PluginID)?.NodeInfo?.SupportsExpand) continue;
+    try {
+      await expandOnNode(context, node, {
+        ...volumeUseOf(claim),
+        Capability: capabilityMessage(claim, volume.MountOptions),
+        CapacityRange: rangeOf(volume),
+        Secrets: volume.Secrets ?? {},
+      });
+    } catch (error) {
+      throw csiErrors.nodeExpansion({ id: volume.ID, reason: errorMessage(error) });
+    }
+  }
+  const { NodeExpansionPending: _, ...done } = volume;
+  return await store(context, done);
+}

@@ -1,0 +1,84 @@
+import { CSIPluginType } from "../objects/csi-plugin.js";
+import type { CSICapability } from "../objects/csi-volume.js";
+import type { Job } from "../objects/job.js";
+import { isReservedName } from "../objects/names.js";
+import { JobType } from "../objects/status.js";
+import type { Task } from "../objects/task.js";
+import type { TaskGroup, VolumeRequest } from "../objects/task-group.js";
+import { BLOCK_DEVICE, canShare, CSI_ACCESS_MODES, CSI_ATTACHMENT_MODES, CSIAccessMode } from "../rules/csi-access.js";
+import { nest, quote } from "./text.js";
+
+const NAME_BYTES_MAX = 128;
+
+/** Why the ID of a plugin or a volume cannot be used. Node agents make directories of these IDs. */
+export function csiNameProblem(name: string): string | undefined {
+  if (/[/\\\p{Cc}]/u.test(name) || name === "." || name === ".." || isReservedName(name))
+    return `${quote(name)} cannot be the name of a directory: choose another, without slashes`;
+  return new TextEncoder().encode(name).length > NAME_BYTES_MAX ? `is longer than ${NAME_BYTES_MAX} bytes` : undefined;
+}
+
+export function* csiModeProblems({ AccessMode, AttachmentMode }: CSICapability): Generator<string> {
+  if (AttachmentMode === "") yield "CSI volumes must have an attachment mode";
+  else if (!CSI_ATTACHMENT_MODES.includes(AttachmentMode))
+    yield `unknown attachment mode ${quote(AttachmentMode)}: use ${CSI_ATTACHMENT_MODES.join(" or ")}`;
+  if (AccessMode === "") yield "CSI volumes must have an access mode";
+  else if (!CSI_ACCESS_MODES.includes(AccessMode))
+    yield `unknown access mode ${quote(AccessMode)}: use one of ${CSI_ACCESS_MODES.join(", ")}`;
+}
+
+/** Validates a group's CSI volumes and plugins, in Nomad's words where it has the rule. */
+export function validateCSI(job: Job, group: TaskGroup, errors: string[]): void {
+  const firstBySource = new Map<string, VolumeRequest>();
+  for (const [name, request] of Object.entries(group.Volumes ?? {})) {
+    if (request.Type !== "csi") continue;
+    const problems = [...csiModeProblems(request), ...volumeProblems(job, group, request)];
+    const first = firstBySource.get(request.Source) ?? request;
+    firstBySource.set(request.Source, first);
+    if ((["AccessMode", "AttachmentMode", "ReadOnly"] as const).some((field) => first[field] !== request[field]))
+      problems.push("another volume has the same source and other modes: mount one volume twice instead");
+    nest(errors, `Task group volume validation for ${name} failed`, problems);
+  }
+  for (const task of group.Tasks) nest(errors, `Task ${task.Name} validation failed`, [...pluginProblems(task)]);
+}
+
+function* volumeProblems({ Type }: Job, { Count, Update }: TaskGroup, request: VolumeRequest): Generator<string> {
+  const { Source, AccessMode: mode, AttachmentMode, MountOptions, ReadOnly, PerAlloc } = request;
+  if (Source === "") yield "volume has an empty source";
+  if (PerAlloc && (Type === JobType.system || Type === JobType.sysbatch))
+    yield "volume cannot be per_alloc for system or sysbatch jobs";
+  if (PerAlloc && (Update?.Canary ?? 0) > 0) yield "volume cannot be per_alloc when canaries are in use";
+  if (AttachmentMode === BLOCK_DEVICE && MountOptions) yield "block devices cannot have mount options";
+  if (!ReadOnly && (mode === CSIAccessMode.singleNodeReader || mode === CSIAccessMode.multiNodeReader))
+    yield `${mode} volumes must be read-only`;
+  if (Count <= 1 || PerAlloc) return;
+  if (mode === CSIAccessMode.singleNodeReader) yield `volume with ${mode} access mode allows only one reader`;
+  if (mode === CSIAccessMode.singleNodeWriter) yield `volume with ${mode} access mode allows only one reader or writer`;
+  if (mode === CSIAccessMode.multiNodeSingleWriter && !ReadOnly)
+    yield `volume with ${mode} access mode allows only one writer`;
+}
+
+function* pluginProblems({ CSIPluginConfig: plugin }: Task): Generator<string> {
+  if (!plugin) return;
+  const { ID, Type, MountDir, StagePublishBaseDir } = plugin;
+  if (ID === "") yield "CSIPluginConfig must have a non-empty PluginID";
+  const problem = csiNameProblem(ID);
+  if (problem) yield `CSIPluginConfig PluginID ${problem}`;
+  if (!Object.hasOwn(CSIPluginType, Type))
+    yield `CSIPluginConfig PluginType must be one of 'node', 'controller', or 'monolith', got: ${quote(Type)}`;
+  if (MountDir !== "" && `${StagePublishBaseDir}/`.startsWith(`${MountDir.replace(/\/$/, "")}/`))
+    yield (
+      "CSIPluginConfig StagePublishBaseDir must not be a subdirectory of MountDir, " +
+      `got: StagePublishBaseDir=${quote(StagePublishBaseDir)} MountDir=${quote(MountDir)}`
+    );
+}
+
+/** What Nomad accepts, but does not work as written. */
+export function csiVolumeWarnings({ Type }: Job, { Update, Migrate }: TaskGroup, request: VolumeRequest): string[] {
+  const warnings = request.Sticky ? ["is sticky, which has no effect on a CSI volume: use per_alloc"] : [];
+  const access = { ...request, NodeID: "" };
+  if (Type !== JobType.service || canShare(access, access)) return warnings;
+  if ((Update?.Canary ?? 0) > 0)
+    warnings.push("cannot be shared, so a canary waits forever for the allocation that it is to replace");
+  if (Migrate?.StartFirst) warnings.push("cannot be shared, so with start_first a drain waits for its deadline");
+  return warnings;
+}
