@@ -59,6 +59,8 @@ export interface Endpoint {
   readonly kind: EndpointKind;
   /** Supports blocking queries with `index` and `wait`. Only for reads. */
   readonly blocking?: boolean;
+  /** On a busy server, `urgent` requests go before all others, and a backlog of `bulk` requests delays no others. */
+  readonly priority?: "urgent" | "bulk";
   /**
    * The ACL capability that the caller needs: a namespace capability (`read-job`), a scoped one (`node:read`), or a
    * keyword. `none` allows all callers, `any` does too but the handler filters the response by the caller's token, and

@@ -11,8 +11,10 @@ import type { Gauge } from "./usage/node-gauges.js";
 
 export interface ClientOptions {
   config: ClientConfig;
-  /** The servers' HTTP addresses (`host:port`) in order of preference. Called for every request. */
+  /** The servers' HTTP addresses (`host:port`). Called for every request. */
   servers: () => string[];
+  /** Addresses that go before `servers`, such as that of a server in the same process. */
+  preferredServers?: () => readonly string[];
   /** The agent's data directory: the client uses `client/` and `alloc/` in it. */
   dataDir: string;
   clock: Clock;

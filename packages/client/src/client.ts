@@ -313,6 +313,7 @@ class NodeAgent implements Client {
       logger,
       onAssignments: (assignments) => allocations.reconcile(assignments),
       onUnknownNode: () => registration.renew(),
+      reconnectDelayMs: () => registration.reconnectDelayMs(),
     });
   }
 
@@ -323,22 +324,25 @@ class NodeAgent implements Client {
     proof: NodeProof,
     directory: string,
   ): Promise<Pick<Parts, "transport" | "queries" | "pool" | "cluster" | "registration" | "queue" | "services">> {
-    const { servers: configured, tls, clock, random, logger } = this.#options;
+    const { servers: configured, preferredServers: favored, tls, clock, random, logger } = this.#options;
     const transport = createJsonTransport(tls ? { tls } : {});
     const queries = createJsonTransport({ maxSockets: QUERIES_MAX, ...(tls && { tls }) });
     const hasAllocations = (): boolean => [...this.allocations()].some((runner) => !runner.terminal);
     const cluster = await ClusterBinding.open({ directory, nodeId, hasAllocations, logger });
     const agentProof = nodeProof(nodeId, secretId);
     const agentHeaders = () => ({ [NODE_PROOF_HEADER]: agentProof, ...cluster.headers() });
-    const pool = new ServerPool({ transport, queries, configured, secretId, agentHeaders, logger });
+    const isEncrypted = (address: string): boolean => tls?.(address) !== undefined;
+    const addresses = { configured, favored, isEncrypted };
+    const pool = new ServerPool({ ...addresses, transport, queries, secretId, agentHeaders, logger });
     const common = { pool, nodeId, clock, random, logger };
+    const registration = new Registration({ ...common, node: () => node.row, proof, cluster });
     return {
       transport,
       queries,
       pool,
       cluster,
-      registration: new Registration({ ...common, node: () => node.row, proof, cluster }),
-      queue: new UpdateQueue(common),
+      registration,
+      queue: new UpdateQueue({ ...common, reconnectDelayMs: () => registration.reconnectDelayMs() }),
       services: new ServiceRegistrar(common),
     };
   }

@@ -11,7 +11,7 @@ test("assignments that cannot be taken, as on a full disk, are asked for less an
     const started: AssignmentWatch = new AssignmentWatch({
       pool: {
         request: () => Promise.resolve({ data: [], index: 1 }),
-        onFailure: () => undefined,
+        onMove: () => undefined,
       } as unknown as ServerPool,
       nodeId: "node",
       onAssignments: () => Promise.reject(new Error("ENOSPC: no space left on device, write")),

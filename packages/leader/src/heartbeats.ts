@@ -7,6 +7,8 @@ import { nodeEvaluations } from "./rules/node-evaluations.js";
 
 /** After an election nodes need time to find the new leader. */
 const FAILOVER_TTL_MS = 300_000;
+/** On average a node agent sends its next heartbeat after this share of its TTL, so that a second attempt fits. */
+const INTERVAL_PER_TTL = 0.45;
 
 /** Marks a node down when its heartbeat is overdue, and evaluates its jobs. */
 export class Heartbeats implements LeaderLoop {
@@ -31,8 +33,10 @@ export class Heartbeats implements LeaderLoop {
 
   start(): void {
     this.#deadlines.start();
-    for (const node of this.#context.state.scan("nodes"))
-      if (isUp(node) && this.#reportsHere(node.ID)) this.#deadlines.set(node.ID, this.#failoverTTLMs);
+    const nodes = [...this.#context.state.scan("nodes")].filter((node) => isUp(node) && this.#reportsHere(node.ID));
+    // In a very large fleet, the TTL that the last leader gave is longer than the time allowed for a failover.
+    const ttlMs = Math.max(this.#failoverTTLMs, this.#fleetTTLMs(nodes.length));
+    for (const { ID } of nodes) this.#deadlines.set(ID, ttlMs);
   }
 
   stop(): void {
@@ -41,13 +45,12 @@ export class Heartbeats implements LeaderLoop {
 
   /**
    * Records a heartbeat and returns the TTL for the next one, in milliseconds. The TTL grows with the number of nodes,
-   * to keep the total under `max_heartbeats_per_second`, and has jitter so that nodes do not synchronize.
+   * to keep the total at `max_heartbeats_per_second`.
    */
   beat(nodeID: string): number {
     const { config, random } = this.#context;
-    const spreadMs = (this.#deadlines.size / config.settings.max_heartbeats_per_second) * 1000;
-    const baseMs = Math.max(config.settings.min_heartbeat_ttl, spreadMs);
-    const ttlMs = Math.round(baseMs * (1 + random.next()));
+    const shortestMs = config.settings.min_heartbeat_ttl * (1 + random.next());
+    const ttlMs = Math.round(Math.max(shortestMs, this.#fleetTTLMs(this.#deadlines.size)));
     this.#deadlines.set(nodeID, ttlMs + config.settings.heartbeat_grace);
     return ttlMs;
   }
@@ -60,6 +63,11 @@ export class Heartbeats implements LeaderLoop {
       if (!after || !isUp(after)) this.#deadlines.delete(key);
       else if (!this.#deadlines.has(key) && this.#reportsHere(key)) this.beat(key);
     }
+  }
+
+  /** The TTL with which this many nodes send `max_heartbeats_per_second` together. */
+  #fleetTTLMs(nodes: number): number {
+    return ((nodes / this.#context.config.settings.max_heartbeats_per_second) * 1000) / INTERVAL_PER_TTL;
   }
 
   /** Hosts of the Controller API send their reports there, and have separate deadlines. */

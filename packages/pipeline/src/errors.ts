@@ -49,6 +49,7 @@ export const httpErrors = defineErrors({
   },
   /** The request never left this server, so it is safe to retry. */
   notSent: { message: "The leader cannot be reached", status: 500 },
+  overloaded: { message: "The server is overloaded, and has not processed this request: retry later", status: 429 },
   canceled: { message: "The client has gone", status: 499 },
   noRegionPath: { message: "No path to region", status: 404 },
   regionUnreachable: { message: "No server of region {region} answers: {reason}", status: 502 },

@@ -6,11 +6,18 @@ export function yieldToEventLoop(clock: Pick<Clock, "immediate"> = systemClock):
 }
 
 /**
- * The time budget for one event-loop iteration, by kind of work. The sum stays below 50 ms, so that Raft's heartbeats
+ * The time budget for one event-loop iteration, by kind of work. The sum is at most 50 ms, so that Raft's heartbeats
  * are sent on time even if all kinds run in one iteration. Each kind has its own share, so that readers cannot starve
  * the log.
  */
-export const EVENT_LOOP_BUDGET_MS = { requests: 10, lists: 10, entries: 10, events: 10, computation: 5 } as const;
+export const EVENT_LOOP_BUDGET_MS = {
+  requests: 10,
+  lists: 10,
+  entries: 10,
+  events: 10,
+  resumed: 5,
+  computation: 5,
+} as const;
 
 /** Runs long computations in slices of a few milliseconds, so that heartbeats and requests are handled in between. */
 export class EventLoopSlices {

@@ -6,7 +6,7 @@ import type { Readable } from "node:stream";
 import { SteppeError, systemClock } from "@steppe/shared";
 
 import { aborted, badAnswer, type RequestLine, timedOut, unexpectedResponse, unreachable } from "./errors.js";
-import { NO_RESUMPTION, type PeerTls, withoutDelay } from "./peer-tls.js";
+import { type PeerTls, ResumingAgent, withoutDelay } from "./peer-tls.js";
 import { type ResponseMeta, responseMeta } from "./query.js";
 
 export interface JsonRequest {
@@ -49,9 +49,16 @@ export interface JsonTransport {
  * few servers (node agents: heartbeats, allocation updates, assignments).
  */
 export function createJsonTransport(options: JsonTransportOptions = {}): JsonTransport {
-  const agentOptions = { keepAlive: true, keepAliveMsecs: 5_000, maxSockets: options.maxSockets ?? 32 };
+  const agentOptions: http.AgentOptions = {
+    keepAlive: true,
+    keepAliveMsecs: 5_000,
+    maxSockets: options.maxSockets ?? 32,
+    // A node's query for work then alternates between its two connections, and keeps both open. In a large fleet each
+    // heartbeat would otherwise need a new connection, which a busy server is slow to accept.
+    scheduling: "fifo",
+  };
   const plain = new http.Agent(agentOptions);
-  const secure = new https.Agent({ ...agentOptions, ...NO_RESUMPTION });
+  const secure = new ResumingAgent(agentOptions);
   const open: Open = (request, onResponse) => {
     const tls = options.tls?.(`${request.host}:${request.port}`);
     return tls === undefined

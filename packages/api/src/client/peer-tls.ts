@@ -1,4 +1,5 @@
 import type { ClientRequest } from "node:http";
+import { Agent, type RequestOptions } from "node:https";
 import type { PeerCertificate, SecureContext } from "node:tls";
 
 /** TLS options for one connection to another agent: the current certificates, and the check of the peer's name. */
@@ -24,6 +25,22 @@ export interface OutboundTls {
 
 /** Options for an `https.Agent` that disable TLS session resumption, which would bypass a renewed certificate. */
 export const NO_RESUMPTION = { maxCachedSessions: 0 } as const;
+
+/**
+ * Resumes TLS sessions, which saves a server the signatures of a handshake. Sessions and connections are cached for
+ * each `secureContext`, so a renewed certificate or CA is never bypassed by a session from before the renewal.
+ */
+export class ResumingAgent extends Agent {
+  readonly #contextIds = new WeakMap<SecureContext, number>();
+  #contexts = 0;
+
+  override getName(options: RequestOptions & Partial<PeerTls> = {}): string {
+    const { secureContext } = options;
+    if (secureContext === undefined) return super.getName(options);
+    if (!this.#contextIds.has(secureContext)) this.#contextIds.set(secureContext, ++this.#contexts);
+    return `${super.getName(options)}:${this.#contextIds.get(secureContext)}`;
+  }
+}
 
 const KEEP_ALIVE_DELAY_MS = 5000;
 

@@ -61,6 +61,7 @@ export const serviceEndpoints = defineEndpoints({
     method: "PUT",
     path: "/v1/node/:id/services",
     kind: "write",
+    priority: "bulk",
     capability: "none",
     body: "required",
     bodySchema: ServiceUpdateRequestSchema,

@@ -216,10 +216,12 @@ export class AllocationSet {
     if (serverTerminal(assignment) && !runner.terminal) inBackground(runner.stop());
     // The servers' status is out of date if an earlier agent died before reporting the exit, if they were restored from
     // a snapshot, or if they marked the allocation unknown or lost just as the node reconnected.
-    const isMissed = ({ ClientStatus }: Allocation): boolean =>
+    const { ClientStatus } = assignment;
+    if (ClientStatus === undefined) return;
+    const isMissed =
       ClientStatus === AllocClientStatus.unknown ||
       (ClientStatus === AllocClientStatus.lost && !serverTerminal(assignment));
-    const lagging = isFull(assignment) && (runner.terminal ? !clientTerminal(assignment) : isMissed(assignment));
+    const lagging = runner.terminal ? !clientTerminal({ ClientStatus }) : isMissed;
     if (lagging && !this.#queue.has(runner.id)) this.#report(runner);
   }
 

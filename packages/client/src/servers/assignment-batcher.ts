@@ -2,7 +2,10 @@ import type { Clock } from "@steppe/shared";
 import type { Allocation } from "@steppe/structs";
 
 /** A full allocation, or only a stub if it has not changed since the query's index. */
-export type Assignment = Allocation | Pick<Allocation, "ID" | "AllocModifyIndex" | "DesiredStatus">;
+export type Assignment = Allocation | AssignmentStub;
+
+/** Older servers leave out `ClientStatus`. */
+type AssignmentStub = Pick<Allocation, "ID" | "AllocModifyIndex" | "DesiredStatus"> & { ClientStatus?: string };
 
 /** A row of the response. If another row carries the same job, `JobOf` is that row's ID. */
 export type AssignmentRow = Assignment & { JobOf?: string };

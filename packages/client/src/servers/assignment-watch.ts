@@ -1,7 +1,7 @@
 import { Backoff, type Clock, errorMessage, type Logger, pause, type Random } from "@steppe/shared";
 
 import { type AssignmentRow, type Assignment, AssignmentBatcher } from "./assignment-batcher.js";
-import { hasStatus, type ServerPool } from "./server-pool.js";
+import { hasStatus, isOutage, type ServerPool } from "./server-pool.js";
 
 const WAIT_MS = 60_000;
 /** The time allowed for the response, in addition to the wait time and its jitter of one sixteenth. */
@@ -18,12 +18,20 @@ export interface AssignmentWatchOptions {
   onAssignments: (assignments: readonly Assignment[]) => Promise<"changed" | "unchanged" | "incomplete">;
   /** Called when the servers do not know the node. */
   onUnknownNode: () => void;
+  /** The delay after a failure, in addition to the back-off. None by default. */
+  reconnectDelayMs?: () => number;
   clock: Clock;
   random: Random;
   logger: Logger;
 }
 
-/** Watches the allocations that the servers assign to this node, with a blocking query. */
+/**
+ * Watches the allocations that the servers assign to this node, with a blocking query.
+ *
+ * The query is `consistent`, so a follower holds it instead of forwarding it to the leader. The follower first applies
+ * everything that is committed, so no response is older than an earlier one from another server. A `stale` query could
+ * not ensure that by its index, which also goes back when an allocation is collected or a snapshot is restored.
+ */
 export class AssignmentWatch {
   readonly #options: AssignmentWatchOptions;
   readonly #stop = new AbortController();
@@ -31,14 +39,15 @@ export class AssignmentWatch {
   #query = new AbortController();
   readonly #batcher: AssignmentBatcher;
   #index = 0;
+  /** No server has answered since an outage, in which the state may have been restored. */
+  #afterOutage = false;
   #loop: Promise<void> | undefined;
 
   constructor(options: AssignmentWatchOptions) {
     this.#options = options;
     this.#retry = new Backoff({ minMs: 50, maxMs: 3_000, random: options.random });
     this.#batcher = new AssignmentBatcher(options.clock);
-    // Another request to the current server has failed, so move the query to the next server at once.
-    options.pool.onFailure(() => this.#query.abort());
+    options.pool.onMove(() => this.#query.abort());
   }
 
   start(): void {
@@ -61,19 +70,23 @@ export class AssignmentWatch {
 
   /** Runs one query, and returns the pause before the next. */
   async #poll(): Promise<number> {
-    const { pool, nodeId, onAssignments, onUnknownNode, logger } = this.#options;
+    const { pool, nodeId, onAssignments, onUnknownNode, reconnectDelayMs = () => 0, logger } = this.#options;
     this.#query = new AbortController();
     if (this.#stop.signal.aborted) return 0;
-    const waitMs = this.#batcher.waiting ? GATHER_MS : WAIT_MS;
+    const waitMs = this.#batcher.waiting || this.#afterOutage ? GATHER_MS : WAIT_MS;
     try {
       const response = await pool.request<AssignmentRow[] | null>({
         method: "GET",
-        path: `/v1/node/${nodeId}/assignments?jobs=once&index=${this.#index}&wait=${waitMs}ms`,
+        path: `/v1/node/${nodeId}/assignments?consistent&jobs=once&index=${this.#index}&wait=${waitMs}ms`,
         timeoutMs: waitMs + waitMs / 16 + RESPONSE_TIMEOUT_MS,
         signal: this.#query.signal,
       });
       if (this.#stop.signal.aborted) return 0;
-      const assignments = this.#batcher.take(response.data ?? [], response.index > this.#index);
+      const rows = response.data ?? [];
+      // The stubs of older servers do not show whether a restore has lost the node's reports.
+      const needsFullRows = this.#afterOutage && rows.some((row) => row.ClientStatus === undefined);
+      this.#afterOutage = false;
+      const assignments = this.#batcher.take(rows, response.index > this.#index);
       if (assignments === undefined) {
         this.#index = response.index;
         return GATHER_MS;
@@ -82,16 +95,21 @@ export class AssignmentWatch {
       // Reset only now, so that the back-off also applies if the assignments cannot be processed, as with a full disk.
       this.#retry.reset();
       // An index that went back means that the state was restored, so the old index is meaningless.
-      this.#index = outcome === "incomplete" || response.index < this.#index ? 0 : response.index;
+      this.#index = outcome === "incomplete" || needsFullRows || response.index < this.#index ? 0 : response.index;
       return outcome === "changed" ? 0 : QUIET_PAUSE_MS;
     } catch (error) {
-      if (this.#stop.signal.aborted || this.#query.signal.aborted) return 0;
-      this.#index = 0;
-      this.#batcher.clear();
+      if (this.#stop.signal.aborted) return 0;
+      if (this.#query.signal.aborted) return reconnectDelayMs();
+      // Keep the index through an outage. Servers that recover from overload must not have to send everything again.
+      this.#afterOutage = isOutage(error);
+      if (!this.#afterOutage) {
+        this.#index = 0;
+        this.#batcher.clear();
+      }
       const reason = errorMessage(error);
       if (hasStatus(error, 404)) onUnknownNode();
       else if (this.#retry.isNewReason(reason)) logger.warn("cannot read this node's assignments", { error: reason });
-      return this.#retry.nextMs();
+      return this.#retry.nextMs() + reconnectDelayMs();
     }
   }
 }

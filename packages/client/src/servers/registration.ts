@@ -1,7 +1,8 @@
-import { Backoff, type Clock, errorMessage, type Logger, pause, type Random } from "@steppe/shared";
+import { Backoff, type Clock, errorMessage, inBackground, type Logger, pause, type Random } from "@steppe/shared";
 import { type Node, type NodeContactResponse, NodeEligibility, NodeStatus } from "@steppe/structs";
 
 import type { ClusterBinding } from "./cluster-binding.js";
+import { reconnectDelayMs } from "./fleet-pace.js";
 import type { NodeProof } from "./node-proof.js";
 import { hasStatus, isFromAnotherCluster, type ServerPool } from "./server-pool.js";
 
@@ -9,6 +10,8 @@ const REQUEST_TIMEOUT_MS = 10_000;
 const DEFAULT_TTL_MS = 10_000;
 /** A new cluster gets its ID a moment after its first election. The node sends heartbeats this often until then. */
 const CLUSTER_ID_WAIT_MS = 500;
+/** The shortest time between two attempts to move to the first server in this node's order. */
+const REBALANCE_INTERVAL_MS = 60_000;
 
 /** `Deadline` is in nanoseconds. A negative one forces the drain at once. */
 export interface DrainSpec {
@@ -39,6 +42,7 @@ export class Registration {
   #eligibility: string | undefined;
   #lastContactMs: number | undefined;
   #ttlMs = DEFAULT_TTL_MS;
+  #rebalancedMs: number | undefined;
   #markReady: () => void = () => undefined;
   #onReconnect: () => void = () => undefined;
   #loop: Promise<void> | undefined;
@@ -82,6 +86,11 @@ export class Registration {
 
   get heartbeatTtlMs(): number {
     return this.#ttlMs;
+  }
+
+  /** A random delay before a request is repeated after a failure. It grows with the size of the fleet. */
+  reconnectDelayMs(): number {
+    return reconnectDelayMs(this.#ttlMs, this.#random);
   }
 
   start(): void {
@@ -139,6 +148,7 @@ export class Registration {
       this.#retry.reset();
       if (!known || silentMs > this.#ttlMs) this.#onReconnect();
       this.#markReady();
+      this.#rebalance();
       if (this.#awaitsClusterId) return Math.min(CLUSTER_ID_WAIT_MS, this.#ttlMs * 0.4);
       // Two attempts fit into each TTL, and the jitter spreads out nodes that started together.
       const betweenMs = this.#ttlMs * (0.4 + 0.1 * this.#random.next());
@@ -152,8 +162,17 @@ export class Registration {
         this.#cluster.refused();
       } else if (hasStatus(error, 404)) this.#registered = false;
       else if (this.#retry.isNewReason(reason)) this.#logger.warn("cannot reach the servers", { error: reason });
-      return this.#retry.nextMs();
+      return this.#retry.nextMs() + this.reconnectDelayMs();
     }
+  }
+
+  /** It follows a heartbeat, so the servers' limit on heartbeats also limits how many nodes move each second. */
+  #rebalance(): void {
+    const nowMs = this.#clock.monotonicMs();
+    this.#rebalancedMs ??= nowMs;
+    if (nowMs - this.#rebalancedMs < REBALANCE_INTERVAL_MS) return;
+    this.#rebalancedMs = nowMs;
+    inBackground(this.#pool.rebalance(this.#stop.signal));
   }
 
   async #put(action: "register" | "heartbeat", body: unknown): Promise<NodeContactResponse> {

@@ -4,6 +4,7 @@ import type { JsonResponse, JsonRequest, JsonTransport } from "@steppe/api";
 import { errorMessage, type Logger, SteppeError } from "@steppe/shared";
 
 import { errors } from "../errors/index.js";
+import { inOrderFor } from "./server-order.js";
 
 export interface PoolRequest {
   method: JsonRequest["method"];
@@ -16,15 +17,20 @@ export interface PoolRequest {
   token?: string;
 }
 
+const PROBE_TIMEOUT_MS = 5_000;
+
 /**
  * The servers that a node knows, with failover. Any server can handle any request of a node, so the pool stays with the
- * server that works and moves to the next one when it fails.
+ * server that works and moves to the next one when it fails. Each node has its own order of servers, so that a fleet
+ * spreads over all of them.
  */
 export class ServerPool {
   readonly #agentHeaders: () => Readonly<Record<string, string>>;
   readonly #transport: JsonTransport;
   readonly #queries: JsonTransport;
   readonly #configured: () => readonly string[];
+  readonly #favored: () => readonly string[];
+  readonly #isEncrypted: (address: string) => boolean;
   readonly #secretId: string;
   readonly #logger: Logger;
   /** The addresses from the servers' responses. They take precedence over the configured ones, which are a fallback. */
@@ -32,14 +38,17 @@ export class ServerPool {
   #preferred: string | undefined;
   /** Servers whose last request failed. They are tried last, or every request would first wait for a dead server. */
   readonly #failed = new Set<string>();
-  #failureListeners: (() => void)[] = [];
+  readonly #moveListeners: (() => void)[] = [];
 
   constructor(options: {
     transport: JsonTransport;
     /** A separate transport for the requests of tasks, whose blocking queries must not starve the node's heartbeats. */
     queries?: JsonTransport;
-    /** HTTP addresses (`host:port`) from configuration or discovery, in order of preference. */
+    /** HTTP addresses (`host:port`) from configuration or discovery. */
     configured: () => readonly string[];
+    /** Addresses that go before the configured ones. */
+    favored?: (() => readonly string[]) | undefined;
+    isEncrypted?: (address: string) => boolean;
     secretId: string;
     agentHeaders?: () => Readonly<Record<string, string>>;
     logger: Logger;
@@ -47,6 +56,8 @@ export class ServerPool {
     this.#transport = options.transport;
     this.#queries = options.queries ?? options.transport;
     this.#configured = options.configured;
+    this.#favored = options.favored ?? (() => []);
+    this.#isEncrypted = options.isEncrypted ?? (() => false);
     this.#secretId = options.secretId;
     this.#agentHeaders = options.agentHeaders ?? (() => ({}));
     this.#logger = options.logger;
@@ -60,7 +71,7 @@ export class ServerPool {
   /** All servers in the order in which they are tried. */
   addresses(): string[] {
     const first = this.#preferred === undefined ? [] : [this.#preferred];
-    const all = [...new Set([...first, ...this.#announced, ...this.#configured()])];
+    const all = [...new Set([...first, ...this.#announced, ...this.#configuredInOrder()])];
     return [
       ...all.filter((address) => !this.#failed.has(address)),
       ...all.filter((address) => this.#failed.has(address)),
@@ -69,17 +80,37 @@ export class ServerPool {
 
   /** Records the servers' own list of addresses. An empty list is ignored. */
   announce(addresses: readonly string[] | null | undefined): void {
-    if (addresses && addresses.length > 0) this.#announced = [...addresses];
+    if (addresses && addresses.length > 0) this.#announced = inOrderFor(this.#secretId, addresses);
     if (this.#preferred !== undefined && this.#announced.length > 0 && !this.#announced.includes(this.#preferred)) {
       // Drop a preferred server that has left. Keep a configured address, which may be another name for a listed
       // server.
-      if (!this.#configured().includes(this.#preferred)) this.#preferred = undefined;
+      if (!this.#configuredInOrder().includes(this.#preferred)) this.#preferred = undefined;
     }
   }
 
-  /** Adds a listener for the failure of the preferred server, so that blocking queries can move to another one. */
-  onFailure(listener: () => void): void {
-    this.#failureListeners.push(listener);
+  /** Adds a listener for when the pool leaves its server, so that blocking queries can move too. */
+  onMove(listener: () => void): void {
+    this.#moveListeners.push(listener);
+  }
+
+  /**
+   * Moves to the first server in this node's order, if that responds and has a leader. Without this, a server that has
+   * restarted would get no nodes back, and nodes that are configured with one address would all stay there.
+   */
+  async rebalance(signal: AbortSignal): Promise<void> {
+    const [from, address] = [this.#preferred, this.#firstChoice()];
+    if (from === undefined || address === undefined || address === from) return;
+    // With TLS on the RPC port only, the announced addresses are not encrypted.
+    if (this.#isEncrypted(from) && !this.#isEncrypted(address)) return;
+    try {
+      const probe = { method: "GET", path: "/v1/status/leader", timeoutMs: PROBE_TIMEOUT_MS, signal } as const;
+      const { data: leader } = await this.#transport.request<string>({ ...probe, address, headers: this.agentHeaders });
+      if (!leader) return;
+    } catch (error) {
+      return this.#logger.debug("a server does not answer", { address, error: errorMessage(error) });
+    }
+    this.#failed.delete(address);
+    this.#moveTo(address);
   }
 
   /**
@@ -106,6 +137,18 @@ export class ServerPool {
     );
   }
 
+  #configuredInOrder(): string[] {
+    return [this.#favored(), this.#configured()].flatMap((addresses) => inOrderFor(this.#secretId, addresses));
+  }
+
+  /** Several configured addresses are the operator's choice of routes. A single one is only a way to find servers. */
+  #firstChoice(): string | undefined {
+    const configured = this.#configuredInOrder();
+    return this.#favored().length > 0 || configured.length > 1 || this.#announced.length < 2
+      ? configured[0]
+      : this.#announced[0];
+  }
+
   #proof(): Record<string, string> {
     return { ...this.agentHeaders, "X-Steppe-Node-Secret": this.#secretId };
   }
@@ -117,7 +160,7 @@ export class ServerPool {
     for (const address of addresses) {
       try {
         const response = await send(address);
-        this.#preferred = address;
+        this.#preferred ??= address;
         this.#failed.delete(address);
         return response;
       } catch (error) {
@@ -136,9 +179,12 @@ export class ServerPool {
   #fail(address: string, error: unknown): void {
     this.#logger.debug("a server does not answer", { address, error: errorMessage(error) });
     this.#failed.add(address);
-    if (this.#preferred !== address) return;
-    this.#preferred = undefined;
-    for (const listener of this.#failureListeners) listener();
+    if (this.#preferred === address) this.#moveTo(undefined);
+  }
+
+  #moveTo(address: string | undefined): void {
+    this.#preferred = address;
+    for (const listener of this.#moveListeners) listener();
   }
 }
 
@@ -147,6 +193,9 @@ const MISDIRECTED = 421;
 /** Whether a request failed because the servers that responded belong to another cluster than the node's tasks. */
 export const isFromAnotherCluster = (error: unknown): boolean =>
   error instanceof Error && hasStatus(error.cause, MISDIRECTED);
+
+/** Whether a request failed because no server could serve it. */
+export const isOutage = (error: unknown): boolean => error instanceof SteppeError && error.code === "noServerAnswers";
 
 const isErrorResponse = (error: unknown): error is SteppeError =>
   error instanceof SteppeError && error.code === "unexpectedResponse";

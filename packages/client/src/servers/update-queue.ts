@@ -11,12 +11,22 @@ const BATCH_INTERVAL_MS = 60;
 const MAX_BATCH = 256;
 const REQUEST_TIMEOUT_MS = 30_000;
 
+interface UpdateQueueOptions {
+  pool: ServerPool;
+  nodeId: string;
+  /** The delay after a failure, in addition to the back-off. None by default. */
+  reconnectDelayMs?: () => number;
+  clock: Clock;
+  random: Random;
+  logger: Logger;
+}
+
 /**
  * Reports allocation states to the servers in batches. Only the latest state of each allocation is sent, and it is
  * retried until a server has accepted it.
  */
 export class UpdateQueue {
-  readonly #options: { pool: ServerPool; nodeId: string; clock: Clock; random: Random; logger: Logger };
+  readonly #options: UpdateQueueOptions;
   /** Functions that read the state when the request is sent, so that intermediate states are skipped. */
   readonly #waiting = new Map<string, () => AllocClientUpdate | undefined>();
   readonly #inFlight = new Set<string>();
@@ -25,7 +35,7 @@ export class UpdateQueue {
   #sending: Promise<void> | undefined;
   #lastSentMs = Number.NEGATIVE_INFINITY;
 
-  constructor(options: { pool: ServerPool; nodeId: string; clock: Clock; random: Random; logger: Logger }) {
+  constructor(options: UpdateQueueOptions) {
     this.#options = options;
     this.#retry = new Backoff({ minMs: 100, maxMs: 3_000, random: options.random });
   }
@@ -104,7 +114,7 @@ export class UpdateQueue {
       const reason = errorMessage(error);
       if (!hasStatus(error, 404) && this.#retry.isNewReason(reason))
         logger.warn("cannot report allocations", { error: reason });
-      return this.#retry.nextMs();
+      return this.#retry.nextMs() + (this.#options.reconnectDelayMs?.() ?? 0);
     } finally {
       this.#inFlight.clear();
     }

@@ -151,10 +151,11 @@ function withPromotionIndex(alloc: Allocation): Allocation {
   return differs ? { ...alloc, AllocModifyIndex: index } : alloc;
 }
 
-const assignmentStub = ({ ID, AllocModifyIndex, DesiredStatus }: Allocation) => ({
+const assignmentStub = ({ ID, AllocModifyIndex, DesiredStatus, ClientStatus }: Allocation) => ({
   ID,
   AllocModifyIndex,
   DesiredStatus,
+  ClientStatus,
 });
 
 /**

@@ -5,6 +5,8 @@ import type { RaftStateMachine } from "./state-machine.js";
 
 /** How many entries are applied between two checks of the time budget. */
 const SLICE_ENTRIES = 32;
+/** The same in bytes: one entry of a large plan takes milliseconds. */
+const SLICE_BYTES = 64 * 1024;
 const NO_BYTES = new Uint8Array(0);
 
 export interface ApplyWorkerOptions {
@@ -90,8 +92,10 @@ export class ApplyWorker {
   /** Applies up to `SLICE_ENTRIES` normal entries from `at` on, and returns the position of the next one. */
   #applyRun(entries: readonly Entry[], at: number): number {
     let end = at + 1;
+    let bytes = entries[at]!.data.length;
     while (end < entries.length && end - at < SLICE_ENTRIES && entries[end]!.type === EntryType.normal) {
-      if (this.#isLong(entries[end]!)) break;
+      bytes += entries[end]!.data.length;
+      if (bytes > SLICE_BYTES || this.#isLong(entries[end]!)) break;
       end++;
     }
     this.#applyAll(at === 0 && end === entries.length ? entries : entries.slice(at, end));

@@ -1,4 +1,4 @@
-import { type Clock, errorMessage, systemClock } from "@steppe/shared";
+import { type Clock, errorMessage, EVENT_LOOP_BUDGET_MS, systemClock } from "@steppe/shared";
 import { type ReadView, type StateStore, tracked } from "@steppe/state";
 
 import { httpErrors } from "../errors.js";
@@ -51,7 +51,7 @@ export class WaitGroups<F extends IndexedResult> {
   readonly #state: StateStore;
   readonly #clock: Clock;
   readonly #groups = new Map<string, Group<F>>();
-  #woken: Group<F>[] = [];
+  readonly #woken = new Set<Group<F>>();
   readonly #deliveries: { readonly waiter: Waiter<F>; readonly outcome: () => F }[] = [];
   #scheduled = false;
 
@@ -106,7 +106,7 @@ export class WaitGroups<F extends IndexedResult> {
     group.unwatch = this.#state.watch(watchKeys, (abandoned) => {
       group.woken = true;
       group.abandoned ||= abandoned === true;
-      this.#woken.push(group);
+      this.#woken.add(group);
       this.#schedule();
     });
   }
@@ -148,11 +148,15 @@ export class WaitGroups<F extends IndexedResult> {
 
   #flush(): void {
     this.#scheduled = false;
-    const woken = this.#woken;
-    this.#woken = [];
-    for (const group of woken) if (this.#groups.get(group.key) === group) this.#evaluate(group);
+    // Each node agent has a group of its own, so a system job wakes thousands.
+    const sliceEndsMs = performance.now() + EVENT_LOOP_BUDGET_MS.computation;
+    for (const group of this.#woken) {
+      this.#woken.delete(group);
+      if (this.#groups.get(group.key) === group) this.#evaluate(group);
+      if (performance.now() >= sliceEndsMs) break;
+    }
     for (const { waiter, outcome } of this.#deliveries.splice(0, WAKES_PER_ITERATION)) waiter.settle(outcome);
-    if (this.#deliveries.length > 0) this.#schedule();
+    if (this.#deliveries.length + this.#woken.size > 0) this.#schedule();
   }
 
   /** Evaluates a group's read again. Waiters with an older index are resolved, and the others keep waiting. */

@@ -13,12 +13,14 @@ import {
   type WireResponse,
   withChanges,
 } from "../messages/api-message.js";
+import { BackPressure } from "./back-pressure.js";
 import { Consistency, isTransient } from "./consistency.js";
 import { type Dialect, nomadDialect } from "../messages/dialect.js";
 import { httpErrors } from "../errors.js";
 import type { AnyHandlers, StreamHandler, WriteHandler, WriteResult } from "./handler.js";
 import { parseJsonBody } from "../messages/json-body.js";
 import { type CallLeader, LeaderCalls } from "./leader-calls.js";
+import { LeaderLoss } from "./leader-loss.js";
 import {
   checkAccess,
   serveLocally,
@@ -75,6 +77,8 @@ export class Pipeline implements RequestServer {
   readonly #reads: Reads;
   readonly #consistency: Consistency;
   readonly #localDispatch: LocalDispatch;
+  readonly #backPressure = new BackPressure();
+  readonly #leaderLoss: LeaderLoss;
 
   constructor(options: PipelineOptions) {
     const { context, dialect = nomadDialect, leaderWaitMs = 5000 } = options;
@@ -87,6 +91,7 @@ export class Pipeline implements RequestServer {
     this.#reads = new Reads(context, options.handlers, dialect);
     const calls = new LeaderCalls(options.callLeader, context.raft, context.clock);
     this.#consistency = new Consistency({ raft: context.raft, calls, clock: context.clock, leaderWaitMs });
+    this.#leaderLoss = new LeaderLoss(context.raft, context.clock, leaderWaitMs);
   }
 
   /** How many blocking queries are waiting. */
@@ -202,6 +207,13 @@ export class Pipeline implements RequestServer {
   #routeRead(request: Mutable<ParsedRequest>): ApiResponse | Promise<ApiResponse> {
     const wait = request.endpoint.blocking === true ? parseWait(request.query) : undefined;
     if (request.mode === "stale") return this.#readLocally(request, wait, staleMeta(this.#context.raft));
+    const queued = request.source.forwarded ? this.#backPressure.wait(request.endpoint) : undefined;
+    return queued === undefined
+      ? this.#readCurrent(request, wait)
+      : queued.then(() => this.#readCurrent(request, wait));
+  }
+
+  #readCurrent(request: Mutable<ParsedRequest>, wait: WaitSpec | undefined): ApiResponse | Promise<ApiResponse> {
     if (request.mode === "default" && this.#consistency.hasLeaderLease)
       return this.#readLocally(request, wait, CURRENT);
     return this.#readViaLeader(request, wait);
@@ -227,7 +239,9 @@ export class Pipeline implements RequestServer {
     const found = this.#reads.wait(request, wait);
     if (!(found instanceof Promise)) return this.#reads.respond(request, found, meta);
     const { key } = request.identity;
-    return found.then(async (waitedFor) => {
+    return (request.mode === "consistent" ? this.#leaderLoss.guard(found) : found).then(async (waitedFor) => {
+      const queued = this.#backPressure.wait(request.endpoint);
+      if (queued !== undefined) await queued;
       // Authorize again: the caller's permissions may have changed during a wait of minutes.
       await checkAccess(this.#access, request);
       const later = request.identity.key === key ? waitedFor : this.#reads.find(request);
@@ -244,9 +258,10 @@ export class Pipeline implements RequestServer {
     // Create the client's signal only for blocking queries. Other reads finish soon anyway.
     const signal = wait === undefined ? undefined : source.signal;
     const decision = await this.#consistency.forRead(mode, source, signal);
-    return decision === "local"
-      ? this.#readLocally(request, wait, mode === "consistent" ? CONFIRMED : CURRENT)
-      : decision;
+    if (decision !== "local") return decision;
+    const queued = this.#backPressure.wait(request.endpoint);
+    if (queued !== undefined) await queued;
+    return this.#readLocally(request, wait, mode === "consistent" ? CONFIRMED : CURRENT);
   }
 
   async #write(request: Mutable<ParsedRequest>): Promise<ApiResponse> {
@@ -256,6 +271,11 @@ export class Pipeline implements RequestServer {
     for (;;) {
       const decision = this.#consistency.hasLeaderLease ? "local" : await this.#consistency.forWrite(forwardable);
       if (decision !== "local") return decision;
+      const queued = this.#backPressure.wait(request.endpoint);
+      if (queued !== undefined) {
+        await queued;
+        if (!this.#context.raft.isLeader()) continue;
+      }
       const checked = checkAccess(this.#access, request);
       if (checked !== undefined) await checked;
       setBody(request, body);

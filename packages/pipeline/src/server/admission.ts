@@ -1,37 +1,24 @@
-import { EVENT_LOOP_BUDGET_MS, systemClock } from "@steppe/shared";
+import { EVENT_LOOP_BUDGET_MS } from "@steppe/shared";
+
+import { RequestQueue } from "../request-queue.js";
+
+/** Requests wait here before they are routed, so a heartbeat is recognized by its URL. */
+const HEARTBEAT = /^\/v1\/node\/[^/]+\/heartbeat$/;
 
 /**
  * Limits the time that one event-loop iteration spends on starting requests. Under load, each iteration would otherwise
  * serve all connected clients, and a new client would wait one long iteration to be accepted and another to be read.
- * The first request of a connection has priority.
+ * The first request of a connection has priority, and so has a node's heartbeat.
  */
 export class Admission {
-  readonly #firstRequests: (() => void)[] = [];
-  readonly #laterRequests: (() => void)[] = [];
+  readonly #queue = new RequestQueue(EVENT_LOOP_BUDGET_MS.requests);
   readonly #served = new WeakSet<object>();
-  #sliceEndsMs: number | undefined;
 
   /** Calls `serve` now, or in a later iteration. `connection` identifies the client. */
-  enter(connection: object, serve: () => void): void {
-    const waiting = this.#served.has(connection) ? this.#laterRequests : this.#firstRequests;
-    if (waiting === this.#firstRequests) this.#served.add(connection);
-    const waits = this.#firstRequests.length + this.#laterRequests.length > 0;
-    if (!waits && performance.now() < this.#endOfSlice()) return serve();
-    waiting.push(serve);
-  }
-
-  #endOfSlice(): number {
-    if (this.#sliceEndsMs === undefined) {
-      this.#sliceEndsMs = performance.now() + EVENT_LOOP_BUDGET_MS.requests;
-      systemClock.immediate(() => this.#next());
-    }
-    return this.#sliceEndsMs;
-  }
-
-  /** Starts a new time slice. Queued requests run before those that this iteration reads. */
-  #next(): void {
-    this.#sliceEndsMs = undefined;
-    while (this.#firstRequests.length + this.#laterRequests.length > 0 && performance.now() < this.#endOfSlice())
-      (this.#firstRequests.shift() ?? this.#laterRequests.shift())?.();
+  enter(connection: object, serve: () => void, url = ""): void {
+    const isFirst = !this.#served.has(connection);
+    if (isFirst) this.#served.add(connection);
+    if (this.#queue.hasTime()) serve();
+    else this.#queue.push(isFirst || HEARTBEAT.test(url) ? "urgent" : "normal", serve);
   }
 }

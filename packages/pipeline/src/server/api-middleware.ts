@@ -40,14 +40,18 @@ export function createApiMiddleware(options: ApiOptions): Middleware {
   const commonHeaders = Object.entries(options.headers ?? {});
   const admission = new Admission();
   return (message, response, next) =>
-    admission.enter(message.socket, () => {
-      try {
-        for (const [name, value] of commonHeaders) response.setHeader(name, value);
-        serve(message, response, next);
-      } catch (error) {
-        fail(message, response, error, options.logger);
-      }
-    });
+    admission.enter(
+      message.socket,
+      () => {
+        try {
+          for (const [name, value] of commonHeaders) response.setHeader(name, value);
+          serve(message, response, next);
+        } catch (error) {
+          fail(message, response, error, options.logger);
+        }
+      },
+      message.url,
+    );
 }
 
 /** The API for mounting in a user's Express app. That app's own routes get none of our limits, headers or redirects. */
