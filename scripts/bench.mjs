@@ -11,6 +11,7 @@ import { Context, Skipped } from "./bench/context.mjs";
 import * as comparison from "./bench/measures/comparison.mjs";
 import * as endurance from "./bench/measures/endurance.mjs";
 import * as failover from "./bench/measures/failover.mjs";
+import * as fleet from "./bench/measures/fleet.mjs";
 import * as kv from "./bench/measures/kv.mjs";
 import * as lists from "./bench/measures/lists.mjs";
 import * as nomad from "./bench/measures/nomad.mjs";
@@ -35,6 +36,7 @@ const measures = [
   failover,
   start,
   endurance,
+  fleet,
   comparison,
 ];
 const options = readArguments(process.argv.slice(2), measures);

@@ -5,7 +5,8 @@ export const USAGE = `Usage: npm run bench -- [options]
 
   --only NAME[,NAME]   only these: nomad (Steppe and the nomad on the PATH, alternately; under six minutes),
                        reads, lists, registrations, raft, watchers, kv, placements, failover, start;
-                       only where they are named: endurance (ten minutes of full load), and comparison
+                       only where they are named: endurance (ten minutes of full load), fleet (5,000 simulated
+                       nodes; ten minutes), and comparison
                        (this checkout against BENCH_AGENT, both at the same time)
   --quick              small sizes and one repetition: a check that all works, not a measurement
   --addr URL[,URL]     measure running agents of the same API instead of starting some; what needs
@@ -17,6 +18,7 @@ export const USAGE = `Usage: npm run bench -- [options]
   --help
 
 wrk is used for plain GETs where it is installed; BENCH_ENGINE=node takes the built-in client instead.
+BENCH_FLEET=NODES,ALLOCATIONS_PER_NODE,SECONDS sizes the fleet, and the time for which it is watched after a failover.
 BENCH_AGENT=FILE starts that script (as FILE agent -config=...) instead of this checkout's.`;
 
 const FULL = {
@@ -38,6 +40,7 @@ const FULL = {
   nodes: 5000,
   agentTasks: 2000,
   enduranceSeconds: 600,
+  fleet: { nodes: 5000, allocationsPerNode: 20, watchSeconds: 360 },
   beside: { few: 1000, many: 10_000, watchers: 5000, seconds: 2 },
 };
 const QUICK = {
@@ -59,6 +62,7 @@ const QUICK = {
   nodes: 500,
   agentTasks: 200,
   enduranceSeconds: 20,
+  fleet: { nodes: 300, allocationsPerNode: 10, watchSeconds: 5 },
   beside: { few: 100, many: 300, watchers: 200, seconds: 2 },
 };
 

@@ -127,6 +127,31 @@ section("Ten minutes of full load on 3 servers", [
   ["endurance.wait", "longest wait for an answer of the leader", "ms", undefined, true],
   ["endurance.memory", "memory of the leader at most", "MiB", undefined, true],
 ]);
+section("A fleet of simulated node agents on 3 servers", [
+  ["fleet.share", "nodes on the server that has most", "%", 40, true],
+  ["fleet.fill", "allocations placed, started and reported", "/s"],
+  ["fleet.fill.stall", "  longest stall of a server", "ms", 500, true],
+  ["fleet.allocation", "heap of a running allocation", "B", 2_048, true],
+  ["fleet.heap", "heap of the leader", "MiB", undefined, true],
+  ["fleet.memory", "memory of the leader", "MiB", undefined, true],
+  ["fleet.rest", "processor time of the leader at rest", "%", undefined, true],
+  ...[
+    ["system", "a system job runs on all nodes after"],
+    ["busy", "the same beside four busy loops"],
+  ].flatMap(([id, label]) => [
+    [`fleet.${id}`, label, "ms", undefined, true],
+    [`fleet.${id}.stall`, "  longest stall of a server", "ms", 500, true],
+    [`fleet.${id}.heartbeat`, "  slowest heartbeat", "ms", undefined, true],
+    [`fleet.${id}.twice`, "  allocations sent twice", "", 0, true],
+    [`fleet.${id}.elections`, "  elections", "", 0, true],
+  ]),
+  ["fleet.kill", "leader killed: first write", "ms", 1_500, true],
+  ["fleet.kill.stall", "  longest stall of a server", "ms", 500, true],
+  ["fleet.kill.twice", "  allocations sent twice", "", 0, true],
+  ["fleet.kill.down", "  healthy nodes marked down", "", 0, true],
+  ["fleet.restart", "the killed server is back after", "ms", undefined, true],
+  ["fleet.restart.allocation", "  its heap for a running allocation", "B", 2_048, true],
+]);
 section("Start-up and footprint (anchor: a bare node:http process)", [
   ["start.fresh", "start to first write, fresh", "ms", 700, true],
   ["start.10000", "start to first write, with 10,000 jobs", "ms", 1_500, true],

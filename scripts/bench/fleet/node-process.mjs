@@ -1,0 +1,24 @@
+// A process of simulated nodes. It responds to each message of its parent with its counts.
+import { SimulatedNode } from "./simulated-node.mjs";
+
+const REGISTERING_MAX = 32;
+const { prefix, count, servers, tasksMax } = JSON.parse(process.argv[2]);
+const counts = { registered: 0, reported: 0, sentTwice: 0, failures: 0, heartbeatMs: 0 };
+const nodes = [];
+
+process.on("disconnect", () => process.exit());
+process.on("message", ({ withServers }) => {
+  const used = withServers ? nodes.map(({ pool }) => pool.addresses()[0]) : [];
+  process.send({ ...counts, byServer: servers.map((server) => used.filter((one) => one === server).length) });
+  counts.heartbeatMs = 0;
+});
+
+async function registerNodes() {
+  while (nodes.length < count) {
+    const node = new SimulatedNode({ name: `${prefix}-${nodes.length}`, servers, tasksMax, counts });
+    nodes.push(node);
+    await node.start();
+    counts.registered++;
+  }
+}
+await Promise.all(Array.from({ length: REGISTERING_MAX }, registerNodes));
