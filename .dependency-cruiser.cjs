@@ -2,6 +2,7 @@
 const MAY_IMPORT = {
   shared: "",
   probes: "shared",
+  sidecar: "shared",
   template: "shared",
   "raft-ts": "",
   storage: "raft-ts shared",
@@ -20,7 +21,7 @@ const MAY_IMPORT = {
   nomad: "shared structs state scheduler api hcl template peers pipeline access server-context leader",
   linux: "shared",
   drivers: "shared structs linux",
-  client: "linux drivers api structs shared probes template",
+  client: "linux drivers api structs shared probes sidecar template",
   ui: "api structs hcl shared",
   controller: "drivers shared structs state api pipeline access server-context leader",
   consul: "shared structs state api hcl probes peers pipeline access server-context leader",

@@ -23,7 +23,7 @@ const READ = {
   "@steppe/agent": ["package.json"],
   "@steppe/ui": ["package.json", "dist/static", "dist/reference"],
 };
-const STARTED = ["@steppe/hcl/parse-worker", "@steppe/job"];
+const STARTED = ["@steppe/hcl/parse-worker", "@steppe/job", "@steppe/sidecar/process"];
 const packageFiles = {
   name: "package-files",
   setup: ({ onLoad }) => {
