@@ -17,6 +17,7 @@ const SCHEMAS = [JobSchema, DynamicHostVolumeSchema].map(nodeOf);
 
 const DEFAULT_FOR_OTHERS = "canonicalization turns it into other fields";
 const FOR_CLIENTS = "stored for people and for other programs";
+const REFUSED = "validation accepts the default only";
 const AS_CONSTRAINT = "read as a Constraint";
 
 /** Fields that are right although the check finds no read. */
@@ -24,6 +25,17 @@ const FIELDS_ELSEWHERE: Record<string, string> = {
   "Affinity.LTarget": AS_CONSTRAINT,
   "Affinity.Operand": AS_CONSTRAINT,
   "Affinity.RTarget": AS_CONSTRAINT,
+  "ConsulConnect.SidecarTask": DEFAULT_FOR_OTHERS,
+  "ConsulGateway.Mesh": REFUSED,
+  "ConsulGateway.Terminating": REFUSED,
+  "ConsulGatewayBindAddress.Port": "each listener has its own port, as in Consul",
+  "ConsulIngressListener.Protocol": "validation accepts tcp only",
+  "ConsulUpstream.Datacenter": REFUSED,
+  "ConsulUpstream.DestinationNamespace": REFUSED,
+  "ConsulUpstream.DestinationPartition": REFUSED,
+  "ConsulUpstream.DestinationPeer": REFUSED,
+  "ConsulUpstream.DestinationType": REFUSED,
+  "ConsulUpstream.LocalBindSocketPath": REFUSED,
   "Job.Migrate": DEFAULT_FOR_OTHERS,
   "Job.NomadTokenID": FOR_CLIENTS,
   "Job.Reschedule": DEFAULT_FOR_OTHERS,

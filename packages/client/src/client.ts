@@ -4,7 +4,7 @@ import * as path from "node:path";
 import { createJsonTransport, type JsonTransport, NODE_PROOF_HEADER, nodeProof } from "@steppe/api";
 import { createDrivers, describeDrivers } from "@steppe/drivers";
 import { type Clock, errorMessage, inBackground, type Logger, must, sleep } from "@steppe/shared";
-import { type Node, USAGE_SLOT_MS } from "@steppe/structs";
+import { type Node, nodeToken, USAGE_SLOT_MS } from "@steppe/structs";
 
 import type { Client, ClientOptions, ClientStats } from "./client-interface.js";
 import { type ClientConfig, inheritedVariables } from "./config/config.js";
@@ -236,7 +236,7 @@ class NodeAgent implements Client {
     const identity = await loadIdentity(clientDirectory, random);
     const proof = await openProof(config, path.join(clientDirectory, "state"), clock);
     const store = await StateStore.open(path.join(clientDirectory, "state"), logger);
-    const drivers = createDrivers({ config, devMode, owner, clock, logger });
+    const drivers = createDrivers({ config, devMode, owner, usesExternalConsul: consul !== undefined, clock, logger });
     const providersDirectory = path.join(settings.common_plugin_dir || path.join(dataDir, "common_plugins"), "secrets");
     const machine = { allocationsDirectory, drivers, providersDirectory, networks: findNodeNetworks(config, logger) };
     const metadata = await NodeMetadata.open({
@@ -271,6 +271,7 @@ class NodeAgent implements Client {
       providersDirectory,
       pool,
       tls,
+      consulToken: nodeToken(identity.nodeId, identity.secretId),
       signer: new IdentitySigner(pool, identity.nodeId, clock),
       registerServices: (id, rows) => services.set(id, rows),
       sockaddr,

@@ -2,6 +2,7 @@ import { artifactsHook } from "./hooks/artifacts/hook.js";
 import { csiPluginHook, csiVolumeHook } from "./hooks/csi/hook.js";
 import { directoryHook } from "./hooks/directory/hook.js";
 import { identityHook } from "./hooks/identity/hook.js";
+import { meshHook } from "./hooks/mesh/hook.js";
 import { networkHook } from "./hooks/network/hook.js";
 import type { HookFactory } from "./hooks/node-context.js";
 import { previousAllocationHook } from "./hooks/previous-allocation/hook.js";
@@ -26,6 +27,7 @@ export const HOOKS: readonly HookFactory[] = [
   directoryHook,
   taskApiHook,
   identityHook,
+  meshHook,
   vaultHook,
   secretsHook,
   artifactsHook,

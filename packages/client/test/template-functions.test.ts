@@ -1,7 +1,7 @@
 import { describe, expect, test } from "@jest/globals";
 import { CLUSTER_FUNCTIONS, evaluate, parseTemplate, PURE_FUNCTIONS } from "@steppe/template";
 
-import type { Dependency } from "../src/hooks/templates/template-data.js";
+import type { Dependency } from "../src/servers/watched-queries.js";
 import { clusterFunctions } from "../src/hooks/templates/template-functions.js";
 
 const ANSWERS: Record<string, unknown> = {

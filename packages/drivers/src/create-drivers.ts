@@ -10,6 +10,7 @@ import { createPodmanDriver } from "./podman/index.js";
 import { ExecDriver } from "./process/exec-driver.js";
 import type { IsolationRules } from "./process/isolation.js";
 import { JavaDriver } from "./process/java-driver.js";
+import { MeshDriver } from "./process/mesh-driver.js";
 import { RawExecDriver } from "./process/raw-exec.js";
 import type { UserRules } from "./process/user-rules.js";
 import { QemuDriver, type QemuRules } from "./qemu/qemu-driver.js";
@@ -20,10 +21,11 @@ export function createDrivers(options: {
   devMode: boolean;
   /** Identifies this agent in the labels of its containers. */
   owner: string;
+  usesExternalConsul?: boolean;
   clock: Clock;
   logger: Logger;
 }): ReadonlyMap<string, Driver> {
-  const { config, devMode, owner, clock, logger } = options;
+  const { config, devMode, owner, usesExternalConsul = false, clock, logger } = options;
   const availability = (driver: DriverName, byDefault: boolean): { enabled: boolean; reason?: string } => {
     const reason = whyUnavailable(config, driver);
     if (reason === undefined) return { enabled: driverEnabled(config, driver) ?? byDefault };
@@ -37,6 +39,7 @@ export function createDrivers(options: {
     createDockerDriver({ ...availability("docker", true), config, owner, clock, logger }),
     createPodmanDriver({ ...availability("podman", true), config, owner, clock, logger }),
     new QemuDriver({ ...availability("qemu", true), rules: qemuRules(config), clock, logger }),
+    new MeshDriver({ usesExternalConsul, clock, logger }),
     new MockDriver({ ...availability("mock_driver", true), clock, logger }),
   ];
   return new Map(drivers.map((driver) => [driver.name, driver]));

@@ -14,5 +14,6 @@ export {
 export { createDrivers } from "./create-drivers.js";
 export { DRIVER_FIELDS } from "./driver-fields.js";
 export { describeDrivers } from "./availability.js";
+export { sidecarCommand } from "./process/mesh-driver.js";
 export { killOrphans } from "./process/orphans.js";
 export { unreadDriverSettings } from "./unread-settings.js";

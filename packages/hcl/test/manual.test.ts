@@ -6,7 +6,7 @@ import { JOB_FILE_MANUAL, UNSUPPORTED_JOB_BLOCKS } from "../src/job/manual.js";
 
 /** Arguments that are of no use here, and are said to be in the page's text. */
 const WITHOUT =
-  /^(task\.kind|job\.(consul|vault)_namespace|resources\.(disk|iops)|network\.(device|cidr|ip|mbits)|template\.vault_grace|service\.(cluster|kind)|check\.(expose|advertise))$/;
+  /^(task\.kind|job\.(consul|vault)_namespace|resources\.(disk|iops)|network\.(device|cidr|ip|mbits)|template\.vault_grace|service\.(cluster|kind|hosts|max_.*)|check\.advertise|mesh_gateway\.mode|(request|response)_headers\..*)$/;
 
 /** Every block that can stand in a job file, by its name. */
 function collect(name: string, spec: BlockSpec, found = new Map<string, Set<string>>()): Map<string, Set<string>> {

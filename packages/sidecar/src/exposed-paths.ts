@@ -53,7 +53,11 @@ function forwardRequest(request: http.IncomingMessage, response: http.ServerResp
 }
 
 /** Passes trailers on too, because gRPC has its status there. */
-function forwardStream(stream: http2.ServerHttp2Stream, headers: http2.IncomingHttpHeaders, exposed: ExposedPath): void {
+function forwardStream(
+  stream: http2.ServerHttp2Stream,
+  headers: http2.IncomingHttpHeaders,
+  exposed: ExposedPath,
+): void {
   const { host, port } = exposed.target;
   const session = http2.connect(`http://${host.includes(":") ? `[${host}]` : host}:${port}`).on("error", ignoreError);
   stream.on("close", () => session.destroy());

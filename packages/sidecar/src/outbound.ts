@@ -16,7 +16,7 @@ const ATTEMPTS_MAX = 5;
 /** For this long after a failure an instance is tried last. By then its health check has noticed. */
 const AVOID_MS = 15_000;
 
-const keyOf = ({ host, port }: Address): string => `${host}:${port}`;
+const textOf = ({ host, port }: Address): string => `${host}:${port}`;
 
 /** Connects the application to other services: to their healthy instances in turn, and to the next if one fails. */
 export class Outbound {
@@ -25,7 +25,8 @@ export class Outbound {
   readonly #watch: (service: string) => void;
   /** The position of the next instance, by service. */
   readonly #positions = new Map<string, number>();
-  readonly #avoided = new Set<string>();
+  /** A new list of instances has new objects, so an instance that becomes healthy again is used at once. */
+  readonly #avoided = new WeakSet<Address>();
 
   /** `watch` requests the instances of a service from the agent. */
   constructor(view: MeshView, metrics: Metrics, watch: (service: string) => void) {
@@ -53,8 +54,8 @@ export class Outbound {
         relay(application, await this.#connect(service, address, timeoutMs));
         return this.#metrics.track("outbound", service, application);
       } catch (error) {
-        log(`cannot connect to ${JSON.stringify(service)} at ${keyOf(address)}: ${errorMessage(error)}`);
-        this.#avoid(keyOf(address));
+        log(`cannot connect to ${JSON.stringify(service)} at ${textOf(address)}: ${errorMessage(error)}`);
+        this.#avoid(address);
       }
     }
     this.#metrics.count("outbound", service, "failed");
@@ -70,7 +71,7 @@ export class Outbound {
 
   #candidates(service: string): Address[] {
     const all = this.#view.instances.get(service) ?? [];
-    const isAvoided = (address: Address): boolean => this.#avoided.has(keyOf(address));
+    const isAvoided = (address: Address): boolean => this.#avoided.has(address);
     const preferred = all.filter((address) => !isAvoided(address));
     // A random start keeps short-lived callers from all using the first instance.
     const position = this.#positions.get(service) ?? Math.floor(systemRandom.next() * all.length);
@@ -78,10 +79,10 @@ export class Outbound {
     return [...rotate(preferred, position), ...rotate(all.filter(isAvoided), position)].slice(0, ATTEMPTS_MAX);
   }
 
-  #avoid(key: string): void {
-    if (this.#avoided.has(key)) return;
-    this.#avoided.add(key);
-    systemClock.after(AVOID_MS, () => this.#avoided.delete(key), true);
+  #avoid(address: Address): void {
+    if (this.#avoided.has(address)) return;
+    this.#avoided.add(address);
+    systemClock.after(AVOID_MS, () => this.#avoided.delete(address), true);
   }
 
   /** No byte of the application is sent before this resolves, so trying another instance is always safe. */

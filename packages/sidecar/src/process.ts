@@ -8,18 +8,20 @@ import { Sidecar } from "./sidecar.js";
 const DRAIN_MS = 3_000;
 const DRAIN_POLL_MS = 20;
 
-const [uid, gid] = process.argv.slice(2).map(Number);
-if (uid !== undefined && gid !== undefined) {
+function dropPrivileges(): void {
+  const [uid, gid] = process.argv.slice(2).map(Number);
+  if (uid === undefined || gid === undefined) return;
   process.setgroups?.([]);
   process.setgid?.(gid);
   process.setuid?.(uid);
 }
+
 // Without a listener, this signal would open Node's debugger, and with it the key, to the tasks of the group.
 process.on("SIGUSR1", () => undefined);
 // A full disk must not stop the traffic.
 process.stderr.on("error", () => undefined);
 
-const sidecar = new Sidecar((reason) => {
+const sidecar = new Sidecar(dropPrivileges, (reason) => {
   log(reason);
   process.exit(1);
 });

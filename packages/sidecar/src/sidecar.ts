@@ -31,6 +31,7 @@ export class Sidecar {
   readonly #view = new MeshView();
   readonly #servers: Server[] = [];
   readonly #watched = new Set<string>();
+  readonly #onListening: () => void;
   readonly #onFailure: (reason: string) => void;
   #agent: Socket | undefined;
   #settings: SidecarSettings | undefined;
@@ -38,8 +39,12 @@ export class Sidecar {
   #metrics: Metrics | undefined;
   #ready = false;
 
-  /** `onFailure` is called if a listener cannot be opened. */
-  constructor(onFailure: (reason: string) => void) {
+  /**
+   * `onListening` is called before the first connection is accepted: all listeners have IP addresses, so they open
+   * within one iteration of the event loop. `onFailure` is called if one cannot be opened.
+   */
+  constructor(onListening: () => void, onFailure: (reason: string) => void) {
+    this.#onListening = onListening;
     this.#onFailure = onFailure;
   }
 
@@ -115,6 +120,7 @@ export class Sidecar {
     if (transparent) await this.#openTransparent(transparent, outbound);
     // The health check probes this listener, so it opens last.
     if (inbound) await this.#listen(inboundServer(inbound.target, view, metrics), inbound.listen, "other services");
+    this.#onListening();
     this.#ready = true;
     this.#report({ ready: true });
   }

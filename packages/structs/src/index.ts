@@ -34,6 +34,7 @@ export * from "./api/list-stubs.js";
 export type * from "./api/web-interface.js";
 export * from "./api/rebalance.js";
 export * from "./metrics.js";
+export * from "./rules/connect.js";
 export * from "./rules/job-features.js";
 export * from "./rules/multiregion.js";
 export * from "./objects/namespace.js";

@@ -27,6 +27,15 @@ const mount = (fields: object, Driver = "exec"): Parts => ({
 const network = (fields: object): Parts => ({ group: { Networks: [fields] } });
 const service = (fields: object): Parts => ({ task: { Services: [{ Name: "s", ...fields }] } });
 const resources = (Resources: object): Parts => ({ task: { Resources } });
+const connect = (Connect: object): Parts => ({
+  group: { Networks: [{ Mode: "bridge" }], Services: [{ Name: "s", Connect }] },
+});
+const sidecarTask = (SidecarTask: object): Parts => connect({ SidecarService: {}, SidecarTask });
+const proxy = (Proxy: object): Parts => connect({ SidecarService: { Proxy } });
+const upstream = (fields: object): Parts =>
+  proxy({ Upstreams: [{ DestinationName: "a", LocalBindPort: 1, ...fields }] });
+const gateway = (fields: object, Proxy = {}, TLS?: object): Parts =>
+  connect({ Gateway: { Proxy, Ingress: { TLS, Listeners: [{ Port: 1, Services: [{ Name: "a", ...fields }] }] } } });
 const Affinities = [{ LTarget: "${node.class}", RTarget: "a" }];
 
 const EXAMPLES: Record<string, Parts> = {
@@ -55,7 +64,25 @@ const EXAMPLES: Record<string, Parts> = {
   "Service.Cluster": service({ Cluster: "other" }),
   "Service.Identity": service({ Identity: { Audience: ["consul.io"] } }),
   "Service.Kind": service({ Kind: "api-gateway" }),
-  "Service.Connect": service({ Connect: { Native: true } }),
+  "Service.Connect": connect({}),
+  "SidecarTask.Driver": sidecarTask({ Driver: "podman" }),
+  "SidecarTask.Config": sidecarTask({ Config: { args: ["-l", "debug"] } }),
+  "SidecarTask.Env": sidecarTask({ Env: { NODE_OPTIONS: "--inspect" } }),
+  "SidecarTask.VolumeMounts": sidecarTask({ VolumeMounts: [{ Volume: "v" }] }),
+  "SidecarTask.User": sidecarTask({ User: "root" }),
+  "ConsulUpstream.MeshGateway": upstream({ MeshGateway: { Mode: "local" } }),
+  "ConsulUpstream.LocalBindSocketMode": upstream({ LocalBindSocketMode: "0600" }),
+  "ConsulTransparentProxy.UID": proxy({ TransparentProxy: { UID: "101" } }),
+  "ConsulGatewayProxy.EnvoyGatewayBindTaggedAddresses": gateway({}, { EnvoyGatewayBindTaggedAddresses: true }),
+  "ConsulGatewayProxy.EnvoyDNSDiscoveryType": gateway({}, { EnvoyDNSDiscoveryType: "STRICT_DNS" }),
+  "ConsulIngressConfigEntry.TLS": gateway({}, {}, { TLSMinVersion: "TLSv1_3" }),
+  "ConsulIngressService.Hosts": gateway({ Hosts: ["a.example"] }),
+  "ConsulIngressService.TLS": gateway({ TLS: {} }),
+  "ConsulIngressService.RequestHeaders": gateway({ RequestHeaders: { Remove: ["a"] } }),
+  "ConsulIngressService.ResponseHeaders": gateway({ ResponseHeaders: { Remove: ["a"] } }),
+  "ConsulIngressService.MaxConnections": gateway({ MaxConnections: 1 }),
+  "ConsulIngressService.MaxPendingRequests": gateway({ MaxPendingRequests: 1 }),
+  "ConsulIngressService.MaxConcurrentRequests": gateway({ MaxConcurrentRequests: 1 }),
   "ServiceCheck.Expose": service({
     Checks: [{ Type: "http", PortLabel: "80", Path: "/", Interval: 10e9, Timeout: 1e9, Expose: true }],
   }),

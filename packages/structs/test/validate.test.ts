@@ -46,7 +46,7 @@ describe("errors", () => {
           { Name: "g", Tasks: [task], Services: [{ Name: "web", Connect: { SidecarService: { Port: "http" } } }] },
         ],
       },
-      "Service web has a connect block, and there is no service mesh",
+      "must have exactly one network for Consul Connect",
     ],
   ])("%j", (input, text) => {
     expect(formatErrors(judge(input).errors)).toContain(text);

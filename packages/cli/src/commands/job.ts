@@ -218,7 +218,7 @@ export const jobCommands: readonly Command[] = [
     summary: "writes an example job (example.nomad.hcl)",
     flags: {
       short: flag.switch("without comments"),
-      connect: flag.switch("refused: there is no service mesh"),
+      connect: flag.switch("two services in the mesh"),
       template: flag.text("take the job file from the variable nomad/job-templates/NAME"),
       "list-templates": flag.switch("list these templates"),
     },

@@ -146,7 +146,7 @@ function printTasks({ out }: Invocation, alloc: Allocation, usage: ReadonlyMap<s
   }
 }
 
-/** Returns the task that the user named, or the allocation's only task. */
+/** Returns the task that the user named, or the allocation's only task besides those of its sidecars. */
 export function taskOf(alloc: Allocation, given: string | undefined): string {
   const group = alloc.Job?.TaskGroups.find((one) => one.Name === alloc.TaskGroup);
   const names = (group?.Tasks ?? []).map((task) => task.Name);
@@ -155,9 +155,10 @@ export function taskOf(alloc: Allocation, given: string | undefined): string {
       throw errors.invalid({ reason: `the allocation has no task "${given}"; it has ${names.join(", ")}` });
     return given;
   }
-  if (names.length !== 1)
+  const own = (group?.Tasks ?? []).filter(({ Kind }) => !Kind.startsWith("connect-proxy:"));
+  if (own.length !== 1)
     throw errors.invalid({ reason: `the allocation has several tasks; name one of ${names.join(", ")}` });
-  return names[0] ?? "";
+  return own[0]?.Name ?? "";
 }
 
 /**

@@ -108,3 +108,76 @@ job "example" {
   }
 }
 `;
+
+/** The job file of `job init -connect`. */
+export const CONNECT_EXAMPLE_JOB = `# Two services in the mesh: docs/service-mesh.md.
+# With ACLs, allow the call: steppe intention allow visitor greeter
+job "example" {
+  group "greeter" {
+    shutdown_delay = "2s"
+
+    network {
+      mode = "bridge"
+    }
+
+    service {
+      name = "greeter"
+      port = "9001"
+
+      connect {
+        sidecar_service {}
+      }
+    }
+
+    task "server" {
+      driver = "docker"
+
+      config {
+        image   = "docker.io/library/busybox:1.37"
+        command = "httpd"
+        args    = ["-f", "-p", "127.0.0.1:9001", "-h", "/local"]
+        init    = true
+      }
+
+      template {
+        data        = "hello through the mesh\\n"
+        destination = "local/index.html"
+      }
+    }
+  }
+
+  group "visitor" {
+    shutdown_delay = "2s"
+
+    network {
+      mode = "bridge"
+    }
+
+    service {
+      name = "visitor"
+
+      connect {
+        sidecar_service {
+          proxy {
+            upstreams {
+              destination_name = "greeter"
+              local_bind_port  = 8080
+            }
+          }
+        }
+      }
+    }
+
+    task "client" {
+      driver = "docker"
+
+      config {
+        image   = "docker.io/library/busybox:1.37"
+        command = "sh"
+        args    = ["-c", "while :; do wget -q -O - http://$NOMAD_UPSTREAM_ADDR_greeter/; sleep 2; done"]
+        init    = true
+      }
+    }
+  }
+}
+`;

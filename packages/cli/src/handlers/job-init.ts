@@ -8,7 +8,6 @@ const TEMPLATES = "nomad/job-templates/";
 
 export async function initJob(invocation: Invocation): Promise<number> {
   const { flags, args } = invocation;
-  if (flags.switch("connect")) throw errors.invalid({ reason: "there is no service mesh" });
   if (flags.switch("list-templates")) return listTemplates(invocation);
   const template = flags.text("template");
   const path = args[0] ?? "example.nomad.hcl";
@@ -16,7 +15,12 @@ export async function initJob(invocation: Invocation): Promise<number> {
     writeNew(invocation, path, `Job file of the template "${template}"`, await readTemplate(invocation, template));
     return 0;
   }
-  const { exampleJob, shortExampleJob } = await import("./job-example.js");
+  const { CONNECT_EXAMPLE_JOB, exampleJob, shortExampleJob } = await import("./job-example.js");
+  if (flags.switch("connect")) {
+    const text = flags.switch("short") ? CONNECT_EXAMPLE_JOB.replace(/^#.*\n/gm, "") : CONNECT_EXAMPLE_JOB;
+    writeNew(invocation, path, "Example job file", text);
+    return 0;
+  }
   const driver = await findDriver(invocation);
   writeNew(invocation, path, "Example job file", flags.switch("short") ? shortExampleJob(driver) : exampleJob(driver));
   return 0;

@@ -39,7 +39,8 @@ async function examples({ steppe }: Stage): Promise<void> {
   await steppe.fails("volume init -type=csi", "CSI is not supported");
   await steppe.ok("job init -short short.hcl");
   expect(read("short.hcl")).not.toContain("#");
-  await steppe.fails("job init -connect connect.hcl", "no service mesh");
+  await steppe.ok("job init -connect connect.hcl");
+  expect(read("connect.hcl")).toContain("sidecar_service");
   await steppe.ok("var put nomad/job-templates/mine template=text");
   expect(await steppe.ok("job init -list-templates")).toBe("mine");
   await steppe.ok("job init -template=mine mine.hcl");

@@ -1,7 +1,7 @@
 import { block, duration, text, toggle, unused } from "@steppe/structs/setting";
 
 const NO_ADVERTISING = "agents do not register themselves in Consul, and find each other by server_join";
-const NO_MESH = "there is no service mesh";
+const NO_MESH = "the mesh does not use Consul's proxies";
 const NODE_TOKEN = "a node uses consul.token for all services and templates";
 
 const ROWS = block(

@@ -34,6 +34,7 @@ export interface ServiceDefinition {
   readonly Weights: { readonly Passing: number; readonly Warning: number };
   readonly TaggedAddresses: Readonly<Record<string, { Address: string; Port: number }>>;
   readonly EnableTagOverride: boolean;
+  readonly Connect?: { readonly Native: true };
   readonly Checks: readonly CheckDefinition[];
 }
 
@@ -59,6 +60,7 @@ export function serviceDefinition(
     Weights: { Passing: row.Weights?.Passing || 1, Warning: row.Weights?.Warning ?? 1 },
     TaggedAddresses: Object.fromEntries(tagged),
     EnableTagOverride: row.EnableTagOverride === true,
+    ...(row.Native && { Connect: { Native: true } }),
     Checks: checks,
   };
 }

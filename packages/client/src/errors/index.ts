@@ -77,6 +77,7 @@ export const errors = defineErrors({
   vaultLogin: { message: "Vault: failed to derive vault token at auth/{path}: {reason}" },
   vaultUnusable: { message: "Vault: {reason}" },
   artifactFailed: { message: "failed to download artifact {source}: {reason}" },
+  proxyFailed: { message: "cannot set up the proxy of the mesh: {reason}" },
   templateFailed: { message: "template: {reason}" },
   identityRefused: { message: 'the servers do not sign identity "{identity}" of task "{task}"' },
 });

@@ -27,6 +27,8 @@ export interface NodeContext {
   readonly pool: ServerPool;
   /** TLS settings for connections to the servers. */
   readonly tls: JsonTransportOptions["tls"] | undefined;
+  /** The node's own token for Consul's API on the servers. */
+  readonly consulToken: string;
   readonly signer: IdentitySigner;
   /** Replaces an allocation's service registrations on the servers. */
   readonly registerServices: (allocationId: string, rows: readonly ServiceRegistration[]) => void;

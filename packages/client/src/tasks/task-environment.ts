@@ -1,6 +1,8 @@
 import type { TaskDirectories } from "@steppe/drivers";
 import type { Allocation, AllocNetworkStatus, NetworkResource, Node, Task, TaskGroup } from "@steppe/structs";
 
+import { ANY_HOST, LOOPBACK_HOST, upstreamListeners } from "./mesh-addresses.js";
+
 /** Variables of the agent's own environment that tasks never see: they hold credentials of the agent. */
 const DENIED_HOST_VARIABLES = new Set([
   "CONSUL_TOKEN",
@@ -102,6 +104,8 @@ function taskVariables(options: EnvironmentOptions, attributes: ReadonlyMap<stri
     own[`NOMAD_META_${key}`] = text;
     own[`NOMAD_META_${key.toUpperCase()}`] = text;
   }
+  const upstreams = upstreamVariables(group, plain);
+  Object.assign(own, upstreams, cleanNames(upstreams));
   const variables: Record<string, string> = {};
   for (const [key, value] of Object.entries(hostVariables)) {
     if (value !== undefined && !DENIED_HOST_VARIABLES.has(key)) variables[key] = value;
@@ -113,7 +117,21 @@ function taskVariables(options: EnvironmentOptions, attributes: ReadonlyMap<stri
   for (const [key, value] of Object.entries(task.Env ?? {})) {
     variables[resolver.interpolate(key)] = resolver.interpolate(value);
   }
-  return cleanNames({ ...variables, ...options.added });
+  // As in Nomad, an upstream's variables also exist with the dashes of its name.
+  return { ...upstreams, ...cleanNames({ ...variables, ...options.added }) };
+}
+
+/** NOMAD_UPSTREAM_{ADDR,IP,PORT}_name: where the group's sidecars listen for calls to other services. */
+function upstreamVariables({ Services }: TaskGroup, environment: TaskEnvironment): Record<string, string> {
+  const variables: Record<string, string> = {};
+  for (const own of Services ?? [])
+    for (const { service, listen } of upstreamListeners(own, (text) => environment.interpolate(text))) {
+      const [name, host] = [service.replace(/[^\w.-]/g, "_"), listen.host === ANY_HOST ? LOOPBACK_HOST : listen.host];
+      variables[`NOMAD_UPSTREAM_ADDR_${name}`] = joinHostPort(host, listen.port);
+      variables[`NOMAD_UPSTREAM_IP_${name}`] = host;
+      variables[`NOMAD_UPSTREAM_PORT_${name}`] = String(listen.port);
+    }
+  return variables;
 }
 
 /**

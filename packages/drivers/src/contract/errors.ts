@@ -30,5 +30,6 @@ export const errors = defineErrors({
   mockStartError: { message: "{text}" },
   unknownSignal: { message: 'unknown signal "{signal}"', status: 400 },
   taskNotRunning: { message: "Task not running", status: 400 },
+  noExecInProxy: { message: "a proxy of the mesh runs no commands: choose another task of the group", status: 400 },
   noTerminal: { message: "A tty needs the program script (util-linux) on this node", status: 500 },
 });

@@ -1,4 +1,5 @@
 import { EXTENSION_BLOCKS_MANUAL } from "./manual-extensions.js";
+import { MESH_BLOCKS_MANUAL } from "./manual-mesh.js";
 import { SECRET_BLOCKS_MANUAL } from "./manual-secrets.js";
 
 /** The documentation of one block and its arguments. The job file reference page is generated from it. */
@@ -158,6 +159,10 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       success_before_passing: ["`0`", "Successes in a row until it passes."],
       failures_before_critical: ["`0`", "Failures in a row to ignore."],
       failures_before_warning: ["`0`", "The same for warnings."],
+      expose: [
+        "`false`",
+        "HTTP, gRPC: check through the [sidecar](../service-mesh.md#health-checks-and-exposed-paths).",
+      ],
       notes: ["", "A note."],
       on_update: ["the service's", "As in `service`."],
     },
@@ -237,6 +242,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
   },
   ...SECRET_BLOCKS_MANUAL,
   ...EXTENSION_BLOCKS_MANUAL,
+  ...MESH_BLOCKS_MANUAL,
   action: {
     parentBlocks: "`task`",
     about: "A command for `steppe job action`.",
@@ -485,7 +491,9 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
  * job is registered.
  */
 export const UNSUPPORTED_JOB_BLOCKS: Readonly<Record<string, string>> = {
-  connect: "There is no service mesh.",
+  terminating: "There are no terminating gateways.",
+  mesh: "There are no mesh gateways, and `mesh_gateway` has no effect.",
+  tls: "An ingress gateway forwards TCP only.",
   csi_plugin: "There are no CSI plugins; `volume` takes host volumes.",
   consul: "There is one catalog, without namespaces or partitions.",
   schedule: "Tasks are not paused by a clock.",

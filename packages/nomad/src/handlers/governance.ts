@@ -1,4 +1,12 @@
-import { type Job, type Namespace, type NodePool, poolServes, runsContainers, type Task } from "@steppe/structs";
+import {
+  type Job,
+  MESH_DRIVER,
+  type Namespace,
+  type NodePool,
+  poolServes,
+  runsContainers,
+  type Task,
+} from "@steppe/structs";
 
 interface PoolConfiguration {
   Default?: string;
@@ -32,6 +40,8 @@ export function governanceErrors(job: Job, namespace: Namespace, pool: NodePool 
       ...group.Tasks.flatMap(ownNetwork),
     ]),
   );
+  // A job does not choose the driver of its sidecars.
+  drivers.delete(MESH_DRIVER);
   for (const driver of drivers)
     check("task driver", driver, capabilities?.EnabledTaskDrivers, capabilities?.DisabledTaskDrivers);
   for (const mode of modes)

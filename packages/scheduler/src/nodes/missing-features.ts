@@ -1,5 +1,5 @@
 import type { ReadView } from "@steppe/state";
-import type { Job, Node, TaskGroup } from "@steppe/structs";
+import { type Job, MESH_DRIVER, type Node, type TaskGroup } from "@steppe/structs";
 
 import { describeConstraint } from "./constraints.js";
 import { GroupFeasibility, type NodeFilter } from "./feasibility.js";
@@ -40,10 +40,14 @@ function checkedFilters(view: ReadView, job: Job, group: TaskGroup): NodeFilter[
   );
 }
 
-function describe({ kind, constraint, wanted, reason }: NodeFilter, nodes: readonly Node[]): string {
+function describe({ kind, constraint, wanted, actual, reason }: NodeFilter, nodes: readonly Node[]): string {
   if (constraint) return `meets the constraint ${describeConstraint(constraint)}`;
   if (!wanted) return `is suitable: ${reason}`;
   const name = wanted(0);
+  if (kind === "driver" && name === MESH_DRIVER) {
+    const reasons = new Set(nodes.map((node) => actual?.(node, 0) ?? "its agent is too old"));
+    return `can run the proxy of a connect block: ${[...reasons].join("; ")}`;
+  }
   const isUnknown = kind === "driver" && nodes.every(({ Drivers }) => Drivers?.[name] === undefined);
   const hint = isUnknown ? `; the drivers are ${Object.keys(nodes[0]?.Drivers ?? {}).join(", ")}` : "";
   return `offers the ${kind} "${name}"${hint}`;

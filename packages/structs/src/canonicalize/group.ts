@@ -1,6 +1,7 @@
 import { must } from "@steppe/shared";
 import { findGroup } from "../objects/find-group.js";
 import { nodeFeaturesOf } from "../rules/job-features.js";
+import { canonicalConnect } from "./connect.js";
 import { canonicalNetwork } from "./network.js";
 import { canonicalService } from "./service.js";
 import { canonicalTask } from "./task.js";
@@ -63,6 +64,7 @@ export function canonicalGroup(input: Input<TaskGroup>, group: TaskGroup, defaul
     const task = group.Tasks[i];
     if (task) canonicalTask(input.Tasks?.[i] ?? {}, task, { job, group });
   }
+  canonicalConnect(group, job);
   addImplicitConstraints(group, job);
 }
 

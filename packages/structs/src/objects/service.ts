@@ -58,6 +58,18 @@ export const UpstreamSchema = struct("ConsulUpstream", {
   MeshGateway: ptr(MeshGatewaySchema),
   Config: map(any()),
 });
+export interface Upstream extends Static<typeof UpstreamSchema> {}
+
+const TransparentProxySchema = struct("ConsulTransparentProxy", {
+  UID: str(),
+  OutboundPort: int(),
+  ExcludeInboundPorts: list(str()),
+  ExcludeOutboundPorts: list(int()),
+  ExcludeOutboundCIDRs: list(str()),
+  ExcludeUIDs: list(str()),
+  NoDNS: bool(),
+});
+export interface TransparentProxy extends Static<typeof TransparentProxySchema> {}
 
 const ExposePathSchema = struct("ConsulExposePath", {
   Path: str(),
@@ -71,19 +83,10 @@ export const SidecarProxySchema = struct("ConsulProxy", {
   LocalServicePort: int(),
   Upstreams: list(UpstreamSchema),
   Expose: ptr(struct("ConsulExposeConfig", { Paths: list(ExposePathSchema) })),
-  TransparentProxy: ptr(
-    struct("ConsulTransparentProxy", {
-      UID: str(),
-      OutboundPort: int(),
-      ExcludeInboundPorts: list(str()),
-      ExcludeOutboundPorts: list(int()),
-      ExcludeOutboundCIDRs: list(str()),
-      ExcludeUIDs: list(str()),
-      NoDNS: bool(),
-    }),
-  ),
+  TransparentProxy: ptr(TransparentProxySchema),
   Config: map(any()),
 });
+export interface SidecarProxy extends Static<typeof SidecarProxySchema> {}
 
 const GatewayTLSSchema = struct("ConsulGatewayTLSConfig", {
   Enabled: bool(),
@@ -135,6 +138,7 @@ export const GatewaySchema = struct("ConsulGateway", {
   Terminating: ptr(struct("ConsulTerminatingConfigEntry", { Services: list(LinkedServiceSchema) })),
   Mesh: ptr(struct("ConsulMeshConfigEntry", {})),
 });
+export interface Gateway extends Static<typeof GatewaySchema> {}
 
 export const SidecarTaskSchema = struct("SidecarTask", {
   Name: str(),

@@ -1,8 +1,10 @@
 import { CSI_LOG_VERSION } from "../objects/csi-volume.js";
 import type { Job } from "../objects/job.js";
+import { MESH_LOG_VERSION } from "../objects/mesh.js";
 import type { NetworkResource } from "../objects/network.js";
 import type { Task } from "../objects/task.js";
 import type { TaskGroup } from "../objects/task-group.js";
+import { connectKind } from "./connect.js";
 
 /** The log version from which servers know the features below. */
 export const JOB_FEATURES_LOG_VERSION = 4;
@@ -30,6 +32,7 @@ const JOB_FEATURES: Readonly<Record<string, JobFeature>> = {
     needsNode: true,
     since: CSI_LOG_VERSION,
   },
+  connect: { isUsedBy: ({ Services }) => (Services ?? []).some(connectKind), needsNode: true, since: MESH_LOG_VERSION },
 };
 
 export function restartsRolling({ Templates, Vault }: Task): boolean {

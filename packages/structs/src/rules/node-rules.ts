@@ -185,6 +185,52 @@ const CHECK = {
   ...own("Body", "OnUpdate", "Notes"),
   CheckRestart: CHECK_RESTART,
 };
+const SIDECAR_PROXY = {
+  ...own("LocalServiceAddress", "LocalServicePort", "Config"),
+  Upstreams: {
+    ...own("DestinationName", "DestinationNamespace", "DestinationPartition", "DestinationType", "Datacenter"),
+    ...own("LocalBindPort", "LocalBindAddress", "LocalBindSocketMode", "Config"),
+    ...rule("refused", "DestinationPeer", "LocalBindSocketPath"),
+    MeshGateway: own("Mode"),
+  },
+  Expose: { Paths: own("Path", "Protocol", "LocalPathPort", "ListenerPort") },
+  TransparentProxy: {
+    ...own("UID", "OutboundPort", "NoDNS", "ExcludeUIDs"),
+    ...own("ExcludeInboundPorts", "ExcludeOutboundPorts", "ExcludeOutboundCIDRs"),
+  },
+};
+const GATEWAY_TLS = { ...own("TLSMinVersion", "TLSMaxVersion", "CipherSuites"), ...rule("refused", "Enabled", "SDS") };
+const GATEWAY = {
+  Proxy: {
+    ...own("ConnectTimeout", "EnvoyGatewayBindTaggedAddresses", "EnvoyGatewayNoDefaultBind", "EnvoyDNSDiscoveryType"),
+    ...own("Config"),
+    EnvoyGatewayBindAddresses: rule("network", "Address", "Port"),
+  },
+  Ingress: {
+    TLS: GATEWAY_TLS,
+    Listeners: {
+      ...rule("network", "Port", "Protocol"),
+      Services: {
+        ...own("Name", "Hosts", "RequestHeaders", "ResponseHeaders"),
+        ...own("MaxConnections", "MaxPendingRequests", "MaxConcurrentRequests"),
+        TLS: GATEWAY_TLS,
+      },
+    },
+  },
+  ...rule("refused", "Terminating", "Mesh"),
+};
+const CONNECT = {
+  ...own("Native"),
+  SidecarService: { ...own("Tags", "Port", "DisableDefaultTCPCheck", "Meta"), Proxy: SIDECAR_PROXY },
+  // Nothing of the driver, user, configuration, environment and mounts reaches the node.
+  SidecarTask: {
+    ...own("Name", "Meta", "KillTimeout", "ShutdownDelay", "KillSignal"),
+    ...own("Driver", "User", "Config", "Env", "VolumeMounts"),
+    Resources: RESOURCES,
+    LogConfig: LOGS,
+  },
+  Gateway: GATEWAY,
+};
 const SERVICE = {
   ...own("Name", "TaskName", "PortLabel", "AddressMode", "Address", "EnableTagOverride", "Tags", "CanaryTags"),
   ...own("Meta", "CanaryMeta", "TaggedAddresses", "Namespace", "OnUpdate", "Provider", "Cluster", "Kind"),
@@ -192,7 +238,7 @@ const SERVICE = {
   Identity: IDENTITY,
   CheckRestart: CHECK_RESTART,
   Checks: CHECK,
-  Connect: { ...own("Native"), ...rule("refused", "SidecarService", "SidecarTask", "Gateway") },
+  Connect: CONNECT,
 };
 const TASK = {
   ...own("Name", "Env", "Meta", "KillTimeout", "Leader", "ShutdownDelay", "KillSignal", "Kind"),

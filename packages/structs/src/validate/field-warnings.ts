@@ -6,20 +6,26 @@ import type { Job, JobInput } from "../objects/job.js";
 import type { NetworkResource } from "../objects/network.js";
 import type { UpdateStrategy } from "../objects/policies.js";
 import type { Resources } from "../objects/resources.js";
-import type { Service, ServiceCheck } from "../objects/service.js";
+import type { Connect, Gateway, Service, ServiceCheck, TransparentProxy, Upstream } from "../objects/service.js";
 import { JobType } from "../objects/status.js";
 import type { TaskGroup, VolumeRequest } from "../objects/task-group.js";
 import type { Consul, Template, VolumeMount } from "../objects/task-parts.js";
 import type { Task } from "../objects/task.js";
+import { connectKind, hasProxyTask, sidecarProxyOf } from "../rules/connect.js";
 import { CONFIG_FIELD_RULES, runsContainers } from "../rules/node-rules.js";
 import { usesStagger } from "../rules/update-pace.js";
 
-/** The job, group and task that contain an object. */
+/** The job, group, task and service that contain an object. */
 interface Location {
   readonly job: Job;
   readonly group?: TaskGroup;
   readonly task?: Task;
+  readonly service?: Service;
 }
+
+type SidecarTask = NonNullable<Connect["SidecarTask"]>;
+type Ingress = NonNullable<Gateway["Ingress"]>;
+type IngressService = NonNullable<NonNullable<Ingress["Listeners"]>[number]["Services"]>[number];
 
 /** For each field: its key in a job file, why it has no effect, and when (by default, whenever it is set). */
 type Rows<T> = {
@@ -33,7 +39,8 @@ type Rows<T> = {
 const rows = <T>(table: Rows<T>): Rows<T> => table;
 
 const ONE_CATALOG = "there is one catalog, without namespaces or partitions";
-const NO_MESH = "there is no service mesh";
+const NOT_ENVOY = "the proxy is Steppe's own, and not Envoy";
+const ONLY_TCP = "a gateway forwards TCP, without limits of its own";
 const EVERY_NODE = "a system job runs once on every node";
 const NODE_CHOOSES = "select an address with host_network in a port block";
 const REPLACED = "the disconnect block takes its place";
@@ -100,13 +107,55 @@ export const FIELDS_WITHOUT_EFFECT = {
   Service: rows<Service>({
     Cluster: ["service.cluster", ONE_CATALOG, ({ Cluster }) => isOtherThanDefault(Cluster)],
     Identity: ["service.identity", "the node registers services in its own name"],
-    Kind: ["service.kind", NO_MESH],
-    Connect: ["connect", NO_MESH],
+    Kind: ["service.kind", "the connect block decides it"],
+    Connect: [
+      "connect",
+      'it needs sidecar_service, gateway or native, in a group\'s service with provider "consul" and a fixed name',
+      (service, { task }) =>
+        !hasProxyTask(service) &&
+        (!service.Connect?.Native || task !== undefined || service.Provider === "nomad" || service.Name.includes("${")),
+    ],
   }),
-  ServiceCheck: rows<ServiceCheck>({ Expose: ["check.expose", NO_MESH] }),
+  ServiceCheck: rows<ServiceCheck>({
+    Expose: ["check.expose", "it needs sidecar_service", (_, { service }) => !service?.Connect?.SidecarService],
+  }),
+  SidecarTask: rows<SidecarTask>({
+    Driver: ["sidecar_task.driver", NOT_ENVOY],
+    Config: ["sidecar_task.config", NOT_ENVOY],
+    Env: ["sidecar_task.env", NOT_ENVOY],
+    VolumeMounts: ["sidecar_task.volume_mount", NOT_ENVOY],
+    User: ["sidecar_task.user", "the proxy runs as nobody"],
+  }),
+  ConsulUpstream: rows<Upstream>({
+    MeshGateway: [
+      "mesh_gateway",
+      "the mesh spans one region",
+      (upstream) => !/^(none)?$/.test(upstream.MeshGateway?.Mode ?? ""),
+    ],
+    LocalBindSocketMode: ["local_bind_socket_mode", "an upstream listens on a port"],
+  }),
+  ConsulTransparentProxy: rows<TransparentProxy>({ UID: ["transparent_proxy.uid", "the proxy runs as nobody"] }),
+  ConsulGatewayProxy: rows<NonNullable<Gateway["Proxy"]>>({
+    EnvoyGatewayBindTaggedAddresses: ["envoy_gateway_bind_tagged_addresses", NOT_ENVOY],
+    EnvoyDNSDiscoveryType: ["envoy_dns_discovery_type", NOT_ENVOY],
+  }),
+  ConsulIngressConfigEntry: rows<Ingress>({ TLS: ["ingress.tls", ONLY_TCP] }),
+  ConsulIngressService: rows<IngressService>({
+    Hosts: ["hosts", ONLY_TCP],
+    TLS: ["service.tls", ONLY_TCP],
+    RequestHeaders: ["request_headers", ONLY_TCP],
+    ResponseHeaders: ["response_headers", ONLY_TCP],
+    MaxConnections: ["max_connections", ONLY_TCP],
+    MaxPendingRequests: ["max_pending_requests", ONLY_TCP],
+    MaxConcurrentRequests: ["max_concurrent_requests", ONLY_TCP],
+  }),
   Task: rows<Task>({
     Consul: ["consul", ONE_CATALOG, namesOtherCatalog],
-    Kind: ["kind", NO_MESH],
+    Kind: [
+      "kind",
+      "no service of the group has a connect block for it",
+      ({ Kind }, { group }) => !group?.Services?.some((service) => connectKind(service) === Kind),
+    ],
     DispatchPayload: ["dispatch_payload", "the job is not parameterized", (_, { job }) => !job.ParameterizedJob],
     Schedule: ["schedule", "the task runs at all times; use a periodic job"],
     ScalingPolicies: ["scaling", "only the count of a group is scaled"],
@@ -157,7 +206,19 @@ export function fieldWarnings(job: Job): string[] {
   };
   const checkServices = (services: readonly Service[] | null, location: Location): void => {
     check(FIELDS_WITHOUT_EFFECT.Service, services, location);
-    for (const { Checks } of services ?? []) check(FIELDS_WITHOUT_EFFECT.ServiceCheck, Checks, location);
+    for (const service of services ?? []) {
+      check(FIELDS_WITHOUT_EFFECT.ServiceCheck, service.Checks, { ...location, service });
+      if (!service.Connect) continue;
+      const { SidecarTask: task, Gateway: gateway } = service.Connect;
+      const proxy = sidecarProxyOf(service);
+      check(FIELDS_WITHOUT_EFFECT.SidecarTask, [task], location);
+      check(FIELDS_WITHOUT_EFFECT.ConsulUpstream, proxy?.Upstreams ?? null, location);
+      check(FIELDS_WITHOUT_EFFECT.ConsulTransparentProxy, [proxy?.TransparentProxy ?? null], location);
+      check(FIELDS_WITHOUT_EFFECT.ConsulGatewayProxy, [gateway?.Proxy ?? null], location);
+      check(FIELDS_WITHOUT_EFFECT.ConsulIngressConfigEntry, [gateway?.Ingress ?? null], location);
+      for (const listener of gateway?.Ingress?.Listeners ?? [])
+        check(FIELDS_WITHOUT_EFFECT.ConsulIngressService, listener.Services, location);
+    }
   };
   check(FIELDS_WITHOUT_EFFECT.Job, [job], { job });
   for (const group of job.TaskGroups) {

@@ -5,6 +5,7 @@ import type { NetworkResource, Port } from "../objects/network.js";
 import type { Service } from "../objects/service.js";
 import { JobType } from "../objects/status.js";
 import type { TaskGroup } from "../objects/task-group.js";
+import { connectWarnings, validateConnect } from "./connect.js";
 import { validateFeatures } from "./features.js";
 import { validateTask } from "./task.js";
 import { vaultWarnings } from "./vault-warnings.js";
@@ -38,6 +39,7 @@ export function validateGroup(job: Job, group: TaskGroup): string[] {
   validateMigrate(job, group, errors);
   validateFeatures(job, group, errors);
   validateCSI(job, group, errors);
+  validateConnect(job, group, errors);
   if (group.EphemeralDisk.SizeMB < 10) errors.push(`Minimum DiskMB value is 10; got ${group.EphemeralDisk.SizeMB}`);
   validateScaling(group, errors);
   validateTasks(group, errors);
@@ -192,12 +194,6 @@ function validateService(service: Service, labels: Set<string>, errors: string[]
   if (service.Provider !== "consul" && service.Provider !== "nomad") {
     errors.push(`Service provider must be "consul" or "nomad"; got "${service.Provider}"`);
   }
-  // Without its proxies the task would run but could not reach its upstreams.
-  if (service.Connect?.SidecarService || service.Connect?.Gateway) {
-    errors.push(
-      `Service ${service.Name} has a connect block, and there is no service mesh: take it out, and find other services over DNS or with nomadService in a template`,
-    );
-  }
   const numeric = /^\d+$/.test(service.PortLabel);
   if (service.PortLabel !== "" && !numeric && !service.PortLabel.includes("${") && !labels.has(service.PortLabel)) {
     errors.push(`Port label "${service.PortLabel}" referenced by services ${service.Name} does not exist`);
@@ -244,6 +240,7 @@ export function groupWarnings(job: Job, group: TaskGroup): string[] {
   for (const { Name } of group.Tasks)
     if (Name.length > TASK_NAME_RUNNABLE_MAX)
       warnings.push(`the name of task ${quote(Name)} is too long for the names of its log files: shorten it`);
+  for (const warning of connectWarnings(group)) warnings.push(warning);
   for (const warning of volumeWarnings(job, group)) warnings.push(warning);
   for (const warning of group.Tasks.flatMap(vaultWarnings)) warnings.push(warning);
   return warnings;

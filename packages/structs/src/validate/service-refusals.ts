@@ -3,6 +3,7 @@ import type { NetworkResource } from "../objects/network.js";
 import type { Service, ServiceCheck } from "../objects/service.js";
 import type { TaskGroup } from "../objects/task-group.js";
 import type { Task } from "../objects/task.js";
+import { hasProxyTask } from "../rules/connect.js";
 import { quote } from "./text.js";
 
 const DNS_LABEL = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/i;
@@ -56,6 +57,11 @@ function* ownProblems(service: Service, group: TaskGroup, task: Task | undefined
   if (Address !== "" && AddressMode !== "auto" && AddressMode !== "") yield "has both an address and an address_mode";
   if (!ON_UPDATE.includes(OnUpdate)) yield `has the unknown on_update ${quote(OnUpdate)}`;
   if (task && isUnknownPort(PortLabel, group, task)) yield `names the port ${quote(PortLabel)}, which the task lacks`;
+  if (!service.Connect?.Native || hasProxyTask(service)) return;
+  if (task) yield "has a connect block, which is for the services of a group";
+  else if (service.Provider === "nomad") yield 'has a connect block, which needs provider = "consul"';
+  else if (service.TaskName === "") yield "is native, so it needs to name its task";
+  else if (PortLabel === "") yield "is native, so it needs a port";
 }
 
 function* addressModeProblems(mode: string, task: Task | undefined): Generator<string> {

@@ -6,7 +6,10 @@ import type { Clock, Random } from "@steppe/shared";
 import {
   type Allocation,
   type AllocNetworkStatus,
+  AllocClientStatus,
+  connectTaskOf,
   type Node,
+  type RegisteredCheck,
   type Service,
   type ServiceCheck,
   type ServiceRegistration,
@@ -22,6 +25,7 @@ import type { TaskEnvironment } from "../../tasks/task-environment.js";
 import { type ProbeResult, probeResult, probeScript } from "./check-probes.js";
 import { CheckRunner, type CheckRunnerOptions } from "./check-runner.js";
 import { ConsulCheck, type ConsulServices } from "./consul-services.js";
+import { meshFields, sidecarFields, sidecarServiceOf } from "./mesh-services.js";
 
 /** As in Nomad and Consul. A check of `/` often leads to a login page. */
 const CHECK_REDIRECTS_MAX = 10;
@@ -47,6 +51,15 @@ export interface AllocationServicesOptions {
   readonly random: Random;
 }
 
+interface DefinedService {
+  readonly service: Service;
+  readonly task: Task | undefined;
+  /** The service is registered while all of these are running. */
+  readonly tasks: readonly string[];
+  /** Set if this is the sidecar of another service. */
+  readonly sidecarOf?: Service;
+}
+
 /** A registered service and its checks. */
 interface RegisteredService {
   readonly row: ServiceRegistration;
@@ -69,10 +82,15 @@ export class AllocationServices {
   #outdated = true;
   /** Running tasks that are about to be stopped. */
   readonly #stoppingTasks = new Set<string>();
+  /** The rows that this agent has last published, by ID. */
+  #published = new Map<string, ServiceRegistration>();
+  /** The servers still have the rows of an earlier agent. */
+  #isRecovering: boolean;
 
   constructor(options: AllocationServicesOptions) {
     this.#options = options;
     this.#group = options.group;
+    this.#isRecovering = options.allocation.ClientStatus === AllocClientStatus.running;
   }
 
   /** Applies an in-place update. The next `observe` registers the services again. */
@@ -89,7 +107,8 @@ export class AllocationServices {
     this.#outdated = false;
     for (const name of this.#stoppingTasks)
       if (states.get(name)?.State !== TaskStateName.running) this.#stoppingTasks.delete(name);
-    for (const { service, task, tasks } of this.#services()) {
+    for (const defined of this.#services()) {
+      const { service, task, tasks } = defined;
       const key = `${task?.Name ?? ""}/${service.Name}/${service.PortLabel}`;
       const running = tasks.every(
         (name) => states.get(name)?.State === TaskStateName.running && !this.#stoppingTasks.has(name),
@@ -97,7 +116,7 @@ export class AllocationServices {
       const known = this.#registered.get(key);
       const starts = tasks.map((name) => states.get(name)?.StartedAt ?? "").join();
       if (running && !known) {
-        this.#registered.set(key, this.#startService(service, task, starts));
+        this.#registered.set(key, this.#startService(defined, starts));
         changed = true;
       } else if (!running && known) {
         this.#stopService(key, known);
@@ -149,7 +168,7 @@ export class AllocationServices {
     return all.length === 0 ? null : Object.fromEntries(all);
   }
 
-  #services(): { service: Service; task: Task | undefined; tasks: string[] }[] {
+  #services(): DefinedService[] {
     const mains = this.#group.Tasks.filter((task) => !task.Lifecycle).map((task) => task.Name);
     const ofGroup = (this.#group.Services ?? []).map((service) => ({
       service,
@@ -159,26 +178,31 @@ export class AllocationServices {
     const ofTasks = this.#group.Tasks.flatMap((task) =>
       (task.Services ?? []).map((service) => ({ service, task, tasks: [task.Name] })),
     );
-    return [...ofGroup, ...ofTasks];
+    const sidecars = ofGroup.flatMap(({ service, task }) => {
+      const sidecar = sidecarServiceOf(service);
+      const proxy = sidecar && connectTaskOf(this.#group, service);
+      return proxy ? [{ service: sidecar, task, tasks: [...mains, proxy.Name], sidecarOf: service }] : [];
+    });
+    return [...ofGroup, ...sidecars, ...ofTasks];
   }
 
   #register(): void {
     const all = [...this.#registered.values()];
     this.#options.consul?.set(all.filter(({ row }) => this.#consulOf(row)));
+    // A check that starts again, after an update or a restart of the agent, keeps its last status until it has a new
+    // one. Otherwise a healthy instance would get no traffic for a moment.
+    const isPending = ({ checks }: RegisteredService): boolean => checks.some(({ state }) => state === "pending");
     const rows = all
       .filter(({ row }) => !this.#consulOf(row))
-      .map(({ row, checks }) => ({
-        ...row,
-        Checks: checks.map((check) => ({
-          ID: check.id,
-          Name: check.check.Name,
-          Type: check.check.Type,
-          Status: check.state,
-          // A passing check's output is omitted: it is of no interest, and a changing text would cause needless writes.
-          Output: check.state === "passing" ? "" : check.output.slice(0, 512),
-          ...(check.check.Notes ? { Notes: check.check.Notes } : {}),
-        })),
-      }));
+      .filter((service) => !(this.#isRecovering && isPending(service) && !this.#published.has(service.row.ID)))
+      .map(({ row, checks }) => {
+        const last = this.#published.get(row.ID)?.Checks ?? [];
+        const kept = (check: CheckRunner) =>
+          check.state === "pending" ? last.find(({ ID }) => ID === check.id) : undefined;
+        return { ...row, Checks: checks.map((check) => kept(check) ?? registeredCheck(check)) };
+      });
+    this.#published = new Map(rows.map((row) => [row.ID, row]));
+    if (rows.length >= this.#services().length) this.#isRecovering = false;
     this.#options.register(rows);
   }
 
@@ -192,7 +216,7 @@ export class AllocationServices {
     this.#registered.delete(key);
   }
 
-  #startService(service: Service, task: Task | undefined, starts: string): RegisteredService {
+  #startService({ service, task, sidecarOf }: DefinedService, starts: string): RegisteredService {
     const { allocation, node, environment } = this.#options;
     const env = environment(task ?? (this.#group.Tasks[0] as Task));
     const name = env.interpolate(service.Name);
@@ -201,9 +225,11 @@ export class AllocationServices {
     const meta = canary && service.CanaryMeta ? service.CanaryMeta : service.Meta;
     const { address, port } = this.#resolveAddress(service, service.PortLabel, service.AddressMode, env);
     const own = (this.#group.Services ?? []).includes(service);
-    const part = own ? `group-${this.#group.Name}` : (task?.Name ?? "");
+    const part = own || sidecarOf ? `group-${this.#group.Name}` : (task?.Name ?? "");
+    const idOf = ({ Name, PortLabel }: Service): string =>
+      `_nomad-task-${allocation.ID}-${part}-${env.interpolate(Name)}-${PortLabel}`;
     const row: ServiceRegistration = {
-      ID: `_nomad-task-${allocation.ID}-${part}-${name}-${service.PortLabel}`,
+      ID: idOf(service),
       ServiceName: name,
       Namespace: allocation.Namespace,
       NodeID: node().ID,
@@ -222,6 +248,8 @@ export class AllocationServices {
         TaggedAddresses: env.interpolateValue(service.TaggedAddresses) as Record<string, string>,
       }),
       ...(service.EnableTagOverride && { EnableTagOverride: true }),
+      ...(own && meshFields(service, env)),
+      ...(sidecarOf && sidecarFields(sidecarOf, idOf(sidecarOf), allocation, env)),
     };
     const checks = (service.Checks ?? []).map((check) => this.#check(service, check, row, env));
     for (const check of checks) check.start();
@@ -357,4 +385,16 @@ export class AllocationServices {
         return Promise.resolve({ status: "critical", output: `nomad: no check of type ${check.Type}`, code: 0 });
     }
   }
+}
+
+function registeredCheck({ id, check, state, output }: CheckRunner): RegisteredCheck {
+  return {
+    ID: id,
+    Name: check.Name,
+    Type: check.Type,
+    Status: state,
+    // A passing check's output is omitted: it is of no interest, and a changing text would cause needless writes.
+    Output: state === "passing" ? "" : output.slice(0, 512),
+    ...(check.Notes ? { Notes: check.Notes } : {}),
+  };
 }

@@ -2,7 +2,8 @@ import { CONSUL_PREFIX } from "@steppe/api";
 import { Mapping, type TemplateFunction, textOf, textOfBytes } from "@steppe/template";
 
 import { encodePath } from "../../servers/variables.js";
-import type { ClusterData, Dependency } from "./template-data.js";
+import type { Dependency } from "../../servers/watched-queries.js";
+import type { ClusterData } from "./template-data.js";
 
 /**
  * A parsed argument of the form `NAME?QUERY@DATACENTER~NEAR|FILTER`. Keys have only the first three parts, so `~` and

@@ -18,10 +18,11 @@ import {
 
 import { errors } from "../../errors/index.js";
 import type { ServerPool } from "../../servers/server-pool.js";
+import { type Dependency, WatchedQueries } from "../../servers/watched-queries.js";
 import type { SecretSource } from "../../tasks/secret-source.js";
 import type { TaskChange } from "../../tasks/task-change.js";
 import { parseVariables } from "./env-file.js";
-import { type ClusterData, type Dependency, TemplateData } from "./template-data.js";
+import type { ClusterData } from "./template-data.js";
 import { clusterFunctions, withoutDenied } from "./template-functions.js";
 import { type TemplateSettings, templateSettings, templateWait } from "./template-settings.js";
 
@@ -66,7 +67,7 @@ interface Rendered {
  */
 export class TaskTemplates {
   readonly #options: TaskTemplatesOptions;
-  readonly #data: TemplateData;
+  readonly #data: WatchedQueries;
   readonly #parsed = new Map<Template, ParsedTemplate>();
   readonly #variables = new Map<Template, Record<string, string>>();
   readonly #done = new Set<Template>();
@@ -86,7 +87,7 @@ export class TaskTemplates {
     this.#settings = options.settings ?? templateSettings({});
     const { pool, token, clock, random, logger } = options;
     const { queryWaitMs } = this.#settings;
-    this.#data = new TemplateData({
+    this.#data = new WatchedQueries({
       pool,
       token,
       onDenied: options.onDenied,

@@ -13,8 +13,9 @@ import {
 } from "@steppe/template";
 
 import { encodePath, type VariableResponse } from "../../servers/variables.js";
+import type { Dependency } from "../../servers/watched-queries.js";
 import { consulFunctions } from "./consul-functions.js";
-import type { ClusterData, Dependency, ServiceResponse, VariableStub } from "./template-data.js";
+import type { ClusterData, ServiceResponse, VariableStub } from "./template-data.js";
 
 /** The function `file` reads synchronously, and a task controls the size of its files. */
 const FILE_BYTES_MAX = 16 * 1024 * 1024;

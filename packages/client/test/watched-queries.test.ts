@@ -7,13 +7,13 @@ import { systemClock } from "@steppe/shared";
 
 import { until } from "../../../test/until.js";
 import { ServerPool } from "../src/servers/server-pool.js";
-import { TemplateData } from "../src/hooks/templates/template-data.js";
+import { WatchedQueries } from "../src/servers/watched-queries.js";
 import { quietLogger, random } from "./fixtures.js";
 
 let server: Server;
 let transport: JsonTransport;
 let pool: ServerPool;
-let data: TemplateData;
+let data: WatchedQueries;
 
 afterEach(() => {
   data.stop();
@@ -30,7 +30,7 @@ async function dataFrom(answer: (request: IncomingMessage, response: ServerRespo
   transport = createJsonTransport();
   pool = new ServerPool({ transport, configured: () => [address], secretId: "s", logger: quietLogger });
   const options = { pool, token: () => "the-task-s", onChange: () => undefined, clock: systemClock, random };
-  data = new TemplateData({ ...options, logger: quietLogger });
+  data = new WatchedQueries({ ...options, logger: quietLogger });
 }
 
 test("what is missing is waited for from the index at which it was", async () => {

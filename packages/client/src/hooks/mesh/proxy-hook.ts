@@ -1,0 +1,144 @@
+import { createServer, type Socket } from "node:net";
+
+import type { Timer } from "@steppe/shared";
+import { AGENT_SOCKET, readMessages, sendMessage, type SidecarReport, type SidecarSettings } from "@steppe/sidecar";
+import { type Service, sidecarProxyOf } from "@steppe/structs";
+
+import { listenInDirectory } from "../../directory/task-socket.js";
+import type { AllocationContext, TaskContext, TaskHook } from "../hook.js";
+import type { NodeContext } from "../node-context.js";
+import type { Delivered, MeshWatch, Subscriber } from "./mesh-watch.js";
+import { proxySettings } from "./proxy-settings.js";
+import { redirectTraffic, transparentSettings } from "./transparent-proxy.js";
+
+const REPORT_CHARACTERS_MAX = 1024 * 1024;
+const SERVICE_NAME = /^[\w.-]{1,256}$/;
+/** How many services a transparent proxy may follow. */
+const UPSTREAMS_MAX = 1_024;
+/** How often a proxy that is not ready is checked for something to tell the user. */
+const EXPLAIN_INTERVAL_MS = 5_000;
+
+/** Serves the socket of one sidecar or gateway, and pushes to it what the servers say about its service. */
+export class ProxyHook implements TaskHook, Subscriber {
+  readonly name = "mesh";
+  readonly service: string;
+  readonly needsIntentions: boolean;
+  readonly needsVirtualAddresses: boolean;
+  readonly upstreams = new Set<string>();
+  /** The proxy is connected and has opened its listeners. */
+  ready = false;
+  readonly #node: NodeContext;
+  readonly #watch: MeshWatch;
+  readonly #allocation: AllocationContext;
+  readonly #task: TaskContext;
+  readonly #definition: Service;
+  readonly #onReadyChange: () => void;
+  #settings: SidecarSettings | undefined;
+  #proxy: { readonly socket: Socket; readonly delivered: Delivered } | undefined;
+  #closeListener: (() => void) | undefined;
+  #explainTimer: Timer | undefined;
+  #explained = "";
+  /** Changes with each `stop`, so that a `prepare` that was pending then leaves nothing open. */
+  #generation = 0;
+
+  constructor(
+    node: NodeContext,
+    watch: MeshWatch,
+    allocation: AllocationContext,
+    task: TaskContext,
+    service: Service,
+    onReadyChange: () => void,
+  ) {
+    this.#node = node;
+    this.#watch = watch;
+    this.#allocation = allocation;
+    this.#task = task;
+    this.#definition = service;
+    this.#onReadyChange = onReadyChange;
+    this.service = service.Name;
+    this.needsIntentions = Boolean(service.Connect?.SidecarService);
+    this.needsVirtualAddresses = Boolean(sidecarProxyOf(service)?.TransparentProxy);
+  }
+
+  async prepare(): Promise<void> {
+    await this.restore();
+    const transparent = sidecarProxyOf(this.#definition)?.TransparentProxy;
+    if (transparent) await redirectTraffic(transparent, this.#allocation, this.#task.environment, this.#node.networks);
+  }
+
+  async restore(): Promise<void> {
+    const generation = this.#generation;
+    const { allocation, environment, directory, directories } = this.#task;
+    const transparent = sidecarProxyOf(this.#definition)?.TransparentProxy;
+    this.#settings = {
+      ...proxySettings(allocation, this.#definition, (text) => environment.interpolate(text)),
+      transparent: transparent ? await transparentSettings(transparent, directory.resolverFile) : undefined,
+    };
+    if (this.#closeListener) return;
+    const server = createServer((socket) => this.#accept(socket));
+    const close = await listenInDirectory(server, directories.secrets, AGENT_SOCKET);
+    if (generation !== this.#generation) return close();
+    this.#closeListener = close;
+    for (const { service } of this.#settings.upstreams) this.upstreams.add(service);
+    this.#watch.subscribe(this);
+    this.#explainTimer = this.#node.clock.every(EXPLAIN_INTERVAL_MS, () => this.#explain(), true);
+    this.onChange();
+  }
+
+  stop(): void {
+    this.#generation++;
+    this.#watch.unsubscribe(this);
+    this.#explainTimer?.clear();
+    const proxy = this.#proxy;
+    this.#proxy = undefined;
+    proxy?.socket.destroy();
+    this.#closeListener?.();
+    this.#closeListener = undefined;
+  }
+
+  onChange(): void {
+    // Back-pressure: a proxy that does not read gets only the newest state, after `drain`.
+    if (!this.#proxy || !this.#closeListener || this.#proxy.socket.writableNeedDrain) return;
+    const news = this.#watch.news(this, this.#proxy.delivered);
+    if (Object.keys(news).length > 0) sendMessage(this.#proxy.socket, news);
+  }
+
+  #accept(socket: Socket): void {
+    this.#proxy?.socket.destroy();
+    this.#proxy = { socket, delivered: new Map() };
+    // The proxy connects again by itself, and its task's runner reports if it has exited.
+    socket.on("error", () => undefined);
+    socket.on("drain", () => this.onChange());
+    socket.on("close", () => {
+      if (this.#proxy?.socket !== socket) return;
+      this.#proxy = undefined;
+      this.#setReady(false);
+    });
+    readMessages(socket.unref(), REPORT_CHARACTERS_MAX, (report) => this.#receive(report));
+    if (this.#settings) sendMessage(socket, { settings: this.#settings });
+    this.onChange();
+  }
+
+  #receive({ ready, watch = [] }: SidecarReport): void {
+    if (ready) this.#setReady(true);
+    if (!this.needsVirtualAddresses || !this.#closeListener) return;
+    for (const service of watch)
+      if (this.upstreams.size < UPSTREAMS_MAX && SERVICE_NAME.test(service)) this.upstreams.add(String(service));
+    this.#watch.subscribe(this);
+    this.onChange();
+  }
+
+  #setReady(ready: boolean): void {
+    if (this.ready === ready) return;
+    this.ready = ready;
+    this.#onReadyChange();
+  }
+
+  #explain(): void {
+    const missing = this.ready ? undefined : this.#watch.missing(this);
+    const message = missing === undefined ? "" : `The proxy waits for ${missing}`;
+    if (message !== "" && message !== this.#explained)
+      this.#task.emit({ Type: "Mesh", Message: message, DisplayMessage: message, Details: { message } });
+    this.#explained = message;
+  }
+}

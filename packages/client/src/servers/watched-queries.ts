@@ -1,0 +1,125 @@
+import { CONSUL_PREFIX } from "@steppe/api";
+import { Backoff, type Clock, errorMessage, inBackground, type Logger, pause, type Random } from "@steppe/shared";
+
+import { errors } from "../errors/index.js";
+import { hasStatus, type ServerPool } from "./server-pool.js";
+
+/** Data that a hook reads from the cluster: a path of the HTTP API, which is watched. */
+export interface Dependency {
+  readonly path: string;
+  /** The name shown in task events. */
+  readonly label: string;
+}
+
+const RESPONSE_TIMEOUT_MS = 15_000;
+/** The poll interval for endpoints without blocking queries, such as the list of regions. */
+const POLL_INTERVAL_MS = 10_000;
+/** The pause between two queries, so that a rapidly changing service does not overload its watchers. */
+const QUIET_PAUSE_MS = 100;
+
+/** One watched dependency. Once `known` is set, `value` is the response, or null if the object does not exist. */
+interface Watch {
+  readonly dependency: Dependency;
+  readonly stop: AbortController;
+  known: boolean;
+  value: unknown;
+  /** The response as JSON, to ignore a new index with the same content. */
+  text: string;
+  failure: string;
+}
+
+export interface WatchedQueriesOptions {
+  readonly pool: Pick<ServerPool, "request">;
+  /** The token for the requests, such as a task's workload identity. */
+  readonly token: () => string;
+  /** Called when the servers reject the token. */
+  readonly onDenied?: (() => void) | undefined;
+  /** The wait time of a blocking query. One minute by default. */
+  readonly queryWaitMs?: number;
+  readonly onChange: () => void;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+}
+
+/** Caches responses of the servers, and keeps them up to date with blocking queries. */
+export class WatchedQueries {
+  readonly #options: WatchedQueriesOptions;
+  readonly #watched = new Map<string, Watch>();
+
+  constructor(options: WatchedQueriesOptions) {
+    this.#options = options;
+  }
+
+  /** Returns the cached response, which is null if the object does not exist. The first call starts the watch. */
+  read(dependency: Dependency): { known: boolean; value: unknown } {
+    let watched = this.#watched.get(dependency.path);
+    if (watched === undefined) {
+      watched = { dependency, stop: new AbortController(), known: false, value: null, text: "", failure: "" };
+      this.#watched.set(dependency.path, watched);
+      inBackground(this.#watch(watched));
+    }
+    return watched;
+  }
+
+  /** The last error for a dependency, or "". */
+  failureOf(dependency: Dependency): string {
+    return this.#watched.get(dependency.path)?.failure ?? "";
+  }
+
+  /** Stops watching all other paths. */
+  retain(paths: ReadonlySet<string>): void {
+    for (const [path, watched] of this.#watched) {
+      if (paths.has(path)) continue;
+      watched.stop.abort();
+      this.#watched.delete(path);
+    }
+  }
+
+  stop(): void {
+    this.retain(new Set());
+  }
+
+  async #watch(watched: Watch): Promise<void> {
+    const { pool, token, queryWaitMs: waitMs = 60_000, clock, random, logger } = this.#options;
+    const { dependency, stop } = watched;
+    const retry = new Backoff({ minMs: 250, maxMs: 10_000, random });
+    let index = 0;
+    while (!stop.signal.aborted) {
+      try {
+        const separator = dependency.path.includes("?") ? "&" : "?";
+        const response = await pool.request({
+          method: "GET",
+          path: `${dependency.path}${separator}index=${index}&wait=${waitMs}ms`,
+          timeoutMs: waitMs + waitMs / 16 + RESPONSE_TIMEOUT_MS,
+          signal: stop.signal,
+          token: token(),
+          nullIfMissing: true,
+        });
+        retry.reset();
+        index = response.index < index ? 0 : response.index;
+        this.#store(watched, response.data);
+        await pause(clock, response.index === 0 ? POLL_INTERVAL_MS : QUIET_PAUSE_MS, stop.signal);
+      } catch (error) {
+        if (stop.signal.aborted) return;
+        index = 0;
+        if (hasStatus(error, 403)) this.#options.onDenied?.();
+        // A missing key yields null. A 404 error has no index, and means that the server's Consul API is disabled.
+        const absent = hasStatus(error, 404) && dependency.path.startsWith(CONSUL_PREFIX);
+        watched.failure = errorMessage(absent ? errors.consulAbsent({}, error) : error);
+        logger.debug("watched data cannot be read", { what: dependency.label, error: watched.failure });
+        await pause(clock, retry.nextMs(), stop.signal);
+      }
+    }
+  }
+
+  #store(watched: Watch, value: unknown): void {
+    const text = JSON.stringify(value);
+    watched.failure = "";
+    if (watched.known && watched.text === text) return;
+    watched.known = true;
+    watched.value = value;
+    watched.text = text;
+    this.#options.onChange();
+  }
+}
