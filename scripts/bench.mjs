@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 // `npm run bench`: the project's own benchmark. It starts real clusters, measures them from outside over HTTP, and prints what
-// it found beside the targets, and beside what the bare machine and a real Nomad gave in the same run.
+// it found beside the targets, and beside what the bare machine and the real Nomad and Consul gave in the same run.
 import { mkdirSync, rmSync } from "node:fs";
 import { cpus, loadavg } from "node:os";
 import { join } from "node:path";
@@ -9,16 +9,19 @@ import { readArguments } from "./bench/arguments.mjs";
 import { agentScript } from "./bench/cluster.mjs";
 import { Context, Skipped } from "./bench/context.mjs";
 import * as comparison from "./bench/measures/comparison.mjs";
+import * as consul from "./bench/measures/consul.mjs";
 import * as endurance from "./bench/measures/endurance.mjs";
 import * as failover from "./bench/measures/failover.mjs";
 import * as fleet from "./bench/measures/fleet.mjs";
 import * as kv from "./bench/measures/kv.mjs";
 import * as lists from "./bench/measures/lists.mjs";
+import * as nodeAgent from "./bench/measures/node-agent.mjs";
 import * as nomad from "./bench/measures/nomad.mjs";
 import * as placements from "./bench/measures/placements.mjs";
 import * as raft from "./bench/measures/raft.mjs";
 import * as reads from "./bench/measures/reads.mjs";
 import * as registrations from "./bench/measures/registrations.mjs";
+import * as secure from "./bench/measures/secure.mjs";
 import * as start from "./bench/measures/start.mjs";
 import * as watchers from "./bench/measures/watchers.mjs";
 import { terminalRatios, terminalTable, writeReport } from "./bench/report.mjs";
@@ -26,6 +29,9 @@ import { prepare, root, steppe } from "./prepare.mjs";
 
 const measures = [
   nomad,
+  secure,
+  consul,
+  nodeAgent,
   reads,
   lists,
   registrations,
@@ -66,7 +72,7 @@ rmSync(directory, { recursive: true, force: true });
 
 context.say("");
 if (context.results.size > 0) console.log(terminalTable(context.results).join("\n"));
-if (context.beside !== undefined) console.log(`\n${terminalRatios(root, context.beside).join("\n")}`);
+if (context.beside.rows.length > 0) console.log(`\n${terminalRatios(root, context.beside).join("\n")}`);
 if (context.warnings.length > 0) console.log(`\nWarnings:\n${context.warnings.map((text) => `- ${text}`).join("\n")}`);
 if (options.quick) console.log("\nThis was --quick: it shows that all works, not how fast it is.");
 if (options.write) console.log(`\nWritten: ${writeReport(root, context).join(", ") || "nothing"}`);

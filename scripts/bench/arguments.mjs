@@ -1,18 +1,21 @@
 // The command line of `npm run bench`.
+import { spawnSync } from "node:child_process";
 import { parseArgs } from "node:util";
 
 export const USAGE = `Usage: npm run bench -- [options]
 
-  --only NAME[,NAME]   only these: nomad (Steppe and the nomad on the PATH, alternately; under six minutes),
+  --only NAME[,NAME]   only these: nomad, secure (with TLS and ACLs), consul and node-agent, which measure Steppe
+                       and the nomad or consul on the PATH alternately ("beside" stands for all four);
                        reads, lists, registrations, raft, watchers, kv, placements, failover, start;
                        only where they are named: endurance (ten minutes of full load), fleet (5,000 simulated
                        nodes; ten minutes), and comparison
                        (this checkout against BENCH_AGENT, both at the same time)
+  --node FILE[,FILE]   beside Nomad and Consul, run Steppe on each of these Node programs (default: this one)
   --quick              small sizes and one repetition: a check that all works, not a measurement
   --addr URL[,URL]     measure running agents of the same API instead of starting some; what needs
                        processes of its own (placements, failover, start) is left out
   --region NAME        with --addr: the region to read from the first address, forwarded
-  --write              write the comparison with Nomad to docs/benchmarks.md and README.md, and other figures
+  --write              write the comparison with Nomad and Consul to docs/benchmarks.md and README.md, and all figures
                        to docs/benchmarks.json
   --base-port N        first port of the clusters it starts (default 24600)
   --help
@@ -20,6 +23,8 @@ export const USAGE = `Usage: npm run bench -- [options]
 wrk is used for plain GETs where it is installed; BENCH_ENGINE=node takes the built-in client instead.
 BENCH_FLEET=NODES,ALLOCATIONS_PER_NODE,SECONDS sizes the fleet, and the time for which it is watched after a failover.
 BENCH_AGENT=FILE starts that script (as FILE agent -config=...) instead of this checkout's.`;
+
+const BESIDE = ["nomad", "secure", "consul", "node-agent"];
 
 const FULL = {
   seconds: 4,
@@ -41,7 +46,7 @@ const FULL = {
   agentTasks: 2000,
   enduranceSeconds: 600,
   fleet: { nodes: 5000, allocationsPerNode: 20, watchSeconds: 360 },
-  beside: { few: 1000, many: 10_000, watchers: 5000, seconds: 2 },
+  beside: { few: 1000, many: 10_000, watchers: 5000, seconds: 2, instances: [20, 500], tasks: 50 },
 };
 const QUICK = {
   ...FULL,
@@ -63,7 +68,7 @@ const QUICK = {
   agentTasks: 200,
   enduranceSeconds: 20,
   fleet: { nodes: 300, allocationsPerNode: 10, watchSeconds: 5 },
-  beside: { few: 100, many: 300, watchers: 200, seconds: 2 },
+  beside: { few: 100, many: 300, watchers: 200, seconds: 2, instances: [20, 50], tasks: 5 },
 };
 
 /**
@@ -76,6 +81,7 @@ export function readArguments(argv, measures) {
   const flag = { type: "boolean", default: false };
   const options = {
     only: text,
+    node: text,
     addr: text,
     region: text,
     "base-port": text,
@@ -93,7 +99,8 @@ export function readArguments(argv, measures) {
     console.log(USAGE);
     process.exit(0);
   }
-  const only = values.only?.split(",") ?? measures.filter(({ onlyByName }) => !onlyByName).map(({ name }) => name);
+  const named = values.only?.split(",").flatMap((name) => (name === "beside" ? BESIDE : [name]));
+  const only = named ?? measures.filter(({ onlyByName }) => !onlyByName).map(({ name }) => name);
   const unknown = only.find((name) => !names.includes(name));
   if (unknown !== undefined) return fail(`There is no measurement "${unknown}": ${names.join(", ")}.`);
   const basePort = Number(values["base-port"] ?? 24600);
@@ -103,8 +110,11 @@ export function readArguments(argv, measures) {
   const addresses = values.addr?.split(",").map((address) => address.replace(/\/$/, ""));
   const wrong = addresses?.find((address) => !/^http:\/\/[^/]+$/.test(address));
   if (wrong !== undefined) return fail(`"${wrong}" is no address such as http://127.0.0.1:4646.`);
+  const nodes = (values.node?.split(",") ?? [process.execPath]).map((path) => ({ path, version: nodeVersion(path) }));
+  if (new Set(nodes.map(({ version }) => version)).size < nodes.length) return fail("--node names one version twice.");
   return {
     only,
+    nodes,
     addresses,
     region: values.region,
     write: values.write,
@@ -112,6 +122,11 @@ export function readArguments(argv, measures) {
     basePort,
     sizes: values.quick ? QUICK : FULL,
   };
+}
+
+function nodeVersion(path) {
+  const { stdout } = spawnSync(path, ["--version"], { encoding: "utf8" });
+  return /^v(\d+\.\d+\.\d+)/.exec(stdout ?? "")?.[1] ?? fail(`--node: "${path}" is not a Node program.`);
 }
 
 function fail(message) {

@@ -11,8 +11,10 @@ import { steppe } from "../prepare.mjs";
 export const agentScript = process.env.BENCH_AGENT ?? steppe;
 /** As `script`: start the real Nomad from the PATH. */
 export const NOMAD = "nomad";
+/** As `script`: start the real Consul from the PATH. */
+export const CONSUL = "consul";
 /** Keeps Nomad from contacting a Consul agent on this machine. */
-const WITHOUT_CONSUL = {
+export const WITHOUT_CONSUL = {
   address: "127.0.0.1:1",
   auto_advertise: false,
   server_auto_join: false,
@@ -29,8 +31,9 @@ export class Cluster {
   /** @type {Server[]} */
   servers = [];
 
-  /** @param {{ name: string, region?: string, count: number, basePort: number, directory: string, join?: string[], settings?: object, consul?: boolean, script?: string }} options `settings` go into the server block; with `consul`
-   * the Consul-compatible API is on */
+  /** @param {{ name: string, region?: string, count: number, basePort: number, directory: string, join?: string[], settings?: object, consul?: boolean, script?: string,
+   * node?: string, tls?: object, extra?: object }} options `settings` go into the server block, and `extra` beside it. With
+   * `consul` the Consul-compatible API is on. `node` runs the script. `tls` is the block of that name. */
   constructor({
     name,
     region = "global",
@@ -41,8 +44,13 @@ export class Cluster {
     settings = {},
     consul = false,
     script = agentScript,
+    node = process.execPath,
+    tls,
+    extra = {},
   }) {
     this.script = script;
+    this.node = node;
+    this.extra = { ...extra, ...(tls && { tls }) };
     this.consul = consul;
     this.settings = settings;
     this.directory = join(directory, name);
@@ -52,10 +60,10 @@ export class Cluster {
       const port = basePort + 10 * i;
       this.servers.push({
         name: `${name}-${i + 1}`,
-        address: `http://127.0.0.1:${port}`,
+        address: `${tls ? "https" : "http"}://127.0.0.1:${port}`,
         rpc: `127.0.0.1:${port + 1}`,
         serf: `127.0.0.1:${port + 2}`,
-        consul: `http://127.0.0.1:${port + 3}`,
+        consul: `http://127.0.0.1:${script === CONSUL ? port : port + 3}`,
         file: join(this.directory, `${i + 1}.json`),
         log: join(this.directory, `${i + 1}.log`),
         dataDir: join(this.directory, `data-${i + 1}`),
@@ -76,8 +84,9 @@ export class Cluster {
   }
 
   startServer(server) {
-    const [command, ...args] = this.script === NOMAD ? [NOMAD] : [process.execPath, this.script];
-    server.process = startProcess(command, [...args, "agent", `-config=${server.file}`], server.log);
+    const [command, ...args] = [NOMAD, CONSUL].includes(this.script) ? [this.script] : [this.node, this.script];
+    const flag = this.script === CONSUL ? "-config-file" : "-config";
+    server.process = startProcess(command, [...args, "agent", `${flag}=${server.file}`], server.log);
   }
 
   async kill(server, signal = "SIGKILL") {
@@ -108,6 +117,7 @@ export class Cluster {
     const [http, rpc, serf] = [server.address, server.rpc, server.serf].map((address) =>
       Number(address.split(":").at(-1)),
     );
+    if (this.script === CONSUL) return this.#consulConfiguration(server, { http, server: rpc, serf_lan: serf });
     return {
       name: server.name,
       region: this.region,
@@ -129,6 +139,25 @@ export class Cluster {
         ? { consul_api: { enabled: true, port: Number(server.consul.split(":").at(-1)), dns: { enabled: false } } }
         : {}),
       limits: { http_max_conns_per_client: 0, rpc_max_conns_per_client: 0 },
+      ...this.extra,
+    };
+  }
+
+  #consulConfiguration(server, ports) {
+    return {
+      node_name: server.name,
+      data_dir: server.dataDir,
+      bind_addr: "127.0.0.1",
+      log_level: "ERROR",
+      disable_update_check: true,
+      ports: { ...ports, serf_wan: -1, dns: -1, grpc: -1 },
+      server: true,
+      bootstrap_expect: this.servers.length,
+      retry_join: this.servers.map((peer) => peer.serf),
+      retry_interval: "1s",
+      // The timing that Consul's documentation recommends for production.
+      performance: { raft_multiplier: 1 },
+      limits: { http_max_conns_per_client: 10_000 },
     };
   }
 }

@@ -1,19 +1,26 @@
 // A keep-alive HTTP/1.1 connection on node:net with one request in flight: cheap enough that the load generator is not
 // what is measured. It reads Content-Length, chunked and until-close bodies, and keeps a body's text only when asked to.
 import net from "node:net";
+import tls from "node:tls";
 
 const END_OF_HEAD = "\r\n\r\n";
+const secureContext = tls.createSecureContext({ ca: [] });
+
+/** The ACL token for requests to this address, if any. */
+export const tokenOf = (address) => new URL(address).username || process.env.NOMAD_TOKEN;
 
 export class Connection {
   #socket = undefined;
   #pending = undefined;
 
-  /** @param {string} address such as http://127.0.0.1:4646 */
+  /** @param {string} address such as http://127.0.0.1:4646, or https://TOKEN@127.0.0.1:4646 */
   constructor(address) {
     const url = new URL(address);
     this.host = url.hostname;
     this.port = Number(url.port || 80);
-    this.headLine = `Host: ${url.host}\r\n${process.env.NOMAD_TOKEN ? `X-Nomad-Token: ${process.env.NOMAD_TOKEN}\r\n` : ""}`;
+    this.encrypted = url.protocol === "https:";
+    const token = tokenOf(address);
+    this.headLine = `Host: ${url.host}\r\n${token ? `X-Nomad-Token: ${token}\r\n` : ""}`;
   }
 
   static async open(address) {
@@ -24,9 +31,14 @@ export class Connection {
 
   connect(timeoutMs = 5000) {
     return new Promise((resolve, reject) => {
-      const socket = net.connect({ host: this.host, port: this.port, noDelay: true });
+      const { host, port, encrypted } = this;
+      // Like wrk, this does not verify the certificate: only the benchmark's own servers on loopback use HTTPS.
+      const socket = encrypted
+        ? tls.connect({ host, port, secureContext, rejectUnauthorized: false })
+        : net.connect({ host, port });
+      socket.setNoDelay(true);
       const timer = setTimeout(() => socket.destroy(new Error("connecting took too long")), timeoutMs);
-      socket.once("connect", () => {
+      socket.once(encrypted ? "secureConnect" : "connect", () => {
         clearTimeout(timer);
         this.#socket = socket;
         resolve();

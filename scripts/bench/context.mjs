@@ -11,11 +11,12 @@ export class Context {
   /** @type {Map<string, { value: number, low: number, high: number, anchor?: number, note?: string }>} */
   results = new Map();
   warnings = [];
-  /** Steppe and Nomad from the same run: `versions` and `rows`. Undefined if Nomad was not measured. */
+  /** @type {import("./ratios.mjs").Beside} Steppe beside Nomad and Consul. It has no rows if neither was measured. */
   beside;
 
-  constructor({ sizes, directory, addresses, region, basePort }) {
-    Object.assign(this, { sizes, directory, addresses, region, basePort });
+  constructor({ sizes, directory, addresses, region, basePort, nodes }) {
+    Object.assign(this, { sizes, directory, addresses, region, basePort, nodes });
+    this.beside = { versions: {}, nodes: nodes.map(({ version }) => version), rows: [] };
   }
 
   /** Progress, on stderr. */

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { openConnections } from "./connection.mjs";
+import { openConnections, tokenOf } from "./connection.mjs";
 import { quantile } from "./statistics.mjs";
 
 /**
@@ -83,8 +83,9 @@ export function headerLines(headers) {
 async function wrkLoad(address, { connections, seconds, paths, headers }) {
   const directory = mkdtempSync(join(tmpdir(), "steppe-wrk-"));
   const script = join(directory, "load.lua");
-  writeFileSync(script, wrkScript(paths, headers));
-  const args = ["-t1", `-c${connections}`, `-d${seconds}s`, "--timeout", "30s", "-s", script, address];
+  const token = tokenOf(address);
+  writeFileSync(script, wrkScript(paths, { ...headers, ...(token && { "X-Nomad-Token": token }) }));
+  const args = ["-t1", `-c${connections}`, `-d${seconds}s`, "--timeout", "30s", "-s", script, new URL(address).origin];
   const output = await new Promise((resolve, reject) => {
     const child = spawn("wrk", args);
     const timer = setTimeout(() => child.kill("SIGKILL"), (seconds + 40) * 1000);

@@ -1,6 +1,6 @@
 // The processes that a run starts: each is remembered and ended by its id, whatever happens to the run.
 import { spawn } from "node:child_process";
-import { openSync, closeSync, readFileSync } from "node:fs";
+import { openSync, closeSync, readdirSync, readFileSync } from "node:fs";
 
 /** @type {Set<import("node:child_process").ChildProcess>} */
 const running = new Set();
@@ -43,6 +43,24 @@ for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exi
 export function residentMiB(pid) {
   const kib = /VmRSS:\s+(\d+)/.exec(read(`/proc/${pid}/status`))?.[1];
   return kib === undefined ? undefined : Number(kib) / 1024;
+}
+
+/** Memory in MiB, with each shared page divided among the processes that map it. 0 for a process that has exited. */
+export function proportionalMiB(pid) {
+  return Number(/^Pss:\s+(\d+)/m.exec(read(`/proc/${pid}/smaps_rollup`))?.[1] ?? 0) / 1024;
+}
+
+/** The process and all its descendants, each with its name. */
+export function processTree(pid) {
+  const all = readdirSync("/proc")
+    .filter((entry) => /^\d+$/.test(entry))
+    .flatMap((id) => {
+      const [, name, parent] = /\((.*)\) \S (\d+)/.exec(read(`/proc/${id}/stat`)) ?? [];
+      return name === undefined ? [] : [{ pid: Number(id), name, parent: Number(parent) }];
+    });
+  const tree = all.filter((one) => one.pid === pid);
+  for (const member of tree) tree.push(...all.filter(({ parent }) => parent === member.pid));
+  return tree;
 }
 
 /** CPU time that the process has used, in ms (the kernel counts in ticks of 10 ms). */

@@ -1,33 +1,99 @@
-// Steppe's figures beside Nomad's from the same run, as tables for the terminal, docs/benchmarks.md and the README.
+// Steppe's figures beside Nomad's and Consul's from the same run, as tables for the terminal, docs/benchmarks.md and
+// the README.
 import { formatFigure, median } from "./statistics.mjs";
 
 /**
- * @typedef {{ id: string, label: string, unit: string, steppe: number[], nomad: number[] }} Row one value for each
- * round
+ * @typedef {{ id: string, label: string, unit: string, steppe: number[][], peer: number[] }} Row `peer` has one value
+ * for each round, and `steppe` such a list for each version of Node
+ * @typedef {{ versions: Record<string, string>, nodes: string[], rows: Row[] }} Beside the first of `nodes` is the one
+ * whose figures are shown
  */
 
-const ORDER = "read list.few list filter register watch failover start memory.empty memory".split(" ");
-const HEADLINES = ["read", "list.many", "register.64", "failover", "memory.many"];
+/** `targets` has the rows in their order, by the start of their ID, each with the ratio that the project aims for. */
+const TABLES = [
+  {
+    title: "Nomad's API",
+    peer: "Nomad",
+    targets: {
+      "read.leader": 2.5,
+      "read.forwarded": 2.5,
+      "read.stale": undefined,
+      "list.few": undefined,
+      "list.many": undefined,
+      filter: undefined,
+      "register.first": 1.5,
+      "register.one": 2,
+      "register.16": 3,
+      "register.64": 3,
+      watch: undefined,
+      failover: undefined,
+      start: undefined,
+      "memory.empty": undefined,
+      "memory.many": undefined,
+    },
+  },
+  {
+    title: "Nomad's API with TLS and ACLs",
+    peer: "Nomad",
+    suffix: ", with TLS and ACLs",
+    targets: {
+      "secure.read": 2,
+      "secure.register.first": 2,
+      "secure.register.one": 2,
+      "secure.register.16": 2,
+      "secure.register.64": 2,
+    },
+  },
+  { title: "Consul's API", peer: "Consul", targets: { "consul.put": 1.5, "consul.get": 1.5, "consul.health": 1.5 } },
+  { title: "The node agent", peer: "Nomad", targets: { agent: undefined } },
+];
+const HEADLINES = [
+  "read.leader",
+  "list.many",
+  "register.64",
+  "failover",
+  "memory.many",
+  "secure.read.leader",
+  "consul.put.64",
+  "agent.memory.tasks",
+];
 
-/** For each round, how many times better Steppe is: a higher rate, or a lower time or size. */
-const ratiosOf = ({ unit, steppe, nomad }) =>
-  steppe.map((value, round) => (unit === "/s" ? value / nomad[round] : nomad[round] / value));
+/** For each round, how many times better Steppe is on one version of Node: a higher rate, or a lower time or size. */
+const ratiosOf = ({ unit, steppe, peer }, node = 0) =>
+  steppe[node].map((value, round) => (unit === "/s" ? value / peer[round] : peer[round] / value));
 
-const formatRatio = (ratio) => ratio.toFixed(ratio < 1 ? 2 : 1);
+/** Rounds down, so that no ratio appears to reach a target that it misses. */
+function formatRatio(ratio) {
+  const digits = ratio < 1 ? 2 : 1;
+  return Number.isFinite(ratio) ? (Math.floor(ratio * 10 ** digits + 1e-9) / 10 ** digits).toFixed(digits) : "-";
+}
 
-/** @param {Row[]} rows @returns {string[][]} the headings and the rows */
-export function ratioCells(rows) {
-  const position = ({ id }) => ORDER.findIndex((prefix) => id.startsWith(prefix));
-  const cells = rows
-    .toSorted((a, b) => position(a) - position(b))
-    .map((row) => {
-      const ratios = ratiosOf(row);
-      const [low, high] = [Math.min(...ratios), Math.max(...ratios)].map(formatRatio);
-      const figures = [row.steppe, row.nomad].map((values) => formatFigure(median(values), row.unit));
-      const range = ratios.length === 1 ? "1 round" : `${low} to ${high} in ${ratios.length} rounds`;
-      return [row.label, ...figures, formatRatio(median(ratios)), range];
-    });
-  return [["", "Steppe", "Nomad", "Ratio", "Range"], ...cells];
+const figuresOf = (row) => [row.steppe[0], row.peer].map((values) => formatFigure(median(values), row.unit));
+
+/** The tables that have rows, each with its rows in order. */
+function tablesOf(rows) {
+  return TABLES.map((table) => ({
+    ...table,
+    rows: Object.entries(table.targets).flatMap(([start, target]) =>
+      rows.filter(({ id }) => id.startsWith(start)).map((row) => ({ ...row, target })),
+    ),
+  })).filter((table) => table.rows.length > 0);
+}
+
+/** @param {Beside} beside @returns {{ title: string, cells: string[][] }[]} the cells begin with the headings */
+export function ratioTables({ nodes, rows }) {
+  const others = nodes.slice(1).map((version) => `Ratio on Node ${version.split(".")[0]}`);
+  const cellsOf = (row) => {
+    const ratios = ratiosOf(row);
+    const [low, high] = [Math.min(...ratios), Math.max(...ratios)].map(formatRatio);
+    const [ratio, ...otherRatios] = nodes.map((_, node) => formatRatio(median(ratiosOf(row, node))));
+    const range = ratios.length === 1 ? "1 round" : `${low} to ${high} in ${ratios.length} rounds`;
+    return [row.label, ...figuresOf(row), ratio, range, row.target?.toFixed(1) ?? "", ...otherRatios];
+  };
+  return tablesOf(rows).map(({ title, peer, rows: own }) => ({
+    title,
+    cells: [["", "Steppe", peer, "Ratio", "Range", "Target", ...others], ...own.map(cellsOf)],
+  }));
 }
 
 function markdownTable([headings, ...rows]) {
@@ -35,21 +101,28 @@ function markdownTable([headings, ...rows]) {
   return [headings, alignment, ...rows].map((cells) => `| ${cells.join(" | ")} |`).join("\n");
 }
 
-const RATIO = "A ratio above 1 means that Steppe is better, below 1 that Nomad is.";
-
-export function describeRun({ versions }, { commit, date, machine }) {
-  return `Steppe ${versions.steppe} (commit ${commit}) and Nomad ${versions.nomad}, measured alternately in one run on ${date}. Three servers and the load generator share one machine: ${machine}. ${RATIO}`;
+export function describeRun({ versions: { Steppe, ...peers } }, { commit, date, machine }) {
+  const others = Object.entries(peers).map(([name, version]) => `${name} ${version}`);
+  return `Steppe ${Steppe} (commit ${commit}) beside ${others.join(" and ")}, measured alternately in one run on ${date}. Three servers and the load generator share one machine: ${machine}. A ratio above 1 means that Steppe is better.`;
 }
 
 export function pageSection(beside, measured) {
-  return `${describeRun(beside, measured)}\n\n${markdownTable(ratioCells(beside.rows))}`;
+  const tables = ratioTables(beside).map(({ title, cells }) => `### ${title}\n\n${markdownTable(cells)}`);
+  return [describeRun(beside, measured), ...tables].join("\n\n");
 }
 
-/** The headline rows, and every other row in which Nomad is better. */
+/** The headline rows, and every other row in which the other program is better. */
 export function readmeSection(beside, measured) {
-  const rows = beside.rows.filter((row) => HEADLINES.includes(row.id) || median(ratiosOf(row)) < 1);
-  const table = markdownTable(ratioCells(rows).map((cells) => cells.slice(0, -1)));
-  return `${describeRun(beside, measured)}\n\n${table}\n\nEvery row in which Nomad is better is shown. [Benchmarks](docs/benchmarks.md) has the others, and the method.`;
+  const cells = tablesOf(beside.rows).flatMap(({ peer, suffix = "", rows }) =>
+    rows
+      .filter((row) => HEADLINES.includes(row.id) || median(ratiosOf(row)) < 1)
+      .map((row) => {
+        const [own, other] = figuresOf(row);
+        return [row.label + suffix, own, `${peer}: ${other}`, formatRatio(median(ratiosOf(row)))];
+      }),
+  );
+  const table = markdownTable([["", "Steppe", "Beside it", "Ratio"], ...cells]);
+  return `${describeRun(beside, measured)}\n\n${table}\n\nEvery row in which Steppe is worse is shown. [Benchmarks](docs/benchmarks.md) has the others, and the method.`;
 }
 
 /** Replaces what stands between the markers of a page. */

@@ -6,7 +6,7 @@ import { execFileSync } from "node:child_process";
 
 import { FIGURES } from "./figures.mjs";
 import { hasWrk } from "./load.mjs";
-import { describeRun, pageSection, ratioCells, readmeSection, withSection } from "./ratios.mjs";
+import { describeRun, pageSection, ratioTables, readmeSection, withSection } from "./ratios.mjs";
 import { formatFigure } from "./statistics.mjs";
 
 /** The figure against its anchor: a share of the bare rate, or how many times the bare time or size. */
@@ -40,12 +40,14 @@ export function terminalTable(results) {
   return [...lines, "", "! short of the target. bare: share, or multiple, of what the bare machine gave."];
 }
 
-/** The comparison with Nomad, for the terminal. */
+/** The comparison with Nomad and Consul, for the terminal. */
 export function terminalRatios(root, beside) {
-  const lines = ratioCells(beside.rows).map(([label, steppe, nomad, ratio, range]) =>
-    [label.padEnd(44), steppe.padStart(10), nomad.padStart(10), ratio.padStart(7), `  ${range}`].join(""),
-  );
-  return [describeRun(beside, circumstances(root)), "", ...lines];
+  const tables = ratioTables(beside).flatMap(({ title, cells }) => {
+    const widths = cells[0].map((_, column) => Math.max(...cells.map((row) => row[column].length)));
+    const pad = (cell, column) => (column === 0 ? cell.padEnd(widths[0]) : cell.padStart(widths[column]));
+    return ["", title, ...cells.map((row) => row.map(pad).join("  "))];
+  });
+  return [describeRun(beside, circumstances(root, beside.nodes[0])), ...tables];
 }
 
 /** Writes what this run has measured, and returns the names of the files. */
@@ -54,23 +56,27 @@ export function writeReport(root, { results, beside }) {
   const written = [];
   const rewrite = (file, change) => {
     writeFileSync(join(root, file), change(readFileSync(join(root, file), "utf8")));
-    written.push(file);
+    if (!written.includes(file)) written.push(file);
   };
   if (results.size > 0) {
     const rows = Object.fromEntries([...results].map(([id, result]) => [id, { ...result, ...measured }]));
     rewrite("docs/benchmarks.json", (text) => JSON.stringify({ ...JSON.parse(text), ...rows }, null, 2));
   }
-  if (beside !== undefined) {
-    rewrite("docs/benchmarks.md", (text) => withSection(text, pageSection(beside, measured)));
-    rewrite("README.md", (text) => withSection(text, readmeSection(beside, measured)));
+  if (beside.rows.length > 0) {
+    const run = circumstances(root, beside.nodes[0]);
+    const rounded = (_, value) => (typeof value === "number" ? Number(value.toPrecision(4)) : value);
+    const stored = JSON.parse(JSON.stringify({ ...run, ...beside }, rounded));
+    rewrite("docs/benchmarks.json", (text) => JSON.stringify({ ...JSON.parse(text), beside: stored }, null, 2));
+    rewrite("docs/benchmarks.md", (text) => withSection(text, pageSection(beside, run)));
+    rewrite("README.md", (text) => withSection(text, readmeSection(beside, run)));
   }
   const prettier = join(root, "node_modules/prettier/bin/prettier.cjs");
   if (written.length > 0) execFileSync(process.execPath, [prettier, "--write", ...written], { cwd: root });
   return written;
 }
 
-function circumstances(root) {
-  return { date: new Date().toISOString().slice(0, 10), commit: commit(root), machine: machine() };
+function circumstances(root, node = process.versions.node) {
+  return { date: new Date().toISOString().slice(0, 10), commit: commit(root), machine: machine(node) };
 }
 
 function* bySection(results) {
@@ -92,9 +98,9 @@ function commit(root) {
   }
 }
 
-function machine() {
+function machine(node) {
   const processors = `${cpus().length} cores of ${cpus()[0]?.model.trim() ?? "an unknown processor"}`;
   const memory = `${Math.round(totalmem() / 2 ** 30)} GiB`;
   const client = hasWrk ? "wrk" : "a Node client";
-  return `${processors}, ${memory}, ${process.platform}, Node ${process.versions.node}, reads by ${client}`;
+  return `${processors}, ${memory}, ${process.platform}, Node ${node}, reads by ${client}`;
 }

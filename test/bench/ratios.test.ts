@@ -2,27 +2,45 @@ import { readFileSync } from "node:fs";
 
 import { expect, test } from "@jest/globals";
 
-import { pageSection, ratioCells, readmeSection, withSection } from "../../scripts/bench/ratios.mjs";
+import { pageSection, ratioTables, readmeSection, withSection } from "../../scripts/bench/ratios.mjs";
 
 const rows = [
-  { id: "start", label: "start", unit: "ms", steppe: [400], nomad: [100] },
-  { id: "read.stale", label: "stale", unit: "/s", steppe: [300, 200, 900], nomad: [100, 100, 100] },
-  { id: "failover", label: "failover", unit: "ms", steppe: [500], nomad: [3000] },
+  { id: "start", label: "start", unit: "ms", steppe: [[400], [500]], peer: [100] },
+  { id: "consul.get", label: "get", unit: "/s", steppe: [[149], [120]], peer: [100] },
+  {
+    id: "read.stale",
+    label: "stale",
+    unit: "/s",
+    steppe: [
+      [300, 200, 900],
+      [100, 150, 200],
+    ],
+    peer: [100, 100, 100],
+  },
+  { id: "failover", label: "failover", unit: "ms", steppe: [[500], [600]], peer: [3000] },
 ];
-const beside = { versions: { steppe: "0.1.0", nomad: "1.11.3" }, rows };
+const beside = { versions: { Steppe: "0.1.0", Nomad: "1.11.3", Consul: "1.7.3" }, nodes: ["26.1.0", "20.20.2"], rows };
 const measured = { commit: "abc1234", date: "2026-01-01", machine: "2 x CPU" };
 
-test("a ratio is above 1 where Steppe is better, for rates and for times", () => {
-  expect(ratioCells(rows).slice(1)).toEqual([
-    ["stale", "300/s", "100/s", "3.0", "2.0 to 9.0 in 3 rounds"],
-    ["failover", "500 ms", "3,000 ms", "6.0", "1 round"],
-    ["start", "400 ms", "100 ms", "0.25", "1 round"],
+test("a ratio is above 1 where Steppe is better, for rates and for times, and is never rounded up to its target", () => {
+  expect(ratioTables(beside).map(({ cells }) => cells)).toEqual([
+    [
+      ["", "Steppe", "Nomad", "Ratio", "Range", "Target", "Ratio on Node 20"],
+      ["stale", "300/s", "100/s", "3.0", "2.0 to 9.0 in 3 rounds", "", "1.5"],
+      ["failover", "500 ms", "3,000 ms", "6.0", "1 round", "", "5.0"],
+      ["start", "400 ms", "100 ms", "0.25", "1 round", "", "0.20"],
+    ],
+    [
+      ["", "Steppe", "Consul", "Ratio", "Range", "Target", "Ratio on Node 20"],
+      ["get", "149/s", "100/s", "1.4", "1 round", "1.5", "1.2"],
+    ],
   ]);
 });
 
 test("the README shows the headlines and every row that Steppe loses, with versions and hardware", () => {
   const section = readmeSection(beside, measured);
-  expect(section).toMatch(/Nomad 1\.11\.3.*2 x CPU[^]*\| failover \|[^]*\| start \| 400 ms \| 100 ms \| 0\.25 \|/);
+  expect(section).toMatch(/Nomad 1\.11\.3 and Consul 1\.7\.3.*2 x CPU[^]*\| failover \|/);
+  expect(section).toContain("| start | 400 ms | Nomad: 100 ms | 0.25 |");
   expect(section).not.toContain("stale");
 });
 

@@ -1,0 +1,78 @@
+// Measures Steppe beside the real Nomad or Consul from the PATH. All get the same configuration and requests on the same
+// machine. They run alternately, never at the same time, because an idle cluster still takes processor time.
+import { spawnSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+
+import { root } from "../prepare.mjs";
+import { Cluster, CONSUL } from "./cluster.mjs";
+import { Skipped } from "./context.mjs";
+import { closedLoop, getLoad } from "./load.mjs";
+import { formatFigure } from "./statistics.mjs";
+
+const WARM_UP_MS = 500;
+
+export const count = (number) => number.toLocaleString("en-US");
+
+/**
+ * Runs `stage(cluster, sizes, record)` for Steppe on each version of Node and for the peer, in each round. The stage
+ * starts the cluster, which has `options`. Its figures go to `context.beside`, unless a round fails.
+ */
+export async function alternate(context, { peer, stage, rounds = context.sizes.repetitions, options = {} }) {
+  const { addresses, basePort, directory, nodes, beside, sizes } = context;
+  if (addresses !== undefined) throw new Skipped("needs servers of its own, which --addr does not give");
+  beside.versions.Steppe = JSON.parse(readFileSync(join(root, "package.json"), "utf8")).version;
+  beside.versions[peer === CONSUL ? "Consul" : "Nomad"] = versionOf(peer);
+  const programs = [
+    ...nodes.map(({ path, version }, at) => ({
+      title: `steppe on Node ${version}`,
+      start: { node: path },
+      valuesOf: (row) => row.steppe[at],
+    })),
+    { title: peer, start: { script: peer }, valuesOf: (row) => row.peer },
+  ];
+  const rows = new Map();
+  for (let round = 0; round < rounds; round++) {
+    // The order alternates, so that a machine which slows down favours no program.
+    for (const { title, start, valuesOf } of round % 2 === 0 ? programs : programs.toReversed()) {
+      const record = (id, label, unit, value) => {
+        if (!rows.has(id)) rows.set(id, { id, label, unit, steppe: nodes.map(() => []), peer: [] });
+        valuesOf(rows.get(id)).push(value);
+        context.say(`${title}, round ${round + 1}: ${label}: ${formatFigure(value, unit)}`);
+      };
+      const cluster = new Cluster({ name: "beside", count: 3, basePort, directory, ...options, ...start });
+      try {
+        await stage(cluster, sizes.beside, record);
+      } finally {
+        await Promise.all(cluster.servers.map((server) => server.process && cluster.kill(server)));
+        await cluster.remove();
+      }
+    }
+  }
+  beside.rows.push(...rows.values());
+}
+
+function versionOf(program) {
+  const env = { ...process.env, CHECKPOINT_DISABLE: "1" };
+  const { stdout, error } = spawnSync(program, ["version"], { encoding: "utf8", env });
+  if (error !== undefined) throw new Skipped(`there is no ${program} on the PATH`);
+  return /v?(\d+\.\d+\.\d+)/.exec(stdout)?.[1] ?? "of unknown version";
+}
+
+/** Reads a second, after compilers and caches have warmed up. */
+export async function readRate(address, connections, seconds, makePaths) {
+  const paths = makePaths();
+  const make = (i) => ({ method: "GET", path: paths[i % paths.length] });
+  // Unlike wrk, this waits for its last responses, so that none of them is still in the way of the measurement.
+  await closedLoop(address, { connections, total: Infinity, maxMs: WARM_UP_MS, make });
+  return (await getLoad(address, { connections, seconds, paths: makePaths() })).perSecond;
+}
+
+/** Writes a second. Throws if any write fails. */
+export async function writeRate(address, load) {
+  const { failed, failures, perSecond } = await closedLoop(address, { total: Infinity, ...load });
+  if (failed > 0) throw new Error(`${failed} writes failed: ${failures[0].problem}`);
+  return perSecond;
+}
+
+export const writers = (number) => `${number} writer${number === 1 ? "" : "s"}`;
