@@ -6,12 +6,28 @@ import { errors } from "./errors.js";
 
 const EFFECTIVE = { default: "leader", consistent: "consistent", stale: "stale" } as const;
 
+/** The reads that build their response from many rows. */
+const CACHED_READS: ReadonlySet<string> = new Set([
+  "listCatalogNodes",
+  "listCatalogServices",
+  "listServiceNodes",
+  "readCatalogNode",
+  "readNodeServices",
+  "listNodeChecks",
+  "listServiceChecks",
+  "readServiceHealth",
+  "listChecksInState",
+  "readAllKeys",
+]);
+
 /** The HTTP conventions of Consul's API: headers, parameters and errors. With ACLs on, the default policy is deny. */
 export const consulDialect = (aclEnabled: boolean): Dialect => ({
   endpoints: consulEndpointEntries,
   regionParameter: "dc",
   namespaceOf,
   writeIndexHeader: undefined,
+  isCached: (name, { query }) =>
+    name === "readKey" ? query.has("recurse") || query.has("keys") : CACHED_READS.has(name),
 
   readHeaders(index, meta, contentType, lengthBytes, gzipped) {
     const headers: Record<string, string> = {

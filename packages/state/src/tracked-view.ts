@@ -12,15 +12,21 @@ export interface TrackedView extends ReadView {
  * Records what a handler reads: scans, counts and `tableIndex` record the whole table; `get` and `rowIndex` one row;
  * `withPrefix` the rows with a prefix; `byIndex` and `valueIndex` one value. Once a whole table is recorded, its rows
  * and values add nothing. `index` is not recorded.
+ *
+ * Writes to other rows can raise `valueIndex`, and the `rowIndex` of a missing row. A blocking query must not wake for
+ * that, but a cache of the response must: with `withIndexes`, these two record the whole table.
  */
-export function tracked(view: ReadView): TrackedView {
-  return new RecordingView(view);
+export function tracked(view: ReadView, { withIndexes = false } = {}): TrackedView {
+  return new RecordingView(view, withIndexes);
 }
 
 class RecordingView implements TrackedView {
   readonly watchKeys = new Set<string>();
 
-  constructor(private readonly view: ReadView) {}
+  constructor(
+    private readonly view: ReadView,
+    private readonly withIndexes: boolean,
+  ) {}
 
   get index(): number {
     return this.view.index;
@@ -67,12 +73,13 @@ class RecordingView implements TrackedView {
   }
 
   rowIndex(table: TableName, key: string): number {
-    this.record(table, rowWatch(table, key));
+    const isOfTable = this.withIndexes && this.view.get(table, key) === undefined;
+    this.record(table, isOfTable ? tableWatch(table) : rowWatch(table, key));
     return this.view.rowIndex(table, key);
   }
 
   valueIndex<T extends TableName>(table: T, index: IndexOf<T>, value: string): number {
-    this.record(table, indexWatch(table, index, value));
+    this.record(table, this.withIndexes ? tableWatch(table) : indexWatch(table, index, value));
     return this.view.valueIndex(table, index, value);
   }
 

@@ -188,9 +188,15 @@ function serverName(role: "server" | "client", region: string): string {
   return `${role}.${region}.nomad`;
 }
 
+/** Reading a certificate takes longer than all the rest of a forwarded request, so it is done once per connection. */
+const namesBySocket = new WeakMap<Socket, readonly string[]>();
+
 /** The DNS names in the peer's certificate; empty unless the agent's CA has signed it. */
 export function certifiedNames(socket: Socket): readonly string[] {
-  return socket instanceof TLSSocket && socket.authorized ? dnsNames(socket.getPeerCertificate()) : [];
+  if (!(socket instanceof TLSSocket) || !socket.authorized) return [];
+  let names = namesBySocket.get(socket);
+  if (names === undefined) namesBySocket.set(socket, (names = dnsNames(socket.getPeerCertificate())));
+  return names;
 }
 
 function dnsNames(certificate: PeerCertificate): string[] {

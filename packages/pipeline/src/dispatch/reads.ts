@@ -23,6 +23,7 @@ import {
   TEXT_TYPE,
   wantsPretty,
 } from "../messages/response.js";
+import { ResultCache } from "../lists/result-cache.js";
 import { RowBodies, type RowBody } from "../lists/row-bodies.js";
 import { EventLoopBudget } from "../event-loop-budget.js";
 import { WaitGroups } from "../blocking/wait-groups.js";
@@ -37,6 +38,8 @@ export interface ReadOutcome {
   readonly source: ListSource | undefined;
   /** The cached JSON of a result that is not a single row. */
   json: Buffer | undefined;
+  /** The same, compressed. */
+  gzip?: Buffer | Promise<Buffer> | undefined;
 }
 
 /** Longer bodies are sent as a Buffer instead of a string. */
@@ -50,6 +53,7 @@ export class Reads {
   readonly #rows = new RowBodies();
   readonly #budget: EventLoopBudget;
   readonly #lists: Lists;
+  readonly #results: ResultCache<ReadOutcome>;
   readonly #waitGroups: WaitGroups<ReadOutcome>;
 
   constructor(context: PipelineContext, handlers: AnyHandlers, dialect: Dialect) {
@@ -58,6 +62,7 @@ export class Reads {
     this.#dialect = dialect;
     this.#budget = new EventLoopBudget(context.clock);
     this.#lists = new Lists(context.state, context.clock, this.#budget);
+    this.#results = new ResultCache(context.state);
     this.#waitGroups = new WaitGroups(context.state, context.clock);
   }
 
@@ -66,8 +71,19 @@ export class Reads {
     return this.#waitGroups.size;
   }
 
-  /** Runs the request's handler on the state. */
-  find(request: ParsedRequest, view: ReadView = this.#context.state): ReadOutcome {
+  /** The outcome of the request on the current state. */
+  find(request: ParsedRequest): ReadOutcome {
+    if (!this.#isCached(request)) return this.#evaluate(request, this.#context.state);
+    const key = resultKey(request);
+    return this.#results.get(key) ?? this.#results.add(key, (view) => serialized(this.#evaluate(request, view)));
+  }
+
+  #isCached({ name, source }: ParsedRequest): boolean {
+    return this.#dialect.isCached?.(name, source) === true;
+  }
+
+  /** Runs the request's handler. */
+  #evaluate(request: ParsedRequest, view: ReadView): ReadOutcome {
     const handler = this.#handlers[request.name] as ReadHandler<string> | ListHandler<string>;
     const handled = handler(view, request, this.#context);
     const after = changesAfter(request);
@@ -101,12 +117,17 @@ export class Reads {
 
   /** Blocks until the result's index exceeds the client's, or until the timeout. */
   wait(request: ParsedRequest, { minIndex, waitMs }: WaitSpec): ReadOutcome | Promise<ReadOutcome> {
-    const jitterMs = (waitMs / 16) * this.#context.random.next();
+    const { state, random } = this.#context;
+    const key = resultKey(request);
+    const cached = this.#results.get(key);
+    if (cached !== undefined && cached.index > minIndex) return cached;
+    const jitterMs = (waitMs / 16) * random.next();
     return this.#waitGroups.wait({
-      key: waitKey(request),
+      key,
       minIndex,
       timeoutMs: waitMs + jitterMs,
-      evaluate: (view) => this.find(request, view),
+      // Only at the timeout is the view the state itself. Other views must record what the handler reads.
+      evaluate: (view) => (view === state ? this.find(request) : this.#evaluate(request, view)),
       signal: request.source.signal,
     });
   }
@@ -131,13 +152,17 @@ export class Reads {
       const headers = this.#dialect.readHeaders(index, meta, contentType, bytes.length, false, "");
       return { status: 200, headers, body: bytes };
     }
-    if ("changes" in result) {
-      found.json ??= Buffer.from(JSON.stringify(result.changes));
-      return this.#dataResponse(request, index, found.json, meta, undefined, CHANGES_TYPE);
-    }
-    found.json ??= Buffer.from(JSON.stringify("rows" in result ? renderRows(result) : result.data));
+    const json = (found.json ??= jsonOf(result));
     const extra = "headers" in result ? result.headers : undefined;
-    return this.#dataResponse(request, index, found.json, meta, extra);
+    const type = "changes" in result ? CHANGES_TYPE : JSON_TYPE;
+    if (json.length < GZIP_MIN_BYTES || !acceptsGzip(request.source) || wantsPretty(request.source))
+      return this.#dataResponse(request, index, json, meta, extra, type);
+    const withBody = (body: Buffer): ApiResponse => {
+      const headers = { ...this.#dialect.readHeaders(index, meta, type, body.length, true, ""), ...extra };
+      return { status: 200, headers, body };
+    };
+    const compressed = (found.gzip ??= compressOnce(found, json));
+    return compressed instanceof Promise ? compressed.then(withBody) : withBody(compressed);
   }
 
   #rowResponse(
@@ -245,10 +270,10 @@ export function parseMode(query: Query): ConsistencyMode {
 }
 
 /**
- * The key under which blocking queries share one evaluation: everything but `index` and `wait`. It includes the caller,
- * because a request that joins a group gets the group's result without another permission check.
+ * The key under which requests share one evaluation: everything but `index` and `wait`. It includes the caller, because
+ * the handler does not filter a shared result by permissions again.
  */
-function waitKey(request: ParsedRequest): string {
+function resultKey(request: ParsedRequest): string {
   const { source, identity, rawBody } = request;
   // The response to `?changes` depends on the client's index, so that stays in the key.
   const ignored = changesAfter(request) === undefined ? WAIT_PARAMETERS : ["wait"];
@@ -256,6 +281,33 @@ function waitKey(request: ParsedRequest): string {
   const body = rawBody === undefined ? "" : rawBody.toString();
   const node = source.header(NODE_SECRET_HEADER) ?? "";
   return [source.path, rest, identity.key, identity.caller, node, body].join("\0");
+}
+
+type JsonResult = Extract<ReadResult, { data: unknown } | { rows: unknown } | { changes: unknown }>;
+
+function jsonOf(result: JsonResult): Buffer {
+  const value = "changes" in result ? result.changes : "rows" in result ? renderRows(result) : result.data;
+  return Buffer.from(JSON.stringify(value));
+}
+
+/** An outcome for the cache, which holds the JSON instead of the objects. Its compressed form is counted in advance. */
+function serialized(found: ReadOutcome): { result: ReadOutcome; sizeBytes: number } {
+  const { result, index } = found;
+  if (result === undefined || !("data" in result || "rows" in result))
+    return { result: found, sizeBytes: result !== undefined && "bytes" in result ? result.bytes.length : 0 };
+  const json = jsonOf(result);
+  const withoutData = { data: undefined, index, headers: result.headers ?? {} };
+  return { result: { ...found, result: withoutData, json }, sizeBytes: 2 * json.length };
+}
+
+/** Compresses an outcome's JSON for all its readers. After a failure, the next reader tries again. */
+async function compressOnce(found: ReadOutcome, json: Buffer): Promise<Buffer> {
+  try {
+    return (found.gzip = await gzip(json));
+  } catch (error) {
+    found.gzip = undefined;
+    throw error;
+  }
 }
 
 function renderRows(result: { rows: readonly object[]; render?: (row: never) => unknown }): unknown[] {

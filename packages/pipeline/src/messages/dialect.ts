@@ -25,6 +25,11 @@ export interface Dialect {
     gzipped: boolean,
     nextToken: string,
   ): Record<string, string>;
+  /**
+   * Whether the response to this read is cached until a row that it has read changes. Its handler must depend on
+   * nothing but the view, the URL and the caller. Lists and single rows are always cached.
+   */
+  readonly isCached?: (name: string, request: ApiRequest) => boolean;
   /** The header that carries the index of a write; undefined where the API has none. */
   readonly writeIndexHeader: string | undefined;
   /** The response to an error. `path` is the request's path. */
