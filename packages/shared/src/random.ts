@@ -9,7 +9,8 @@ export interface Random {
 /** The machine's randomness. `uuid` is cryptographically secure, but `next` is not. */
 export const systemRandom: Random = {
   next: () => Math.random(),
-  uuid: () => globalThis.crypto.randomUUID(),
+  // Node joins twenty strings. `toLowerCase` makes them one, which keeps JSON.stringify on V8's fast path.
+  uuid: () => globalThis.crypto.randomUUID().toLowerCase(),
 };
 
 const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0"));

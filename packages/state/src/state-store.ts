@@ -202,7 +202,7 @@ export class StateStore implements ReadView {
   }
 
   private takeSnapshot(): TableSet {
-    return (this.cachedSnapshot ??= this.live.clone());
+    return (this.cachedSnapshot ??= this.live.snapshot());
   }
 
   /** Writes the changed rows and the applied index as one batch. Calls during a flush share the next batch. */

@@ -97,6 +97,8 @@ export class TableData {
   /** Caches the last lookup: a transaction often reads the same row several times in succession. */
   private lastKey: string | undefined;
   private lastRow: AnyRow | undefined;
+  /** The last snapshot, until the table changes. Most tables do not change between two evaluations. */
+  private lastSnapshot: TableData | undefined;
 
   constructor(
     readonly spec: TableSpec<AnyRow>,
@@ -107,12 +109,14 @@ export class TableData {
     private readonly indexList: readonly IndexData[] = Object.values(indexes),
   ) {}
 
-  clone(): TableData {
+  /** A copy that must not be written to. */
+  snapshot(): TableData {
+    if (this.lastSnapshot?.changedIndex === this.changedIndex) return this.lastSnapshot;
     const indexes: Record<string, IndexData> = {};
     for (const name in this.indexes) indexes[name] = (this.indexes[name] as IndexData).clone();
     const copy = new TableData(this.spec, this.rows.clone(), indexes);
     copy.changedIndex = this.changedIndex;
-    return copy;
+    return (this.lastSnapshot = copy);
   }
 
   get(key: string): AnyRow | undefined {
@@ -125,6 +129,7 @@ export class TableData {
   replace(key: string, before: AnyRow | undefined, after: AnyRow | undefined): void {
     this.lastKey = key;
     this.lastRow = after;
+    this.lastSnapshot = undefined;
     if (after) this.rows.set(key, after);
     else this.rows.delete(key);
     for (const index of this.indexList) index.replace(key, before, after);
@@ -170,10 +175,10 @@ export class TableSet implements ReadView {
     return this.appliedIndex + this.indexOffset;
   }
 
-  /** A copy-on-write clone, in O(number of tables and indexes). */
-  clone(): TableSet {
+  /** A copy that must not be written to, in O(number of tables). No rows are copied. */
+  snapshot(): TableSet {
     const copies = {} as Record<TableName, TableData>;
-    for (const name of tableNames) copies[name] = this.tables[name].clone();
+    for (const name of tableNames) copies[name] = this.tables[name].snapshot();
     const copy = new TableSet(copies);
     copy.appliedIndex = this.appliedIndex;
     copy.indexOffset = this.indexOffset;

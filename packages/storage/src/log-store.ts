@@ -99,6 +99,7 @@ export class LogStore implements Storage {
   #compactionPoint: CompactionPoint;
   #pendingRestore: PendingRestore | undefined;
   #writes: Promise<void> = Promise.resolve();
+  #unfinishedWrites = 0;
   #reclaiming: Promise<void> = Promise.resolve();
   #failure: SteppeError | undefined;
   #appendedBytes = 0;
@@ -215,18 +216,23 @@ export class LogStore implements Storage {
   }
 
   #enqueue(write: () => Promise<void>): Promise<void> {
-    const result = this.#writes.then(async () => {
-      if (this.#failure !== undefined) throw this.#failure;
-      try {
-        await write();
-      } catch (error) {
-        throw this.#recordFailure(error);
-      }
-    });
+    // With nothing ahead of it, the write starts now, so that the disk works while the caller applies earlier entries.
+    const result = this.#unfinishedWrites++ === 0 ? this.#run(write) : this.#writes.then(() => this.#run(write));
     this.#writes = result.catch(() => {
       // The caller of append or compact holds `result` and must handle it; `#failure` stops all later writes.
     });
     return result;
+  }
+
+  async #run(write: () => Promise<void>): Promise<void> {
+    try {
+      if (this.#failure !== undefined) throw this.#failure;
+      await write();
+    } catch (error) {
+      throw this.#recordFailure(error);
+    } finally {
+      this.#unfinishedWrites--;
+    }
   }
 
   async #append({ hardState, entries = [], snapshot, configuration, pendingRestore }: LogAppend): Promise<void> {

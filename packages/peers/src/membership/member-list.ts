@@ -24,6 +24,14 @@ export class MemberList {
     return [...this.#members.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
+  /** The member with this server ID. Of several, the first by name. Every write to the log looks its servers up. */
+  withId(id: string): Member | undefined {
+    let found: Member | undefined;
+    for (const member of this.#members.values())
+      if (member.id === id && (found === undefined || member.name < found.name)) found = member;
+    return found;
+  }
+
   /** Changes this server's own record. Every change raises its incarnation. */
   updateSelf(change: Partial<Pick<MemberRecord, "bootstrapped" | "cluster" | "consulDatacenter" | "left">>): void {
     const self = this.self();

@@ -218,7 +218,7 @@ export class Membership {
   logVersionOf(id: string): number | undefined {
     const { self, logVersion = 1 } = this.#options;
     if (id === self.id) return logVersion;
-    return this.#logVersions.get(this.#list.all().find((one) => one.id === id)?.name ?? "");
+    return this.#logVersions.get(this.#list.withId(id)?.name ?? "");
   }
 
   /** Records the sender's log version. A server that sends none has version 1. */

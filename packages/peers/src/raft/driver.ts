@@ -367,15 +367,20 @@ export class RaftDriver implements Raft {
     if (ready.hardState !== undefined) this.#leadership.term = ready.hardState.term;
     if (ready.softState !== undefined) this.#onSoftState(ready.softState.lead, ready.softState.raftState);
     for (const message of ready.messages) {
-      if (message.to === LOCAL_APPLY_THREAD) this.#applyWorker.push(message);
-      else if (message.to === LOCAL_APPEND_THREAD) {
-        if (message.snapshot !== undefined) this.#snapshots.accept(message);
-        this.#appendWorker.push(message);
-      } else this.#outbox.send(message);
+      if (message.to === LOCAL_APPLY_THREAD || message.to === LOCAL_APPEND_THREAD) this.#handleLocal(message);
+      else this.#outbox.send(message);
     }
     for (const { context, index } of ready.readStates) {
       this.#reads.confirmed(context, index, this.#options.stateMachine.appliedIndex);
     }
+  }
+
+  /** These messages come last in a Ready. The others leave first, so that the peers work while this server does. */
+  #handleLocal(message: Message): void {
+    this.#options.transport.flush();
+    if (message.to === LOCAL_APPLY_THREAD) return this.#applyWorker.push(message);
+    if (message.snapshot !== undefined) this.#snapshots.accept(message);
+    this.#appendWorker.push(message);
   }
 
   /** Delivers the responses that had to wait for a write, or for entries to be applied. */

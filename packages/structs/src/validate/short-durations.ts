@@ -1,7 +1,7 @@
 import { formatDuration } from "@steppe/shared";
 
 import { type Job, JobSchema } from "../objects/job.js";
-import { type Shape, shapeOf } from "../schema/shape.js";
+import { type Field, type Shape, shapeOf, type StructShape } from "../schema/shape.js";
 
 /** No real duration in a job is below a millisecond. A user who writes `kill_timeout = 30` intends seconds. */
 const SHORTEST_NS = 1e6;
@@ -21,15 +21,30 @@ function visit(shape: Shape, value: unknown, path: string, warnings: string[]): 
     for (const item of (value ?? []) as { Name?: unknown }[])
       if (shape.items.kind !== "scalar") visit(shape.items, item, appendName(path, item.Name), warnings);
   } else if (typeof value === "object" && value !== null) {
-    for (const key in value) {
-      const child = (value as Record<string, unknown>)[key];
-      // Most fields are strings, booleans, null or 0. This runs on every registration, so skip them before building a
-      // path.
-      if (!child || typeof child === "string" || child === true) continue;
-      const inner = shape.kind === "map" ? shape.values : shape.byName.get(key)?.shape;
-      if (inner !== undefined) visit(inner, child, path === "" ? key : `${path}.${key}`, warnings);
-    }
+    const children = value as Record<string, unknown>;
+    const fields =
+      shape.kind === "map" ? Object.keys(value).map((name) => ({ name, shape: shape.values })) : fieldsToVisit(shape);
+    for (const { name, shape: inner } of fields)
+      if (children[name]) visit(inner, children[name], path === "" ? name : `${path}.${name}`, warnings);
   }
+}
+
+const visitedFields = new Map<StructShape, readonly Field[]>();
+
+/** The few fields that can hold a duration. This runs on every registration, so it skips the others. */
+function fieldsToVisit(shape: StructShape): readonly Field[] {
+  let fields = visitedFields.get(shape);
+  if (fields === undefined) {
+    fields = [...new Set(shape.byName.values())].filter((field) => hasDuration(field.shape));
+    visitedFields.set(shape, fields);
+  }
+  return fields;
+}
+
+function hasDuration(shape: Shape): boolean {
+  if (shape.kind === "scalar") return shape.duration;
+  if (shape.kind === "struct") return fieldsToVisit(shape).length > 0;
+  return hasDuration(shape.kind === "list" ? shape.items : shape.values);
 }
 
 const appendName = (path: string, name: unknown): string =>
