@@ -71,7 +71,7 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
       inBackground(reload().catch((error: unknown) => logger.error(`Nothing was reloaded: ${errorMessage(error)}`)));
     process.on("SIGHUP", onHangUp);
     process.on("SIGUSR1", () => inBackground(printMetrics(agent)));
-    boundHeapGrowth();
+    tuneGarbageCollector();
     logger.info(`Steppe agent ${configuration.name} (${agent.roles.join(" and ")}) listens on ${address}`);
     serviceManager.ready(`listens on ${address}`);
     const stopped = Promise.race([untilSignal(), leaveRequested]).then(async (reason) => {
@@ -112,11 +112,12 @@ async function stopWithin(agent: RunningAgent, leave: boolean): Promise<number> 
   return Promise.race([agent.stop({ leave }).then(() => 0), timeout]);
 }
 
-/**
- * Limits the heap to doubling between two collections. By default V8 lets a heap of 60 MiB grow fourfold, mostly with
- * garbage. With 10,000 jobs this saves 35 MiB, and costs one percent of the CPU time of registering them. It is set
- * only after start-up, which creates little garbage.
- */
-function boundHeapGrowth(): void {
+/** Runs only after start-up, which creates little garbage. */
+function tuneGarbageCollector(): void {
+  // The heap may double between two collections. By default V8 lets a heap of 60 MiB grow fourfold, mostly with garbage.
+  // With 10,000 jobs this saves 35 MiB, and costs one percent of the CPU time of registering them.
   setFlagsFromString("--heap-growing-percent=100");
+  // After a burst of waiting requests, V8 would allocate some of each request's objects in the old generation. From
+  // there they keep the rest of the request alive until a full collection.
+  setFlagsFromString("--no-allocation-site-pretenuring");
 }

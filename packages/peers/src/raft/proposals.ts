@@ -1,4 +1,4 @@
-import type { Clock, SteppeError, Timer } from "@steppe/shared";
+import { type Clock, PendingMap, type SteppeError, type Timer } from "@steppe/shared";
 import { isRaftError, NONE, RaftError, type RawNode } from "raft-ts";
 
 import { raftErrors } from "./errors.js";
@@ -40,7 +40,7 @@ export class Proposals {
   /** The queue holds a proposal that must not wait. */
   #due = false;
   #timer: Timer | undefined;
-  readonly #pending = new Map<number, PendingProposal>();
+  readonly #pending = new PendingMap<PendingProposal>();
 
   /** `onDue` is called when deferrable proposals have waited long enough. */
   constructor(clock: Clock, onDue: () => void) {

@@ -2,7 +2,7 @@ import type { Server as HttpServer } from "node:http";
 import type { Socket } from "node:net";
 import { Readable } from "node:stream";
 
-import { type Clock, errorMessage, inBackground, type Logger, type Timer } from "@steppe/shared";
+import { type Clock, errorMessage, inBackground, type Logger, PendingMap, type Timer } from "@steppe/shared";
 
 import { serveRpcConnection } from "./serve-connection.js";
 import type { PeerConnections } from "../tls/agent-tls.js";
@@ -47,7 +47,7 @@ export class InboundConnection {
   readonly #options: InboundOptions;
   readonly #reader = new FrameReader(HELLO_BYTES_MAX);
   readonly #writer: FrameWriter;
-  readonly #calls = new Map<number, PendingCall>();
+  readonly #calls = new PendingMap<PendingCall>();
   readonly #snapshots = new Map<number, StreamReceiver>();
   readonly #onData = (bytes: Buffer): void => this.#receive(bytes);
   #sniffed: Buffer | undefined = Buffer.alloc(0);

@@ -5,6 +5,7 @@ import {
   type Clock,
   errorMessage,
   type Logger,
+  PendingMap,
   type Random,
   type SteppeError,
   type Timer,
@@ -62,7 +63,7 @@ interface SnapshotTransfer {
  */
 export class OutboundLink {
   readonly #options: LinkOptions;
-  readonly #calls = new Map<number, Call>();
+  readonly #calls = new PendingMap<Call>();
   readonly #snapshots = new Map<number, SnapshotTransfer>();
   #address: string;
   #socket: Socket | undefined;

@@ -1,6 +1,6 @@
 import { Readable } from "node:stream";
 
-import { type Clock, errorMessage, SteppeError, type Timer } from "@steppe/shared";
+import { type Clock, errorMessage, PendingMap, SteppeError, type Timer } from "@steppe/shared";
 
 import type { Raft } from "@steppe/peers";
 import { type ApiRequest, type ApiResponse, withChanges } from "../messages/api-message.js";
@@ -33,7 +33,8 @@ export class LeaderCalls {
   readonly #callLeader: CallLeader;
   readonly #raft: Raft;
   readonly #clock: Clock;
-  readonly #calls = new Set<Call>();
+  readonly #calls = new PendingMap<Call>();
+  #nextId = 0;
   /** A pool of the never-aborted controllers of completed calls. Creating one costs a tenth of a forwarded read. */
   readonly #spareControllers: AbortController[] = [];
   #timer: Timer | undefined;
@@ -51,8 +52,9 @@ export class LeaderCalls {
   call(request: ApiRequest, write: boolean, clientSignal: AbortSignal | undefined): Promise<ApiResponse> {
     return new Promise((resolve, reject) => {
       const controller = this.#spareControllers.pop() ?? new AbortController();
+      const id = this.#nextId++;
       const finish = (settle: () => void): void => {
-        if (!this.#calls.delete(call)) return;
+        if (!this.#calls.delete(id)) return;
         clientSignal?.removeEventListener("abort", cancel);
         if (this.#calls.size === 0) this.#stopChecking();
         settle();
@@ -65,8 +67,7 @@ export class LeaderCalls {
         finish(() => reject(httpErrors.canceled()));
         controller.abort();
       };
-      const call: Call = { leaderId: this.#raft.leaderId(), write, giveUp, deposedAtMs: undefined };
-      this.#calls.add(call);
+      this.#calls.set(id, { leaderId: this.#raft.leaderId(), write, giveUp, deposedAtMs: undefined });
       if (clientSignal?.aborted === true) return cancel();
       clientSignal?.addEventListener("abort", cancel);
       this.#startChecking();
@@ -96,7 +97,7 @@ export class LeaderCalls {
   #checkLeader(): void {
     const leaderId = this.#raft.leaderId();
     const now = this.#clock.monotonicMs();
-    for (const call of this.#calls) {
+    for (const call of this.#calls.values()) {
       if (call.leaderId === leaderId) continue;
       call.deposedAtMs ??= now;
       if (!call.write || now - call.deposedAtMs >= WRITE_GRACE_MS) call.giveUp();
