@@ -9,7 +9,7 @@ import { schedule, SchedulerCache } from "../dist/index.js";
 
 const nowMs = Date.now();
 
-function makeState(nodes, random) {
+export function makeState(nodes, random) {
   const store = new StateStore();
   let index = 100;
   const apply = (name, payload) => {
@@ -32,13 +32,13 @@ function makeState(nodes, random) {
   return { store, apply };
 }
 
-function makeJob(id, type, jobCount) {
+export function makeJob(id, type, jobCount) {
   const task = { Name: "t", Driver: "mock_driver", Resources: { CPU: 20, MemoryMB: 32 } };
   const group = { Name: "g", Count: jobCount, EphemeralDisk: { SizeMB: 10 }, Tasks: [task] };
   return canonicalizeJob(decodeJob({ ID: id, Type: type, Datacenters: ["*"], TaskGroups: [group] }), {});
 }
 
-function makeEvaluation(random, job) {
+export function makeEvaluation(random, job) {
   const times = { CreateIndex: 0, ModifyIndex: 0, CreateTime: 0, ModifyTime: 0 };
   return {
     ID: random.uuid(),
@@ -53,7 +53,7 @@ function makeEvaluation(random, job) {
 }
 
 /** Runs an evaluation; the longest time between two yields is what the event loop would be held for. */
-function measure(view, evaluation, context) {
+export function measure(view, evaluation, context) {
   const began = performance.now();
   let longestMs = 0;
   let last = began;

@@ -1,4 +1,6 @@
+import { packedLayout } from "./packed-list.js";
 import type { ReadView } from "./read-view.js";
+import { isShared } from "./shared-values.js";
 import type { AnyRow } from "./table-data.js";
 import { type TableName, tableNames, tables, type TableSpec } from "./tables.js";
 
@@ -20,9 +22,18 @@ const TWO_BYTE_CHARACTER = /[\u0100-\uffff]/;
 
 const specOf = (table: TableName): TableSpec<AnyRow> => tables[table] as unknown as TableSpec<AnyRow>;
 
-/** The approximate heap of one row as it is stored, with its entries in the table's indexes. */
+/** The approximate heap of a row of a snapshot once it is stored, with its entries in the table's indexes. */
 export function rowHeapBytes(table: TableName, row: object): number {
-  return TREE_ENTRY_BYTES * (1 + Object.keys(specOf(table).indexes).length) + objectBytes(row);
+  const { compact } = specOf(table);
+  if (compact === undefined) return storedRowBytes(table, row);
+  const copy = { ...row };
+  compact(copy);
+  return storedRowBytes(table, copy);
+}
+
+function storedRowBytes(table: TableName, row: object): number {
+  const entries = Object.values(specOf(table).indexes).map(({ grouped }) => (grouped ? WORD_BYTES : TREE_ENTRY_BYTES));
+  return entries.reduce<number>((sum, bytes) => sum + bytes, TREE_ENTRY_BYTES) + objectBytes(row);
 }
 
 /** The approximate heap of a JSON value. It is not recursive, because a client can nest values deeply. */
@@ -31,11 +42,13 @@ export function objectBytes(root: object): number {
   const pending = [root];
   for (let next = pending.pop(); next !== undefined; next = pending.pop()) {
     bytes += Array.isArray(next) ? ARRAY_BYTES : OBJECT_BYTES;
-    for (const value of (Array.isArray(next) ? next : Object.values(next)) as unknown[]) {
+    const packed = packedLayout(next);
+    if (packed !== undefined) bytes += 2 * ARRAY_BYTES + packed.slots * WORD_BYTES;
+    for (const value of packed?.values ?? ((Array.isArray(next) ? next : Object.values(next)) as unknown[])) {
       bytes += WORD_BYTES;
       if (typeof value === "string") bytes += stringBytes(value);
       else if (typeof value === "number") bytes += value === (value | 0) ? 0 : BOXED_NUMBER_BYTES;
-      else if (typeof value === "object" && value !== null) pending.push(value);
+      else if (typeof value === "object" && value !== null && !isShared(value)) pending.push(value);
     }
   }
   return bytes;
@@ -61,7 +74,7 @@ export function* stateHeapBytes(view: ReadView, samplesMax = Infinity): Generato
     for (const row of view.scan(table) as Iterable<AnyRow>) {
       if (position++ % stride !== 0) continue;
       samples++;
-      bytes += rowHeapBytes(table, persisted ? (persisted(row) as object) : row);
+      bytes += storedRowBytes(table, persisted ? (persisted(row) as object) : row);
       yield;
     }
     total += (bytes * count) / samples;

@@ -41,6 +41,7 @@ export class TableLoader {
   /** Adds a parsed row. `finish` freezes it and, if it is an allocation, replaces its `Job`. */
   addRow(table: TableName, row: AnyRow): void {
     const data = this.tables.tables[table];
+    data.spec.compact?.(row);
     const key = data.spec.key(row);
     // A hand-edited snapshot may contain a row twice. The last one wins, in the indexes too.
     data.replace(key, data.get(key), row);

@@ -1,4 +1,5 @@
 import { assert } from "@steppe/shared";
+import { FlatEntries, GroupedEntries, type IndexEntries } from "./index-entries.js";
 import { OrderedMap, type RangeOptions } from "./ordered-map.js";
 import type { ReadView } from "./read-view.js";
 import {
@@ -15,8 +16,8 @@ import {
 export type AnyRow = { CreateIndex?: number; ModifyIndex?: number };
 
 /**
- * A secondary index: a map from `value NUL key` (or the value alone, if values are unique) to the row's key. It does
- * not hold the rows, so a write that changes no indexed value, which is the common case, touches no index.
+ * A secondary index: the keys of the rows by their values. It does not hold the rows, so a write that changes no
+ * indexed value, which is the common case, touches no index.
  */
 class IndexData {
   /** The index of the last entry that removed a row from this index, or changed its value. */
@@ -26,13 +27,13 @@ class IndexData {
 
   constructor(
     readonly spec: IndexSpec<AnyRow>,
-    private readonly keys: OrderedMap<string> = new OrderedMap(),
+    readonly entries: IndexEntries = spec.grouped ? new GroupedEntries() : new FlatEntries(spec.unique === true),
     /** The number of rows of each kind, for an index with `countedBy`. */
     private readonly counts: OrderedMap<number> | undefined = spec.countedBy && new OrderedMap(),
   ) {}
 
   clone(): IndexData {
-    const copy = new IndexData(this.spec, this.keys.clone(), this.counts?.clone());
+    const copy = new IndexData(this.spec, this.entries.clone(), this.counts?.clone());
     copy.removedIndex = this.removedIndex;
     return copy;
   }
@@ -44,10 +45,10 @@ class IndexData {
     const newValue = after && this.spec.value(after);
     if (oldValue === newValue) return;
     if (oldValue !== undefined) {
-      this.keys.delete(this.entryKey(oldValue, key));
+      this.entries.delete(oldValue, key);
       this.removing = true;
     }
-    if (newValue !== undefined) this.keys.set(this.entryKey(newValue, key), key);
+    if (newValue !== undefined) this.entries.add(newValue, key);
     if (this.counts === undefined) return;
     if (before && oldValue !== undefined) this.count(this.counts, before, -1);
     if (after && newValue !== undefined) this.count(this.counts, after, 1);
@@ -64,29 +65,9 @@ class IndexData {
     return this.counts?.get(kind) ?? 0;
   }
 
-  private entryKey(value: string, key: string): string {
-    return this.spec.unique ? value : `${value}\0${key}`;
-  }
-
   settle(atIndex: number | undefined): void {
     if (this.removing && atIndex !== undefined) this.removedIndex = atIndex;
     this.removing = false;
-  }
-
-  /** The keys of the rows with this value, in order. */
-  withValue(value: string): string[] {
-    if (!this.spec.unique) return this.keys.withPrefix(`${value}\0`);
-    const key = this.keys.get(value);
-    return key === undefined ? [] : [key];
-  }
-
-  /** `[index entry, row key]` in order. The same array is reused for each step. */
-  range(options: RangeOptions = {}): Iterable<[string, string]> {
-    // The entries of the value `from` sort after the bare value, so a reverse scan must start above all of them.
-    if (options.reverse && options.from !== undefined && !this.spec.unique) {
-      return this.keys.entries({ ...options, from: `${options.from}\x01` });
-    }
-    return this.keys.entries(options);
   }
 }
 
@@ -144,7 +125,7 @@ export class TableData {
   /** Rows with this value in key order. */
   withValue(index: string, value: string): AnyRow[] {
     const found: AnyRow[] = [];
-    for (const key of this.index(index).withValue(value)) found.push(this.rows.get(key) as AnyRow);
+    for (const key of this.index(index).entries.withValue(value)) found.push(this.rows.get(key) as AnyRow);
     return found;
   }
 
@@ -203,7 +184,7 @@ export class TableSet implements ReadView {
 
   *scanIndex<T extends TableName>(table: T, index: IndexOf<T>, options?: RangeOptions): Generator<RowOf<T>> {
     const data = this.tables[table];
-    for (const entry of data.index(index).range(options)) yield data.rows.get(entry[1]) as RowOf<T>;
+    for (const entry of data.index(index).entries.range(options ?? {})) yield data.rows.get(entry[1]) as RowOf<T>;
   }
 
   count(table: TableName): number {

@@ -23,6 +23,7 @@ import type {
   VolumeClaim,
 } from "@steppe/structs";
 import { MESH_AUTHORITY_KEY, meshDestinationOf } from "@steppe/structs";
+import { compactAllocation, compactRestorePart } from "./compact-allocation.js";
 import {
   type Allocation,
   allocJobKey,
@@ -87,6 +88,8 @@ export interface IndexSpec<Row> {
   readonly unique?: boolean;
   /** A row keeps its value for as long as it exists. */
   readonly fixed?: boolean;
+  /** Saves memory in a large table whose rows share values. Such an index cannot be scanned by prefix or range. */
+  readonly grouped?: boolean;
   /** The part of the value by which rows are counted, so that `countOf` needs no scan. */
   readonly countedBy?: (row: Row) => string;
 }
@@ -101,6 +104,8 @@ export interface TableSpec<Row, Indexes extends string = string> {
   readonly setsRowIndexes: boolean;
   /** The form of the row on disk, in snapshots and in the hash. By default, the row itself. */
   readonly persisted?: (row: Row) => unknown;
+  /** Replaces fields of a new row by equal values that take less memory. `before` is the row that it replaces. */
+  readonly compact?: (row: Row, before?: Row) => void;
   /** How many recent changes are kept in memory for `StateStore.changesSince`; none by default. */
   readonly changesKept?: number;
   /** Older servers lack the table. While it is empty it is no part of the state's hash, so that theirs is the same. */
@@ -116,7 +121,10 @@ const table = <Row, Indexes extends string = never>(
   name: string,
   key: (row: Row) => string,
   indexes: Record<Indexes, IndexSpec<Row>>,
-  options: Pick<Partial<TableSpec<Row>>, "setsRowIndexes" | "persisted" | "changesKept" | "addedLater"> = {},
+  options: Pick<
+    Partial<TableSpec<Row>>,
+    "setsRowIndexes" | "persisted" | "compact" | "changesKept" | "addedLater"
+  > = {},
 ): TableSpec<Row, Indexes> => ({ name, key, indexes, setsRowIndexes: true, ...options });
 
 const byJob = { value: (row: { Namespace: string; JobID: string }) => jobKey(row.Namespace, row.JobID), fixed: true };
@@ -198,13 +206,13 @@ export const tables = {
     "allocations",
     (row: Allocation) => row.ID,
     {
-      byJob,
-      byNode: { value: (row: Allocation) => row.NodeID, fixed: true },
-      byEval: { value: (row: Allocation) => row.EvalID },
-      byDeployment: { value: (row: Allocation) => row.DeploymentID || undefined },
+      byJob: { ...byJob, grouped: true },
+      byNode: { value: (row: Allocation) => row.NodeID, fixed: true, grouped: true },
+      byEval: { value: (row: Allocation) => row.EvalID, grouped: true },
+      byDeployment: { value: (row: Allocation) => row.DeploymentID || undefined, grouped: true },
       byCreate,
     },
-    { persisted: allocationWithoutJob, changesKept: CHANGES_KEPT },
+    { persisted: allocationWithoutJob, compact: compactAllocation, changesKept: CHANGES_KEPT },
   ),
   evaluations: table("evaluations", (row: Evaluation) => row.ID, { byJob, byCreate }, { changesKept: CHANGES_KEPT }),
   deployments: table("deployments", (row: Deployment) => row.ID, { byJob, byCreate }, { changesKept: CHANGES_KEPT }),
@@ -381,7 +389,7 @@ export const tables = {
     "restoreParts",
     (row: RestorePart) => restorePartKey(row.RestoreID, row.Number),
     {},
-    { setsRowIndexes: false },
+    { setsRowIndexes: false, compact: compactRestorePart },
   ),
   meta: table("meta", (row: MetaRow) => row.Key, {}),
 } as const;

@@ -71,6 +71,7 @@ export class Transaction implements Txn {
       (row as AnyRow).CreateIndex = before?.CreateIndex ?? this.index;
       (row as AnyRow).ModifyIndex = this.index;
     }
+    data.spec.compact?.(row as AnyRow, before);
     freeze(row as object, this.freezeMode);
     this.write(table, key, before, row as AnyRow);
     return row;
