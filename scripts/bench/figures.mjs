@@ -129,8 +129,10 @@ section("Ten minutes of full load on 3 servers", [
 ]);
 section("A fleet of simulated node agents on 3 servers", [
   ["fleet.share", "nodes on the server that has most", "%", 40, true],
-  ["fleet.fill", "allocations placed, started and reported", "/s"],
-  ["fleet.fill.stall", "  longest stall of a server", "ms", 500, true],
+  ["fleet.place", "allocations placed", "/s"],
+  ["fleet.place.stall", "  longest stall of a server", "ms", 500, true],
+  ["fleet.deliver", "allocations fetched and reported by nodes", "/s"],
+  ["fleet.deliver.stall", "  longest stall of a server", "ms", 500, true],
   ["fleet.allocation", "heap of a running allocation", "B", 2_048, true],
   ["fleet.heap", "heap of the leader", "MiB", undefined, true],
   ["fleet.memory", "memory of the leader", "MiB", undefined, true],

@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from "@jest/globals";
 import { DEFAULT_SCHEDULER_CONFIG } from "@steppe/structs";
+import { Heartbeats } from "../src/heartbeats.js";
 import { LeaderLoops } from "../src/leader-loops.js";
 import { ManualClock } from "../../shared/test/manual-clock.js";
 import { makeJob, TestLeader } from "./fixtures.js";
@@ -219,6 +220,21 @@ describe("nodes", () => {
     for (let i = 0; i < 2000; i++) leader.addNode();
     expect(loops.heartbeats.size).toBe(2000);
     expect(loops.heartbeats.beat([...leader.state.scan("nodes")][0]?.ID ?? "")).toBeGreaterThanOrEqual(40_000);
+  });
+
+  test("a large fleet keeps to 50 heartbeats a second, and a new leader waits for the whole TTL", async () => {
+    loops.stop();
+    const clock = new ManualClock();
+    leader = new TestLeader(clock);
+    const [first] = Array.from({ length: 900 }, () => leader.addNode());
+    const heartbeats = new Heartbeats(leader, { failoverTTLMs: 1000 });
+    heartbeats.start();
+    clock.advance(39_000);
+    await new Promise((resolve) => setImmediate(resolve));
+    expect([...leader.state.scan("nodes")].filter(({ Status }) => Status !== "ready")).toEqual([]);
+    // A node agent sends a heartbeat after 45% of its TTL on average.
+    expect(900 / ((0.45 * heartbeats.beat(first?.ID ?? "")) / 1000)).toBeCloseTo(50);
+    heartbeats.stop();
   });
 });
 

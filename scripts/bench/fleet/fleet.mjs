@@ -13,7 +13,7 @@ export class Fleet {
   #processes = [];
   #heartbeatMs = 0;
 
-  /** Starts the nodes. `servers` are HTTP addresses, and each node has room for `tasksMax` tasks. */
+  /** Registers the nodes. `servers` are HTTP addresses, and each node has room for `tasksMax` tasks. */
   constructor({ nodes, servers, tasksMax }) {
     const script = fileURLToPath(new URL("node-process.mjs", import.meta.url));
     for (let first = 0; first < nodes; first += NODES_PER_PROCESS) {
@@ -26,8 +26,13 @@ export class Fleet {
   /** `reported` counts the allocations whose last report a server has accepted. */
   async counts() {
     const all = await this.#request({});
-    const names = ["registered", "reported", "sentTwice", "failures"];
+    const names = ["registered", "reported", "sentTwice", "outdated", "failures"];
     return Object.fromEntries(names.map((name) => [name, all.reduce((sum, counts) => sum + counts[name], 0)]));
+  }
+
+  /** Lets this share of the nodes, from 0 to 1, query the servers for work. Until then they only send heartbeats. */
+  async watchAssignments(watchingShare) {
+    await this.#request({ watchingShare });
   }
 
   /** How many nodes use each server. */
@@ -53,8 +58,8 @@ export class Fleet {
     }
   }
 
-  stop() {
-    for (const child of this.#processes) child.kill("SIGKILL");
+  async stop() {
+    await Promise.all(this.#processes.map((child) => child.kill("SIGKILL") && once(child, "exit")));
   }
 
   async #request(message) {

@@ -3,11 +3,13 @@ import { SimulatedNode } from "./simulated-node.mjs";
 
 const REGISTERING_MAX = 32;
 const { prefix, count, servers, tasksMax } = JSON.parse(process.argv[2]);
-const counts = { registered: 0, reported: 0, sentTwice: 0, failures: 0, heartbeatMs: 0 };
+const counts = { registered: 0, reported: 0, sentTwice: 0, outdated: 0, failures: 0, heartbeatMs: 0 };
 const nodes = [];
+let watching = 0;
 
 process.on("disconnect", () => process.exit());
-process.on("message", ({ withServers }) => {
+process.on("message", ({ withServers, watchingShare = 0 }) => {
+  while (watching < count * watchingShare) nodes[watching++].watch.start();
   const used = withServers ? nodes.map(({ pool }) => pool.addresses()[0]) : [];
   process.send({ ...counts, byServer: servers.map((server) => used.filter((one) => one === server).length) });
   counts.heartbeatMs = 0;
@@ -17,7 +19,8 @@ async function registerNodes() {
   while (nodes.length < count) {
     const node = new SimulatedNode({ name: `${prefix}-${nodes.length}`, servers, tasksMax, counts });
     nodes.push(node);
-    await node.start();
+    node.registration.start();
+    await node.registration.ready;
     counts.registered++;
   }
 }

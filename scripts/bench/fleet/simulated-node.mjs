@@ -8,9 +8,8 @@ import { ServerPool } from "../../../packages/client/dist/servers/server-pool.js
 import { UpdateQueue } from "../../../packages/client/dist/servers/update-queue.js";
 import * as events from "../../../packages/client/dist/tasks/task-events.js";
 import { systemClock as clock, systemRandom as random } from "../../../packages/shared/dist/index.js";
+import { TASK_MHZ } from "./jobs.mjs";
 
-/** What a task of the fleet's service jobs reserves. */
-const TASK_MHZ = 100;
 const START_MS = 100;
 const MIN_HEALTHY_MS = 10_000;
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
@@ -42,12 +41,6 @@ export class SimulatedNode {
     });
   }
 
-  async start() {
-    this.registration.start();
-    await this.registration.ready;
-    this.watch.start();
-  }
-
   async #observe({ path, body, signal }, pending) {
     const counts = this.#counts;
     const beganAt = performance.now();
@@ -70,6 +63,8 @@ export class SimulatedNode {
   }
 
   #reconcile(assignments) {
+    // No allocation is ever removed, so a list that lacks one is older than an earlier list.
+    if (assignments.length < this.#started.size) this.#counts.outdated++;
     const fresh = assignments.filter(({ ID, DesiredStatus }) => DesiredStatus === "run" && !this.#started.has(ID));
     if (fresh.some(({ Job }) => !Job)) return "incomplete";
     for (const { ID, DeploymentID } of fresh) {

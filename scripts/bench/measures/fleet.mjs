@@ -7,13 +7,16 @@ import { Cluster } from "../cluster.mjs";
 import { requestOnce } from "../connection.mjs";
 import { Skipped } from "../context.mjs";
 import { Fleet } from "../fleet/fleet.mjs";
+import { serviceJob, systemJob } from "../fleet/jobs.mjs";
 import { cpuMs, endProcess, isRunning, residentMiB, startProcess } from "../processes.mjs";
 
 export const name = "fleet";
 export const onlyByName = true;
 const JOB_SIZE = 100;
-/** How many allocations may be submitted but not yet running. */
-const BACKLOG_MAX = 5000;
+const JOBS_AT_ONCE = 8;
+/** Nodes start to query for work in steps of this many allocations, while few enough others are not yet reported. */
+const DELIVERY_STEP = 2000;
+const DELIVERY_BACKLOG_MAX = 20_000;
 const BUSY_LOOPS = 4;
 const REQUEST_MAX_MS = 600_000;
 
@@ -31,13 +34,14 @@ export async function run(context) {
     fleet = new Fleet({ nodes: sizes.nodes, servers, tasksMax: Math.ceil(sizes.allocationsPerNode * 1.1) });
     await fleet.until("registered", sizes.nodes);
     const setup = { context, cluster, fleet, ...sizes };
-    const emptyBytes = await fill(setup);
+    const emptyBytes = await place(setup);
+    await deliver(setup, emptyBytes);
     await rest(setup);
     await runSystemJob(setup, "system");
     await besideBusyLoops(context, () => runSystemJob(setup, "busy"));
     await restart(setup, await killLeader(setup), emptyBytes);
   } finally {
-    fleet?.stop();
+    await fleet?.stop();
     await cluster.remove();
   }
 }
@@ -51,28 +55,55 @@ function fleetSizes(defaults) {
   return { nodes, allocationsPerNode, watchSeconds };
 }
 
-/** Fills the fleet with service jobs. Returns the heap of a follower before that. */
-async function fill({ context, cluster, fleet, nodes, allocationsPerNode }) {
+/** Fills the fleet with service jobs, before its nodes query for work. Returns the heap of a follower before that. */
+async function place(setup) {
+  const { context, cluster, fleet, nodes, allocationsPerNode } = setup;
   const note = `${nodes} nodes with ${allocationsPerNode} allocations each`;
   context.record("fleet.share", { values: [(100 * Math.max(...(await fleet.nodesByServer()))) / nodes], note });
   const [leader, follower] = await cluster.leaderFirst();
   const emptyBytes = await probe(follower, "heap");
   const total = nodes * allocationsPerNode;
-  const { ms, stallMs } = await observe({ context, cluster, fleet }, async () => {
-    for (let submitted = 0; submitted < total; submitted += JOB_SIZE) {
+  let submitted = 0;
+  const placeJobs = async () => {
+    while (submitted < total) {
       if (submitted % 50_000 === 0) context.say(`placing allocations: ${submitted} of ${total}`);
-      await fleet.until("reported", submitted - BACKLOG_MAX);
-      const Count = Math.min(JOB_SIZE, total - submitted);
-      await submit(leader, job(`service-${submitted}`, "service", { Count, Update: { MaxParallel: 0 } }));
+      const job = serviceJob(`service-${submitted}`, Math.min(JOB_SIZE, total - submitted));
+      submitted += JOB_SIZE;
+      await submit(leader, job);
+      await untilPlaced(leader, job);
+    }
+  };
+  const { ms, stallMs } = await observe(setup, () => Promise.all(Array.from({ length: JOBS_AT_ONCE }, placeJobs)));
+  context.record("fleet.place", { values: [(total / ms) * 1000], note });
+  context.record("fleet.place.stall", { values: [stallMs] });
+  return emptyBytes;
+}
+
+async function untilPlaced(server, { ID, TaskGroups: [{ Name, Count }] }) {
+  for (let index = 0; ;) {
+    const { json } = await untilAccepted(server, "GET", `/v1/job/${ID}/summary?index=${index}&wait=30s`);
+    if (json.Summary[Name].Starting >= Count) return;
+    index = json.ModifyIndex;
+  }
+}
+
+async function deliver(setup, emptyBytes) {
+  const { context, cluster, fleet, nodes, allocationsPerNode } = setup;
+  const total = nodes * allocationsPerNode;
+  const { ms, stallMs } = await observe(setup, async () => {
+    for (let released = 0; released < total; released += DELIVERY_STEP) {
+      if (released % 50_000 === 0) context.say(`starting allocations: ${released} of ${total}`);
+      await fleet.until("reported", released - DELIVERY_BACKLOG_MAX);
+      await fleet.watchAssignments(Math.min(1, (released + DELIVERY_STEP) / total));
     }
     await fleet.until("reported", total);
   });
-  context.record("fleet.fill", { values: [(total / ms) * 1000], note });
-  context.record("fleet.fill.stall", { values: [stallMs] });
+  context.record("fleet.deliver", { values: [(total / ms) * 1000] });
+  context.record("fleet.deliver.stall", { values: [stallMs] });
+  const [leader, follower] = await cluster.leaderFirst();
   context.record("fleet.memory", { values: [residentMiB(leader.process.pid)] });
   context.record("fleet.allocation", { values: [((await probe(follower, "heap")) - emptyBytes) / total] });
   context.record("fleet.heap", { values: [(await probe(leader, "heap")) / 2 ** 20] });
-  return emptyBytes;
 }
 
 async function rest({ context, cluster, watchSeconds }) {
@@ -90,7 +121,7 @@ async function runSystemJob(setup, id) {
   const [leader] = await cluster.leaderFirst();
   const { reported } = await fleet.counts();
   const seen = await observe(setup, async () => {
-    await submit(leader, job(id, "system", { Count: 1 }));
+    await submit(leader, systemJob(id));
     await fleet.until("reported", reported + nodes);
   });
   context.record(`fleet.${id}`, { values: [seen.ms] });
@@ -117,7 +148,7 @@ async function killLeader(setup) {
   const kill = async () => {
     const beganAt = performance.now();
     await cluster.kill(leader);
-    await submit(follower, job("first-write", "service", { Count: 0 }));
+    await submit(follower, serviceJob("first-write", 0));
     context.record("fleet.kill", { values: [performance.now() - beganAt] });
     context.say(`watching the fleet for ${watchSeconds} s`);
     await pause(watchSeconds * 1000);
@@ -152,6 +183,7 @@ async function observe({ context, cluster, fleet }, work, { expectsFailures = fa
   await work();
   const ms = performance.now() - beganAt;
   const after = await sample();
+  if (after.outdated > 0) throw new Error(`nodes received ${after.outdated} lists that were older than earlier ones`);
   const [failures, elections] = [after.failures - before.failures, after.term - before.term];
   if (failures + elections > 0 && !expectsFailures)
     context.warn(`${failures} requests of nodes failed, and there were ${elections} elections`);
@@ -179,21 +211,8 @@ const submit = (server, Job) => untilAccepted(server, "PUT", "/v1/jobs", JSON.st
 async function untilAccepted({ address }, method, path, body) {
   for (const deadline = performance.now() + REQUEST_MAX_MS; ; await pause(20)) {
     const answer = await requestOnce(address, method, path, { body, timeoutMs: 60_000 }).catch((error) => ({ error }));
-    if (answer.status === 200) return;
+    if (answer.status === 200) return answer;
     if (answer.status === 400 || performance.now() > deadline)
       throw new Error(`${method} ${path}: ${answer.error ?? answer.body}`);
   }
-}
-
-function job(ID, Type, group) {
-  const task = {
-    Name: "t",
-    Driver: "raw_exec",
-    Config: { command: "/bin/true" },
-    // A simulated node has 100 MHz for each task of a service job, and 50 for system jobs.
-    Resources: { CPU: Type === "system" ? 1 : 100, MemoryMB: 16 },
-    LogConfig: { MaxFiles: 1, MaxFileSizeMB: 1 },
-  };
-  const TaskGroups = [{ Name: "g", ...group, EphemeralDisk: { SizeMB: 10 }, Tasks: [task] }];
-  return { ID, Type, Datacenters: ["dc1"], TaskGroups };
 }
