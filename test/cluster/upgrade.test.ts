@@ -86,6 +86,11 @@ async function writeThrough(cluster: Processes, server: string, round: string): 
   await send(`http://${consul}/v1/catalog/register`, "PUT", { Node: name, Address: "127.0.0.1", Service });
   await send(`http://${consul}/v1/session/create`, "PUT", { Node: name, NodeChecks: [], TTL: "1h" });
   await send(`http://${consul}/v1/config`, "PUT", { Kind: "service-defaults", Name: name, Protocol: "http" });
+  const Sources = [{ Name: "web", Action: "deny" }];
+  await send(`http://${consul}/v1/config`, "PUT", { Kind: "service-intentions", Name: name, Sources });
+  const native = { ID: "n", Service: name, Connect: { Native: true } };
+  await send(`http://${consul}/v1/catalog/register`, "PUT", { Node: name, Address: "127.0.0.1", Service: native });
+  await send(`http://${consul}/v1/catalog/deregister`, "PUT", { Node: name, ServiceID: "n" });
 }
 
 async function requireEqualStates(cluster: Processes): Promise<void> {
@@ -116,6 +121,8 @@ upgradeTest("servers are upgraded one by one, whichever version leads, and tasks
     await cluster.kill(name, "SIGTERM");
     cluster.start(name);
   };
+  const meshAnswer = async (path: string): Promise<string> =>
+    (await fetch(`http://${cluster.agent("one").consul}/v1/connect/${path}`)).text();
   try {
     for (const { name } of cluster.agents) cluster.start(name, { program: released });
     await cluster.waitForLeader("global");
@@ -134,8 +141,13 @@ upgradeTest("servers are upgraded one by one, whichever version leads, and tasks
         await lead(cluster, leader);
         for (const through of SERVERS) await writeThrough(cluster, through, `${done}-${leader}`);
         await requireEqualStates(cluster);
+        if (done === 0 && leader === server)
+          expect(await meshAnswer("ca/roots")).toContain("upgrade all servers of the region first");
       }
     }
+    // The intention that an old server has stored is in effect.
+    expect(await meshAnswer("intentions/check?source=web&destination=0-two-two")).toContain('"Allowed":false');
+    await until(async () => (await meshAnswer("ca/roots")).includes("BEGIN CERTIFICATE"), "the mesh's root");
     await upgrade("node");
     await until(
       async () => (await runningOf(cluster, "two", "2-three-two")).length === 2,

@@ -1,14 +1,19 @@
 // The real `consul` command line against Steppe: every command works, or says that it is not supported.
 import { spawn } from "node:child_process";
-import { generateKeyPairSync, sign } from "node:crypto";
+import { generateKeyPairSync, sign, X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
+import { connect, createServer } from "node:net";
 import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { connect as connectTls } from "node:tls";
 import { fileURLToPath } from "node:url";
 
 import { afterAll, beforeAll, expect, test } from "@jest/globals";
+import type { MeshLeaf, MeshRoots } from "@steppe/structs";
 
 import type { Processes } from "../cluster/processes.js";
+import { freePorts } from "../ports.js";
 import { missingPrograms, unlessMissing } from "../prerequisite.js";
 import { jsonOf, until } from "../until.js";
 import { consulOf, runProgram, startConsulCluster } from "./consul-cluster.js";
@@ -54,6 +59,15 @@ async function consul(line: string, agent = "s1"): Promise<string> {
 async function expectOutputs(steps: readonly (readonly [string, RegExp])[], agent = "s1"): Promise<void> {
   for (const [line, output] of steps)
     expect([line, await consul(line, agent)]).toEqual([line, expect.stringMatching(output)]);
+}
+
+/** The issuer of the certificate that a proxy presents. */
+async function issuerAt(port: number, { CertPEM: cert, PrivateKeyPEM: key }: MeshLeaf): Promise<string | undefined> {
+  const socket = connectTls({ host: "127.0.0.1", port, cert, key, rejectUnauthorized: false });
+  await once(socket, "secureConnect");
+  const issuer = socket.getPeerX509Certificate()?.issuer;
+  socket.destroy();
+  return issuer;
 }
 
 /** Starts a command that runs until it is stopped. */
@@ -321,34 +335,75 @@ unlessMissing(missingPrograms("consul")).describe("the consul command line", () 
 
   test.each([
     "acl auth-method create -name=k -type=kubernetes -kubernetes-host=https://127.0.0.1:1 -kubernetes-ca-cert=c -kubernetes-service-account-jwt=j",
-    "connect ca get-config",
-    "connect ca set-config -config-file=ca.json",
     "exec true",
-    "intention check a b",
-    "intention create a b",
-    "intention delete a b",
-    "intention get a b",
-    "intention match b",
     "keyring -list",
     `keyring -install=${btoa("k".repeat(32))}`,
   ])("says that it is not supported: %s", async (line) => {
-    writeFileSync(fileOf("ca.json"), "{}");
     const { code, output } = await run(line);
     expect([code > 0, output]).toEqual([true, expect.stringContaining("is not supported")]);
   });
 
   test(
-    "runs no proxy of the service mesh",
+    "manages intentions and the certificate authority",
     async () => {
-      // This command retries for ever.
-      await using proxy = follow("connect proxy -service=web", "s1");
-      await until(() => proxy.output().includes("is not supported"), "the reason");
-      writeFileSync(fileOf("meshed.hcl"), 'service {\n name = "meshed"\n connect { sidecar_service {} }\n}\n');
-      await consul("services register meshed.hcl");
-      await until(() => /meshed.* is not supported/.test(cluster.log("s1")), "a warning in the agent's log");
-      // This one stops before it sends a request about the mesh.
-      const envoy = await run("connect envoy -sidecar-for=meshed -bootstrap");
-      expect(envoy).toEqual({ code: 1, output: expect.stringContaining("No sidecar proxy registered") });
+      const Config = { LeafCertTTL: "24h", RotationPeriod: "2160h" };
+      writeFileSync(fileOf("ca.json"), JSON.stringify({ Provider: "consul", Config }));
+      await expectOutputs([
+        ["intention create -meta=team=shop a b", /^Created: a => b \(allow\)/],
+        ["intention check a b", /^Allowed/],
+        ["intention create -deny -replace a b", /^$/],
+        ["intention get a b", /Action: +deny/],
+        ["intention match b", /^a => b \(deny\)/],
+        ["intention delete a b", /^Intention deleted/],
+        ["connect ca get-config", /"LeafCertTTL": "72h"/],
+        ["connect ca set-config -config-file=ca.json", /^Configuration updated/],
+        ["connect ca get-config", /"LeafCertTTL": "24h"/],
+      ]);
+      expect(await run("intention check a b")).toEqual({ code: 1, output: "Denied\n" });
+    },
+    SLOW_MS,
+  );
+
+  test(
+    "runs its own proxies, which call each other between a server and a node agent",
+    async () => {
+      const first = await freePorts(6);
+      const sides = ["s1", "n1"].map((agent, at) => ({ agent, name: `mesh-${agent}`, port: first + 3 * at }));
+      const stops: (() => unknown)[] = [];
+      await using _all = { [Symbol.asyncDispose]: async () => void (await Promise.all(stops.map((stop) => stop()))) };
+      for (const [at, { agent, name, port }] of sides.entries()) {
+        const application = createServer((socket) => socket.on("error", () => undefined).end(name));
+        await once(application.listen(port, "127.0.0.1"), "listening");
+        stops.push(() => application.close());
+        const upstreams = [{ destination_name: sides[1 - at].name, local_bind_port: port + 2 }];
+        const checks = [{ name: "listens", tcp: `127.0.0.1:${port + 1}`, interval: "1s" }];
+        const service = { name, port, connect: { sidecar_service: { port: port + 1, checks, proxy: { upstreams } } } };
+        writeFileSync(fileOf(`${name}.json`), JSON.stringify({ service }));
+        await consul(`services register ${name}.json`, agent);
+        stops.push(follow(`connect proxy -sidecar-for=${name}`, agent)[Symbol.asyncDispose]);
+      }
+      /** What each side receives from its upstream. */
+      const answers = async (): Promise<string> =>
+        (await Promise.all(sides.map(({ port }) => text(connect(port + 2, "127.0.0.1")).catch(() => "")))).join();
+      await consul("intention create mesh-s1 mesh-n1");
+      await consul("intention create mesh-n1 mesh-s1");
+      await until(async () => (await answers()) === "mesh-n1,mesh-s1", "calls in both directions");
+
+      // Each proxy presents a leaf of the new root, and no call fails on the way there.
+      await server.json("PUT /v1/connect/ca/rotate");
+      await until(async () => {
+        expect(await answers()).toBe("mesh-n1,mesh-s1");
+        const { Roots } = await server.json<MeshRoots>("GET /v1/connect/ca/roots");
+        const leaf = await server.json<MeshLeaf>("GET /v1/agent/connect/ca/leaf/probe");
+        const issuers = await Promise.all(sides.map(({ port }) => issuerAt(port + 1, leaf)));
+        return issuers.every((issuer) => issuer === new X509Certificate(Roots[0].RootCert).subject);
+      }, "the renewed certificates");
+
+      // With ACLs, a call without an intention is denied.
+      await consul("intention delete mesh-s1 mesh-n1");
+      await until(async () => (await answers()) === ",mesh-s1", "the denial of one direction");
+      const envoy = await run("connect envoy -sidecar-for=mesh-s1 -bootstrap");
+      expect(envoy).toEqual({ code: 1, output: expect.stringContaining("does not have grpc port enabled") });
     },
     SLOW_MS,
   );

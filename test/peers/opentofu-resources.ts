@@ -162,6 +162,20 @@ export const RESOURCES: readonly Resource[] = [
     mesh_gateway: [{ mode: "local" }],
     transparent_proxy: [{ dialed_directly: true, outbound_listener_port: 15_001 }],
   })),
+  {
+    type: "consul_intention",
+    required: (v) => ({ source_name: v, destination_name: "db", action: v === "a" ? "allow" : "deny" }),
+    optional: (v) => ({ description: v, meta: { team: v } }),
+    ...byID("connect/intentions"),
+  },
+  {
+    type: "consul_certificate_authority",
+    required: (v) => ({
+      connect_provider: "consul",
+      config_json: JSON.stringify({ LeafCertTTL: v === "a" ? "24h" : "48h" }),
+    }),
+    importID: same,
+  },
   entry("service-intentions", (v) => ({ sources: [{ name: v, action: "allow", precedence: 9, type: "consul" }] })),
   entry(
     "service-resolver",
@@ -261,17 +275,15 @@ export const DATA_SOURCES = {
   consul_services: {},
 };
 
-/** Resources of the service mesh, of peering and of Consul Enterprise. */
+/** Resources of peering and of Consul Enterprise. */
 export const UNSUPPORTED = {
   consul_admin_partition: { name: "p" },
-  consul_certificate_authority: { connect_provider: "consul", config_json: '{"LeafCertTTL":"72h"}' },
   consul_config_entry_v2_exported_services: {
     name: "e",
     kind: "ExportedServices",
     partition: "default",
     namespace: "default",
   },
-  consul_intention: { source_name: "a", destination_name: "b", action: "allow" },
   consul_license: { license: "l" },
   consul_namespace: { name: "n" },
   consul_namespace_policy_attachment: { namespace: "n", policy: "a" },

@@ -2,6 +2,7 @@ import type { Command } from "./command.js";
 import { clusterCommands } from "./commands/cluster.js";
 import { hostAgentCommands } from "./commands/host-agent.js";
 import { jobCommands } from "./commands/job.js";
+import { meshCommands } from "./commands/mesh.js";
 import { migrateCommands } from "./commands/migrate.js";
 import { objectCommands } from "./commands/objects.js";
 import { securityCommands } from "./commands/security.js";
@@ -14,6 +15,7 @@ export const commands: readonly Command[] = [
   ...workloadCommands,
   ...objectCommands,
   ...volumeCommands,
+  ...meshCommands,
   ...clusterCommands,
   ...securityCommands,
   ...hostAgentCommands,

@@ -12,6 +12,7 @@ import { allocationAreas } from "./flags/allocations.js";
 import { Caller, type Stage } from "./flags/caller.js";
 import { jobAreas } from "./flags/jobs.js";
 import { localAreas } from "./flags/local.js";
+import { meshAreas } from "./flags/mesh.js";
 import { migrationAreas } from "./flags/migration.js";
 import { nodeAreas } from "./flags/nodes.js";
 import { objectAreas } from "./flags/objects.js";
@@ -27,6 +28,7 @@ const AREAS = [
   jobAreas,
   allocationAreas,
   nodeAreas,
+  meshAreas,
   operatorAreas,
   migrationAreas,
 ].flat();

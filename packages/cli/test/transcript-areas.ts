@@ -674,7 +674,28 @@ const SCALED = `job "scaled" {
 }
 `;
 
+async function mesh({ transcript: t }: Stage): Promise<void> {
+  await t.look("intention list");
+  await t.do("intention check web db");
+  await t.do("intention allow web db -description 'reads the orders'");
+  await t.do("intention deny * db");
+  await t.do("intention allow * *");
+  await t.do("intention allow web* db");
+  await t.do("intention allow web");
+  await t.look("intention list");
+  await t.do("intention check web db");
+  await t.do("intention check api db");
+  await t.do("intention delete * db");
+  await t.do("intention delete * db");
+  await t.do("mesh ca set-config");
+  await t.do("mesh ca set-config -leaf-ttl 10m");
+  await t.do("mesh ca set-config -leaf-ttl 24h");
+  await t.do("mesh ca rotate");
+  await t.look("mesh ca status");
+  await t.do("mesh ca rotate -revoke");
+}
+
 export const areas: Readonly<Record<string, (stage: Stage) => Promise<void>>> = {
   ...{ nodes, "job-files": jobFiles, "job-life": jobLife, "job-kinds": jobKinds, allocations, services, deployments },
-  ...{ "access-control": accessControl, objects, operator, help },
+  ...{ "access-control": accessControl, objects, mesh, operator, help },
 };

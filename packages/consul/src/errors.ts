@@ -73,7 +73,7 @@ export const errors = defineErrors({
   authorityChanged: { message: "The certificate authority was changed meanwhile: try again", status: 409 },
   authorityLocked: {
     message:
-      "This server cannot decrypt the key of the certificate authority ({reason}). If no server can, replace the root: steppe mesh rotate -revoke",
+      "This server cannot decrypt the key of the certificate authority ({reason}). If no server can, replace the root: steppe mesh ca rotate -revoke",
     status: 503,
   },
   invalidLeafName: { message: "Bad request: a service's name has 1 to {limit} characters, and no *", status: 400 },

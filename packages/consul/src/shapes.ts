@@ -31,8 +31,8 @@ export const anything: Shape = (value) => value;
 /** Takes a Go duration string or a number of nanoseconds, and returns the number. */
 export const nanoseconds: Shape<number> = (value, path) => {
   const ns = typeof value === "string" ? parseDuration(value || "0s") : value;
-  if (typeof ns !== "number" || !Number.isFinite(ns)) throw wrong(path, "a duration such as 10s");
-  return ns;
+  if (typeof ns !== "number" || !(Math.abs(ns) < 2 ** 63)) throw wrong(path, "a duration such as 10s");
+  return Math.trunc(ns);
 };
 
 /** Takes the same, and returns the string. */

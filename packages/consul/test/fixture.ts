@@ -4,7 +4,7 @@ import { join } from "node:path";
 
 import { AclSystem } from "@steppe/access";
 import { makeRequest, openAccess } from "@steppe/pipeline";
-import { systemClock } from "@steppe/shared";
+import { type Clock, systemClock } from "@steppe/shared";
 
 import { TestServer } from "../../nomad/test/handlers/fixture.js";
 import { ConsulApi } from "../src/consul-api.js";
@@ -22,9 +22,9 @@ export class TestConsul {
   readonly api: ConsulApi;
   readonly #directory = mkdtempSync(join(tmpdir(), "steppe-consul-"));
 
-  constructor(options: { acl?: boolean; scriptChecks?: boolean; checkUpdateIntervalMs?: number } = {}) {
-    const { acl = false, ...settings } = options;
-    this.server = new TestServer(systemClock, { acl });
+  constructor(options: { acl?: boolean; scriptChecks?: boolean; checkUpdateIntervalMs?: number; clock?: Clock } = {}) {
+    const { acl = false, clock = systemClock, ...settings } = options;
+    this.server = new TestServer(clock, { acl });
     const { context, state } = this.server;
     const system = { state, clock: context.clock, raft: context.raft, verifier: context.identities };
     const nowhere = () => Promise.reject(new Error("not in this test"));

@@ -18,6 +18,7 @@ import { EvaluationPage } from "./pages/evaluations/evaluation.js";
 import { Evaluations } from "./pages/evaluations/index.js";
 import { Keys } from "./pages/keys/index.js";
 import { KeyPage } from "./pages/keys/key.js";
+import { Mesh } from "./pages/mesh/index.js";
 import { Services } from "./pages/services/index.js";
 import { Instance } from "./pages/services/instance.js";
 import { CatalogNode, Service } from "./pages/services/service.js";
@@ -49,6 +50,7 @@ const PAGES: Readonly<Record<string, { list?: ComponentType; one?: ComponentType
   allocations: { one: Allocation },
   evaluations: { list: Evaluations, one: EvaluationPage },
   services: { list: Services, one: ServiceOrInstance },
+  mesh: { list: () => <Mesh name="" />, one: Mesh },
   "catalog-nodes": { one: CatalogNode },
   keys: { list: Keys, one: KeyPage },
   sessions: { list: Sessions },

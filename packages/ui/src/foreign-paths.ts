@@ -101,6 +101,7 @@ const consulKey: Translation = (segments) => {
 const CONSUL: Readonly<Record<string, Translation>> = {
   services: consulService,
   overview: () => paths.services,
+  intentions: () => paths.intentions,
   kv: consulKey,
   nodes: ([name, tab]) => {
     if (name === undefined) return "/clients";

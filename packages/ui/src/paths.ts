@@ -21,6 +21,8 @@ export const paths = {
     `/services/${encodeURIComponent(namespace === "*" && !name.includes("@") ? name : `${name}@${namespace}`)}`,
   instance: (service: string, node: string, id: string) =>
     withQuery(`/services/${encodeURIComponent(service)}/instance`, { node, id }),
+  mesh: "/mesh",
+  intentions: "/mesh/intentions",
   catalogNode: (name: string) => `/catalog-nodes/${encodeURIComponent(name)}`,
   // Keys are in the query, because a browser would resolve `..` in a path.
   keys: (prefix: string) => withQuery("/keys", { prefix }),

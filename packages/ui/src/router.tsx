@@ -14,7 +14,14 @@ export interface Route {
 }
 
 /** The first path segments of the pages that the port of the Consul API has too. */
-const CONSUL_AREAS: ReadonlySet<string> = new Set(["services", "keys", "sessions", "catalog-nodes", "settings"]);
+const CONSUL_AREAS: ReadonlySet<string> = new Set([
+  "services",
+  "mesh",
+  "keys",
+  "sessions",
+  "catalog-nodes",
+  "settings",
+]);
 
 /** Whether this port serves the page. The agent redirects to the main port for the others. */
 export const isServedHere = (path: string): boolean => !ON_CONSUL_PORT || CONSUL_AREAS.has(path.split(/[/?]/)[1] ?? "");
@@ -129,6 +136,7 @@ export const AREAS = [
     [
       ["jobs", "Jobs"],
       ["services", "Services"],
+      ["mesh", "Mesh"],
       ["queues", "Queues"],
       ["variables", "Variables"],
       ["volumes", "Volumes"],

@@ -51,7 +51,8 @@ test.each([
   ["/dc1/kv/app/create", "/keys/new?prefix=app%2F"],
   ["/dc1/nodes/n1/health-checks", "/catalog-nodes/n1"],
   ["/dc1/nodes/n1/lock-sessions", "/sessions?q=n1"],
-  ["/dc1/intentions", undefined],
+  ["/dc1/intentions", "/mesh/intentions"],
+  ["/dc1/peers", undefined],
   ["/dc1/constructor", undefined],
 ])("Consul's %s is %s", (theirs, ours) => expect(translate(fromConsulPath, theirs)).toBe(ours));
 

@@ -81,6 +81,10 @@ async function fillConsul(): Promise<void> {
   await write(consul, "PUT /v1/catalog/register", external);
   made.query = await consul.json("POST /v1/query", { Name: "billing", Service: { Service: "billing" } });
   await write(consul, "PUT /v1/config", { Kind: "service-defaults", Name: "billing", Protocol: "http" });
+  for (const [SourceName, Action] of Object.entries({ web: "allow", "*": "deny" })) {
+    const intention = { SourceName, DestinationName: "billing", Action, Description: "why", Meta: { team: "a" } };
+    await write(consul, "POST /v1/connect/intentions", { ...intention, SourceType: "consul" });
+  }
 }
 
 unlessMissing(missingPrograms("nomad", "consul")).describe("a copy from Nomad and Consul", () => {
@@ -166,6 +170,10 @@ unlessMissing(missingPrograms("nomad", "consul")).describe("a copy from Nomad an
       const original = withoutIndexes(await consul.json(`GET /v1/${path}`));
       expect([path, await here.json(`GET /consul/v1/${path}`)]).toMatchObject([path, original]);
     }
+    const rules = (intentions: Record<string, unknown>[]) =>
+      intentions.map((one) => [one.ID, one.SourceName, one.DestinationName, one.Action, one.Description, one.Meta]);
+    const intentions = rules(await consul.json("GET /v1/connect/intentions"));
+    expect([intentions.length, rules(await here.json("GET /consul/v1/connect/intentions"))]).toEqual([2, intentions]);
     const { Nodes } = await here.json(`GET /consul/v1/query/${made.query.ID}/execute`);
     expect(Nodes).toMatchObject([
       { Node: { Address: "10.0.0.9" }, Service: { Port: 5432 }, Checks: [{ Status: "passing" }] },

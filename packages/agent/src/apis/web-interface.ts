@@ -17,7 +17,7 @@ const NOMAD_PAGES = /^\/(?:jobs|allocations|clients|tokens)(?:[/?]|$)/;
 
 /**
  * The web interface on the port of the Consul API. That port must not expose Nomad's API, so it has only the pages for
- * services, keys and sessions. Links to the others are redirected to `mainPort`.
+ * services, the mesh, keys and sessions. Links to the others are redirected to `mainPort`.
  */
 export function consulWebInterface(mainPort: number): Record<string, Middleware> {
   const serve = staticFiles(builtFiles, "consul.html");

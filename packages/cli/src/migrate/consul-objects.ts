@@ -1,4 +1,4 @@
-import type { AclToken } from "@steppe/structs";
+import type { AclToken, Intention } from "@steppe/structs";
 
 import { StatusError } from "../connection.js";
 import { errors } from "../errors.js";
@@ -22,6 +22,7 @@ export const AGENT_CHECK = "serfHealth";
 
 const GLOBAL_MANAGEMENT = "00000000-0000-0000-0000-000000000001";
 const BUILT_IN_POLICIES = [GLOBAL_MANAGEMENT, "00000000-0000-0000-0000-000000000002"];
+const INTENTIONS = "service-intentions";
 /** Consul has no list of all config entries. Steppe refuses the kinds that it lacks, so that the report names them. */
 const CONFIG_KINDS = [
   "service-defaults",
@@ -29,7 +30,7 @@ const CONFIG_KINDS = [
   "service-resolver",
   "service-router",
   "service-splitter",
-  "service-intentions",
+  INTENTIONS,
   "mesh",
   "exported-services",
   "jwt-provider",
@@ -100,7 +101,7 @@ export function consulKinds(hasAcls: boolean, ownToken: AclToken | undefined): O
     { kind: "key", title: "keys", list: listKeys },
     { kind: "externalService", title: "external services", list: listExternalServices },
     { kind: "query", title: "prepared queries", list: listQueries },
-    { kind: "configEntry", title: "config entries", list: listConfigEntries },
+    { kind: "configEntry", title: "config entries and intentions", list: listConfigEntries },
   ];
 }
 
@@ -170,10 +171,34 @@ async function listQueries(api: ClusterApi): Promise<Original[]> {
 async function listConfigEntries(api: ClusterApi): Promise<Original[]> {
   const perKind = await mapConcurrently(CONFIG_KINDS, async (kind) => {
     const rows = await api.list<Indexed & { Name?: string }>(`/v1/config/${kind}`).catch((error: unknown) => {
-      if (error instanceof StatusError && /invalid config entry kind/i.test(error.message)) return [];
+      if (error instanceof StatusError && /invalid config entry kind/i.test(error.message)) return undefined;
       throw error;
     });
+    if (rows === undefined) return kind === INTENTIONS ? listOlderIntentions(api) : [];
     return rows.map((row) => listed(`${kind}/${row.Name || kind}`, row));
   });
   return perKind.flat();
+}
+
+/** Before version 1.9, intentions are no config entries. This makes the entries that later versions would have. */
+async function listOlderIntentions(api: ClusterApi): Promise<Original[]> {
+  const byDestination = new Map<string, Intention[]>();
+  for (const intention of await api.list<Intention>("/v1/connect/intentions")) {
+    const known = byDestination.get(intention.DestinationName);
+    if (known === undefined) byDestination.set(intention.DestinationName, [intention]);
+    else known.push(intention);
+  }
+  return [...byDestination].map(([Name, intentions]) => {
+    const Sources = intentions.map((one) => ({
+      Name: one.SourceName,
+      Action: one.Action,
+      Description: one.Description,
+      LegacyID: one.ID,
+      LegacyMeta: one.Meta,
+      LegacyCreateTime: one.CreatedAt,
+      LegacyUpdateTime: one.UpdatedAt,
+    }));
+    const revision = hashRevision(intentions.map(({ ModifyIndex }) => ModifyIndex));
+    return { key: `${INTENTIONS}/${Name}`, revision, load: () => Promise.resolve({ Kind: INTENTIONS, Name, Sources }) };
+  });
 }

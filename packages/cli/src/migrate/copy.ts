@@ -84,7 +84,12 @@ async function openSources({ invocation, report, isDryRun }: CopyRun, here: NewC
     const { hasAcls } = settings;
     sources.push({ from: consul, to: here.consul, hasAcls, kinds: consulKinds(hasAcls, ownToken), consul: settings });
     if (ownToken && settings.allowsByDefault)
-      report.note("warning", "ACLs", "Consul", "it allows what no rule covers, and this cluster denies it");
+      report.note(
+        "warning",
+        "ACLs",
+        "Consul",
+        "it allows what no rule covers, and this cluster denies it, also calls in the mesh that no intention covers",
+      );
   }
   for (const { from, hasAcls } of ownToken ? [] : sources) {
     const reason = `${from.name} has ACLs and this cluster has none, so anybody could read the copy: enable ACLs first`;

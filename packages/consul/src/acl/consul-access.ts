@@ -104,14 +104,18 @@ export class ConsulAccess implements AccessControl {
   };
 
   #withPermissions(identity: Identity): ConsulIdentity {
+    // A task has the rights of its native services only while its allocation runs, so those are never cached.
+    const own = identity.workload && nativeServicesOf(this.#options.state, identity.workload);
+    if (own?.length) return this.#grant(identity, [...this.#policiesOf(identity), ...own.map(serviceIdentityPolicy)]);
     let known = this.#cache.get(identity);
-    if (known === undefined) {
-      const granting = this.#policiesOf(identity);
-      const permissions = identity.management ? ALL_PERMISSIONS : new RulePermissions(rulesOf(granting));
-      known = consulIdentity(identity, permissions, `${identity.key}\0consul ${this.#generation}`, granting);
-      this.#cache.set(identity, known);
-    }
+    if (known === undefined) this.#cache.set(identity, (known = this.#grant(identity, this.#policiesOf(identity))));
     return known;
+  }
+
+  #grant(identity: Identity, granting: readonly GrantingPolicy[]): ConsulIdentity {
+    const permissions = identity.management ? ALL_PERMISSIONS : new RulePermissions(rulesOf(granting));
+    const key = `${identity.key}\0consul ${this.#generation} ${granting.length}`;
+    return consulIdentity(identity, permissions, key, granting);
   }
 
   /** Apart from their native services, tasks get their permissions from one role per namespace. */
@@ -124,8 +128,7 @@ export class ConsulAccess implements AccessControl {
     const { state, region } = this.#options;
     if (identity.workload !== undefined) {
       const role = this.#taskRole(identity.workload.namespace);
-      const ownServices = nativeServicesOf(state, identity.workload).map(serviceIdentityPolicy);
-      return [...(role === undefined ? [] : directPolicies(state, role, region)), ...ownServices];
+      return role === undefined ? [] : directPolicies(state, role, region);
     }
     const accessor = isAuthenticated(identity) ? identity.token?.AccessorID : ANONYMOUS_ACCESSOR;
     const grants = accessor === undefined ? undefined : state.get("consulTokenGrants", accessor);

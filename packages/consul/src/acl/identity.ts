@@ -80,10 +80,16 @@ function describeCaller({ authenticated, token, workload }: ConsulIdentity): str
 export const requirePermission = (request: ParsedRequest, resource: Resource, access: Access, name: string): void =>
   assertAllowed(request.identity as ConsulIdentity, resource, access, name);
 
-/** Intentions to `*` apply to every service, so writing them needs the permission on all. @throws `permissionDenied` */
+/** Intentions to `*` apply to every service, so writing them needs the permission on all. */
+export const canWriteIntentions = (permissions: Permissions, destination: string): boolean =>
+  destination === "*"
+    ? permissions.allowsPrefix("intention", "write", "")
+    : permissions.allows("intention", "write", destination);
+
+/** @throws `permissionDenied` */
 export function requireIntentions(request: ParsedRequest, access: Access, destination: string): void {
-  if (destination !== "*" || access !== "write") return requirePermission(request, "intention", access, destination);
-  if (!permissionsOf(request).allowsPrefix("intention", access, ""))
+  if (access !== "write") return requirePermission(request, "intention", access, destination);
+  if (!canWriteIntentions(permissionsOf(request), destination))
     throw permissionDenied(request.identity as ConsulIdentity, "intention", access, destination);
 }
 

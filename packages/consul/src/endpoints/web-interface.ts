@@ -23,6 +23,12 @@ export const webInterfaceEndpoints = defineEndpoints({
     capability: "service:read@rows",
     summary: "For the web interface: the instances of a `service`, `job` or `node`, with their checks.",
   },
+  readMeshOverview: {
+    ...READ,
+    path: "/v1/internal/steppe/mesh",
+    capability: "service:read@rows",
+    summary: "For the web interface: the services of the mesh, which of them call which, and the intentions.",
+  },
   browseKeys: {
     ...READ,
     path: "/v1/internal/steppe/keys",

@@ -11,7 +11,7 @@ import type { clusterEndpoints } from "../endpoints/cluster.js";
 import { errors } from "../errors.js";
 import { Fields } from "../fields.js";
 import { checkIngressEntry } from "../mesh/ingress.js";
-import { checkIntentionsEntry, INTENTIONS_KIND } from "../mesh/intentions.js";
+import { checkIntentionsEntry, denyHttpRules, INTENTIONS_KIND } from "../mesh/intentions.js";
 
 type Names = "setConfigEntry" | "listConfigEntries" | "readConfigEntry" | "deleteConfigEntry";
 
@@ -95,7 +95,8 @@ export function warningOf({ Kind }: ConfigEntry): string | undefined {
   return `a ${Kind} entry is stored, but ${effect}: the mesh forwards TCP to all healthy instances of a service`;
 }
 
-export function parseConfigEntry(body: unknown): ConfigEntry {
+/** With `onHttpRules`, a source of intentions that has HTTP rules is denied and reported, instead of being refused. */
+export function parseConfigEntry(body: unknown, onHttpRules?: (source: string) => void): ConfigEntry {
   const fields = new Fields(body);
   const [kind, name] = [fields.text("Kind"), fields.text("Name")];
   const shape = CONFIG_ENTRY_SHAPES.get(kind);
@@ -107,7 +108,8 @@ export function parseConfigEntry(body: unknown): ConfigEntry {
   if (kind === "proxy-defaults" && name !== "global")
     throw errors.invalidConfigEntry({ reason: 'the name of proxy-defaults must be "global"' });
   const { CreateIndex: _created, ModifyIndex: _modified, Hash: _hash, ...entry } = shape(body, "");
-  const row = { Kind: kind, Name: name || "mesh", Entry: entry, CreateIndex: 0, ModifyIndex: 0 };
+  const Entry = kind === INTENTIONS_KIND && onHttpRules ? denyHttpRules(entry, onHttpRules) : entry;
+  const row = { Kind: kind, Name: name || "mesh", Entry, CreateIndex: 0, ModifyIndex: 0 };
   if (kind === INTENTIONS_KIND) checkIntentionsEntry(row);
   if (kind === ServiceKind.ingress) checkIngressEntry(row);
   return row;

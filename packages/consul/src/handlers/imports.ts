@@ -21,7 +21,7 @@ import { isManaged } from "../catalog-names.js";
 import { checkRow, limitChecks, nodeRow, serviceRow } from "../catalog-rows.js";
 import { errors } from "../errors.js";
 import { Fields } from "../fields.js";
-import { parseConfigEntry } from "./config-entries.js";
+import { parseConfigEntry, warningOf } from "./config-entries.js";
 import { flagsOf, VALUE_BYTES_MAX } from "./kv.js";
 import { parseQuery } from "./prepared-queries.js";
 
@@ -106,7 +106,17 @@ const IMPORTERS: Importers = {
     },
   },
 
-  configEntry: { admit: (value) => ({ row: parseConfigEntry(value) }) },
+  configEntry: {
+    admit: (value, { note }) => {
+      // Refusing the whole entry would also drop the denials in it.
+      const row = parseConfigEntry(value, (source) =>
+        note("loss", `the HTTP rules for "${source}" cannot be checked here, so all its connections are denied`),
+      );
+      const warning = row.Kind.endsWith("-defaults") ? undefined : warningOf(row);
+      if (warning !== undefined) note("warning", warning);
+      return { row };
+    },
+  },
 };
 
 export const importConsulObjects = (context: ServerContext, request: ParsedRequest): Promise<WriteResult> =>

@@ -32,7 +32,7 @@ const MATCHED_NAMES_MAX = 100;
 
 export const intentionHandlers: HandlersOf<typeof intentionEndpoints> = {
   listIntentions: (view, request) => {
-    const { rows, headers } = filterByAcl(request, listIntentions(view), canRead);
+    const { rows, headers } = filterByAcl(request, listIntentions(view), canReadIntention);
     return { data: applyQueryFilter(request.query, rows), index: view.tableIndex("configEntries"), headers };
   },
 
@@ -116,7 +116,8 @@ export const intentionHandlers: HandlersOf<typeof intentionEndpoints> = {
 
   readIntention: (view, request) => {
     const found = findByID(view, request.params.id);
-    if (found && !canRead(permissionsOf(request), found)) requireIntentions(request, "read", found.DestinationName);
+    if (found && !canReadIntention(permissionsOf(request), found))
+      requireIntentions(request, "read", found.DestinationName);
     return readResult(found, view.tableIndex("configEntries"));
   },
 
@@ -165,7 +166,7 @@ export async function authorizeConnection(
   return { data: { Authorized, Reason } };
 }
 
-const canRead = (permissions: Permissions, { SourceName, DestinationName }: Intention): boolean =>
+export const canReadIntention = (permissions: Permissions, { SourceName, DestinationName }: Intention): boolean =>
   permissions.allows("intention", "read", DestinationName) ||
   (SourceName !== WILDCARD && permissions.allows("intention", "read", SourceName));
 

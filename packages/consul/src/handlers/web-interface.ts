@@ -10,6 +10,7 @@ import type { Permissions } from "../acl/permissions.js";
 import type { Resource } from "../acl/rules.js";
 import type { webInterfaceEndpoints } from "../endpoints/web-interface.js";
 import { otherRegions } from "./members.js";
+import { listMeshServices, meshOverview } from "./mesh-overview.js";
 import { findInstances, summarizeServices } from "./service-overviews.js";
 
 /** The most entries of one folder or search. A search finds the others. */
@@ -34,6 +35,14 @@ export const webInterfaceHandlers: HandlersOf<typeof webInterfaceEndpoints> = {
   listInstanceDetails: (view, request) => {
     const { rows, SeesAll, ...meta } = readableInstances(view, request);
     return { data: { Rows: rows, SeesAll }, ...meta };
+  },
+
+  readMeshOverview: (view, request, { acl }) => {
+    const { rows, headers, SeesAll } = readable(request, "service", listMeshServices(view), (may, { Name }) =>
+      may.allows("service", "read", Name),
+    );
+    const data = { ...meshOverview(view, request.identity as ConsulIdentity, rows, !acl.enabled), SeesAll };
+    return { data, headers, index: view.tableIndex("catalogServices", "catalogChecks", "configEntries") };
   },
 
   browseKeys: (view, request) => {

@@ -40,9 +40,9 @@ const isLocal = ({ Namespace = "default", Partition = "default", Peer, SamenessG
 
 export const isSourceNamed = (source: Source, name: string): boolean => source.Name === name && isLocal(source);
 
-export const hasJwt = (entry: Entry): boolean => Object.keys(entry["JWT"] ?? {}).length > 0;
+const hasJwt = (entry: Entry): boolean => Object.keys(entry["JWT"] ?? {}).length > 0;
 
-export function sourcesOf(entry: Entry): Source[] {
+function sourcesOf(entry: Entry): Source[] {
   const { Sources } = entry;
   // An earlier version may have stored anything.
   return Array.isArray(Sources) ? (Sources.filter((one) => typeof one === "object" && one !== null) as Source[]) : [];
@@ -166,7 +166,7 @@ const SOURCES_MAX = 1000;
 const DESCRIPTION_LENGTH_MAX = 512;
 const META_LENGTH_MAX = 4096;
 
-export const NO_HTTP_RULES = "Steppe's mesh forwards TCP, and cannot check requests. Use the Action allow or deny";
+const NO_HTTP_RULES = "Steppe's mesh forwards TCP, and cannot check requests. Use the Action allow or deny";
 
 /** @throws `invalidIntention` */
 export function checkName(field: string, name: string): void {
@@ -188,6 +188,17 @@ export function checkSource({ Name = "", Action, Permissions, Description = "", 
   if (Description.length > DESCRIPTION_LENGTH_MAX)
     throw invalid(`Description exceeds maximum length ${DESCRIPTION_LENGTH_MAX}`);
   if (JSON.stringify(LegacyMeta).length > META_LENGTH_MAX) throw invalid(`Meta exceeds ${META_LENGTH_MAX} characters`);
+}
+
+/** Replaces the rules that a TCP proxy cannot check by denials. */
+export function denyHttpRules(entry: Entry, report: (source: string) => void): Entry {
+  const { JWT: _, ...rest } = entry;
+  const Sources = sourcesOf(entry).map(({ Permissions, ...source }) => {
+    if (Permissions === undefined && !hasJwt(entry)) return source;
+    report(source.Name ?? "");
+    return { ...source, Action: "deny" };
+  });
+  return { ...rest, Sources };
 }
 
 /** Refuses an entry that would not protect its service as it says. @throws `invalidIntention`, `notSupported` */

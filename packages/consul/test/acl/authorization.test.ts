@@ -11,6 +11,7 @@ import { TestConsul } from "../fixture.js";
  */
 const SESSION = "11111111-1111-1111-1111-111111111111";
 const QUERY = "22222222-2222-2222-2222-222222222222";
+const INTENTION = "33333333-3333-3333-3333-333333333333";
 const ANONYMOUS = "00000000-0000-0000-0000-000000000002";
 const made: TestConsul[] = [];
 
@@ -63,6 +64,19 @@ async function makeCluster(): Promise<Cluster> {
   await put("/v1/config", { Kind: "service-defaults", Name: "web" });
   await silently("/v1/coordinate/update", { Node: "n1", Coord: { Vec: [0, 0, 0, 0, 0, 0, 0, 0] } });
   await silently("/v1/agent/service/register", { ID: "web-1", Name: "web", Check: { TTL: "60s", Status: "passing" } });
+  await put("/v1/config", {
+    Kind: "service-intentions",
+    Name: "web",
+    Sources: [{ Name: "db", Action: "allow", LegacyID: INTENTION }],
+  });
+  await put("/v1/config", {
+    Kind: "ingress-gateway",
+    Name: "web",
+    Listeners: [{ Port: 80, Services: [{ Name: "web" }] }],
+  });
+  const gateway = { ID: "web-2", Service: "web", Kind: "ingress-gateway", Connect: { Native: true } };
+  await put("/v1/catalog/register", { Node: "n1", Address: "127.0.0.1", Service: gateway });
+  consul.server.apply("virtualAddressesAssign", { services: ["web"] });
   let count = 0;
   const policy = async (rules: string) => (await put("/v1/acl/policy", { Name: `p${++count}`, Rules: rules })).ID;
   return {
@@ -79,6 +93,7 @@ const NAMES: Readonly<Record<string, string>> = {
   ...{
     key: "x",
     name: "web",
+    service: "web",
     node: "n1",
     kind: "service-defaults",
     state: "any",
@@ -94,7 +109,9 @@ const PARAMETERS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   ...{ explainQuery: IDS.query, readAgentService: IDS.service, deregisterAgentService: IDS.service },
   ...{ maintainAgentService: IDS.service, readAgentServiceHealthById: IDS.service, deregisterAgentCheck: CHECK },
   ...{ passAgentCheck: CHECK, warnAgentCheck: CHECK, failAgentCheck: CHECK, updateAgentCheck: CHECK },
+  ...{ readIntention: { id: INTENTION }, updateIntention: { id: INTENTION }, deleteIntention: { id: INTENTION } },
 };
+const PAIR = "?source=db&destination=web";
 const QUERIES: Readonly<Record<string, string>> = {
   ...{
     readKey: "?recurse",
@@ -103,7 +120,9 @@ const QUERIES: Readonly<Record<string, string>> = {
     deleteAllKeys: "?recurse",
     maintainAgent: "?enable=true",
     maintainAgentService: "?enable=true",
+    matchIntentions: "?by=destination&name=web",
   },
+  ...{ checkIntention: PAIR, readNamedIntention: PAIR, setNamedIntention: PAIR, deleteNamedIntention: PAIR },
 };
 const METHOD = { Name: "made", Type: "jwt", Config: { JWKSURL: "https://issuer.example/keys" } };
 const RULE = { AuthMethod: "made", BindType: "service", BindName: "web" };
@@ -119,6 +138,10 @@ const BODIES: Readonly<Record<string, unknown>> = {
   createQuery: { Name: "q2", Service: { Service: "web" } },
   updateQuery: { Name: "q1", Service: { Service: "web" } },
   setConfigEntry: { Kind: "service-defaults", Name: "web" },
+  createIntention: { SourceName: "api", DestinationName: "web", Action: "allow" },
+  updateIntention: { SourceName: "api", DestinationName: "web", Action: "allow" },
+  setNamedIntention: { Action: "deny" },
+  authorizeConnection: { Target: "web", ClientCertURI: "spiffe://a.consul/ns/default/dc/global/svc/db" },
   createConsulPolicy: { Name: "made" },
   updateConsulPolicy: { Name: "made" },
   createConsulRole: { Name: "made" },
@@ -135,13 +158,14 @@ const MARKS: Readonly<Record<string, string>> = {
   ...{ key: '"x"', service: '"web', node: '"n1"', session: SESSION, event: '"e1"', query: QUERY },
   ...{ listAgentChecks: "service:web-1", executeQuery: '"n1"' },
   listAgentMembers: '"golden"',
+  intention: INTENTION,
 };
 /** What is open to everybody: a new endpoint that is comes here, by somebody's decision. */
 const OPEN: ReadonlySet<string> = new Set([
   ...["bootstrapConsulAcl", "readOwnConsulToken", "logoutConsul", "readAgentVersion", "listDatacenters"],
   ...["loginConsul", "beginConsulOidc", "completeConsulOidc"],
   ...["readLeaderStatus", "listPeers", "listCoordinateDatacenters", "readConsulOpenApi", "redirectToAllKeys"],
-  "listDatacenterRegions",
+  ...["listDatacenterRegions", "listMeshRoots", "listAgentMeshRoots", "createMeshAuthority"],
 ]);
 const SINGLE = new Set(["acl", "keyring", "operator"]);
 
@@ -154,6 +178,7 @@ function urlOf(name: string, { path }: Endpoint): string {
 function granting({ capability }: Endpoint): string {
   const { resource, access } = requirementOf(capability);
   if (SINGLE.has(resource)) return `${resource} = "${access}"`;
+  if (resource === "intention") return `service_prefix "" { \npolicy = "read"\nintentions = "${access}"\n}`;
   const seen = 'node_prefix "" { policy = "read" }\nservice_prefix "" { policy = "read" }';
   return `${resource}_prefix "" { policy = "${access}" }\n${seen}`;
 }
@@ -161,14 +186,18 @@ function granting({ capability }: Endpoint): string {
 /** The same right to another name, or to something else where there is one of it. */
 function elsewhere({ capability }: Endpoint): string {
   const { resource, access } = requirementOf(capability);
+  if (resource === "intention") return `service "elsewhere" {\npolicy = "write"\nintentions = "write"\n}`;
   return SINGLE.has(resource) ? 'mesh = "write"' : `${resource} "elsewhere" { policy = "${access}" }`;
 }
 
 describe("every endpoint", () => {
   for (const [name, endpoint] of consulEndpointEntries) {
     const { capability } = endpoint;
-    const ask = ({ consul }: Cluster, token = "") =>
-      consul.ask(endpoint.method, urlOf(name, endpoint), BODIES[name] ?? (endpoint.body && ""), token);
+    const ask = async ({ consul }: Cluster, token = "") => {
+      // These wait for a key with which to encrypt the root's.
+      if (name === "readMeshLeaf" || name === "rotateMeshRoot") await consul.server.makeRootKey();
+      return consul.ask(endpoint.method, urlOf(name, endpoint), BODIES[name] ?? (endpoint.body && ""), token);
+    };
 
     if (capability === "none") {
       test(`${name}: is open on purpose`, async () => {

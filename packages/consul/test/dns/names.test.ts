@@ -15,6 +15,8 @@ test.each([
   ["_web._tcp.service.consul", service("web")],
   ["_web._v1.service.eu.consul", service("web", "v1", "eu")],
   ["_web._tcp.consul", service("web")],
+  ["web.connect.eu.consul", { ...service("web", "", "eu"), kind: "connect" }],
+  ["web.service.virtual.consul", service("web", "", "virtual")],
   ["one.node.consul", { kind: "node", node: "one", datacenter: "" }],
   ["one.node.eu.consul", { kind: "node", node: "one", datacenter: "eu" }],
   ["near-me.query.consul", { kind: "query", query: "near-me", datacenter: "" }],

@@ -67,3 +67,50 @@ test.each([
     });
   },
 );
+
+/** Registers services of the mesh as a node agent does. */
+function registerAll(...rows: object[]): void {
+  const place = { Namespace: "default", NodeID: NODE, JobID: "web", AllocID: uuid("b"), Address: "10.0.0.1", Port: 80 };
+  const upserts = rows.map((row) => ({ ...place, ...row }) as ServiceRegistration);
+  consul.server.apply("servicesUpdate", { nodeID: NODE, upserts, deletes: [] });
+}
+
+test("a job's sidecar has the health of its service, wakes its watchers, and gets a virtual address", async () => {
+  await register("passing", {});
+  const Proxy = { DestinationServiceName: "web", DestinationServiceID: ID };
+  registerAll({
+    ID: `${ID}-sidecar-proxy`,
+    ServiceName: "web-sidecar-proxy",
+    Kind: "connect-proxy",
+    Port: 21_000,
+    Proxy,
+  });
+  const url = "/v1/health/connect/web?passing";
+  const { text, headers } = await until(async () => {
+    const answer = await consul.ask("GET", url);
+    return answer.text !== "[]" && answer;
+  }, "the sidecar");
+  expect(JSON.parse(text)).toMatchObject([{ Service: { Kind: "connect-proxy", Port: 21_000, Proxy } }]);
+  const waiting = consul.json("GET", `${url}&index=${headers["X-Consul-Index"]}`);
+  await register("critical", {});
+  expect(await waiting).toEqual([]);
+
+  registerAll({ ID: "_nomad-task-2", ServiceName: "Api", Native: true });
+  const addresses = () => consul.json<object[]>("GET", "/v1/connect/virtual-addresses");
+  await until(async () => (await addresses()).length === 2, "both addresses");
+  expect(await addresses()).toMatchObject([
+    { Service: "api", Address: "240.0.0.2" },
+    { Service: "web", Address: "240.0.0.1" },
+  ]);
+});
+
+test("a job's gateway gets a config entry, which only the job changes", async () => {
+  const Proxy = { Upstreams: [{ DestinationName: "web", LocalBindPort: 8080 }] };
+  registerAll({ ID, ServiceName: "edge", Kind: "ingress-gateway", Proxy });
+  const gateways = () => consul.json<object[]>("GET", "/v1/health/ingress/web");
+  await until(async () => (await gateways()).length > 0, "the gateway");
+  expect(await gateways()).toMatchObject([{ Service: { Service: "edge", Port: 8080 } }]);
+  const entry = await consul.json("GET", "/v1/config/ingress-gateway/edge");
+  expect(entry).toMatchObject({ Listeners: [{ Port: 8080, Protocol: "tcp", Services: [{ Name: "web" }] }] });
+  expect((await consul.ask("PUT", "/v1/config", entry)).text).toContain("change its listeners in the job");
+});

@@ -1,4 +1,5 @@
 import type { KeyValue, Session } from "../objects/key-value.js";
+import type { Intention } from "../objects/mesh.js";
 
 /** The responses below `/v1/internal/steppe` of the Consul API. Only the web interface reads them. */
 
@@ -87,4 +88,33 @@ export interface SessionDetails extends Session {
   /** The readable keys that it has locked. */
   readonly Keys: readonly string[];
   readonly CanDestroy: boolean;
+}
+
+/** A service that has a sidecar, is native or is a gateway. `absent`: others call it, but it has no such instance. */
+export interface MeshService {
+  readonly Name: string;
+  readonly Kind: "sidecar" | "native" | "gateway" | "absent";
+  readonly Instances: number;
+  readonly Healthy: number;
+}
+
+export interface MeshCall {
+  readonly Source: string;
+  readonly Destination: string;
+  /** The source has it as an upstream. Native services and transparent proxies declare none: an intention shows those. */
+  readonly Declared: boolean;
+  readonly Allowed: boolean;
+  /** The ID of the intention that decides, or "" for the default policy. */
+  readonly IntentionID: string;
+  /** Whether the caller may change the intentions of the destination. */
+  readonly CanWrite: boolean;
+}
+
+export interface MeshOverview {
+  readonly Services: readonly MeshService[];
+  readonly Calls: readonly MeshCall[];
+  readonly Intentions: readonly (Intention & { readonly CanWrite: boolean })[];
+  readonly AllowsByDefault: boolean;
+  readonly CanWriteSome: boolean;
+  readonly SeesAll: boolean;
 }

@@ -12,6 +12,8 @@ const TONES: Readonly<Record<string, Tone>> = {
   eligible: "good",
   leader: "good",
   passing: "good",
+  allow: "good",
+  deny: "bad",
   starting: "busy",
   initializing: "busy",
   paused: "busy",

@@ -1,4 +1,4 @@
-import type { KeyValue, ServiceInstanceDetails } from "@steppe/structs";
+import type { Intention, KeyValue, ServiceInstanceDetails } from "@steppe/structs";
 
 import type { LiveSpec } from "./live-messages.js";
 import { request } from "./request.js";
@@ -16,12 +16,13 @@ const listSpec = (name: string, query: Readonly<Record<string, string>>): LiveSp
 
 type InstanceFilter = Partial<Record<"namespace" | "service" | "job" | "node" | "id", string>>;
 
-/** The live queries of services, keys and sessions. */
+/** The live queries of services, the mesh, keys and sessions. */
 export const consulSpecs = {
   services: (namespace: string) => listSpec("services", { namespace }),
   instances: (filter: InstanceFilter) => listSpec("instances", filter),
   keys: (prefix: string, search: string) => listSpec("keys", { prefix, search }),
   key: (key: string): LiveSpec => ({ api: "consul", path: `${INTERNAL}/key/${encodeURIComponent(key)}`, topics: [] }),
+  mesh: listSpec("mesh", {}),
   sessions: listSpec("sessions", {}),
 };
 
@@ -51,6 +52,20 @@ export const deleteFolder = (prefix: string): Promise<unknown> =>
 
 export const destroySession = (id: string): Promise<unknown> =>
   request(`/v1/session/destroy/${id}`, { api: "consul", method: "PUT" });
+
+export type IntentionFields = Pick<Intention, "SourceName" | "DestinationName" | "Action" | "Description" | "Meta">;
+
+const INTENTIONS = "/v1/connect/intentions";
+
+/** Fails if the two services already have an intention. */
+export const createIntention = (body: IntentionFields): Promise<unknown> =>
+  request(INTENTIONS, { api: "consul", method: "POST", body });
+
+export const updateIntention = (id: string, body: IntentionFields): Promise<unknown> =>
+  request(`${INTENTIONS}/${encodeURIComponent(id)}`, { api: "consul", method: "PUT", body });
+
+export const deleteIntention = (id: string): Promise<unknown> =>
+  request(`${INTENTIONS}/${encodeURIComponent(id)}`, { api: "consul", method: "DELETE" });
 
 export function addressOf({ Address: host, Port: port }: Pick<ServiceInstanceDetails, "Address" | "Port">): string {
   if (port === 0) return host;
