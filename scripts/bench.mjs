@@ -15,6 +15,7 @@ import * as failover from "./bench/measures/failover.mjs";
 import * as fleet from "./bench/measures/fleet.mjs";
 import * as kv from "./bench/measures/kv.mjs";
 import * as lists from "./bench/measures/lists.mjs";
+import * as mesh from "./bench/measures/mesh.mjs";
 import * as nodeAgent from "./bench/measures/node-agent.mjs";
 import * as nomad from "./bench/measures/nomad.mjs";
 import * as placements from "./bench/measures/placements.mjs";
@@ -41,6 +42,7 @@ const measures = [
   placements,
   failover,
   start,
+  mesh,
   endurance,
   fleet,
   comparison,

@@ -6,7 +6,8 @@ export const USAGE = `Usage: npm run bench -- [options]
 
   --only NAME[,NAME]   only these: nomad, secure (with TLS and ACLs), consul and node-agent, which measure Steppe
                        and the nomad or consul on the PATH alternately ("beside" stands for all four);
-                       reads, lists, registrations, raft, watchers, kv, placements, failover, start;
+                       reads, lists, registrations, raft, watchers, kv, placements, failover, start,
+                       mesh (sidecars and the proxies of the consul on the PATH, alternately);
                        only where they are named: endurance (ten minutes of full load), fleet (5,000 simulated
                        nodes; ten minutes), and comparison
                        (this checkout against BENCH_AGENT, both at the same time)
@@ -45,6 +46,7 @@ const FULL = {
   nodes: 5000,
   agentTasks: 2000,
   enduranceSeconds: 600,
+  mesh: { requests: 30_000, connections: 200, megabytes: 500 },
   fleet: { nodes: 5000, allocationsPerNode: 20, watchSeconds: 360 },
   beside: { few: 1000, many: 10_000, watchers: 5000, seconds: 2, instances: [20, 500], tasks: 50 },
 };
@@ -67,6 +69,7 @@ const QUICK = {
   nodes: 500,
   agentTasks: 200,
   enduranceSeconds: 20,
+  mesh: { requests: 3000, connections: 30, megabytes: 50 },
   fleet: { nodes: 300, allocationsPerNode: 10, watchSeconds: 5 },
   beside: { few: 100, many: 300, watchers: 200, seconds: 2, instances: [20, 50], tasks: 5 },
 };

@@ -154,6 +154,15 @@ section("A fleet of simulated node agents on 3 servers", [
   ["fleet.restart", "the killed server is back after", "ms", undefined, true],
   ["fleet.restart.allocation", "  its heap for a running allocation", "B", 2_048, true],
 ]);
+section("The mesh: processor time of two sidecars together, and against two of consul connect proxy", [
+  ["mesh.request", "a request, 32 connections", "µs", undefined, true],
+  ["mesh.request.ratio", "  against Consul's", "×", 2.5, true],
+  ["mesh.connection", "a new connection", "ms", undefined, true],
+  ["mesh.connection.ratio", "  against Consul's", "×", undefined, true],
+  ["mesh.gigabyte", "a gigabyte in one stream", "ms", undefined, true],
+  ["mesh.gigabyte.ratio", "  against Consul's", "×", 2.5, true],
+  ["mesh.memory", "peak memory of a sidecar, with shared pages", "MiB", 128, true],
+]);
 section("Start-up and footprint (anchor: a bare node:http process)", [
   ["start.fresh", "start to first write, fresh", "ms", 700, true],
   ["start.10000", "start to first write, with 10,000 jobs", "ms", 1_500, true],

@@ -33,6 +33,7 @@ const ANSWERS: Record<string, unknown> = {
   ],
   "kv/nested/?recurse=": [pair("nested/x/y", "1")],
   "health/service/db?passing=true": INSTANCES.slice(0, 1),
+  "health/connect/db?passing=true": INSTANCES.slice(1, 2),
   "health/service/db": INSTANCES,
   "health/service/db?passing=true&tag=v1.2&dc=eu&near=n1": INSTANCES.slice(0, 1),
   "catalog/services": { db: ["b", "a"], api: [] },
@@ -125,4 +126,8 @@ test("a scratch keeps values while one template is rendered", () => {
     '{{ (scratch.Get "m" | explodeMap).y.z }}';
   expect(render(source)).toBe("1true[2 1]1");
   expect(render('{{ scratch.Key "a" }}')).toBe("false");
+});
+
+test("connect lists the instances that accept connections of the mesh", () => {
+  expect(render('{{ range connect "db" }}{{ .ID }} {{ .Address }}{{ end }}')).toBe("2 10.0.0.1");
 });

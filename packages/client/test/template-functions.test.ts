@@ -103,7 +103,7 @@ describe("functions of a node agent", () => {
   });
 
   test("what reads from Consul's service mesh or Vault says what to use instead", () => {
-    expect(() => render('{{ range connect "db" }}{{ end }}')).toThrow("service mesh");
+    expect(() => render('{{ with caLeaf "db" }}{{ end }}')).toThrow("service mesh");
     expect(() => render('{{ with secret "a" }}{{ end }}')).toThrow("Vault");
     expect(render('{{ if false }}{{ secret "a/b" }}{{ end }}')).toBe("");
   });

@@ -33,6 +33,19 @@ test("a node does not offer a driver whose configuration asks for what it cannot
   expect(exec).not.toContain("plugin");
 });
 
+test("a node runs proxies of the mesh whatever its lists say, unless it uses an outside Consul", async () => {
+  expect(await descriptions({ options: { "driver.allowlist": "docker" } }, ["mesh_proxy"])).toEqual(["Healthy"]);
+  const common = { config: {}, devMode: true, owner: "n1", clock: systemClock, logger: quietLogger };
+  expect(
+    await createDrivers({ ...common, usesExternalConsul: true })
+      .get("mesh_proxy")
+      ?.fingerprint(),
+  ).toMatchObject({
+    healthy: false,
+    description: expect.stringContaining("outside Consul"),
+  });
+});
+
 test("what a node offers is one line, with the reasons for what it does not", () => {
   const info = (Detected: boolean, HealthDescription: string) => ({ Detected, HealthDescription }) as DriverInfo;
   expect(describeDrivers({ exec: info(true, "Healthy"), java: info(false, "java is not installed") })).toBe(

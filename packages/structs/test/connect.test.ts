@@ -112,7 +112,7 @@ test.each<[string, Job]>([
   ["config has envoy_public_listener_json", job(proxy({ Config: { envoy_public_listener_json: "{}" } }))],
   ["must be an IP address with a port", job(proxy({ Config: { envoy_prometheus_bind_addr: "9102" } }))],
   ["no service has a connect block for it", job({}, {}, ownTask({}))],
-  ["takes no config and no user", job(SIDECAR, {}, ownTask({ Kind: "connect-proxy:s", User: "root" }))],
+  ["takes no config, user", job(SIDECAR, {}, ownTask({ Kind: "connect-proxy:s", User: "root" }))],
   ["needs a listener_port", job(exposed({ ListenerPort: "nothing" }))],
   ['must begin with "/"', job(exposed({ Path: "m" }))],
   ["exclude_outbound_cidrs has", job(proxy({ TransparentProxy: { ExcludeOutboundCIDRs: ["1.1.1.1/8 -j LOG"] } }))],

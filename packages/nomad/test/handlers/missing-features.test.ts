@@ -45,3 +45,11 @@ test("job validate names the fields that a task's driver does not have", async (
   expect(await warnings({ Tasks }, {}, [])).toContain("the docker driver has no field tmpfs, working_dir in config");
   expect(await warnings({ Tasks: [{ ...Tasks[0], Driver: "podman" }] }, {}, [])).toBe("");
 });
+
+test("job validate says why no node can run a sidecar", async () => {
+  const group = { Networks: [{ Mode: "bridge" }], Services: [{ Name: "s", Connect: { SidecarService: {} } }] };
+  const outside = { Drivers: { mesh_proxy: { Detected: false, HealthDescription: "it uses an outside Consul" } } };
+  expect(await warnings(group, {}, [{}, outside])).toContain(
+    "no node can run the proxy of a connect block: its agent is too old; it uses an outside Consul",
+  );
+});

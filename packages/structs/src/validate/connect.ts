@@ -45,13 +45,14 @@ export function validateConnect(job: Job, group: TaskGroup, errors: string[]): v
 function* taskProblems(task: Task, proxied: readonly Service[], group: TaskGroup): Problems {
   for (const { Name } of (task.Services ?? []).filter(hasProxyTask))
     yield `service ${quote(Name)} cannot have "connect" block, only services defined in a "group" block can`;
+  const { Config, User, Artifacts, Templates, PreStop } = task;
   const isProxy = proxied.some((service) => connectTaskOf(group, service) === task);
   if (isProxy && task.Driver !== MESH_DRIVER)
     yield `Task ${task.Name} has the kind ${quote(task.Kind)}, but ${OWN_PROXY}: remove the task`;
   if (!isProxy && task.Driver === MESH_DRIVER)
     yield `Task ${task.Name} has the driver ${MESH_DRIVER}, but no service has a connect block for it: remove the task`;
-  if (isProxy && task.Driver === MESH_DRIVER && (task.Config || task.User !== ""))
-    yield `Task ${task.Name} runs a proxy of the mesh, which takes no config and no user`;
+  if (isProxy && task.Driver === MESH_DRIVER && [Config, User, Artifacts, Templates, PreStop].some(Boolean))
+    yield `Task ${task.Name} runs a proxy of the mesh, which takes no config, user, artifact, template or pre_stop`;
 }
 
 function* groupProblems(group: TaskGroup, proxied: readonly Service[]): Problems {

@@ -6,7 +6,6 @@ import type { Clock, Random } from "@steppe/shared";
 import {
   type Allocation,
   type AllocNetworkStatus,
-  AllocClientStatus,
   connectTaskOf,
   type Node,
   type RegisteredCheck,
@@ -84,13 +83,13 @@ export class AllocationServices {
   readonly #stoppingTasks = new Set<string>();
   /** The rows that this agent has last published, by ID. */
   #published = new Map<string, ServiceRegistration>();
-  /** The servers still have the rows of an earlier agent. */
-  #isRecovering: boolean;
+  /** Tasks that started before this were started by an earlier agent, whose rows the servers still have. */
+  readonly #createdMs: number;
 
   constructor(options: AllocationServicesOptions) {
     this.#options = options;
     this.#group = options.group;
-    this.#isRecovering = options.allocation.ClientStatus === AllocClientStatus.running;
+    this.#createdMs = Math.floor(options.clock.nowMs());
   }
 
   /** Applies an in-place update. The next `observe` registers the services again. */
@@ -191,10 +190,12 @@ export class AllocationServices {
     this.#options.consul?.set(all.filter(({ row }) => this.#consulOf(row)));
     // A check that starts again, after an update or a restart of the agent, keeps its last status until it has a new
     // one. Otherwise a healthy instance would get no traffic for a moment.
-    const isPending = ({ checks }: RegisteredService): boolean => checks.some(({ state }) => state === "pending");
+    const awaitsResult = ({ row, checks, starts }: RegisteredService): boolean =>
+      !this.#published.has(row.ID) &&
+      checks.some(({ state }) => state === "pending") &&
+      starts.split(",").every((time) => Date.parse(time) < this.#createdMs);
     const rows = all
-      .filter(({ row }) => !this.#consulOf(row))
-      .filter((service) => !(this.#isRecovering && isPending(service) && !this.#published.has(service.row.ID)))
+      .filter((service) => !this.#consulOf(service.row) && !awaitsResult(service))
       .map(({ row, checks }) => {
         const last = this.#published.get(row.ID)?.Checks ?? [];
         const kept = (check: CheckRunner) =>
@@ -202,7 +203,6 @@ export class AllocationServices {
         return { ...row, Checks: checks.map((check) => kept(check) ?? registeredCheck(check)) };
       });
     this.#published = new Map(rows.map((row) => [row.ID, row]));
-    if (rows.length >= this.#services().length) this.#isRecovering = false;
     this.#options.register(rows);
   }
 

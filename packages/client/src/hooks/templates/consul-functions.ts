@@ -111,21 +111,26 @@ function keyFunctions({ nodeName, read, require }: Options): Record<string, Temp
 function catalogFunctions({ nodeName, read }: Options): Record<string, TemplateFunction> {
   const rows = <T>(path: string, parameters: readonly string[], label: string): readonly T[] =>
     (read(dependency(path, parameters, label)) as T[] | null | undefined) ?? [];
-  return {
-    /** `service "TAG.NAME"`, with an optional health filter after `|` or as a second argument. */
-    service: (...args) => {
+  /** `"TAG.NAME"`, with an optional health filter after `|` or as a second argument. */
+  const instances =
+    (kind: "service" | "connect"): TemplateFunction =>
+    (...args) => {
       const text = args.map(textOf).join("|");
       const { name: full, parameters, filter } = parseTarget(text, CATALOG, nodeName);
       const statuses = statusesIn(filter);
       const dot = full.lastIndexOf(".");
-      if (full.length === dot + 1) throw new Error("service needs the name of one");
+      if (full.length === dot + 1) throw new Error(`${kind} needs the name of a service`);
       const tag = dot < 0 ? [] : [`tag=${encodeURIComponent(full.slice(0, dot))}`];
       const healthy = statuses === undefined ? ["passing=true"] : [];
-      const path = `health/service/${encodeURIComponent(full.slice(dot + 1))}`;
-      return rows<InstanceResponse>(path, [...healthy, ...tag, ...parameters], `health.service(${text})`)
+      const path = `health/${kind}/${encodeURIComponent(full.slice(dot + 1))}`;
+      return rows<InstanceResponse>(path, [...healthy, ...tag, ...parameters], `health.${kind}(${text})`)
         .map(instanceOf)
         .filter(({ Status }) => statuses === undefined || statuses.includes("any") || statuses.includes(Status));
-    },
+    };
+  return {
+    service: instances("service"),
+    /** The addresses at which the service accepts connections of the mesh. */
+    connect: instances("connect"),
     services: (target = "") => {
       const { parameters } = parseTarget(target, CATALOG, nodeName);
       const wanted = dependency("catalog/services", parameters, `catalog.services(${textOf(target)})`);

@@ -180,13 +180,13 @@ function serviceOf(row: ServiceResponse): Stringer {
 
 /** Unsupported functions of consul-template. They fail with an explanation instead of rendering an empty file. */
 const REFUSED: Record<string, TemplateFunction> = Object.fromEntries([
-  ...["connect", "caRoots", "caLeaf", "peerings", "partitions", "exportedServices"].map((name) => [
+  ...["caRoots", "caLeaf"].map((name) => [
     name,
-    refuse(
-      name,
-      "Consul's service mesh or its Enterprise edition",
-      "find the service itself with service or nomadService",
-    ),
+    refuse(name, "the service mesh's authority", "give the service a sidecar, or make it native"),
+  ]),
+  ...["peerings", "partitions", "exportedServices"].map((name) => [
+    name,
+    refuse(name, "Consul's peering or its Enterprise edition", "find the service itself with service or nomadService"),
   ]),
   ...["secret", "secrets", "pkiCert", "pkiSign"].map((name) => [
     name,
