@@ -11,10 +11,11 @@ import type { SupervisedOptions } from "./supervised-task.js";
 /** The IDs of `nobody` on a machine that does not list it. */
 const NOBODY = { uid: 65534, gid: 65534 };
 
-/** The command that runs a sidecar. Buffers are freed by garbage collection, so a small young heap bounds them too. */
-export const sidecarCommand = (node = process.execPath): string[] => [
-  node,
+/** The command that runs a sidecar. The flags bound its memory: see `relay.ts` in its package. */
+export const sidecarCommand = (): string[] => [
+  process.execPath,
   "--max-semi-space-size=2",
+  "--expose-gc",
   findPackageFile("@steppe/sidecar/process", import.meta.url),
 ];
 
