@@ -91,7 +91,7 @@ export class Router {
   }
 
   #walk(path: string): Match | undefined {
-    const segments = path.split("/");
+    const segments = splitPath(path);
     const params: Record<string, string> = {};
     let node = this.#root;
     let greedy: Greedy | undefined;
@@ -113,6 +113,18 @@ export class Router {
     if (node.route !== undefined) return { route: node.route, params };
     return greedy && matchGreedy(greedy, path, segments, greedyFrom, params);
   }
+}
+
+/** The same as `path.split("/")`, for which V8 may intern every segment. That took a twentieth of the time of a read. */
+function splitPath(path: string): string[] {
+  const segments: string[] = [];
+  let start = 0;
+  for (let end = path.indexOf("/"); end >= 0; end = path.indexOf("/", start)) {
+    segments.push(path.slice(start, end));
+    start = end + 1;
+  }
+  segments.push(path.slice(start));
+  return segments;
 }
 
 function matchGreedy(

@@ -10,6 +10,7 @@ import { httpErrors } from "../errors.js";
 import { isCrossOriginWrite } from "./cross-origin.js";
 import { endWithClient, HttpRequest } from "./http-request.js";
 import { EMPTY_QUERY, Query } from "../messages/query.js";
+import { ResponseBatch } from "./response-batch.js";
 import type { RequestServer } from "../messages/request-server.js";
 import { errorResponse } from "../messages/response.js";
 
@@ -81,6 +82,7 @@ const hideSecrets = (url: string): string => url.replace(/([?&](?:token|secret)=
 
 function routeRequests(options: ApiOptions): Middleware {
   const { pipeline, logger, limiter, refuse, bodyBytesMax = BODY_BYTES_MAX } = options;
+  const batch = new ResponseBatch();
   return (message, response, next) => {
     const refusal = limiter?.refuse(message) ?? refuse?.(message);
     if (refusal !== undefined) return send(response, refusal, logger);
@@ -99,10 +101,18 @@ function routeRequests(options: ApiOptions): Middleware {
     if (logger.isLevelEnabled?.("debug") === true) logRequest(message, response, logger);
     const request = new HttpRequest(message, response, path, query, bodyBytesMax);
     const result = respond(request);
-    if (!(result instanceof Promise)) return send(response, result, logger);
-    result
-      .then((ready) => send(response, ready, logger))
-      .catch((error: unknown) => fail(message, response, error, logger));
+    const onError = (error: unknown): void => fail(message, response, error, logger);
+    const write = (ready: ApiResponse): void => {
+      try {
+        send(response, ready, logger);
+      } catch (error) {
+        onError(error);
+      }
+    };
+    if (result instanceof Promise) result.then(write, onError);
+    // Only short bodies are strings.
+    else if (typeof result.body === "string") batch.add(() => write(result));
+    else write(result);
   };
 }
 
