@@ -32,6 +32,8 @@ export interface RunningAgent {
    * Migrates the node's allocations, if the configuration enables that. Call it before `stop` when leaving the cluster.
    */
   drain(): Promise<void>;
+  /** Lets V8 compile a server's write path, without any effect on the cluster. Resolves with the number of sample jobs. */
+  warmUp(): Promise<number>;
   stop(options: StopOptions): Promise<void>;
 }
 
@@ -110,6 +112,7 @@ export async function startAgent(configuration: Configuration, options: AgentOpt
       metrics: () => must(server?.context.metrics ?? gateway?.metrics, "one of both has been started").prometheus(),
       clientStats: () => (client?.started === true ? client.stats() : undefined),
       drain: () => client?.drain() ?? Promise.resolve(),
+      warmUp: () => server?.warmUp() ?? Promise.resolve(0),
       stop,
       reload: (changed) => reload(parts, changed),
     };

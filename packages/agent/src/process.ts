@@ -72,6 +72,8 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
     process.on("SIGHUP", onHangUp);
     process.on("SIGUSR1", () => inBackground(printMetrics(agent)));
     tuneGarbageCollector();
+    // A single server is mostly started for a short time, by a developer or a test, and the warm-up would not pay.
+    if (configuration.server !== undefined && configuration.server.bootstrapExpect !== 1) inBackground(agent.warmUp());
     logger.info(`Steppe agent ${configuration.name} (${agent.roles.join(" and ")}) listens on ${address}`);
     serviceManager.ready(`listens on ${address}`);
     const stopped = Promise.race([untilSignal(), leaveRequested]).then(async (reason) => {

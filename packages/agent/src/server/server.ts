@@ -57,6 +57,7 @@ import { serveOnNode, withLocalNode } from "../node/local-node.js";
 import { makeOperations, makeReconciler } from "./operations.js";
 import { ForeignNodeGuard } from "./foreign-nodes.js";
 import { RpcPortGuard } from "./rpc-port.js";
+import { warmUp } from "./warm-up.js";
 import { registerClientGauges } from "../node/client-report.js";
 
 import { version } from "../version.js";
@@ -68,6 +69,7 @@ import { type Disk, openDisk } from "./server-disk.js";
 export interface RunningServer {
   readonly context: ServerContext;
   readonly middleware: Middleware;
+  warmUp(): Promise<number>;
   stop(options: StopOptions): Promise<void>;
 }
 
@@ -128,7 +130,9 @@ export async function startServer(given: AgentParts, client: () => Client | unde
     reconciler.start();
     const snapshots = startSnapshotSchedule(context, metrics, parts.directory.path);
     stops.push(() => snapshots?.stop());
-    return { context, middleware, stop };
+    const stopping = new AbortController();
+    stops.push(() => stopping.abort());
+    return { context, middleware, warmUp: () => warmUp(context, stopping.signal), stop };
   } catch (error) {
     await stop({ leave: false });
     throw error;
