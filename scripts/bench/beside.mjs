@@ -10,8 +10,6 @@ import { Skipped } from "./context.mjs";
 import { closedLoop, getLoad } from "./load.mjs";
 import { formatFigure } from "./statistics.mjs";
 
-const WARM_UP_MS = 500;
-
 export const count = (number) => number.toLocaleString("en-US");
 
 /**
@@ -59,13 +57,9 @@ function versionOf(program) {
   return /v?(\d+\.\d+\.\d+)/.exec(stdout)?.[1] ?? "of unknown version";
 }
 
-/** Reads a second, after compilers and caches have warmed up. */
-export async function readRate(address, connections, seconds, makePaths) {
-  const paths = makePaths();
-  const make = (i) => ({ method: "GET", path: paths[i % paths.length] });
-  // Unlike wrk, this waits for its last responses, so that none of them is still in the way of the measurement.
-  await closedLoop(address, { connections, total: Infinity, maxMs: WARM_UP_MS, make });
-  return (await getLoad(address, { connections, seconds, paths: makePaths() })).perSecond;
+/** Reads a second, after a second in which connections are opened, and compilers and caches warm up. */
+export async function readRate(address, connections, seconds, paths) {
+  return (await getLoad(address, { connections, seconds, warmUpSeconds: 1, paths })).perSecond;
 }
 
 /** Writes a second. Throws if any write fails. */

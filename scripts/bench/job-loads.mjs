@@ -1,8 +1,14 @@
 // The reads and writes of jobs that are measured beside Nomad twice: with and without TLS and ACLs.
-import { registration, seededId, untilEvaluated } from "./api.mjs";
+import { pause, registration, seededId, untilEvaluated } from "./api.mjs";
 import { count, readRate, writeRate, writers } from "./beside.mjs";
 
 export const jobPaths = (jobs, query = "") => Array.from({ length: jobs }, (_, i) => `/v1/job/${seededId(i)}${query}`);
+
+/** The same for all programs, and longer than any of them takes to elect a leader. */
+const IDLE_AFTER_START_MS = 3500;
+
+/** Waits until the servers that were started at `startedAt` have finished starting. */
+export const settle = (startedAt) => pause(Math.max(0, startedAt + IDLE_AFTER_START_MS - performance.now()));
 
 /** Registers the jobs that the reads need, on servers that have just started. */
 export async function firstRegistrations(leader, { few }, record) {
@@ -13,7 +19,7 @@ export async function firstRegistrations(leader, { few }, record) {
 }
 
 export async function jobReads(leader, follower, { few, seconds }, record) {
-  const rate = (address) => readRate(address, 64, seconds, () => jobPaths(few));
+  const rate = (address) => readRate(address, 64, seconds, jobPaths(few));
   record("read.leader", "read one job", "/s", await rate(leader));
   record("read.forwarded", "read one job through a follower", "/s", await rate(follower));
 }

@@ -58,16 +58,13 @@ export async function closedLoop(address, { connections, total, maxMs, make }) {
 /** Whether wrk takes the plain GET loads: it costs a fraction of a Node process, which shares the machine with the servers. */
 export const hasWrk = process.env.BENCH_ENGINE !== "node" && spawnSync("wrk", ["-v"]).error === undefined;
 
-/** GETs of the paths in turn for `seconds`. Throws where anything but 2xx came back: a fast error is no figure. */
-export async function getLoad(address, { connections, seconds, paths, headers = {} }) {
-  const result = hasWrk
-    ? await wrkLoad(address, { connections, seconds, paths, headers })
-    : await closedLoop(address, {
-        connections,
-        total: Infinity,
-        maxMs: seconds * 1000,
-        make: (i) => ({ method: "GET", path: paths[i % paths.length], headers: headerLines(headers) }),
-      });
+/**
+ * GETs of the paths in turn for `seconds`. The rate leaves out `warmUpSeconds` before them, in which the connections are
+ * opened. Throws where anything but 2xx came back: a fast error is no figure.
+ */
+export async function getLoad(address, { connections, seconds, warmUpSeconds = 0, paths, headers = {} }) {
+  const load = { connections, seconds, warmUpSeconds, paths, headers };
+  const result = await (hasWrk ? wrkLoad : builtInLoad)(address, load);
   if (result.failed > 0 || result.count === 0) {
     throw new Error(`GET ${paths[0]}: ${result.failed} of ${result.count + result.failed} requests failed`);
   }
@@ -80,11 +77,20 @@ export function headerLines(headers) {
     .join("");
 }
 
-async function wrkLoad(address, { connections, seconds, paths, headers }) {
+async function builtInLoad(address, { connections, seconds, warmUpSeconds, paths, headers }) {
+  let next = 0;
+  const make = () => ({ method: "GET", path: paths[next++ % paths.length], headers: headerLines(headers) });
+  const run = (maxMs) => closedLoop(address, { connections, total: Infinity, maxMs, make });
+  if (warmUpSeconds > 0) await run(warmUpSeconds * 1000);
+  return run(seconds * 1000);
+}
+
+async function wrkLoad(address, { connections, seconds: measured, warmUpSeconds, paths, headers }) {
+  const seconds = warmUpSeconds + measured;
   const directory = mkdtempSync(join(tmpdir(), "steppe-wrk-"));
   const script = join(directory, "load.lua");
   const token = tokenOf(address);
-  writeFileSync(script, wrkScript(paths, { ...headers, ...(token && { "X-Nomad-Token": token }) }));
+  writeFileSync(script, wrkScript(paths, { ...headers, ...(token && { "X-Nomad-Token": token }) }, warmUpSeconds));
   const args = ["-t1", `-c${connections}`, `-d${seconds}s`, "--timeout", "30s", "-s", script, new URL(address).origin];
   const output = await new Promise((resolve, reject) => {
     const child = spawn("wrk", args);
@@ -99,11 +105,11 @@ async function wrkLoad(address, { connections, seconds, paths, headers }) {
     });
   });
   rmSync(directory, { recursive: true, force: true });
-  const figures = /FIGURES (\d+) (\d+) (\d+) ([\d.]+) ([\d.]+)/.exec(output);
+  const figures = /FIGURES (\d+) (\d+) (\d+) ([\d.]+) ([\d.]+) ([\d.]+)/.exec(output);
   if (figures === null) throw new Error(`wrk: ${output.trim()}`);
-  const [requests, micros, failed, p50Micros, p99Micros] = figures.slice(1).map(Number);
+  const [requests, micros, failed, p50Micros, p99Micros, warmRate] = figures.slice(1).map(Number);
   return {
-    perSecond: requests / (micros / 1e6),
+    perSecond: warmUpSeconds > 0 ? warmRate : requests / (micros / 1e6),
     count: requests,
     failed,
     p50Ms: p50Micros / 1000,
@@ -111,18 +117,34 @@ async function wrkLoad(address, { connections, seconds, paths, headers }) {
   };
 }
 
-function wrkScript(paths, headers) {
+/** A connection sends its next request when it has a response, so `request` counts the responses after the warm-up. */
+function wrkScript(paths, headers, warmUpSeconds) {
   const table = (entries) => `{ ${entries.join(", ")} }`;
   return `
 local headers = ${table(Object.entries(headers).map(([name, value]) => `[${JSON.stringify(name)}] = ${JSON.stringify(value)}`))}
 local paths = ${table(paths.map((path) => JSON.stringify(path)))}
 local requests, next = {}, 0
-function init(args) for i, path in ipairs(paths) do requests[i] = wrk.format("GET", path, headers) end end
-function request() next = next % #requests + 1; return requests[next] end
+local ffi = require("ffi")
+ffi.cdef("typedef struct { long seconds, nanos; } instant; int clock_gettime(int clock, instant *time);")
+local instant = ffi.new("instant")
+local function now() ffi.C.clock_gettime(0, instant); return tonumber(instant.seconds) + tonumber(instant.nanos) / 1e9 end
+local worker
+function setup(thread) worker = thread end
+function init(args)
+  for i, path in ipairs(paths) do requests[i] = wrk.format("GET", path, headers) end
+  warmAt, lastAt, counted = now() + ${warmUpSeconds}, 0, 0
+end
+function request()
+  lastAt = now()
+  if lastAt >= warmAt then counted = counted + 1 end
+  next = next % #requests + 1
+  return requests[next]
+end
 function done(summary, latency)
   local e = summary.errors
-  io.write(string.format("\\nFIGURES %d %d %d %.1f %.1f\\n", summary.requests, summary.duration,
-    e.connect + e.read + e.write + e.timeout + e.status, latency:percentile(50), latency:percentile(99)))
+  io.write(string.format("\\nFIGURES %d %d %d %.1f %.1f %.1f\\n", summary.requests, summary.duration,
+    e.connect + e.read + e.write + e.timeout + e.status, latency:percentile(50), latency:percentile(99),
+    worker:get("counted") / math.max(0.001, worker:get("lastAt") - worker:get("warmAt"))))
 end
 `;
 }

@@ -22,7 +22,7 @@ async function stage(cluster, { seconds, instances }, record) {
     const rate = await writeRate(leader, { connections, maxMs: seconds * 1000, make: put });
     record(`consul.put.${connections}`, `put a key, ${writers(connections)}`, "/s", rate);
   }
-  const keyPaths = () => Array.from({ length: KEYS }, (_, i) => keyPath(i));
+  const keyPaths = Array.from({ length: KEYS }, (_, i) => keyPath(i));
   record("consul.get", "get a key", "/s", await readRate(leader, 64, seconds, keyPaths));
 
   for (const total of instances) {
@@ -31,7 +31,7 @@ async function stage(cluster, { seconds, instances }, record) {
     const path = `/v1/health/service/${service}?passing`;
     const found = (await checkedGet(leader, path)).json.length;
     if (found !== total) throw new Error(`GET ${path}: ${found} instances instead of ${total}`);
-    const rate = await readRate(leader, 16, seconds, () => [path]);
+    const rate = await readRate(leader, 16, seconds, [path]);
     record(`consul.health.${total}`, `health of a service with ${total} instances`, "/s", rate);
   }
 }

@@ -8,7 +8,7 @@ import { steppe } from "../../prepare.mjs";
 import { alternate } from "../beside.mjs";
 import { NOMAD } from "../cluster.mjs";
 import { requestOnce } from "../connection.mjs";
-import { firstRegistrations, jobReads, registrations } from "../job-loads.mjs";
+import { firstRegistrations, jobReads, registrations, settle } from "../job-loads.mjs";
 
 export const name = "secure";
 const RULES = 'namespace "default" { policy = "write" }';
@@ -19,11 +19,13 @@ export async function run(context) {
 }
 
 async function stage(cluster, sizes, record) {
+  const startedAt = performance.now();
   await cluster.start();
   const servers = await cluster.leaderFirst();
   const token = await createToken(servers[0].address);
   const [leader, follower] = servers.map(({ address }) => withToken(address, token));
   const recordSecure = (id, ...figure) => record(`secure.${id}`, ...figure);
+  await settle(startedAt);
   await firstRegistrations(leader, sizes, recordSecure);
   await jobReads(leader, follower, sizes, recordSecure);
   await registrations(leader, sizes, recordSecure);
