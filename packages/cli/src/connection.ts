@@ -28,8 +28,6 @@ interface HttpRequest extends RequestOptions {
   readonly body?: unknown;
   /** A body that is sent unchanged. */
   readonly raw?: Readable;
-  /** Names are in lower case. */
-  readonly headers?: Readonly<Record<string, string>>;
 }
 
 const DEFAULT_ADDRESS = "http://127.0.0.1:4646";
@@ -102,7 +100,7 @@ export class Connection {
   /** Like `request`, but returns the response body as a stream. */
   stream<N extends EndpointName>(
     name: N,
-    ...[request]: RequestArgument<N, Pick<HttpRequest, "raw" | "headers">>
+    ...[request]: RequestArgument<N, Pick<HttpRequest, "raw">>
   ): Promise<IncomingMessage> {
     const { method, path } = route(name, request);
     return this.open(method, path, request);

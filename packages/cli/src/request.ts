@@ -11,6 +11,8 @@ export interface RequestOptions {
   readonly query?: Query | undefined;
   /** How long the connection may be idle. 0 disables the timeout. */
   readonly timeoutMs?: number;
+  /** Names are in lower case. */
+  readonly headers?: Readonly<Record<string, string>>;
   readonly signal?: AbortSignal;
 }
 

@@ -10,8 +10,6 @@ const UNSUPPORTED: Readonly<Record<string, string>> = {
   recommendation: "/v1/client/allocation/ID/stats shows what tasks use",
   sentinel: "use ACL policies, quotas and namespaces",
   "setup consul": "Consul's API is part of the agent (consul_api)",
-  "volume detach": "there are no CSI plugins, and a host volume is not attached",
-  "volume snapshot": "there are no CSI plugins: a host volume is a directory of its node",
 };
 
 /** The error message if the words start with an unsupported command. */

@@ -10,6 +10,7 @@ import { commands } from "../src/table.js";
 import { accessAreas } from "./flags/access.js";
 import { allocationAreas } from "./flags/allocations.js";
 import { Caller, type Stage } from "./flags/caller.js";
+import { csiAreas } from "./flags/csi.js";
 import { jobAreas } from "./flags/jobs.js";
 import { localAreas } from "./flags/local.js";
 import { meshAreas } from "./flags/mesh.js";
@@ -30,6 +31,7 @@ const AREAS = [
   nodeAreas,
   meshAreas,
   operatorAreas,
+  csiAreas,
   migrationAreas,
 ].flat();
 const environment = { ...process.env };

@@ -3,6 +3,7 @@ import { join } from "node:path";
 
 import type { Cluster } from "@steppe/testing";
 
+import { withFakeNode } from "../../../test/csi/fake-node.js";
 import type { Transcript } from "./transcript.js";
 
 export interface Stage {
@@ -494,6 +495,28 @@ async function quotasAndVolumes(t: Transcript): Promise<void> {
   await t.do("plugin status");
 }
 
+function csi({ transcript: t, cluster }: Stage): Promise<void> {
+  return withFakeNode(cluster, async () => {
+    await t.look("plugin status");
+    await t.look("plugin status disks");
+    await t.do("plugin status nope");
+    await t.do("volume init -type csi csi.hcl");
+    await t.do("volume create csi.hcl");
+    writeFileSync("csi.hcl", readFileSync("csi.hcl", "utf8").replace("my-plugin", "disks"));
+    await t.do("volume register csi.hcl");
+    await t.do("volume create csi.hcl");
+    await t.look("volume status -type csi");
+    await t.look("volume status example");
+    await t.do("volume snapshot create example monday");
+    await t.do("volume snapshot list");
+    await t.do("volume snapshot list -plugin disks");
+    await t.do("volume snapshot delete disks snap-monday");
+    await t.do("volume detach example storage");
+    await t.do("volume deregister example");
+    await t.do("volume delete -type csi example");
+  });
+}
+
 async function operator({ transcript: t, cluster }: Stage): Promise<void> {
   await t.look("server members");
   await t.do("server join 127.0.0.1:1");
@@ -697,5 +720,5 @@ async function mesh({ transcript: t }: Stage): Promise<void> {
 
 export const areas: Readonly<Record<string, (stage: Stage) => Promise<void>>> = {
   ...{ nodes, "job-files": jobFiles, "job-life": jobLife, "job-kinds": jobKinds, allocations, services, deployments },
-  ...{ "access-control": accessControl, objects, mesh, operator, help },
+  ...{ "access-control": accessControl, objects, mesh, operator, csi, help },
 };

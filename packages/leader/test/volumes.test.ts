@@ -1,7 +1,8 @@
 import { expect, test } from "@jest/globals";
 import { UsageCache } from "@steppe/scheduler";
-import type { Evaluation, Job } from "@steppe/structs";
+import { CSIVolumeSchema, decode, type Evaluation, type Job } from "@steppe/structs";
 
+import { pluginReports } from "../../../test/csi/fake-controller.js";
 import { run } from "../../scheduler/test/fixtures.js";
 import { makeVolume, volumeJob } from "../../scheduler/test/volume-fixtures.js";
 import { ManualClock } from "../../shared/test/manual-clock.js";
@@ -41,6 +42,20 @@ test("a plan is refused if the deletion of its volume began after it was made", 
   leader.applyNow("hostVolumeUpsert", { volume: { ...volumes[0]!, State: "deleting" } });
   expect(await applier.apply(result)).toBe("partial");
   expect(leader.state.count("allocations")).toBe(0);
+});
+
+test("plans for different nodes do not share a CSI volume, whether the first is applied or in flight", async () => {
+  const { leader, applier, plan } = setUp(0);
+  const modes = { AccessMode: "single-node-writer", AttachmentMode: "file-system" };
+  const volume = { ID: "data", Namespace: "default", PluginID: "disks", RequestedCapabilities: [modes] };
+  leader.applyNow("csiVolumeUpsert", { volume: decode(CSIVolumeSchema, volume) });
+  const [first, second, third] = ["a", "b", "c"].map((Name) => {
+    leader.addNode({ Name, Attributes: { "steppe.features": "csi" }, ...pluginReports(Name) });
+    const Constraints = [{ LTarget: "${node.unique.name}", Operand: "=", RTarget: Name }];
+    return plan(volumeJob("writer", { Type: "csi", ...modes }, { id: Name, group: { Constraints } }));
+  });
+  expect(await Promise.all([applier.apply(first!), applier.apply(second!)])).toEqual(["applied", "partial"]);
+  expect([await applier.apply(third!), leader.state.count("allocations")]).toEqual(["partial", 1]);
 });
 
 test("a blocked evaluation wakes when a claim is deleted, and when a volume changes", async () => {

@@ -119,6 +119,12 @@ export const QUOTA_FIELDS: RowForEachField<QuotaSpec> = {
   },
 };
 
+const RequestedCapabilities: Field = {
+  key: "capability",
+  many: true,
+  block: nameFields({ access_mode: "AccessMode", attachment_mode: "AttachmentMode" }),
+};
+
 /** `Type` exists only in files, where it distinguishes host volumes from CSI volumes. */
 export const HOST_VOLUME_FIELDS: RowForEachField<DynamicHostVolume & { Type: string }> = {
   ID: { key: "id", heading: "ID", isId: true },
@@ -133,15 +139,32 @@ export const HOST_VOLUME_FIELDS: RowForEachField<DynamicHostVolume & { Type: str
   CapacityBytes: { key: "capacity", unit: "bytes" },
   RequestedCapacityMinBytes: { key: "capacity_min", unit: "bytes" },
   RequestedCapacityMaxBytes: { key: "capacity_max", unit: "bytes" },
-  RequestedCapabilities: {
-    key: "capability",
-    many: true,
-    block: nameFields({ access_mode: "AccessMode", attachment_mode: "AttachmentMode" }),
-  },
+  RequestedCapabilities,
   Constraints: {
     key: "constraint",
     many: true,
     block: nameFields({ attribute: "LTarget", operator: "Operand", value: "RTarget" }),
+  },
+};
+
+const SEGMENTS = nameFields({ segments: "Segments" });
+const TOPOLOGIES: Fields = { ...SEGMENTS, Topologies: { key: "topology", many: true, block: SEGMENTS } };
+
+/** The fields of a CSI volume that its file can set. The plugin and the claims determine the others. */
+export const CSI_VOLUME_FIELDS: Fields = {
+  ...nameFields({ id: "ID", name: "Name", type: "Type", namespace: "Namespace", plugin_id: "PluginID" }),
+  ...nameFields({ external_id: "ExternalID", snapshot_id: "SnapshotID", clone_id: "CloneID" }),
+  ...nameFields({ secrets: "Secrets", parameters: "Parameters", context: "Context" }),
+  RequestedCapacityMin: { key: "capacity_min", unit: "bytes" },
+  RequestedCapacityMax: { key: "capacity_max", unit: "bytes" },
+  RequestedCapabilities,
+  MountOptions: { key: "mount_options", block: nameFields({ fs_type: "FSType", mount_flags: "MountFlags" }) },
+  RequestedTopologies: {
+    key: "topology_request",
+    block: {
+      Required: { key: "required", many: true, block: TOPOLOGIES },
+      Preferred: { key: "preferred", many: true, block: TOPOLOGIES },
+    },
   },
 };
 

@@ -55,7 +55,7 @@ const PAGES: Readonly<Record<string, { list?: ComponentType; one?: ComponentType
   keys: { list: Keys, one: KeyPage },
   sessions: { list: Sessions },
   queues: { list: Queues, one: Queue },
-  volumes: { list: Volumes },
+  volumes: { list: Volumes, one: CSI },
   variables: { list: Variables, one: VariablePage },
   namespaces: { list: Namespaces },
   quotas: { list: Quotas },
@@ -71,6 +71,7 @@ const PAGES: Readonly<Record<string, { list?: ComponentType; one?: ComponentType
 };
 
 const PolicyPage = lazy(() => import("./pages/access/policy.js").then((module) => module.PolicyPage));
+const CSIPages = lazy(() => import("./pages/cluster/csi.js").then((module) => module.CSIPages));
 const JobEditor = lazy(() => import("./pages/job-editor.js").then((module) => module.JobEditor));
 
 function JobOrEditor({ name, tab }: PageArguments) {
@@ -84,6 +85,10 @@ function ServiceOrInstance({ name, tab }: PageArguments) {
 
 function ServerLog({ name }: PageArguments) {
   return <AgentLog agent={{ server_id: name }} name={name} crumbs={[["Servers", "/servers"]]} />;
+}
+
+function CSI({ name, tab }: PageArguments) {
+  return <CSIPages name={name} tab={tab} />;
 }
 
 function Policy({ name }: PageArguments) {

@@ -59,8 +59,9 @@ const administration: Translation = ([page = "tokens", name]) => {
 };
 
 const storage: Translation = ([kind, ...rest]) => {
-  const name = kind === "volumes" ? (rest.find((segment) => segment.includes("@")) ?? "") : "";
-  return withQuery("/volumes", { q: splitName(name).name });
+  if (kind === "plugins") return rest[0] === undefined ? paths.csiPlugins : paths.csiPlugin(rest[0]);
+  const { name, namespace } = splitName(rest.find((segment) => segment.includes("@")) ?? "");
+  return name === "" || rest[0] === "dynamic" ? withQuery("/volumes", { q: name }) : paths.csiVolume(name, namespace);
 };
 
 const NOMAD: Readonly<Record<string, Translation>> = {

@@ -8,7 +8,7 @@ import { type Failure, failureOf, isDenied } from "./data/failure.js";
 import { request } from "./data/request.js";
 import { ON_CONSUL_PORT, session } from "./data/session.js";
 import { shortId } from "./format.js";
-import { paths } from "./paths.js";
+import { paths, withQuery } from "./paths.js";
 import { AREAS, isServedHere, navigate } from "./router.js";
 
 interface Hit {
@@ -68,6 +68,8 @@ const KINDS: Readonly<Record<string, (match: Match) => Hit>> = {
     to: paths.variable(Scope?.[1] ?? ID, Scope?.[0] ?? "default"),
   }),
   namespaces: ({ ID }) => ofCluster("namespace", ID, `${paths.jobs}?namespace=${encodeURIComponent(ID)}`),
+  plugins: ({ ID }) => ofCluster("CSI plugin", ID, paths.csiPlugin(ID)),
+  volumes: ({ ID }) => ofCluster("CSI volume", ID, withQuery(paths.csiVolumes, { q: ID })),
   node_pools: ({ ID }) => ofCluster("node pool", ID, `/clients?q=${encodeURIComponent(ID)}`),
 };
 

@@ -4,6 +4,7 @@ import { join } from "node:path";
 
 import { expect } from "@jest/globals";
 
+import { FAKE_NODE, type FakeNode, withFakeNode } from "../../csi/fake-node.js";
 import type { NomadCommand } from "./nomad-command.js";
 
 const WEB = `variables {
@@ -243,12 +244,37 @@ async function volumes(nomad: NomadCommand): Promise<void> {
   );
   await nomad.expect(`volume delete -type=host ${registered}`, /successfully deleted/i);
   await nomad.expect("plugin status", "No CSI plugins");
-  nomad.write("csi.hcl", `id = "v"\nname = "v"\ntype = "csi"\nplugin_id = "p"\ncapability {\n${modes}\n}`);
-  for (const line of ["create csi.hcl", "register csi.hcl", "snapshot create v s", "snapshot delete p s"])
-    await nomad.expect(`volume ${line}`, "not supported", 1);
-  // The command looks these up first, and there is never a CSI volume or plugin.
-  for (const line of ["deregister v", `detach v ${node}`, "snapshot list -plugin=p"])
-    await nomad.expect(`volume ${line}`, /no (volumes|plugins)(\(s\))? with prefix|not supported/i, 1);
+  const cluster = { address: nomad.env["NOMAD_ADDR"]!, token: nomad.env["NOMAD_TOKEN"] };
+  await withFakeNode(cluster, (fake) => csiVolumes(nomad, fake, modes));
+}
+
+async function csiVolumes(nomad: NomadCommand, { send }: FakeNode, modes: string): Promise<void> {
+  await nomad.expect("plugin status", /disks +example.com +1\/0/);
+  await nomad.expect("plugin status -verbose disks", "CREATE_DELETE_SNAPSHOT");
+  const file = `id = "disk"\nname = "disk"\ntype = "csi"\nplugin_id = "disks"\ncapability {\n${modes}\n}\n`;
+  nomad.write("csi.hcl", `${file}secrets { password = "open-sesame" }\nmount_options { mount_flags = ["noatime"] }`);
+  await nomad.expect("volume create csi.hcl", "Created external volume ext-disk with ID disk");
+  await nomad.expect("volume status -type=csi -verbose", "ext-data");
+  await nomad.expect("volume snapshot create -secret k=v disk monday", "snap-monday");
+  await nomad.expect("volume snapshot list -plugin=disks", "snap-1");
+  await nomad.expect("volume snapshot delete disks snap-monday");
+  const volume = `volume "v" {\ntype = "csi"\nsource = "disk"\n${modes}\n}`;
+  const task = 'task "t" {\ndriver = "fake"\nconfig {}\nvolume_mount {\nvolume = "v"\ndestination = "/v"\n}\n}';
+  nomad.write("user.hcl", `job "user" {\ntype = "batch"\ngroup "g" {\n${volume}\n${task}\n}\n}`);
+  await nomad.expect("job run user.hcl");
+  const claim = { AllocID: await nomad.expect(`job allocs ${FIRST_ID} user`), VolumeID: "disk" };
+  await send("csi/claim", claim);
+  await nomad.expect("volume status disk", /flags: \[REDACTED\][^]*pending/);
+  await nomad.expect(`alloc status -verbose ${claim.AllocID}`, /CSI Volumes:[^]*example.com/);
+  await nomad.expect(`node status -verbose ${FAKE_NODE}`, /CSI Volumes\n[^]*single-node-writer/);
+  await nomad.expect("volume delete disk", "volume in use", 1);
+  await nomad.expect("job stop -purge -detach user");
+  await send("allocations", { Allocs: [{ ID: claim.AllocID, ClientStatus: "complete" }] });
+  await nomad.expect(`volume detach disk ${FAKE_NODE}`);
+  await nomad.expect("volume deregister disk", "Successfully deregistered");
+  nomad.write("csi.hcl", `${file}external_id = "ext-disk"`);
+  await nomad.expect("volume register csi.hcl");
+  await nomad.expect("volume delete -secret k=v disk", "Successfully deleted");
 }
 
 async function nodes(nomad: NomadCommand): Promise<void> {

@@ -64,7 +64,13 @@ const withCheck = (check: object, service: object = {}): Fields => ({
   },
 });
 
+const csiVolume = (AccessMode: string, fields: object = {}): object =>
+  volume({ Type: "csi", AccessMode, AttachmentMode: "file-system", ...fields });
+
 const ACCEPTED: Record<string, Fields> = {
+  "a CSI volume for each of two": { group: { Count: 2, ...csiVolume("single-node-writer", { PerAlloc: true }) } },
+  "two readers of a CSI volume": { group: { Count: 2, ...csiVolume("multi-node-single-writer", { ReadOnly: true }) } },
+  "a CSI plugin": { task: { CSIPluginConfig: { ID: "p", Type: "monolith" } } },
   "only a prestart task": { task: { Lifecycle: { Hook: "prestart" } } },
   "one port label in two tasks": { group: { Tasks: [makeTask("a", taskPort), makeTask("b", taskPort)] } },
   "one static port on two networks": { group: staticPorts({}, { HostNetwork: "lan" }) },
@@ -93,6 +99,14 @@ const REFUSED_BY_NOMAD: Record<string, Fields> = {
   "kill_timeout above progress_deadline": { task: { KillTimeout: 601 * SECOND } },
   "per_alloc with canaries": { group: { Update: { Canary: 1 }, ...volume({ PerAlloc: true }) } },
   "per_alloc with sticky": { group: volume({ PerAlloc: true, Sticky: true }) },
+  "a CSI volume without modes": { group: volume({ Type: "csi" }) },
+  "a single-node CSI volume for two": { group: { Count: 2, ...csiVolume("single-node-writer") } },
+  "one CSI writer for two": { group: { Count: 2, ...csiVolume("multi-node-single-writer") } },
+  "a CSI reader that writes": { group: csiVolume("multi-node-reader-only") },
+  "a block device with mount options": {
+    group: csiVolume("single-node-writer", { AttachmentMode: "block-device", MountOptions: { FSType: "xfs" } }),
+  },
+  "a CSI plugin without a type": { task: { CSIPluginConfig: { ID: "p" } } },
   "two secrets of one name": { task: { Secrets: [secret, secret] } },
   "an affinity without weight": { job: { Affinities: [{ ...affinity, Weight: 0 }] } },
   "spread targets above 100": { job: { Spreads: [{ ...spread, SpreadTarget: [{ Value: "a", Percent: 101 }] }] } },

@@ -316,18 +316,6 @@ export const clusterCommands: readonly Command[] = [
     run: async (invocation) => (await agent()).deleteService(invocation),
   },
   {
-    name: "plugin status",
-    arguments: "[PLUGIN]",
-    summary: "lists CSI plugins",
-    flags: {
-      ...OUTPUT_FLAGS,
-      verbose: flag.switch("accepted for compatibility"),
-      type: flag.text("csi"),
-      short: flag.switch("accepted for compatibility"),
-    },
-    run: async (invocation) => (await agent()).pluginStatus(invocation),
-  },
-  {
     name: "system gc",
     summary: "removes finished jobs, evaluations, allocations and nodes",
     run: async (invocation) => (await agent()).collectGarbage(invocation),

@@ -1,13 +1,13 @@
 import { type Command, EXAMPLE_FLAGS, flag, OUTPUT_FLAGS, PAGE_FLAGS, VERBOSE } from "../command.js";
-import type { Invocation } from "../invocation.js";
 
 const resources = () => import("../handlers/resources.js");
 const volumes = () => import("../handlers/volumes.js");
-const TYPE = { type: flag.text("host or csi (host)") };
+const csi = () => import("../handlers/csi-volumes.js");
+const TYPE = { type: flag.text("host or csi (whichever has the volume)") };
+const SECRET = { secret: flag.list("KEY=VALUE for the CSI plugin") };
+const FULL_IDS = { verbose: flag.switch("accepted for compatibility: IDs are printed in full") };
 
-const kindOf = ({ flags }: Invocation) => (flags.text("type") === "csi" ? "csiVolume" : "hostVolume");
-
-/** Commands for volumes and their claims. */
+/** Commands for volumes, their claims and snapshots, and CSI plugins. */
 export const volumeCommands: readonly Command[] = [
   {
     name: "volume status",
@@ -17,18 +17,18 @@ export const volumeCommands: readonly Command[] = [
       ...OUTPUT_FLAGS,
       ...VERBOSE,
       ...TYPE,
-      short: flag.switch("accepted for compatibility"),
+      short: flag.switch("without a CSI volume's claims and capabilities"),
       plugin_id: flag.text("only of this plugin"),
       node: flag.text("only on this node"),
       "node-pool": flag.text("only on nodes of this pool"),
     },
-    run: async (invocation) => (await volumes()).showVolumes(invocation, kindOf(invocation)),
+    run: async (invocation) => (await volumes()).showVolumes(invocation),
   },
   {
     name: "volume init",
     arguments: "[FILE]",
     summary: "writes an example of a volume",
-    flags: { ...EXAMPLE_FLAGS, ...TYPE },
+    flags: { ...EXAMPLE_FLAGS, type: flag.text("host or csi (host)") },
     run: async (invocation) => (await import("../handlers/examples.js")).writeExample(invocation, "volume"),
   },
   ...(["create", "register"] as const).map((verb): Command => ({
@@ -36,7 +36,7 @@ export const volumeCommands: readonly Command[] = [
     arguments: "FILE",
     summary: `${verb}s a volume`,
     flags: {
-      verbose: flag.switch("accepted for compatibility: IDs are printed in full"),
+      ...FULL_IDS,
       detach: flag.switch("accepted for compatibility: a volume is ready immediately"),
       id: flag.text("change the volume with this ID"),
       "policy-override": flag.switch("accepted for compatibility"),
@@ -45,18 +45,52 @@ export const volumeCommands: readonly Command[] = [
   })),
   {
     name: "volume delete",
-    aliases: ["volume deregister"],
     arguments: "VOLUME",
-    summary: "deletes a volume",
+    summary: "deletes a volume with its data",
     flags: {
       ...TYPE,
-      force: flag.switch("also if a job has claimed it, or its node does not answer"),
-      secret: flag.list("accepted for compatibility"),
+      ...SECRET,
+      force: flag.switch("a host volume: also if a job has claimed it, or its node does not answer"),
     },
-    run: async (invocation) =>
-      kindOf(invocation) === "csiVolume"
-        ? (await resources()).deleteResource(invocation, "csiVolume")
-        : (await volumes()).deleteHostVolume(invocation),
+    run: async (invocation) => (await volumes()).removeVolume(invocation, "delete"),
+  },
+  {
+    name: "volume deregister",
+    arguments: "VOLUME",
+    summary: "forgets a CSI volume, and keeps its data. For a host volume it is `volume delete`",
+    flags: {
+      ...TYPE,
+      secret: flag.list("accepted for compatibility"),
+      force: flag.switch("also if finished allocations have not released it"),
+    },
+    run: async (invocation) => (await volumes()).removeVolume(invocation, "deregister"),
+  },
+  {
+    name: "volume detach",
+    arguments: "VOLUME NODE",
+    summary: "takes a CSI volume from a lost node. Make sure first that the node is off",
+    flags: { force: flag.switch("also from a node that is up and cannot unmount it") },
+    run: async (invocation) => (await csi()).detachCSIVolume(invocation),
+  },
+  {
+    name: "volume snapshot create",
+    arguments: "VOLUME NAME",
+    summary: "takes a snapshot of a CSI volume",
+    flags: { ...OUTPUT_FLAGS, ...FULL_IDS, ...SECRET, parameter: flag.list("KEY=VALUE for the CSI plugin") },
+    run: async (invocation) => (await csi()).createSnapshot(invocation),
+  },
+  {
+    name: "volume snapshot list",
+    summary: "lists the snapshots of a CSI plugin",
+    flags: { ...OUTPUT_FLAGS, ...FULL_IDS, ...PAGE_FLAGS, ...SECRET, plugin: flag.text("the plugin's ID") },
+    run: async (invocation) => (await csi()).listSnapshots(invocation),
+  },
+  {
+    name: "volume snapshot delete",
+    arguments: "PLUGIN SNAPSHOT",
+    summary: "deletes a snapshot",
+    flags: SECRET,
+    run: async (invocation) => (await csi()).deleteSnapshot(invocation),
   },
   {
     name: "volume claim list",
@@ -82,5 +116,12 @@ export const volumeCommands: readonly Command[] = [
     summary: "deletes a claim, so that its allocation may start on another volume",
     flags: { y: flag.switch("accepted for compatibility"), yes: flag.switch("accepted for compatibility") },
     run: async (invocation) => (await volumes()).deleteClaim(invocation),
+  },
+  {
+    name: "plugin status",
+    arguments: "[PLUGIN]",
+    summary: "lists CSI plugins, or shows one",
+    flags: { ...OUTPUT_FLAGS, ...VERBOSE, type: flag.text("csi"), short: flag.switch("without its instances") },
+    run: async (invocation) => (await import("../handlers/csi-plugins.js")).pluginStatus(invocation),
   },
 ];

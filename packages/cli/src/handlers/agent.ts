@@ -173,27 +173,3 @@ export async function showMetrics(invocation: Invocation): Promise<number> {
   }
   return 0;
 }
-
-export async function pluginStatus(invocation: Invocation): Promise<number> {
-  const type = invocation.flags.text("type") ?? "csi";
-  if (type !== "csi") throw errors.flagValue({ flag: "type", expected: "csi", value: type });
-  if (invocation.args.length > 0) throw errors.notFound({ kind: "plugin", id: invocation.arg(0) });
-  const rows = await invocation.api.request("listPlugins", { query: { type: "csi" } });
-  if (await invocation.printed(rows)) return 0;
-  if (rows.length === 0) invocation.out.line("No CSI plugins");
-  else {
-    const columns = [
-      "ID",
-      "Provider",
-      "ControllersHealthy",
-      "ControllersExpected",
-      "NodesHealthy",
-      "NodesExpected",
-    ] as const;
-    invocation.out.table(
-      columns,
-      rows.map((row) => columns.map((one) => toCell(row[one]))),
-    );
-  }
-  return 0;
-}

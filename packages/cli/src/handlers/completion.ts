@@ -49,6 +49,7 @@ const CONTEXTS: Readonly<Record<string, string>> = {
   EVAL: "evals",
   DEPLOYMENT: "deployment",
   VOLUME: "volumes",
+  PLUGIN: "plugins",
   PATH: "vars",
 };
 const SEARCH_TIMEOUT_MS = 2000;

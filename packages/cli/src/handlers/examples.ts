@@ -82,14 +82,41 @@ capability {
 # }
 `,
   },
+  csiVolume: {
+    title: "Example volume specification",
+    path: "volume.hcl",
+    text: `id        = "example"
+type      = "csi"
+plugin_id = "my-plugin" # the id in the plugin's csi_plugin block
+
+# For "volume create". A larger capacity_min later expands the volume.
+capacity_min = "10GiB"
+
+# For "volume register": the volume's ID in the storage system.
+# external_id = "vol-23452345"
+
+capability {
+  access_mode     = "single-node-writer"
+  attachment_mode = "file-system"
+}
+
+mount_options {
+  fs_type = "ext4"
+}
+
+# The plugin's manual says which parameters and secrets it takes.
+# parameters { type = "ssd" }
+# secrets { password = "..." }
+`,
+  },
 } satisfies Readonly<Record<string, Example>>;
 
 export async function writeExample(invocation: Invocation, kind: keyof typeof EXAMPLES): Promise<number> {
-  const { title, path, text }: Example = EXAMPLES[kind];
   const [format = "hcl", type = "host"] = [invocation.flags.text("out"), invocation.flags.text("type")];
   if (format !== "hcl" && format !== "json")
     throw errors.flagValue({ flag: "out", expected: "hcl or json", value: format });
-  if (type !== "host") throw errors.flagValue({ flag: "type", expected: "host (CSI is not supported)", value: type });
+  if (type !== "host" && type !== "csi") throw errors.flagValue({ flag: "type", expected: "host or csi", value: type });
+  const { title, path, text }: Example = EXAMPLES[type === "csi" ? "csiVolume" : kind];
   const json = invocation.flags.switch("json") || format === "json";
   const name = invocation.args[0] ?? (json ? path.replace(/hcl$/, "json") : path);
   writeNew(invocation, name, title, json ? await inJson(text, path) : text);

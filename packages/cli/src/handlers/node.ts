@@ -8,6 +8,7 @@ import { ageText, idText, nowText } from "../formatting.js";
 import type { ApiResponse, Connection } from "../connection.js";
 import type { Invocation } from "../invocation.js";
 import type { Cell } from "../output.js";
+import { printSection } from "./csi-plugins.js";
 import { askForConfirmation } from "./confirmation.js";
 import { printAllocations } from "./job-status.js";
 import { printAllocated, printHostStatistics, TERMINAL_STATUSES } from "./node-resources.js";
@@ -138,6 +139,10 @@ async function printDetails(invocation: Invocation, node: Node, allocations: rea
       volumes.map(([name, one]) => [name, one.ReadOnly, one.Path]),
     );
   }
+  const plugins = (role: string, byID: Node["CSINodePlugins"] | null): string[][] =>
+    Object.entries(byID ?? {}).map(([id, info]) => [id, role, info.HealthDescription]);
+  const all = [...plugins("controller", node.CSIControllerPlugins), ...plugins("node", node.CSINodePlugins)];
+  printSection(invocation, "CSI Plugins", ["ID", "Role", "Health"], all);
   out.line();
   out.heading("Node Events");
   out.table(

@@ -16,7 +16,7 @@ export async function listPage<N extends ListEndpointName>(
   return data;
 }
 
-function noteNextPage(invocation: Invocation, token: string): void {
+export function noteNextPage(invocation: Invocation, token: string): void {
   if (token !== "") invocation.noteAtEnd(`There are more rows; for the next page use -page-token '${token}'`);
 }
 

@@ -106,7 +106,14 @@ const LISTS = {
     ["Path", (variable) => variable.Path],
     ["Last Updated", (variable) => timeText(variable.ModifyTime)],
   ]),
-  csiVolume: table("listVolumes", { query: { type: "csi" } }, [SHORT_ID, NAME, ["Plugin ID", (row) => row.PluginID]]),
+  csiVolume: table("listVolumes", { query: { type: "csi" } }, [
+    ID,
+    NAME,
+    NAMESPACE,
+    ["Plugin ID", (volume) => volume.PluginID],
+    ["Schedulable", (volume) => volume.Schedulable],
+    ["Access Mode", (volume) => volume.AccessMode],
+  ]),
   hostVolume: table("listVolumes", { query: { type: "host" } }, [
     ...fieldColumns(HOST_VOLUME_FIELDS),
     ["State", (volume) => volume.State],
@@ -142,7 +149,6 @@ const READS = {
   authMethod: (api, name) => api.request("getAuthMethod", { name }),
   bindingRule: (api, id) => api.request("getBindingRule", { id }),
   quota: (api, name) => api.request("getQuota", { name }),
-  csiVolume: (api, id) => api.request("getCSIVolume", { id }),
   hostVolume: async (api, id) => api.request("getHostVolume", { id: await resolveId(api, "volume", id) }),
 } satisfies Record<string, (api: Connection, key: string) => Promise<Row>>;
 
@@ -155,7 +161,6 @@ const DELETES = {
   authMethod: (api, name) => api.request("deleteAuthMethod", { name }),
   bindingRule: (api, id) => api.request("deleteBindingRule", { id }),
   quota: (api, name) => api.request("deleteQuota", { name }),
-  csiVolume: (api, id) => api.request("deleteCSIVolume", { id }),
 } satisfies Record<string, (api: Connection, key: string) => Promise<unknown>>;
 
 /** The kinds that have all three commands. */

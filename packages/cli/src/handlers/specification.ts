@@ -14,14 +14,15 @@ import { SIZE_PARSERS } from "./sizes.js";
 export async function readSpecification(
   invocation: Invocation,
   path: string,
-  fields: Fields,
+  fields: Fields | ((file: Row) => Fields),
   format?: "hcl" | "json",
 ): Promise<Row> {
   const text = invocation.readFile(path);
-  if (format === "json") return apiBody(await parseRow(path, text), fields, path);
+  const bodyOf = (file: Row): Row => apiBody(file, typeof fields === "function" ? fields(file) : fields, path);
+  if (format === "json") return bodyOf(await parseRow(path, text));
   const { decodeHcl } = await import("@steppe/hcl");
   warnOfLineEnds(invocation, nameOf(path), text);
-  return apiBody(objectOf(decodeHcl(text, nameOf(path)), path), fields, path);
+  return bodyOf(objectOf(decodeHcl(text, nameOf(path)), path));
 }
 
 /** For commands whose `-json` flag gives the format of the input file, not of the output. */

@@ -4,6 +4,7 @@ import { StatusError } from "../connection.js";
 import { errors } from "../errors.js";
 import type { NamespacedId } from "../request.js";
 import { type ClusterApi, ignoring, jobPath, mapConcurrently } from "./clusters.js";
+import { listCSIVolumes } from "./csi.js";
 import {
   hasExpired,
   hashRevision,
@@ -80,6 +81,7 @@ export function nomadKinds(hasAcls: boolean, ownToken: AclToken | undefined): Ob
     ...(hasAcls ? acls : []),
     { kind: "variable", title: "variables", list: listVariables },
     { kind: "volume", title: "volumes", list: listVolumes },
+    { kind: "csiVolume", title: "CSI volumes", list: listCSIVolumes },
     { kind: "job", title: "jobs", list: listJobs },
   ];
 }
@@ -123,9 +125,8 @@ async function listVariables(api: ClusterApi): Promise<Original[]> {
 }
 
 async function listVolumes(api: ClusterApi): Promise<Original[]> {
-  const ofType = async (type: string): Promise<DynamicHostVolume[]> =>
-    (await api.list<DynamicHostVolume>(`/v1/volumes?type=${type}&namespace=*`).catch(ignoring(400, 404, 501))) ?? [];
-  const [hosts, csi] = [await ofType("host"), await ofType("csi")];
+  const path = "/v1/volumes?type=host&namespace=*";
+  const hosts = (await api.list<DynamicHostVolume>(path).catch(ignoring(400, 404, 501))) ?? [];
   const nodes = hosts.length === 0 ? [] : await api.list<{ ID: string; Name: string }>("/v1/nodes");
   const originalOf = (stub: DynamicHostVolume): Original => ({
     key: stub.ID,
@@ -136,7 +137,7 @@ async function listVolumes(api: ClusterApi): Promise<Original[]> {
       return Volume && { Volume, NodeName: nodes.find(({ ID }) => ID === stub.NodeID)?.Name ?? "" };
     },
   });
-  return [...hosts.map(originalOf), ...csi.map((stub) => omit(originalOf(stub), "loss", "Steppe has no CSI volumes"))];
+  return hosts.map(originalOf);
 }
 
 /** The jobs that users have registered: no launched or dispatched ones, and not the mirror's. */

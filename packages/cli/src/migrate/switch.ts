@@ -6,7 +6,8 @@ import { type ImportResult, type ImportStatus, isHeld, type Job, type ServiceReg
 import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
 import type { NamespacedId } from "../request.js";
-import { type ClusterApi, jobPath, newCluster, oldNomad } from "./clusters.js";
+import { type ClusterApi, jobPath, mapConcurrently, newCluster, oldNomad } from "./clusters.js";
+import { claimedVolumes, pluginsOf, volumeServedBy } from "./csi.js";
 import {
   childrenOf,
   delist,
@@ -48,10 +49,12 @@ export async function switchJobs(invocation: Invocation): Promise<number> {
   if (namespace === "*" && args.length > 0) throw refuse("name the jobs' namespace with -namespace");
   const [from, to] = flags.switch("back") ? [here, there] : [there, here];
   const records = new Map((await readRecords(here, "job")).map((record) => [record.Key, record]));
-  const names =
+  const names = await aroundPlugins(
+    from,
     args.length > 0
       ? args.map((ID) => ({ ID, Namespace: namespace }))
-      : await switchable(invocation, here, there, namespace, records);
+      : await switchable(invocation, here, there, namespace, records),
+  );
   const drainMs = (flags.duration("drain") ?? DRAIN_MS * 1e6) / 1e6;
   const timeoutMs = (flags.duration("timeout") ?? TIMEOUT_MS * 1e6) / 1e6;
   for (const name of names) {
@@ -72,6 +75,14 @@ export async function switchJobs(invocation: Invocation): Promise<number> {
   }
   if (names.length === 0) out.line(`No job is left to switch to ${to.name}.`);
   return 0;
+}
+
+/** CSI plugins come first, to be there for the other jobs, and again last, when they can stop on the side that is left. */
+async function aroundPlugins(from: ClusterApi, names: readonly NamespacedId[]): Promise<NamespacedId[]> {
+  const jobs = await mapConcurrently(names, (name) => from.find<Job>(jobPath(name)));
+  const plugins = names.filter((_, at) => jobs[at] && pluginsOf(jobs[at]).length > 0);
+  const others = names.filter((name) => !plugins.includes(name));
+  return [...plugins, ...others, ...(others.length > 0 ? plugins : [])];
 }
 
 /** The copied jobs that run on the side that is left. */
@@ -110,6 +121,8 @@ async function switchJob(move: Move, record: ImportStatus | undefined, forcesSto
   const { job } = source;
   if (runsOnOld && !runsOnTarget && to === here) await refreshCopy(move, false);
   await requirePlacement(to, job);
+  const [shared] = (await claimedVolumes(from, job)).others;
+  if (shared) throw refuse(`another job in ${from.name} uses its CSI volume ${shared}: stop that job first`);
   const reason = forcesStopFirst ? "-stop-first" : await reasonToStopFirst(from, job);
   try {
     if (reason !== undefined) {
@@ -128,6 +141,9 @@ async function switchJob(move: Move, record: ImportStatus | undefined, forcesSto
     throw refuse(`${errorMessage(error)}. It is left ${runsOnOld ? "running" : "started again"} in ${from.name}`);
   }
   if (reason === undefined) {
+    const served = await volumeServedBy(from, job);
+    if (served)
+      return say(`it runs in both clusters while ${from.name} uses CSI volume ${served}: then switch it again`);
     say(`it is healthy; stopping it in ${from.name}`);
     await drainAndStop(move, from, job);
   }
@@ -165,6 +181,7 @@ async function refreshCopy({ name, here, there }: Move, Reclaim: boolean): Promi
 /** Why the job must not run on both sides at once, if it must not. */
 async function reasonToStopFirst(api: ClusterApi, job: Job): Promise<string | undefined> {
   if (job.Periodic) return "it has a schedule";
+  if (pluginsOf(job).length > 0) return undefined;
   const tasks = job.TaskGroups.flatMap(({ Tasks }) => Tasks);
   const configs = tasks.map(({ Config }) => Config ?? {});
   // A relative source is in the task's own directory.
@@ -190,6 +207,11 @@ async function reasonToStopFirst(api: ClusterApi, job: Job): Promise<string | un
 async function stopExclusively({ name, from, to, timeoutMs }: Move, api: ClusterApi, job: Job): Promise<void> {
   await stopJob(api, name);
   await waitUntilStopped(api, name, timeoutMs);
+  await waitFor(timeoutMs, async () => {
+    const { own, others } = await claimedVolumes(api, job);
+    const [volume] = [...own, ...others];
+    return volume && `CSI volume ${volume} is still attached in ${api.name}`;
+  });
   if (!placesNothing(job)) return;
   const other = api === from ? to : from;
   const mayOverlap =

@@ -36,7 +36,8 @@ async function examples({ steppe }: Stage): Promise<void> {
     await steppe.fails(`${kind} init -out=yaml`, "-out needs hcl or json");
   }
   await steppe.shows("volume init -type=host", "volume.hcl");
-  await steppe.fails("volume init -type=csi", "CSI is not supported");
+  await steppe.ok("volume init -type=csi csi.hcl");
+  expect(read("csi.hcl")).toMatch(/type += "csi"/);
   await steppe.ok("job init -short short.hcl");
   expect(read("short.hcl")).not.toContain("#");
   await steppe.ok("job init -connect connect.hcl");

@@ -1,3 +1,4 @@
+import { CSI_BLOCKS_MANUAL } from "./manual-csi.js";
 import { EXTENSION_BLOCKS_MANUAL } from "./manual-extensions.js";
 import { MESH_BLOCKS_MANUAL } from "./manual-mesh.js";
 import { SECRET_BLOCKS_MANUAL } from "./manual-secrets.js";
@@ -240,6 +241,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       sidecar: ["`false`", "Keep it running until the main tasks stop."],
     },
   },
+  ...CSI_BLOCKS_MANUAL,
   ...SECRET_BLOCKS_MANUAL,
   ...EXTENSION_BLOCKS_MANUAL,
   ...MESH_BLOCKS_MANUAL,
@@ -367,15 +369,18 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
   },
   volume: {
     parentBlocks: "`group`",
-    about: "A [directory of the node](../volumes.md) that tasks can mount.",
+    about: "A [directory of the node](../volumes.md) or a [CSI volume](../csi.md) that tasks can mount.",
     fields: {
-      type: ["", "`host`."],
-      source: ["", "The volume's name on the node."],
+      type: ["", "`host` or `csi`."],
+      source: ["", "The volume's name on the node, or the ID of a CSI volume."],
       read_only: ["`false`", "Mount it read-only."],
       sticky: ["`false`", "Later allocations [wait for the same volume](../volumes.md#sticky-volumes-and-claims)."],
       per_alloc: ["`false`", "One volume for each allocation: `SOURCE[0]`, `SOURCE[1]`."],
-      access_mode: ["", "Dynamic volumes: [who else can use it](../volumes.md#access-modes)."],
-      attachment_mode: ["", "Dynamic volumes: `file-system`."],
+      access_mode: [
+        "",
+        "Who else can use a [dynamic](../volumes.md#access-modes) or [CSI](../csi.md#using-a-volume) volume.",
+      ],
+      attachment_mode: ["", "`file-system`, or for a CSI volume `block-device`."],
     },
   },
   volume_mount: {
@@ -494,9 +499,7 @@ export const UNSUPPORTED_JOB_BLOCKS: Readonly<Record<string, string>> = {
   terminating: "There are no terminating gateways.",
   mesh: "There are no mesh gateways, and `mesh_gateway` has no effect.",
   tls: "An ingress gateway forwards TCP only.",
-  csi_plugin: "There are no CSI plugins; `volume` takes host volumes.",
   consul: "There is one catalog, without namespaces or partitions.",
   schedule: "Tasks are not paused by a clock.",
   numa: "Processors are not chosen by their memory.",
-  mount_options: "They are for CSI volumes.",
 };

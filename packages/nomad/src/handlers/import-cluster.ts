@@ -2,6 +2,8 @@ import { importErrors, type Importers, type ImportScope } from "@steppe/leader";
 import type { ServerContext } from "@steppe/server-context";
 import { SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import {
+  type CSIVolume,
+  CSIVolumeSchema,
   decode,
   DecryptedVariableSchema,
   type DynamicHostVolume,
@@ -12,6 +14,7 @@ import {
   struct,
 } from "@steppe/structs";
 
+import { checkCSIVolume, newVolume } from "./csi-volume-rules.js";
 import { checkDeletion, checkVolume } from "./host-volume-rules.js";
 import { callNodeAgent } from "./host-volumes.js";
 import { admitNamespace, admitPool } from "./namespaces.js";
@@ -54,7 +57,21 @@ export const clusterImporters = {
   },
 
   volume: { admit: (value, scope) => ({ row: admitVolume(value, scope) }), prepare: prepareVolume },
+
+  csiVolume: { admit: (value, scope) => ({ row: admitCSIVolume(value, scope) }) },
 } satisfies Importers;
+
+/** The copy is registered without asking its plugin, whose job still runs in the old cluster. */
+function admitCSIVolume(value: unknown, { note }: ImportScope): CSIVolume {
+  const given = decode(CSIVolumeSchema, value);
+  const { FSType = "", MountFlags } = given.MountOptions ?? {};
+  const advice = "`steppe volume register` its file here, with external_id";
+  if (MountFlags?.length) note("loss", `Nomad does not show its mount flags and secrets: ${advice}`);
+  else note("warning", `Nomad does not show secrets. If it has any, ${advice}`);
+  const volume = newVolume({ ...given, MountOptions: { FSType, MountFlags: null } }, given.CreateTime);
+  checkCSIVolume(volume, "register");
+  return volume;
+}
 
 /** The copy is a registered volume with the same directory, so that deleting it never deletes the data. */
 function admitVolume(value: unknown, { context, note }: ImportScope): DynamicHostVolume {

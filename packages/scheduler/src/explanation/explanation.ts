@@ -23,6 +23,7 @@ import {
 import { type SchedulerContext, SchedulerCache } from "../context.js";
 import { EvaluationRun } from "../evaluation-run.js";
 import { describeQueue } from "../reconciliation/launch-queue.js";
+import { csiNotes } from "./csi-notes.js";
 import { JobOverlay } from "./job-overlay.js";
 import { type NodeSurvey, surveyNodes } from "./nearest-nodes.js";
 import { allocationName } from "../reconciliation/allocation-row.js";
@@ -162,6 +163,7 @@ export function* explain(
       ...[describeQueue(view, wanted) ?? []].flat(),
       ...notes(view, wanted),
       ...claimNotes(run, wanted, namesNodes),
+      ...csiNotes(view, run.allocs, namesNodes),
     ].slice(0, MAX_NOTES),
     Groups: groups,
   };

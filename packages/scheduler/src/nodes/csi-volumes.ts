@@ -17,10 +17,13 @@ import {
   type CSIInfo,
   csiUses,
   type CSIVolume,
+  groupCSIUses,
   hasCapability,
+  nameIndex,
   type Node,
   nodePluginOf,
   reachesVolume,
+  type TaskGroup,
   terminalStatus,
   type VolumeUse,
 } from "@steppe/structs";
@@ -73,6 +76,22 @@ export class CSIUsage {
       append(this.#holdersOf(volume), kindOf(claim), claim);
       append(this.#placedByNode, claim.NodeID, claim);
     }
+  }
+
+  /** Whether the group's allocation with that index has a `per_alloc` volume that exists. */
+  hasOwnVolume(namespace: string, group: TaskGroup, index: number): boolean {
+    return groupCSIUses(group, index).some(
+      ({ name, request }) => request.PerAlloc && this.#view.get("csiVolumes", jobKey(namespace, name)),
+    );
+  }
+
+  /** The indexes below the group's count for which `hasOwnVolume` holds. */
+  indexesWithOwnVolume(namespace: string, group: TaskGroup): number[] {
+    return groupCSIUses(group, 0)
+      .filter(({ request }) => request.PerAlloc)
+      .flatMap(({ request }) => this.#view.withPrefix("csiVolumes", jobKey(namespace, `${request.Source}[`)))
+      .map(({ ID }) => nameIndex({ Name: ID }))
+      .filter((index) => index < group.Count);
   }
 
   #unfit(node: Node, volume: CSIVolume, { request }: VolumeUse): CSIObstacle | undefined {

@@ -27,7 +27,11 @@ export function* placeAll(
     yield* placeOne(run, job, group, placement);
     if (i % PLACEMENTS_PER_SLICE === 0) yield;
   }
-  const lastClaimed = run.volumes.claimsOf(group).reduce((last, { AllocIndex }) => Math.max(last, AllocIndex), -1);
+  const withOwnVolume = [
+    ...run.volumes.claimsOf(group).map(({ AllocIndex }) => AllocIndex),
+    ...run.volumes.csi.indexesWithOwnVolume(job.Namespace, group),
+  ];
+  const lastClaimed = withOwnVolume.reduce((last, index) => Math.max(last, index), -1);
   for (let left = missing, index = -1; left > 0; left--) {
     if (index >= lastClaimed && run.coalesceFailures(group, left)) return;
     if (run.batchIsFull) return run.deferToNextBatch(group, left);
@@ -65,7 +69,10 @@ function* placeOne(
   const uses = groupVolumeUses(group, index);
   const claim = uses.map((use) => run.volumes.claim(group, index, use)).find((each) => each !== undefined);
   // An allocation that waits for the node of its own volume must not block the rest of the group.
-  const alone = claim !== undefined || (previous !== null && uses.some(({ request }) => request.PerAlloc));
+  const alone =
+    claim !== undefined ||
+    (previous !== null && uses.some(({ request }) => request.PerAlloc)) ||
+    run.volumes.csi.hasOwnVolume(job.Namespace, group, index);
   if (!alone && run.coalesceFailures(group, 1)) {
     if (leaves) run.builder.stop({ alloc: previous, reason: StopReason.migrating });
     return;

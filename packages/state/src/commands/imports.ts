@@ -5,6 +5,7 @@ import {
   type AclToken,
   type CatalogCheck,
   type CatalogNode,
+  CSI_LOG_VERSION,
   type ImportNote,
   type ImportOutcome,
   type Job,
@@ -20,6 +21,7 @@ import { SEED_INDEX } from "../seed.js";
 import type { RowOf, TableName } from "../tables.js";
 import type { Txn } from "../txn.js";
 import { aclRoleUpsert, authMethodUpsert, bindingRuleUpsert, deleteTokens, putTokens } from "./cluster/acl.js";
+import { csiVolumeUpsert } from "./cluster/csi-volumes.js";
 import { hostVolumeDelete, hostVolumeUpsert } from "./cluster/host-volumes.js";
 import { namespaceDelete, namespaceUpsert, nodePoolDelete } from "./cluster/namespaces.js";
 import { variableSet } from "./cluster/variables.js";
@@ -78,6 +80,15 @@ const KINDS = {
   volume: storage("hostVolumes", {
     write: (txn, { row }) => hostVolumeUpsert.apply(txn, { volume: row }),
     remove: (txn, { ID }) => hostVolumeDelete.apply(txn, { id: ID }),
+  }),
+  csiVolume: storage("csiVolumes", {
+    twoParts: true,
+    write: (txn, { row }) => csiVolumeUpsert.apply(txn, { volume: row }),
+    remove: (txn, { Namespace: namespace, ID: id }) => {
+      if (txn.list("csiClaims", { prefix: `${namespace}\0${id}\0` }).length > 0)
+        throw errors.importInUse({ user: "an allocation" });
+      txn.delete("csiVolumes", `${namespace}\0${id}`);
+    },
   }),
   job: storage<"jobs", JobHistory>("jobs", {
     twoParts: true,
@@ -251,6 +262,7 @@ export interface ObjectsImportPayload {
 /** Writes or deletes copies of one kind, each together with its record. A refused object does not stop the others. */
 export const objectsImport = command<ObjectsImportPayload, ImportDecision[]>({
   since: 4,
+  needs: ({ kind }) => (kind === "csiVolume" ? { name: "csi", since: CSI_LOG_VERSION } : undefined),
   apply: (txn, payload) =>
     payload.objects.map((object) => {
       const decision = decideImport(txn, payload.kind, object);

@@ -12,6 +12,7 @@ import { useStore } from "../../data/store.js";
 import { bytes, matchesQuery, number, shortId } from "../../format.js";
 import { paths } from "../../paths.js";
 import { Link, useQuery } from "../../router.js";
+import { VolumeTabs } from "./volume-tabs.js";
 
 type VolumeRow = Pick<
   DynamicHostVolume,
@@ -29,6 +30,7 @@ export function Volumes() {
   const { value } = volumes;
   return (
     <Page title="Volumes" fill aside={value && <span class="count">{number(value.length)}</span>}>
+      <VolumeTabs current="host" />
       <WhenLoaded live={volumes}>
         {(rows) =>
           rows.length === 0 ? (
@@ -56,7 +58,7 @@ export function Volumes() {
 
 function NoVolumes() {
   return (
-    <NoneYet title="There are no volumes">
+    <NoneYet title="There are no host volumes">
       <p>A volume keeps files after an allocation stops. Describe one in a file, and create it on a node:</p>
       <pre>
         <code>{"steppe volume init\nsteppe volume create volume.hcl"}</code>
