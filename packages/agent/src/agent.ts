@@ -32,7 +32,7 @@ export interface RunningAgent {
    * Migrates the node's allocations, if the configuration enables that. Call it before `stop` when leaving the cluster.
    */
   drain(): Promise<void>;
-  /** Lets V8 compile a server's write path, without any effect on the cluster. Resolves with the number of sample jobs. */
+  /** Lets V8 compile a server's write path, without effect on the cluster. Resolves with the number of sample jobs. */
   warmUp(): Promise<number>;
   stop(options: StopOptions): Promise<void>;
 }

@@ -116,7 +116,7 @@ async function stopWithin(agent: RunningAgent, leave: boolean): Promise<number> 
 
 /** Runs only after start-up, which creates little garbage. */
 function tuneGarbageCollector(): void {
-  // The heap may double between two collections. By default V8 lets a heap of 60 MiB grow fourfold, mostly with garbage.
+  // The heap may double between two collections. By default V8 lets a heap of 60 MiB grow fourfold, with garbage.
   // With 10,000 jobs this saves 35 MiB, and costs one percent of the CPU time of registering them.
   setFlagsFromString("--heap-growing-percent=100");
   // After a burst of waiting requests, V8 would allocate some of each request's objects in the old generation. From

@@ -115,7 +115,7 @@ export class Router {
   }
 }
 
-/** The same as `path.split("/")`, for which V8 may intern every segment. That took a twentieth of the time of a read. */
+/** The same as `path.split("/")`, for which V8 may intern every segment. That took 5% of the time of a read. */
 function splitPath(path: string): string[] {
   const segments: string[] = [];
   let start = 0;

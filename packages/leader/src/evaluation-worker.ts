@@ -5,6 +5,7 @@ import { EvalStatus, EvalTrigger, type Evaluation, JobType, nextEvaluation } fro
 import { DELIVERY_LIMIT, type EvaluationBroker } from "./evaluation-broker.js";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
 import type { PlanApplier } from "./plan-applier.js";
+import type { RoundPacer } from "./round-pacer.js";
 import { newIdAndTime } from "./rules/job-evaluation.js";
 
 /** How many evaluations are taken from the broker at once. */
@@ -23,6 +24,7 @@ export class EvaluationWorker implements LeaderLoop {
   readonly #context: LeaderContext;
   readonly #broker: EvaluationBroker;
   readonly #applier: PlanApplier;
+  readonly #pacer: RoundPacer | undefined;
   readonly #attempts = new Map<string, number>();
   readonly #usages: UsageCache;
   #cache: SchedulerCache;
@@ -31,7 +33,14 @@ export class EvaluationWorker implements LeaderLoop {
   readonly #slices: EventLoopSlices;
 
   /** The caller keeps `usages` up to date. */
-  constructor(context: LeaderContext, broker: EvaluationBroker, applier: PlanApplier, usages: UsageCache) {
+  constructor(
+    context: LeaderContext,
+    broker: EvaluationBroker,
+    applier: PlanApplier,
+    usages: UsageCache,
+    pacer?: RoundPacer,
+  ) {
+    this.#pacer = pacer;
     this.#context = context;
     this.#usages = usages;
     this.#cache = new SchedulerCache(usages);
@@ -55,7 +64,9 @@ export class EvaluationWorker implements LeaderLoop {
   notify(): void {
     if (this.#running) return;
     this.#running = true;
-    this.#context.clock.immediate(() => inBackground(this.#work()));
+    const work = (): void => inBackground(this.#work());
+    if (this.#pacer === undefined) this.#context.clock.immediate(work);
+    else this.#pacer.schedule(work);
   }
 
   async #work(): Promise<void> {

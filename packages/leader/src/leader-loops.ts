@@ -1,4 +1,5 @@
 import { UsageCache } from "@steppe/scheduler";
+import type { Clock } from "@steppe/shared";
 import { type Change, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import { type Evaluation, EvalStatus } from "@steppe/structs";
 import { BlockedEvaluations } from "./blocked-evaluations.js";
@@ -13,6 +14,7 @@ import { PeriodicDispatcher } from "./periodic-dispatcher.js";
 import { PlanApplier } from "./plan-applier.js";
 import type { GarbageThresholds } from "./rules/garbage.js";
 import { RestartCoordinator } from "./restart-coordinator.js";
+import { RoundPacer } from "./round-pacer.js";
 import { StrandedAllocations } from "./stranded-allocations.js";
 import { TokenExpiry } from "./token-expiry.js";
 import { VariableLocks } from "./variable-locks.js";
@@ -24,6 +26,8 @@ export interface LeaderOptions {
   readonly more?: readonly LeaderLoop[];
   /** How long expired tokens are kept before they are deleted. */
   readonly tokenGarbageMs?: number | undefined;
+  /** Real time, which the context's clock need not be. With it, a steady stream of evaluations runs in batches. */
+  readonly wireClock?: Clock;
 }
 
 /**
@@ -52,7 +56,8 @@ export class LeaderLoops implements LeaderLoop {
     this.#context = context;
     this.broker = new EvaluationBroker(context.clock, () => this.#worker.notify());
     this.applier = new PlanApplier(context, this.#usages);
-    this.#worker = new EvaluationWorker(context, this.broker, this.applier, this.#usages);
+    const pacer = options.wireClock && new RoundPacer(options.wireClock);
+    this.#worker = new EvaluationWorker(context, this.broker, this.applier, this.#usages, pacer);
     this.blocked = new BlockedEvaluations(context, this.broker);
     this.heartbeats = new Heartbeats(
       context,

@@ -1,9 +1,9 @@
 /**
  * A map of pending requests by number, for thousands of additions and deletions a second.
  *
- * A `Map` that grows or shrinks leaves its old table behind, with its values and a pointer to the new table. Once one of
- * these tables is in V8's old generation, the chain keeps every later value alive until the next full collection. That
- * cost a third of the processor time of a forwarded read. Here the tables hold only cells, and `delete` empties the cell.
+ * A `Map` that grows or shrinks leaves its old table behind, with its values and a pointer to the new table. Once one
+ * of these tables is in V8's old generation, the chain keeps every later value alive until the next full collection.
+ * That cost a third of the processor time of a forwarded read. Here the tables hold only cells, which `delete` empties.
  */
 export class PendingMap<V> {
   readonly #cells = new Map<number, { value: V | undefined }>();

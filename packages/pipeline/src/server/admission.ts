@@ -15,7 +15,7 @@ export class Admission {
   readonly #served = new WeakSet<object>();
 
   /**
-   * Calls `serve` once this iteration has read its sockets, or in a later iteration. `connection` identifies the client.
+   * Calls `serve` once this iteration has read its sockets, or in a later one. `connection` identifies the client.
    * Reading all requests first and then serving them takes 40% less processor time than alternating between the two.
    */
   enter(connection: object, serve: () => void, url = ""): void {
