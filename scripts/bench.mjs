@@ -29,10 +29,10 @@ import { terminalRatios, terminalTable, writeReport } from "./bench/report.mjs";
 import { prepare, root, steppe } from "./prepare.mjs";
 
 const measures = [
+  nodeAgent,
   nomad,
   secure,
   consul,
-  nodeAgent,
   reads,
   lists,
   registrations,

@@ -1,4 +1,4 @@
-// Measures Steppe beside the real Nomad or Consul from the PATH. All get the same configuration and requests on the same
+// Measures Steppe beside the real Nomad or Consul from the PATH. All get the same configuration and requests on one
 // machine. They run alternately, never at the same time, because an idle cluster still takes processor time.
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
@@ -13,8 +13,9 @@ import { formatFigure } from "./statistics.mjs";
 export const count = (number) => number.toLocaleString("en-US");
 
 /**
- * Runs `stage(cluster, sizes, record)` for Steppe on each version of Node and for the peer, in each round. The stage
- * starts the cluster, which has `options`. Its figures go to `context.beside`, unless a round fails.
+ * Runs `stage(cluster, sizes, record)` for Steppe and for the peer in each round, and in the first round also on the
+ * further versions of Node. The stage starts the cluster, which has `options`.
+ * Its figures go to `context.beside`, unless a round fails.
  */
 export async function alternate(context, { peer, stage, rounds = context.sizes.repetitions, options = {} }) {
   const { addresses, basePort, directory, nodes, beside, sizes } = context;
@@ -31,8 +32,9 @@ export async function alternate(context, { peer, stage, rounds = context.sizes.r
   ];
   const rows = new Map();
   for (let round = 0; round < rounds; round++) {
+    const measured = round === 0 ? programs : [programs[0], programs.at(-1)];
     // The order alternates, so that a machine which slows down favours no program.
-    for (const { title, start, valuesOf } of round % 2 === 0 ? programs : programs.toReversed()) {
+    for (const { title, start, valuesOf } of round % 2 === 0 ? measured : measured.toReversed()) {
       const record = (id, label, unit, value) => {
         if (!rows.has(id)) rows.set(id, { id, label, unit, steppe: nodes.map(() => []), peer: [] });
         valuesOf(rows.get(id)).push(value);

@@ -24,8 +24,10 @@ export async function jobReads(leader, follower, { few, seconds }, record) {
   record("read.forwarded", "read one job through a follower", "/s", await rate(follower));
 }
 
-/** These stand for servers that have run for a while. Many writers come first, because they warm the code up soonest. */
+/** These stand for servers that have run for a while, so a load that is not measured comes first. */
 export async function registrations(leader, { seconds }, record) {
+  await writeRate(leader, { connections: 64, maxMs: seconds * 1000, make: (i) => registration(`warm-${i}`) });
+  await untilEvaluated(leader);
   for (const connections of [64, 16, 1]) {
     const make = (i) => registration(`new-${connections}-${i}`);
     const rate = await writeRate(leader, { connections, maxMs: seconds * 1000, make });

@@ -4,7 +4,7 @@ import { formatFigure, median } from "./statistics.mjs";
 
 /**
  * @typedef {{ id: string, label: string, unit: string, steppe: number[][], peer: number[] }} Row `peer` has one value
- * for each round, and `steppe` such a list for each version of Node
+ * for each round, and `steppe` such a list for each version of Node. Only the first version is in all rounds
  * @typedef {{ versions: Record<string, string>, nodes: string[], rows: Row[] }} Beside the first of `nodes` is the one
  * whose figures are shown
  */

@@ -1,5 +1,5 @@
-// Steppe against the `nomad` on the PATH as production runs them: HTTPS, mutual TLS between the servers, and a token with
-// one policy.
+// Steppe against the `nomad` on the PATH as production runs them: HTTPS, mutual TLS between the servers, and a token
+// with one policy.
 import { execFileSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
