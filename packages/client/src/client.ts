@@ -171,7 +171,7 @@ class NodeAgent implements Client {
     const { config, clock, logger } = this.#options;
     const { drain_on_shutdown: drainConfig } = config;
     if (!drainConfig || !this.#parts) return;
-    const { registration, allocations } = this.#parts;
+    const { registration, allocations, csi } = this.#parts;
     const {
       deadline: deadlineMs,
       force,
@@ -188,9 +188,13 @@ class NodeAgent implements Client {
     const startedMs = clock.monotonicMs();
     const isPending = ({ terminal, allocation }: AllocationRunner): boolean =>
       !terminal && !(spec.IgnoreSystemJobs && /^sys/.test(allocation.Job.Type));
+    // A claim that this agent does not release keeps its volume from the replacement.
+    const isBusy = (): boolean =>
+      [...allocations.values()].some(isPending) ||
+      csi.releases.size > 0 ||
+      csi.journal.records.some(({ use }) => allocations.get(use.AllocID)?.terminal);
     // After the deadline the servers stop the remaining allocations.
-    while ([...allocations.values()].some(isPending) && clock.monotonicMs() - startedMs < deadlineMs + DRAIN_GRACE_MS)
-      await sleep(clock, DRAIN_POLL_MS);
+    while (isBusy() && clock.monotonicMs() - startedMs < deadlineMs + DRAIN_GRACE_MS) await sleep(clock, DRAIN_POLL_MS);
   }
 
   async stop(options: { leaveTasksRunning: boolean }): Promise<void> {

@@ -10,6 +10,8 @@ export class FakeServer {
   ttlMs = 10_000;
   /** Announced to nodes; itself by default. */
   servers: string[] = [];
+  /** Answered as `SchedulingEligibility`. */
+  eligibility: string | undefined;
   node: Node | undefined;
   readonly requests: string[] = [];
   readonly heartbeats: { status: string; secret: string | undefined }[] = [];
@@ -119,7 +121,7 @@ export class FakeServer {
       response.writeHead(404).end("node not found");
     } else if (route === "PUT heartbeat") {
       this.heartbeats.push({ status: String(body["Status"]), secret });
-      response.end(JSON.stringify(contact));
+      response.end(JSON.stringify({ ...contact, SchedulingEligibility: this.eligibility }));
     } else if (route === "PUT allocations") {
       const updates = body["Allocs"] as AllocClientUpdate[];
       this.batches.push(updates.length);

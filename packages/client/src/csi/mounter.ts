@@ -2,7 +2,7 @@ import { mkdir, realpath, rmdir } from "node:fs/promises";
 import * as path from "node:path";
 
 import { readMountTable } from "@steppe/linux";
-import type { CSIMount, CSINodeExpansion, CSIVolumeUse } from "@steppe/structs";
+import { type CSIMount, type CSINodeExpansion, type CSIVolumeUse, isMultiWriter } from "@steppe/structs";
 
 import { errors } from "../errors/index.js";
 import type { MountJournal, MountRecord } from "./mount-journal.js";
@@ -160,7 +160,7 @@ function withoutSecrets(mount: CSIVolumeUse): CSIVolumeUse {
   return { AllocID, Namespace, VolumeID, PluginID, ExternalID, AccessMode, AttachmentMode, ReadOnly };
 }
 
-const writesAlone = (use: CSIVolumeUse): boolean => !use.ReadOnly && !use.AccessMode.endsWith("multi-writer");
+const writesAlone = (use: CSIVolumeUse): boolean => !use.ReadOnly && !isMultiWriter(use);
 
 const isMounted = async (file: string): Promise<boolean> =>
   (await readMountTable()).some(({ point }) => point === file);

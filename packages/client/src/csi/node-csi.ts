@@ -28,6 +28,8 @@ export class NodeCsi {
   readonly journal: MountJournal;
   readonly plugins: Plugins;
   readonly mounter: Mounter;
+  /** The claims that this agent is giving up, until the servers have confirmed that. */
+  readonly releases = new Set<object>();
   readonly #locks = new VolumeLocks();
   readonly #stop = new AbortController();
 

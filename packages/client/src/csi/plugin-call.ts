@@ -18,8 +18,8 @@ export class PluginError extends Error {
   readonly status: string;
   readonly reason: string;
 
-  constructor(what: string, status: string, reason: string) {
-    super(`${what} failed: ${reason} (${status})`);
+  constructor(status: string, reason: string, method?: Method) {
+    super(method ? `${method} failed: ${reason} (${status})` : reason);
     this.status = status;
     this.reason = reason;
   }
@@ -56,7 +56,7 @@ export async function callPlugin<M extends Method>(
   const [input, output] = [messages.lookupType(`${method}Request`), messages.lookupType(`${method}Response`)];
   const bytes = Buffer.from(input.encode(input.fromObject(request)).finish());
   const handle = await openDirectory(directory).catch((error: unknown) => {
-    throw new PluginError(method, "UNAVAILABLE", errorMessage(error));
+    throw new PluginError("UNAVAILABLE", errorMessage(error), method);
   });
   // A socket's path may have only 107 bytes, which a data directory can exceed.
   const socket = path.join(process.platform === "linux" ? descriptorPath(handle) : directory, SOCKET_NAME);
@@ -79,7 +79,7 @@ export async function callPlugin<M extends Method>(
         { deadline: Date.now() + timeoutMs },
         (error, response) => {
           if (!error) return resolve(response as Calls[M]["response"]);
-          reject(new PluginError(method, grpc.status[error.code] ?? "UNKNOWN", describe(error.details, request)));
+          reject(new PluginError(grpc.status[error.code] ?? "UNKNOWN", describe(error.details, request), method));
         },
       );
       cancel = () => call.cancel();

@@ -60,7 +60,7 @@ export class Plugins {
     const plugin = this.#inRole(role).get(pluginId);
     if (plugin) return plugin;
     const kind = role === "NodeInfo" ? "node plugin" : "controller";
-    throw new PluginError("the call", "UNAVAILABLE", `the ${kind} "${pluginId}" is not running on this node`);
+    throw new PluginError("UNAVAILABLE", `the ${kind} "${pluginId}" is not running on this node`);
   }
 
   /** Adds the plugins to the node's row. */

@@ -36,12 +36,12 @@ export function csiOperations(csi: NodeCsi, allocations: AllocationSet): Record<
   return {
     callCSIController: operation(async (call: CSIControllerCall) => {
       if (SERVICES[call.Method] !== "Controller")
-        throw new PluginError("the call", "UNIMPLEMENTED", "this node agent does not know the method");
+        throw new PluginError("UNIMPLEMENTED", "this node agent does not know the method");
       return await csi.callController(call);
     }),
     releaseNodeCSIVolume: operation(async (use: CSIVolumeUse) => {
       if (allocations.get(use.AllocID)?.terminal === false)
-        throw new PluginError("the release", "FAILED_PRECONDITION", `allocation ${use.AllocID} is still running`);
+        throw new PluginError("FAILED_PRECONDITION", `allocation ${use.AllocID} is still running`);
       await csi.mounter.unpublish(csi.journal.get(use.AllocID, use.VolumeID)?.use ?? use);
       return {};
     }),

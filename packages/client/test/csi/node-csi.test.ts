@@ -6,6 +6,7 @@ import type { Allocation, Task } from "@steppe/structs";
 
 import { until } from "../../../../test/until.js";
 import type { NodeResponse } from "../../src/http/message.js";
+import type { ClientConfig } from "../../src/config/config.js";
 import { CsiDirectories } from "../../src/csi/paths.js";
 import { startClient, startServer, stopAgents } from "../agents.js";
 import { allocation, mockTask, recordingLogger, temporaryDirectory } from "../fixtures.js";
@@ -41,7 +42,7 @@ const ARGUMENTS = {
 
 const pluginAllocation = (HealthTimeout: number): Allocation => {
   const CSIPluginConfig = { ID: "p", Type: "monolith", MountDir: "", StagePublishBaseDir: "", HealthTimeout };
-  return allocation([mockTask(FOREVER, { CSIPluginConfig })], { type: "service" });
+  return allocation([mockTask(FOREVER, { CSIPluginConfig })], { type: "system" });
 };
 
 function userAllocation(): Allocation {
@@ -51,11 +52,11 @@ function userAllocation(): Allocation {
 }
 
 /** A node whose servers grant every claim. `plugin.calls` also gets the releases that reach the servers. */
-async function startNode() {
+async function startNode(settings: ClientConfig = {}) {
   const server = await startServer();
   const dataDir = await temporaryDirectory();
   const { logger, lines } = recordingLogger();
-  const config = { options: { "driver.allowlist": "mock_driver" }, cni_path: dataDir };
+  const config = { options: { "driver.allowlist": "mock_driver" }, cni_path: dataDir, ...settings };
   const client = await startClient(() => [server.address], dataDir, config, logger);
   const plugin = new ScriptedPlugin();
   plugins.push(plugin);
@@ -136,6 +137,20 @@ test("an allocation says what it waits for, and a stopping agent keeps the plugi
   await client.stop({ leaveTasksRunning: false });
   expect(stateOfPlugin).toBe("running");
   expect(plugin.calls.slice(0, 3)).toEqual(["NodePublishVolume", "NodeUnpublishVolume", "NodeUnpublishVolume"]);
+});
+
+test("drain_on_shutdown waits until the servers have the release", async () => {
+  const { server, client, plugin, runPlugin, run } = await startNode({
+    drain_on_shutdown: { ignore_system_jobs: true },
+  });
+  await runPlugin();
+  const { ID } = await run();
+  server.failures.set("PUT csi", { status: 500, times: 2 });
+  server.eligibility = "ineligible";
+  const drained = client.drain();
+  server.stop(ID);
+  await drained;
+  expect(plugin.calls).toEqual(["NodePublishVolume", "NodeUnpublishVolume", "release"]);
 });
 
 test("a second writer waits for the first, even if the servers have granted both claims", async () => {

@@ -15,6 +15,7 @@ import {
   type CSIClaim,
   CSIClaimStep,
   csiUses,
+  isMultiWriter,
   NodeStatus,
   terminalStatus,
 } from "@steppe/structs";
@@ -188,6 +189,10 @@ export class CSIClaimDriver implements LeaderLoop {
     const attached = { Step: CSIClaimStep.attached, Message: "" };
     const can = ExternalNodeID === "" ? {} : controllerAbilities(this.#context, PluginID);
     if (!can.SupportsAttachDetach) return await this.#update(claim, { ...attached, ExternalNodeID: "" });
+    // A node has one attachment, and a plugin refuses a second call whose `readonly` differs from the first.
+    const shared = this.#claimsOnNode(claim).find(({ Step }) => Step === CSIClaimStep.attached);
+    if (shared && ReadOnly)
+      return await this.#update(claim, { ...attached, PublishContext: shared.PublishContext ?? {} });
     const volume = this.#context.state.get("csiVolumes", jobKey(claim.Namespace, claim.VolumeID));
     let published;
     try {
@@ -195,7 +200,7 @@ export class CSIClaimDriver implements LeaderLoop {
         volume_id: ExternalID,
         node_id: ExternalNodeID,
         volume_capability: capabilityMessage(claim, volume?.MountOptions ?? null),
-        readonly: ReadOnly && can.SupportsReadOnlyAttach === true,
+        readonly: ReadOnly && !isMultiWriter(claim) && can.SupportsReadOnlyAttach === true,
         secrets: volume?.Secrets ?? {},
         volume_context: volume?.Context ?? {},
       });
@@ -210,15 +215,19 @@ export class CSIClaimDriver implements LeaderLoop {
     const { state } = this.#context;
     const { PluginID, ExternalID: volume_id, ExternalNodeID: node_id } = claim;
     // The claims of one node share an attachment, which the last of them removes.
-    const onNode = state
-      .byIndex("csiClaims", "byStorage", storageKey(claim))
-      .filter((c) => c.ExternalNodeID === node_id);
+    const onNode = this.#claimsOnNode(claim);
     if (node_id !== "" && onNode.length === 1 && controllerAbilities(this.#context, PluginID).SupportsAttachDetach) {
       const secrets = state.get("csiVolumes", jobKey(claim.Namespace, claim.VolumeID))?.Secrets ?? {};
       const request = { volume_id, node_id, secrets };
       await callController(this.#context, PluginID, "ControllerUnpublishVolume", request).catch(ignoreNotFound);
     }
     return await this.#update(claim, null);
+  }
+
+  /** The claims that share one attachment, including this one. */
+  #claimsOnNode(claim: CSIClaim): CSIClaim[] {
+    const all = this.#context.state.byIndex("csiClaims", "byStorage", storageKey(claim));
+    return all.filter(({ ExternalNodeID }) => ExternalNodeID === claim.ExternalNodeID);
   }
 
   #update(claim: CSIClaim, change: PayloadOf<"csiClaimUpdate">["change"]): Promise<unknown> {

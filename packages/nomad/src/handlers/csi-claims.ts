@@ -31,7 +31,7 @@ import { authenticatedNode } from "./access.js";
 import { csiErrors } from "./csi-errors.js";
 import { parameter } from "./csi-plugins.js";
 import { claimsOf } from "./csi-views.js";
-import { existingVolume } from "./csi-volumes.js";
+import { existingVolume, rangeOf } from "./csi-volumes.js";
 import type { Handlers } from "./nomad-context.js";
 import { writeResult } from "./response-meta.js";
 
@@ -126,7 +126,9 @@ async function advanceClaim(
   if (claim?.Step === CSIClaimStep.attached && !clientTerminal(alloc)) {
     const Capability = capabilityMessage(claim, volume.MountOptions, request.MountOptions);
     const texts = { PublishContext: claim.PublishContext ?? {}, Context: volume.Context ?? {} };
-    return { Status: "ready", Mount: { ...volumeUseOf(claim), Capability, ...texts, Secrets: volume.Secrets ?? {} } };
+    const Mount = { ...volumeUseOf(claim), Capability, ...texts, Secrets: volume.Secrets ?? {} };
+    const expands = volume.NodeExpansionPending && !claim.ReadOnly;
+    return { Status: "ready", Mount: expands ? { ...Mount, Expansion: rangeOf(volume) } : Mount };
   }
   if (claim?.Step === CSIClaimStep.failed) return failed(claim.Message);
   if (terminalStatus(alloc)) return failed("the allocation has been stopped");

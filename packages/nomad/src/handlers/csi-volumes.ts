@@ -167,7 +167,7 @@ async function store(context: ServerContext, volume: CSIVolume): Promise<CSIVolu
 const capabilitiesOf = ({ RequestedCapabilities, MountOptions }: CSIVolume): CSIVolumeCapabilityMessage[] =>
   (RequestedCapabilities ?? []).map((capability) => capabilityMessage(capability, MountOptions));
 
-const rangeOf = (volume: CSIVolume): CSICapacityRangeMessage => ({
+export const rangeOf = (volume: CSIVolume): CSICapacityRangeMessage => ({
   required_bytes: volume.RequestedCapacityMin,
   limit_bytes: volume.RequestedCapacityMax,
 });
@@ -239,13 +239,14 @@ async function expanded(context: ServerContext, volume: CSIVolume): Promise<CSIV
   return { ...volume, Capacity, ...(response.node_expansion_required && { NodeExpansionPending: true }) };
 }
 
-/** Grows the file system on each node that has the volume mounted. A failure leaves the volume marked for a retry. */
+/** Grows the file system on each node that writes to it. Without one, or after a failure, the mark stays. */
 async function expandOnNodes(context: ServerContext, volume: CSIVolume): Promise<CSIVolume> {
   const { state } = context;
-  const mounted = claimsOf(state, volume).filter(({ Step, AllocID }) => {
+  const mounted = claimsOf(state, volume).filter(({ Step, AllocID, ReadOnly }) => {
     const alloc = state.get("allocations", AllocID);
-    return Step === CSIClaimStep.attached && alloc && !terminalStatus(alloc);
+    return Step === CSIClaimStep.attached && !ReadOnly && alloc && !terminalStatus(alloc);
   });
+  if (mounted.length === 0) return volume;
   for (const claim of new Map(mounted.map((each) => [each.NodeID, each])).values()) {
     const node = state.get("nodes", claim.NodeID);
     if (node?.Status !== NodeStatus.ready || !nodePluginOf(node, claim.PluginID)?.NodeInfo?.SupportsExpand) continue;

@@ -23,6 +23,8 @@ export interface CSIMount extends CSIVolumeUse {
   readonly PublishContext: Readonly<Record<string, string>>;
   readonly Context: Readonly<Record<string, string>>;
   readonly Secrets: Readonly<Record<string, string>>;
+  /** Set if the volume was expanded while it was not mounted, so that its file system must still grow. */
+  readonly Expansion?: CSICapacityRangeMessage;
 }
 
 /** A server's request for NodeExpandVolume. */

@@ -40,7 +40,7 @@ export const CSIVolumeSchema = struct("CSIVolume", {
   CurrentWriters: int(),
   /** The plugin has been or will be asked to delete the volume, so no allocation can claim it. */
   Deleting: omit(bool()),
-  /** The controller has expanded the volume, but not every node that has it mounted has followed. */
+  /** The controller has expanded the volume, but its file system may be smaller. Each writer's mount expands it. */
   NodeExpansionPending: omit(bool()),
   CreateIndex: uint(),
   CreateTime: nanos(),

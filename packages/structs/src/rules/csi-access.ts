@@ -54,6 +54,10 @@ export type CSIAccess = Pick<CSIClaim, "AccessMode" | "AttachmentMode" | "ReadOn
 export const canShare = (a: CSIAccess, b: CSIAccess): boolean =>
   a.AttachmentMode === b.AttachmentMode && allowsOther(a, b) && allowsOther(b, a);
 
+/** Whether a node can have several writers of the volume. */
+export const isMultiWriter = ({ AccessMode }: Pick<CSIClaim, "AccessMode">): boolean =>
+  AccessMode === CSIAccessMode.singleNodeMultiWriter || AccessMode === CSIAccessMode.multiNodeMultiWriter;
+
 function allowsOther(own: CSIAccess, other: CSIAccess): boolean {
   switch (own.AccessMode) {
     case CSIAccessMode.multiNodeMultiWriter:

@@ -1,9 +1,11 @@
 import { Backoff, errorMessage, pause, SteppeError } from "@steppe/shared";
-import type { CSIClaimResponse } from "@steppe/structs";
+import type { CSIClaimResponse, CSIMount } from "@steppe/structs";
 
 import { hasStatus } from "../../csi/plugin-call.js";
 import { errors } from "../../errors/index.js";
+import type { EventDraft } from "../../tasks/task-events.js";
 import type { NodeContext } from "../node-context.js";
+import * as events from "./events.js";
 
 /** A server holds a claim's request for some seconds, and may first have to wait for an election. */
 const REQUEST_TIMEOUT_MS = 30_000;
@@ -24,14 +26,14 @@ export async function sendClaim<T>(node: NodeContext, action: "claim" | "release
 }
 
 /**
- * Claims a volume and publishes it on this node. `onWait` gets each new reason for a delay. Every attempt claims again,
+ * Claims a volume and publishes it on this node. Each new reason for a delay is an event. Every attempt claims again,
  * so that the plugin is called only while the claim holds. @throws `csiVolumeFailed`, or the signal's reason
  */
 export async function acquireVolume(
   node: NodeContext,
   claim: Claim,
   signal: AbortSignal,
-  onWait: (reason: string) => void,
+  emit: (draft: EventDraft) => void,
 ): Promise<void> {
   const { csi, clock, random } = node;
   if (await csi.mounter.isPublished(claim.AllocID, claim.VolumeID)) return;
@@ -46,7 +48,10 @@ export async function acquireVolume(
     if (response.Status === "failed") throw failure(response.Message);
     let reason: string;
     try {
-      if (response.Status === "ready") return await csi.mounter.publish(response.Mount, signal);
+      if (response.Status === "ready") {
+        await csi.mounter.publish(response.Mount, signal);
+        return await expand(node, response.Mount, emit);
+      }
       reason = response.Message;
     } catch (error) {
       reason = errorMessage(error);
@@ -56,7 +61,15 @@ export async function acquireVolume(
           throw failure(reason);
       }
     }
-    if (!signal.aborted && retry.isNewReason(reason)) onWait(reason);
+    if (!signal.aborted && retry.isNewReason(reason)) emit(events.waitingForVolume(claim.VolumeID, reason));
     await pause(clock, retry.nextMs(), signal);
   }
+}
+
+/** A failure does not keep the tasks from their data, which is intact in its old size. */
+async function expand({ csi }: NodeContext, mount: CSIMount, emit: (draft: EventDraft) => void): Promise<void> {
+  if (!mount.Expansion || !csi.plugins.find(mount.PluginID, "NodeInfo").fingerprint.NodeInfo?.SupportsExpand) return;
+  await csi.mounter
+    .expand({ ...mount, CapacityRange: mount.Expansion })
+    .catch((error: unknown) => emit(events.expansionFailed(mount.VolumeID, errorMessage(error))));
 }

@@ -14,3 +14,6 @@ export const waitingForVolume = (volumeId: string, reason: string): EventDraft =
 
 export const releaseFailed = (volumeId: string, reason: string): EventDraft =>
   event("Releasing Volume", `CSI volume ${volumeId} stays claimed until a retry succeeds: ${reason}`);
+
+export const expansionFailed = (volumeId: string, reason: string): EventDraft =>
+  event("Volume Not Expanded", `The file system of CSI volume ${volumeId} keeps its old size: ${reason}`);

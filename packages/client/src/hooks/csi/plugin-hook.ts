@@ -21,6 +21,11 @@ export class PluginHook implements AllocationHook {
     this.#socketsInUse = socketsInUse;
   }
 
+  /** A rolling update does not go on to the next node before this one's plugin works. */
+  get healthy(): boolean {
+    return [...this.#tasks.values()].every((hook) => !hook.isFailingProbes);
+  }
+
   forTask(context: TaskContext): TaskHook | undefined {
     const config = context.task.CSIPluginConfig;
     if (!config) return undefined;

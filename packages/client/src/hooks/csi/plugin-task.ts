@@ -51,6 +51,12 @@ export class PluginTaskHook implements TaskHook {
     };
   }
 
+  /** The task is running, and has not passed its last probe. */
+  get isFailingProbes(): boolean {
+    const plugin = this.#node.csi.plugins.get(this.#plugin);
+    return this.#run !== undefined && (!plugin || plugin.problem !== undefined);
+  }
+
   get variables(): Readonly<Record<string, string>> | undefined {
     if (this.#context.task.Env?.["CSI_ENDPOINT"] !== undefined) return undefined;
     const directory = this.#context.isolated ? this.#socketInTask : this.socketDirectory;

@@ -18,17 +18,18 @@ export async function releaseVolume(
   const { csi, clock, random, logger } = node;
   const retry = new Backoff({ minMs: 250, maxMs: 15_000, random });
   let reports = 0;
+  csi.releases.add(claim);
   while (!csi.signal.aborted) {
     try {
       const record = csi.journal.get(claim.AllocID, claim.VolumeID);
       if (record) await csi.mounter.unpublish(record.use);
       await sendClaim(node, "release", claim);
-      return;
+      break;
     } catch (error) {
       const reason = errorMessage(error);
-      // The first attempt after a restart of the agent usually comes before the plugin's first probe.
-      if (!csi.signal.aborted && retry.failures > 0 && reports < REPORTS_MAX && retry.isNewReason(reason)) {
-        reports++;
+      // A restarted agent makes its first attempt before the plugin's first probe. Absent servers are logged elsewhere.
+      const isNotable = retry.failures > 0 && csi.journal.get(claim.AllocID, claim.VolumeID) && !csi.signal.aborted;
+      if (isNotable && retry.isNewReason(reason) && reports++ < REPORTS_MAX) {
         logger.warn("cannot release a CSI volume", {
           allocation: claim.AllocID,
           volume: claim.VolumeID,
@@ -39,4 +40,5 @@ export async function releaseVolume(
       await pause(clock, retry.nextMs(), csi.signal);
     }
   }
+  csi.releases.delete(claim);
 }

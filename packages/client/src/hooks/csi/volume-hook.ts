@@ -68,10 +68,8 @@ export class VolumeHook implements AllocationHook {
 
   async #acquire(): Promise<void> {
     const AllocID = this.#context.allocation.ID;
-    for (const VolumeID of this.#volumeIds) {
-      const onWait = (reason: string): void => this.#context.emit(events.waitingForVolume(VolumeID, reason));
-      await acquireVolume(this.#node, { AllocID, VolumeID }, this.#cancel.signal, onWait);
-    }
+    for (const VolumeID of this.#volumeIds)
+      await acquireVolume(this.#node, { AllocID, VolumeID }, this.#cancel.signal, (draft) => this.#context.emit(draft));
   }
 
   async #release(): Promise<void> {
