@@ -56,6 +56,7 @@ export const TIERS = {
       "test/cluster/engines.test.ts",
       "test/cluster/sample-jobs.test.ts",
       "test/compose/",
+      "test/csi/",
       "test/consul/consul-template.test.ts",
       "test/consul/go-client.test.ts",
       "test/consul/patroni.test.ts",
