@@ -10,6 +10,7 @@ import { type ControllerSettings, DEFAULT_SETTINGS } from "../src/settings.js";
 import { TestServer } from "../../nomad/test/handlers/fixture.js";
 import { settle } from "../../nomad/test/handlers/scheduling.js";
 import { ManualClock } from "../../shared/test/manual-clock.js";
+import { GroupedEntries } from "../../state/src/index-entries.js";
 import { OrderedMap } from "../../state/src/ordered-map.js";
 
 export interface Answer {
@@ -180,6 +181,7 @@ export async function runningEngine(world: World, fields: object = {}) {
 /** Counts the rows that any walk over the state's maps visits. */
 export function countRows(): { stop: () => number } {
   const { entries, withPrefix } = OrderedMap.prototype;
+  const { withValue } = GroupedEntries.prototype;
   let count = 0;
   OrderedMap.prototype.entries = function* (this: OrderedMap<unknown>, options) {
     for (const entry of entries.call(this, options)) {
@@ -192,8 +194,14 @@ export function countRows(): { stop: () => number } {
     count += found.length;
     return found;
   };
+  GroupedEntries.prototype.withValue = function (this: GroupedEntries, value) {
+    const found = withValue.call(this, value);
+    count += found.length;
+    return found;
+  };
   return {
     stop: () => {
+      Object.assign(GroupedEntries.prototype, { withValue });
       Object.assign(OrderedMap.prototype, { entries, withPrefix });
       return count;
     },
