@@ -52,8 +52,6 @@ async function manyJobs(cluster, { many, seconds }, record) {
   // Every expression is new, so that no cache has its result.
   let serial = 0;
   const filter = () => `/v1/jobs?filter=${encodeURIComponent(`Name matches "seed-[0-9]+(99|x${serial++})$"`)}`;
-  const filtered = await readRate(leader.address, 16, 4 * seconds, () =>
-    Array.from({ length: 5000 * seconds }, filter),
-  );
+  const filtered = await readRate(leader.address, 16, 4 * seconds, Array.from({ length: 5000 * seconds }, filter));
   record("filter", `filter ${count(many)} jobs by a regular expression`, "/s", filtered);
 }

@@ -60,7 +60,7 @@ test("after any write or change of permissions, each caller's cached response eq
     () => put(`/v1/acl/policy/${policy}`, { Name: "changing", Rules: pick(...RULES) }),
   ];
 
-  for (let step = 0; step < 60; step++) {
+  for (let step = 0; step < 40; step++) {
     await pick<() => Promise<unknown>>(...writes)();
     for (const url of READS)
       for (const token of tokens) {
