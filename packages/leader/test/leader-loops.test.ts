@@ -65,16 +65,15 @@ describe("evaluations", () => {
 
 describe("blocked evaluations", () => {
   test("run when a node comes, and are done when all is placed", async () => {
-    const job = makeJob({ count: 2, cpu: 3000 });
+    // A batch job has no deployment, whose own evaluation could place the second allocation first.
+    const job = makeJob({ count: 2, cpu: 3000, type: "batch" });
     const evaluation = leader.register(job);
     await until(() => leader.status(evaluation) === "complete" && loops.blocked.size === 1, "blocked");
     leader.addNode();
     await until(() => leader.live(job).length === 1, "one placed");
     leader.addNode();
     await until(() => leader.live(job).length === 2 && loops.blocked.size === 0, "both placed");
-    // The deployment watcher adds one of its own a moment later.
-    const own = () => [...leader.state.scan("evaluations")].filter((each) => each.TriggeredBy !== "deployment-watcher");
-    const statuses = () => own().map((each) => each.Status);
+    const statuses = () => [...leader.state.scan("evaluations")].map((each) => each.Status);
     await until(() => statuses().join() === "complete,complete", "both evaluations done");
   });
 
