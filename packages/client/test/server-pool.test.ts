@@ -2,6 +2,7 @@ import type { JsonRequest, JsonTransport } from "@steppe/api";
 import { seededRandom, systemClock } from "@steppe/shared";
 import { describe, expect, test } from "@jest/globals";
 
+import { unexpectedResponse } from "../../api/src/client/errors.js";
 import { AssignmentWatch } from "../src/servers/assignment-watch.js";
 import { reconnectDelayMs } from "../src/servers/fleet-pace.js";
 import { ServerPool } from "../src/servers/server-pool.js";
@@ -62,6 +63,18 @@ describe("a fleet", () => {
     const longestMs = (ttlMs: number): number => Math.round(reconnectDelayMs(ttlMs, { next: () => 1 }));
     expect([10_000, 20_000, 222_000, 3_600_000].map(longestMs)).toEqual([0, 0, 6733, 30_000]);
   });
+});
+
+test("a request that can wait stays with an overloaded server, and any other tries the next one", async () => {
+  let tried = 0;
+  const pool = makePool(() => {
+    tried++;
+    throw unexpectedResponse(429, "overloaded");
+  });
+  await expect(pool.request({ ...REQUEST, canWait: true })).rejects.toMatchObject({ status: 429 });
+  expect(tried).toBe(1);
+  await expect(pool.request(REQUEST)).rejects.toMatchObject({ code: "noServerAnswers" });
+  expect(tried).toBe(4);
 });
 
 test.each([

@@ -3,6 +3,19 @@ import { inBackground, systemClock } from "@steppe/shared";
 /** `urgent` requests go first. `normal` and `bulk` ones alternate, so neither waits behind a backlog of the other. */
 export type Priority = "urgent" | "normal" | "bulk";
 
+/** Bulk work gets a slice at least this often, however many connections arrive. */
+const HOLD_MAX_MS = 100;
+/** Counted for the whole process, because all its listeners share the event loop. */
+let acceptedConnections = 0;
+
+/**
+ * Node accepts one connection in each iteration, so more may be waiting behind this one, with heartbeats in them. The
+ * next slice leaves out bulk work, which keeps iterations short until all are accepted.
+ */
+export function noteAcceptedConnection(): void {
+  acceptedConnections++;
+}
+
 /**
  * Runs requests in time slices: at once while this event-loop iteration has time left, and otherwise in a later one.
  * A burst of thousands therefore delays Raft's messages by one slice, not by the whole burst.
@@ -13,6 +26,8 @@ export class RequestQueue {
   #size = 0;
   #sliceEndsMs: number | undefined;
   #bulkIsNext = false;
+  #seenConnections = acceptedConnections;
+  #heldSinceMs: number | undefined;
 
   constructor(budgetMs: number) {
     this.#budgetMs = budgetMs;
@@ -43,17 +58,29 @@ export class RequestQueue {
 
   async #runSlice(): Promise<void> {
     const endMs = this.#endOfSlice();
-    do {
-      this.#take()?.();
+    const holdsBulk = this.#holdsBulk();
+    for (let run = this.#take(holdsBulk); run !== undefined; run = this.#take(holdsBulk)) {
+      this.#size--;
+      run();
       // Most of a request's work follows in promise callbacks. They must run before the time is checked.
       await new Promise((resolve) => process.nextTick(resolve));
-    } while (this.#size > 0 && performance.now() < endMs);
+      if (performance.now() >= endMs) return;
+    }
   }
 
-  #take(): (() => void) | undefined {
+  #holdsBulk(): boolean {
+    const nowMs = performance.now();
+    const sinceMs = this.#heldSinceMs ?? nowMs;
+    const holds = this.#seenConnections !== acceptedConnections && nowMs - sinceMs < HOLD_MAX_MS;
+    this.#seenConnections = acceptedConnections;
+    this.#heldSinceMs = holds ? sinceMs : undefined;
+    return holds;
+  }
+
+  #take(holdsBulk: boolean): (() => void) | undefined {
     const { urgent, normal, bulk } = this.#waiting;
-    this.#size--;
     if (urgent.length > 0) return urgent.shift();
+    if (holdsBulk) return normal.shift();
     this.#bulkIsNext = !this.#bulkIsNext;
     return this.#bulkIsNext ? (bulk.shift() ?? normal.shift()) : (normal.shift() ?? bulk.shift());
   }

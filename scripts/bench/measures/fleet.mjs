@@ -16,7 +16,7 @@ const JOB_SIZE = 100;
 const JOBS_AT_ONCE = 8;
 /** Nodes start to query for work in steps of this many allocations, while few enough others are not yet reported. */
 const DELIVERY_STEP = 2000;
-const DELIVERY_BACKLOG_MAX = 20_000;
+const DELIVERY_BACKLOG_MAX = 6000;
 const BUSY_LOOPS = 4;
 const REQUEST_MAX_MS = 600_000;
 
@@ -24,8 +24,8 @@ export async function run(context) {
   if (context.addresses !== undefined) throw new Skipped("needs servers of its own, which --addr does not give");
   const sizes = fleetSizes(context.sizes.fleet);
   const script = fileURLToPath(new URL("../fleet/probed-server.mjs", import.meta.url));
-  const { basePort, directory } = context;
-  const cluster = new Cluster({ name: "fleet", count: 3, basePort, directory, script });
+  const { basePort, directory, nodes } = context;
+  const cluster = new Cluster({ name: "fleet", count: 3, basePort, directory, script, node: nodes[0].path });
   let fleet;
   try {
     await cluster.start();

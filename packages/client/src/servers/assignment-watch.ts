@@ -4,8 +4,8 @@ import { type AssignmentRow, type Assignment, AssignmentBatcher } from "./assign
 import { hasStatus, isOutage, type ServerPool } from "./server-pool.js";
 
 const WAIT_MS = 60_000;
-/** The time allowed for the response, in addition to the wait time and its jitter of one sixteenth. */
-const RESPONSE_TIMEOUT_MS = 15_000;
+/** The time allowed for the response, beyond the wait time and its jitter. A busy server may queue it for 15 s. */
+const RESPONSE_TIMEOUT_MS = 30_000;
 /** The node's own updates wake the query too. Pausing after a response without changes batches those wake-ups. */
 const QUIET_PAUSE_MS = 100;
 /** How long to wait for more allocations while those of a large job arrive. */
@@ -80,6 +80,7 @@ export class AssignmentWatch {
         path: `/v1/node/${nodeId}/assignments?consistent&jobs=once&index=${this.#index}&wait=${waitMs}ms`,
         timeoutMs: waitMs + waitMs / 16 + RESPONSE_TIMEOUT_MS,
         signal: this.#query.signal,
+        canWait: true,
       });
       if (this.#stop.signal.aborted) return 0;
       const rows = response.data ?? [];

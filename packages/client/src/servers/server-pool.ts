@@ -13,6 +13,8 @@ export interface PoolRequest {
   timeoutMs: number;
   signal?: AbortSignal;
   nullIfMissing?: boolean;
+  /** A 429 is thrown without trying other servers. In an overloaded cluster, moving would only add connections. */
+  canWait?: boolean;
   /** Sends the request on behalf of a task instead of the node: the task's token, or "" for an anonymous request. */
   token?: string;
 }
@@ -167,6 +169,7 @@ export class ServerPool {
         // A task's request can fail for its own reasons, such as an unknown region, so no error status counts against
         // the server.
         const isFinal = request.token === undefined ? isRefusal(error) : isErrorResponse(error);
+        if (request.canWait === true && hasStatus(error, TOO_MANY_REQUESTS)) throw error;
         // A server of another cluster counts as unreachable, and is the most useful reason to report.
         if (request.signal?.aborted || (isFinal && !hasStatus(error, MISDIRECTED))) throw error;
         if (!hasStatus(last, MISDIRECTED)) last = error;
@@ -189,13 +192,15 @@ export class ServerPool {
 }
 
 const MISDIRECTED = 421;
+const TOO_MANY_REQUESTS = 429;
 
 /** Whether a request failed because the servers that responded belong to another cluster than the node's tasks. */
 export const isFromAnotherCluster = (error: unknown): boolean =>
   error instanceof Error && hasStatus(error.cause, MISDIRECTED);
 
-/** Whether a request failed because no server could serve it. */
-export const isOutage = (error: unknown): boolean => error instanceof SteppeError && error.code === "noServerAnswers";
+/** Whether a request failed because no server could serve it, or because the cluster is overloaded. */
+export const isOutage = (error: unknown): boolean =>
+  hasStatus(error, TOO_MANY_REQUESTS) || (error instanceof SteppeError && error.code === "noServerAnswers");
 
 const isErrorResponse = (error: unknown): error is SteppeError =>
   error instanceof SteppeError && error.code === "unexpectedResponse";
@@ -203,7 +208,7 @@ const isErrorResponse = (error: unknown): error is SteppeError =>
 /** Whether any other server would reject the request too. 408 and 429 are transient. */
 function isRefusal(error: unknown): boolean {
   if (!isErrorResponse(error)) return false;
-  return error.status >= 400 && error.status < 500 && error.status !== 429 && error.status !== 408;
+  return error.status >= 400 && error.status < 500 && error.status !== TOO_MANY_REQUESTS && error.status !== 408;
 }
 
 export function hasStatus(error: unknown, status: number): boolean {

@@ -103,6 +103,7 @@ export class UpdateQueue {
         path: `/v1/node/${nodeId}/allocations`,
         body: { Allocs: updates },
         timeoutMs: REQUEST_TIMEOUT_MS,
+        canWait: true,
         signal: this.#stop.signal,
       });
       this.#retry.reset();

@@ -5,7 +5,7 @@ import { httpErrors } from "../errors.js";
 import { RequestQueue } from "../request-queue.js";
 
 /** Shorter than a node agent's timeout. Work for a client that has given up would be done twice. */
-const BULK_WAIT_MAX_MS = 20_000;
+const BULK_WAIT_MAX_MS = 15_000;
 
 /**
  * Paces the requests that become ready in bursts, past the limit on new HTTP requests: those that other servers have

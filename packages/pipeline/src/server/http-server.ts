@@ -10,6 +10,7 @@ import express, { type Express, type NextFunction } from "express";
 import type { ServerTls } from "@steppe/peers";
 import { type ApiOptions, createApiMiddleware, fail, type Middleware, send } from "./api-middleware.js";
 import { httpErrors } from "../errors.js";
+import { noteAcceptedConnection } from "../request-queue.js";
 import { acceptUpgrades, closeUpgraded, UPGRADE_OPTIONS } from "./upgrades.js";
 
 export interface HttpServerOptions extends ApiOptions {
@@ -40,6 +41,7 @@ export function createHttpServer(options: HttpServerOptions): Server {
   if (options.fastPath !== undefined) fastPaths.set(server, options.fastPath(server));
   // After that, so that it counts every connection first, and once.
   options.limiter?.watch(server);
+  server.on("connection", noteAcceptedConnection);
   acceptUpgrades(server, options);
   server.maxRequestsPerSocket = 0;
   server.timeout = 0;

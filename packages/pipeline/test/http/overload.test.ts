@@ -1,10 +1,13 @@
-import { expect, jest, test } from "@jest/globals";
+import { afterEach, expect, jest, test } from "@jest/globals";
 
 import { ManualClock } from "../../../shared/test/manual-clock.js";
 import { until } from "../../../../test/until.js";
 import type { RpcCall } from "../../../peers/src/rpc/types.js";
 import { fromWireRequest } from "../../src/messages/api-message.js";
+import { noteAcceptedConnection } from "../../src/request-queue.js";
 import { Cluster, FakeRaft, makePipeline, type RunOptions } from "./fixture.js";
+
+afterEach(() => void jest.restoreAllMocks());
 
 /** Longer than any time slice, so that a slow machine changes no count. */
 function work(): void {
@@ -59,6 +62,21 @@ test("a backlog of reports runs in time slices, and delays neither a heartbeat n
   expect(served.indexOf("drain")).toBeLessThanOrEqual(2);
 });
 
+test("bulk work pauses while connections are being accepted, but does not starve", async () => {
+  const { send } = start({});
+  let [iterations, status] = [0, 0];
+  // Each iteration takes 10 ms.
+  jest.spyOn(performance, "now").mockImplementation(() => iterations * 10);
+  const report = send("PUT", "/v1/node/n/allocations").then((received) => (status = received));
+  for (; status === 0 && iterations < 1000; iterations++) {
+    noteAcceptedConnection();
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+  await report;
+  expect(iterations).toBeGreaterThan(9);
+  expect(iterations).toBeLessThan(15);
+});
+
 test("a report whose node is about to give up is refused without being processed", async () => {
   const now = performance.now.bind(performance);
   let processed = 0;
@@ -68,14 +86,10 @@ test("a report whose node is about to give up is refused without being processed
     return Promise.resolve({});
   };
   const { send } = start({ handlers: { updateNodeAllocations } });
-  try {
-    const report = () => send("PUT", "/v1/node/n/allocations");
-    expect(await Promise.all([report(), report()])).toEqual([200, 429]);
-    expect(processed).toBe(1);
-    expect(await report()).toBe(200);
-  } finally {
-    jest.restoreAllMocks();
-  }
+  const report = () => send("PUT", "/v1/node/n/allocations");
+  expect(await Promise.all([report(), report()])).toEqual([200, 429]);
+  expect(processed).toBe(1);
+  expect(await report()).toBe(200);
 });
 
 test("queries that one entry wakes are evaluated in time slices", async () => {
