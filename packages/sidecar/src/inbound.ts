@@ -10,7 +10,7 @@ import type { Metrics } from "./metrics.js";
 import { contextOptions, serviceOf } from "./peer-identity.js";
 import { ignoreError, relay, SOCKET_OPTIONS } from "./relay.js";
 
-const HANDSHAKE_TIMEOUT_MS = 10_000;
+const HANDSHAKE_TIMEOUT_MS = 30_000;
 
 /** Accepts mutual TLS from other services, and passes the connections that intentions allow on to the application. */
 export function inboundServer(target: Address | undefined, view: MeshView, metrics: Metrics): Server {

@@ -242,12 +242,11 @@ test("the first matching intention decides new connections, and open ones contin
 });
 
 test("only exposed paths are served without TLS", async () => {
-  const get = (path: string) =>
-    new Promise((resolve) =>
-      http.get({ ...at(EXPOSED), path, agent: false }, async (response) =>
-        resolve(response.resume().statusCode === 200 ? (await response.toArray()).join("") : response.statusCode),
-      ),
-    );
+  const get = async (path: string) => {
+    const [response] = await once(http.get({ ...at(EXPOSED), path, agent: false }), "response");
+    const body = (await response.toArray()).join("");
+    return response.statusCode === 200 ? body : response.statusCode;
+  };
   expect(await get("/health?full")).toBe("page /health?full");
   const others = ["/", "/health/", "/health/../admin", "//health", "/down"];
   expect(await Promise.all(others.map(get))).toEqual([404, 404, 404, 404, 503]);

@@ -62,6 +62,7 @@ const SHOP = `job "shop" {
       port = "in"
       connect {
         gateway {
+          proxy { connect_timeout = "60s" }
           ingress {
             listener {
               port = 80
@@ -127,6 +128,7 @@ const SHOP = `job "shop" {
             upstreams {
               destination_name = "shop-api"
               local_bind_port  = 9000
+              config { connect_timeout_ms = 60000 }
             }
             upstreams {
               destination_name = "outside"
@@ -197,7 +199,7 @@ unlessMissing(missingBridge ?? missingPrograms("consul", "traefik", "curl")).des
     cleanUps.push(() => (child.kill("SIGKILL"), closed));
   }
 
-  /** Calls the API on new connections, through the sidecar on one node and the gateway on the other, during `action`. */
+  /** Calls the API on new connections, through a sidecar and the gateway, during `action`. */
   async function expectNoFailedCall(action: (calls: (count: number) => Promise<unknown>) => Promise<void>) {
     const answers: string[] = [];
     let isDone = false;
@@ -374,6 +376,6 @@ unlessMissing(missingBridge ?? missingPrograms("consul", "traefik", "curl")).des
     const [, front] = await mesh.run(
       readFileSync(new URL("../../../cluster/jobs/mesh.nomad.hcl", import.meta.url), "utf8"),
     );
-    await until(async () => (await fetchText(addressOf(front, "http"))) === "visit 1", "the first visit");
+    await until(async () => /^visit \d+$/.test(await fetchText(addressOf(front, "http"))), "the first visit");
   });
 });

@@ -26,7 +26,7 @@ import { quote } from "./text.js";
 const LISTENERS_MAX = 256;
 const OWN_PROXY = "Steppe runs its own proxy, and no Envoy image or other program";
 
-type Problems = Generator<string>;
+type Problems = Generator<string, void, void>;
 
 const isVariable = (text: string): boolean => text.includes("${");
 
