@@ -49,7 +49,6 @@ const FIELDS_ELSEWHERE: Record<string, string> = {
   "ScalingPolicy.Policy": FOR_CLIENTS,
   "Service.CheckRestart": DEFAULT_FOR_OTHERS,
   "Service.Namespace": "canonicalization sets it",
-  "Service.OnUpdate": DEFAULT_FOR_OTHERS,
   "Vault.Policies": "vaultWarnings warns",
   "TaskGroup.RestartPolicy": DEFAULT_FOR_OTHERS,
   "VolumeRequest.Name": "repeats the key in Volumes",
