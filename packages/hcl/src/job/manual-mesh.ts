@@ -97,9 +97,3 @@ export const MESH_BLOCKS_MANUAL = {
     fields: { address: ["", "An IP address."], port: ["", "Ignored: each listener has its own."] },
   },
 } as const;
-
-export const UNSUPPORTED_MESH_BLOCKS = {
-  terminating: "There are no terminating gateways.",
-  mesh: "There are no mesh gateways, and `mesh_gateway` has no effect.",
-  tls: "An ingress gateway forwards TCP only.",
-};

@@ -1,6 +1,6 @@
 import { CSI_BLOCKS_MANUAL } from "./manual-csi.js";
 import { EXTENSION_BLOCKS_MANUAL } from "./manual-extensions.js";
-import { MESH_BLOCKS_MANUAL, UNSUPPORTED_MESH_BLOCKS } from "./manual-mesh.js";
+import { MESH_BLOCKS_MANUAL } from "./manual-mesh.js";
 import { SECRET_BLOCKS_MANUAL } from "./manual-secrets.js";
 
 /** The documentation of one block and its arguments. The job file reference page is generated from it. */
@@ -489,15 +489,4 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
     about: "A link.",
     fields: { label: ["", "The text."], url: ["", "The address."] },
   },
-};
-
-/**
- * Blocks that parse because existing job files use them, but that have no effect or are rejected with a reason when the
- * job is registered.
- */
-export const UNSUPPORTED_JOB_BLOCKS: Readonly<Record<string, string>> = {
-  ...UNSUPPORTED_MESH_BLOCKS,
-  consul: "There is one catalog, without namespaces or partitions.",
-  schedule: "Tasks are not paused by a clock.",
-  numa: "Processors are not chosen by their memory.",
 };
