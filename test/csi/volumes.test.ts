@@ -1,10 +1,12 @@
-import { execFileSync, spawnSync } from "node:child_process";
+import { execFile, execFileSync, spawnSync } from "node:child_process";
 import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { promisify } from "node:util";
 
 import { afterAll, afterEach, beforeAll, expect, test } from "@jest/globals";
 
 import { killProcessesOf } from "../../scripts/test/leaks.mjs";
+import { ROOT } from "../docs/blocks.js";
 import { Engines, missingForEngines } from "../engines.js";
 import { unlessMissing } from "../prerequisite.js";
 import { until } from "../until.js";
@@ -207,6 +209,49 @@ unlessMissing(missingForCsi ?? missingForEngines).describe("CSI, with the Kubern
     expect(summary(storage.take())).toEqual(on("n2", "NodeUnpublishVolume"));
     await cluster.stop("reader");
     await cluster.expectReleased("shared");
+  });
+
+  test("a writer can join a reader on its node if the volume allows several writers", async () => {
+    const accessMode = "multi-node-multi-writer";
+    const RequestedCapabilities = [{ AccessMode: accessMode, AttachmentMode: "file-system" }];
+    await cluster.send(
+      "PUT",
+      "/v1/volume/csi/shared",
+      volumeRequest("shared", "boxed", { ExternalID: "3", RequestedCapabilities }),
+    );
+    const job = { volume: "shared", nodes: ["n1"], accessMode, script: "exec busybox sleep 3600" };
+    for (const id of ["early", "late"]) {
+      await cluster.submit(userJob({ ...job, id, readOnly: id === "early" }));
+      await cluster.awaitAllocation(id, "running");
+    }
+    for (const id of ["early", "late"]) await cluster.stop(id);
+    await cluster.expectReleased("shared");
+  });
+
+  test("the samples run with the manual's commands", async () => {
+    const { storage, agents } = cluster;
+    const steppe = async (...words: string[]): Promise<string> => {
+      const env = { ...process.env, NOMAD_ADDR: `http://${agents.agent("s").http}` };
+      const program = join(ROOT, "packages/cli/bin/steppe.js");
+      return (await promisify(execFile)(process.execPath, [program, ...words], { cwd: ROOT, env })).stdout;
+    };
+    // On one node, because only the instance that has created a volume knows it.
+    const plugin = readFileSync(join(ROOT, "cluster/jobs/csi-mock.nomad.hcl"), "utf8")
+      .replaceAll("/var/lib/csi-mock", storage.directory)
+      .replace("meta {", 'constraint {\nattribute = "${node.unique.name}"\nvalue = "n2"\n}\nmeta {');
+    await cluster.submit(plugin);
+    await until(
+      async () => (await cluster.get<{ ControllersHealthy: number }>("/v1/plugin/csi/mock")).ControllersHealthy,
+    );
+    expect(await steppe("volume", "create", "cluster/jobs/diary.volume.hcl")).toContain("diary");
+    await steppe("job", "run", "-detach", "cluster/jobs/diary.nomad.hcl");
+    const { ExternalID } = await cluster.volume("diary");
+    await until(() => storage.read(ExternalID, "starts").includes("started on n2"), "the diary's first line");
+    expect(await steppe("volume", "status", "-type", "csi", "diary")).toContain("single-node-writer");
+    await cluster.stop("diary");
+    await cluster.expectReleased("diary");
+    await steppe("volume", "delete", "-type", "csi", "diary");
+    await cluster.stop("csi-mock");
   });
 
   test("a container without privileges writes to a block device", async () => {
