@@ -5,7 +5,7 @@ import { count, readRate, writeRate, writers } from "./beside.mjs";
 export const jobPaths = (jobs, query = "") => Array.from({ length: jobs }, (_, i) => `/v1/job/${seededId(i)}${query}`);
 
 /** The same for all programs, and longer than any of them takes to elect a leader. */
-const IDLE_AFTER_START_MS = 3500;
+const IDLE_AFTER_START_MS = 3000;
 
 /** Waits until the servers that were started at `startedAt` have finished starting. */
 export const settle = (startedAt) => pause(Math.max(0, startedAt + IDLE_AFTER_START_MS - performance.now()));

@@ -7,6 +7,7 @@ import { errorMessage, inBackground, onBackgroundError, systemClock } from "@ste
 
 import { type RunningAgent, startAgent } from "./agent.js";
 import {
+  type Configuration,
   type ConfigurationFile,
   configurationWarnings,
   loadConfiguration,
@@ -72,8 +73,7 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
     process.on("SIGHUP", onHangUp);
     process.on("SIGUSR1", () => inBackground(printMetrics(agent)));
     tuneGarbageCollector();
-    // A single server is mostly started for a short time, by a developer or a test, and the warm-up would not pay.
-    if (configuration.server !== undefined && configuration.server.bootstrapExpect !== 1) inBackground(agent.warmUp());
+    if (isWorthWarmingUp(configuration)) inBackground(agent.warmUp());
     logger.info(`Steppe agent ${configuration.name} (${agent.roles.join(" and ")}) listens on ${address}`);
     serviceManager.ready(`listens on ${address}`);
     const stopped = Promise.race([untilSignal(), leaveRequested]).then(async (reason) => {
@@ -113,6 +113,10 @@ async function stopWithin(agent: RunningAgent, leave: boolean): Promise<number> 
   const timeout = new Promise<number>((resolve) => systemClock.after(STOP_TIMEOUT_MS, () => resolve(1), true));
   return Promise.race([agent.stop({ leave }).then(() => 0), timeout]);
 }
+
+/** The warm-up takes about 0.4 s of processor time, which does not pay for the servers of a developer or a test. */
+const isWorthWarmingUp = ({ server }: Configuration): boolean =>
+  server !== undefined && server.bootstrapExpect !== 1 && !process.env["STEPPE_SKIP_WARM_UP"];
 
 /** Runs only after start-up, which creates little garbage. */
 function tuneGarbageCollector(): void {

@@ -1,5 +1,4 @@
 import { UsageCache } from "@steppe/scheduler";
-import type { Clock } from "@steppe/shared";
 import { type Change, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import { type Evaluation, EvalStatus } from "@steppe/structs";
 import { BlockedEvaluations } from "./blocked-evaluations.js";
@@ -26,8 +25,8 @@ export interface LeaderOptions {
   readonly more?: readonly LeaderLoop[];
   /** How long expired tokens are kept before they are deleted. */
   readonly tokenGarbageMs?: number | undefined;
-  /** Real time, which the context's clock need not be. With it, a steady stream of evaluations runs in batches. */
-  readonly wireClock?: Clock;
+  /** Whether a steady stream of evaluations runs in batches. The context's clock must then advance by itself. */
+  readonly pacesRounds?: boolean;
 }
 
 /**
@@ -56,7 +55,7 @@ export class LeaderLoops implements LeaderLoop {
     this.#context = context;
     this.broker = new EvaluationBroker(context.clock, () => this.#worker.notify());
     this.applier = new PlanApplier(context, this.#usages);
-    const pacer = options.wireClock && new RoundPacer(options.wireClock);
+    const pacer = options.pacesRounds === true ? new RoundPacer(context.clock) : undefined;
     this.#worker = new EvaluationWorker(context, this.broker, this.applier, this.#usages, pacer);
     this.blocked = new BlockedEvaluations(context, this.broker);
     this.heartbeats = new Heartbeats(

@@ -35,7 +35,7 @@ async function stage(cluster, { tasks, seconds }, record) {
     await until(`${tasks} running tasks`, () => running() === tasks);
     await pause(seconds * 1000);
     const [beforeMs, startedAt] = [sum(cpuMs), performance.now()];
-    await pause(3 * seconds * 1000);
+    await pause(2 * seconds * 1000);
     const share = (100 * (sum(cpuMs) - beforeMs)) / (performance.now() - startedAt);
     record("agent.memory.tasks", `memory of a node agent with ${tasks} tasks`, "MiB", sum(proportionalMiB));
     record("agent.cpu", `processor use of a node agent with ${tasks} tasks`, "%", share);

@@ -46,12 +46,12 @@ async function manyJobs(cluster, { many, seconds }, record) {
   const [leader] = await cluster.leaderFirst();
   record("memory.many", `memory of the leader, ${count(many)} jobs`, "MiB", residentMiB(leader.process.pid));
   // Long runs, because the slower program finishes only a few requests a second.
-  record("list.many", `list ${count(many)} jobs`, "/s", await readRate(leader.address, 16, 4 * seconds, ["/v1/jobs"]));
+  record("list.many", `list ${count(many)} jobs`, "/s", await readRate(leader.address, 16, 2 * seconds, ["/v1/jobs"]));
   // wrk does not wait for its last responses, and the server may still be building them.
   await pause(seconds * 1000);
   // Every expression is new, so that no cache has its result.
   let serial = 0;
   const filter = () => `/v1/jobs?filter=${encodeURIComponent(`Name matches "seed-[0-9]+(99|x${serial++})$"`)}`;
-  const filtered = await readRate(leader.address, 16, 4 * seconds, Array.from({ length: 5000 * seconds }, filter));
+  const filtered = await readRate(leader.address, 16, 2 * seconds, Array.from({ length: 5000 * seconds }, filter));
   record("filter", `filter ${count(many)} jobs by a regular expression`, "/s", filtered);
 }

@@ -140,7 +140,7 @@ function makeLoops(
   const { configuration } = parts;
   const { acl, server } = configuration.settings;
   return new LeaderLoops(context, {
-    wireClock: parts.wireClock,
+    pacesRounds: true,
     failoverHeartbeatTTLMs: server.failover_heartbeat_ttl,
     more: [
       new KeyringManager(context),

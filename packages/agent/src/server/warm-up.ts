@@ -6,8 +6,8 @@ import { pause, systemClock } from "@steppe/shared";
 import { StateStore } from "@steppe/state";
 import { EvalStatus } from "@steppe/structs";
 
-/** The start itself, and the first election, go first. */
-const DELAY_MS = 400;
+/** The first election, and the new leader's first entries, go first. */
+const DELAY_MS = 300;
 /** V8 optimizes a function after about 400 calls. */
 const ROUNDS = 60;
 const JOBS_PER_ROUND = 10;
@@ -22,6 +22,7 @@ const IDENTITY = unrestricted("warm-up", DISABLED_TOKEN);
  */
 export async function warmUp(server: NomadContext, signal: AbortSignal): Promise<number> {
   const busyIndex = server.state.appliedIndex + BUSY_ENTRIES;
+  while (server.raft.leaderId() === 0 && !signal.aborted) await pause(systemClock, DELAY_MS, signal);
   await pause(systemClock, DELAY_MS, signal);
   let registered = 0;
   for (let round = 0; round < ROUNDS && !signal.aborted && server.state.appliedIndex < busyIndex; round++) {
