@@ -15,7 +15,9 @@ export function pluginReports(
       Provider: "example.com",
       ProviderVersion: "1.0",
     },
-    ...{ Healthy, HealthDescription: Healthy ? "healthy" : "probe failed", RequiresControllerPlugin: true },
+    Healthy,
+    HealthDescription: Healthy ? "healthy" : "probe failed",
+    RequiresControllerPlugin: true,
   };
   const ControllerInfo = Object.fromEntries([...ABILITIES, ...MORE_ABILITIES].map((one) => [`Supports${one}`, true]));
   const NodeInfo = { ID: `vm-${name}`, MaxVolumes, SupportsExpand: true, AccessibleTopology: { Segments: { zone } } };

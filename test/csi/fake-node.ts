@@ -40,7 +40,11 @@ export async function withFakeNode(
   const introduce = async (): Promise<unknown> =>
     cluster.token && ((await put("acl/identity/client-introduction-token", {})) as { JWT: string }).JWT;
   const Node = {
-    ...{ ID: FAKE_NODE, Name: "storage", Datacenter: "storage", Status: "ready", ...pluginReports("storage") },
+    ID: FAKE_NODE,
+    Name: "storage",
+    Datacenter: "storage",
+    Status: "ready",
+    ...pluginReports("storage"),
     HTTPAddr: `127.0.0.1:${(server.address() as AddressInfo).port}`,
     Attributes: { "steppe.features": "csi" },
     Drivers: { fake: { Detected: true, Healthy: true } },
@@ -49,7 +53,10 @@ export async function withFakeNode(
   let heartbeat: Promise<unknown> = introduce().then((IntroductionToken) =>
     send("register", { Node, IntroductionToken }),
   );
-  const timer = setInterval(() => (heartbeat = send("heartbeat", { Status: "ready" }).catch(() => undefined)), 2000);
+  const timer = setInterval(
+    () => void (heartbeat = send("heartbeat", { Status: "ready" }).catch(() => undefined)),
+    2000,
+  );
   try {
     await heartbeat;
     await steps({ controller, send });

@@ -27,6 +27,7 @@ describeWithBrowser("CSI in the web interface", () => {
     await cluster.waitForLeader("global");
     browser = await launch();
     page = await (await browser.newContext({ viewport: { width: 1280, height: 800 } })).newPage();
+    page.setDefaultTimeout(PATIENCE_MS);
   });
 
   afterAll(async () => {
@@ -79,7 +80,11 @@ describeWithBrowser("CSI in the web interface", () => {
     await page.getByRole("button", { name: "Cancel" }).click();
     await sees(/^detaching$/);
     await checkPage("csi-volume");
-    await withFakeNode({ address: address() }, () => sees("No allocation has this volume"));
+    // With the node the controller is back, and the replacement gets the volume.
+    await withFakeNode({ address: address() }, async () => {
+      await page.getByText(/^detaching$/).waitFor({ state: "detached" });
+      await sees("reserved");
+    });
     expect(complaints).toEqual([]);
   });
 });

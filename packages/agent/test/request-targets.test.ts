@@ -10,12 +10,15 @@ import { TestServer } from "../../nomad/test/handlers/fixture.js";
 type Place = "query" | "body" | "object";
 type Orders = readonly (readonly [names: string, order: readonly Place[]])[];
 
-// What Nomad 1.11.3 and Consul 1.7.3 did with such requests. All other endpoints read the query only.
+// What Nomad 1.11.3 and Consul 1.7.3 did with such requests. CSI follows host volumes, and was not compared. All other
+// endpoints read the query only.
 const NAMESPACE_ORDERS: Orders = [
   ["registerJob updateJob planJob", ["query", "body", "object"]],
   ["validateJob createHostVolume registerHostVolume", ["object", "query", "body"]],
   ["evaluateJob dispatchJob revertJob setJobStability search fuzzySearch", ["query", "body"]],
   ["putVariable createEngine", ["body", "query"]],
+  ["registerCSIVolumes changeCSIVolume createCSIVolume", ["object", "query", "body"]],
+  ["createVolumeSnapshots", ["query", "body"]],
 ];
 const REGION_ORDERS: Orders = [
   ["registerJob updateJob planJob", ["body", "query", "object"]],
@@ -23,6 +26,7 @@ const REGION_ORDERS: Orders = [
   ["validateJob evaluateJob dispatchJob revertJob setJobStability search fuzzySearch", ["query", "body"]],
   ["createHostVolume registerHostVolume setNodeEligibility deleteEvaluations exchangeOneTimeToken", ["query", "body"]],
   ["pauseDeployment promoteDeployment setDeploymentHealth unblockDeployment updateCoordinate", ["query", "body"]],
+  ["registerCSIVolumes changeCSIVolume createCSIVolume createVolumeSnapshots", ["query", "body"]],
 ];
 const orderOf = (orders: Orders, name: string): readonly Place[] =>
   orders.find(([names]) => names.split(" ").includes(name))?.[1] ?? ["query"];
@@ -60,7 +64,7 @@ const { context } = new TestServer();
 /** A request whose places each hold their own name. */
 function naming(places: readonly Place[], parameter: string, field: string): [query: string, body: object] {
   const object = places.includes("object") ? { [field]: "object" } : {};
-  const body = { Job: object, Volume: object, ...(places.includes("body") && { [field]: "body" }) };
+  const body = { Job: object, Volume: object, Volumes: [object], ...(places.includes("body") && { [field]: "body" }) };
   return [places.includes("query") ? `${parameter}=query` : "", body];
 }
 

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { expect } from "@jest/globals";
 
 import { FAKE_NODE, type FakeNode, withFakeNode } from "../../csi/fake-node.js";
+import { until } from "../../until.js";
 import type { NomadCommand } from "./nomad-command.js";
 
 const WEB = `variables {
@@ -263,8 +264,10 @@ async function csiVolumes(nomad: NomadCommand, { send }: FakeNode, modes: string
   nomad.write("user.hcl", `job "user" {\ntype = "batch"\ngroup "g" {\n${volume}\n${task}\n}\n}`);
   await nomad.expect("job run user.hcl");
   const claim = { AllocID: await nomad.expect(`job allocs ${FIRST_ID} user`), VolumeID: "disk" };
-  await send("csi/claim", claim);
-  await nomad.expect("volume status disk", /flags: \[REDACTED\][^]*pending/);
+  await until(async () => ((await send("csi/claim", claim)) as { Status: string }).Status === "ready", "the claim");
+  const TaskStates = { t: { State: "running" } };
+  await send("allocations", { Allocs: [{ ID: claim.AllocID, ClientStatus: "running", TaskStates }] });
+  await nomad.expect("volume status disk", /flags: \[REDACTED\][^]*running/);
   await nomad.expect(`alloc status -verbose ${claim.AllocID}`, /CSI Volumes:[^]*example.com/);
   await nomad.expect(`node status -verbose ${FAKE_NODE}`, /CSI Volumes\n[^]*single-node-writer/);
   await nomad.expect("volume delete disk", "volume in use", 1);

@@ -19,8 +19,10 @@ export async function pluginStatus(invocation: Invocation): Promise<number> {
   }
   if (await invocation.printed(rows)) return 0;
   const cells = rows.map((row) => [
-    ...[row.ID, row.Provider],
-    ...[`${row.ControllersHealthy}/${row.ControllersExpected}`, `${row.NodesHealthy}/${row.NodesExpected}`],
+    row.ID,
+    row.Provider,
+    `${row.ControllersHealthy}/${row.ControllersExpected}`,
+    `${row.NodesHealthy}/${row.NodesExpected}`,
   ]);
   if (rows.length === 0) out.line("No CSI plugins");
   else out.table(["ID", "Provider", "Controllers Healthy/Expected", "Nodes Healthy/Expected"], cells);
@@ -42,9 +44,11 @@ async function showPlugin(invocation: Invocation, plugin: CSIPlugin): Promise<nu
   if (flags.switch("short")) return 0;
   const instances = (role: string, byNode: Record<string, CSIInfo>): Cell[][] =>
     Object.entries(byNode).map(([nodeID, info]) => [
-      ...[role, idText(nodeID, verbose), idText(info.AllocID, verbose)],
-      ...[info.Healthy ? "healthy" : info.HealthDescription || "unhealthy"],
-      ...[toCell(info.NodeInfo?.AccessibleTopology?.Segments)],
+      role,
+      idText(nodeID, verbose),
+      idText(info.AllocID, verbose),
+      info.Healthy ? "healthy" : info.HealthDescription || "unhealthy",
+      toCell(info.NodeInfo?.AccessibleTopology?.Segments),
     ]);
   const rows = [...instances("controller", plugin.Controllers), ...instances("node", plugin.Nodes)];
   printSection(invocation, "Instances", ["Role", "Node ID", "Alloc ID", "Health", "Topology"], rows);

@@ -58,8 +58,13 @@ export async function showCSIVolume(invocation: Invocation): Promise<number> {
   printSection(invocation, "Capabilities", ["Access Mode", "Attachment Mode"], capabilities);
   const headings = ["Alloc ID", "Name", "Node ID", "Access", "Status", "Step", "Message"];
   const claims = volume.Claims.map(({ AllocID, AllocName, NodeID, ReadOnly, Step, Message }) => [
-    ...[idText(AllocID, verbose), AllocName, idText(NodeID, verbose), ReadOnly ? "read" : "write"],
-    ...[statusOf(volume, AllocID), Step, Message],
+    idText(AllocID, verbose),
+    AllocName,
+    idText(NodeID, verbose),
+    ReadOnly ? "read" : "write",
+    statusOf(volume, AllocID),
+    Step,
+    Message,
   ]);
   printSection(invocation, "Claims", headings, claims);
   return 0;

@@ -83,7 +83,9 @@ export async function writeVolume(invocation: Invocation, verb: "create" | "regi
 function csiVolumeOf({ Type: _, RequestedTopologies: request, ...file }: Row): CSIVolumeFile {
   const texts = (map: unknown): unknown =>
     isRow(map)
-      ? Object.fromEntries(Object.entries(map).map(([k, v]) => [k, typeof v === "object" ? v : String(v)]))
+      ? Object.fromEntries(
+          Object.entries(map).map(([k, v]) => [k, typeof v === "number" || typeof v === "boolean" ? String(v) : v]),
+        )
       : map;
   const topologies = (blocks: unknown): Row[] =>
     ((blocks ?? []) as Row[])
@@ -95,7 +97,7 @@ function csiVolumeOf({ Type: _, RequestedTopologies: request, ...file }: Row): C
     Required: topologies(request["Required"]),
     Preferred: topologies(request["Preferred"]),
   };
-  return { ...file, ...maps, RequestedTopologies } as CSIVolumeFile;
+  return { ...file, ...maps, RequestedTopologies };
 }
 
 export async function removeVolume(invocation: Invocation, verb: "delete" | "deregister"): Promise<number> {

@@ -77,7 +77,7 @@ export async function switchJobs(invocation: Invocation): Promise<number> {
   return 0;
 }
 
-/** CSI plugins come first, to be there for the other jobs, and again last, when they can stop on the side that is left. */
+/** CSI plugins come first, for the other jobs, and again last, when they can stop on the side that is left. */
 async function aroundPlugins(from: ClusterApi, names: readonly NamespacedId[]): Promise<NamespacedId[]> {
   const jobs = await mapConcurrently(names, (name) => from.find<Job>(jobPath(name)));
   const plugins = names.filter((_, at) => jobs[at] && pluginsOf(jobs[at]).length > 0);

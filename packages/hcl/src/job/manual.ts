@@ -1,7 +1,7 @@
-import { CSI_BLOCKS_MANUAL } from "./manual-csi.js";
 import { EXTENSION_BLOCKS_MANUAL } from "./manual-extensions.js";
 import { MESH_BLOCKS_MANUAL } from "./manual-mesh.js";
 import { SECRET_BLOCKS_MANUAL } from "./manual-secrets.js";
+import { VOLUME_BLOCKS_MANUAL } from "./manual-volumes.js";
 
 /** The documentation of one block and its arguments. The job file reference page is generated from it. */
 export interface BlockManual {
@@ -241,7 +241,6 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       sidecar: ["`false`", "Keep it running until the main tasks stop."],
     },
   },
-  ...CSI_BLOCKS_MANUAL,
   ...SECRET_BLOCKS_MANUAL,
   ...EXTENSION_BLOCKS_MANUAL,
   ...MESH_BLOCKS_MANUAL,
@@ -367,36 +366,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       migrate: ["`false`", "With `sticky`: copy it from other nodes too."],
     },
   },
-  volume: {
-    parentBlocks: "`group`",
-    about: "A [directory of the node](../volumes.md) or a [CSI volume](../csi.md) that tasks can mount.",
-    fields: {
-      type: ["", "`host` or `csi`."],
-      source: ["", "The volume's name on the node, or the ID of a CSI volume."],
-      read_only: ["`false`", "Mount it read-only."],
-      sticky: ["`false`", "Later allocations [wait for the same volume](../volumes.md#sticky-volumes-and-claims)."],
-      per_alloc: ["`false`", "One volume for each allocation: `SOURCE[0]`, `SOURCE[1]`."],
-      access_mode: [
-        "",
-        "Who else can use a [dynamic](../volumes.md#access-modes) or [CSI](../csi.md#using-a-volume) volume.",
-      ],
-      attachment_mode: ["", "`file-system`, or for a CSI volume `block-device`."],
-    },
-  },
-  volume_mount: {
-    parentBlocks: "`task`",
-    about: "Mounts a volume of the group.",
-    fields: {
-      volume: ["", "The volume's label."],
-      destination: ["", "The path in the task."],
-      read_only: ["`false`", "Mount it read-only."],
-      propagation_mode: [
-        "`private`",
-        "How mounts below it are shared: `private`, `host-to-task` or, with `docker`, `bidirectional`.",
-      ],
-      selinux_label: ["", "With `docker`: `z` or `Z` relabels the volume."],
-    },
-  },
+  ...VOLUME_BLOCKS_MANUAL,
   device: {
     parentBlocks: "`resources`",
     about: "A device of the node. The label is `type`, `vendor/type` or `vendor/type/name`.",

@@ -30,8 +30,15 @@ const RESPONSE_BYTES_MAX = 8 * 1024 * 1024;
 const REASON_CHARACTERS_MAX = 500;
 
 const REFUSALS: readonly string[] = [
-  ...["INVALID_ARGUMENT", "NOT_FOUND", "ALREADY_EXISTS", "PERMISSION_DENIED", "UNAUTHENTICATED"],
-  ...["RESOURCE_EXHAUSTED", "FAILED_PRECONDITION", "OUT_OF_RANGE", "UNIMPLEMENTED"],
+  "INVALID_ARGUMENT",
+  "NOT_FOUND",
+  "ALREADY_EXISTS",
+  "PERMISSION_DENIED",
+  "UNAUTHENTICATED",
+  "RESOURCE_EXHAUSTED",
+  "FAILED_PRECONDITION",
+  "OUT_OF_RANGE",
+  "UNIMPLEMENTED",
 ];
 const TRANSIENT: readonly string[] = ["UNAVAILABLE", "DEADLINE_EXCEEDED", "ABORTED", "CANCELLED"];
 
@@ -146,11 +153,11 @@ function failureOf({ Code: code, Message }: CSICallError, plugin: string, call: 
 
 /** The values of a request's secrets, and its mount flags that have a value. Short ones would match ordinary words. */
 function secretsIn(request: object): string[] {
-  const found: string[] = [];
+  const found: string[][] = [];
   JSON.stringify(request, (key, value: unknown) => {
-    if (key.toLowerCase() === "secrets") found.push(...Object.values(value as Record<string, string>));
-    if (key === "mount_flags") found.push(...(value as string[]).filter((flag) => flag.includes("=")));
+    if (key.toLowerCase() === "secrets") found.push(Object.values(value as Record<string, string>));
+    if (key === "mount_flags") found.push((value as string[]).filter((flag) => flag.includes("=")));
     return value;
   });
-  return found.filter((secret) => secret.length >= 4);
+  return found.flat().filter((secret) => secret.length >= 4);
 }

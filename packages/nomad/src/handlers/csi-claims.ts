@@ -39,7 +39,7 @@ import { writeResult } from "./response-meta.js";
 const CLAIM_WAIT_MS = 5000;
 const DETACH_WAIT_MS = 30_000;
 
-/** The claims of allocations on CSI volumes. These handlers only record steps, and `CSIClaimDriver` carries them out. */
+/** The claims of allocations on CSI volumes. These handlers record steps, and `CSIClaimDriver` carries them out. */
 export const csiClaimHandlers = {
   claimCSIVolume: async (context, request) => {
     const { ID: nodeID } = authenticatedNode(context.state, request);

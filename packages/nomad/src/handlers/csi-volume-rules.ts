@@ -24,8 +24,10 @@ export function checkCSIVolume(volume: CSIVolume, verb: CSIVerb): void {
 }
 
 function* problemsOf(volume: CSIVolume, verb: CSIVerb): Generator<string> {
-  if (JSON.stringify(volume).length > VOLUME_CHARACTERS_MAX)
-    return yield `a volume can have at most ${VOLUME_CHARACTERS_MAX} characters`;
+  if (JSON.stringify(volume).length > VOLUME_CHARACTERS_MAX) {
+    yield `a volume can have at most ${VOLUME_CHARACTERS_MAX} characters`;
+    return;
+  }
   const { ID, PluginID, ExternalID, RequestedCapacityMin: min, RequestedCapacityMax: max } = volume;
   if (ID === "") yield "missing volume id";
   const nameProblem = csiNameProblem(ID);

@@ -25,8 +25,11 @@ test("the next writer waits until the node has unmounted the volume and the cont
   expect(await cluster.claim(first!)).toMatchObject({
     Status: "ready",
     Mount: {
-      ...{ ExternalID: "ext-data", PublishContext: { device: "/dev/xvdf" }, Context: { made: "here" } },
-      ...{ Secrets: { password: PASSWORD }, Capability: { mount: { fs_type: "xfs" } } },
+      ExternalID: "ext-data",
+      PublishContext: { device: "/dev/xvdf" },
+      Context: { made: "here" },
+      Secrets: { password: PASSWORD },
+      Capability: { mount: { fs_type: "xfs" } },
     },
   });
   await cluster.claim(first!);
@@ -192,7 +195,11 @@ test("random faults never give a volume two writers, and leave nothing attached"
       : respond(path, body);
   let version = 0;
   const moves = [
-    ...[runAgents, runAgents, runAgents, () => controller.failures.clear(), () => cluster.pass(12_000)],
+    runAgents,
+    runAgents,
+    runAgents,
+    () => controller.failures.clear(),
+    () => cluster.pass(12_000),
     ...[1, 2].map(() => () => cluster.run(userJob(pick(jobs)!, {}, { Meta: { version: String(version++) } }))),
     ...[1, 2].map(() => () => cluster.addNode(pick(nodes)!)),
     () => cluster.setStatus(pick(nodes)!, "down"),

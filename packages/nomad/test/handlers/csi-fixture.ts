@@ -24,7 +24,7 @@ export function userJob(ID: string, request: object = {}, group: object = {}, jo
   return { ID, TaskGroups: [{ Name: "g", Volumes: { v }, Update: { MaxParallel: 0 }, Tasks, ...group }], ...job };
 }
 
-/** A server with the leader's loops on a manual clock. Its nodes are named by a hex digit, and the test is their agent. */
+/** A server with the leader's loops on a manual clock. A hex digit names a node, and the test is its agent. */
 export class StorageCluster {
   readonly clock = new ManualClock();
   readonly controller = new FakeController();
@@ -63,7 +63,10 @@ export class StorageCluster {
 
   putVolume(verb: "create" | "register", ID = "data", fields: object = {}): Promise<Answer> {
     const volume = {
-      ...{ ID, PluginID: "disks", RequestedCapabilities: capabilities(WRITER), Secrets: { password: PASSWORD } },
+      ID,
+      PluginID: "disks",
+      RequestedCapabilities: capabilities(WRITER),
+      Secrets: { password: PASSWORD },
       ...(verb === "register" && { ExternalID: `ext-${ID}` }),
     };
     const path = `/v1/volume/csi/${encodeURIComponent(ID)}${verb === "create" ? "/create" : ""}`;

@@ -1,5 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from "@jest/globals";
 
+import type { ClusterApi } from "../../../cli/src/migrate/clusters.js";
+import { claimedVolumes, listCSIVolumes, volumeServedBy } from "../../../cli/src/migrate/csi.js";
 import { capabilities, PASSWORD, StorageCluster, userJob, WRITER } from "./csi-fixture.js";
 import { uuid } from "./fixture.js";
 
@@ -23,8 +25,14 @@ describe("the API", () => {
     const alloc = await cluster.mount(userJob("db"));
     const { json: read } = await server.get("/v1/volume/csi/data");
     expect(read).toMatchObject({
-      ...{ ExternalID: "ext-data", Capacity: 1000, Schedulable: true, AccessMode: WRITER, Secrets: null },
-      ...{ WriteAllocs: { [alloc.ID]: null }, Allocations: [{ ID: alloc.ID }], Claims: [{ Step: "attached" }] },
+      ExternalID: "ext-data",
+      Capacity: 1000,
+      Schedulable: true,
+      AccessMode: WRITER,
+      Secrets: null,
+      WriteAllocs: { [alloc.ID]: null },
+      Allocations: [{ ID: alloc.ID }],
+      Claims: [{ Step: "attached" }],
     });
     const before = server.state.index;
     await cluster.putVolume("create", "data", fields);
@@ -144,8 +152,13 @@ describe("the API", () => {
     const { server } = cluster;
     await server.ask("PUT", "/v1/namespace/team", { Name: "team" });
     const Value = {
-      ...{ ID: "data", Namespace: "team", PluginID: "later", ExternalID: "vol-1", AccessMode: WRITER },
-      ...{ RequestedCapabilities: capabilities(WRITER), MountOptions: { MountFlags: ["[REDACTED]"] } },
+      ID: "data",
+      Namespace: "team",
+      PluginID: "later",
+      ExternalID: "vol-1",
+      AccessMode: WRITER,
+      RequestedCapabilities: capabilities(WRITER),
+      MountOptions: { MountFlags: ["[REDACTED]"] },
     };
     const Items = [{ Key: "team/data", Revision: "1", Value }];
     const { json } = await server.ask("PUT", "/v1/imports", { Source: "http://old", Kind: "csiVolume", Items });
@@ -190,7 +203,8 @@ describe("the scheduler", () => {
     await cluster.addNode("b", null);
     await cluster.addNode("c", { zone: "b", Healthy: false });
     expect((await cluster.reasons(job)).sort()).toEqual([
-      ...["CSI plugin disks is missing from the node", "CSI plugin disks is unhealthy"],
+      "CSI plugin disks is missing from the node",
+      "CSI plugin disks is unhealthy",
       "did not meet topology requirement",
     ]);
     expect((await cluster.server.get("/v1/job/db/why")).text).toContain("disk[0] is in zone=b, the node in zone=a");
@@ -251,4 +265,24 @@ describe("the scheduler", () => {
     await cluster.release(old);
     expect([(await cluster.claim(next!)).Status, cluster.live("other")]).toEqual(["ready", []]);
   });
+});
+
+test("a migration sees who has a volume until it is detached, and claims do not make it copy the volume again", async () => {
+  const read = async (path: string): Promise<unknown> => (await cluster.server.get(path)).json;
+  const api = { list: read, find: read } as unknown as ClusterApi;
+  await cluster.create();
+  const [{ key, revision }] = await listCSIVolumes(api);
+  const alloc = await cluster.mount(userJob("db"));
+  const plugin = { ...alloc.Job, TaskGroups: [{ Tasks: [{ CSIPluginConfig: { ID: "disks" } }] }] } as typeof alloc.Job;
+  const seen = async (): Promise<unknown[]> => [
+    await claimedVolumes(api, alloc.Job),
+    await claimedVolumes(api, { ...alloc.Job, ID: "other" }),
+    await volumeServedBy(api, plugin),
+  ];
+  await cluster.stop("db");
+  await cluster.report(alloc, "complete");
+  expect(await seen()).toEqual([{ own: ["data"], others: [] }, { own: [], others: ["data"] }, "data"]);
+  await cluster.release(alloc);
+  expect(await seen()).toEqual([{ own: [], others: [] }, { own: [], others: [] }, undefined]);
+  expect([key, await listCSIVolumes(api)]).toMatchObject(["default/data", [{ revision }]]);
 });
