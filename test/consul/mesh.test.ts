@@ -34,7 +34,7 @@ beforeAll(async () => {
   cluster = await Processes.layOut([SERVER, { name: "node", region: "global", role: "client" }]);
   cluster.startAll();
   await cluster.waitForLeader("global");
-  await cluster.waitForNodes("server", 1);
+  await until(() => consulAt("node").json("GET /v1/agent/services"), "the node agent's Consul API");
 });
 afterAll(() => cluster.dispose());
 

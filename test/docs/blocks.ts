@@ -40,6 +40,7 @@ export const PAGES = {
     "monitoring",
     "policies",
     "consul",
+    "intentions",
     "migration",
   ].map((name) => `docs/${name}.md`),
   /** test/manual/laptop.test.ts, on the default ports of a private network. */

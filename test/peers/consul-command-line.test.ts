@@ -64,7 +64,10 @@ async function expectOutputs(steps: readonly (readonly [string, RegExp])[], agen
 /** The issuer of the certificate that a proxy presents. */
 async function issuerAt(port: number, { CertPEM: cert, PrivateKeyPEM: key }: MeshLeaf): Promise<string | undefined> {
   const socket = connectTls({ host: "127.0.0.1", port, cert, key, rejectUnauthorized: false });
-  await once(socket, "secureConnect");
+  await once(
+    socket.on("error", () => undefined),
+    "secureConnect",
+  );
   const issuer = socket.getPeerX509Certificate()?.issuer;
   socket.destroy();
   return issuer;

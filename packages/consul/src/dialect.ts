@@ -16,6 +16,9 @@ const CACHED_READS: ReadonlySet<string> = new Set([
   "listNodeChecks",
   "listServiceChecks",
   "readServiceHealth",
+  "listConnectNodes",
+  "readConnectHealth",
+  "readIngressHealth",
   "listChecksInState",
   "readAllKeys",
 ]);

@@ -2,6 +2,7 @@ import { generateKeyPairSync, X509Certificate } from "node:crypto";
 
 import type { Intention, MeshLeaf, MeshRoots } from "@steppe/structs";
 
+import { freePorts } from "../../ports.js";
 import { until } from "../../until.js";
 import type { Scenario } from "../scenario.js";
 import type { Target } from "../target.js";
@@ -96,10 +97,12 @@ export const MESH_SCENARIOS: readonly Scenario[] = [
     name: "a sidecar is registered with its service, has its health, and is deregistered with it",
     async run(target) {
       const Upstreams = [{ DestinationName: "store", LocalBindPort: 9191 }];
+      // Nothing listens there, so the sidecar's own check fails.
+      const port = await freePorts();
       const shop = { Name: "shop", ID: "shop1", Port: 9001, Tags: ["t"], Meta: { m: "1" }, Check: { TTL: "1h" } };
       await target.text("PUT /v1/agent/service/register", {
         ...shop,
-        Connect: { SidecarService: { Proxy: { Upstreams } } },
+        Connect: { SidecarService: { Port: port, Proxy: { Upstreams } } },
       });
       await target.text("PUT /v1/agent/service/register", { Name: "shop", ID: "shop2", Connect: { Native: true } });
       const sidecar = await target.json<Record<string, unknown>>("GET /v1/agent/service/shop1-sidecar-proxy");
@@ -120,18 +123,40 @@ export const MESH_SCENARIOS: readonly Scenario[] = [
       await target.text("PUT /v1/agent/service/deregister/shop1");
       await until(async () => (await health()).length === 1, "the sidecar to leave the catalog");
       return {
-        sidecar: [Kind, Service, Tags, Meta, Port, DestinationServiceID, LocalServiceAddress, LocalServicePort],
+        sidecar: [
+          Kind,
+          Service,
+          Tags,
+          Meta,
+          Port === port,
+          DestinationServiceID,
+          LocalServiceAddress,
+          LocalServicePort,
+        ],
         listed: listed.map(({ ServiceID }) => ServiceID).sort(),
         passing,
         after: await target.text("GET /v1/agent/service/shop1-sidecar-proxy"),
       };
     },
     expected: {
-      sidecar: ["connect-proxy", "shop-sidecar-proxy", ["t"], { m: "1" }, 21_000, "shop1", "127.0.0.1", 9001],
+      sidecar: ["connect-proxy", "shop-sidecar-proxy", ["t"], { m: "1" }, true, "shop1", "127.0.0.1", 9001],
       listed: ["shop1-sidecar-proxy", "shop2"],
       passing: ["shop2"],
       after: "404 unknown service ID: shop1-sidecar-proxy",
     },
+  },
+  {
+    name: "sidecars without a port get the next free one from 21000",
+    async run(target) {
+      const ports = [];
+      for (const Name of ["first", "second"]) {
+        const Connect = { SidecarService: { Check: { TTL: "1h" } } };
+        await target.text("PUT /v1/agent/service/register", { Name, Port: 9000, Connect });
+        ports.push((await target.json<{ Port: number }>(`GET /v1/agent/service/${Name}-sidecar-proxy`)).Port);
+      }
+      return ports;
+    },
+    expected: [21_000, 21_001],
   },
   {
     name: "a leaf is kept until a new private key rotates the root, which the old root signs",

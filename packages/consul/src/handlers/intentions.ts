@@ -20,6 +20,7 @@ import {
   intentionsKey,
   intentionsOf,
   intentionsTo,
+  intentionWithID,
   isSourceNamed,
   listIntentions,
   NAME_LENGTH_MAX,
@@ -175,7 +176,7 @@ const readResult = (found: Intention | undefined, index: number): ReadResult =>
 
 function findByID(view: ReadView, id: string): Intention | undefined {
   if (!isUUID(id)) throw errors.badRequest({ reason: "the ID of an intention is a UUID" });
-  return listIntentions(view).find(({ ID }) => ID === id);
+  return intentionWithID(view, id);
 }
 
 /** Replaces the source that has the request's ID by the result of `edit`. @throws `intentionNotFound` */

@@ -107,6 +107,14 @@ export const intentionsKey = (destination: string): string => configEntryKey(INT
 export const listIntentions = (view: ReadView): Intention[] =>
   view.withPrefix("configEntries", intentionsKey("")).flatMap(intentionsOf).sort(byPrecedence);
 
+export function intentionWithID(view: ReadView, id: string): Intention | undefined {
+  for (const row of view.withPrefix("configEntries", intentionsKey(""))) {
+    const found = intentionsOf(row).find(({ ID }) => ID === id);
+    if (found !== undefined) return found;
+  }
+  return undefined;
+}
+
 /** The intentions that apply to a destination, in the order of precedence, with the index for a blocking query. */
 export function intentionsTo(view: ReadView, destination: string): { intentions: Intention[]; index: number } {
   const keys = [...new Set([destination, WILDCARD])].map(intentionsKey);

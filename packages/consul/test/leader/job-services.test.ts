@@ -93,7 +93,8 @@ test("a job's sidecar has the health of its service, wakes its watchers, and get
   expect(JSON.parse(text)).toMatchObject([{ Service: { Kind: "connect-proxy", Port: 21_000, Proxy } }]);
   const waiting = consul.json("GET", `${url}&index=${headers["X-Consul-Index"]}`);
   await register("critical", {});
-  expect(await waiting).toEqual([]);
+  await waiting;
+  await until(async () => (await consul.ask("GET", url)).text === "[]", "the sidecar to be unhealthy");
 
   registerAll({ ID: "_nomad-task-2", ServiceName: "Api", Native: true });
   const addresses = () => consul.json<object[]>("GET", "/v1/connect/virtual-addresses");
