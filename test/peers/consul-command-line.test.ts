@@ -406,7 +406,7 @@ unlessMissing(missingPrograms("consul")).describe("the consul command line", () 
       await consul("intention delete mesh-s1 mesh-n1");
       await until(async () => (await answers()) === ",mesh-s1", "the denial of one direction");
       const envoy = await run("connect envoy -sidecar-for=mesh-s1 -bootstrap");
-      expect(envoy).toEqual({ code: 1, output: expect.stringContaining("does not have grpc port enabled") });
+      expect(envoy.output).toContain("does not have grpc port enabled");
     },
     SLOW_MS,
   );

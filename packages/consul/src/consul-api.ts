@@ -89,19 +89,7 @@ export class ConsulApi {
       context,
       dialect,
       access: this.#access,
-      handlers: consulHandlers({
-        nodeName: options.nodeName,
-        sessionTimers: this.#sessionTimers,
-        agent: this.agent,
-        tokens: this.#tokens,
-        identityOf: (secret) => this.#access.identityOf(secret),
-        authenticate: (request) => this.#access.authenticate(request),
-        readServers: (url) => getJsonFrom(this.middleware, `${url}&stale`, this.#tokens.serversToken()),
-        leaves: this.#leaves,
-        translateWanAddresses: options.translateWanAddresses ?? false,
-        scriptChecks: options.scriptChecks ?? false,
-        endpoints: consulEndpointEntries,
-      }),
+      handlers: this.#handlers(),
       callLeader: options.callLeader,
       forwardToRegion: options.forwardToRegion,
       ...(options.leaderWaitMs === undefined ? {} : { leaderWaitMs: options.leaderWaitMs }),
@@ -129,6 +117,23 @@ export class ConsulApi {
           () => undefined,
           (error: unknown) => dialect.error(error, ""),
         ),
+    });
+  }
+
+  #handlers(): ReturnType<typeof consulHandlers> {
+    const options = this.#options;
+    return consulHandlers({
+      nodeName: options.nodeName,
+      sessionTimers: this.#sessionTimers,
+      agent: this.agent,
+      tokens: this.#tokens,
+      identityOf: (secret) => this.#access.identityOf(secret),
+      authenticate: (request) => this.#access.authenticate(request),
+      readServers: (url) => getJsonFrom(this.middleware, `${url}&stale`, this.#tokens.serversToken()),
+      leaves: this.#leaves,
+      translateWanAddresses: options.translateWanAddresses ?? false,
+      scriptChecks: options.scriptChecks ?? false,
+      endpoints: consulEndpointEntries,
     });
   }
 

@@ -59,7 +59,7 @@ export async function makeSigner(name: string, privateKey: KeyObject): Promise<S
 
 export async function sign(signer: Signer, request: CertificateRequest): Promise<Certificate> {
   const { commonName, uri, key, isAuthority, notBeforeMs, notAfterMs } = request;
-  // The API shows a root's serial number as a JSON number, so it must stay below 2^53. The first byte keeps it positive.
+  // The API shows a root's serial number as a JSON number, so it must stay below 2^53. The 01 keeps it positive.
   const serialNumber = `01${randomBytes(isAuthority ? 6 : 16).toString("hex")}`;
   const keyID = keyIDOf(key);
   const certificate = await X509CertificateGenerator.create(

@@ -120,7 +120,7 @@ export function intentionsTo(view: ReadView, destination: string): { intentions:
   const keys = [...new Set([destination, WILDCARD])].map(intentionsKey);
   return {
     intentions: keys.flatMap((key) => intentionsOf(view.get("configEntries", key))).sort(byPrecedence),
-    index: Math.max(...keys.map((key) => view.rowIndex("configEntries", key))),
+    index: keys.reduce((newest, key) => Math.max(newest, view.rowIndex("configEntries", key)), 1),
   };
 }
 

@@ -101,7 +101,7 @@ export interface MeshService {
 export interface MeshCall {
   readonly Source: string;
   readonly Destination: string;
-  /** The source has it as an upstream. Native services and transparent proxies declare none: an intention shows those. */
+  /** The source has it as an upstream. Otherwise only an intention suggests the call. */
   readonly Declared: boolean;
   readonly Allowed: boolean;
   /** The ID of the intention that decides, or "" for the default policy. */

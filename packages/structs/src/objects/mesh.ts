@@ -21,7 +21,7 @@ export interface MeshRoot {
   NotBefore: string;
   NotAfter: string;
   RootCert: string;
-  /** This root's key, signed by the roots before it. Leaves carry these, so that peers with an older root accept them. */
+  /** This root's key, signed by the roots before it. Leaves carry these for peers that have an older root. */
   IntermediateCerts: string[] | null;
   Active: boolean;
   PrivateKeyType: string;
