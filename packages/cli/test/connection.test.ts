@@ -1,4 +1,4 @@
-import { createServer as createPlain } from "node:http";
+import { createServer as createPlain, type ServerResponse } from "node:http";
 import { createServer as createSecure } from "node:https";
 import type { AddressInfo, Server } from "node:net";
 
@@ -7,6 +7,7 @@ import { afterEach, expect, test } from "@jest/globals";
 import { createAuthority, issueCertificate } from "../src/certificates.js";
 import { parseFlags } from "../src/flags.js";
 import { workloadCommands } from "../src/commands/workload.js";
+import { until } from "../../../test/until.js";
 import { call } from "./transcript.js";
 
 const servers: Server[] = [];
@@ -61,19 +62,24 @@ test("operator api sends the headers of -H", async () => {
 
 test("logs that are followed begin with the last lines, and say so where the connection is lost", async () => {
   const ID = "11111111-2222-3333-4444-555555555555";
-  const Job = { TaskGroups: [{ Name: "g", Tasks: [{ Name: "t" }] }] };
+  const Job = { TaskGroups: [{ Name: "g", Tasks: [{ Name: "t", Kind: "" }] }] };
+  let log!: ServerResponse;
   const port = await listening(
     createPlain(({ url = "" }, response) => {
       const alloc = { ID, Namespace: "default", TaskGroup: "g", Job };
       response.setHeader("content-type", "application/json");
       if (!url.includes("/logs/")) return response.end(JSON.stringify(url.includes(`/${ID}`) ? alloc : [alloc]));
-      response.write("1\n2\n3\n4\n", () =>
-        setTimeout(() => response.write("5\n6\n7\n", () => setTimeout(() => response.destroy(), 200)), 200),
-      );
+      (log = response).write("1\n2\n3\n4\n");
     }),
   );
   const words = ["alloc", "logs", "-f", "-tail", "-n", "2", "-address", `http://127.0.0.1:${port}`, ID];
-  const { out, err } = await call(words, 80);
+  const written = { out: "", err: "" };
+  const shown = call(words, 80, written);
+  await until(() => written.out.endsWith("4\n"), "the last lines");
+  log.write("5\n6\n7\n");
+  await until(() => written.out.endsWith("7\n"), "the new lines");
+  log.destroy();
+  const { out, err } = await shown;
   expect(out).toBe("3\n4\n5\n6\n7\n");
   expect(err).toContain("the connection was lost");
 });

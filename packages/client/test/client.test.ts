@@ -178,12 +178,14 @@ describe("allocations", () => {
 
   test("the kill signal is the task's, and its own exit code counts", async () => {
     const server = await startServer();
-    await startClient(() => [server.address], await temporaryDirectory());
+    const dataDir = await temporaryDirectory();
+    await startClient(() => [server.address], dataDir);
     const script = "trap 'exit 7' USR1; echo up; while :; do sleep 0.05; done";
     const row = allocation([shellTask(script, { KillSignal: "SIGUSR1" })]);
     server.assign(row);
     await server.status(row.ID, "running");
-    await new Promise((resolve) => setTimeout(resolve, 200));
+    const log = path.join(dataDir, "alloc", row.ID, "alloc/logs/t.stdout.0");
+    await until(async () => (await readFile(log, "utf8")) === "up\n", "the trap to be set");
     server.stop(row.ID);
     const update = await server.status(row.ID, "complete");
     expect(update.TaskStates?.["t"]?.Events?.at(-2)?.DisplayMessage).toMatch(/^Exit Code: (7|138, Signal: 10)$/);

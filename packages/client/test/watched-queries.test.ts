@@ -63,7 +63,7 @@ test("a region that does not exist is told, and is not held against the server",
     else response.end("{}");
   });
   let failures = 0;
-  pool.onFailure(() => failures++);
+  pool.onMove(() => failures++);
   await pool.request({ method: "GET", path: "/", timeoutMs: 60_000 });
   const key = { path: "/consul/v1/kv/a?dc=nowhere", label: "a" };
   data.read(key);
