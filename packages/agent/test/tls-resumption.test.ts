@@ -27,9 +27,16 @@ test("a node resumes its TLS session, but not after its own or the server's cert
     const usages = ["server" as const, "client" as const];
     const issued = await issueCertificate(authority, { subject, days: 5, dnsNames: [name], ipAddresses: [], usages });
     return {
-      ...{ http: true, rpc: true, verifyServerHostname: true, verifyHttpsClient: true, rpcUpgradeMode: false },
-      ...{ minVersion: "TLSv1.2" as const, ciphers: "", caFile: save("ca.pem", authority.certificate) },
-      ...{ certFile: save("cert.pem", issued.certificate), keyFile: save("key.pem", issued.key) },
+      http: true,
+      rpc: true,
+      verifyServerHostname: true,
+      verifyHttpsClient: true,
+      rpcUpgradeMode: false,
+      minVersion: "TLSv1.2" as const,
+      ciphers: "",
+      caFile: save("ca.pem", authority.certificate),
+      certFile: save("cert.pem", issued.certificate),
+      keyFile: save("key.pem", issued.key),
     };
   };
   const common = { timeouts: { httpsMs: 0, rpcMs: 0 }, rpcPort: 0, serverOf: undefined, nowMs: Date.now };

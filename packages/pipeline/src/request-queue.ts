@@ -1,7 +1,7 @@
 import { inBackground, systemClock } from "@steppe/shared";
 
 /** `urgent` requests go first. `normal` and `bulk` ones alternate, so neither waits behind a backlog of the other. */
-export type Priority = "urgent" | "normal" | "bulk";
+type Priority = "urgent" | "normal" | "bulk";
 
 /** Bulk work gets a slice at least this often, however many connections arrive. */
 const HOLD_MAX_MS = 100;

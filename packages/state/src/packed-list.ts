@@ -2,8 +2,8 @@ import { isUUID } from "@steppe/shared";
 
 import { sharedString } from "./shared-values.js";
 
-// Lists of similar records, such as task events, differ mostly in their numbers and IDs. A packed list keeps those in two
-// flat arrays, and the rest of each record as a template: JSON text that all equal records share.
+// Lists of similar records, such as task events, differ mostly in their numbers and IDs. A packed list keeps those in
+// two flat arrays, and the rest of each record as a template: JSON text that all equal records share.
 
 /** In a template, these stand for the next number and the next ID. Zero is common, and stays in the template. */
 const NUMBER_HOLE = 1;
@@ -59,7 +59,7 @@ export function withPackedList<T extends object>(object: T, field: keyof T & str
   if (parts === undefined) return object;
   const copy = new Packed({}, parts) as unknown as T;
   for (const key in object) {
-    if (key === (field as string)) Object.defineProperty(copy, key, Packed.property);
+    if (key === field) Object.defineProperty(copy, key, Packed.property);
     else copy[key] = object[key];
   }
   return copy;

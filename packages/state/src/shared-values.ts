@@ -1,6 +1,6 @@
 import { jsonText } from "./json-text.js";
 
-// Equal values in many rows need to exist only once. Sharing changes no content, so servers may differ in what they share.
+// Equal values in many rows need to exist only once. Sharing changes no content, so servers need not share the same.
 
 /** Longer texts rarely repeat, and V8 hashes very long ones by their length alone. */
 const TEXT_LENGTH_MAX = 4096;

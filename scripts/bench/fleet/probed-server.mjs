@@ -1,5 +1,5 @@
 // Starts the agent with a probe in its process. The probe listens on loopback, five ports above the agent's HTTP port.
-// `/stall` is the longest stall of the event loop since the last call, in ms. `/heap` is the heap after a full collection.
+// `/stall` is the event loop's longest stall since the last call, in ms. `/heap` is the heap after a full collection.
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { monitorEventLoopDelay } from "node:perf_hooks";

@@ -1,4 +1,4 @@
-// A node agent without tasks. The parts that talk to servers are the agent's own, so the protocol and its timing are real.
+// A node agent without tasks. The parts that talk to servers are the agent's own, so protocol and timing are real.
 import { randomUUID } from "node:crypto";
 
 import { createJsonTransport } from "../../../packages/api/dist/index.js";
