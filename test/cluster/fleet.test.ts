@@ -53,7 +53,8 @@ test("followers hold the nodes' queries, and failures of servers make none send 
   };
 
   await runJob(1);
-  for (const server of SERVERS) await until(() => blockingQueriesAt(server), `queries that wait at ${server}`);
+  const waitingAtFollowers = async () => (await blockingQueriesAt(follower)) + (await blockingQueriesAt(survivor));
+  await until(waitingAtFollowers, "queries that wait at the followers");
 
   // The follower misses a job. When it returns, nodes that already run that job turn to it.
   await cluster.kill(follower, "SIGKILL");
