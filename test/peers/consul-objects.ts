@@ -266,6 +266,27 @@ export const OBJECT_KINDS: readonly ObjectKind[] = [
     newer: { RequestTimeout: duration, LoadBalancer: some({ Policy: word }) },
   },
   {
+    name: "an intention by its ID",
+    endpoints: ["createIntention", "updateIntention"],
+    required: { SourceName: word, Action: fc.constantFrom("allow", "deny") },
+    optional: { Description: text, Meta: meta },
+    write: async (send, body, DestinationName, id) => {
+      const line = id ? `PUT /v1/connect/intentions/${id}` : "POST /v1/connect/intentions";
+      return (await send(line, { DestinationName, SourceType: "consul", ...body })).ID;
+    },
+    read: (send, id) => send(`GET /v1/connect/intentions/${id}`),
+  },
+  {
+    name: "an intention by its names",
+    endpoints: ["setNamedIntention"],
+    isNewer: true,
+    required: { Action: fc.constantFrom("allow", "deny") },
+    optional: { Description: text, Meta: meta },
+    write: (send, body, name) =>
+      send(`PUT /v1/connect/intentions/exact?source=a&destination=${name}`, body).then(() => name),
+    read: (send, name) => send(`GET /v1/connect/intentions/exact?source=a&destination=${name}`),
+  },
+  {
     ...configEntry("service-intentions"),
     isNewer: true,
     optional: { Sources: one(fc.record({ Name: word, Action: fc.constantFrom("allow", "deny"), Description: text })) },

@@ -4,7 +4,10 @@ import { consulEndpointEntries } from "../../packages/consul/src/endpoints/index
 import { TestConsul } from "../../packages/consul/test/fixture.js";
 import { checkReadBack, OBJECT_KINDS, prepareObjects, type Send } from "../peers/consul-objects.js";
 
-/** Endpoints whose body is no object to be read back. Keys, events and coordinates have tests of their own. */
+/**
+ * Endpoints whose body is no object to be read back. Keys, events, coordinates and the mesh's authority
+ * have tests of their own.
+ */
 const OTHER_BODIES = [
   "writeKey",
   "transact",
@@ -18,6 +21,8 @@ const OTHER_BODIES = [
   "loginConsul",
   "beginConsulOidc",
   "completeConsulOidc",
+  "authorizeConnection",
+  "configureMeshAuthority",
 ];
 
 let consul: TestConsul;
