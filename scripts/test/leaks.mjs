@@ -39,7 +39,9 @@ function listProcessesOf(directory) {
         const [command, environment] = ["cmdline", "environ"].map((file) =>
           readFileSync(`/proc/${pid}/${file}`, "latin1"),
         );
-        const belongs = [command, environment, readlinkSync(`/proc/${pid}/cwd`)].some((text) =>
+        // The script of an `exec` task names the machine's mounts to unmount them, including those of other tests.
+        const ownWords = command.replaceAll(/^.*umount --lazy .*$/gm, "");
+        const belongs = [ownWords, environment, readlinkSync(`/proc/${pid}/cwd`)].some((text) =>
           text.includes(directory),
         );
         return belongs ? [{ pid: Number(pid), command: command.replaceAll("\0", " ").trim().slice(0, 200) }] : [];
