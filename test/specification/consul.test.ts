@@ -130,8 +130,10 @@ describe("blocking queries", () => {
     const endpoints = await documented();
     const blocking = endpoints.filter(({ parameters }) => parameters.includes("index"));
     expect(blocking.length).toBeGreaterThan(15);
+    const required = "keys&by=destination&name=any&source=any&destination=any";
     for (const { path } of blocking) {
-      const answer = await get(`${path.replace("/v1", "").replace(/\{\w+\}/g, "any")}?keys`);
+      const name = path.endsWith("/intentions/{id}") ? "00000000-0000-0000-0000-000000000001" : "any";
+      const answer = await get(`${path.replace("/v1", "").replace(/\{\w+\}/g, name)}?${required}`);
       expect([path, indexOf(answer) > 0]).toEqual([path, true]);
     }
   });
