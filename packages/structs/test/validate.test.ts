@@ -97,3 +97,18 @@ test("a duration without a unit is told", () => {
     'TaskGroups.g.Services.s.Checks.c.Timeout is 2ns: a number is nanoseconds; write a unit, as in "2s"',
   ]);
 });
+
+test.each([
+  [{ AccessMode: "" }, {}, "keeps its group from being placed: CSI volumes must have an access mode"],
+  [{}, { Count: 2 }, "cannot be shared, so only one allocation is placed: use per_alloc"],
+  [{ PerAlloc: true }, { Update: { Canary: 1 } }, "cannot be shared, so a canary waits forever"],
+  [{ AttachmentMode: "block-device", MountOptions: { FSType: "xfs" } }, {}, "mount_options have no effect"],
+])("a CSI volume with %j in a group with %j, which Nomad refuses, gets a warning", (fields, group, warning) => {
+  const modes = { AccessMode: "single-node-writer", AttachmentMode: "file-system" };
+  const Volumes = { data: { Name: "data", Type: "csi", Source: "disk", ...modes, ...fields } };
+  const Tasks = [{ Name: "t", Driver: "exec", Config: { command: "true" } }];
+  expect(judge({ ID: "a", TaskGroups: [{ Name: "g", Tasks, Volumes, ...group }] } as JobInput)).toEqual({
+    errors: [],
+    warnings: [expect.stringContaining(warning)],
+  });
+});

@@ -26,12 +26,14 @@ export function* csiModeProblems({ AccessMode, AttachmentMode }: CSICapability):
     yield `unknown access mode ${quote(AccessMode)}: use one of ${CSI_ACCESS_MODES.join(", ")}`;
 }
 
-/** Validates a group's CSI volumes and plugins, in Nomad's words where it has the rule. */
-export function validateCSI(job: Job, group: TaskGroup, errors: string[]): void {
+/** Refuses CSI volumes and plugins that would do harm, in Nomad's words where it has the rule. */
+export function validateCSI(group: TaskGroup, errors: string[]): void {
   const firstBySource = new Map<string, VolumeRequest>();
   for (const [name, request] of Object.entries(group.Volumes ?? {})) {
     if (request.Type !== "csi") continue;
-    const problems = [...csiModeProblems(request), ...volumeProblems(job, group, request)];
+    const { AccessMode: mode, ReadOnly } = request;
+    const isReader = mode === CSIAccessMode.singleNodeReader || mode === CSIAccessMode.multiNodeReader;
+    const problems = isReader && !ReadOnly ? [`${mode} volumes must be read-only`] : [];
     const first = firstBySource.get(request.Source) ?? request;
     firstBySource.set(request.Source, first);
     if ((["AccessMode", "AttachmentMode", "ReadOnly"] as const).some((field) => first[field] !== request[field]))
@@ -39,22 +41,6 @@ export function validateCSI(job: Job, group: TaskGroup, errors: string[]): void 
     nest(errors, `Task group volume validation for ${name} failed`, problems);
   }
   for (const task of group.Tasks) nest(errors, `Task ${task.Name} validation failed`, [...pluginProblems(task)]);
-}
-
-function* volumeProblems({ Type }: Job, { Count, Update }: TaskGroup, request: VolumeRequest): Generator<string> {
-  const { Source, AccessMode: mode, AttachmentMode, MountOptions, ReadOnly, PerAlloc } = request;
-  if (Source === "") yield "volume has an empty source";
-  if (PerAlloc && (Type === JobType.system || Type === JobType.sysbatch))
-    yield "volume cannot be per_alloc for system or sysbatch jobs";
-  if (PerAlloc && (Update?.Canary ?? 0) > 0) yield "volume cannot be per_alloc when canaries are in use";
-  if (AttachmentMode === BLOCK_DEVICE && MountOptions) yield "block devices cannot have mount options";
-  if (!ReadOnly && (mode === CSIAccessMode.singleNodeReader || mode === CSIAccessMode.multiNodeReader))
-    yield `${mode} volumes must be read-only`;
-  if (Count <= 1 || PerAlloc) return;
-  if (mode === CSIAccessMode.singleNodeReader) yield `volume with ${mode} access mode allows only one reader`;
-  if (mode === CSIAccessMode.singleNodeWriter) yield `volume with ${mode} access mode allows only one reader or writer`;
-  if (mode === CSIAccessMode.multiNodeSingleWriter && !ReadOnly)
-    yield `volume with ${mode} access mode allows only one writer`;
 }
 
 function* pluginProblems({ CSIPluginConfig: plugin }: Task): Generator<string> {
@@ -72,13 +58,23 @@ function* pluginProblems({ CSIPluginConfig: plugin }: Task): Generator<string> {
     );
 }
 
-/** What Nomad accepts, but does not work as written. */
-export function csiVolumeWarnings({ Type }: Job, { Update, Migrate }: TaskGroup, request: VolumeRequest): string[] {
-  const warnings = request.Sticky ? ["is sticky, which has no effect on a CSI volume: use per_alloc"] : [];
+/** What will not work as written. Nomad refuses most of it, but no harm is done: the allocation only waits. */
+export function* csiVolumeWarnings({ Type }: Job, group: TaskGroup, request: VolumeRequest): Generator<string> {
+  const { Source, AttachmentMode, MountOptions, PerAlloc, Sticky } = request;
+  const unusable = [...csiModeProblems(request), ...(Source === "" ? ["it has no source"] : [])];
+  if (unusable.length > 0) return yield `keeps its group from being placed: ${unusable.join("; ")}`;
+  if (Sticky) yield "is sticky, which has no effect on a CSI volume: use per_alloc";
+  if (AttachmentMode === BLOCK_DEVICE && MountOptions) yield "is a block device, so mount_options have no effect";
+  if (PerAlloc && (Type === JobType.system || Type === JobType.sysbatch))
+    yield `is per_alloc in a system job: all nodes use the volume ${Source}[0]`;
+  const hasCanaries = Type === JobType.service && (group.Update?.Canary ?? 0) > 0;
   const access = { ...request, NodeID: "" };
-  if (Type !== JobType.service || canShare(access, access)) return warnings;
-  if ((Update?.Canary ?? 0) > 0)
-    warnings.push("cannot be shared, so a canary waits forever for the allocation that it is to replace");
-  if (Migrate?.StartFirst) warnings.push("cannot be shared, so with start_first a drain waits for its deadline");
-  return warnings;
+  if (canShare(access, access)) {
+    if (hasCanaries && PerAlloc) yield "is shared between a canary and the allocation that it is to replace";
+    return;
+  }
+  if (group.Count > 1 && !PerAlloc) yield "cannot be shared, so only one allocation is placed: use per_alloc";
+  if (hasCanaries) yield "cannot be shared, so a canary waits forever for the allocation that it is to replace";
+  if (Type === JobType.service && group.Migrate?.StartFirst)
+    yield "cannot be shared, so with start_first a drain waits for its deadline";
 }

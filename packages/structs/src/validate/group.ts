@@ -38,7 +38,7 @@ export function validateGroup(job: Job, group: TaskGroup): string[] {
   validateUpdate(job, group, errors);
   validateMigrate(job, group, errors);
   validateFeatures(job, group, errors);
-  validateCSI(job, group, errors);
+  validateCSI(group, errors);
   validateConnect(job, group, errors);
   if (group.EphemeralDisk.SizeMB < 10) errors.push(`Minimum DiskMB value is 10; got ${group.EphemeralDisk.SizeMB}`);
   validateScaling(group, errors);

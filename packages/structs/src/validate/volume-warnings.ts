@@ -29,7 +29,7 @@ export function volumeWarnings(job: Job, group: TaskGroup): string[] {
 
 function requestProblems(job: Job, group: TaskGroup, request: VolumeRequest): string[] {
   const { Type, Source, AccessMode: mode, ReadOnly, PerAlloc, Sticky } = request;
-  if (Type === "csi") return csiVolumeWarnings(job, group, request);
+  if (Type === "csi") return [...csiVolumeWarnings(job, group, request)];
   if (Type !== "host") return [`is of type "${Type}", which no node has: write type = "host" or "csi"`];
   const problems: string[] = [];
   if (Source === "") problems.push("has no source: name the node's volume");
