@@ -9,12 +9,10 @@ export function pluginReports(
   { Healthy = true, MaxVolumes = 100, zone = "a" } = {},
 ): Pick<Node, "CSIControllerPlugins" | "CSINodePlugins"> {
   const common = {
-    ...{
-      AllocID: "a110c000-1111-4111-8111-111111111111",
-      PluginID: "disks",
-      Provider: "example.com",
-      ProviderVersion: "1.0",
-    },
+    AllocID: "a110c000-1111-4111-8111-111111111111",
+    PluginID: "disks",
+    Provider: "example.com",
+    ProviderVersion: "1.0",
     Healthy,
     HealthDescription: Healthy ? "healthy" : "probe failed",
     RequiresControllerPlugin: true,

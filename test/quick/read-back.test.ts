@@ -43,6 +43,9 @@ const OTHERS = {
   importObjects: "test/peers compares what steppe migrate has copied",
   setRecoveryKey: "the read is a fingerprint",
   setSchedulerWorkers: "Steppe has one worker",
+  registerCSIVolumes: "it needs a plugin: packages/nomad/test/handlers/csi-volumes.test.ts reads volumes back",
+  changeCSIVolume: "the same",
+  createVolumeSnapshots: "the storage system keeps snapshots, and the read is its list",
 };
 
 test("every object that can be written and read at one path is covered", () => {

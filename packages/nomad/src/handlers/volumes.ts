@@ -20,7 +20,11 @@ export const volumeHandlers = {
     const type = query.get("type");
     if (type !== undefined && type !== "csi" && type !== "host") throw errors.volumeType();
     const isHost = type === "host";
-    if (type !== undefined && namespace !== "*" && !identity.allows(isHost ? "host-volume-read" : CSI_LIST_CAPABILITY, namespace))
+    if (
+      type !== undefined &&
+      namespace !== "*" &&
+      !identity.allows(isHost ? "host-volume-read" : CSI_LIST_CAPABILITY, namespace)
+    )
       throw aclErrors.permissionDenied();
     if (type === "csi") return csiVolumeList(view, request);
     const [nodeID, nodePool] = [query.get("node_id") ?? "", query.get("node_pool") ?? ""];

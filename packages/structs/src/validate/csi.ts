@@ -62,7 +62,10 @@ function* pluginProblems({ CSIPluginConfig: plugin }: Task): Generator<string> {
 export function* csiVolumeWarnings({ Type }: Job, group: TaskGroup, request: VolumeRequest): Generator<string> {
   const { Source, AttachmentMode, MountOptions, PerAlloc, Sticky } = request;
   const unusable = [...csiModeProblems(request), ...(Source === "" ? ["it has no source"] : [])];
-  if (unusable.length > 0) return yield `keeps its group from being placed: ${unusable.join("; ")}`;
+  if (unusable.length > 0) {
+    yield `keeps its group from being placed: ${unusable.join("; ")}`;
+    return;
+  }
   if (Sticky) yield "is sticky, which has no effect on a CSI volume: use per_alloc";
   if (AttachmentMode === BLOCK_DEVICE && MountOptions) yield "is a block device, so mount_options have no effect";
   if (PerAlloc && (Type === JobType.system || Type === JobType.sysbatch))
