@@ -153,7 +153,7 @@ unlessMissing(missingPrograms("consul")).describe("nodes with an external Consul
         "consul.agent_version": (await consul.json("GET /v1/agent/self")).Config.Version,
         "consul.version": expect.stringMatching(/^1\.(8|9|\d\d)\./),
         "consul.server": "true",
-        "consul.connect": "false",
+        "consul.connect": "true",
         "consul.grpc": "-1",
         "consul.dns.port": "-1",
         "consul.sku": "oss",
