@@ -62,6 +62,8 @@ describe("a fleet", () => {
   test("returns at once if it is small, and over seconds if it is large", () => {
     const longestMs = (ttlMs: number): number => Math.round(reconnectDelayMs(ttlMs, { next: () => 1 }));
     expect([10_000, 20_000, 222_000, 3_600_000].map(longestMs)).toEqual([0, 0, 6733, 30_000]);
+    const afterFailures = [1, 3, 50].map((failures) => reconnectDelayMs(50_000, { next: () => 1 }, failures));
+    expect(afterFailures.map(Math.round)).toEqual([2000, 8000, 8000]);
   });
 });
 

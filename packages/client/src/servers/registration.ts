@@ -162,7 +162,7 @@ export class Registration {
         this.#cluster.refused();
       } else if (hasStatus(error, 404)) this.#registered = false;
       else if (this.#retry.isNewReason(reason)) this.#logger.warn("cannot reach the servers", { error: reason });
-      return this.#retry.nextMs() + this.reconnectDelayMs();
+      return reconnectDelayMs(this.#ttlMs, this.#random, this.#retry.failures) + this.#retry.nextMs();
     }
   }
 
