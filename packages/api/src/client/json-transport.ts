@@ -63,7 +63,7 @@ export function createJsonTransport(options: JsonTransportOptions = {}): JsonTra
     const tls = options.tls?.(`${request.host}:${request.port}`);
     return tls === undefined
       ? http.request({ ...request, agent: plain }, onResponse)
-      : withoutDelay(https.request({ ...request, ...tls, agent: secure }, onResponse));
+      : withoutDelay(https.request({ ...request, ...secure.requestOptions(tls) }, onResponse));
   };
   return {
     request: <T>(request: JsonRequest) => send<T>(open, request),

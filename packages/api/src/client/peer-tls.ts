@@ -1,5 +1,6 @@
 import type { ClientRequest } from "node:http";
 import { Agent, type RequestOptions } from "node:https";
+import type { Duplex } from "node:stream";
 import type { PeerCertificate, SecureContext } from "node:tls";
 
 /** TLS options for one connection to another agent: the current certificates, and the check of the peer's name. */
@@ -26,6 +27,8 @@ export interface OutboundTls {
 /** Options for an `https.Agent` that disable TLS session resumption, which would bypass a renewed certificate. */
 export const NO_RESUMPTION = { maxCachedSessions: 0 } as const;
 
+type PooledOptions = RequestOptions & { checkPeer?: PeerTls["checkServerIdentity"] };
+
 /**
  * Resumes TLS sessions, which saves a server the signatures of a handshake. Sessions and connections are cached for
  * each `secureContext`, so a renewed certificate or CA is never bypassed by a session from before the renewal.
@@ -33,6 +36,20 @@ export const NO_RESUMPTION = { maxCachedSessions: 0 } as const;
 export class ResumingAgent extends Agent {
   readonly #contextIds = new WeakMap<SecureContext, number>();
   #contexts = 0;
+
+  /**
+   * The options for a request through this agent. Newer versions of Node reuse neither a session nor a connection for a
+   * request that has its own `checkServerIdentity`, so the check travels under another name. The cache key has the
+   * `servername`, which is the name that the check has verified.
+   */
+  requestOptions({ checkServerIdentity, ...tls }: PeerTls): PooledOptions {
+    return { ...tls, agent: this, checkPeer: checkServerIdentity };
+  }
+
+  override createConnection(...[options, callback]: Parameters<Agent["createConnection"]>): Duplex | null | undefined {
+    const { checkPeer } = options as PooledOptions;
+    return super.createConnection(checkPeer ? { ...options, checkServerIdentity: checkPeer } : options, callback);
+  }
 
   override getName(options: RequestOptions & Partial<PeerTls> = {}): string {
     const { secureContext } = options;
