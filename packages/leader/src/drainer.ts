@@ -8,6 +8,7 @@ import {
   EvalTrigger,
   findGroup,
   JobType,
+  nameIndex,
   type Node,
   runsNodePlugin,
   terminalStatus,
@@ -201,7 +202,8 @@ export class Drainer implements LeaderLoop {
 
   /** Chooses service allocations up to each group's `max_parallel`. Batch allocations are left to finish. */
   #chooseWithinMaxParallel(allocs: readonly Allocation[], moves: Map<string, Allocation>): void {
-    for (const alloc of allocs) {
+    // The highest index goes first, as when a group is scaled down. The order of the IDs would be random.
+    for (const alloc of allocs.toSorted((a, b) => nameIndex(b) - nameIndex(a))) {
       if (alloc.Job.Type !== JobType.service || alloc.DesiredTransition?.Migrate) continue;
       const group = findGroup(alloc.Job, alloc.TaskGroup);
       const maxParallel = group?.Migrate?.MaxParallel ?? 1;
