@@ -20,6 +20,7 @@ export const TIERS = {
       "packages/client/test/allocation-life.test.ts",
       "packages/client/test/client.test.ts",
       "packages/client/test/task-lifecycle.test.ts",
+      "packages/sidecar/test/sidecar.test.ts",
       "packages/sim/test/mutations.test.ts",
       "packages/sim/test/simulation.test.ts",
       "packages/testing/test/examples.test.ts",
