@@ -202,8 +202,8 @@ export class Drainer implements LeaderLoop {
 
   /** Chooses service allocations up to each group's `max_parallel`. Batch allocations are left to finish. */
   #chooseWithinMaxParallel(allocs: readonly Allocation[], moves: Map<string, Allocation>): void {
-    // The highest index goes first, as when a group is scaled down. The order of the IDs would be random.
-    for (const alloc of allocs.toSorted((a, b) => nameIndex(b) - nameIndex(a))) {
+    // The highest index goes first, as in scaling down, and a canary after its sibling. The order of IDs is random.
+    for (const alloc of allocs.toSorted((a, b) => nameIndex(b) - nameIndex(a) || a.CreateIndex - b.CreateIndex)) {
       if (alloc.Job.Type !== JobType.service || alloc.DesiredTransition?.Migrate) continue;
       const group = findGroup(alloc.Job, alloc.TaskGroup);
       const maxParallel = group?.Migrate?.MaxParallel ?? 1;
