@@ -12,6 +12,7 @@ export const USAGE = `Usage: npm run bench -- [options]
                        nodes; ten minutes), and comparison
                        (this checkout against BENCH_AGENT, both at the same time)
   --node FILE[,FILE]   beside Nomad and Consul, run Steppe on each of these Node programs (default: this one)
+  --rounds N           repeat each measurement N times (default 3)
   --quick              small sizes and one repetition: a check that all works, not a measurement
   --addr URL[,URL]     measure running agents of the same API instead of starting some; what needs
                        processes of its own (placements, failover, start) is left out
@@ -85,6 +86,7 @@ export function readArguments(argv, measures) {
   const options = {
     only: text,
     node: text,
+    rounds: text,
     addr: text,
     region: text,
     "base-port": text,
@@ -108,6 +110,9 @@ export function readArguments(argv, measures) {
   if (unknown !== undefined) return fail(`There is no measurement "${unknown}": ${names.join(", ")}.`);
   const basePort = Number(values["base-port"] ?? 24600);
   if (!Number.isInteger(basePort) || basePort < 1024 || basePort > 65_000) return fail("--base-port wants a port.");
+  const sizes = values.quick ? QUICK : FULL;
+  const repetitions = Number(values.rounds ?? sizes.repetitions);
+  if (!Number.isInteger(repetitions) || repetitions < 1) return fail("--rounds wants a whole number above 0.");
   if (values.quick && values.write) return fail("--quick takes no measurements that are worth writing down.");
   if (values.addr !== undefined && values.write) return fail("--write is for the agents of this checkout.");
   const addresses = values.addr?.split(",").map((address) => address.replace(/\/$/, ""));
@@ -123,7 +128,7 @@ export function readArguments(argv, measures) {
     write: values.write,
     quick: values.quick,
     basePort,
-    sizes: values.quick ? QUICK : FULL,
+    sizes: { ...sizes, repetitions },
   };
 }
 
