@@ -29,7 +29,7 @@ export {
   type JsonTransportOptions,
 } from "./client/json-transport.js";
 export { NODE_CLUSTER_HEADER, NODE_PROOF_ATTRIBUTE, NODE_PROOF_HEADER, nodeProof } from "./client/node-proof.js";
-export { NO_RESUMPTION, type OutboundTls, type PeerName, type PeerTls, withoutDelay } from "./client/peer-tls.js";
+export { type OutboundTls, type PeerName, type PeerTls, ResumingAgent, withoutDelay } from "./client/peer-tls.js";
 export { limitBytes, sendLimitedRequest } from "./client/limited-request.js";
 export { proxyAgent, proxyOf } from "./client/proxy.js";
 export type { ResponseMeta, QueryValues } from "./client/query.js";

@@ -24,9 +24,6 @@ export interface OutboundTls {
   optionsFor(address: string, peer: PeerName): PeerTls | undefined;
 }
 
-/** Options for an `https.Agent` that disable TLS session resumption, which would bypass a renewed certificate. */
-export const NO_RESUMPTION = { maxCachedSessions: 0 } as const;
-
 type PooledOptions = RequestOptions & { checkPeer?: PeerTls["checkServerIdentity"] };
 
 /**

@@ -2,7 +2,7 @@ import http, { type IncomingMessage } from "node:http";
 import https from "node:https";
 import { type Duplex, pipeline as pipeStream, type Readable } from "node:stream";
 
-import { NO_RESUMPTION, type OutboundTls, type PeerName, splitAddress, withoutDelay } from "@steppe/api";
+import { type OutboundTls, type PeerName, ResumingAgent, splitAddress, withoutDelay } from "@steppe/api";
 
 import { systemClock } from "@steppe/shared";
 
@@ -46,7 +46,8 @@ export class HttpHop {
   readonly #connectTimeoutMs: number;
   readonly #tls: OutboundTls | undefined;
   readonly #plain = new http.Agent(AGENT_OPTIONS);
-  readonly #secure = new https.Agent({ ...AGENT_OPTIONS, ...NO_RESUMPTION });
+  /** By the peer's role: a connection on which a node's certificate was accepted must not be reused for a server. */
+  readonly #secure = { server: new ResumingAgent(AGENT_OPTIONS), agent: new ResumingAgent(AGENT_OPTIONS) };
 
   constructor(options: HopOptions = {}) {
     this.#connectTimeoutMs = options.connectTimeoutMs ?? CONNECT_TIMEOUT_MS;
@@ -55,7 +56,7 @@ export class HttpHop {
 
   close(): void {
     this.#plain.destroy();
-    this.#secure.destroy();
+    for (const agent of Object.values(this.#secure)) agent.destroy();
   }
 
   /**
@@ -131,13 +132,11 @@ export class HttpHop {
     };
     const tls = this.#tls?.optionsFor(address, peer);
     // An upgraded connection cannot return to the pool, so it gets its own socket.
-    const ownConnection = upgrade === undefined ? {} : { agent: false as const };
-    return tls === undefined
-      ? { outgoing: http.request({ ...options, agent: this.#plain, ...ownConnection }), readyEvent: "connect" }
-      : {
-          outgoing: withoutDelay(https.request({ ...options, ...tls, agent: this.#secure, ...ownConnection })),
-          readyEvent: "secureConnect",
-        };
+    const isPooled = upgrade === undefined;
+    if (tls === undefined)
+      return { outgoing: http.request({ ...options, agent: isPooled && this.#plain }), readyEvent: "connect" };
+    const connection = isPooled ? this.#secure[peer.role].requestOptions(tls) : { ...tls, agent: false };
+    return { outgoing: withoutDelay(https.request({ ...options, ...connection })), readyEvent: "secureConnect" };
   }
 }
 
