@@ -126,4 +126,7 @@ function tuneGarbageCollector(): void {
   // After a burst of waiting requests, V8 would allocate some of each request's objects in the old generation. From
   // there they keep the rest of the request alive until a full collection.
   setFlagsFromString("--no-allocation-site-pretenuring");
+  // Otherwise, once 64 MiB of buffers have been allocated, each further buffer makes V8 mark a part of the heap. Under
+  // load, the whole heap is then marked in one iteration of the event loop. Other versions may not know the flag.
+  if (process.versions.v8.startsWith("14.")) setFlagsFromString("--external-memory-accounted-in-global-limit");
 }
