@@ -19,6 +19,7 @@ export const TIERS = {
       "packages/cli/test/transcripts.test.ts",
       "packages/client/test/allocation-life.test.ts",
       "packages/client/test/client.test.ts",
+      "packages/client/test/order-and-health.test.ts",
       "packages/client/test/task-lifecycle.test.ts",
       "packages/sidecar/test/sidecar.test.ts",
       "packages/sim/test/mutations.test.ts",
