@@ -1,5 +1,7 @@
 import { readdir, readFile } from "node:fs/promises";
 
+import { appendTo } from "@steppe/shared";
+
 import { type ProcessStat, readProcessStat } from "./process-stat.js";
 
 /** The resource usage of one process. */
@@ -64,8 +66,8 @@ export class ProcessTable {
     // A process that has exited meanwhile is skipped.
     const stat = await readProcessStat(pid).catch(() => undefined);
     if (!stat || stat.state === "Z") return;
-    push(this.#children, stat.parent, pid);
-    push(this.#sessions, stat.session, pid);
+    appendTo(this.#children, stat.parent, pid);
+    appendTo(this.#sessions, stat.session, pid);
     this.#stats.set(pid, stat);
   }
 }
@@ -82,10 +84,4 @@ async function memoryOf(pid: number): Promise<Pick<ProcessUsage, "residentBytes"
   const bytes = (field: string): number =>
     Number(new RegExp(`^${field}:\\s+(\\d+) kB`, "m").exec(text)?.[1] ?? 0) * 1024;
   return { residentBytes: bytes("VmRSS"), swapBytes: bytes("VmSwap") };
-}
-
-function push(map: Map<number, number[]>, key: number, value: number): void {
-  const list = map.get(key);
-  if (list) list.push(value);
-  else map.set(key, [value]);
 }

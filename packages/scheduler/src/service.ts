@@ -1,3 +1,4 @@
+import { appendTo } from "@steppe/shared";
 import type { ReadView } from "@steppe/state";
 import {
   type Allocation,
@@ -68,11 +69,7 @@ export function* scheduleService(run: EvaluationRun): Generator<void, SchedulerR
 
 export function groupAllocations(allocs: readonly Allocation[]): Map<string, Allocation[]> {
   const byGroup = new Map<string, Allocation[]>();
-  for (const alloc of allocs) {
-    const list = byGroup.get(alloc.TaskGroup);
-    if (list) list.push(alloc);
-    else byGroup.set(alloc.TaskGroup, [alloc]);
-  }
+  for (const alloc of allocs) appendTo(byGroup, alloc.TaskGroup, alloc);
   return byGroup;
 }
 

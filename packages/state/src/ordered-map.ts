@@ -1,3 +1,4 @@
+import { compareTexts } from "@steppe/shared";
 import btree from "sorted-btree";
 
 type Tree<V> = btree.default<string, V>;
@@ -13,9 +14,6 @@ export interface RangeOptions {
   readonly skip?: number | undefined;
 }
 
-// Relational operators compare UTF-16 code units: the same order on every server, whatever its locale.
-const compare = (a: string, b: string): number => (a < b ? -1 : a === b ? 0 : 1);
-
 /** The lowest string that sorts after all strings with this prefix. */
 function prefixEnd(prefix: string): string {
   const last = prefix.length - 1;
@@ -30,7 +28,7 @@ function prefixEnd(prefix: string): string {
 export class OrderedMap<V> {
   private readonly tree: Tree<V>;
 
-  constructor(tree: Tree<V> = new btree.default<string, V>(undefined, compare, 64)) {
+  constructor(tree: Tree<V> = new btree.default<string, V>(undefined, compareTexts, 64)) {
     this.tree = tree;
   }
 

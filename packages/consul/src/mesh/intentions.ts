@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 
 import type { ServerContext } from "@steppe/server-context";
+import { compareTexts } from "@steppe/shared";
 import { configEntryKey, type ReadView } from "@steppe/state";
 import type { ConfigEntry, Intention, IntentionDecisions } from "@steppe/structs";
 
@@ -94,12 +95,10 @@ function derivedID(source: string, destination: string): string {
   return hex.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12}).*/, "$1-$2-$3-$4-$5");
 }
 
-const compareText = (a: string, b: string): number => (a < b ? -1 : Number(a > b));
-
 const byPrecedence = (a: Intention, b: Intention): number =>
   b.Precedence - a.Precedence ||
-  compareText(a.SourceName, b.SourceName) ||
-  compareText(a.DestinationName, b.DestinationName);
+  compareTexts(a.SourceName, b.SourceName) ||
+  compareTexts(a.DestinationName, b.DestinationName);
 
 export const intentionsKey = (destination: string): string => configEntryKey(INTENTIONS_KIND, destination);
 

@@ -175,12 +175,12 @@ export class CSIClaimDriver implements LeaderLoop {
 
   /** Runs the controller steps of one volume one after another, as the CSI specification asks. */
   async #inOrder(volume: string, step: () => Promise<void>): Promise<void> {
-    const turn = (this.#queues.get(volume) ?? Promise.resolve()).then(step, step);
-    this.#queues.set(volume, turn);
+    const done = (this.#queues.get(volume) ?? Promise.resolve()).then(step, step);
+    this.#queues.set(volume, done);
     try {
-      await turn;
+      await done;
     } finally {
-      if (this.#queues.get(volume) === turn) this.#queues.delete(volume);
+      if (this.#queues.get(volume) === done) this.#queues.delete(volume);
     }
   }
 

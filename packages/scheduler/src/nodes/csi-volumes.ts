@@ -1,3 +1,4 @@
+import { appendTo } from "@steppe/shared";
 import {
   describeHolder,
   healthyControllers,
@@ -73,8 +74,8 @@ export class CSIUsage {
       const volume = this.#view.get("csiVolumes", jobKey(alloc.Namespace, name));
       if (!volume) continue;
       const claim = newCSIClaim(alloc, volume, request);
-      append(this.#holdersOf(volume), kindOf(claim), claim);
-      append(this.#placedByNode, claim.NodeID, claim);
+      appendTo(this.#holdersOf(volume), kindOf(claim), claim);
+      appendTo(this.#placedByNode, claim.NodeID, claim);
     }
   }
 
@@ -165,7 +166,7 @@ export class CSIUsage {
     let holders = this.#holders.get(key);
     if (holders) return holders;
     this.#holders.set(key, (holders = new Map<string, CSIClaim[]>()));
-    for (const claim of this.#view.byIndex("csiClaims", "byStorage", key)) append(holders, kindOf(claim), claim);
+    for (const claim of this.#view.byIndex("csiClaims", "byStorage", key)) appendTo(holders, kindOf(claim), claim);
     return holders;
   }
 }
@@ -178,9 +179,3 @@ const segmentsText = (segments: Readonly<Record<string, string>> | null | undefi
   Object.entries(segments ?? {})
     .map(([key, value]) => `${key}=${value}`)
     .join(",");
-
-function append(lists: Map<string, CSIClaim[]>, key: string, claim: CSIClaim): void {
-  const list = lists.get(key);
-  if (list) list.push(claim);
-  else lists.set(key, [claim]);
-}

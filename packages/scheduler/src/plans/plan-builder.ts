@@ -1,4 +1,4 @@
-import { timestampNs } from "@steppe/shared";
+import { appendTo, timestampNs } from "@steppe/shared";
 import type {
   AllocDeploymentStatus,
   Allocation,
@@ -98,7 +98,7 @@ export class PlanBuilder {
 
   change(alloc: Allocation, fields: Omit<AllocationChange, "ID">): void {
     const change: AllocationChange = { ID: alloc.ID, ...fields, ModifyTime: this.#nowNs };
-    append(this.plan.changed, alloc.NodeID, change);
+    appendTo(this.plan.changed, alloc.NodeID, change);
     this.#empty = false;
   }
 
@@ -143,7 +143,7 @@ export class PlanBuilder {
       CreateTime: this.#nowNs,
       ModifyTime: this.#nowNs,
     };
-    append(this.plan.placed, node.ID, alloc);
+    appendTo(this.plan.placed, node.ID, alloc);
     this.#empty = false;
     return alloc;
   }
@@ -152,7 +152,7 @@ export class PlanBuilder {
   updateInPlace(job: Job, alloc: Allocation, deploymentID: string): void {
     const { DeploymentID, DeploymentStatus, ...kept } = alloc;
     const same = deploymentID !== "" && DeploymentID === deploymentID;
-    append(this.plan.placed, alloc.NodeID, {
+    appendTo(this.plan.placed, alloc.NodeID, {
       ...kept,
       Job: job,
       EvalID: this.#evaluation.ID,
@@ -197,10 +197,4 @@ export class PlanBuilder {
     if (!template) this.#templates.set(key, (template = new ResourceTemplate(group, this.#oversubscription)));
     return template;
   }
-}
-
-function append<T>(lists: Map<string, T[]>, key: string, item: T): void {
-  const list = lists.get(key);
-  if (list) list.push(item);
-  else lists.set(key, [item]);
 }

@@ -1,3 +1,5 @@
+import { compareTexts } from "@steppe/shared";
+
 import { deepEqual } from "./equal.js";
 import { groupShape, jobShape, type DiffShape, type ObjectRule, taskShape } from "./job-diff-shapes.js";
 import type { Job } from "../objects/job.js";
@@ -240,4 +242,3 @@ const texts = (value: unknown): readonly string[] => (value ?? []) as readonly s
 const valuesList = (value: unknown): readonly Values[] => (value ?? []) as readonly Values[];
 type Plain = string | number | boolean;
 const plainText = (value: Plain): string => String(value);
-const compareTexts = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
