@@ -78,7 +78,7 @@ const PROGRAMS = {
 /**
  * Starts the program, and waits until it takes requests. `config` is merged into the settings above by the program.
  * `options.port` is the first of three free ports, and `options.token` a token that `config` defines or, for Nomad,
- * the secret with which its ACLs are bootstrapped.
+ * the secret with which its ACLs are bootstrapped. A Consul with ACLs needs it, whatever its default policy.
  * `options.without` leaves out a block of the settings above, and `options.executable` takes the place of the program.
  */
 export async function startPeer(
@@ -119,10 +119,15 @@ export async function startPeer(
   });
   target.signal = (signal) => void child.kill(signal);
   target.token = options.token ?? "";
-  if (options.token && name === "nomad")
-    await until(() => target.json("PUT /v1/acl/bootstrap", { BootstrapSecret: options.token }), "the ACL bootstrap");
-  // Consul denies its initial token until it has a leader.
-  if (options.token) await until(() => target.json("GET /v1/acl/token/self").catch(notYet), "a valid token");
-  await program.waitUntilReady(target);
+  try {
+    if (options.token && name === "nomad")
+      await until(() => target.json("PUT /v1/acl/bootstrap", { BootstrapSecret: options.token }), "the ACL bootstrap");
+    // A new leader of Consul denies every request, anonymous ones too, until it has created its first tokens.
+    if (options.token) await until(() => target.json("GET /v1/acl/token/self").catch(notYet), "a valid token");
+    await program.waitUntilReady(target);
+  } catch (error) {
+    await target.stop();
+    throw error;
+  }
   return target;
 }

@@ -236,9 +236,8 @@ unlessMissing(missingPrograms("vault", "nomad", "consul")).describe("with the re
 
   test("a killed agent's successor keeps the token, the lease and the certificate, and renews them", async () => {
     const acl = { enabled: true, default_policy: "allow", tokens: { master: "management" } };
-    const consul = await startPeer("consul", { primary_datacenter: "dc1", acl });
+    const consul = await startPeer("consul", { primary_datacenter: "dc1", acl }, { token: "management" });
     try {
-      consul.token = "management";
       await until(async () => (await consul.request("PUT /v1/acl/policy", { Name: "app" })).ok);
       await vault.put("sys/mounts/consul", { type: "consul" });
       await vault.put("consul/config/access", { address: new URL(consul.address).host, token: consul.token });
