@@ -36,8 +36,8 @@ export class ResumingAgent extends Agent {
 
   /**
    * The options for a request through this agent. Newer versions of Node reuse neither a session nor a connection for a
-   * request that has its own `checkServerIdentity`, so the check travels under another name. The cache key has the
-   * `servername`, which is the name that the check has verified.
+   * request that has its own `checkServerIdentity`, so the check travels under another name. The check runs only
+   * for a new session, and is not part of the cache key: use one agent for each role of peer.
    */
   requestOptions({ checkServerIdentity, ...tls }: PeerTls): PooledOptions {
     return { ...tls, agent: this, checkPeer: checkServerIdentity };
