@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 import { build, stop } from "esbuild";
 
 /** The versions that clusters are upgraded from. What they have stored must open, and their servers must work with today's. */
-export const RELEASES = ["b0c3332", "06cd51e"] as const;
+export const RELEASES = ["b0c3332", "06cd51e", "71f135ec"] as const;
 const root = fileURLToPath(new URL("../../", import.meta.url));
 
 /** Why the released versions cannot be had: an archive or a shallow clone has no history. */
