@@ -26,7 +26,7 @@ const MAY_IMPORT = {
   controller: "drivers shared structs state api pipeline access server-context leader",
   consul: "shared structs state api hcl probes peers pipeline access server-context leader",
   agent:
-    "shared raft-ts storage structs state scheduler api drivers client hcl peers pipeline access server-context leader nomad consul controller template ui",
+    "shared raft-ts storage structs state scheduler api linux drivers client hcl peers pipeline access server-context leader nomad consul controller template ui",
   testing: "agent api structs shared",
   cli: "api agent controller shared structs hcl job template",
   sim: "shared raft-ts storage structs state scheduler peers pipeline access server-context leader",

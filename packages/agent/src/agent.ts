@@ -5,6 +5,7 @@ import { AuditLog, type Middleware } from "@steppe/pipeline";
 import { openDataDirectory } from "@steppe/storage";
 import type { Logger } from "winston";
 
+import { withAdvertisedAddress } from "./advertised-address.js";
 import { ClientGateway } from "./node/client-gateway.js";
 import { awaitingRestart, type Configuration, renderAddressExpression } from "./configuration/index.js";
 import { externalConsul } from "./configuration/external-consul.js";
@@ -16,6 +17,8 @@ import { NOMAD_VERSION, version } from "./version.js";
 /** An agent that has been started. */
 export interface RunningAgent {
   readonly roles: readonly ("server" | "client")[];
+  /** The `host:port` that it advertises for its HTTP API. */
+  readonly httpAddress: string;
   /** Nomad's API of this agent, to mount in an Express app. The agent's own port stays open: other agents use it. */
   readonly middleware: Middleware;
   /** Resolves when the client, if there is one, is registered and ready. */
@@ -52,31 +55,9 @@ export interface AgentOptions {
 /**
  * Starts the data directory, the server and the node agent, in that order. On failure, it stops what it has started.
  */
-export async function startAgent(configuration: Configuration, options: AgentOptions): Promise<RunningAgent> {
-  const { logger, onFatal, clock = systemClock } = options;
-  const tls = openTls(configuration, systemClock);
-  const directory = await openDataDirectory(configuration.dataDir);
-  const lockedAtMs = systemClock.monotonicMs();
-  const audit = await openAudit(configuration, logger).catch(async (error: unknown) => {
-    await directory.close();
-    throw error;
-  });
-  const parts: AgentParts = {
-    configuration,
-    audit,
-    logger,
-    clock,
-    wireClock: systemClock,
-    random: systemRandom,
-    directory,
-    lockedAtMs,
-    tls,
-    listener: makeListener(configuration, systemClock, tls),
-    onFatal,
-    chosenServers: { current: [] },
-    reload: options.requestReload ?? (() => Promise.resolve()),
-    leave: options.requestLeave ?? (() => undefined),
-  };
+export async function startAgent(resolved: Configuration, options: AgentOptions): Promise<RunningAgent> {
+  const parts = await openParts(resolved, options);
+  const { configuration, directory, audit, tls, logger } = parts;
   const stops: ((options: StopOptions) => Promise<void>)[] = [() => directory.close(), async () => audit?.close()];
   if (tls !== undefined) {
     const watch = watchCertificate(tls, systemClock, logger);
@@ -107,6 +88,7 @@ export async function startAgent(configuration: Configuration, options: AgentOpt
     }
     return {
       roles: (["server", "client"] as const).filter((role) => configuration[role] !== undefined),
+      httpAddress: configuration.advertise.http,
       middleware: must(server ?? gateway, "one of both has been started").middleware,
       ready: client?.ready ?? Promise.resolve(),
       metrics: () => must(server?.context.metrics ?? gateway?.metrics, "one of both has been started").prometheus(),
@@ -118,6 +100,36 @@ export async function startAgent(configuration: Configuration, options: AgentOpt
     };
   } catch (error) {
     await stop({ leave: false });
+    throw error;
+  }
+}
+
+/** Locks the data directory, and opens what the server and the node agent share. */
+async function openParts(resolved: Configuration, options: AgentOptions): Promise<AgentParts> {
+  const { logger, onFatal, clock = systemClock } = options;
+  const tls = openTls(resolved, systemClock);
+  const directory = await openDataDirectory(resolved.dataDir);
+  const lockedAtMs = systemClock.monotonicMs();
+  try {
+    const configuration = await withAdvertisedAddress(resolved, { clock: systemClock, logger });
+    return {
+      configuration,
+      listener: makeListener(configuration, systemClock, tls),
+      audit: await openAudit(configuration, logger),
+      logger,
+      clock,
+      wireClock: systemClock,
+      random: systemRandom,
+      directory,
+      lockedAtMs,
+      tls,
+      onFatal,
+      chosenServers: { current: [] },
+      reload: options.requestReload ?? (() => Promise.resolve()),
+      leave: options.requestLeave ?? (() => undefined),
+    };
+  } catch (error) {
+    await directory.close();
     throw error;
   }
 }
@@ -138,7 +150,9 @@ async function openAudit({ audit, advertise }: Configuration, logger: Logger): P
   return AuditLog.open({ settings: audit, nodeAddress: advertise.http, ...sources });
 }
 
-function makeClient({ configuration, logger, clock, random, chosenServers, tls }: AgentParts): Client {
+function makeClient(
+  { configuration, logger, clock, random, chosenServers, tls }: AgentParts,
+): Client {
   const client = must(configuration.client, "the caller has checked");
   // A server in the same process comes first, whatever the configuration lists.
   const own = configuration.server === undefined ? [] : [configuration.advertise.http];

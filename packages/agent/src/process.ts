@@ -51,7 +51,6 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
       fatal?.(1);
     };
     onBackgroundError(backgroundErrorHandler(logger, systemClock, onFatal));
-    const address = `${configuration.tls?.http === true ? "https" : "http"}://${configuration.advertise.http}`;
     const reload = async (): Promise<void> => {
       serviceManager.reloading();
       try {
@@ -68,6 +67,7 @@ export async function runAgentProcess({ dev, paths, flags }: AgentArguments): Pr
       requestReload: reload,
       requestLeave: () => leave(),
     });
+    const address = `${configuration.tls?.http === true ? "https" : "http"}://${agent.httpAddress}`;
     const onHangUp = (): void =>
       inBackground(reload().catch((error: unknown) => logger.error(`Nothing was reloaded: ${errorMessage(error)}`)));
     process.on("SIGHUP", onHangUp);

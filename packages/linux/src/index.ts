@@ -11,6 +11,7 @@ export {
 } from "./cgroups.js";
 export { errors as linuxErrors } from "./errors.js";
 export { readMountTable } from "./mount-table.js";
+export { defaultRouteInterface, isContainerBridge } from "./network-interfaces.js";
 export { chownTree, type TaskOwner } from "./ownership.js";
 export { bootId, isAlive, parseProcessStat, type ProcessIdentity, readProcessStat } from "./process-stat.js";
 export { listPids, ProcessTable, type ProcessUsage } from "./process-table.js";

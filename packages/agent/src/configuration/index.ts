@@ -1,4 +1,6 @@
 export { renderAddressExpression } from "./address-templates.js";
+export { advertisableAddresses } from "./default-address.js";
+export type { InterfaceAddress } from "./interface-addresses.js";
 export { loadConfiguration, mergeConfiguration, validateConfiguration } from "./load.js";
 export {
   type ApiListener,

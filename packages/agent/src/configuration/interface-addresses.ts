@@ -2,13 +2,15 @@ import { readFileSync } from "node:fs";
 import { BlockList, isIPv4 } from "node:net";
 import { networkInterfaces } from "node:os";
 
+import { defaultRouteInterface, isContainerBridge } from "@steppe/linux";
+
 /** One address of one interface of this machine. */
 export interface InterfaceAddress {
   readonly name: string;
   readonly address: string;
   /** The network's prefix length, such as 24 for a /24. */
   readonly maskBits: number;
-  /** The interface has the default route. */
+  /** The interface has the default route. Without such a route, the first external interface by name counts. */
   readonly isDefault: boolean;
   /** The interface's own flags: up, broadcast, loopback, point-to-point, multicast. */
   readonly interfaceFlags: readonly string[];
@@ -74,7 +76,10 @@ const FLAG_BITS = { up: 0x1, broadcast: 0x2, loopback: 0x8, "point-to-point": 0x
 /** This machine's addresses, except for those of interfaces that are down. */
 export function machineAddresses(): InterfaceAddress[] {
   const interfaces = Object.entries(networkInterfaces());
-  const routed = defaultInterface() ?? interfaces.find(([, found]) => found?.some(({ internal }) => !internal))?.[0];
+  const external = interfaces.filter(
+    ([name, found]) => !isContainerBridge(name) && found?.some((one) => !one.internal),
+  );
+  const routed = defaultRouteInterface() ?? external.map(([name]) => name).sort()[0];
   return interfaces.flatMap(([name, found = []]) => {
     const interfaceFlags = flagsOf(name, found[0]?.internal === true);
     return found.map(({ address, cidr }) => ({
@@ -85,16 +90,6 @@ export function machineAddresses(): InterfaceAddress[] {
       maskBits: Number(cidr?.split("/")[1] ?? (isIPv4(address) ? 32 : 128)),
     }));
   });
-}
-
-/** The interface of the default route (IPv4 first, then IPv6), or undefined if it cannot be determined. */
-function defaultInterface(): string | undefined {
-  const routes = readText("/proc/net/route").split("\n");
-  const found = routes.map((line) => line.split("\t")).find((fields) => fields[1] === "00000000")?.[0];
-  if (found !== undefined) return found;
-  const routes6 = readText("/proc/net/ipv6_route").split("\n");
-  const defaults = routes6.filter((line) => /^0{32} 00 /.test(line)).map((line) => line.split(/\s+/).at(-1));
-  return defaults.find((name) => name !== "lo");
 }
 
 function flagsOf(name: string, internal: boolean): string[] {

@@ -1,4 +1,4 @@
-import { hostname, networkInterfaces } from "node:os";
+import { hostname } from "node:os";
 
 import { withPort } from "@steppe/api";
 import { type ControllerSettings, controllerSettings } from "@steppe/controller";
@@ -9,6 +9,7 @@ import type { IntroductionSettings } from "@steppe/server-context";
 import type { CompactionLimits, TlsSettings } from "@steppe/peers";
 
 import { renderAddresses } from "./address-templates.js";
+import { type AddressLimits, advertisableAddresses } from "./default-address.js";
 import { type LimitsConfiguration, resolveAudit, resolveLimits, resolveTls } from "./security.js";
 import { type ConfigurationFile, SETTINGS, type Settings } from "./settings.js";
 
@@ -19,7 +20,10 @@ const errors = defineErrors({
   },
   noDataDirectory: { message: 'Set "data_dir" to the directory where the agent keeps its state (or use -dev)' },
   noServers: { message: 'A client needs servers to talk to: set "client": {"servers": ["HOST:4646"]}' },
-  noAddress: { message: 'The address to advertise is unknown: "bind_addr" is {host}, so set "advertise"' },
+  noAddress: {
+    message:
+      'The address to advertise is unknown: "bind_addr" is {host}, and this machine has no address besides those of loopback and container bridges, so set "advertise"',
+  },
 });
 
 /** When a log file is rotated, and how many archives are kept. */
@@ -46,6 +50,8 @@ export interface Configuration {
   readonly logRotation: LogRotation;
   readonly bind: Readonly<Record<Listener, { host: string; port: number }>>;
   readonly advertise: Readonly<Record<Listener, string>>;
+  /** The listeners whose host in `advertise` is only a default. The agent chooses theirs when it starts. */
+  readonly automaticAddress: (AddressLimits & { readonly listeners: readonly Listener[] }) | undefined;
   readonly leaveOnInterrupt: boolean;
   readonly leaveOnTerminate: boolean;
   readonly enableDebug: boolean;
@@ -153,7 +159,7 @@ export function resolveConfiguration(
       archivesMax: settings.log_rotate_max_files,
     },
     bind,
-    advertise: forEachListener((listener) => advertised(settings, listener, bind[listener])),
+    ...resolveAdvertise(settings, bind),
     leaveOnInterrupt: settings.leave_on_interrupt,
     leaveOnTerminate: settings.leave_on_terminate,
     enableDebug: settings.enable_debug ?? mode.dev,
@@ -226,22 +232,24 @@ function forEachListener<T>(make: (listener: Listener) => T): Record<Listener, T
   return { http: make("http"), rpc: make("rpc"), serf: make("serf") };
 }
 
-function advertised(settings: Settings, listener: Listener, bind: { host: string; port: number }): string {
-  const given = settings.advertise[listener];
-  if (given !== undefined) return withPort(given, bind.port);
-  const host = EVERY_ADDRESS.has(bind.host) ? firstAddress() : bind.host;
-  if (host === undefined) throw errors.noAddress({ host: bind.host });
-  return withPort(host, bind.port);
-}
-
-/** The machine's first external IPv4 address. Interfaces are sorted by name, so that restarts choose the same one. */
-function firstAddress(): string | undefined {
-  const interfaces = networkInterfaces();
-  for (const name of Object.keys(interfaces).sort()) {
-    const found = interfaces[name]?.find((address) => address.family === "IPv4" && !address.internal);
-    if (found) return found.address;
-  }
-  return undefined;
+function resolveAdvertise(
+  { advertise: given, client }: Settings,
+  bind: Configuration["bind"],
+): Pick<Configuration, "advertise" | "automaticAddress"> {
+  const listeners = (Object.keys(bind) as Listener[]).filter(
+    (listener) => given[listener] === undefined && EVERY_ADDRESS.has(bind[listener].host),
+  );
+  const allowsIPv6 = listeners.every((listener) => bind[listener].host === "::");
+  const automaticAddress =
+    listeners.length === 0 ? undefined : { listeners, allowsIPv6, ownBridge: client.bridge_network_name };
+  const byDefault = automaticAddress && advertisableAddresses(automaticAddress)[0]?.address;
+  const advertise = forEachListener((listener) => {
+    const { host, port } = bind[listener];
+    const address = listeners.includes(listener) ? byDefault : (given[listener] ?? host);
+    if (address === undefined) throw errors.noAddress({ host });
+    return withPort(address, port);
+  });
+  return { advertise, automaticAddress };
 }
 
 function resolveServer({ server, ports, acl }: Settings, dev: boolean): ServerConfiguration {

@@ -121,7 +121,10 @@ export const SETTINGS = block({
     serf: port(4648, "Gossip between servers"),
   }),
   addresses: addresses("Where to listen for", "`bind_addr`"),
-  advertise: addresses("The address that others use for", "the first that others can reach"),
+  advertise: addresses(
+    "The address that others use for",
+    "[chosen by the routes](../cluster.md#which-address-an-agent-advertises)",
+  ),
   acl: block({
     enabled: toggle(false, "Require tokens"),
     token_ttl: unused("duration", NO_CACHE),

@@ -2,6 +2,7 @@ import { readFile } from "node:fs/promises";
 import { BlockList } from "node:net";
 import * as os from "node:os";
 
+import { defaultRouteInterface, isContainerBridge } from "@steppe/linux";
 import type { NetworkResource, NodeNetwork } from "@steppe/structs";
 
 import type { ClientSettings } from "../config/settings.js";
@@ -27,11 +28,11 @@ export interface NetworkOptions {
 
 /**
  * Fingerprints the addresses of one interface for host mode. It is the configured interface, or else that of the
- * default route, any external one, or loopback, in this order.
+ * default route, any external one that is no container bridge, or loopback, in this order.
  */
 export async function fingerprintNetwork(options: NetworkOptions): Promise<NetworkFingerprint> {
   const interfaces = os.networkInterfaces();
-  const device = options.interfaceName || (await defaultInterface(interfaces));
+  const device = options.interfaceName || defaultInterface(interfaces);
   const mbits = options.speedMBits || (await linkSpeed(device)) || DEFAULT_MBITS;
   // Link-local addresses are skipped: they need a zone ID, so a service cannot advertise them.
   const found = (interfaces[device] ?? []).filter((address) => !/^fe80:/i.test(address.address));
@@ -98,13 +99,10 @@ export function namedNetworks(
     }));
 }
 
-async function defaultInterface(interfaces: NodeJS.Dict<os.NetworkInterfaceInfo[]>): Promise<string> {
-  const routes = await readFile("/proc/net/route", "utf8").catch(() => "");
-  for (const line of routes.split("\n").slice(1)) {
-    const [name, destination] = line.split("\t");
-    if (name && destination === "00000000" && interfaces[name]) return name;
-  }
-  const names = Object.keys(interfaces);
+function defaultInterface(interfaces: NodeJS.Dict<os.NetworkInterfaceInfo[]>): string {
+  const routed = defaultRouteInterface();
+  if (routed !== undefined && interfaces[routed]) return routed;
+  const names = Object.keys(interfaces).filter((name) => !isContainerBridge(name));
   return names.find((name) => interfaces[name]?.some((address) => !address.internal)) ?? names[0] ?? "lo";
 }
 
