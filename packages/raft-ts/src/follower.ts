@@ -57,8 +57,10 @@ function forwardToLeader(raft: Raft, message: Message): void {
 function forgetLeader(raft: Raft): void {
   // With a lease-based readOnlyOption the leader is never forgotten, as in etcd. The lease itself relies only on the
   // promise.
-  if (raft.config.readOnlyOption === ReadOnlyOption.leaseBased || isPromised(raft)) {
+  if (raft.config.readOnlyOption === ReadOnlyOption.leaseBased) {
     raft.logger?.error?.("ignoring msgForgetLeader: a leader may rely on its lease");
+  } else if (isPromised(raft)) {
+    raft.logger?.info?.("ignoring msgForgetLeader: the promise to the leader has not expired yet");
   } else if (raft.lead !== NONE) {
     raft.logger?.info?.(`${raft.id} forgetting leader ${raft.lead} at term ${raft.term}`);
     raft.lead = NONE;

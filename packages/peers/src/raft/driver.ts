@@ -358,7 +358,7 @@ export class RaftDriver implements Raft {
 
   #submit(node: RawNode): void {
     // Proposals that arrive during a write wait, and share the next write and one message to each follower.
-    if (!this.#appendWorker.busy) this.#proposals.submit(node, this.isLeader());
+    if (!this.#appendWorker.busy) this.#proposals.submit(node);
     const read = this.#reads.next(this.#options.clock.monotonicMs());
     if (read !== undefined) node.readIndex(read);
   }

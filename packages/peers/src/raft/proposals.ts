@@ -1,5 +1,5 @@
 import { type Clock, PendingMap, type SteppeError, type Timer } from "@steppe/shared";
-import { isRaftError, NONE, RaftError, type RawNode } from "raft-ts";
+import { isRaftError, NONE, RaftError, RaftState, type RawNode } from "raft-ts";
 
 import { raftErrors } from "./errors.js";
 
@@ -61,7 +61,7 @@ export class Proposals {
   }
 
   /** Submits the whole queue to the node as one batch, if it is due. */
-  submit(node: RawNode, leading: boolean): void {
+  submit(node: RawNode): void {
     if (!this.#due) return;
     const queue = this.#takeQueue();
     if (queue.length === 0) return;
@@ -71,9 +71,11 @@ export class Proposals {
       if (first === undefined) for (const { reject } of queue) reject(raftErrors.noLeader());
       else queue.forEach((proposal, i) => this.track(first.index + i, first.term, proposal));
     } catch (error) {
-      // A leader drops proposals during a leadership transfer. The caller should try the next leader, not back off.
-      const transferring = node.status().leadTransferee !== NONE;
-      const overloaded = leading && !transferring && isRaftError(error, "proposalDropped");
+      // Proposals are also dropped during a leadership transfer, and by a node that has just lost its leadership. The
+      // caller should then try the next leader, not back off.
+      const { raftState, leadTransferee } = node.status();
+      const overloaded =
+        raftState === RaftState.leader && leadTransferee === NONE && isRaftError(error, "proposalDropped");
       for (const { reject } of queue)
         reject(overloaded ? raftErrors.overloaded({}, error) : raftErrors.noLeader({}, error));
       if (!(error instanceof RaftError)) throw error;

@@ -17,7 +17,7 @@ function setUp() {
       return { index: first, term: 1 };
     },
   } as unknown as RawNode;
-  const proposals = new Proposals(clock, () => proposals.submit(node, true));
+  const proposals = new Proposals(clock, () => proposals.submit(node));
   const propose = (text: string, deferrable?: boolean) => proposals.enqueue(Buffer.from(text), deferrable);
   return { clock, batches, node, proposals, propose };
 }
@@ -26,10 +26,10 @@ describe("Proposals", () => {
   test("a deferrable one waits for one that is not, and goes with it", async () => {
     const { batches, node, proposals, propose } = setUp();
     const plan = propose("plan", true);
-    proposals.submit(node, true);
+    proposals.submit(node);
     expect(batches).toEqual([]);
     const job = propose("job");
-    proposals.submit(node, true);
+    proposals.submit(node);
     expect(batches).toEqual([["plan", "job"]]);
     proposals.settle(1, 1, "placed");
     proposals.settle(2, 1, "registered");
@@ -50,15 +50,16 @@ describe("Proposals", () => {
   });
 
   test.each([
-    [2, "noLeader"],
-    [NONE, "overloaded"],
-  ])("what a leader that hands over to %d drops is rejected as %s", async (leadTransferee, code) => {
+    ["leader", 2, "noLeader"],
+    ["leader", NONE, "overloaded"],
+    ["follower", NONE, "noLeader"],
+  ])("what a %s that hands over to %d drops is rejected as %s", async (raftState, leadTransferee, code) => {
     const { proposals, propose } = setUp();
     const proposeBatch = (): never => {
       throw new RaftError("proposalDropped");
     };
     const job = propose("job");
-    proposals.submit({ proposeBatch, status: () => ({ leadTransferee }) } as unknown as RawNode, true);
+    proposals.submit({ proposeBatch, status: () => ({ raftState, leadTransferee }) } as unknown as RawNode);
     await expect(job).rejects.toMatchObject({ code });
   });
 
