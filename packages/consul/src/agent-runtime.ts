@@ -111,6 +111,11 @@ export class AgentRuntime {
     this.#stopReaping = () => timer.clear();
   }
 
+  /** Compares all local registrations with the catalog now, instead of at the next full sync. */
+  syncCatalog(): void {
+    if (this.isListening) this.#antiEntropy.scheduleFullSync();
+  }
+
   async stop(): Promise<void> {
     this.#stopReaping();
     this.#antiEntropy.stop();

@@ -28,6 +28,8 @@ interface Entry {
   usedAtMs: number;
   /** The last attempt to refresh it failed. */
   disconnected: boolean;
+  /** What `permissionsOf` said before the response was fetched. */
+  readonly permissions: string | undefined;
   readonly waiters: Waiters;
   readonly stop: AbortController;
 }
@@ -44,6 +46,11 @@ export interface AgentCacheOptions {
    * This agent's last contact with a region's leader, or undefined if the agent has no replica of that region's state.
    */
   readonly contact: (region: string | undefined) => ReadMeta | undefined;
+  /**
+   * A text that changes with the permissions of the request's token, and when the token is deleted. A response is
+   * served from the cache only while it is the same. Not needed without ACLs.
+   */
+  readonly permissionsOf?: ((request: ApiRequest) => Promise<string>) | undefined;
 }
 
 /**
@@ -90,6 +97,7 @@ export class AgentCache {
 
   async #serveSimple(request: ApiRequest, match: Match): Promise<ApiResponse> {
     const key = keyOf(request);
+    const permissions = await this.#revalidate(key, request);
     const now = this.#options.clock.monotonicMs();
     const { maxAgeMs, staleIfErrorMs } = cacheControl(request.header("cache-control"));
     const cached = this.#entries.get(key);
@@ -101,7 +109,7 @@ export class AgentCache {
     // A client that limits the age wants current data, or else an error, so its request must not be a stale read.
     const response = await this.#fetch(upstreamRequest(request, key, maxAgeMs === Infinity), match);
     if (response.status < 400) {
-      this.#store(key, response);
+      this.#store(key, response, permissions);
       return miss(response);
     }
     if (cached !== undefined && ageMs <= staleIfErrorMs) return hit(cached.response, ageMs);
@@ -111,6 +119,7 @@ export class AgentCache {
   async #serveRefreshed(request: ApiRequest, match: Match, wait: WaitSpec | undefined): Promise<ApiResponse> {
     const { clock, random } = this.#options;
     const key = keyOf(request);
+    const permissions = await this.#revalidate(key, request);
     let entry = this.#entries.get(key);
     let first = false;
     if (entry === undefined) {
@@ -119,7 +128,7 @@ export class AgentCache {
       entry = this.#entries.get(key);
       if (entry === undefined) {
         first = true;
-        entry = this.#store(key, response);
+        entry = this.#store(key, response, permissions);
         inBackground(this.#refresh(key, request, match, entry));
       }
     }
@@ -130,10 +139,26 @@ export class AgentCache {
         const index = indexOf(entry.response);
         if (index > wait.minIndex || index === 0 || remainingMs <= 0 || request.signal?.aborted === true) break;
         await entry.waiters.next(remainingMs, request.signal);
+        await this.#revalidate(key, request);
+        if (entry.stop.signal.aborted) return this.#serveRefreshed(request, match, undefined);
       }
     }
     entry.usedAtMs = clock.monotonicMs();
     return first ? miss(entry.response) : this.#serveEntry(entry, request.query.get("dc"));
+  }
+
+  /** Drops the entry if its caller's permissions have changed. Returns them, or undefined if nobody can tell. */
+  async #revalidate(key: string, request: ApiRequest): Promise<string | undefined> {
+    const permissions = await this.#options.permissionsOf?.(request).catch(() => undefined);
+    if (permissions !== undefined && permissions !== this.#entries.get(key)?.permissions) this.#drop(key);
+    return permissions;
+  }
+
+  #drop(key: string): void {
+    const entry = this.#entries.get(key);
+    this.#entries.delete(key);
+    entry?.stop.abort();
+    entry?.waiters.wake();
   }
 
   /**
@@ -187,16 +212,17 @@ export class AgentCache {
     }
   }
 
-  #store(key: string, response: ApiResponse): Entry {
+  #store(key: string, response: ApiResponse, permissions: string | undefined): Entry {
     const { clock } = this.#options;
     const now = clock.monotonicMs();
-    this.#entries.get(key)?.stop.abort();
+    this.#drop(key);
     if (this.#entries.size >= ENTRIES_MAX) this.#dropOldest();
     const entry: Entry = {
       response,
       fetchedAtMs: now,
       usedAtMs: now,
       disconnected: false,
+      permissions,
       waiters: new Waiters(clock),
       stop: new AbortController(),
     };
@@ -207,9 +233,7 @@ export class AgentCache {
   #dropOldest(): void {
     let oldest: [string, Entry] | undefined;
     for (const pair of this.#entries) if (oldest === undefined || pair[1].usedAtMs < oldest[1].usedAtMs) oldest = pair;
-    if (oldest === undefined) return;
-    oldest[1].stop.abort();
-    this.#entries.delete(oldest[0]);
+    if (oldest !== undefined) this.#drop(oldest[0]);
   }
 }
 

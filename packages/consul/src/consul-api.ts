@@ -1,10 +1,11 @@
 import { datacenterNames } from "@steppe/peers";
-import { bodyText, makeRequest, Pipeline, staleMeta } from "@steppe/pipeline";
+import { type ApiRequest, bodyText, makeRequest, Pipeline, staleMeta } from "@steppe/pipeline";
 import type { SideApiOptions } from "@steppe/server-context";
 import type { CatalogNode } from "@steppe/structs";
 
 import { ServerTokens } from "./acl/agent-tokens.js";
 import { ConsulAccess } from "./acl/consul-access.js";
+import { TokenLookup } from "./acl/token-lookup.js";
 import { TokenRegion } from "./acl/token-region.js";
 import type { LocalAgent } from "./agent/local-agent.js";
 import { aliasResult, type ProbeResult } from "./agent/probes.js";
@@ -76,6 +77,7 @@ export class ConsulApi {
       callCatalog: (method, path, body) => this.#callCatalog(method, path, body),
     });
     this.agent = this.#runtime.agent;
+    context.state.onRestore(() => this.#runtime.syncCatalog());
     const regionOf = (name: string): string => datacenterNames(context).get(name) ?? name;
     const dialect = { ...consulDialect(context.acl.enabled), regionOf };
     this.#access = new ConsulAccess({
@@ -94,7 +96,10 @@ export class ConsulApi {
       forwardToRegion: options.forwardToRegion,
       ...(options.leaderWaitMs === undefined ? {} : { leaderWaitMs: options.leaderWaitMs }),
     });
+    const send = (request: ApiRequest) =>
+      this.pipeline.find(request.path)?.(request) ?? this.pipeline.notFound(request.path);
     this.#cache = new AgentCache({
+      permissionsOf: context.acl.enabled ? new TokenLookup(send, clock).permissionsOf : undefined,
       pipeline: this.pipeline,
       dialect,
       clock,

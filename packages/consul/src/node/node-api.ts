@@ -15,7 +15,8 @@ import {
 import type { Clock, Logger, Random } from "@steppe/shared";
 import { type CatalogCheck, CheckStatus, nodeToken } from "@steppe/structs";
 
-import { AgentTokens } from "../acl/agent-tokens.js";
+import { AgentTokens, tokenOf } from "../acl/agent-tokens.js";
+import { TokenLookup } from "../acl/token-lookup.js";
 import { withQuery } from "../agent-middleware.js";
 import { aliasResult, type ProbeResult } from "../agent/probes.js";
 import { type AgentSettings, AgentRuntime, getJsonFrom } from "../agent-runtime.js";
@@ -71,8 +72,9 @@ export class NodeConsulApi implements RequestServer {
     const { agent } = this.#runtime;
     const dialect = consulDialect(true);
     const readServers = (url: string) => getJsonFrom(this, `${url}&cached`, this.#ownToken());
+    const tokens = new TokenLookup(forward, clock);
     const local: LocalDispatch = {
-      access: new NodeAccess({ nodeName, clock, forward }),
+      access: new NodeAccess(nodeName, tokens),
       handlers: {
         ...localAgentHandlers({ agent, nodeName, scriptChecks, readServers }),
         ...localOperatorHandlers(this.#tokens),
@@ -88,12 +90,24 @@ export class NodeConsulApi implements RequestServer {
       forward,
       handlers: { ...handlers, joinAgent: refuse, monitorAgent: refuse },
     });
-    // A node agent has no replicated state, so it learns about the leader only from the servers' responses.
-    this.#cache = new AgentCache({ pipeline: this.#router, dialect, clock, random, contact: () => undefined });
+    this.#cache = new AgentCache({
+      pipeline: this.#router,
+      dialect,
+      clock,
+      random,
+      // A node agent has no replicated state, so it learns about the leader only from the servers' responses.
+      contact: () => undefined,
+      permissionsOf: async (request) =>
+        tokenOf(request) === this.#ownToken() ? "own" : await tokens.permissionsOf(request),
+    });
   }
 
   async start(): Promise<void> {
     await this.#runtime.start(this.#options.audit?.wrap(this) ?? this, this);
+  }
+
+  syncCatalog(): void {
+    this.#runtime.syncCatalog();
   }
 
   async stop(): Promise<void> {
