@@ -28,7 +28,19 @@ export {
   withPort,
   type JsonTransportOptions,
 } from "./client/json-transport.js";
-export { NODE_CLUSTER_HEADER, NODE_PROOF_ATTRIBUTE, NODE_PROOF_HEADER, nodeProof } from "./client/node-proof.js";
+export {
+  locationOfInstance,
+  NODE_CLUSTER_HEADER,
+  NODE_FORMER_CLUSTERS_HEADER,
+  NODE_INSTANCE_ATTRIBUTE,
+  NODE_INSTANCE_HEADER,
+  NODE_INSTANCE_PATH,
+  NODE_PROOF_ATTRIBUTE,
+  NODE_PROOF_HEADER,
+  NODE_TARGET_HEADER,
+  nodeInstance,
+  nodeProof,
+} from "./client/node-proof.js";
 export { type OutboundTls, type PeerName, type PeerTls, ResumingAgent, withoutDelay } from "./client/peer-tls.js";
 export { limitBytes, sendLimitedRequest } from "./client/limited-request.js";
 export { proxyAgent, proxyOf } from "./client/proxy.js";

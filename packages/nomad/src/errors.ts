@@ -96,6 +96,12 @@ export const errors = defineErrors({
     status: 404,
   },
   nodeUnreachable: { message: "Node {name} does not answer at {address}: {reason}", status: 502 },
+  otherAgentRegistered: { message: "another process has registered this node: register again", status: 404 },
+  nodeAddressWrong: {
+    message:
+      "Node {name} advertises {address}, which leads to another agent. Upgrade the node, or set advertise.http on it to an address of its own, and restart its agent",
+    status: 508,
+  },
   actionMissing: { message: "must provide the name of an action (action)", status: 400 },
   actionUnknown: { message: 'job "{jobID}" has no action "{action}"{where}', status: 404 },
   actionAmbiguous: {

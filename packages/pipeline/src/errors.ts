@@ -31,6 +31,7 @@ export const httpErrors = defineErrors({
   permissionDenied: { message: "Permission denied", status: 403 },
   unsupported: { message: "{reason}", status: 501 },
   noLeader: { message: "No cluster leader", status: 500 },
+  excluded: { message: "This server has stopped serving: its /v1/agent/health says why", status: 503 },
   /** A write reached the leader, but its response was lost. */
   unknownOutcome: {
     message: "The connection to the leader was lost while it worked on this write: it may or may not have been done",
@@ -57,6 +58,12 @@ export const httpErrors = defineErrors({
     message: "Region {region} cannot be reached: another region has already forwarded this request",
     status: 508,
   },
+  forwardingLoop: {
+    message:
+      "This request has come back to an agent that forwarded it. An agent advertises an address that belongs to another machine: check `steppe server members`, and set advertise on that agent",
+    status: 508,
+  },
+  nodeStarting: { message: "The node agent is starting: retry in a moment", status: 503 },
   portInUse: {
     message:
       "Cannot listen on {host}:{port} for HTTP: the port is in use. Stop the program that holds it, or set ports.http",

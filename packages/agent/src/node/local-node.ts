@@ -1,7 +1,12 @@
+import type { IncomingMessage } from "node:http";
+
+import { NODE_TARGET_HEADER } from "@steppe/api";
 import { type Client, matchNodePath, UPGRADED } from "@steppe/client";
 import {
   type ApiRequest,
   type ApiResponse,
+  errorResponse,
+  httpErrors,
   NODE_SECRET_HEADER,
   Query,
   type RequestServer,
@@ -23,6 +28,19 @@ export async function serveOnNode(client: Client, request: ApiRequest): Promise<
  */
 export function hasNodeSecret(client: Client, request: ApiRequest): boolean {
   return client.started && sameSecret(client.secretId, request.header(NODE_SECRET_HEADER));
+}
+
+/**
+ * Refuses a request that a server has sent to the address of another node. This agent would otherwise forward it in a
+ * circle, or respond with the logs and statistics of the wrong machine.
+ */
+export function refuseIfForOtherNode(
+  { headers }: IncomingMessage,
+  client: Client | undefined,
+): ApiResponse | undefined {
+  const target = headers[NODE_TARGET_HEADER];
+  if (target === undefined || (client?.started === true && client.nodeId === target)) return undefined;
+  return errorResponse(client?.started === false ? httpErrors.nodeStarting() : httpErrors.forwardingLoop());
 }
 
 /** Whether the request names this process's node, or one of its allocations. */

@@ -1,10 +1,12 @@
 import { errorMessage, SteppeError } from "@steppe/shared";
 import type { Node } from "@steppe/structs";
-import type { OutboundTls } from "@steppe/api";
+import { NODE_TARGET_HEADER, type OutboundTls } from "@steppe/api";
 
 import type { NodeAgents } from "@steppe/server-context";
 import { errors } from "../errors.js";
 import { type ApiRequest, type ApiResponse, HttpHop, NODE_SECRET_HEADER } from "@steppe/pipeline";
+
+const LOOP_DETECTED = 508;
 
 export interface NodeForwarderOptions {
   /** Returns an in-process handler if the node runs in this agent, and otherwise undefined. */
@@ -34,13 +36,15 @@ export class NodeForwarder implements NodeAgents {
     // An empty address would connect to this machine.
     if (node.HTTPAddr === "") throw errors.nodeWithoutAgent({ name: node.Name });
     const peer = { role: "agent", region: this.#region } as const;
-    try {
-      return await this.#hop.forward(request, node.HTTPAddr, { [NODE_SECRET_HEADER]: node.SecretID }, peer);
-    } catch (error) {
-      if (error instanceof SteppeError) throw error;
-      const reason = errorMessage(error);
-      throw errors.nodeUnreachable({ name: node.Name, address: node.HTTPAddr, reason }, error);
-    }
+    const headers = { [NODE_SECRET_HEADER]: node.SecretID, [NODE_TARGET_HEADER]: node.ID };
+    const where = { name: node.Name, address: node.HTTPAddr };
+    const response = await this.#hop.forward(request, node.HTTPAddr, headers, peer).catch((error: unknown) => {
+      throw error instanceof SteppeError
+        ? error
+        : errors.nodeUnreachable({ ...where, reason: errorMessage(error) }, error);
+    });
+    if (response.status === LOOP_DETECTED) throw errors.nodeAddressWrong(where);
+    return response;
   }
 
   close(): void {

@@ -162,7 +162,7 @@ function forwarderFor(
     const node = state.get("nodes", nodeID);
     if (node === undefined) throw errors.nodeNotFound();
     // Forward with the node's secret. Otherwise the node agent would send the request back to a server to authorize it.
-    return node.HTTPAddr === self.httpAddress ? undefined : (request) => context.nodeAgents.serve(node, request);
+    return node.ID === context.client?.nodeID() ? undefined : (request) => context.nodeAgents.serve(node, request);
   }
   if (serverID === "") return undefined;
   const wanted = serverID === "leader" ? raft.leader()?.id : serverID;

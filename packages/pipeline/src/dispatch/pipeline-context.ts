@@ -14,6 +14,8 @@ export interface PipelineContext {
   readonly acl: { readonly authoritativeRegion: string };
   /** Write handlers receive a wrapper that tracks their proposals. */
   readonly propose: Propose;
+  /** Whether this server's state is of a history that has ended, so that it must not serve even stale reads. */
+  readonly isExcluded?: () => boolean;
 }
 
 /** The authoritative region that this region replicates from, or undefined if there is none or it is this one. */

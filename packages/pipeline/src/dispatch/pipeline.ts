@@ -206,7 +206,10 @@ export class Pipeline implements RequestServer {
 
   #routeRead(request: Mutable<ParsedRequest>): ApiResponse | Promise<ApiResponse> {
     const wait = request.endpoint.blocking === true ? parseWait(request.query) : undefined;
-    if (request.mode === "stale") return this.#readLocally(request, wait, staleMeta(this.#context.raft));
+    if (request.mode === "stale") {
+      if (this.#context.isExcluded?.() === true) throw httpErrors.excluded();
+      return this.#readLocally(request, wait, staleMeta(this.#context.raft));
+    }
     const queued = request.source.forwarded ? this.#backPressure.wait(request.endpoint) : undefined;
     return queued === undefined
       ? this.#readCurrent(request, wait)

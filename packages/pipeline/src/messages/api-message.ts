@@ -94,6 +94,9 @@ export interface WireRequest {
   readonly remoteAddress: string;
 }
 
+/** Lists the forwarders that a request has passed. */
+export const VIA_HEADER = "x-steppe-via";
+
 /** The headers that the leader needs. All others are dropped. */
 const FORWARDED_HEADERS = [
   "accept-encoding",
@@ -102,8 +105,10 @@ const FORWARDED_HEADERS = [
   "content-type",
   "x-consul-token",
   "x-nomad-token",
+  "x-steppe-node-instance",
   "x-steppe-node-secret",
   "x-steppe-forwarded-region",
+  VIA_HEADER,
 ];
 
 /** The header in which a server forwards the names in the client's certificate to the leader. */

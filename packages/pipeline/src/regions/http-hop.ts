@@ -1,3 +1,4 @@
+import { randomUUID } from "node:crypto";
 import http, { type IncomingMessage } from "node:http";
 import https from "node:https";
 import { type Duplex, pipeline as pipeStream, type Readable } from "node:stream";
@@ -6,7 +7,7 @@ import { type OutboundTls, type PeerName, ResumingAgent, splitAddress, withoutDe
 
 import { systemClock } from "@steppe/shared";
 
-import { type ApiRequest, type ApiResponse, TAKEN_OVER, type Upgrade } from "../messages/api-message.js";
+import { type ApiRequest, type ApiResponse, TAKEN_OVER, type Upgrade, VIA_HEADER } from "../messages/api-message.js";
 import { httpErrors } from "../errors.js";
 
 /** Hop-by-hop headers, which are not forwarded. `origin` is among them, because the receiving agent has checked it. */
@@ -30,6 +31,8 @@ const CONNECT_TIMEOUT_MS = 2000;
 const CHECK_INTERVAL_MS = 250;
 /** The timeout for the response headers. A blocking query waits for up to ten minutes, plus jitter. */
 const RESPONSE_TIMEOUT_MS = 660_000;
+/** No route is half as long. The limit also ends a loop of forwarders that each exist for one request only. */
+const HOPS_MAX = 12;
 const AGENT_OPTIONS = { keepAlive: true, maxSockets: 1024, maxFreeSockets: 64, scheduling: "lifo" } as const;
 
 export interface HopOptions {
@@ -43,6 +46,8 @@ export interface HopOptions {
  * Forwards a request to another agent over HTTP, with keep-alive connections. Bodies are streamed in both directions.
  */
 export class HttpHop {
+  /** Marks the requests that this forwarder has sent, so that it recognizes one that comes back. */
+  readonly #id = randomUUID().slice(0, 8);
   readonly #connectTimeoutMs: number;
   readonly #tls: OutboundTls | undefined;
   readonly #plain = new http.Agent(AGENT_OPTIONS);
@@ -62,7 +67,7 @@ export class HttpHop {
   /**
    * Resolves with the agent's response, or with `TAKEN_OVER` after a protocol upgrade. The request is abandoned when
    * `isAlive` returns false. A `SteppeError` means that it must not be retried. After any other error it has had no
-   * effect, and another agent may be tried.
+   * effect, and another agent may be tried. A request that has been here before is refused with `forwardingLoop`.
    */
   forward(
     request: ApiRequest,
@@ -71,9 +76,12 @@ export class HttpHop {
     peer: PeerName,
     isAlive: () => boolean = () => true,
   ): Promise<ApiResponse> {
+    const passed = request.header(VIA_HEADER)?.split(",") ?? [];
+    if (passed.includes(this.#id) || passed.length >= HOPS_MAX) return Promise.reject(httpErrors.forwardingLoop());
+    const marked = { ...headers, [VIA_HEADER]: [...passed, this.#id].join(",") };
     return new Promise((resolve, reject) => {
       const { method, signal, body, bodyStream, upgrade } = request;
-      const { outgoing, readyEvent } = this.#open(request, address, headers, peer);
+      const { outgoing, readyEvent } = this.#open(request, address, marked, peer);
       let connected = false;
       let responded = false;
       const startMs = performance.now();

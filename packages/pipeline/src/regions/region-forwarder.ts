@@ -18,7 +18,8 @@ export interface RegionForwarderOptions extends HopOptions {
   readonly region: string;
   /** The HTTP addresses (`host:port`) of a region's servers. Empty for an unknown region. */
   readonly regionServers: (region: string) => readonly RegionServer[];
-  readonly random: Random;
+  /** Shuffles the servers, which spreads the load. Without it they are tried in the order given. */
+  readonly random?: Random;
   /**
    * Whether to add this region to `X-Steppe-Forwarded-Region`. Default: true. It is false when forwarding to servers of
    * the same region, which may have to forward the request again.
@@ -55,8 +56,7 @@ export class RegionForwarder {
       ? { [FORWARDED_REGION_HEADER]: [...passed, own].join(",") }
       : {};
     let failure: unknown = new Error("all its known servers have failed");
-    // A random order spreads the load, and keeps a failing server from being every request's first choice.
-    for (const { address } of shuffle([...known], random)) {
+    for (const { address } of random === undefined ? known : shuffle([...known], random)) {
       if (hasFailed(address)) continue;
       try {
         return await this.#hop.forward(request, address, mark, { role: "server", region }, () => !hasFailed(address));
