@@ -2,6 +2,7 @@ import type { JsonRequest, JsonTransport } from "@steppe/api";
 import { seededRandom, systemClock } from "@steppe/shared";
 import { describe, expect, test } from "@jest/globals";
 
+import { until } from "../../../test/until.js";
 import { unexpectedResponse } from "../../api/src/client/errors.js";
 import { AssignmentWatch } from "../src/servers/assignment-watch.js";
 import { reconnectDelayMs } from "../src/servers/fleet-pace.js";
@@ -108,4 +109,52 @@ test.each([
   await watch.stop();
   // The first query after the outage does not wait: a restore may have taken the index back.
   expect(queries.slice(3, 5)).toEqual(["index=7&wait=50ms", expected]);
+});
+
+describe("pending requests", () => {
+  /** Servers in `hanging` never respond, and those in `down` refuse. Paths that begin with `/blocking` wait anywhere. */
+  function makeCluster() {
+    const [hanging, down, waiting] = [new Set<string>(), new Set<string>(), new Map<string, string>()];
+    const pool = makePool(({ address, path, signal }) => {
+      if (down.has(address)) throw new Error("refused");
+      if (!hanging.has(address) && !path.startsWith("/blocking")) return { data: address };
+      waiting.set(path, address);
+      return new Promise((_, reject) => signal?.addEventListener("abort", () => reject(new Error("aborted"))));
+    });
+    const stop = new AbortController();
+    const block = (method: "GET" | "PUT", path: string): void =>
+      void pool.request({ method, path, timeoutMs: 1, signal: stop.signal }).catch(() => undefined);
+    const heartbeat = async (): Promise<string> =>
+      (await pool.request<string>({ ...REQUEST, method: "PUT", heartbeat: { slowAfterMs: 10 } })).data;
+    return { pool, hanging, down, waiting, block, heartbeat, stop };
+  }
+
+  test("leave a silent server together with the heartbeat, and those outside the pool are told", async () => {
+    const { pool, hanging, waiting, block, heartbeat, stop } = makeCluster();
+    const first = await heartbeat();
+    block("GET", "/blocking-read");
+    block("PUT", "/blocking-write");
+    let isTold = false;
+    pool.watch(first, () => (isTold = true));
+    hanging.add(first);
+    const second = await heartbeat();
+    await until(() => waiting.get("/blocking-read") === second && waiting.get("/blocking-write") === second);
+    expect([second === first, isTold, pool.servers().at(-1)]).toEqual([false, true, { address: first, failed: true }]);
+    stop.abort();
+  });
+
+  test("return to a server that they have tried, if the heartbeat succeeds there, but a write stays", async () => {
+    const { down, waiting, block, heartbeat, stop } = makeCluster();
+    const first = await heartbeat();
+    down.add(first);
+    block("GET", "/blocking-read");
+    block("PUT", "/blocking-write");
+    const other = await until(() => waiting.size === 2 && waiting.get("/blocking-write"));
+    down.clear();
+    for (const address of SERVERS) if (address !== first) down.add(address);
+    expect(await heartbeat()).toBe(first);
+    await until(() => waiting.get("/blocking-read") === first);
+    expect(waiting.get("/blocking-write")).toBe(other);
+    stop.abort();
+  });
 });

@@ -8,12 +8,13 @@ import { systemClock } from "@steppe/shared";
 import { until } from "../../../test/until.js";
 import { ServerPool } from "../src/servers/server-pool.js";
 import { WatchedQueries } from "../src/servers/watched-queries.js";
-import { quietLogger, random } from "./fixtures.js";
+import { quietLogger, random, recordingLogger } from "./fixtures.js";
 
 let server: Server;
 let transport: JsonTransport;
 let pool: ServerPool;
 let data: WatchedQueries;
+let lines: string[];
 
 afterEach(() => {
   data.stop();
@@ -28,7 +29,9 @@ async function dataFrom(answer: (request: IncomingMessage, response: ServerRespo
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
   transport = createJsonTransport();
-  pool = new ServerPool({ transport, configured: () => [address], secretId: "s", logger: quietLogger });
+  const poolLog = recordingLogger();
+  lines = poolLog.lines;
+  pool = new ServerPool({ transport, configured: () => [address], secretId: "s", logger: poolLog.logger });
   const options = { pool, token: () => "the-task-s", onChange: () => undefined, clock: systemClock, random };
   data = new WatchedQueries({ ...options, logger: quietLogger });
 }
@@ -62,13 +65,11 @@ test("a region that does not exist is told, and is not held against the server",
     if (url.startsWith("/consul/")) response.writeHead(500).end("No path to datacenter");
     else response.end("{}");
   });
-  let failures = 0;
-  pool.onMove(() => failures++);
   await pool.request({ method: "GET", path: "/", timeoutMs: 60_000 });
   const key = { path: "/consul/v1/kv/a?dc=nowhere", label: "a" };
   data.read(key);
   expect(await until(() => data.failureOf(key), "a reason")).toBe(
     "Unexpected response code: 500 (No path to datacenter)",
   );
-  expect(failures).toBe(0);
+  expect(lines.filter((line) => line.includes("a server does not answer"))).toEqual([]);
 });

@@ -70,6 +70,10 @@ function forward(request: http.IncomingMessage, response: http.ServerResponse, o
   outgoing.on("error", (error) =>
     response.headersSent ? response.destroy() : refuse(502, `No answer from a server: ${error.message}`),
   );
-  response.on("close", () => outgoing.destroy());
+  const stopWatching = pool.watch(address, () => outgoing.destroy(new Error(`${address} has gone silent`)));
+  response.on("close", () => {
+    stopWatching();
+    outgoing.destroy();
+  });
   request.pipe(outgoing);
 }

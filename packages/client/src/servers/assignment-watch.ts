@@ -36,7 +36,6 @@ export class AssignmentWatch {
   readonly #options: AssignmentWatchOptions;
   readonly #stop = new AbortController();
   readonly #retry: Backoff;
-  #query = new AbortController();
   readonly #batcher: AssignmentBatcher;
   #index = 0;
   /** No server has answered since an outage, in which the state may have been restored. */
@@ -47,7 +46,6 @@ export class AssignmentWatch {
     this.#options = options;
     this.#retry = new Backoff({ minMs: 50, maxMs: 3_000, random: options.random });
     this.#batcher = new AssignmentBatcher(options.clock);
-    options.pool.onMove(() => this.#query.abort());
   }
 
   start(): void {
@@ -56,7 +54,6 @@ export class AssignmentWatch {
 
   async stop(): Promise<void> {
     this.#stop.abort();
-    this.#query.abort();
     await this.#loop;
   }
 
@@ -71,15 +68,13 @@ export class AssignmentWatch {
   /** Runs one query, and returns the pause before the next. */
   async #poll(): Promise<number> {
     const { pool, nodeId, onAssignments, onUnknownNode, reconnectDelayMs = () => 0, logger } = this.#options;
-    this.#query = new AbortController();
-    if (this.#stop.signal.aborted) return 0;
     const waitMs = this.#batcher.waiting || this.#afterOutage ? GATHER_MS : WAIT_MS;
     try {
       const response = await pool.request<AssignmentRow[] | null>({
         method: "GET",
         path: `/v1/node/${nodeId}/assignments?consistent&jobs=once&index=${this.#index}&wait=${waitMs}ms`,
         timeoutMs: waitMs + waitMs / 16 + RESPONSE_TIMEOUT_MS,
-        signal: this.#query.signal,
+        signal: this.#stop.signal,
         canWait: true,
       });
       if (this.#stop.signal.aborted) return 0;
@@ -100,7 +95,6 @@ export class AssignmentWatch {
       return outcome === "changed" ? 0 : QUIET_PAUSE_MS;
     } catch (error) {
       if (this.#stop.signal.aborted) return 0;
-      if (this.#query.signal.aborted) return reconnectDelayMs();
       // Keep the index through an outage. Servers that recover from overload must not have to send everything again.
       this.#afterOutage = isOutage(error);
       if (!this.#afterOutage) {

@@ -1,7 +1,7 @@
 import type { Readable } from "node:stream";
 
 import type { JsonResponse, JsonRequest, JsonTransport } from "@steppe/api";
-import { errorMessage, type Logger, SteppeError } from "@steppe/shared";
+import { errorMessage, inBackground, type Logger, pause, SteppeError, systemClock } from "@steppe/shared";
 
 import { errors } from "../errors/index.js";
 import { inOrderFor } from "./server-order.js";
@@ -15,16 +15,32 @@ export interface PoolRequest {
   nullIfMissing?: boolean;
   /** A 429 is thrown without trying other servers. In an overloaded cluster, moving would only add connections. */
   canWait?: boolean;
+  /**
+   * Marks a heartbeat. The pool settles on the server that responds to it. Each time `slowAfterMs` passes without a
+   * response, the pool checks whether the server has gone silent.
+   */
+  heartbeat?: { readonly slowAfterMs: number };
   /** Sends the request on behalf of a task instead of the node: the task's token, or "" for an anonymous request. */
   token?: string;
 }
 
+/** A request that waits for a server's response. */
+interface Pending {
+  readonly address: string;
+  /** Called when the pool settles on another server. `isSilent`: no response is to be expected from it. */
+  readonly onLeave: (isSilent: boolean) => void;
+}
+
+const MOVED = "moved";
 const PROBE_TIMEOUT_MS = 5_000;
+/** A server counts as silent if it has not responded to a probe this long after another one has. */
+const PROBE_LEAD_MS = 1_000;
 
 /**
  * The servers that a node knows, with failover. Any server can handle any request of a node, so the pool stays with the
  * server that works and moves to the next one when it fails. Each node has its own order of servers, so that a fleet
- * spreads over all of them.
+ * spreads over all of them. Pending requests move with the heartbeat, because a blocking query cannot tell a silent server
+ * from one that has nothing to report.
  */
 export class ServerPool {
   readonly #agentHeaders: () => Readonly<Record<string, string>>;
@@ -40,7 +56,10 @@ export class ServerPool {
   #preferred: string | undefined;
   /** Servers whose last request failed. They are tried last, or every request would first wait for a dead server. */
   readonly #failed = new Set<string>();
-  readonly #moveListeners: (() => void)[] = [];
+  /** Those of them that have let a request time out, or that the other servers no longer list. */
+  readonly #silent = new Set<string>();
+  readonly #pending = new Set<Pending>();
+  readonly #moveDelayMs: () => number;
 
   constructor(options: {
     transport: JsonTransport;
@@ -53,6 +72,8 @@ export class ServerPool {
     isEncrypted?: (address: string) => boolean;
     secretId: string;
     agentHeaders?: () => Readonly<Record<string, string>>;
+    /** How long a request waits before it follows the pool to another server. None by default. */
+    moveDelayMs?: () => number;
     logger: Logger;
   }) {
     this.#transport = options.transport;
@@ -62,6 +83,7 @@ export class ServerPool {
     this.#isEncrypted = options.isEncrypted ?? (() => false);
     this.#secretId = options.secretId;
     this.#agentHeaders = options.agentHeaders ?? (() => ({}));
+    this.#moveDelayMs = options.moveDelayMs ?? (() => 0);
     this.#logger = options.logger;
   }
 
@@ -80,19 +102,31 @@ export class ServerPool {
     ];
   }
 
-  /** Records the servers' own list of addresses. An empty list is ignored. */
-  announce(addresses: readonly string[] | null | undefined): void {
-    if (addresses && addresses.length > 0) this.#announced = inOrderFor(this.#secretId, addresses);
-    if (this.#preferred !== undefined && this.#announced.length > 0 && !this.#announced.includes(this.#preferred)) {
-      // Drop a preferred server that has left. Keep a configured address, which may be another name for a listed
-      // server.
-      if (!this.#configuredInOrder().includes(this.#preferred)) this.#preferred = undefined;
-    }
+  /** The servers for a request that does not go through the pool, in order. It should avoid the `failed` ones. */
+  servers(): { address: string; failed: boolean }[] {
+    const addresses = this.addresses();
+    const hasChoice = addresses.some((address) => !this.#silent.has(address));
+    const all = new Set(hasChoice ? [...addresses, ...this.#silent] : addresses);
+    return [...all].map((address) => ({ address, failed: hasChoice && this.#silent.has(address) }));
   }
 
-  /** Adds a listener for when the pool leaves its server, so that blocking queries can move too. */
-  onMove(listener: () => void): void {
-    this.#moveListeners.push(listener);
+  /** Records the servers' own list of addresses. An empty list is ignored. */
+  announce(addresses: readonly string[] | null | undefined): void {
+    if (!addresses || addresses.length === 0) return;
+    const before = this.#announced;
+    this.#announced = inOrderFor(this.#secretId, addresses);
+    for (const address of addresses) if (!before.includes(address)) this.#silent.delete(address);
+    for (const address of before)
+      if (!addresses.includes(address)) this.#fail(address, "the other servers no longer list it", true);
+    // A configured address may be another name for a listed server.
+    if (![...addresses, ...this.#configuredInOrder()].includes(this.#preferred ?? "")) this.#preferred = undefined;
+  }
+
+  /** Calls `onSilent` if the server goes silent. Returns a function that ends the watch. */
+  watch(address: string, onSilent: () => void): () => void {
+    const pending: Pending = { address, onLeave: (isSilent) => isSilent && onSilent() };
+    this.#pending.add(pending);
+    return () => this.#pending.delete(pending);
   }
 
   /**
@@ -104,15 +138,9 @@ export class ServerPool {
     if (from === undefined || address === undefined || address === from) return;
     // With TLS on the RPC port only, the announced addresses are not encrypted.
     if (this.#isEncrypted(from) && !this.#isEncrypted(address)) return;
-    try {
-      const probe = { method: "GET", path: "/v1/status/leader", timeoutMs: PROBE_TIMEOUT_MS, signal } as const;
-      const { data: leader } = await this.#transport.request<string>({ ...probe, address, headers: this.agentHeaders });
-      if (!leader) return;
-    } catch (error) {
-      return this.#logger.debug("a server does not answer", { address, error: errorMessage(error) });
-    }
-    this.#failed.delete(address);
-    this.#moveTo(address);
+    if (!(await this.#hasLeader(address, signal))) return;
+    this.#succeed(address);
+    this.#settleOn(address);
   }
 
   /**
@@ -121,18 +149,19 @@ export class ServerPool {
    */
   async request<T>(request: PoolRequest): Promise<JsonResponse<T>> {
     const { token, ...rest } = request;
-    return await this.#withFailover(request, (address) =>
+    return await this.#withFailover(request, (address, signal) =>
       token === undefined
-        ? this.#transport.request<T>({ ...rest, address, headers: this.#proof() })
+        ? this.#transport.request<T>({ ...rest, address, signal, headers: this.#proof() })
         : this.#queries.request<T>({
             ...rest,
             address,
+            signal,
             headers: token === "" ? this.agentHeaders : { ...this.agentHeaders, Authorization: `Bearer ${token}` },
           }),
     );
   }
 
-  /** Like `request`, but returns the body as a stream. `timeoutMs` is an idle timeout. */
+  /** Like `request`, but returns the body as a stream. `timeoutMs` is an idle timeout, and it never moves. */
   async stream(request: Omit<PoolRequest, "body" | "token">): Promise<Readable> {
     return await this.#withFailover(request, (address) =>
       this.#queries.stream({ ...request, address, headers: this.#proof() }),
@@ -155,15 +184,18 @@ export class ServerPool {
     return { ...this.agentHeaders, "X-Steppe-Node-Secret": this.#secretId };
   }
 
-  async #withFailover<T>(request: PoolRequest, send: (address: string) => Promise<T>): Promise<T> {
-    const addresses = this.addresses();
-    if (addresses.length === 0) throw errors.noServers();
+  async #withFailover<T>(request: PoolRequest, send: Send<T>): Promise<T> {
+    const tried = new Set<string>();
+    const next = (): string | undefined => this.addresses().find((address) => !tried.has(address));
     let last: unknown;
-    for (const address of addresses) {
+    for (let address = next(); address !== undefined; address = next()) {
+      tried.add(address);
+      const attempt = new AbortController();
       try {
-        const response = await send(address);
+        const response = await this.#attempt(request, address, attempt, send);
         this.#preferred ??= address;
-        this.#failed.delete(address);
+        this.#succeed(address);
+        if (request.heartbeat !== undefined) this.#settleOn(address);
         return response;
       } catch (error) {
         // A task's request can fail for its own reasons, such as an unknown region, so no error status counts against
@@ -173,23 +205,84 @@ export class ServerPool {
         // A server of another cluster counts as unreachable, and is the most useful reason to report.
         if (request.signal?.aborted || (isFinal && !hasStatus(error, MISDIRECTED))) throw error;
         if (!hasStatus(last, MISDIRECTED)) last = error;
-        this.#fail(address, error);
+        if (attempt.signal.reason === MOVED) {
+          await pause(systemClock, this.#moveDelayMs(), request.signal ?? new AbortController().signal);
+          tried.clear();
+        } else this.#fail(address, errorMessage(error), error instanceof SteppeError && error.code === "timedOut");
       }
     }
+    if (tried.size === 0) throw errors.noServers();
     throw errors.noServerAnswers({ path: request.path, reason: errorMessage(last) }, last);
   }
 
-  #fail(address: string, error: unknown): void {
-    this.#logger.debug("a server does not answer", { address, error: errorMessage(error) });
-    this.#failed.add(address);
-    if (this.#preferred === address) this.#moveTo(undefined);
+  /** Sends a request to one server, and aborts it with `MOVED` if the pool settles on another. */
+  async #attempt<T>(request: PoolRequest, address: string, attempt: AbortController, send: Send<T>): Promise<T> {
+    const { method, signal, heartbeat } = request;
+    const abort = (): void => attempt.abort();
+    // A write that is repeated while a working server still handles the first could be overtaken by it.
+    const pending: Pending = { address, onLeave: (isSilent) => (isSilent || method === "GET") && attempt.abort(MOVED) };
+    if (signal?.aborted) abort();
+    signal?.addEventListener("abort", abort);
+    this.#pending.add(pending);
+    const check = (): void => inBackground(this.#leaveIfSilent(address, attempt.signal));
+    const timer = heartbeat && systemClock.every(heartbeat.slowAfterMs, check, true);
+    try {
+      return await send(address, attempt.signal);
+    } finally {
+      this.#pending.delete(pending);
+      signal?.removeEventListener("abort", abort);
+      timer?.clear();
+      // Ends the probes. Aborting is slow, so other requests skip it.
+      if (timer !== undefined) abort();
+    }
   }
 
-  #moveTo(address: string | undefined): void {
+  /** A slow response may be due to an election. The server is at fault only if another one does better. */
+  async #leaveIfSilent(address: string, signal: AbortSignal): Promise<void> {
+    const own = this.#hasLeader(address, signal);
+    const probes = this.addresses()
+      .filter((other) => other !== address)
+      .map(async (other) => ((await this.#hasLeader(other, signal)) ? other : Promise.reject(new Error(other))));
+    const better = await Promise.any(probes).catch(() => undefined);
+    if (better === undefined) return;
+    const isWell = await Promise.race([own, pause(systemClock, PROBE_LEAD_MS, signal)]);
+    if (isWell === true || signal.aborted) return;
+    this.#succeed(better);
+    this.#fail(address, `it is silent or has no leader, unlike ${better}`, true);
+    this.#settleOn(better);
+  }
+
+  /** Makes a server that has just responded the preferred one, and moves the pending requests there. */
+  #settleOn(address: string): void {
     this.#preferred = address;
-    for (const listener of this.#moveListeners) listener();
+    for (const pending of this.#pending)
+      if (pending.address !== address) pending.onLeave(this.#silent.has(pending.address));
+  }
+
+  async #hasLeader(address: string, signal: AbortSignal): Promise<boolean> {
+    try {
+      const probe = { method: "GET", path: "/v1/status/leader", timeoutMs: PROBE_TIMEOUT_MS, signal } as const;
+      return Boolean((await this.#transport.request<string>({ ...probe, address, headers: this.agentHeaders })).data);
+    } catch (error) {
+      this.#logger.debug("a server does not answer", { address, error: errorMessage(error) });
+      return false;
+    }
+  }
+
+  #succeed(address: string): void {
+    this.#failed.delete(address);
+    this.#silent.delete(address);
+  }
+
+  #fail(address: string, reason: string, isSilent: boolean): void {
+    this.#logger.debug("a server does not answer", { address, error: reason });
+    this.#failed.add(address);
+    if (isSilent) this.#silent.add(address);
+    if (this.#preferred === address) this.#preferred = undefined;
   }
 }
+
+type Send<T> = (address: string, signal: AbortSignal) => Promise<T>;
 
 const MISDIRECTED = 421;
 const TOO_MANY_REQUESTS = 429;
@@ -214,3 +307,7 @@ function isRefusal(error: unknown): boolean {
 export function hasStatus(error: unknown, status: number): boolean {
   return isErrorResponse(error) && error.status === status;
 }
+
+/** The body of a server's error response. */
+export const responseText = (error: unknown): string =>
+  errorMessage(error).replace(/^Unexpected response code: \d+ \((.*)\)$/s, "$1");
