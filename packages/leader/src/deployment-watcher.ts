@@ -1,3 +1,4 @@
+import { restoredAt } from "@steppe/peers";
 import { inBackground, MonotonicDeadline, type Timer, timestampNs } from "@steppe/shared";
 import type { Change } from "@steppe/state";
 import {
@@ -57,7 +58,8 @@ export class DeploymentWatcher implements LeaderLoop {
     const { state, clock } = this.#context;
     for (const deployment of state.scan("deployments")) {
       if (!deploymentActive(deployment)) continue;
-      this.#track(deployment);
+      // The nodes have yet to report what has happened since the snapshot, so a restore counts as a setback.
+      this.#track(deployment, deployment.ModifyIndex <= restoredAt(state) ? clock.monotonicMs() : -Infinity);
       // The previous leader may not have acted on the latest health reports.
       if (Object.values(deployment.TaskGroups).some((group) => group.HealthyAllocs + group.UnhealthyAllocs > 0))
         this.#markChanged(deployment.ID);
@@ -88,13 +90,13 @@ export class DeploymentWatcher implements LeaderLoop {
     }
   }
 
-  #track({ ID, TaskGroups }: Deployment): void {
+  #track({ ID, TaskGroups }: Deployment, onTrackMs = -Infinity): void {
     const known = this.#active.get(ID);
     const deadlines = Object.entries(TaskGroups).map(([name, group]) => {
       const [old, dueAtMs] = [known?.get(name), progressDeadlineMs(group)];
       if (old?.deadline.dueAtMs === dueAtMs) return [name, old] as const;
       const deadline = new MonotonicDeadline(this.#context.clock, dueAtMs, group.ProgressDeadline / 1e6);
-      return [name, { deadline, onTrackMs: -Infinity }] as const;
+      return [name, { deadline, onTrackMs }] as const;
     });
     this.#active.set(ID, new Map(deadlines));
   }

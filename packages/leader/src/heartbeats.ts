@@ -43,6 +43,16 @@ export class Heartbeats implements LeaderLoop {
     this.#deadlines.stop();
   }
 
+  /** The nodes that are up, as far as this leader knows. */
+  tracked(): ReadonlySet<string> {
+    return new Set(this.#deadlines.keys());
+  }
+
+  /** After a restore of this cluster's own state: marks the nodes down again that have gone since the snapshot. */
+  expireAllBut(nodeIDs: ReadonlySet<string>): void {
+    for (const nodeID of this.tracked()) if (!nodeIDs.has(nodeID)) this.#deadlines.set(nodeID, 0);
+  }
+
   /**
    * Records a heartbeat and returns the TTL for the next one, in milliseconds. The TTL grows with the number of nodes,
    * to keep the total at `max_heartbeats_per_second`.

@@ -28,7 +28,7 @@ export { Deadlines } from "./deadlines.js";
 export { KeyringManager, shareRootKeys } from "./keyring-manager.js";
 export type { LeaderContext, LeaderLoop } from "./leader-context.js";
 export { LeaderLoops } from "./leader-loops.js";
-export { LogVersions, rememberedLogVersions } from "./log-versions.js";
+export { LogVersions } from "./log-versions.js";
 export { MultiregionWatcher } from "./multiregion-watcher.js";
 export { jobEvaluation } from "./rules/job-evaluation.js";
 export { moveAllocations } from "./rules/move-allocations.js";

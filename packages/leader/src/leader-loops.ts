@@ -1,3 +1,4 @@
+import { originOf } from "@steppe/peers";
 import { UsageCache } from "@steppe/scheduler";
 import { type Change, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import { type Evaluation, EvalStatus } from "@steppe/structs";
@@ -50,6 +51,8 @@ export class LeaderLoops implements LeaderLoop {
   /** Node usage, shared by the scheduler and the plan applier. */
   readonly #usages = new UsageCache();
   #unsubscribe: (() => void)[] = [];
+  /** The origin of the state before a restore. */
+  #origin = "";
 
   constructor(context: LeaderContext, options: LeaderOptions = {}) {
     this.#context = context;
@@ -93,6 +96,7 @@ export class LeaderLoops implements LeaderLoop {
       state.subscribe((changes, index) => this.#observe(changes, index)),
       state.onRestore(() => this.#restart()),
     ];
+    this.#origin = originOf(state);
     this.applier.reset();
     this.#usages.follow();
     this.#worker.start();
@@ -111,8 +115,11 @@ export class LeaderLoops implements LeaderLoop {
   }
 
   #restart(): void {
+    const [origin, nodesUp] = [this.#origin, this.heartbeats.tracked()];
     this.stop();
     this.start();
+    // If no node is up, or the snapshot is another cluster's, its nodes may still have to find these servers.
+    if (nodesUp.size > 0 && origin === this.#origin) this.heartbeats.expireAllBut(nodesUp);
   }
 
   #observe(changes: readonly Change[], index: number): void {
@@ -121,6 +128,7 @@ export class LeaderLoops implements LeaderLoop {
       if (change.table === "allocations") this.#usages.changed(change.before, change.after, index);
     for (const change of changes) {
       if (change.table === "evaluations" && change.after) this.#enqueue(change.after);
+      if (change.table === "meta") this.#origin = originOf(this.#context.state);
       if (change.table === "schedulerConfig") this.#pause(change.after?.PauseEvalBroker ?? false);
     }
     for (const loop of this.#loops) loop.observe?.(changes, index);

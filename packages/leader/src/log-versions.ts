@@ -1,19 +1,14 @@
-import type { Membership, Raft } from "@steppe/peers";
+import { LOG_VERSIONS_KEY, type Membership, type Raft, rememberedLogVersions, requiredLogVersion } from "@steppe/peers";
 import { errorMessage, inBackground, type Timer } from "@steppe/shared";
-import type { ReadView } from "@steppe/state";
 import { deepEqual } from "@steppe/structs";
 import type { LeaderContext, LeaderLoop } from "./leader-context.js";
 
-export const LOG_VERSIONS_KEY = "log-versions";
 const INTERVAL_MS = 1000;
-
-/** The version of the log that each server, by ID, could apply when a leader last heard from it. */
-export const rememberedLogVersions = (view: Pick<ReadView, "get">): Readonly<Record<string, number>> =>
-  (view.get("meta", LOG_VERSIONS_KEY)?.Value ?? {}) as Record<string, number>;
 
 /**
  * Records the servers' log versions in the state. Otherwise a leader that starts while a server is down would have to
- * assume that the server runs the oldest release, and refuse every newer command until it returns.
+ * assume that the server runs the oldest release, and refuse every newer command until it returns. No version is
+ * recorded below `requiredLogVersion`: a server that has fallen below it gets no entries.
  */
 export class LogVersions implements LeaderLoop {
   readonly #context: LeaderContext;
@@ -40,10 +35,11 @@ export class LogVersions implements LeaderLoop {
   async #record(): Promise<void> {
     const { state, propose, logger } = this.#context;
     const servers = this.#raft.configuration();
-    if (this.#busy || servers.length < 2) return;
-    const remembered = rememberedLogVersions(state);
+    if (this.#busy) return;
+    const [remembered, required] = [rememberedLogVersions(state), requiredLogVersion(state)];
     const value: Record<string, number> = {};
-    for (const { id } of servers) value[id] = this.#membership.logVersionOf(id) ?? remembered[id] ?? 1;
+    for (const { id } of servers)
+      value[id] = Math.max(required, this.#membership.logVersionOf(id) ?? remembered[id] ?? 1);
     if (deepEqual(value, remembered)) return;
     this.#busy = true;
     try {

@@ -5,9 +5,23 @@ export {
   changedAutopilotConfig,
   DEFAULT_AUTOPILOT_CONFIG,
 } from "./membership/autopilot-config.js";
-export { CLUSTER_KEY, clusterOf, ORIGIN_KEY, originOf } from "./membership/cluster-identity.js";
+export {
+  CLUSTER_KEY,
+  clusterOf,
+  FORMER_CLUSTERS_KEY,
+  formerClustersOf,
+  ORIGIN_KEY,
+  originOf,
+  restoredAt,
+} from "./membership/cluster-identity.js";
 export { CONSUL_DATACENTER_KEY, consulDatacenterOf, datacenterNames } from "./membership/consul-datacenter.js";
 export { gossipErrors, type GossipKeys, type GossipOperation, openGossipKeys } from "./membership/gossip-keys.js";
+export {
+  LOG_VERSIONS_KEY,
+  rememberedLogVersions,
+  requiredLogVersion,
+  versionRefusal,
+} from "./membership/log-versions.js";
 export { type Member, type Members, regionsOf } from "./membership/member.js";
 export { type GossipKeysResponse, Membership } from "./membership/membership.js";
 export { RememberedPeers } from "./membership/remembered-peers.js";

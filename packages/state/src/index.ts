@@ -11,6 +11,7 @@ export type { EvalDeletePayload, EvalUpsertPayload } from "./commands/jobs/evalu
 export { COMMAND_IDS } from "./commands/ids.js";
 export {
   type CommandName,
+  commandReplacesState,
   commandVersion,
   laterFields,
   payloadNeeds,
@@ -126,4 +127,7 @@ export {
   type ImportKind,
   type ImportValue,
   isUnchangedCopy,
+  BUILT_IN_KEY,
+  restoredBuiltIns,
+  restoredImport,
 } from "./commands/imports.js";

@@ -1,6 +1,7 @@
 import { freshRowHash, rowHash } from "./content-hash.js";
 import { errors } from "./errors.js";
 import { JobTally } from "./job-tally.js";
+import type { ReadView } from "./read-view.js";
 import { encodeText, TableLoader } from "./row-codec.js";
 import { SnapshotDecoder, SnapshotParser } from "./snapshot.js";
 import type { AnyRow, TableSet } from "./table-data.js";
@@ -100,13 +101,14 @@ function allChangedAt(live: TableSet, appliedIndex: number, indexOffset: number)
 }
 
 /**
- * Builds the tables of a snapshot and discards them, to prove that servers can restore it. Resolves with the index of
- * its state. Rejects with `snapshotInvalid` (400), or with the error of `chunks`.
+ * Builds the tables of a snapshot and discards them, to prove that servers can restore it. Resolves with what
+ * `inspect` reads from them. Rejects with `snapshotInvalid` (400), or with the error of `chunks`.
  */
-export async function checkSnapshot(
+export async function checkSnapshot<T = { index: number }>(
   chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
   yieldNow: () => Promise<void>,
-): Promise<{ index: number }> {
+  inspect: (saved: ReadView) => T | Promise<T> = ({ index }) => ({ index }) as T,
+): Promise<T> {
   const decoder = new SnapshotDecoder("none");
   for await (const chunk of chunks) {
     asInputError(() => decoder.add(chunk));
@@ -115,7 +117,7 @@ export async function checkSnapshot(
   const steps = decoder.finish();
   for (;;) {
     const step = asInputError(() => steps.next());
-    if (step.done) return { index: step.value.index };
+    if (step.done) return await inspect(step.value);
     await yieldNow();
   }
 }

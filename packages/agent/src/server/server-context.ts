@@ -1,7 +1,14 @@
 import type { Client } from "@steppe/client";
 import { type Keyring, NodeIdentities, OidcRequests, WorkloadIdentities } from "@steppe/access";
 import type { ClusterOperations, ServerContext } from "@steppe/server-context";
-import { makePropose, type Membership, type RaftDriver, type StateComparison } from "@steppe/peers";
+import {
+  makePropose,
+  type Membership,
+  type RaftDriver,
+  rememberedLogVersions,
+  requiredLogVersion,
+  type StateComparison,
+} from "@steppe/peers";
 import { EventBroker, type MetricsRegistry, type NodeForwarder, type NomadContext } from "@steppe/nomad";
 import {
   AbandonedRestores,
@@ -11,7 +18,6 @@ import {
   LeaderLoops,
   LogVersions,
   MultiregionWatcher,
-  rememberedLogVersions,
 } from "@steppe/leader";
 import { type ApiRequest, type ApiResponse, followedRegion, type RegionCalls } from "@steppe/pipeline";
 
@@ -89,7 +95,11 @@ export function makeContext(options: ContextParts): { context: NomadContext; loo
     propose: makePropose(
       withCommitMetrics(options),
       {
-        olderThan: (version, ids) => membership.olderThan(version, ids, rememberedLogVersions(state)),
+        olderThan: (version, ids) => {
+          const older = membership.olderThan(version, ids, rememberedLogVersions(state));
+          // A server below the required version gets no entries, so it does not hold the others back.
+          return older !== undefined && version > requiredLogVersion(state) ? older : undefined;
+        },
       },
       state,
     ),

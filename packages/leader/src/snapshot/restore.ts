@@ -1,14 +1,23 @@
 import type { KeyObject } from "node:crypto";
 import type { Readable } from "node:stream";
 
+import { ORIGIN_KEY, originOf } from "@steppe/peers";
 import type { ServerContext } from "@steppe/server-context";
 import { errorMessage, EventLoopSlices, SteppeError, yieldToEventLoop } from "@steppe/shared";
-import { checkSnapshot, stateHeapBytes } from "@steppe/state";
+import {
+  checkSnapshot,
+  type ReadView,
+  restoredBuiltIns,
+  restoredImport,
+  type RowOf,
+  stateHeapBytes,
+} from "@steppe/state";
 
 import type { LeaderContext, LeaderLoop } from "../leader-context.js";
 import { type OpenArchive, openArchive } from "./archive.js";
 import { archiveErrors } from "./errors.js";
 import { heapBudgetBytes } from "./heap-budget.js";
+import { restoredCSIRows } from "./restored-claims.js";
 import {
   isOwnSnapshot,
   PART_BYTES,
@@ -16,7 +25,7 @@ import {
   restoredIndex,
   restoredMeta,
   restoredParts,
-  type RowsPart,
+  type ReplacedTables,
 } from "./restored-rows.js";
 import { type SnapshotSummary, summarize, type Unreadable } from "./summary.js";
 
@@ -73,17 +82,25 @@ async function restore(
   if (unreadable.keys > 0 && keys.length > 0 && !force) throw archiveErrors.keyDoesNotFit({ ...unreadable });
   // The check builds the second copy of the state.
   state.dropHistory();
-  const saved = await checkSnapshot(archive.state(), yieldToEventLoop);
+  const firstIndex = restoredIndex(context, summary);
+  const saved = await checkSnapshot(archive.state(), yieldToEventLoop, async (view) => ({
+    index: view.index,
+    imports: await new EventLoopSlices(context.clock).run(restoredImports(view, firstIndex)),
+    builtIns: restoredBuiltIns(view, firstIndex),
+    csi: { volumes: [...view.scan("csiVolumes")], claims: [...view.scan("csiClaims")] },
+  }));
   if (saved.index !== archive.metadata.Index)
     throw archiveErrors.archiveInvalid({ reason: `its state has index ${saved.index}, not ${archive.metadata.Index}` });
   logger.warn(`restoring the snapshot of index ${saved.index}`);
-  const replaced: RowsPart[] = [
-    { table: "rootKeys", rows: rootKeys },
-    { table: "meta", rows: restoredMeta(context, summary) },
-  ];
+  // These are staged last, and take rows from the live state as it is then.
+  const replaced = (): ReplacedTables => {
+    const { volumes, claims } = restoredCSIRows(state, saved.csi, isOwnSnapshot(context, summary));
+    const meta = restoredMeta(context, summary, saved.builtIns);
+    return { imports: saved.imports, rootKeys, meta, csiVolumes: volumes, csiClaims: claims };
+  };
   let index: number;
   try {
-    index = await proposeRows(context, restoreID, archive, { summary, replaced }).catch((error: unknown) => {
+    index = await proposeRows(context, restoreID, archive, { index: firstIndex, replaced }).catch((error: unknown) => {
       const hasOlderServer = error instanceof SteppeError && error.code === "olderServer";
       if (!hasOlderServer || keys.length > 0 || !isOwnSnapshot(context, summary)) throw error;
       return proposeText(context, restoreID, archive, summary);
@@ -94,6 +111,12 @@ async function restore(
   }
   logger.warn(`the state of index ${saved.index} was restored at index ${index}`);
   return { index, unreadable };
+}
+
+function* restoredImports(saved: ReadView, index: number): Generator<void, RowOf<"imports">[]> {
+  const records: RowOf<"imports">[] = [];
+  for (const record of saved.scan("imports")) if (records.push(restoredImport(saved, record, index)) % 256 === 0) yield;
+  return records;
 }
 
 /** Every server holds the live state and the snapshot at once. One that ran out of heap would do so at every start. */
@@ -116,9 +139,8 @@ async function proposeRows(
   context: ServerContext,
   restoreID: string,
   archive: OpenArchive,
-  { summary, replaced }: { summary: SnapshotSummary; replaced: readonly RowsPart[] },
+  { index, replaced }: { index: number; replaced: () => ReplacedTables },
 ): Promise<number> {
-  const index = restoredIndex(context, summary);
   let parts = 0;
   for await (const { table, rows } of restoredParts(archive.state(), replaced, index))
     await context.propose("restoreStageRows", { restoreID, number: parts++, table, rows });
@@ -136,7 +158,10 @@ async function proposeText(
   let parts = 0;
   for await (const lines of wholeLines(archive.state()))
     await context.propose("restoreStage", { restoreID, number: parts++, lines });
-  return (await context.propose("restoreSnapshot", { restoreID, parts })).index;
+  const { index } = await context.propose("restoreSnapshot", { restoreID, parts });
+  // See `restoredAt`.
+  await context.propose("metaSet", { key: ORIGIN_KEY, value: originOf(context.state) });
+  return index;
 }
 
 /** Splits the text into pieces of about `PART_BYTES` at line ends. */

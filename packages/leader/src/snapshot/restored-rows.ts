@@ -2,11 +2,18 @@ import type { KeyObject } from "node:crypto";
 
 import { RECOVERY_KEY, sealingKeys } from "@steppe/access";
 import type { ServerContext } from "@steppe/server-context";
-import { CLUSTER_KEY, clusterOf, ORIGIN_KEY, originOf } from "@steppe/peers";
-import { type MetaRow, snapshotRows, type TableName } from "@steppe/state";
+import {
+  CLUSTER_KEY,
+  clusterOf,
+  FORMER_CLUSTERS_KEY,
+  LOG_VERSIONS_KEY,
+  ORIGIN_KEY,
+  originOf,
+  requiredLogVersion,
+} from "@steppe/peers";
+import { BUILT_IN_KEY, type MetaRow, snapshotRows, type TableName } from "@steppe/state";
 import type { RootKey } from "@steppe/structs";
 
-import { LOG_VERSIONS_KEY } from "../log-versions.js";
 import { countUnreadable, type SnapshotSummary, type Unreadable } from "./summary.js";
 
 /** The approximate size of one log entry of a restore. */
@@ -15,6 +22,7 @@ export const PART_BYTES = 256 * 1024;
 const INDEX_HEADROOM = 1_000_000;
 /** More log entries than any cluster commits in a millisecond. The result stays a safe integer until the year 4800. */
 const INDEXES_PER_MS = 100;
+const BUILT_IN_LOG_VERSION = 6;
 
 /** Whether the snapshot is an earlier state of this cluster's own log. */
 export function isOwnSnapshot({ state }: ServerContext, { meta, highestIndex }: SnapshotSummary): boolean {
@@ -50,38 +58,43 @@ export function resealedRootKeys(
 }
 
 /** The snapshot's table `meta`, with the rows that describe the servers and not the data taken from the live state. */
-export function restoredMeta({ state }: ServerContext, summary: SnapshotSummary): MetaRow[] {
+export function restoredMeta({ state }: ServerContext, summary: SnapshotSummary, builtIns: unknown): MetaRow[] {
   const rows = new Map(summary.meta);
   const origin = originOf({ get: (_table, key) => rows.get(key) as never }) || originOf(state);
   rows.set(ORIGIN_KEY, { Key: ORIGIN_KEY, Value: origin, CreateIndex: state.index, ModifyIndex: 0 });
+  // An older server would ignore this row, and apply imports differently.
+  if (requiredLogVersion(state) < BUILT_IN_LOG_VERSION) rows.delete(BUILT_IN_KEY);
+  else rows.set(BUILT_IN_KEY, { Key: BUILT_IN_KEY, Value: builtIns, CreateIndex: state.index, ModifyIndex: 0 });
   // The servers stay the Raft cluster that they are: the snapshot's cluster may still be running beside them.
-  rows.delete(CLUSTER_KEY);
-  rows.delete(LOG_VERSIONS_KEY);
+  const ofServers = [CLUSTER_KEY, FORMER_CLUSTERS_KEY, LOG_VERSIONS_KEY];
+  for (const key of ofServers) rows.delete(key);
   // The live recovery key wins, because the operator may have replaced the snapshot's after a leak.
-  for (const key of [CLUSTER_KEY, LOG_VERSIONS_KEY, RECOVERY_KEY]) {
+  for (const key of [...ofServers, RECOVERY_KEY]) {
     const live = state.get("meta", key);
     if (live !== undefined) rows.set(key, { ...live });
   }
   return [...rows.values()];
 }
 
-export interface RowsPart {
+interface RowsPart {
   readonly table: TableName;
   readonly rows: readonly object[];
 }
 
-/** The rows to restore, stamped with `index`, in parts of one table each. `replaced` overrides whole tables. */
+const REPLACED_TABLES = ["imports", "rootKeys", "meta", "csiVolumes", "csiClaims"] as const;
+
+/** The tables that a restore does not take from the snapshot as they are. */
+export type ReplacedTables = Readonly<Record<(typeof REPLACED_TABLES)[number], readonly object[]>>;
+
+/** The rows to restore, stamped with `index`, in parts of one table each. `replaced` is called after the other rows. */
 export async function* restoredParts(
   state: AsyncIterable<Uint8Array>,
-  replaced: readonly RowsPart[],
+  replaced: () => ReplacedTables,
   index: number,
 ): AsyncGenerator<RowsPart> {
-  // A snapshot contains `restoreParts` if it was saved during a restore.
-  const skipped = new Set<TableName>(["restoreParts", ...replaced.map(({ table }) => table)]);
   let part: { table: TableName; rows: object[]; length: number } | undefined;
-  for await (const batch of snapshotRows(state)) {
+  for await (const batch of restoredRows(state, replaced)) {
     for (const { table, row, textLength } of batch) {
-      if (skipped.has(table)) continue;
       if (part !== undefined && (part.table !== table || part.length >= PART_BYTES)) {
         yield part;
         part = undefined;
@@ -92,7 +105,24 @@ export async function* restoredParts(
     }
   }
   if (part !== undefined) yield part;
-  for (const { table, rows } of replaced) yield { table, rows: rows.map((row) => stamped(table, row, index)) };
+}
+
+async function* restoredRows(
+  state: AsyncIterable<Uint8Array>,
+  replaced: () => ReplacedTables,
+): AsyncGenerator<Iterable<{ table: TableName; row: object; textLength: number }>> {
+  // A snapshot contains `restoreParts` if it was saved during a restore.
+  const skipped = new Set<TableName>(["restoreParts", ...REPLACED_TABLES]);
+  for await (const batch of snapshotRows(state)) yield batch.filter(({ table }) => !skipped.has(table));
+  const tables = replaced();
+  for (const table of REPLACED_TABLES) yield withLengths(table, tables[table]);
+}
+
+function* withLengths(
+  table: TableName,
+  rows: readonly object[],
+): Generator<{ table: TableName; row: object; textLength: number }> {
+  for (const row of rows) yield { table, row, textLength: JSON.stringify(row).length };
 }
 
 /**

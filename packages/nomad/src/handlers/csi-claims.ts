@@ -1,4 +1,5 @@
 import { jobEvaluation, releaseOnNode, volumeUseOf } from "@steppe/leader";
+import { restoredAt } from "@steppe/peers";
 import type { ServerContext } from "@steppe/server-context";
 import { errorMessage, nowNs } from "@steppe/shared";
 import {
@@ -59,12 +60,15 @@ export const csiClaimHandlers = {
     await context.raft.readIndex();
     const { state } = context;
     const node = authenticatedNode(state, request);
-    const { AllocID, VolumeID } = decode(CSIClaimRequestSchema, request.body ?? {});
-    const keys = state
+    const { AllocID, VolumeID, Mounted } = decode(CSIClaimRequestSchema, request.body ?? {});
+    const claims = state
       .byIndex("csiClaims", "byNode", node.ID)
-      .filter((claim) => claim.AllocID === AllocID && claim.VolumeID === VolumeID)
-      .map(csiClaimKey);
-    return writeResult(keys.length > 0 ? (await context.propose("csiClaimRelease", { keys })).index : state.index, {});
+      .filter((claim) => claim.AllocID === AllocID && claim.VolumeID === VolumeID);
+    const mayBeUnrecorded = Mounted && restoredAt(state) > 0 && !claims.some(isActiveClaim);
+    const unrecorded = mayBeUnrecorded ? claimToDetach(context, node, { ...Mounted, AllocID, VolumeID }) : undefined;
+    if (claims.length === 0 && !unrecorded) return writeResult(state.index, {});
+    const payload = { keys: claims.map(csiClaimKey), ...(unrecorded && { unrecorded }) };
+    return writeResult((await context.propose("csiClaimRelease", payload)).index, {});
   },
 
   detachCSIVolume: async (context, request) => {
@@ -90,6 +94,21 @@ export const csiClaimHandlers = {
     }
   },
 } satisfies Partial<Handlers>;
+
+/** A claim through which the leader detaches a volume from the node. Undefined if its plugin attaches nothing. */
+function claimToDetach(
+  { state }: ServerContext,
+  node: Node,
+  use: Pick<CSIClaim, "Namespace" | "VolumeID" | "PluginID" | "ExternalID" | "AllocID">,
+): CSIClaim | undefined {
+  const plugin = nodePluginOf(node, use.PluginID);
+  if (!plugin?.NodeInfo || !(plugin.RequiresControllerPlugin || needsController(state, use.PluginID))) return undefined;
+  const { Name: AllocName = use.AllocID, JobID = "" } = state.get("allocations", use.AllocID) ?? {};
+  // Without an access mode, no other claim shares the volume until it is detached.
+  const modes = { AccessMode: "", AttachmentMode: "", ReadOnly: false };
+  const progress = { Step: CSIClaimStep.detaching, Message: "", CreateIndex: 0, ModifyIndex: 0 };
+  return { ...use, AllocName, JobID, NodeID: node.ID, ExternalNodeID: plugin.NodeInfo.ID, ...modes, ...progress };
+}
 
 /** Resolves with true when a claim has changed since that index, and with false when the time is over. */
 function claimsChange({ state, clock }: ServerContext, seenIndex: number, untilMs: number): Promise<boolean> {

@@ -23,6 +23,19 @@ export function originOf(state: Pick<ReadView, "get">): string {
   return typeof id === "string" ? id : clusterOf(state);
 }
 
+/** The key in table `meta` of the IDs that the cluster had before it was recovered with a peers file. */
+export const FORMER_CLUSTERS_KEY = "former-clusters";
+
+/** Servers that still have one of these cluster IDs were left out of a recovery. */
+export const formerClustersOf = (state: Pick<ReadView, "get">): readonly string[] =>
+  (state.get("meta", FORMER_CLUSTERS_KEY)?.Value ?? []) as string[];
+
+/**
+ * The index at which a restore or a recovery has last dropped acknowledged writes; 0 if none has. Both write the row of
+ * the origin.
+ */
+export const restoredAt = (state: Pick<ReadView, "get">): number => state.get("meta", ORIGIN_KEY)?.ModifyIndex ?? 0;
+
 /** What this server knows about its own cluster and those of other regions. */
 export interface KnownClusters {
   readonly self: MemberRecord;

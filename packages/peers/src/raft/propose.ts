@@ -2,6 +2,7 @@ import { defineErrors } from "@steppe/shared";
 import {
   type CommandName,
   commandVersion,
+  commandReplacesState,
   encodeCommand,
   laterFields,
   payloadNeeds,
@@ -17,6 +18,8 @@ const errors = defineErrors({
     message: "server {id} cannot do this yet ({name}): upgrade all servers of the region first",
     status: 503,
   },
+  /** Nothing was proposed, so the pipeline runs a request's handler again. */
+  notSent: { message: "a snapshot was restored meanwhile: try again", status: 503 },
 });
 
 /**
@@ -33,12 +36,25 @@ export type Propose = <N extends CommandName>(
 export function makePropose(
   raft: Pick<Raft, "propose" | "configuration">,
   membership: { olderThan(logVersion: number, serverIDs: readonly string[]): string | undefined },
-  state: Pick<StateStore, "index" | "appliedIndex">,
+  state: Pick<StateStore, "index" | "appliedIndex"> & Partial<Pick<StateStore, "onRestore">>,
 ): Propose {
+  /** Set from the proposal of an entry that replaces the whole state until it has been applied, or has failed. */
+  let restore: Promise<unknown> | undefined;
+  const endRestore = (): void => (restore = undefined);
+  // This listener precedes those of the leader's loops, which start again on the new state and propose at once.
+  state.onRestore?.(endRestore);
+
   return async (name, payload, options) => {
+    // The caller has decided on a state that the log is about to replace: a plan, for example, was checked against it.
+    if (restore !== undefined) {
+      await restore;
+      throw errors.notSent();
+    }
     requireKnown({ name, since: commandVersion(name) });
     requireKnown(payloadNeeds(name, payload));
-    const { index, result } = await raft.propose(encodeCommand(name, withKnownFields(name, payload)), options);
+    const proposal = raft.propose(encodeCommand(name, withKnownFields(name, payload)), options);
+    if (commandReplacesState(name)) restore = proposal.then(endRestore, endRestore);
+    const { index, result } = await proposal;
     if (result instanceof Error) throw result;
     // After a restore the state's indexes are ahead of positions in the log.
     return { index: index + state.index - state.appliedIndex, result: result as never };

@@ -1,5 +1,5 @@
 import { expect, test } from "@jest/globals";
-import { decodeCommand } from "@steppe/state";
+import { COMMAND_IDS, decodeCommand } from "@steppe/state";
 
 import { makePropose } from "../../src/raft/propose.js";
 
@@ -34,4 +34,27 @@ test("a field that a server would pass over is left out until all know it", asyn
     await propose("planApply", { plans: [], nowNs: 5 });
     expect(entries).toEqual([payload]);
   }
+});
+
+test("what was decided before a restore is not proposed behind it, and what is decided on the new state is", async () => {
+  const names = [];
+  let commit, onRestore;
+  const raft = {
+    configuration: () => [],
+    propose: (data) => {
+      names.push(COMMAND_IDS[decodeCommand(data).id]);
+      const applied = { index: names.length, result: undefined };
+      return names.length > 1 ? Promise.resolve(applied) : new Promise((resolve) => (commit = () => resolve(applied)));
+    },
+  };
+  const state = { index: 0, appliedIndex: 0, onRestore: (listener) => (onRestore = listener) };
+  const propose = makePropose(raft, { olderThan: () => undefined }, state);
+  const restore = propose("restoreCommit", { restoreID: "r", parts: 0, index: 9 });
+  const plan = propose("planApply", { plans: [] });
+  onRestore();
+  const afterwards = propose("noop", {});
+  commit();
+  await expect(plan).rejects.toMatchObject({ code: "notSent" });
+  await Promise.all([restore, afterwards]);
+  expect(names).toEqual(["restoreCommit", "noop"]);
 });

@@ -208,13 +208,45 @@ function stampOf(read: Reader, kind: ImportKind, key: string): string {
   const rows = [read.get(table, rowKey) as { ModifyIndex: number } | undefined];
   if (kind === "consulToken") rows.push(read.get("aclTokens", rowKey));
   const index = rows.reduce((most, row) => Math.max(most, row?.ModifyIndex ?? 0), 0);
-  return index <= SEED_INDEX ? "" : String(index);
+  const builtIn = read.get("meta", BUILT_IN_KEY)?.Value as RestoredBuiltIns | undefined;
+  const isSeeded = index <= SEED_INDEX || (index === builtIn?.index && builtIn.rows.includes(`${table}/${rowKey}`));
+  return isSeeded ? "" : String(index);
+}
+
+/** The key in table `meta` of the built-in rows that nobody had changed when a restore gave them a new ModifyIndex. */
+export const BUILT_IN_KEY = "built-in-rows";
+
+interface RestoredBuiltIns {
+  readonly index: number;
+  /** `TABLE/KEY`. */
+  readonly rows: readonly string[];
+}
+
+const BUILT_IN = [
+  ["namespace", "default"],
+  ["pool", "all"],
+  ["pool", "default"],
+  ["scheduler", ""],
+] as const;
+
+/** The value for `BUILT_IN_KEY` after a restore of `saved` that gives every row this ModifyIndex. */
+export function restoredBuiltIns(saved: Reader, index: number): RestoredBuiltIns {
+  const unchanged = BUILT_IN.filter(([kind, key]) => stampOf(saved, kind, key) === "");
+  const names = unchanged.map(([kind, key]) => importedRowKey(kind, key));
+  return { index, rows: names.map(({ table, rowKey }) => `${table}/${rowKey}`) };
 }
 
 /** Whether the object is a copy that was neither changed nor deleted in this cluster. */
 export function isUnchangedCopy(read: Reader, kind: ImportKind, key: string): boolean {
   const record = read.get("imports", importKey(kind, key));
   return record !== undefined && record.Stamp === stampOf(read, kind, key);
+}
+
+/** A record of `saved` for a restore that gives every row this ModifyIndex. An unchanged copy stays one. */
+export function restoredImport(saved: Reader, record: RowOf<"imports">, index: number): RowOf<"imports"> {
+  const kind = record.Kind as ImportKind;
+  const goesByModifyIndex = kind !== "job" && record.Stamp !== "";
+  return goesByModifyIndex && isUnchangedCopy(saved, kind, record.Key) ? { ...record, Stamp: String(index) } : record;
 }
 
 export interface ImportDecision {

@@ -222,6 +222,9 @@ for (const [id, name] of Object.entries(names)) {
 /** The version of the log from which servers can apply a command. */
 export const commandVersion = (name: CommandName): number => (commands[name] as Command<unknown, unknown>).since ?? 1;
 
+/** Whether a command replaces the whole state. */
+export const commandReplacesState = (name: CommandName): boolean => "replacement" in commands[name];
+
 /** The part of a payload that not all log versions know, if there is one. */
 export const payloadNeeds = (name: CommandName, payload: unknown): { name: string; since: number } | undefined =>
   (commands[name] as Command<unknown, unknown>).needs?.(payload);

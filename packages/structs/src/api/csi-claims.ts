@@ -1,5 +1,5 @@
 // What servers and node agents exchange about an allocation's use of a CSI volume.
-import { any, str, struct } from "../schema/builders.js";
+import { any, ptr, str, struct } from "../schema/builders.js";
 import type { CSICapacityRangeMessage, CSIVolumeCapabilityMessage } from "./csi-calls.js";
 
 /** One allocation's use of one volume. It determines the staging and target paths, and has no secrets. */
@@ -35,7 +35,12 @@ export interface CSINodeExpansion extends CSIVolumeUse {
 }
 
 /** Body of PUT /v1/node/:id/csi/claim and /v1/node/:id/csi/release. The volume is in the allocation's namespace. */
-export const CSIClaimRequestSchema = struct("CSIClaimRequest", { AllocID: str(), VolumeID: str() });
+export const CSIClaimRequestSchema = struct("CSIClaimRequest", {
+  AllocID: str(),
+  VolumeID: str(),
+  /** In a release: what the node had mounted, for servers whose restored state has no record of it. */
+  Mounted: ptr(struct("CSIMountedVolume", { Namespace: str(), PluginID: str(), ExternalID: str() })),
+});
 
 /** After `waiting` the node agent repeats the request. After `failed` the allocation fails with the message. */
 export type CSIClaimResponse =

@@ -1,4 +1,5 @@
 import { Backoff, errorMessage, pause } from "@steppe/shared";
+import type { CSIVolumeUse } from "@steppe/structs";
 
 import type { NodeContext } from "../node-context.js";
 import { type Claim, sendClaim } from "./claim.js";
@@ -19,11 +20,13 @@ export async function releaseVolume(
   const retry = new Backoff({ minMs: 250, maxMs: 15_000, random });
   let reports = 0;
   csi.releases.add(claim);
+  let mounted: CSIVolumeUse | undefined;
   while (!csi.signal.aborted) {
     try {
       const record = csi.journal.get(claim.AllocID, claim.VolumeID);
+      mounted ??= record?.use;
       if (record) await csi.mounter.unpublish(record.use);
-      await sendClaim(node, "release", claim);
+      await sendClaim(node, "release", { ...claim, ...(mounted && { Mounted: mounted }) });
       break;
     } catch (error) {
       const reason = errorMessage(error);

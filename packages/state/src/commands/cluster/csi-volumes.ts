@@ -112,12 +112,20 @@ export interface CSIClaimReleasePayload {
   keys: string[];
   /** An operator has declared the node dead. Its allocations must not continue without their volume if it returns. */
   abandon?: { evaluations: Evaluation[]; nowNs: number };
+  /** Stands for an attachment that has no active claim, because it was made after a snapshot that has been restored. */
+  unrecorded?: CSIClaim;
 }
 
 /** Records that the node does not have these claims' volumes mounted. The leader then detaches them. */
 export const csiClaimRelease = command<CSIClaimReleasePayload, Written>({
   since: CSI_LOG_VERSION,
-  apply: (txn, { keys, abandon }) => {
+  later: { unrecorded: 6 },
+  apply: (txn, { keys, abandon, unrecorded }) => {
+    const stored = unrecorded && txn.get("csiClaims", csiClaimKey(unrecorded));
+    if (unrecorded && !(stored && isActiveClaim(stored))) {
+      txn.put("csiClaims", { ...unrecorded, Step: CSIClaimStep.detaching });
+      countClaim(txn, unrecorded, 1);
+    }
     for (const key of keys) {
       const claim = txn.get("csiClaims", key);
       if (!claim || claim.Step === CSIClaimStep.detaching) continue;
