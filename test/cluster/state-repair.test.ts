@@ -47,9 +47,10 @@ test.each([
 
 test("a state that differs shows in health, metrics and the log, and removing it repairs the server", async () => {
   // With a short log, the leader could repair the state with a snapshot before it is compared.
+  // The leader compares the state of a restarted server at once, whatever the interval.
   const longLog = { raft_snapshot_threshold: 24_576, raft_trailing_logs: 8192 };
   await server.cluster.dispose();
-  server = await DamagedServer.start({ ...longLog, state_comparison_interval: "500ms" });
+  server = await DamagedServer.start({ ...longLog, state_comparison_interval: "1h" });
   const { cluster, name, dataDir } = server;
   await server.writeAndStop();
   expect(cluster.log("server-1")).not.toContain("differs");
@@ -64,6 +65,10 @@ test("a state that differs shows in health, metrics and the log, and removing it
   await until(async () => (await server.gauge("server-1", "steppe_state_differing_servers")) === 1, "the metric");
   expect([(await health(name)).status, await server.gauge(name, "steppe_state_differing_servers")]).toEqual([500, 2]);
   await until(async () => (await health("server-1")).status === 200, "server-1 to be healthy");
+  await until(
+    async () => (await cluster.request("server-1", "/v1/operator/autopilot/health")).status === 429,
+    "autopilot",
+  );
   await until(
     () => /the state differs from that of server-3.global .* in meta/.test(cluster.log("server-1")),
     "the log",

@@ -11,4 +11,4 @@ export { handlers } from "./handlers/index.js";
 export type { NomadContext } from "./handlers/nomad-context.js";
 export { type LabelledGauge, MetricsRegistry } from "./metrics/metrics-registry.js";
 export { registerServerGauges } from "./metrics/server-gauges.js";
-export { acceptsNodeFrom } from "./handlers/node-adoption.js";
+export { acceptsNodeFrom, isAdopted } from "./handlers/node-adoption.js";

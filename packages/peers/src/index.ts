@@ -15,6 +15,8 @@ export {
   restoredAt,
 } from "./membership/cluster-identity.js";
 export { CONSUL_DATACENTER_KEY, consulDatacenterOf, datacenterNames } from "./membership/consul-datacenter.js";
+export { describeExclusion, type Exclusion, ExclusionFile } from "./membership/exclusion.js";
+export type { GossipKeysResponse } from "./membership/gossip-key-operations.js";
 export { gossipErrors, type GossipKeys, type GossipOperation, openGossipKeys } from "./membership/gossip-keys.js";
 export {
   LOG_VERSIONS_KEY,
@@ -23,7 +25,7 @@ export {
   versionRefusal,
 } from "./membership/log-versions.js";
 export { type Member, type Members, regionsOf } from "./membership/member.js";
-export { type GossipKeysResponse, Membership } from "./membership/membership.js";
+export { Membership } from "./membership/membership.js";
 export { RememberedPeers } from "./membership/remembered-peers.js";
 export { decrypt, encrypt, exportKey, fingerprintOf, importKey, seal, unseal } from "./membership/sealed-box.js";
 export { failureTolerance, type ServerHealth } from "./membership/server-health.js";
@@ -33,7 +35,7 @@ export { raftErrors } from "./raft/errors.js";
 export type { ServerAddress } from "./raft/members.js";
 export { type CompactionLimits, DEFAULT_COMPACTION } from "./raft/compaction.js";
 export { DEFAULT_TIMING } from "./raft/options.js";
-export { recoverFromPeersFile } from "./raft/peers-file.js";
+export { readRecoveredCluster, type RecoveredCluster, recoverFromPeersFile } from "./raft/peers-file.js";
 export { raftIdOf } from "./raft/raft-id.js";
 export { makePropose, type Propose } from "./raft/propose.js";
 export type { Raft, RaftPeer } from "./raft/raft.js";

@@ -127,7 +127,7 @@ export interface ServerContext extends PipelineContext {
   readonly metrics: Metrics;
   readonly members: Members;
   /** Absent in a context that runs without Raft. */
-  readonly stateComparison?: Pick<StateComparison, "result">;
+  readonly stateComparison?: Pick<StateComparison, "result" | "differs">;
   readonly duties: LeaderLoopControls;
   readonly operations: ClusterOperations;
   readonly acl: AclSettings;

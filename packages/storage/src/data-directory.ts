@@ -10,10 +10,13 @@ import { storageErrors } from "./errors.js";
 import { openDatabase } from "./level-database.js";
 
 /**
- * The layout of a data directory that this version writes. Raise it when an older version could not read the result. An
- * older directory is used as it is.
+ * The format says which releases may open a data directory. A new or older directory has format 2, which every release
+ * opens. `raiseFormat` is called when it gets content that the releases of a lower format would misread.
+ *
+ * - 3: what the releases up to `71f135ec` do not know: any log version above theirs, and a server's exclusion.
  */
-const DATA_FORMAT = 2;
+const FORMAT_INITIAL = 2;
+const FORMAT_NEWEST = 3;
 
 const FORMAT_FILE = "format.json";
 const NODE_ID_FILE = "node-id";
@@ -26,6 +29,8 @@ export interface DataDirectory {
   readonly nodeId: string;
   /** The path of a part of the directory, such as `raft` or `state`. */
   subdirectory(name: string): string;
+  /** Makes the releases that know only lower formats refuse this directory from now on. Never lowers the format. */
+  raiseFormat(format: typeof FORMAT_NEWEST): Promise<void>;
   /** Releases the lock. Close the databases inside first. */
   close(): Promise<void>;
 }
@@ -45,11 +50,18 @@ export async function openDataDirectory(path: string, random: Random = systemRan
     const lock = await acquireLock(path);
     try {
       // Again under the lock: another process may have created the directory in between.
-      if ((await readFormat(path)) !== DATA_FORMAT)
-        await writeDurably(join(path, FORMAT_FILE), JSON.stringify({ format: DATA_FORMAT }) + "\n");
+      let format = (await readFormat(path)) ?? 0;
+      let written = Promise.resolve();
+      const raiseFormat = (wanted: number): Promise<void> => {
+        if (wanted <= format) return written;
+        format = wanted;
+        return (written = writeDurably(join(path, FORMAT_FILE), `${JSON.stringify({ format })}\n`));
+      };
+      await raiseFormat(FORMAT_INITIAL);
       const nodeId = await loadNodeId(path, random);
       await writeDurably(join(path, OWNER_FILE), `${process.pid}\n`);
-      return { path, nodeId, subdirectory: (name) => join(path, name), close: () => lock.close() };
+      const close = (): Promise<void> => Promise.allSettled([written]).then(() => lock.close());
+      return { path, nodeId, subdirectory: (name) => join(path, name), raiseFormat, close };
     } catch (error) {
       await lock.close();
       throw error;
@@ -66,7 +78,7 @@ export async function openDataDirectory(path: string, random: Random = systemRan
  * Throws `directoryInUse` while an agent runs on it, `directoryMissing` if there is none, and the errors of
  * `openDataDirectory`.
  */
-export async function openDataDirectoryToRead(path: string): Promise<Omit<DataDirectory, "nodeId">> {
+export async function openDataDirectoryToRead(path: string): Promise<Omit<DataDirectory, "nodeId" | "raiseFormat">> {
   if ((await readFormat(path)) === undefined) throw storageErrors.directoryMissing({ path });
   // The lock's files would belong to another user afterwards, and the agent could not open them.
   const { uid: owner } = await stat(path);
@@ -81,7 +93,7 @@ async function readFormat(path: string): Promise<number | undefined> {
   if (text === undefined) return undefined;
   const found = parseFormat(text);
   if (found === undefined) throw storageErrors.formatUnreadable({ path, file: FORMAT_FILE });
-  if (found > DATA_FORMAT) throw storageErrors.formatNewer({ path, found, supported: DATA_FORMAT });
+  if (found > FORMAT_NEWEST) throw storageErrors.formatNewer({ path, found, supported: FORMAT_NEWEST });
   return found;
 }
 

@@ -72,7 +72,19 @@ describe("openDataDirectory", () => {
       await writeFile(join(path, "format.json"), JSON.stringify({ format: 7 }));
       const error = await openDataDirectory(path).catch((thrown: unknown) => thrown);
       expect(error).toMatchObject({ code: "formatNewer" });
-      expect((error as Error).message).toMatch(/format 7, .* up to format 2:/);
+      expect((error as Error).message).toMatch(/format 7, .* up to format 3:/);
+    }));
+
+  test("keeps format 2 until it is raised, and the raised format from then on", () =>
+    withDirectory(async (path) => {
+      const formatNow = async () => JSON.parse(await readFile(join(path, "format.json"), "utf8")).format;
+      const first = await openDataDirectory(path);
+      expect(await formatNow()).toBe(2);
+      await first.raiseFormat(3);
+      await first.close();
+      const second = await openDataDirectory(path);
+      expect([await formatNow(), second.nodeId]).toEqual([3, first.nodeId]);
+      await second.close();
     }));
 
   test("an older format is taken over, and no older version opens it after that", () =>

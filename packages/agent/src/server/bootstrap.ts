@@ -63,11 +63,13 @@ export class Bootstrap {
   }
 
   async #startRaft(servers: readonly ServerAddress[] | undefined): Promise<void> {
-    if (this.#started) return;
-    this.#started = true;
     const { raft, membership, logger } = this.#options;
+    if (this.#started || membership.exclusion !== undefined) return;
+    this.#started = true;
     if (servers !== undefined) logger.info(`raft: a new cluster of ${servers.map((server) => server.name).join(", ")}`);
     await raft.start(servers);
+    // The exclusion can arrive while Raft starts.
+    if (membership.exclusion !== undefined) await raft.stop();
     if (servers !== undefined) membership.markBootstrapped();
   }
 

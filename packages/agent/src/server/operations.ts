@@ -8,10 +8,15 @@ import {
   changedAutopilotConfig,
   CLUSTER_KEY,
   DEFAULT_AUTOPILOT_CONFIG,
+  FORMER_CLUSTERS_KEY,
+  formerClustersOf,
   type Membership,
+  ORIGIN_KEY,
+  originOf,
   type RaftDriver,
   raftErrors,
   ServerReconciler,
+  type StateComparison,
 } from "@steppe/peers";
 import { RegionForwarder } from "@steppe/pipeline";
 import { findPackageFile } from "@steppe/shared/package-file";
@@ -22,6 +27,8 @@ import { exportLog } from "../logging/log-export.js";
 import { followLog } from "../logging/log-stream.js";
 import type { Configuration } from "../configuration/index.js";
 import type { AgentParts } from "../parts.js";
+import type { Disk } from "./server-disk.js";
+import { formerClusters } from "./server-membership.js";
 
 interface OperationsOptions {
   readonly parts: Pick<AgentParts, "configuration" | "clock" | "random" | "logger" | "directory" | "tls">;
@@ -94,13 +101,20 @@ export function makeAgentOperations(parts: AgentParts, membership: Membership): 
   };
 }
 
+interface ReconcilerParts {
+  readonly parts: Pick<AgentParts, "configuration" | "clock" | "logger" | "random">;
+  readonly disk: Pick<Disk, "state" | "recovered">;
+  readonly raft: RaftDriver;
+  readonly membership: Membership;
+  readonly stateComparison: StateComparison;
+}
+
 /** Creates the server reconciler. `context` is a function, because the context is created later. */
 export function makeReconciler(
-  { configuration, clock, logger, random }: Pick<AgentParts, "configuration" | "clock" | "logger" | "random">,
-  raft: RaftDriver,
-  membership: Membership,
+  { parts, disk, raft, membership, stateComparison }: ReconcilerParts,
   context: () => ServerContext,
 ): ServerReconciler {
+  const { configuration, clock, logger, random } = parts;
   const { region } = configuration;
   return new ServerReconciler({
     raft,
@@ -108,8 +122,10 @@ export function makeReconciler(
     region,
     clock,
     logger,
-    state: { get: (table, key) => context().state.get(table, key) },
+    state: disk.state,
+    differs: (id) => stateComparison.differs(id),
     initialize: async () => {
+      await recordRecovery(context(), formerClusters(disk));
       const { cluster } = membership.self();
       const value = cluster ?? random.uuid();
       await context().propose("metaSet", { key: CLUSTER_KEY, value, onlyIfMissing: cluster === undefined });
@@ -122,6 +138,16 @@ export function makeReconciler(
       await context().propose("metaSet", { key: AUTOPILOT_KEY, value: autopilot, onlyIfMissing: true });
     },
   });
+}
+
+/**
+ * After a recovery with a peers file, before the cluster's ID changes. Node agents know the state by its origin, which
+ * stays. Writing it also makes them report again what only the lost servers may have had.
+ */
+async function recordRecovery({ state, propose }: ServerContext, former: readonly string[]): Promise<void> {
+  if (former.at(-1) === formerClustersOf(state).at(-1)) return;
+  await propose("metaSet", { key: ORIGIN_KEY, value: originOf(state) });
+  await propose("metaSet", { key: FORMER_CLUSTERS_KEY, value: former });
 }
 
 /** The scheduler configuration from the agent's file, for a new cluster. */

@@ -73,6 +73,7 @@ export function makeContext(options: ContextParts): { context: NomadContext; loo
     logger,
     metrics,
     members: membership,
+    isExcluded: () => membership.exclusion !== undefined,
     duties: {
       heartbeat: (nodeID) => loops.heartbeats.beat(nodeID),
       timeForLockMs: (namespace, path) => loops.variableLocks.timeForLockMs(namespace, path),

@@ -1,11 +1,16 @@
 import { join } from "node:path";
 
 import {
+  clusterOf,
+  type Exclusion,
+  ExclusionFile,
   fetchState,
   type GossipKeys,
   openGossipKeys,
   otherServers,
   raftIdOf,
+  readRecoveredCluster,
+  type RecoveredCluster,
   recoverFromPeersFile,
   recoverRestore,
   RememberedPeers,
@@ -14,10 +19,11 @@ import {
 } from "@steppe/peers";
 import { openServerKeys, type ServerKeys } from "@steppe/access";
 
-import type { StateStore } from "@steppe/state";
+import { LOG_VERSION, type StateStore } from "@steppe/state";
 import { type LogStore, openLogStore, type RowStore } from "@steppe/storage";
 
 import type { AgentParts } from "../parts.js";
+import { keepFormatCurrent } from "./data-format.js";
 import { loadStoredState } from "./stored-state.js";
 
 /** A server's stored data. */
@@ -29,6 +35,11 @@ export interface Disk {
   /** Undefined if gossip is not encrypted. */
   readonly gossipKeys: GossipKeys | undefined;
   readonly peers: RememberedPeers;
+  /** Set if this server has survived a recovery with a peers file. */
+  readonly recovered: RecoveredCluster | undefined;
+  /** Set if an earlier run was excluded from the cluster. */
+  readonly exclusion: Exclusion | undefined;
+  readonly exclusionFile: ExclusionFile;
   close(): Promise<void>;
 }
 
@@ -48,27 +59,45 @@ export async function openDisk(parts: AgentParts): Promise<Disk> {
       throw error;
     },
   );
+  let stopWatchingFormat = (): void => undefined;
   const close = async (): Promise<void> => {
+    stopWatchingFormat();
     await log.close();
     await rows.close();
   };
   try {
     await recoverRestore(log, state.appliedIndex);
     if (state.appliedIndex < log.firstIndex() - 1 && hasOtherServers) await rebuildFromLeader(parts, log, state);
-    await recoverFromPeersFile({
-      directory: directory.subdirectory("raft"),
-      id: directory.nodeId,
-      log,
-      stateMachine: state,
-      logger,
-      syncState: () => rows.sync(),
-    });
+    const identity = await settleIdentity(parts, { log, rows, state });
     await replayCommitted(log, state);
+    stopWatchingFormat = await keepFormatCurrent(directory, state, parts.onFatal);
+    return { log, rows, state, keys, gossipKeys, peers, ...identity, close };
   } catch (error) {
     await close();
     throw error;
   }
-  return { log, rows, state, keys, gossipKeys, peers, close };
+}
+
+/** Applies a peers file if there is one, which also ends an exclusion, and reads which cluster the server belongs to. */
+async function settleIdentity(
+  { directory, logger }: AgentParts,
+  { log, rows, state }: Pick<Disk, "log" | "rows" | "state">,
+): Promise<Pick<Disk, "recovered" | "exclusion" | "exclusionFile">> {
+  const exclusionFile = new ExclusionFile(join(directory.path, "excluded.json"));
+  const exclusion = await exclusionFile.read();
+  const wasRecovered = await recoverFromPeersFile({
+    directory: directory.subdirectory("raft"),
+    id: directory.nodeId,
+    log,
+    stateMachine: state,
+    logger,
+    syncState: () => rows.sync(),
+    cluster: () => clusterOf(state),
+    wasLeftOut: exclusion !== undefined,
+  });
+  if (wasRecovered) await exclusionFile.remove();
+  const recovered = await readRecoveredCluster(directory.subdirectory("raft"));
+  return { recovered, exclusion: wasRecovered ? undefined : exclusion, exclusionFile };
 }
 
 /** No port of this agent is open yet, so clients and node agents use the other servers meanwhile. */
@@ -80,7 +109,7 @@ async function rebuildFromLeader(parts: AgentParts, log: LogStore, state: StateS
   );
   const self = raftIdOf(directory.nodeId);
   const transport = new RpcTransport({
-    identity: { region: configuration.region, id: self },
+    identity: { region: configuration.region, id: self, logVersion: LOG_VERSION },
     ...configuration.bind.rpc,
     clock,
     random,

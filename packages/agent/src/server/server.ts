@@ -2,7 +2,7 @@ import type { IncomingMessage, Server as HttpServer } from "node:http";
 
 import { CONSUL_AGENT_PREFIX, CONSUL_PREFIX } from "@steppe/api";
 import type { Client } from "@steppe/client";
-import { heapBudgetBytes, type LeaderLoops } from "@steppe/leader";
+import type { LeaderLoops } from "@steppe/leader";
 import {
   type ApiRequest,
   Apis,
@@ -18,11 +18,9 @@ import {
   toWireRequest,
 } from "@steppe/pipeline";
 import {
-  clusterOf,
-  consulDatacenterOf,
   DEFAULT_COMPACTION,
   DEFAULT_TIMING,
-  Membership,
+  type Membership,
   type PeerRequestHandler,
   RaftDriver,
   raftIdOf,
@@ -34,6 +32,7 @@ import {
   STATE_COMPARISON_PATH,
   STATE_TRANSFER_PATH,
   StateComparison,
+  versionRefusal,
 } from "@steppe/peers";
 import { handlers, MetricsRegistry, NodeForwarder, registerServerGauges } from "@steppe/nomad";
 import { Keyring } from "@steppe/access";
@@ -42,6 +41,7 @@ import { errorMessage, must } from "@steppe/shared";
 import { LOG_VERSION } from "@steppe/state";
 import { warmRequestChecks } from "@steppe/structs";
 import { CONTROLLER_PREFIX } from "@steppe/controller";
+import { ProgressState } from "raft-ts";
 
 import { makeAccess } from "./access.js";
 import type { SharedApiDependencies } from "../apis/optional-api.js";
@@ -53,18 +53,19 @@ import { registerCertificateGauge } from "../apis/certificate-metric.js";
 import { makeConsulApi, startConsulApi } from "../apis/consul.js";
 import { makeControllerApi, startControllerApi } from "../apis/controller.js";
 import type { ServerConfiguration } from "../configuration/index.js";
-import { serveOnNode, withLocalNode } from "../node/local-node.js";
+import { refuseIfForOtherNode, serveOnNode, withLocalNode } from "../node/local-node.js";
 import { makeOperations, makeReconciler } from "./operations.js";
 import { ForeignNodeGuard } from "./foreign-nodes.js";
 import { RpcPortGuard } from "./rpc-port.js";
 import { warmUp } from "./warm-up.js";
 import { registerClientGauges } from "../node/client-report.js";
 
-import { version } from "../version.js";
 import { webInterface } from "../apis/web-interface.js";
 
 import { makeContext, nodeOf } from "./server-context.js";
 import { type Disk, openDisk } from "./server-disk.js";
+import { makeMembership } from "./server-membership.js";
+
 /** A server that has been started. */
 export interface RunningServer {
   readonly context: ServerContext;
@@ -169,11 +170,16 @@ function makeRaft(
   metrics: MetricsRegistry,
 ) {
   const { configuration, logger, wireClock, lockedAtMs, random, directory, onFatal, tls } = parts;
-  const transport = new RpcTransport({
+  const transport: RpcTransport = new RpcTransport({
     identity: {
       region: configuration.region,
       id: raftIdOf(directory.nodeId),
       cluster: () => late.membership?.self().cluster ?? "",
+      logVersion: LOG_VERSION,
+      refusesVersion: (peer, named) => {
+        const id = raft.configuration().find((server) => raftIdOf(server.id) === peer)?.id ?? "";
+        return versionRefusal(disk.state, { named, gossiped: late.membership?.logVersionOf(id) });
+      },
     },
     ...configuration.bind.rpc,
     clock: wireClock,
@@ -213,6 +219,7 @@ function makeRaft(
     clock: wireClock,
     logger,
     intervalMs: configuration.settings.server.state_comparison_interval,
+    followerRuns: () => followerRuns(raft, late.membership),
   });
   const source = { isLeader: () => raft.isLeader(), hasDiverged: () => stateComparison.result().diverged };
   peerRoutes.set(STATE_TRANSFER_PATH, serveState({ log: disk.log, stateMachine: disk.state, ...source }));
@@ -228,7 +235,7 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
   const late: LateBound = {};
   const { transport, raft, stateComparison } = makeRaft(parts, disk, settings, late, metrics);
   const membership = (late.membership = makeMembership(parts, settings, disk, raft));
-  const reconciler = makeReconciler(parts, raft, membership, () => context);
+  const reconciler = makeReconciler({ parts, disk, raft, membership, stateComparison }, () => context);
   const operations = makeOperations({ parts, raft, membership, reconciler });
   const nodeAgents = makeNodeForwarder(parts, client);
   const forwarder = new RegionForwarder({
@@ -254,7 +261,7 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
     keyring: new Keyring(disk.state, disk.keys),
     forwardToRegion,
   });
-  const { consul, controller, apis, http, middleware } = makeApis(parts, client, {
+  const { consul, controller, apis, http, middleware } = makeApis(parts, client, membership, {
     context,
     access: makeAccess(parts, { state: disk.state, raft, verifier: context.identities }),
     callLeader: (request) => transport.call(raft.leaderId(), toWireRequest(request), request.signal),
@@ -273,7 +280,12 @@ function assemble(parts: AgentParts, disk: Disk, client: () => Client | undefine
 }
 
 /** Creates the three APIs and the HTTP server. */
-function makeApis(parts: AgentParts, client: () => Client | undefined, shared: SharedApiDependencies) {
+function makeApis(
+  parts: AgentParts,
+  client: () => Client | undefined,
+  membership: Membership,
+  shared: SharedApiDependencies,
+) {
   const { leader_wait: leaderWaitMs } = parts.configuration.settings.server;
   const pipeline = new Pipeline({ handlers, ...shared, leaderWaitMs });
   const consul = makeConsulApi(parts, shared, leaderWaitMs);
@@ -292,8 +304,10 @@ function makeApis(parts: AgentParts, client: () => Client | undefined, shared: S
     pipeline: parts.audit?.wrap(requests, shared.access) ?? requests,
     logger: parts.logger,
   };
-  const [foreignNodes, rpcPort] = [new ForeignNodeGuard(shared.context), new RpcPortGuard(shared.context.state)];
-  const refuse = (message: IncomingMessage) => foreignNodes.refuse(message) ?? rpcPort.refuse(message);
+  const foreignNodes = new ForeignNodeGuard(shared.context, membership);
+  const rpcPort = new RpcPortGuard(shared.context.state);
+  const refuse = (message: IncomingMessage) =>
+    refuseIfForOtherNode(message, client()) ?? foreignNodes.refuse(message) ?? rpcPort.refuse(message);
   const http = createHttpServer({ ...api, refuse, mounts: webInterface() });
   return { consul, controller, apis, http, middleware: createEmbeddedMiddleware(api) };
 }
@@ -310,48 +324,14 @@ function makeNodeForwarder({ configuration, tls }: AgentParts, client: () => Cli
   });
 }
 
-function makeMembership(
-  { configuration, logger, wireClock, random, directory, tls }: AgentParts,
-  settings: ServerConfiguration,
-  { log, state, keys, gossipKeys, peers }: Disk,
-  raft: RaftDriver,
-): Membership {
-  const cluster = clusterOf(state);
-  const fingerprints = [...keys.privateKeys.keys()].filter((name) => name !== keys.fingerprint);
-  // Only seven fingerprints fit the length limit of a text field in a member's record.
-  const importedKeys = fingerprints.slice(0, 7).join(",");
-  return new Membership({
-    self: {
-      name: `${configuration.name}.${configuration.region}`,
-      id: directory.nodeId,
-      region: configuration.region,
-      datacenter: configuration.datacenter,
-      serfAddress: configuration.advertise.serf,
-      rpcAddress: configuration.advertise.rpc,
-      httpAddress: configuration.advertise.http,
-      build: version(),
-      expect: settings.bootstrapExpect,
-      bootstrapped: log.lastIndex() > 0,
-      sealingKey: keys.publicKey,
-      ...(importedKeys && { importedKeys }),
-      heapBudgetBytes: heapBudgetBytes(),
-      ...(cluster && { cluster }),
-    },
-    cluster: () => clusterOf(state),
-    consulDatacenter: () => consulDatacenterOf(state),
-    isPeer: (id) => raft.configuration().some((peer) => peer.id === id),
-    logVersion: LOG_VERSION,
-    bindHost: configuration.bind.serf.host,
-    bindPort: configuration.bind.serf.port,
-    clock: wireClock,
-    random,
-    logger,
-    retryJoin: settings.retryJoin,
-    retryIntervalMs: settings.retryIntervalMs,
-    remembered: peers,
-    peers: tls?.peerConnections(),
-    keys: gossipKeys,
-  });
+/** See `StateComparisonOptions.followerRuns`. */
+function followerRuns(raft: RaftDriver, membership: Membership | undefined): string[] {
+  if (membership === undefined || !raft.isLeader()) return [];
+  const progress = raft.status()?.progress;
+  return membership
+    .members()
+    .filter(({ id }) => id !== membership.self().id && progress?.get(raftIdOf(id))?.state === ProgressState.replicate)
+    .map(({ id, incarnation }) => `${id} ${incarnation}`);
 }
 
 /** A region's servers, including failed ones, so that a region that is down is unreachable rather than unknown. */

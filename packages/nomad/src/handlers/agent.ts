@@ -47,11 +47,14 @@ const health = ({ ok, message }: { ok: boolean; message: string }) => ({ message
 function serverHealth({ raft, members, stateComparison }: ServerContext): { message: string; ok: boolean } {
   if (raft.diskStalled()) return { message: "The disk does not finish writes to the Raft log", ok: false };
   const conflict = members.conflict();
-  if (raft.leader() === undefined)
+  const leader = raft.leader();
+  if (leader === undefined)
     return { message: conflict ? `No cluster leader. ${conflict.message}` : "No cluster leader", ok: false };
   const { differingServers = [], diverged = false } = stateComparison?.result() ?? {};
-  if (differingServers.length > 0)
-    return { message: `The state differs from that of ${differingServers.join(", ")}`, ok: !diverged };
+  if (differingServers.length > 0) {
+    const ok = !diverged && stateComparison?.differs(leader.id) !== true;
+    return { message: `The state differs from that of ${differingServers.join(", ")}`, ok };
+  }
   return { message: conflict?.message ?? "ok", ok: conflict?.unhealthy !== true };
 }
 

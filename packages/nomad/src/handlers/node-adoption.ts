@@ -25,8 +25,11 @@ export function acceptsNodeFrom(view: Pick<ReadView, "get">, clusterID: string, 
   if (clusterID === originOf(view)) return true;
   // A node that has not learned its cluster's ID sends its own, which only its own cluster knows.
   if (view.get("nodes", clusterID) !== undefined) return true;
-  return (adoptions(view)[clusterID] ?? 0) > nowMs;
+  return isAdopted(view, clusterID, nowMs);
 }
+
+export const isAdopted = (view: Pick<ReadView, "get">, clusterID: string, nowMs: number): boolean =>
+  (adoptions(view)[clusterID] ?? 0) > nowMs;
 
 export const nodeAdoptionHandlers = {
   adoptNodes: async ({ state, clock, logger, propose }, request) => {

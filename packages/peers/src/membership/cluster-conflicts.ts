@@ -5,7 +5,7 @@ const UNHEALTHY_AFTER_MS = 10_000;
 /** A server that has not refused for this long has stopped, and is no longer reported. */
 const SILENT_AFTER_MS = 3000;
 
-/** Servers in this server's `retry_join` belong to another cluster of the same region. */
+/** A problem with the servers' identities, such as `retry_join` leading to another cluster of the same region. */
 export interface ClusterConflict {
   /** Names the servers, and says how to resolve the conflict. */
   readonly message: string;

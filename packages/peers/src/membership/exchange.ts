@@ -72,7 +72,7 @@ export type RejectsRegion = (region: string) => boolean;
 export async function listenForMembers(
   host: string,
   port: number,
-  handle: (request: unknown, refuses: RejectsRegion) => unknown,
+  handle: (request: unknown, refuses: RejectsRegion, remoteHost: string) => unknown,
   { peers, keys }: Protection = {},
 ): Promise<MemberListener> {
   const listening = { host, port, purpose: "the exchange of members", setting: "ports.serf", peers };
@@ -85,13 +85,14 @@ export async function listenForMembers(
       if (reply === undefined) socket.destroy();
       else socket.write(encodeLine(reply, REPLY, keys));
     };
+    const remoteHost = (socket.remoteAddress ?? "").replace(/^::ffff:/, "");
     // Replies must be sent in request order, which is how the client matches them.
     let sent: Promise<void> = Promise.resolve();
     readLines(
       socket,
       (line) => decodeLine(line, REQUEST, keys),
       (request) => {
-        const reply = handle(request, (region) => peers?.verifyServer(socket, region) !== undefined);
+        const reply = handle(request, (region) => peers?.verifyServer(socket, region) !== undefined, remoteHost);
         sent = sent.then(async () => send(await reply)).catch(() => void socket.destroy());
       },
     );

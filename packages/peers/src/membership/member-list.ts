@@ -1,18 +1,31 @@
+import { splitAddress, withPort } from "@steppe/api";
+
 import type { Member, MemberRecord, MemberStatus } from "./member.js";
+
+/** A member with its record as it is gossiped. */
+interface Entry extends Member {
+  readonly record: MemberRecord;
+  /** The host that its last request came from. */
+  readonly sourceHost?: string | undefined;
+}
 
 /** The members that this server knows, its own record among them. Pure data: time is passed in. */
 export class MemberList {
-  readonly #members = new Map<string, Member>();
+  readonly #members = new Map<string, Entry>();
   readonly #self: string;
   #digest: string | undefined;
 
   constructor(self: MemberRecord, nowMs: number) {
     this.#self = self.name;
-    this.#members.set(self.name, { ...self, status: "alive", lastSeenMs: nowMs });
+    this.#put(self, nowMs);
   }
 
   self(): Member {
     return this.#members.get(this.#self) as Member;
+  }
+
+  ownRecord(): MemberRecord {
+    return (this.#members.get(this.#self) as Entry).record;
   }
 
   get(name: string): Member | undefined {
@@ -34,8 +47,8 @@ export class MemberList {
 
   /** Changes this server's own record. Every change raises its incarnation. */
   updateSelf(change: Partial<Pick<MemberRecord, "bootstrapped" | "cluster" | "consulDatacenter" | "left">>): void {
-    const self = this.self();
-    this.#put({ ...self, ...change, incarnation: self.incarnation + 1 });
+    const { incarnation, lastSeenMs } = this.self();
+    this.#put({ ...this.ownRecord(), ...change, incarnation: incarnation + 1 }, lastSeenMs);
   }
 
   /**
@@ -48,19 +61,19 @@ export class MemberList {
   merge(records: readonly MemberRecord[], nowMs: number): string[] {
     const changed: string[] = [];
     for (const record of records) {
-      const known = this.#members.get(record.name);
-      const isSelf = record.name === this.#self;
+      const isSelf = record.name === this.#self || record.id === this.self().id;
+      const known = isSelf ? this.self() : this.#members.get(record.name);
       const sameNameOtherId = isSelf && known?.incarnation === record.incarnation && known.id !== record.id;
       if (known !== undefined && record.incarnation <= known.incarnation && !sameNameOtherId) continue;
       if (isSelf) {
-        this.#put({ ...this.self(), incarnation: record.incarnation + 1 });
+        this.#put({ ...this.ownRecord(), incarnation: record.incarnation + 1 }, nowMs);
       } else {
         // A server that restarted under another name or in another region replaces its old record.
         const others = this.all().filter((member) => member.id === record.id && member.name !== record.name);
         if (others.some((member) => member.incarnation > record.incarnation)) continue;
-        for (const { name } of others) if (name !== this.#self) this.remove(name);
+        for (const { name } of others) this.remove(name);
         // Only a running server raises its incarnation (apart from force-leave), so a newer record is a sign of life.
-        this.#put({ ...record, status: record.left ? "left" : "alive", lastSeenMs: nowMs });
+        this.#put(record, nowMs);
       }
       changed.push(record.name);
     }
@@ -68,11 +81,24 @@ export class MemberList {
   }
 
   /** Marks a member as alive after contact with it. Returns true if its status changed. */
-  markAlive(name: string, nowMs: number): boolean {
+  markAlive(name: string, nowMs: number, sourceHost?: string): boolean {
     const member = this.#members.get(name);
     if (member === undefined || member.left) return false;
-    this.#members.set(name, { ...member, status: "alive", lastSeenMs: nowMs });
+    this.#members.set(name, { ...member, status: "alive", lastSeenMs: nowMs, ...(sourceHost && { sourceHost }) });
     return member.status !== "alive";
+  }
+
+  /**
+   * Contacts a living member at the host that its requests come from, until it advertises another address. Returns the
+   * member if that is a change.
+   */
+  takeDetour(name: string): Member | undefined {
+    const member = this.#members.get(name);
+    if (member?.status !== "alive" || !member.sourceHost) return undefined;
+    if (member.sourceHost === (member.detourHost ?? splitAddress(member.serfAddress).host)) return undefined;
+    const detoured = withDetour(member, member.sourceHost);
+    this.#members.set(name, detoured);
+    return detoured;
   }
 
   /** Marks members that have been silent for too long; returns their names. */
@@ -90,7 +116,7 @@ export class MemberList {
   forceLeave(name: string): boolean {
     const member = this.#members.get(name);
     if (member === undefined || member.status === "alive") return false;
-    this.#put({ ...member, left: true, status: "left", incarnation: member.incarnation + 1 });
+    this.#put({ ...member.record, left: true, incarnation: member.incarnation + 1 }, member.lastSeenMs);
     return true;
   }
 
@@ -102,7 +128,7 @@ export class MemberList {
 
   /** The records as they are sent to other servers, without the local status. */
   records(): MemberRecord[] {
-    return this.all().map(({ status: _status, lastSeenMs: _lastSeenMs, ...record }) => record);
+    return (this.all() as Entry[]).map(({ record }) => record);
   }
 
   /**
@@ -120,8 +146,21 @@ export class MemberList {
     return this.all().filter((member) => member.status === status);
   }
 
-  #put(member: Member): void {
-    this.#members.set(member.name, member);
+  #put(record: MemberRecord, lastSeenMs: number): void {
+    const before = this.#members.get(record.name);
+    const entry: Entry = { ...record, record, status: record.left ? "left" : "alive", lastSeenMs };
+    const detourHost = before?.serfAddress === record.serfAddress ? before.detourHost : undefined;
+    this.#members.set(record.name, detourHost === undefined ? entry : withDetour(entry, detourHost));
     this.#digest = undefined;
   }
+}
+
+function withDetour(member: Entry, host: string): Entry {
+  const { serfAddress, rpcAddress, httpAddress } = member.record;
+  const wrongHost = splitAddress(serfAddress).host;
+  const redirect = (address: string): string => {
+    const advertised = splitAddress(address);
+    return advertised.host === wrongHost ? withPort(host, advertised.port) : address;
+  };
+  return { ...member, detourHost: host, rpcAddress: redirect(rpcAddress), httpAddress: redirect(httpAddress) };
 }

@@ -45,13 +45,21 @@ export interface Member extends MemberRecord {
   readonly status: MemberStatus;
   /** Monotonic time of the last contact. */
   readonly lastSeenMs: number;
+  /**
+   * Set if another server answers at the address that the member advertises, as at that of a container bridge. It is the
+   * host that the member's requests come from, and replaces the advertised one in `rpcAddress` and `httpAddress`.
+   */
+  readonly detourHost?: string;
 }
+
+export const describeDetour = ({ name, serfAddress, detourHost }: Member): string =>
+  `Server ${name} advertises ${serfAddress}, where another server answers, so it is contacted at ${detourHost}. Upgrade it, or correct its advertise setting.`;
 
 /** The servers that this one knows, of all regions. */
 export interface Members {
   members(): readonly Member[];
   self(): Member;
-  /** Set while servers that this one is configured to join belong to another cluster. */
+  /** Set while this server or another is refused or misconfigured: what the operator can do. */
   conflict(): ClusterConflict | undefined;
 }
 

@@ -1,6 +1,5 @@
-import { type Clock, defineErrors, errorMessage, inBackground, type Random, type Timer } from "@steppe/shared";
+import { errorMessage, inBackground, type Timer } from "@steppe/shared";
 
-import type { PeerConnections } from "../tls/agent-tls.js";
 import {
   listenForMembers,
   MemberConnection,
@@ -10,90 +9,35 @@ import {
 } from "./exchange.js";
 import { type ClusterConflict, ClusterConflicts } from "./cluster-conflicts.js";
 import { isOfAnotherCluster } from "./cluster-identity.js";
-import { gossipErrors, type GossipKeys, type GossipOperation, isGossipOperation } from "./gossip-keys.js";
-import { type Member, type MemberRecord, parseRecord } from "./member.js";
+import { membershipErrors } from "./errors.js";
+import {
+  describeExclusion,
+  type Exclusion,
+  exclusionShownBy,
+  ExclusionNotices,
+  NOTICE_INTERVAL_MS,
+} from "./exclusion.js";
+import {
+  type GossipKeysResponse,
+  handleKeyRequest,
+  type KeyRequest,
+  runKeyOperation,
+} from "./gossip-key-operations.js";
+import { gossipErrors, type GossipOperation } from "./gossip-keys.js";
+import type { GossipMessage } from "./gossip-message.js";
+import { IdentityHolders } from "./identity-holders.js";
+import { describeDetour, type Member, type MemberRecord, parseRecord } from "./member.js";
 import { MemberList } from "./member-list.js";
-import type { RememberedPeers } from "./remembered-peers.js";
-
-const membershipErrors = defineErrors({
-  impostor: { message: "The certificate of {address} is not for a server of the region that it names" },
-  anotherCluster: {
-    message:
-      "{address} belongs to another cluster of region {region}: to add that server here, stop it, move its data_dir away and start it again; to keep both clusters, give one of them another region",
-  },
-  regionTaken: {
-    message: "{address} knows another cluster of region {region}: give one of them another region",
-  },
-});
-
-export interface MembershipOptions {
-  readonly self: Omit<MemberRecord, "incarnation" | "left">;
-  readonly bindHost: string;
-  readonly bindPort: number;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly logger: { info(text: string): void; warn(text: string): void };
-  /** `host:port` of the servers to join; retried until one responds. */
-  readonly retryJoin: readonly string[];
-  readonly retryIntervalMs: number;
-  /** The servers known before the last restart, which are joined like those in `retryJoin`. */
-  readonly remembered?: RememberedPeers;
-  readonly probeIntervalMs?: number;
-  readonly failAfterMs?: number;
-  /** TLS settings; plaintext if omitted. */
-  readonly peers?: PeerConnections | undefined;
-  /** The newest version of the Raft log that this server can apply. */
-  readonly logVersion?: number;
-  /** The cluster ID of this server's state; "" while it is unknown. */
-  readonly cluster?: () => string;
-  /** The second name of this server's region in Consul's API, or "". */
-  readonly consulDatacenter?: () => string;
-  /** Whether a server is in this server's Raft configuration. */
-  readonly isPeer?: (id: string) => boolean;
-  /** The keyring that encrypts gossip; unencrypted if omitted. */
-  readonly keys?: GossipKeys | undefined;
-}
-
-/** The combined replies of all servers to a keyring operation. */
-export interface GossipKeysResponse {
-  /** Error messages by server name. */
-  readonly messages: Readonly<Record<string, string>>;
-  /** For each key, how many servers have it installed. */
-  readonly keys: Readonly<Record<string, number>>;
-  /** How many servers were contacted. */
-  readonly count: number;
-}
+import type { MembershipOptions } from "./membership-options.js";
 
 const FOREIGN_SERVER =
   "cannot join: it belongs to another cluster of the same region. To make one cluster, stop the server whose data you do not need, move its data_dir away, and start it again";
 
 /** Bounds the set of logged warnings, because unknown peers can send arbitrary names. */
 const WARNINGS_MAX = 1000;
-/** How long a server may take to write a key to its disk. */
-const KEYS_TIMEOUT_MS = 10_000;
+const FAIL_AFTER_MS = 3000;
 
-interface PushPull {
-  readonly type: "push-pull" | "ping";
-  readonly from: string;
-  /** The sender's `logVersion`. It is not in the records, because older servers drop unknown fields when relaying. */
-  readonly log?: number;
-  /** The sender's own record; older servers omit it. */
-  readonly sender?: MemberRecord;
-  readonly digest: string;
-  readonly members?: readonly MemberRecord[];
-}
-
-interface KeyRequest {
-  readonly type: "keys";
-  readonly operation: GossipOperation;
-  readonly key: string;
-}
-
-interface KeyReply {
-  readonly keys: readonly string[];
-  /** "" on success. */
-  readonly error: string;
-}
+type Received = Partial<GossipMessage>;
 
 /**
  * Gossip membership: every server knows all servers of all regions. Each probes every other over one persistent
@@ -109,6 +53,9 @@ export class Membership {
   /** The addresses to join at startup. */
   readonly #joinAddresses: readonly string[];
   readonly #conflicts = new ClusterConflicts();
+  readonly #notices = new ExclusionNotices();
+  readonly #holders: IdentityHolders;
+  #exclusion: Exclusion | undefined;
   readonly #probing = new Set<string>();
   /** The log version that each server last reported, by name. */
   readonly #logVersions = new Map<string, number>();
@@ -128,6 +75,10 @@ export class Membership {
     // restart.
     const incarnation = Math.floor(options.clock.nowMs());
     this.#list = new MemberList({ ...options.self, incarnation, left: false }, options.clock.monotonicMs());
+    this.#exclusion = options.exclusion;
+    const { clock, failAfterMs = FAIL_AFTER_MS } = options;
+    const ping = (address: string, timeoutMs: number): Promise<Received> => this.#ping(address, timeoutMs);
+    this.#holders = new IdentityHolders({ list: this.#list, ping, failAfterMs, clock });
   }
 
   async start(): Promise<void> {
@@ -135,16 +86,17 @@ export class Membership {
     this.#listener = await listenForMembers(
       bindHost,
       bindPort,
-      (request, refuses) => this.#handleRequest(request, refuses),
+      (request, refuses, host) => this.#handleRequest(request, refuses, host),
       this.#protection,
     );
     this.#timers.push(clock.every(probeIntervalMs, () => this.#probeAll(), true));
+    this.#timers.push(clock.every(NOTICE_INTERVAL_MS, () => this.#sendNotices(), true));
     this.#retryJoin(0);
   }
 
   /** Stops gossip. With `leave`, first announces that this server is leaving permanently. */
   async stop(leave: boolean): Promise<void> {
-    if (leave && !this.#stopped) {
+    if (leave && this.#takesPart) {
       this.#list.updateSelf({ left: true });
       // Include the join addresses: those servers may already know this one, though their reply has not arrived.
       const addresses = new Set([...this.#others().map((member) => member.serfAddress), ...this.#joinAddresses]);
@@ -167,10 +119,23 @@ export class Membership {
     return this.#list.self();
   }
 
+  /** Set if this server takes no part in its cluster. It then exchanges nothing with the others but its notice. */
+  get exclusion(): Exclusion | undefined {
+    return this.#exclusion;
+  }
+
+  get #takesPart(): boolean {
+    return !this.#stopped && this.#exclusion === undefined;
+  }
+
   conflict(): ClusterConflict | undefined {
+    if (this.#exclusion !== undefined) return { message: describeExclusion(this.#exclusion), unhealthy: true };
     const { self, clock } = this.#options;
     const own = this.#list.withStatus("alive").filter((member) => member.region === self.region);
-    return this.#conflicts.report(self.region, own.length, clock.monotonicMs());
+    const foreign = this.#conflicts.report(self.region, own.length, clock.monotonicMs());
+    const misdirected = own.filter(({ detourHost }) => detourHost !== undefined).map(describeDetour);
+    const messages = [foreign?.message ?? [], this.#notices.texts(clock.monotonicMs()), misdirected].flat();
+    return messages.length === 0 ? undefined : { message: messages.join(" "), unhealthy: foreign?.unhealthy === true };
   }
 
   /** Calls `fn` after every change to the members or their records. Returns an unsubscribe function. */
@@ -222,15 +187,16 @@ export class Membership {
   }
 
   /** Records the sender's log version. A server that sends none has version 1. */
-  #recordLogVersion({ from, log }: Partial<PushPull>): void {
+  #recordLogVersion({ from, log }: Received): void {
     if (typeof from !== "string" || this.#list.get(from) === undefined) return;
     this.#logVersions.set(from, typeof log === "number" ? log : 1);
   }
 
   /** The sender fields of every message. */
-  get #sender(): { from: string; log: number; sender: MemberRecord } {
-    const { status: _status, lastSeenMs: _lastSeenMs, ...sender } = this.#list.self();
-    return { from: sender.name, log: this.#options.logVersion ?? 1, sender };
+  get #sender(): Pick<GossipMessage, "from" | "log" | "sender" | "formerClusters" | "leads"> {
+    const { logVersion = 1, formerClusters, leads } = this.#options;
+    const sender = this.#list.ownRecord();
+    return { from: sender.name, log: logVersion, sender, formerClusters: formerClusters?.() ?? [], leads: !!leads?.() };
   }
 
   /** Whether gossip is encrypted. */
@@ -238,58 +204,28 @@ export class Membership {
     return this.#options.keys !== undefined;
   }
 
-  /**
-   * Lists or changes the gossip keys on all servers of all regions, starting with this one.
-   *
-   * @throws `noGossipKeys`, or this server's own error, in which case the others are not contacted
-   */
-  async gossipKeys(operation: GossipOperation, key: string): Promise<GossipKeysResponse> {
+  /** Lists or changes the gossip keys on all servers of all regions, starting with this one. */
+  gossipKeys(operation: GossipOperation, key: string): Promise<GossipKeysResponse> {
     const { keys, self } = this.#options;
-    if (keys === undefined) throw gossipErrors.noGossipKeys();
-    await keys.change(operation, key);
-    const request: KeyRequest = { type: "keys", operation, key };
-    const others = this.#others();
-    const replies = await Promise.allSettled(
-      others.map(
-        async ({ serfAddress }) => (await this.#connection(serfAddress).request(request, KEYS_TIMEOUT_MS)) as KeyReply,
-      ),
-    );
-    const repliesByName = new Map<string, KeyReply>([[self.name, { keys: keys.list(), error: "" }]]);
-    for (const [nth, reply] of replies.entries())
-      repliesByName.set(
-        others[nth]?.name ?? "",
-        reply.status === "fulfilled" ? reply.value : { keys: [], error: errorMessage(reply.reason) },
-      );
-    const counts: Record<string, number> = {};
-    for (const { keys: known } of repliesByName.values())
-      for (const text of known) counts[text] = (counts[text] ?? 0) + 1;
-    const failed = [...repliesByName].filter(([, { error }]) => error !== "");
-    return {
-      messages: Object.fromEntries(failed.map(([name, { error }]) => [name, error])),
-      keys: counts,
-      count: repliesByName.size,
-    };
-  }
-
-  /** Handles another server's keyring operation. Decrypting the request has proved that the sender holds a key. */
-  async #handleKeyRequest(request: object): Promise<KeyReply | undefined> {
-    const { keys } = this.#options;
-    const { operation, key } = request as Partial<KeyRequest>;
-    if (keys === undefined || typeof key !== "string" || !isGossipOperation(operation)) return undefined;
-    const error = await keys.change(operation, key).then(() => "", errorMessage);
-    return { keys: keys.list(), error };
+    const others = this.#others().map(({ name, serfAddress }) => ({
+      name,
+      request: (message: KeyRequest, timeoutMs: number) => this.#connection(serfAddress).request(message, timeoutMs),
+    }));
+    return runKeyOperation({ type: "keys", operation, key }, { name: self.name, keys }, others);
   }
 
   #retryJoin(attempt: number): void {
     const { clock, random, retryIntervalMs, logger } = this.#options;
     const addresses = this.#joinAddresses;
-    if (addresses.length === 0 || this.#stopped) return;
+    if (addresses.length === 0 || !this.#takesPart) return;
     inBackground(
       this.join(addresses).then(({ joined, errors }) => {
         if (this.#stopped) return;
         // At startup the others may be only milliseconds behind, so quick first retries save a second of waiting.
         const complete = joined === addresses.length || attempt > 20;
-        if (joined > 0 && complete) return;
+        // A missing peer may have been recovered without this server, and then will not make contact by itself.
+        const knowsAllPeers = (this.#options.raftPeers?.() ?? []).every(({ id }) => this.#list.withId(id));
+        if (joined > 0 && complete && knowsAllPeers) return;
         if (joined === 0 && attempt === 20) logger.warn(`No server could be joined yet: ${errors.join("; ")}`);
         const delayMs = attempt < 20 ? 50 + random.next() * 50 : retryIntervalMs * (0.75 + random.next() / 2);
         this.#timers.push(clock.after(delayMs, () => this.#retryJoin(attempt + 1), true));
@@ -302,7 +238,11 @@ export class Membership {
   }
 
   #probeAll(): void {
-    const { clock, failAfterMs = 3000, logger } = this.#options;
+    const { clock, failAfterMs = FAIL_AFTER_MS, logger } = this.#options;
+    const failed = this.#list.expire(clock.monotonicMs(), failAfterMs);
+    if (!this.#takesPart) return;
+    for (const name of failed) logger.warn(`Server ${name} does not answer`);
+    if (failed.length > 0) this.#changed();
     this.#setCluster(this.#options.cluster?.() ?? "");
     const consulDatacenter = this.#options.consulDatacenter?.() ?? "";
     if (consulDatacenter !== (this.#list.self().consulDatacenter ?? "")) this.#list.updateSelf({ consulDatacenter });
@@ -316,18 +256,20 @@ export class Membership {
       this.#probing.add(address);
       inBackground(this.join([address]).finally(() => this.#probing.delete(address)));
     }
-    const failed = this.#list.expire(clock.monotonicMs(), failAfterMs);
-    for (const name of failed) logger.warn(`Server ${name} does not answer`);
-    if (failed.length > 0) this.#changed();
+  }
+
+  async #ping(address: string, timeoutMs: number): Promise<Received> {
+    const message: GossipMessage = { type: "ping", ...this.#sender, digest: this.#list.digest() };
+    return (await this.#connection(address).request(message, timeoutMs)) as Received;
   }
 
   async #probe(member: Member): Promise<void> {
-    const message: PushPull = { type: "ping", ...this.#sender, digest: this.#list.digest() };
     try {
-      const reply = (await this.#connection(member.serfAddress).request(message, 2000)) as Partial<PushPull>;
+      const reply = await this.#ping(member.serfAddress, 2000);
+      this.#checkOwnStanding(reply);
       if (this.#isForeign(reply)) return this.#noteConflict(reply, member.serfAddress);
       // A reply from a different server, or from this one itself, says nothing about the probed member.
-      if (reply.from !== member.name) return this.#leaveIfReplaced(member, reply.from);
+      if (reply.from !== member.name) return this.#onOtherResponder(member, reply.from);
       this.#recordLogVersion(reply);
       if (reply.digest !== this.#list.digest()) await this.#exchange(member.serfAddress);
       if (this.#list.markAlive(member.name, this.#options.clock.monotonicMs())) {
@@ -340,21 +282,28 @@ export class Membership {
   }
 
   async #exchange(address: string): Promise<void> {
+    if (this.#exclusion !== undefined) throw membershipErrors.excluded({ reason: describeExclusion(this.#exclusion) });
     // Send an unknown server an empty list first, so that another cluster does not learn this one's members.
     if (!this.#list.all().some((member) => member.serfAddress === address)) await this.#pushPull(address, []);
     await this.#pushPull(address, this.#list.records());
   }
 
   async #pushPull(address: string, members: readonly MemberRecord[]): Promise<void> {
-    const message: PushPull = { type: "push-pull", ...this.#sender, digest: "", members };
+    const message: GossipMessage = { type: "push-pull", ...this.#sender, digest: "", members };
     const connection = this.#connection(address);
-    const reply = (await connection.request(message, 3000)) as Partial<PushPull>;
+    const reply = (await connection.request(message, 3000)) as Received;
     const { self } = this.#options;
+    this.#checkOwnStanding(reply);
     if (this.#isForeign(reply)) {
       this.#noteConflict(reply, address);
       throw membershipErrors.anotherCluster({ address, region: regionOf(reply.from) });
     }
     this.#conflicts.joined(address);
+    if (reply.holder !== undefined) {
+      // The list names the leader, whose verdict counts.
+      this.#merge(reply.members);
+      throw membershipErrors.sameId({ address, holder: parseRecord(reply.holder)?.name ?? "another server" });
+    }
     if (reply.from === self.name) throw gossipErrors.leadsHere({ address });
     // A reply without members is a rejection.
     if (reply.members === undefined) throw membershipErrors.regionTaken({ address, region: self.region });
@@ -373,18 +322,18 @@ export class Membership {
   }
 
   #isOfAnotherCluster(record: MemberRecord): boolean {
-    const { isPeer = () => true } = this.#options;
+    const isPeer = (id: string): boolean => !this.#options.raftPeers || this.#raftAddressOf(id) !== undefined;
     return isOfAnotherCluster(record, { self: this.#list.self(), members: this.#list.all(), isPeer });
   }
 
   /** Whether the sender belongs to a different cluster that uses the name of a known region. */
-  #isForeign({ from, sender, members }: Partial<PushPull>): boolean {
+  #isForeign({ from, sender, members }: Received): boolean {
     const records = [sender, ...(Array.isArray(members) ? (members as unknown[]) : [])].map(parseRecord);
     const record = records.find((one) => one?.name === from);
     if (record === undefined) return false;
     const self = this.#list.self();
     // An upgraded server that has not received the cluster ID through the log yet adopts that of its Raft peers.
-    if (record.region === self.region && self.cluster === undefined && this.#options.isPeer?.(record.id) === true)
+    if (record.region === self.region && self.cluster === undefined && this.#raftAddressOf(record.id) !== undefined)
       this.#setCluster(record.cluster ?? "");
     return this.#isOfAnotherCluster(record);
   }
@@ -392,20 +341,56 @@ export class Membership {
   /**
    * Only servers in `retry_join` count: any other server could otherwise change this server's health by contacting it.
    */
-  #noteConflict({ sender }: Partial<PushPull>, address: string): void {
+  #noteConflict({ sender }: Received, address: string): void {
     const { self, retryJoin, clock } = this.#options;
     const record = parseRecord(sender);
     // A server without a cluster ID was upgraded a moment ago, and may still turn out to be a member.
     if (record?.region !== self.region || record.cluster === undefined || !retryJoin.includes(address)) return;
+    // A server that the recovery left out must not make the recovered cluster unhealthy.
+    if (this.#options.formerClusters?.().includes(record.cluster)) return;
     this.#conflicts.refused(address, record.name, clock.monotonicMs());
   }
 
+  #raftAddressOf(id: string): string | undefined {
+    return this.#options.raftPeers?.().find((peer) => peer.id === id)?.address;
+  }
+
+  /** Excludes this server if the message shows that it is a clone, or that its cluster was recovered without it. */
+  #checkOwnStanding(message: Received): void {
+    const rpcAddressesOf = (id: string) => [this.#raftAddressOf(id), this.#list.withId(id)?.rpcAddress];
+    const exclusion = exclusionShownBy(message, {
+      self: this.#list.self(),
+      selfLeads: !!this.#options.leads?.(),
+      rpcAddressesOf,
+    });
+    if (exclusion === undefined || !this.#takesPart) return;
+    this.#exclusion = exclusion;
+    this.#options.onExcluded?.(exclusion);
+    this.#sendNotices();
+  }
+
+  #sendNotices(): void {
+    if (this.#exclusion === undefined || this.#stopped) return;
+    const { reason, other } = this.#exclusion;
+    const notice: GossipMessage = { type: "excluded", ...this.#sender, digest: "", reason };
+    const known = this.#others().map(({ serfAddress }) => serfAddress);
+    for (const address of new Set([other.serfAddress, ...this.#joinAddresses, ...known]))
+      this.#connection(address)
+        .request(notice, NOTICE_INTERVAL_MS)
+        .catch(() => undefined);
+  }
+
   /** Another server responds at the member's address. Once the member counts as failed, it is marked as left. */
-  #leaveIfReplaced({ name, serfAddress, status }: Member, by: unknown): void {
+  #onOtherResponder({ name, serfAddress, status }: Member, by: unknown): void {
     const successor = typeof by === "string" && by !== this.#options.self.name ? this.#list.get(by) : undefined;
-    if (status !== "failed" || successor?.status !== "alive" || successor.serfAddress !== serfAddress) return;
-    this.#options.logger.info(`Server ${name} has left: ${successor.name} is at its address now`);
-    this.forceLeave(name, false);
+    if (status === "failed" && successor?.status === "alive" && successor.serfAddress === serfAddress) {
+      this.#options.logger.info(`Server ${name} has left: ${successor.name} is at its address now`);
+      this.forceLeave(name, false);
+    }
+    const detoured = this.#list.takeDetour(name);
+    if (detoured === undefined) return;
+    this.#options.logger.warn(describeDetour(detoured));
+    this.#changed();
   }
 
   #connection(address: string): MemberConnection {
@@ -419,40 +404,64 @@ export class Membership {
   /** A server's certificate names its region. A peer that claims to be in a different region is rejected. */
   #isImpostor(name: unknown, refuses: RejectsRegion): boolean {
     if (typeof name !== "string" || !refuses(regionOf(name))) return false;
-    this.#warnOnce(name, "was rejected: its certificate is not for a server of its region");
+    this.#warnOnce(`Server ${name} was rejected: its certificate is not for a server of its region`);
     return true;
   }
 
-  #warnOnce(name: unknown, text: string): void {
-    const warning = `Server ${String(name)} ${text}`;
+  #warnOnce(warning: string): void {
     if (this.#warnings.has(warning) || this.#warnings.size >= WARNINGS_MAX) return;
     this.#warnings.add(warning);
     this.#options.logger.warn(warning);
   }
 
-  #handleRequest(request: unknown, refuses: RejectsRegion): unknown {
-    if (this.#stopped || typeof request !== "object" || request === null) return undefined;
-    if ((request as Partial<KeyRequest>).type === "keys") return this.#handleKeyRequest(request);
-    const { type, members, from } = request as Partial<PushPull>;
-    if (type !== "ping" && type !== "push-pull") return undefined;
+  #handleRequest(request: unknown, refuses: RejectsRegion, host: string): unknown {
+    if (!this.#takesPart || typeof request !== "object" || request === null) return undefined;
+    if ((request as Partial<KeyRequest>).type === "keys") return handleKeyRequest(request, this.#options.keys);
+    const { type, from, reason } = request as Received;
+    if (type !== "ping" && type !== "push-pull" && type !== "excluded") return undefined;
     if (this.#isImpostor(from, refuses)) return undefined;
+    const [self, sender] = [this.#list.self(), parseRecord((request as Received).sender)];
+    if (type === "excluded") {
+      if (sender?.region !== self.region || reason === undefined) return {};
+      const nowMs = this.#options.clock.monotonicMs();
+      this.#warnOnce(this.#notices.record(sender, reason, this.#list.withId(sender.id), nowMs));
+      return {};
+    }
+    this.#checkOwnStanding(request);
+    if (!this.#takesPart) return undefined;
     if (this.#isForeign(request)) {
       // No warning without a cluster ID: the sender may be an upgraded server that was removed before it learned its
       // own.
-      const sender = parseRecord((request as Partial<PushPull>).sender);
       if (sender?.cluster !== undefined) {
-        this.#warnOnce(from, FOREIGN_SERVER);
+        this.#warnOnce(`Server ${String(from)} ${FOREIGN_SERVER}`);
         this.#noteConflict(request, sender.serfAddress);
       }
-      return { type, ...this.#sender, digest: "" } satisfies PushPull;
+      return { type, ...this.#sender, digest: "" } satisfies GossipMessage;
     }
+    if (sender?.id === self.id && sender.serfAddress !== self.serfAddress) return this.#refusal(type, self);
+    const rival = sender && this.#holders.rivalOf(sender);
+    if (sender === undefined || rival === undefined) return this.#accept(type, request, host);
+    return this.#holders.stillAnswers(rival).then((answers) => {
+      if (answers) return this.#refusal(type, rival);
+      this.#adopt([sender]);
+      return this.#accept(type, request, host);
+    });
+  }
+
+  #accept(type: GossipMessage["type"], request: Received, host: string): GossipMessage {
+    const { from, members } = request;
     if (type === "push-pull") this.#merge(members);
     this.#recordLogVersion(request);
-    const others = typeof from === "string" && from !== this.#options.self.name;
-    const known = others && this.#list.markAlive(from, this.#options.clock.monotonicMs());
-    if (known) this.#changed();
-    const reply: PushPull = { type, ...this.#sender, digest: this.#list.digest() };
+    const isOther = typeof from === "string" && from !== this.#options.self.name;
+    if (isOther && this.#list.markAlive(from, this.#options.clock.monotonicMs(), host)) this.#changed();
+    const reply: GossipMessage = { type, ...this.#sender, digest: this.#list.digest() };
     return type === "ping" ? reply : { ...reply, members: this.#list.records() };
+  }
+
+  /** The reply to a server whose ID is held by another. */
+  #refusal(type: GossipMessage["type"], holder: Member): GossipMessage {
+    const members = this.#list.records();
+    return { type, ...this.#sender, digest: "", members, holder: members.find(({ id }) => id === holder.id) ?? holder };
   }
 
   #merge(members: unknown): void {
@@ -461,15 +470,26 @@ export class Membership {
       .map(parseRecord)
       .filter((record) => record !== undefined)
       .filter((record) => !this.#isOfAnotherCluster(record));
+    const uncontested: MemberRecord[] = [];
+    for (const record of records) {
+      const rival = this.#holders.rivalOf(record);
+      if (rival === undefined) uncontested.push(record);
+      else if (record.incarnation > rival.incarnation)
+        inBackground(this.#holders.stillAnswers(rival).then((answers) => this.#adopt(answers ? [] : [record])));
+    }
+    this.#adopt(uncontested);
+  }
+
+  #adopt(records: readonly MemberRecord[]): void {
     if (this.#list.merge(records, this.#options.clock.monotonicMs()).length === 0) return;
     this.#changed();
     // Propagate the change now, not in the next round, so that a new server is known everywhere in milliseconds.
-    if (!this.#stopped) this.#probeAll();
+    this.#probeAll();
   }
 
   #changed(): void {
     // A server that knows only itself has not found the others yet, and must keep their stored addresses.
-    if (!this.#stopped && this.#list.all().length > 1)
+    if (this.#takesPart && this.#list.all().length > 1)
       this.#options.remembered?.save(this.#others().map((member) => member.serfAddress));
     for (const listener of this.#listeners) listener();
   }

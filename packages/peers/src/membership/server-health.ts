@@ -30,6 +30,7 @@ export interface ServerHealth {
 export interface HealthSources {
   readonly raft: Pick<RaftDriver, "configuration" | "status" | "msSinceContact" | "leader" | "term">;
   readonly members: () => readonly Member[];
+  readonly differs: (id: string) => boolean;
   readonly clock: Clock;
 }
 
@@ -59,7 +60,7 @@ export class ServersHealth {
 
   /** Evaluates the health of all servers now. Only meaningful on the leader. */
   evaluate(config: AutopilotConfig): readonly ServerHealth[] {
-    const { raft, clock } = this.#sources;
+    const { raft, clock, differs } = this.#sources;
     const status = raft.status();
     const leader = raft.leader()?.id;
     const members = new Map(this.#sources.members().map((member) => [member.id, member]));
@@ -73,6 +74,7 @@ export class ServersHealth {
       const healthy =
         leads ||
         (member?.status === "alive" &&
+          !differs(peer.id) &&
           lastContactMs !== undefined &&
           lastContactMs <= durationMs(config.LastContactThreshold) &&
           (status?.lastIndex ?? 0) - lastIndex <= config.MaxTrailingLogs &&

@@ -5,6 +5,7 @@ import { quorumOf, type ServerHealth, ServersHealth } from "./server-health.js";
 import type { RaftDriver } from "../raft/driver.js";
 import { autopilotConfig, type AutopilotConfig, durationMs } from "./autopilot-config.js";
 import { clusterOf } from "./cluster-identity.js";
+import { requiredLogVersion } from "./log-versions.js";
 import type { Member } from "./member.js";
 import type { Membership } from "./membership.js";
 
@@ -22,7 +23,9 @@ export interface ServerReconcilerOptions {
     | "status"
     | "term"
   >;
-  readonly membership: Pick<Membership, "members" | "forceLeave" | "self">;
+  readonly membership: Pick<Membership, "members" | "forceLeave" | "self" | "logVersionOf">;
+  /** Whether a server's state differed from this one's at their last comparison. */
+  readonly differs?: (id: string) => boolean;
   readonly region: string;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -60,9 +63,9 @@ export class ServerReconciler {
   #wasLeader = false;
 
   constructor(options: ServerReconcilerOptions) {
-    const { raft, clock } = options;
+    const { raft, clock, differs = () => false } = options;
     this.#options = options;
-    this.#health = new ServersHealth({ raft, clock, members: () => this.#members() });
+    this.#health = new ServersHealth({ raft, clock, differs, members: () => this.#members() });
   }
 
   start(): void {
@@ -151,19 +154,28 @@ export class ServerReconciler {
         return { description: `server ${member.name} has left and is removed`, run: () => this.#remove(member) };
       if ((failedMs.get(member.id) ?? 0) >= stableMs && server !== undefined && canRemove(server, servers, config))
         return { description: `server ${member.name} has failed and is removed`, run: () => this.#cleanUp(member) };
-      if (member.status !== "alive") continue;
+      if (member.status !== "alive" || this.#isTooOld(member)) continue;
       if (server === undefined)
         return { description: `server ${member.name} is added and gets the log`, run: () => raft.addLearner(address) };
       if (!server.voter && server.healthy && server.stableMs >= probationMs)
         return { description: `server ${member.name} has caught up and may vote`, run: () => raft.addVoter(address) };
     }
-    return this.#addressStep();
+    return this.#addressStep(servers);
   }
 
-  /** Writes a voter's new address to the log, for restarts and `raft info`. Adding a voter again changes no vote. */
-  #addressStep(): Step | undefined {
+  #isTooOld({ id }: Member): boolean {
+    const { membership, state } = this.#options;
+    return (membership.logVersionOf(id) ?? Infinity) < requiredLogVersion(state);
+  }
+
+  /**
+   * Writes a voter's new address to the log, for restarts and `raft info`, once the voter responds there. Adding a
+   * voter again changes no vote.
+   */
+  #addressStep(servers: readonly ServerHealth[]): Step | undefined {
     const { raft } = this.#options;
-    const moved = raft.configuration().find((peer) => peer.voter && peer.movedFrom !== undefined);
+    const responds = (id: string): boolean => servers.some((server) => server.id === id && server.healthy);
+    const moved = raft.configuration().find((peer) => peer.voter && peer.movedFrom !== undefined && responds(peer.id));
     if (moved === undefined) return undefined;
     return {
       description: `server ${moved.name} has moved from ${moved.movedFrom} to ${moved.address}`,

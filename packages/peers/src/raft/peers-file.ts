@@ -1,8 +1,10 @@
+import { createHash } from "node:crypto";
 import { readFile, rename } from "node:fs/promises";
 import { join } from "node:path";
 
-import { errorMessage, type Logger } from "@steppe/shared";
+import { errorMessage, isUUID, type Logger } from "@steppe/shared";
 import { readJson } from "@steppe/shared/json";
+import { readIfExists, writeDurably } from "@steppe/shared/small-file";
 import type { LogConfiguration, LogStore } from "@steppe/storage";
 import { emptyConfState, type Entry, EntryType } from "raft-ts";
 
@@ -13,6 +15,14 @@ import { replayCommitted } from "./startup.js";
 import type { RaftStateMachine } from "./state-machine.js";
 
 const PEERS_FILE = "peers.json";
+const IDENTITY_FILE = "recovered-cluster.json";
+
+/** The cluster's ID after a recovery. It overrides the one in the state, which only the next leader can change. */
+export interface RecoveredCluster {
+  readonly cluster: string;
+  /** The ID that the servers which were left out still have; "" if the cluster had none. */
+  readonly formerCluster: string;
+}
 
 /** An element of the file's array: `[{"id": UUID, "address": "host:port", "name"?: text, "non_voter"?: bool}]`. */
 interface Peer {
@@ -31,6 +41,10 @@ export interface PeersRecovery {
   readonly stateMachine: RaftStateMachine;
   readonly syncState: () => Promise<void>;
   readonly logger: Logger;
+  /** The cluster ID in the state. */
+  readonly cluster?: () => string;
+  /** An earlier recovery has left this server out, so it starts a history of its own whatever the file lists. */
+  readonly wasLeftOut?: boolean;
 }
 
 const NO_BYTES = new Uint8Array(0);
@@ -38,8 +52,12 @@ const READ_BYTES = 4 * 1024 * 1024;
 
 /**
  * Recovers from a permanent loss of quorum: if a peers file exists, its servers replace the Raft configuration. Every
- * surviving server must get the same file while all are stopped, and servers that were left out must never restart with
- * their old data. Call this before Raft starts. Throws `peersFile` if the file is unusable.
+ * surviving server must get the same file while all are stopped. Call this before Raft starts. Returns whether there
+ * was a file, and throws `peersFile` if it is unusable.
+ *
+ * Servers that the file leaves out may return with other entries at the same indexes and terms, which Raft cannot tell
+ * apart. So the cluster gets a new ID. The survivors cannot agree on one yet, so each derives it from the old ID and
+ * the file.
  *
  * No acknowledged write that any surviving server has is lost: their logs are kept, and the newest log wins the
  * election. But no configuration change in a log may take effect after the file's, here or on a follower that receives
@@ -47,13 +65,13 @@ const READ_BYTES = 4 * 1024 * 1024;
  * and configuration changes among the remaining entries become empty entries. A crash in between is harmless, because
  * the file is renamed only at the end.
  */
-export async function recoverFromPeersFile(recovery: PeersRecovery): Promise<void> {
+export async function recoverFromPeersFile(recovery: PeersRecovery): Promise<boolean> {
   const file = join(recovery.directory, PEERS_FILE);
   const bytes = await readFile(file).catch((error: NodeJS.ErrnoException) => {
     if (error.code === "ENOENT") return undefined;
     throw raftErrors.peersFile({ file, reason: errorMessage(error) }, error);
   });
-  if (bytes === undefined) return;
+  if (bytes === undefined) return false;
   const { log, logger, id } = recovery;
   const peers = parsePeers(file, bytes);
   if (!peers.some((peer) => peer.id === id))
@@ -61,6 +79,12 @@ export async function recoverFromPeersFile(recovery: PeersRecovery): Promise<voi
   if (log.lastIndex() === 0)
     throw raftErrors.peersFile({ file, reason: "this server has no Raft log to recover from" });
   const committed = await applyCommitted(recovery);
+  const isListed = (raftId: number): boolean => peers.some((peer) => raftIdOf(peer.id) === raftId);
+  const { voters, learners } = log.configuration.confState;
+  if (recovery.wasLeftOut === true || ![...voters, ...learners].every(isListed)) {
+    const identity = identityAfter(recovery.cluster?.() ?? "", peers);
+    await writeDurably(join(recovery.directory, IDENTITY_FILE), `${JSON.stringify(identity)}\n`);
+  }
   const configuration = configurationOf(peers, log.configuration, committed);
   await log.append({ entries: withoutChanges(entriesAfter(log, committed)), configuration });
   await log.compact(committed);
@@ -69,6 +93,25 @@ export async function recoverFromPeersFile(recovery: PeersRecovery): Promise<voi
     `raft: the servers are now those of ${file}, in place of what the log has: ` +
       peers.map((peer) => `${peer.id} at ${peer.address}${peer.non_voter === true ? " (no vote)" : ""}`).join(", "),
   );
+  return true;
+}
+
+function identityAfter(formerCluster: string, peers: readonly Peer[]): RecoveredCluster {
+  const ids = peers.map(({ id }) => id).sort();
+  const hex = createHash("sha256")
+    .update([formerCluster, ...ids].join())
+    .digest("hex");
+  return { cluster: hex.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12}).*/, "$1-$2-$3-$4-$5"), formerCluster };
+}
+
+/** The outcome of this server's last recovery, if it had one. Throws `peersFile` if the record is damaged. */
+export async function readRecoveredCluster(directory: string): Promise<RecoveredCluster | undefined> {
+  const file = join(directory, IDENTITY_FILE);
+  const text = await readIfExists(file);
+  if (text === undefined) return undefined;
+  const [, cluster = "", formerCluster = ""] = /^{"cluster":"(.*)","formerCluster":"(.*)"}\n$/.exec(text) ?? [];
+  if (!isUUID(cluster)) throw raftErrors.peersFile({ file, reason: "it is damaged" });
+  return { cluster, formerCluster };
 }
 
 function parsePeers(file: string, bytes: Uint8Array): Peer[] {

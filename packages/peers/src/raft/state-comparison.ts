@@ -13,6 +13,7 @@ const SLICE_MS = 2;
 const PAUSE_MS = 38;
 /** The leader waits this many times its computing time before the next round, so large states cost 1% of a core. */
 const REST_FACTOR = 100;
+const RESTART_CHECK_MS = 1000;
 
 interface Report {
   /** The server's UUID. */
@@ -31,6 +32,11 @@ export interface StateComparisonOptions {
   readonly logger: Logger;
   /** The shortest time between two rounds. With 0 this server starts none. */
   readonly intervalMs: number;
+  /**
+   * One text for each follower that has caught up, which changes when the follower restarts. The leader compares the
+   * state of such a server at once, because a state is most likely to differ when it has just been loaded.
+   */
+  readonly followerRuns?: () => readonly string[];
 }
 
 interface ComparisonResult {
@@ -61,7 +67,9 @@ export class StateComparison {
   #comparedIndex = 0;
   #computing = false;
   #restUntilMs = 0;
-  #roundTimer: Timer | undefined;
+  #roundTimers: Timer[] = [];
+  /** The `followerRuns` at the start of the last round. */
+  #comparedRuns: readonly string[] = [];
   #sliceTimer: Timer | undefined;
   #subscriptions: (() => void)[] = [];
 
@@ -79,11 +87,15 @@ export class StateComparison {
       }),
       state.onRestore(() => this.#reset()),
     ];
-    if (intervalMs > 0) this.#roundTimer = clock.every(intervalMs, () => this.#startRound(), true);
+    if (intervalMs === 0) return;
+    this.#roundTimers = [
+      clock.every(intervalMs, () => this.#startRound(), true),
+      clock.every(RESTART_CHECK_MS, () => this.#startRoundAfterRestart(), true),
+    ];
   }
 
   stop(): void {
-    this.#roundTimer?.clear();
+    for (const timer of this.#roundTimers.splice(0)) timer.clear();
     for (const unsubscribe of this.#subscriptions.splice(0)) unsubscribe();
     this.#reset();
   }
@@ -92,6 +104,11 @@ export class StateComparison {
     const servers = this.#options.raft.configuration();
     const differingServers = servers.filter(({ id }) => this.#differing.has(id)).map(({ name }) => name);
     return { index: this.#comparedIndex, differingServers, diverged: differingServers.length > servers.length / 2 };
+  }
+
+  /** Whether the server's state differed from this one's at their last comparison. */
+  differs(id: string): boolean {
+    return this.#differing.has(id);
   }
 
   /** Handles another server's checksums. */
@@ -108,10 +125,15 @@ export class StateComparison {
     this.#differing.clear();
   }
 
+  #startRoundAfterRestart(): void {
+    if (this.#options.followerRuns?.().some((run) => !this.#comparedRuns.includes(run))) this.#startRound();
+  }
+
   #startRound(): void {
     const { raft, clock, logger } = this.#options;
     if (!raft.isLeader() || raft.configuration().length < 2) return;
     if (this.#computing || clock.monotonicMs() < this.#restUntilMs) return;
+    this.#comparedRuns = this.#options.followerRuns?.() ?? [];
     raft
       .propose(encodeCommand("noop", {}))
       .catch((error: unknown) => logger.debug(`raft: cannot start a comparison of states: ${errorMessage(error)}`));

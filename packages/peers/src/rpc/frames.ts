@@ -13,8 +13,8 @@ export const PROTOCOL_VERSION = 1;
 
 export const FrameKind = {
   /**
-   * {protocol, region, from, to}: from and to are Raft ids, so that a reused address is noticed. The first frame each
-   * way.
+   * {protocol, region, from, to, log}: from and to are Raft ids, so that a reused address is noticed, and log is the
+   * sender's log version. The first frame each way.
    */
   hello: 1,
   /** See message-codec.ts. Dialer to acceptor only. */

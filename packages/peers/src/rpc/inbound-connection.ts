@@ -131,7 +131,7 @@ export class InboundConnection {
       this.#socket.destroy();
       return false;
     }
-    const { protocol, region, to, cluster = "" } = hello as Record<string, unknown>;
+    const { protocol, region, to, cluster = "", log } = hello as Record<string, unknown>;
     const own = identity.cluster?.() ?? "";
     const refusal =
       protocol !== PROTOCOL_VERSION
@@ -142,10 +142,11 @@ export class InboundConnection {
             ? "another server lives at this address now"
             : own !== "" && cluster !== "" && cluster !== own
               ? `it is of another cluster of region ${identity.region}`
-              : peers?.verifyServer(this.#socket, identity.region)?.message;
+              : (peers?.verifyServer(this.#socket, identity.region)?.message ??
+                identity.refusesVersion?.(from as number, typeof log === "number" ? log : undefined));
     this.#helloTimer.clear();
     const reply = { protocol: PROTOCOL_VERSION, region: identity.region, from: identity.id, to: from, refusal };
-    this.#writer.send(encodeFrame(FrameKind.hello, reply));
+    this.#writer.send(encodeFrame(FrameKind.hello, { ...reply, log: identity.logVersion }));
     if (refusal !== undefined) {
       this.#writer.flush();
       this.#socket.end();

@@ -223,16 +223,19 @@ export class OutboundLink {
 
   #sendHello(writer: FrameWriter): void {
     const { identity, peer } = this.#options;
-    const { region, id: from, cluster } = identity;
-    const hello = { protocol: PROTOCOL_VERSION, region, from, to: peer, cluster: cluster?.() ?? "" };
+    const { region, id: from, cluster, logVersion: log } = identity;
+    const hello = { protocol: PROTOCOL_VERSION, region, from, to: peer, cluster: cluster?.() ?? "", log };
     writer.send(encodeFrame(FrameKind.hello, hello));
     writer.flush();
   }
 
   #onHello(payload: Buffer): void {
-    const hello = unpack(payload) as { from?: unknown; refusal?: unknown } | null;
+    const hello = unpack(payload) as { from?: unknown; refusal?: unknown; log?: unknown } | null;
     if (typeof hello?.refusal === "string") throw new Error(hello.refusal);
     if (hello?.from !== this.#options.peer) throw new Error("another server lives at this address now");
+    const { identity, peer } = this.#options;
+    const refusal = identity.refusesVersion?.(peer, typeof hello.log === "number" ? hello.log : undefined);
+    if (refusal !== undefined) throw new Error(refusal);
     this.#ready = true;
     this.#wasReady = true;
     this.#backoff.reset();

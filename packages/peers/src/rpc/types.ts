@@ -44,4 +44,8 @@ export interface RpcIdentity {
   readonly id: number;
   /** Its cluster ID; "" while that is unknown. */
   readonly cluster?: () => string;
+  /** The newest version of the Raft log that it can apply. */
+  readonly logVersion?: number;
+  /** Why it refuses a peer that names this log version, if it does. Older servers name none. */
+  readonly refusesVersion?: (peer: number, logVersion: number | undefined) => string | undefined;
 }

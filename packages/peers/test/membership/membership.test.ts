@@ -232,7 +232,7 @@ describe("the member list", () => {
   };
 
   test("the higher incarnation is true, in whatever order records come", () => {
-    const list = new MemberList({ ...record, name: "self", incarnation: 5 }, 0);
+    const list = new MemberList({ ...record, id: "own", name: "self", incarnation: 5 }, 0);
     list.merge([{ ...record, name: "x", incarnation: 7, build: "new" }], 0);
     list.merge([{ ...record, name: "x", incarnation: 6, build: "old" }], 0);
     expect(list.get("x")?.build).toBe("new");
@@ -256,10 +256,10 @@ describe("the member list", () => {
 
   test("a server that lost its data and began again at the same moment overrules who it was", () => {
     const before = { ...record, name: "x", incarnation: 5 };
-    const peer = new MemberList({ ...record, name: "peer", incarnation: 1 }, 0);
+    const peer = new MemberList({ ...record, id: "peer", name: "peer", incarnation: 1 }, 0);
     peer.merge([before], 0);
     const again = new MemberList({ ...before, id: "another" }, 0);
-    again.merge([{ ...record, name: "peer", incarnation: 1 }], 0);
+    again.merge([{ ...record, id: "peer", name: "peer", incarnation: 1 }], 0);
     // The probe has to see that they differ, or nothing is ever exchanged.
     expect(peer.digest()).not.toBe(again.digest());
     again.merge(peer.records(), 0);
@@ -314,8 +314,8 @@ describe("two clusters that call their region the same", () => {
         bootstrapped: true,
       },
     };
-    const isPeer = (id: string): boolean => peers.some((peer) => peer.self().id === id);
-    return start(name, region, join, { self, bindPort: port, cluster: () => cluster, isPeer });
+    const raftPeers = () => peers.map((peer) => ({ id: peer.self().id, name: peer.self().name, address: "" }));
+    return start(name, region, join, { self, bindPort: port, cluster: () => cluster, raftPeers });
   };
 
   test("are never members of each other, whoever asks, and also where servers have the same names", async () => {

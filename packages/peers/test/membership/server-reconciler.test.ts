@@ -48,6 +48,7 @@ class FakeCluster {
       membership: {
         members: () => [...this.members].map(([n, status]) => ({ id: uuid(n), name: `s${n}`, region: "r", status })),
         self: () => ({ cluster: "c" }),
+        logVersionOf: () => undefined,
         forceLeave: (name: string) => this.done.push(`left ${name}`) > 0,
       },
       region: "r",

@@ -1,0 +1,30 @@
+import { requiredLogVersion } from "@steppe/peers";
+import type { StateStore } from "@steppe/state";
+import type { DataDirectory } from "@steppe/storage";
+
+/**
+ * Releases up to `71f135ec` all open format 2, though each knows less of the log than the next. One of them can be
+ * relied on only while it is a member of the region, and so limits what the log contains.
+ */
+const FORMAT_3_LOG_VERSION = 6;
+
+/**
+ * Raises the data directory's format as soon as the state shows that all servers of the region have been upgraded.
+ * Until then a server can go back to the release that it came from. Returns a function that ends the watch.
+ */
+export async function keepFormatCurrent(
+  directory: DataDirectory,
+  state: StateStore,
+  onFatal: (error: Error) => void,
+): Promise<() => void> {
+  const check = async (): Promise<void> => {
+    if (requiredLogVersion(state) >= FORMAT_3_LOG_VERSION) await directory.raiseFormat(3);
+  };
+  await check();
+  const checkInBackground = (): void => void check().catch(onFatal);
+  const subscriptions = [
+    state.subscribe((_changes, _index, command) => command === "metaSet" && checkInBackground()),
+    state.onRestore(checkInBackground),
+  ];
+  return () => subscriptions.forEach((unsubscribe) => unsubscribe());
+}

@@ -1,0 +1,96 @@
+import { heapBudgetBytes } from "@steppe/leader";
+import {
+  clusterOf,
+  consulDatacenterOf,
+  describeExclusion,
+  type Exclusion,
+  formerClustersOf,
+  Membership,
+  type RaftDriver,
+} from "@steppe/peers";
+import { LOG_VERSION } from "@steppe/state";
+
+import type { ServerConfiguration } from "../configuration/index.js";
+import type { AgentParts } from "../parts.js";
+import { version } from "../version.js";
+import type { Disk } from "./server-disk.js";
+
+/** Creates the gossip membership from this server's configuration and stored data. */
+export function makeMembership(
+  parts: AgentParts,
+  settings: ServerConfiguration,
+  disk: Disk,
+  raft: RaftDriver,
+): Membership {
+  const { configuration, logger, wireClock, random, directory, tls } = parts;
+  const { log, state, keys, gossipKeys, peers, recovered, exclusion } = disk;
+  const cluster = recovered?.cluster ?? clusterOf(state);
+  const fingerprints = [...keys.privateKeys.keys()].filter((name) => name !== keys.fingerprint);
+  // Only seven fingerprints fit the length limit of a text field in a member's record.
+  const importedKeys = fingerprints.slice(0, 7).join(",");
+  if (exclusion !== undefined) announceExclusion(parts, exclusion);
+  return new Membership({
+    self: {
+      name: `${configuration.name}.${configuration.region}`,
+      id: directory.nodeId,
+      region: configuration.region,
+      datacenter: configuration.datacenter,
+      serfAddress: configuration.advertise.serf,
+      rpcAddress: configuration.advertise.rpc,
+      httpAddress: configuration.advertise.http,
+      build: version(),
+      expect: settings.bootstrapExpect,
+      bootstrapped: log.lastIndex() > 0,
+      sealingKey: keys.publicKey,
+      ...(importedKeys && { importedKeys }),
+      heapBudgetBytes: heapBudgetBytes(),
+      ...(cluster && { cluster }),
+    },
+    cluster: () => clusterOf(state),
+    formerClusters: () => formerClusters(disk),
+    consulDatacenter: () => consulDatacenterOf(state),
+    raftPeers: () => raft.configuration(),
+    leads: () => raft.hasLease(),
+    exclusion,
+    onExcluded: (found) => {
+      announceExclusion(parts, found);
+      withdraw(parts, disk, raft, found).catch(parts.onFatal);
+    },
+    logVersion: LOG_VERSION,
+    bindHost: configuration.bind.serf.host,
+    bindPort: configuration.bind.serf.port,
+    clock: wireClock,
+    random,
+    logger,
+    retryJoin: settings.retryJoin,
+    retryIntervalMs: settings.retryIntervalMs,
+    remembered: peers,
+    peers: tls?.peerConnections(),
+    keys: gossipKeys,
+  });
+}
+
+/** How many recoveries are remembered. Node agents send the list with every request. */
+const FORMER_CLUSTERS_MAX = 4;
+
+/** The cluster's IDs before its recoveries, including one that no leader has written to the state yet. */
+export function formerClusters({ state, recovered }: Pick<Disk, "state" | "recovered">): readonly string[] {
+  const stored = formerClustersOf(state);
+  const isNew = recovered !== undefined && recovered.formerCluster !== "" && !stored.includes(recovered.formerCluster);
+  return isNew ? [...stored, recovered.formerCluster].slice(-FORMER_CLUSTERS_MAX) : stored;
+}
+
+function announceExclusion({ logger, chosenServers }: AgentParts, exclusion: Exclusion): void {
+  logger.error(describeExclusion(exclusion));
+  // The node agent of this process may know no server but this one.
+  if (exclusion.other.httpAddress !== "") chosenServers.current = [exclusion.other.httpAddress];
+}
+
+async function withdraw({ directory }: AgentParts, disk: Disk, raft: RaftDriver, exclusion: Exclusion): Promise<void> {
+  const record = async (): Promise<void> => {
+    await disk.exclusionFile.write(exclusion);
+    // An older release would ignore the file.
+    await directory.raiseFormat(3);
+  };
+  await Promise.all([raft.stop(), record()]);
+}

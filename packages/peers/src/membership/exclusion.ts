@@ -1,0 +1,109 @@
+import { rm } from "node:fs/promises";
+
+import { readIfExists, writeDurably } from "@steppe/shared/small-file";
+
+import type { ExclusionReason, GossipMessage } from "./gossip-message.js";
+import { type MemberRecord, parseRecord } from "./member.js";
+
+/**
+ * Why a server takes no part in its cluster any more. Its log may lack entries that its ID has acknowledged, or hold
+ * others, so the exclusion outlasts a restart: only an operator ends it.
+ */
+export interface Exclusion {
+  readonly reason: ExclusionReason;
+  /** The server that holds the ID, or the one that was recovered. */
+  readonly other: Pick<MemberRecord, "name" | "serfAddress" | "httpAddress">;
+}
+
+interface OwnKnowledge {
+  readonly self: MemberRecord;
+  readonly selfLeads: boolean;
+  /** Where this server's cluster has known a server. */
+  readonly rpcAddressesOf: (id: string) => readonly (string | undefined)[];
+}
+
+/** The exclusion of this server that another's message shows, if any. */
+export function exclusionShownBy(
+  { sender, holder, leads, formerClusters }: Partial<GossipMessage>,
+  { self, selfLeads, rpcAddressesOf }: OwnKnowledge,
+): Exclusion | undefined {
+  const other = parseRecord(sender);
+  if (other?.region !== self.region) return undefined;
+  if (self.cluster !== undefined && Array.isArray(formerClusters) && formerClusters.includes(self.cluster))
+    // A copy of a server that was recovered elsewhere, as for a drill, has another address, and excludes nobody.
+    return rpcAddressesOf(other.id).includes(other.rpcAddress) ? exclusionBy("leftOut", other) : undefined;
+  // Followers can disagree about who holds an ID, and would then exclude both servers.
+  if (leads !== true || (other.cluster ?? self.cluster) !== (self.cluster ?? other.cluster)) return undefined;
+  if (other.id === self.id)
+    // Both lead if this is a cluster of one server. The one that has started first keeps the ID.
+    return other.serfAddress !== self.serfAddress && (!selfLeads || other.incarnation < self.incarnation)
+      ? exclusionBy("clone", other)
+      : undefined;
+  const holding = parseRecord(holder);
+  return holding?.id === self.id ? exclusionBy("clone", holding) : undefined;
+}
+
+function exclusionBy(reason: ExclusionReason, { name, serfAddress, httpAddress }: MemberRecord): Exclusion {
+  return { reason, other: { name, serfAddress, httpAddress } };
+}
+
+const RESET = "stop the agent, move its data_dir away, and start it again";
+
+/** What the excluded server says. */
+export function describeExclusion({ reason, other }: Exclusion): string {
+  const server = `${other.name} (${other.serfAddress})`;
+  return reason === "clone"
+    ? `This server has the same ID as ${server}, because one data_dir is a copy of the other, and so it has stopped serving. To add this machine as a new server, give it a name of its own, ${RESET}. See "Two servers have the same ID" in docs/on-call.md`
+    : `This server was left out when the cluster was recovered with peers.json on ${server}, and so it has stopped serving. To add it again, ${RESET}. See "A server was left out" in docs/on-call.md`;
+}
+
+/** An excluded server repeats its notice this often. */
+export const NOTICE_INTERVAL_MS = 2000;
+const NOTICE_TTL_MS = 4 * NOTICE_INTERVAL_MS;
+const NOTICES_MAX = 16;
+
+/** The excluded servers that have recently sent a notice. Pure data: time is passed in. */
+export class ExclusionNotices {
+  readonly #notices = new Map<string, { readonly text: string; readonly atMs: number }>();
+
+  /** Returns the text for operators. `holder` is the member that has the sender's ID, if there is one. */
+  record(sender: MemberRecord, reason: ExclusionReason, holder: MemberRecord | undefined, nowMs: number): string {
+    const server = `Server ${sender.name} (${sender.serfAddress})`;
+    const text =
+      reason === "clone"
+        ? `${server} is refused, because it has the same ID as ${holder?.name ?? "another server"}. On that machine, set a name of its own, ${RESET}.`
+        : `${server} is refused, because peers.json left it out. On that machine, ${RESET}.`;
+    if (this.texts(nowMs).length < NOTICES_MAX) this.#notices.set(sender.serfAddress, { text, atMs: nowMs });
+    return text;
+  }
+
+  texts(nowMs: number): string[] {
+    for (const [address, { atMs }] of this.#notices) if (nowMs - atMs > NOTICE_TTL_MS) this.#notices.delete(address);
+    return [...this.#notices.values()].map(({ text }) => text).sort();
+  }
+}
+
+/** The file in which a server remembers its exclusion. */
+export class ExclusionFile {
+  constructor(readonly path: string) {}
+
+  /** A file that cannot be parsed still excludes the server. */
+  async read(): Promise<Exclusion | undefined> {
+    const text = await readIfExists(this.path);
+    if (text === undefined) return undefined;
+    try {
+      const { reason, other } = JSON.parse(text) as Exclusion;
+      return { reason, other: { name: other.name, serfAddress: other.serfAddress, httpAddress: other.httpAddress } };
+    } catch {
+      return { reason: "clone", other: { name: "another server", serfAddress: "address unknown", httpAddress: "" } };
+    }
+  }
+
+  write(exclusion: Exclusion): Promise<void> {
+    return writeDurably(this.path, `${JSON.stringify(exclusion)}\n`);
+  }
+
+  remove(): Promise<void> {
+    return rm(this.path, { force: true });
+  }
+}
