@@ -75,7 +75,7 @@ export async function startAgent(resolved: Configuration, options: AgentOptions)
       stops.push((options) => must(server, "it has just been started").stop(options));
     }
     if (configuration.client !== undefined) {
-      client = makeClient(parts);
+      client = makeClient(parts, () => gateway?.syncCatalog());
       if (server === undefined) {
         gateway = await ClientGateway.start(parts, client);
         stops.push(() => must(gateway, "it has just been started").stop());
@@ -152,6 +152,7 @@ async function openAudit({ audit, advertise }: Configuration, logger: Logger): P
 
 function makeClient(
   { configuration, logger, clock, random, chosenServers, tls }: AgentParts,
+  onReconnect: () => void,
 ): Client {
   const client = must(configuration.client, "the caller has checked");
   // A server in the same process comes first, whatever the configuration lists.
@@ -166,6 +167,7 @@ function makeClient(
     },
     servers: () => [...chosenServers.current, ...client.servers],
     preferredServers: () => (own.length > 0 ? own : chosenServers.current),
+    onReconnect,
     dataDir: configuration.dataDir,
     clock,
     random,

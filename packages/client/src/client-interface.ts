@@ -37,14 +37,16 @@ export interface ClientOptions {
   versions?: Readonly<Record<string, string>>;
   /** An external Consul for services and templates. Without it they use the built-in catalog. */
   consul?: ConsulSettings | undefined;
+  /** Called when the servers may have lost what this node has reported, as after a restore. */
+  onReconnect?: () => void;
   /** Replaces the built-in hook list. */
   hooks?: readonly HookFactory[];
 }
 
 export interface ClientStats {
   nodeId: string;
-  /** Set while the servers belong to another cluster: what the operator can do. */
-  clusterConflict?: string | undefined;
+  /** Set while the servers refuse this agent, as a clone or as a node of another cluster: what the operator can do. */
+  conflict?: string | undefined;
   knownServers: string[];
   /** The time since a server last responded. Undefined before the first response. */
   lastContactMs: number | undefined;
@@ -81,6 +83,8 @@ export interface Client {
   allocation(id: string): AllocationRunner | undefined;
   allocations(): Iterable<AllocationRunner>;
   stats(): ClientStats;
+  /** The servers in the order in which to try them. A `failed` one has gone silent. */
+  servers(): readonly { address: string; failed: boolean }[];
   /** The gauges of the node and its tasks, under Nomad's names. Sampling can take 200 ms. */
   gauges(): Promise<Gauge[]>;
   /**

@@ -1,7 +1,6 @@
 import { mkdir } from "node:fs/promises";
 import * as path from "node:path";
 
-import { createJsonTransport, type JsonTransport, NODE_PROOF_HEADER, nodeProof } from "@steppe/api";
 import { createDrivers, describeDrivers } from "@steppe/drivers";
 import { type Clock, errorMessage, inBackground, type Logger, must, sleep } from "@steppe/shared";
 import { type Node, nodeToken, USAGE_SLOT_MS } from "@steppe/structs";
@@ -28,14 +27,10 @@ import type { HookAttributes } from "./node/hook-attributes.js";
 import { NodeMetadata } from "./node/node-metadata.js";
 import type { AllocationRunner } from "./runners/allocation-runner.js";
 import { AssignmentWatch } from "./servers/assignment-watch.js";
-import { ClusterBinding } from "./servers/cluster-binding.js";
+import { connect, type Connection } from "./servers/connection.js";
 import { IdentitySigner } from "./servers/identity-signer.js";
 import { loadIdentity, type NodeIdentity } from "./servers/node-identity.js";
 import { NodeProof } from "./servers/node-proof.js";
-import { Registration } from "./servers/registration.js";
-import { ServerPool } from "./servers/server-pool.js";
-import { ServiceRegistrar } from "./servers/service-registrar.js";
-import { UpdateQueue } from "./servers/update-queue.js";
 import { StateStore } from "./state/state-store.js";
 import { HostStatistics } from "./usage/host-statistics.js";
 import type { Gauge } from "./usage/node-gauges.js";
@@ -57,8 +52,6 @@ const STATS_BEFORE_START: ClientStats = {
   queuedUpdates: 0,
 };
 
-/** The maximum number of concurrent blocking queries for all templates of a node. */
-const QUERIES_MAX = 4_096;
 const DEFAULT_VERSIONS = { nomad: "1.10.5", steppe: "0.1.0" };
 const DRAIN_POLL_MS = 200;
 const DRAIN_GRACE_MS = 60_000;
@@ -76,19 +69,12 @@ interface LiveNode {
 }
 
 /** The components that `start` creates. */
-interface Parts {
+interface Parts extends Connection {
   identity: NodeIdentity;
   node: LiveNode;
-  transport: JsonTransport;
-  queries: JsonTransport;
-  pool: ServerPool;
-  cluster: ClusterBinding;
   store: StateStore;
   rotator: LogRotator;
-  registration: Registration;
   watch: AssignmentWatch;
-  queue: UpdateQueue;
-  services: ServiceRegistrar;
   consul: ExternalConsul | undefined;
   csi: NodeCsi;
   allocations: AllocationSet;
@@ -203,7 +189,7 @@ class NodeAgent implements Client {
 
   stats(): ClientStats {
     if (this.#parts === undefined) return STATS_BEFORE_START;
-    const { identity, pool, cluster, registration, allocations, queue } = this.#parts;
+    const { identity, pool, cluster, instance, registration, allocations, queue } = this.#parts;
     const byStatus: Record<string, number> = {};
     for (const runner of allocations.values()) {
       const { status } = runner.status;
@@ -211,7 +197,7 @@ class NodeAgent implements Client {
     }
     return {
       nodeId: identity.nodeId,
-      clusterConflict: cluster.conflict,
+      conflict: instance.refusal ?? cluster.conflict,
       knownServers: pool.addresses(),
       lastContactMs: registration.lastContactMs,
       heartbeatTtlMs: registration.heartbeatTtlMs,
@@ -219,6 +205,10 @@ class NodeAgent implements Client {
       allocationsByStatus: byStatus,
       queuedUpdates: queue.size,
     };
+  }
+
+  servers(): readonly { address: string; failed: boolean }[] {
+    return this.#running.pool.servers();
   }
 
   gauges(): Promise<Gauge[]> {
@@ -263,7 +253,9 @@ class NodeAgent implements Client {
     const described = { ...config, meta: metadata.meta };
     const node: LiveNode = { row: await this.#describe(described, identity, machine, volumes) };
     consul?.describe(node);
-    const contact = await this.#connect(identity, node, proof, clientDirectory);
+    const hasAllocations = (): boolean => [...this.allocations()].some((runner) => !runner.terminal);
+    const own = { identity, node: () => node.row, proof, directory: clientDirectory, hasAllocations };
+    const contact = await connect(this.#options, own);
     const { pool, registration, queue, services } = contact;
     const rotator = new LogRotator({ clock, logger });
     const { region, tls, sockaddr, hooks = HOOKS } = this.#options;
@@ -294,7 +286,7 @@ class NodeAgent implements Client {
     const allocations = new AllocationSet({ context, queue, keepTerminal: settings.gc_max_allocs, onDiskFull });
     const watch = this.#followServers(identity, contact, allocations);
     const shared = { config, allocations, allocationsDirectory, clock, logger };
-    const http = makeNodeApi({ ...shared, node, metadata, proof, volumes, csi });
+    const http = makeNodeApi({ ...shared, node, metadata, proof, volumes, csi, instanceId: contact.instance.id });
     const guards = createGuards({ ...shared, registration, drivers, hooks: context.hooks, node, changeNode });
     return { ...contact, identity, node, store, consul, csi, rotator, watch, allocations, ...http, ...guards };
   }
@@ -306,9 +298,15 @@ class NodeAgent implements Client {
     allocations: AllocationSet,
   ): AssignmentWatch {
     const { clock, random, logger } = this.#options;
-    registration.onReconnect(() => {
-      services.resendAll();
-      allocations.reportAll();
+    registration.listen({
+      onReconnect: () => {
+        services.resendAll();
+        allocations.reportAll();
+        this.#options.onReconnect?.();
+      },
+      onRestore: () => services.prune(),
+      // The agent that holds the ID runs the same allocations.
+      onRefused: () => inBackground(this.#running.watch.stop().then(() => allocations.stopAll())),
     });
     return new AssignmentWatch({
       pool,
@@ -320,36 +318,6 @@ class NodeAgent implements Client {
       onUnknownNode: () => registration.renew(),
       reconnectDelayMs: () => registration.reconnectDelayMs(),
     });
-  }
-
-  /** Creates the components that send requests to the servers. */
-  async #connect(
-    { nodeId, secretId }: NodeIdentity,
-    node: LiveNode,
-    proof: NodeProof,
-    directory: string,
-  ): Promise<Pick<Parts, "transport" | "queries" | "pool" | "cluster" | "registration" | "queue" | "services">> {
-    const { servers: configured, preferredServers: favored, tls, clock, random, logger } = this.#options;
-    const transport = createJsonTransport(tls ? { tls } : {});
-    const queries = createJsonTransport({ maxSockets: QUERIES_MAX, ...(tls && { tls }) });
-    const hasAllocations = (): boolean => [...this.allocations()].some((runner) => !runner.terminal);
-    const cluster = await ClusterBinding.open({ directory, nodeId, hasAllocations, logger });
-    const agentProof = nodeProof(nodeId, secretId);
-    const agentHeaders = () => ({ [NODE_PROOF_HEADER]: agentProof, ...cluster.headers() });
-    const isEncrypted = (address: string): boolean => tls?.(address) !== undefined;
-    const addresses = { configured, favored, isEncrypted };
-    const pool = new ServerPool({ ...addresses, transport, queries, secretId, agentHeaders, logger });
-    const common = { pool, nodeId, clock, random, logger };
-    const registration = new Registration({ ...common, node: () => node.row, proof, cluster });
-    return {
-      transport,
-      queries,
-      pool,
-      cluster,
-      registration,
-      queue: new UpdateQueue({ ...common, reconnectDelayMs: () => registration.reconnectDelayMs() }),
-      services: new ServiceRegistrar(common),
-    };
   }
 
   async #describe(
@@ -420,6 +388,7 @@ function makeNodeApi(options: {
   allocations: AllocationSet;
   metadata: NodeMetadata;
   proof: NodeProof;
+  instanceId: string;
   volumes: HostVolumes;
   csi: NodeCsi;
   allocationsDirectory: string;
@@ -443,6 +412,7 @@ function makeNodeApi(options: {
     allocations,
     metadata,
     proof,
+    instanceId: options.instanceId,
     volumes,
     csi,
     host: new HostStatistics({ clock, coreMHz, allocationsDirectory }),

@@ -9,6 +9,7 @@ import type { ServerPool } from "../src/servers/server-pool.js";
 import { recordingLogger } from "./fixtures.js";
 
 const random = seededRandom(101);
+const instance = { id: "1-here-a", refusal: undefined, refuse: () => Promise.resolve() };
 
 test("what keeps a node from the servers is said once, and so is that it is over", async () => {
   const { logger, lines } = recordingLogger();
@@ -24,7 +25,7 @@ test("what keeps a node from the servers is said once, and so is that it is over
   const node = (): Node => ({ ID: "n1" }) as Node;
   const clock = { ...systemClock, after: (_: number, fn: () => void) => systemClock.after(1, fn) };
   const cluster = { accepted: () => Promise.resolve() } as never;
-  const registration = new Registration({ pool, node, proof, cluster, clock, random, logger });
+  const registration = new Registration({ pool, node, proof, cluster, instance, clock, random, logger });
   registration.start();
   await registration.ready;
   await registration.stop();
@@ -48,7 +49,7 @@ test("a change of the node during its registration is registered too", async () 
   } as unknown as ServerPool;
   const proof = { renewalRequest: () => ({}), credentials: () => ({}) } as unknown as NodeProof;
   const cluster = { accepted: () => Promise.resolve() } as never;
-  const common = { proof, cluster, clock: systemClock, random, logger: recordingLogger().logger };
+  const common = { proof, cluster, instance, clock: systemClock, random, logger: recordingLogger().logger };
   const registration = new Registration({ ...common, pool, node: () => row });
   registration.start();
   await until(() => requests.length >= 2);

@@ -28,7 +28,7 @@ import { isWebInterface, webInterface } from "../apis/web-interface.js";
 import { registerCertificateGauge } from "../apis/certificate-metric.js";
 import { registerClientGauges } from "./client-report.js";
 import { ClusterAccess } from "./cluster-access.js";
-import { hasNodeSecret, serveOnNode } from "./local-node.js";
+import { hasNodeSecret, refuseIfForOtherNode, serveOnNode } from "./local-node.js";
 import { healthResponse, nodeHandlers } from "./node-handlers.js";
 
 /**
@@ -51,7 +51,7 @@ export class ClientGateway implements RequestServer {
   #proof: string | undefined;
 
   private constructor(parts: AgentParts, client: Client) {
-    const { configuration, clock, random, tls } = parts;
+    const { configuration, clock, tls } = parts;
     this.#parts = parts;
     this.#client = client;
     this.metrics = new MetricsRegistry(clock);
@@ -59,8 +59,8 @@ export class ClientGateway implements RequestServer {
     registerCertificateGauge(this.metrics, parts);
     this.#forwarder = new RegionForwarder({
       region: configuration.region,
-      regionServers: () => this.#servers().map((address) => ({ address })),
-      random,
+      // The node's own order, so that forwarded requests leave a silent server together with the heartbeats.
+      regionServers: () => (client.started ? client.servers() : this.#servers().map((address) => ({ address }))),
       tls,
       addsRegionHeader: false,
     });
@@ -70,7 +70,11 @@ export class ClientGateway implements RequestServer {
     const handlers = nodeHandlers({ parts, client, access: this.#access, metrics, forward, servers });
     this.#router = new NodeRouter({ dialect: nomadDialect, handlers, forward });
     const api = { ...parts.listener, pipeline: parts.audit?.wrap(this) ?? this, logger: parts.logger };
-    this.#server = createHttpServer({ ...api, mounts: webInterface() });
+    this.#server = createHttpServer({
+      ...api,
+      mounts: webInterface(),
+      refuse: (message) => refuseIfForOtherNode(message, client),
+    });
     this.middleware = createEmbeddedMiddleware(api);
   }
 
@@ -85,6 +89,11 @@ export class ClientGateway implements RequestServer {
   /** Call this once the node has its ID: the API registers services under it. */
   async startConsulApi(): Promise<void> {
     this.#consul = await startNodeConsulApi(this.#parts, this.#client, this);
+  }
+
+  /** Call this when the servers may have lost what this node has registered. */
+  syncCatalog(): void {
+    this.#consul?.syncCatalog();
   }
 
   async stop(): Promise<void> {

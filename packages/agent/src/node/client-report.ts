@@ -6,8 +6,8 @@ import type { Settings } from "../configuration/index.js";
 
 /** Whether the client part works: it does once a server of its cluster has responded. */
 export function clientHealth(client: Client | undefined): { ok: boolean; message: string } {
-  const { clusterConflict, lastContactMs } = client?.stats() ?? {};
-  if (clusterConflict !== undefined) return { ok: false, message: clusterConflict };
+  const { conflict, lastContactMs } = client?.stats() ?? {};
+  if (conflict !== undefined) return { ok: false, message: conflict };
   const ok = lastContactMs !== undefined;
   return { ok, message: ok ? "ok" : "no server has answered this client yet" };
 }

@@ -28,6 +28,7 @@ async function listNodes(invocation: Invocation): Promise<number> {
   const { api, flags, out, verbose } = invocation;
   const query = { filter: flags.text("filter"), os: flags.switch("os") || undefined };
   const nodes = await listPage(invocation, "listNodes", { query });
+  for (const node of nodes) noteDescription(invocation, node);
   if (flags.switch("quiet")) {
     for (const { ID } of nodes) out.line(ID);
     return 0;
@@ -59,6 +60,11 @@ async function listNodes(invocation: Invocation): Promise<number> {
   return 0;
 }
 
+/** A node agent describes its status only if an operator has to act, as when a clone of it is running. */
+function noteDescription(invocation: Invocation, node: Pick<NodeRow, "Status" | "StatusDescription">): void {
+  if (node.Status === "ready" && node.StatusDescription) invocation.note(`Warning: ${node.StatusDescription}\n`);
+}
+
 async function runningByNode(api: Connection): Promise<Map<string, number>> {
   const query = { namespace: "*", filter: 'ClientStatus == "running"', task_states: false };
   const counts = new Map<string, number>();
@@ -78,6 +84,7 @@ async function ownNode({ api }: Invocation): Promise<string> {
 async function showNode(invocation: Invocation, id: string): Promise<number> {
   const { api, flags, out, verbose } = invocation;
   const node = await api.request("getNode", { id });
+  noteDescription(invocation, node);
   if (await invocation.printed(node)) return 0;
   const drivers = Object.entries(node.Drivers ?? {}).filter(([, driver]) => driver.Detected);
   out.pairs([

@@ -38,6 +38,7 @@ export interface NodeApiOptions {
   readonly allocations: AllocationSet;
   readonly metadata: NodeMetadata;
   readonly proof: NodeProof;
+  readonly instanceId: string;
   readonly host: HostStatistics;
   readonly volumes: HostVolumes;
   readonly csi: NodeCsi;
@@ -101,6 +102,7 @@ export class NodeApi {
         options.proof.renew();
         return jsonResponse({});
       },
+      getAgentInstance: () => jsonResponse(options.instanceId),
       getNodeMetadata: () => jsonResponse(options.metadata.show()),
       setNodeMetadata: async (request) => {
         const { metadata } = options;

@@ -1,5 +1,6 @@
 import { type EndpointName, endpoints, type Match, Router } from "@steppe/api";
 
+import { INSTANCE_ENDPOINT } from "../servers/agent-instance.js";
 import { CSI_ENDPOINTS } from "./csi-operations.js";
 import { VOLUME_ENDPOINTS } from "./volume-operations.js";
 
@@ -35,12 +36,14 @@ export const NODE_ENDPOINTS = [
 ] as const satisfies readonly EndpointName[];
 
 export type AllocationEndpoint = (typeof ALLOCATION_ENDPOINTS)[number];
-export type NodeEndpoint = (typeof NODE_ENDPOINTS)[number] | keyof typeof VOLUME_ENDPOINTS | keyof typeof CSI_ENDPOINTS;
+export type NodeEndpoint =
+  (typeof NODE_ENDPOINTS)[number] | keyof typeof VOLUME_ENDPOINTS | keyof typeof CSI_ENDPOINTS | "getAgentInstance";
 
 const router = new Router([
   ...[...ALLOCATION_ENDPOINTS, ...NODE_ENDPOINTS].map((name) => [name, endpoints[name]] as const),
   ...Object.entries(VOLUME_ENDPOINTS),
   ...Object.entries(CSI_ENDPOINTS),
+  ["getAgentInstance", INSTANCE_ENDPOINT],
 ]);
 
 /** Finds a path among the endpoints that `Client.serve` handles. */

@@ -1,10 +1,12 @@
+import { NODE_INSTANCE_ATTRIBUTE } from "@steppe/api";
 import { Backoff, type Clock, errorMessage, inBackground, type Logger, pause, type Random } from "@steppe/shared";
 import { type Node, type NodeContactResponse, NodeEligibility, NodeStatus } from "@steppe/structs";
 
+import type { AgentInstance } from "./agent-instance.js";
 import type { ClusterBinding } from "./cluster-binding.js";
 import { reconnectDelayMs } from "./fleet-pace.js";
 import type { NodeProof } from "./node-proof.js";
-import { hasStatus, isFromAnotherCluster, type ServerPool } from "./server-pool.js";
+import { hasStatus, isFromAnotherCluster, responseText, type ServerPool } from "./server-pool.js";
 
 const REQUEST_TIMEOUT_MS = 10_000;
 const DEFAULT_TTL_MS = 10_000;
@@ -12,6 +14,25 @@ const DEFAULT_TTL_MS = 10_000;
 const CLUSTER_ID_WAIT_MS = 500;
 /** The shortest time between two attempts to move to the first server in this node's order. */
 const REBALANCE_INTERVAL_MS = 60_000;
+/** How often an agent that has been refused as a clone tells the servers that it still runs. */
+const REFUSED_REPORT_MS = 20_000;
+/**
+ * A heartbeat without a response after this share of the TTL makes the pool check its server. In a large fleet that is
+ * longer than the request's timeout, so that the nodes of a busy server do not all move at once.
+ */
+const SLOW_PER_TTL = 0.1;
+const SLOW_MIN_MS = 1000;
+const CONFLICT = 409;
+
+/** What the servers' responses can show. */
+export interface RegistrationListeners {
+  /** The servers may have marked the node as lost and dropped its data, or have never had it. */
+  readonly onReconnect: () => void;
+  /** The servers have gone back to an earlier state. `onReconnect` follows. */
+  readonly onRestore: () => void;
+  /** Another agent holds the node's ID. */
+  readonly onRefused: () => void;
+}
 
 /** `Deadline` is in nanoseconds. A negative one forces the drain at once. */
 export interface DrainSpec {
@@ -30,6 +51,7 @@ export class Registration {
   readonly #node: () => Node;
   readonly #proof: NodeProof;
   readonly #cluster: ClusterBinding;
+  readonly #instance: Pick<AgentInstance, "id" | "refusal" | "refuse">;
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #logger: Logger;
@@ -44,7 +66,10 @@ export class Registration {
   #ttlMs = DEFAULT_TTL_MS;
   #rebalancedMs: number | undefined;
   #markReady: () => void = () => undefined;
-  #onReconnect: () => void = () => undefined;
+  #listeners: Partial<RegistrationListeners> = {};
+  #restoredAt: number | undefined;
+  /** What the servers say about another agent with this node's ID, or "". */
+  #duplicate = "";
   #loop: Promise<void> | undefined;
 
   constructor(options: {
@@ -52,6 +77,7 @@ export class Registration {
     node: () => Node;
     proof: NodeProof;
     cluster: ClusterBinding;
+    instance: Pick<AgentInstance, "id" | "refusal" | "refuse">;
     clock: Clock;
     random: Random;
     logger: Logger;
@@ -60,6 +86,7 @@ export class Registration {
     this.#node = options.node;
     this.#proof = options.proof;
     this.#cluster = options.cluster;
+    this.#instance = options.instance;
     this.#clock = options.clock;
     this.#random = options.random;
     this.#logger = options.logger;
@@ -67,9 +94,8 @@ export class Registration {
     this.ready = new Promise((resolve) => (this.#markReady = resolve));
   }
 
-  /** Sets the listener for a reconnect after the servers may have marked the node as lost and dropped its data. */
-  onReconnect(listener: () => void): void {
-    this.#onReconnect = listener;
+  listen(listeners: RegistrationListeners): void {
+    this.#listeners = listeners;
   }
 
   /** The node with its status and eligibility from the servers' last response. */
@@ -94,6 +120,7 @@ export class Registration {
   }
 
   start(): void {
+    if (this.#instance.refusal !== undefined) this.#listeners.onRefused?.();
     this.#loop = this.#run();
   }
 
@@ -119,7 +146,7 @@ export class Registration {
   async #run(): Promise<void> {
     const { signal } = this.#stop;
     while (!signal.aborted) {
-      const delayMs = await this.#contact();
+      const delayMs = await (this.#instance.refusal === undefined ? this.#contact() : this.#reportRefused());
       if (signal.aborted) return;
       await pause(this.#clock, delayMs, this.#wake.signal);
       this.#wake = new AbortController();
@@ -133,20 +160,10 @@ export class Registration {
     try {
       if (this.#registered) {
         await this.#accept(await this.#put("heartbeat", { Status: NodeStatus.ready, ...this.#proof.renewalRequest() }));
-      } else {
-        // Register as ready: fingerprinting and task recovery are complete before the first request. A node that
-        // registered as `initializing` would get no placements until its first heartbeat.
-        const renewals = this.#renewals;
-        const node = { ...this.#node(), Status: NodeStatus.ready };
-        const proof = { ...this.#proof.credentials(), ...this.#proof.renewalRequest() };
-        await this.#accept(await this.#put("register", { Node: node, ...proof }));
-        // The servers do not have a change that was made during the request.
-        this.#registered = renewals === this.#renewals;
-        this.#logger.info("node registered", { node: node.ID });
-      }
+      } else await this.#register();
       if (this.#retry.hasFailed) this.#logger.info("the servers answer again");
       this.#retry.reset();
-      if (!known || silentMs > this.#ttlMs) this.#onReconnect();
+      if (!known || silentMs > this.#ttlMs) this.#listeners.onReconnect?.();
       this.#markReady();
       this.#rebalance();
       if (this.#awaitsClusterId) return Math.min(CLUSTER_ID_WAIT_MS, this.#ttlMs * 0.4);
@@ -160,10 +177,41 @@ export class Registration {
       if (isFromAnotherCluster(error)) {
         this.#registered = false;
         this.#cluster.refused();
+      } else if (hasStatus(error, CONFLICT)) {
+        await this.#instance.refuse(responseText(error));
+        this.#listeners.onRefused?.();
+        return REFUSED_REPORT_MS;
       } else if (hasStatus(error, 404)) this.#registered = false;
       else if (this.#retry.isNewReason(reason)) this.#logger.warn("cannot reach the servers", { error: reason });
       return reconnectDelayMs(this.#ttlMs, this.#random, this.#retry.failures) + this.#retry.nextMs();
     }
+  }
+
+  async #register(): Promise<void> {
+    const renewals = this.#renewals;
+    const described = this.#node();
+    const node: Node = {
+      ...described,
+      // Register as ready: fingerprinting and task recovery are complete before the first request. A node that
+      // registered as `initializing` would get no placements until its first heartbeat.
+      Status: NodeStatus.ready,
+      StatusDescription: this.#duplicate,
+      Attributes: { ...described.Attributes, [NODE_INSTANCE_ATTRIBUTE]: this.#instance.id },
+    };
+    const silentMs = this.lastContactMs;
+    const past = { WasRegistered: silentMs !== undefined, WasInContact: (silentMs ?? Infinity) <= this.#ttlMs };
+    const proof = { ...this.#proof.credentials(), ...this.#proof.renewalRequest() };
+    await this.#accept(await this.#put("register", { Node: node, ...past, ...proof }));
+    // The servers do not have a change that was made during the request.
+    this.#registered = renewals === this.#renewals;
+    this.#logger.info("node registered", { node: node.ID });
+  }
+
+  /** The servers show a refused agent in the node's status for as long as it reports. They always respond with 409. */
+  async #reportRefused(): Promise<number> {
+    const { Name, HTTPAddr } = this.#node();
+    await this.#put("register", { RefusedAgent: { Name, HTTPAddr } }).catch(() => undefined);
+    return REFUSED_REPORT_MS;
   }
 
   /** It follows a heartbeat, so the servers' limit on heartbeats also limits how many nodes move each second. */
@@ -178,8 +226,12 @@ export class Registration {
   async #put(action: "register" | "heartbeat", body: unknown): Promise<NodeContactResponse> {
     const path = `/v1/node/${this.#node().ID}/${action}`;
     const timeoutMs = Math.min(REQUEST_TIMEOUT_MS, this.#ttlMs / 2);
-    const { signal } = this.#stop;
-    return (await this.#pool.request<NodeContactResponse>({ method: "PUT", path, body, timeoutMs, signal })).data;
+    const limits = {
+      timeoutMs,
+      heartbeat: { slowAfterMs: Math.max(SLOW_MIN_MS, this.#ttlMs * SLOW_PER_TTL) },
+      signal: this.#stop.signal,
+    };
+    return (await this.#pool.request<NodeContactResponse>({ method: "PUT", path, body, ...limits })).data;
   }
 
   async #accept(response: NodeContactResponse): Promise<void> {
@@ -188,7 +240,26 @@ export class Registration {
     this.#eligibility = response.SchedulingEligibility;
     this.#pool.announce(response.Servers);
     this.#awaitsClusterId = response.ClusterID === "";
-    await this.#cluster.accepted(response.ClusterID ?? "");
+    this.#noteRestore(response.RestoredAt ?? undefined);
+    this.#noteDuplicate(response.Duplicate ?? "");
+    await this.#cluster.accepted(response.ClusterID ?? "", response.FormerClusters ?? []);
     if (response.SignedIdentity !== undefined) await this.#proof.accept(response.SignedIdentity);
+  }
+
+  /** Older servers do not send `restoredAt`. */
+  #noteRestore(restoredAt: number | undefined): void {
+    const before = this.#restoredAt;
+    this.#restoredAt = restoredAt ?? before;
+    if (before === undefined || before === this.#restoredAt) return;
+    this.#logger.info("the servers have gone back to an earlier state: reporting everything again");
+    this.#listeners.onRestore?.();
+    this.renew();
+  }
+
+  #noteDuplicate(message: string): void {
+    if (message === this.#duplicate) return;
+    this.#duplicate = message;
+    if (message !== "") this.#logger.warn(message);
+    this.renew();
   }
 }

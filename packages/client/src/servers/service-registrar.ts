@@ -27,6 +27,8 @@ export class ServiceRegistrar {
   readonly #stop = new AbortController();
   readonly #retry: Backoff;
   #sending: Promise<void> | undefined;
+  /** The servers may have registrations that this agent does not know of. */
+  #mustPrune = false;
 
   constructor(options: { pool: ServerPool; nodeId: string; clock: Clock; random: Random; logger: Logger }) {
     this.#options = options;
@@ -50,6 +52,12 @@ export class ServiceRegistrar {
     if (this.#changed.size > 0) this.#sending ??= this.#send();
   }
 
+  /** Makes the servers delete all other registrations of this node. Call it only once every allocation has set its own. */
+  prune(): void {
+    this.#mustPrune = true;
+    this.#sending ??= this.#send();
+  }
+
   /** Resolves when everything has been accepted, or after `timeoutMs`. */
   async drain(timeoutMs: number): Promise<void> {
     const timeout = new AbortController();
@@ -66,14 +74,17 @@ export class ServiceRegistrar {
     const { clock, logger } = this.#options;
     const { signal } = this.#stop;
     await pause(clock, BATCH_DELAY_MS, signal);
-    while (this.#changed.size > 0 && !signal.aborted) {
+    while ((this.#changed.size > 0 || this.#mustPrune) && !signal.aborted) {
+      const prunes = this.#mustPrune;
+      this.#mustPrune = false;
       const batch = [...this.#changed].slice(0, MAX_BATCH);
       for (const entry of batch) this.#changed.delete(entry);
       try {
-        await this.#put(batch);
+        await this.#put(batch, prunes);
         this.#retry.reset();
       } catch (error) {
         for (const entry of batch) this.#changed.add(entry);
+        this.#mustPrune ||= prunes;
         if (signal.aborted) break;
         // After a 404 the node registers again, and then resends everything.
         if (!hasStatus(error, 404)) logger.warn("cannot register services", { error: errorMessage(error) });
@@ -83,7 +94,7 @@ export class ServiceRegistrar {
     this.#sending = undefined;
   }
 
-  async #put(batch: readonly string[]): Promise<void> {
+  async #put(batch: readonly string[], prunes: boolean): Promise<void> {
     const { pool, nodeId } = this.#options;
     const upserts = new Map<string, Known>();
     const deletes = new Map<string, ServiceKey>();
@@ -98,10 +109,11 @@ export class ServiceRegistrar {
         if (known?.text !== text) upserts.set(entry, { row, text });
       }
     }
-    if (upserts.size + deletes.size === 0) return;
+    if (upserts.size + deletes.size === 0 && !prunes) return;
     const body = {
       Upserts: [...upserts.values()].map(({ row }) => row),
-      Deletes: [...deletes.values()].map(({ Namespace, ServiceName, ID }) => ({ Namespace, ServiceName, ID })),
+      Deletes: [...deletes.values()].map(onlyKey),
+      ...(prunes && { All: { Keys: [...this.#wanted.values()].flatMap((rows) => [...rows.values()].map(onlyKey)) } }),
     };
     const path = `/v1/node/${nodeId}/services`;
     const { signal } = this.#stop;
@@ -112,3 +124,4 @@ export class ServiceRegistrar {
 }
 
 const keyOf = ({ Namespace, ServiceName, ID }: ServiceKey): string => `${Namespace}\0${ServiceName}\0${ID}`;
+const onlyKey = ({ Namespace, ServiceName, ID }: ServiceKey): ServiceKey => ({ Namespace, ServiceName, ID });

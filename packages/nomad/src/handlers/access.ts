@@ -1,9 +1,11 @@
+import { locationOfInstance, NODE_INSTANCE_HEADER } from "@steppe/api";
 import type { ReadView } from "@steppe/state";
 import { type Allocation, findGroup, groupCSIUses, type Job, type Node } from "@steppe/structs";
 
 import { NODE_SECRET_HEADER, type ParsedRequest, sameSecret } from "@steppe/pipeline";
 import { errors } from "../errors.js";
 import { csiErrors } from "./csi-errors.js";
+import { instanceOf } from "./node-holders.js";
 
 /**
  * Checks the endpoint's capability in an object's own namespace, whatever the query gives (`namespaceOf: "object"`).
@@ -52,10 +54,18 @@ export function requireExec(request: ParsedRequest, alloc: Allocation, taskName:
     throw errors.permissionDenied();
 }
 
-/** The node that the path names, authenticated by its secret. @throws 404, 403 */
-export function authenticatedNode(view: ReadView, request: ParsedRequest<"id">): Node {
+/**
+ * The node that the path names, authenticated by its secret. An agent with a copy of the node's data directory gets
+ * 404, which makes it register. A restarted agent is served before it has registered, unless `exactly` is set.
+ * @throws 404, 403
+ */
+export function authenticatedNode(view: ReadView, request: ParsedRequest<"id">, { exactly = false } = {}): Node {
   const node = view.get("nodes", request.params.id);
   if (!node) throw errors.nodeNotFound();
   if (!sameSecret(node.SecretID, request.header(NODE_SECRET_HEADER))) throw errors.permissionDenied();
+  // Older agents send no instance, and older servers do not forward it.
+  const [held, sent = held] = [instanceOf(node), request.header(NODE_INSTANCE_HEADER)];
+  if (exactly ? sent !== held : locationOfInstance(sent) !== locationOfInstance(held) && held !== "")
+    throw errors.otherAgentRegistered();
   return node;
 }

@@ -18,7 +18,7 @@ import {
   NodeStatus,
   serverTerminal,
 } from "@steppe/structs";
-import { originOf } from "@steppe/peers";
+import { formerClustersOf, originOf, restoredAt } from "@steppe/peers";
 import { jobKey } from "@steppe/state";
 
 import type { ServerContext } from "@steppe/server-context";
@@ -30,6 +30,7 @@ import { writeResult } from "./response-meta.js";
 import { errors } from "../errors.js";
 import { parseID } from "./ids.js";
 import { drainStrategyOf } from "./nodes.js";
+import { checkHolder, noteHolder, refuseDuplicate } from "./node-holders.js";
 import { checkIntroduction, newIdentity } from "./node-introductions.js";
 import { withoutVaultFallback } from "./vault-checks.js";
 
@@ -40,9 +41,13 @@ const REPORTABLE_STATUSES: readonly string[] = [NodeStatus.initializing, NodeSta
 export const nodeAgentHandlers = {
   registerNode: async (context, request) => {
     const body = decode(NodeRegisterRequestSchema, request.body ?? {});
+    if (body.RefusedAgent) {
+      const holder = context.state.get("nodes", request.params.id);
+      if (!holder || !sameSecret(holder.SecretID, request.header(NODE_SECRET_HEADER))) throw errors.permissionDenied();
+      return await refuseDuplicate(context, holder, body.RefusedAgent);
+    }
     const node = withoutVaultFallback(context, checkedNode(request, body.Node));
-    const before = context.state.get("nodes", node.ID);
-    if (before && !sameSecret(before.SecretID, node.SecretID)) throw errors.permissionDenied();
+    const before = await replacedNode(context, node, body);
     await checkIntroduction(context, { node, before }, body, request.source.certifiedNames);
     // A registration that changes nothing, as after a restart, needs no evaluations but still resets the heartbeat
     // timer.
@@ -53,7 +58,7 @@ export const nodeAgentHandlers = {
   },
 
   heartbeatNode: async (context, request) => {
-    const node = authenticatedNode(context.state, request);
+    const node = authenticatedNode(context.state, request, { exactly: true });
     const {
       Status: status,
       WantsIdentity: wants,
@@ -118,6 +123,22 @@ export const nodeAgentHandlers = {
     return writeResult(index, {});
   },
 } satisfies Partial<Handlers>;
+
+/** The row that a registration replaces, if its agent may do that. @throws 403, 409, 503 */
+async function replacedNode(
+  context: ServerContext,
+  node: Node,
+  claim: Parameters<typeof checkHolder>[3],
+): Promise<Node | undefined> {
+  for (;;) {
+    const before = context.state.get("nodes", node.ID);
+    if (!before) return undefined;
+    if (!sameSecret(before.SecretID, node.SecretID)) throw errors.permissionDenied();
+    await checkHolder(context, before, node, claim);
+    // The check can take seconds, in which the node may have gone down, or another agent may have registered.
+    if (context.state.get("nodes", node.ID) === before) return before;
+  }
+}
 
 /** The metadata of a drain that a node agent requested when it shut down. */
 const SHUTDOWN = { message: "the agent stops" };
@@ -202,6 +223,7 @@ async function heartbeatResponse(
   wantsIdentity: boolean,
 ): Promise<WriteResult> {
   const { members, config, duties, state } = context;
+  const [duplicate, former] = [noteHolder(context, node.ID), formerClustersOf(state)];
   const data: NodeContactResponse = {
     HeartbeatTTL: duties.heartbeat(node.ID) * 1e6,
     Servers: members
@@ -211,6 +233,9 @@ async function heartbeatResponse(
     Index: index,
     SchedulingEligibility: (state.get("nodes", node.ID) ?? node).SchedulingEligibility,
     ClusterID: originOf(state),
+    RestoredAt: restoredAt(state),
+    ...(former.length > 0 && { FormerClusters: [...former] }),
+    ...(duplicate !== undefined && { Duplicate: duplicate }),
   };
   const identity = wantsIdentity ? await newIdentity(context, node) : undefined;
   return { data: identity === undefined ? data : { ...data, SignedIdentity: identity }, index };

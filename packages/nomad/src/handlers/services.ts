@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 
 import { compileFilter, filterRowSchemas } from "@steppe/api";
-import { jobKey, type ReadView } from "@steppe/state";
+import { jobKey, type ReadView, serviceKey } from "@steppe/state";
 import {
   decode,
   isNomadService,
@@ -71,14 +71,19 @@ export const serviceHandlers = {
 
   updateNodeServices: async (context, request) => {
     const node = authenticatedNode(context.state, request);
-    const { Upserts, Deletes } = decode(ServiceUpdateRequestSchema, request.body ?? {});
+    const { Upserts, Deletes, All } = decode(ServiceUpdateRequestSchema, request.body ?? {});
     // Accept only services of the node's own allocations. An allocation may have been deleted since the request was
     // sent.
     const upserts = (Upserts ?? []).filter((row) => {
       const alloc = context.state.get("allocations", row.AllocID);
       return row.NodeID === node.ID && alloc?.NodeID === node.ID && alloc.Namespace === row.Namespace;
     });
-    const { index } = await context.propose("servicesUpdate", { nodeID: node.ID, upserts, deletes: Deletes ?? [] });
+    const kept = new Set((All?.Keys ?? []).map(serviceKey));
+    const outdated = (All ? context.state.byIndex("serviceRegistrations", "byNode", node.ID) : [])
+      .filter((row) => !kept.has(serviceKey(row)))
+      .map(({ Namespace, ServiceName, ID }) => ({ Namespace, ServiceName, ID }));
+    const deletes = [...(Deletes ?? []), ...outdated];
+    const { index } = await context.propose("servicesUpdate", { nodeID: node.ID, upserts, deletes });
     return writeResult(index, {});
   },
 } satisfies Partial<Handlers>;

@@ -24,6 +24,7 @@ describe("node agents", () => {
       ...{ HeartbeatTTL: 12e9, Servers: ["127.0.0.1:4646"], Index: server.state.index },
       SchedulingEligibility: "eligible",
       ClusterID: "",
+      RestoredAt: 0,
     });
     expect(server.state.get("nodes", N)).toMatchObject({ Status: "ready", SecretID: `secret-of-${N}` });
     const index = server.state.index;

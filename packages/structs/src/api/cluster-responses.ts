@@ -68,6 +68,12 @@ export const NodeContactResponseSchema = struct("NodeContactResponse", {
   SignedIdentity: omit(str()),
   /** The cluster that the node now belongs to. Empty until a new cluster has an ID, and absent from older servers. */
   ClusterID: omit(ptr(str())),
+  /** Changes when the servers have lost reports, by a restore or a recovery. The node agent then sends all again. */
+  RestoredAt: omit(ptr(uint())),
+  /** The Raft cluster IDs that a recovery has ended. */
+  FormerClusters: omit(list(str())),
+  /** Set while another agent with this node's ID is running, and is refused. */
+  Duplicate: omit(str()),
 });
 /**
  * The response to a node agent's registration or heartbeat: the time until the next heartbeat (ns), and the servers'

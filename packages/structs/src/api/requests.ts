@@ -83,6 +83,11 @@ export const NodeRegisterRequestSchema = struct("NodeRegisterRequest", {
   Identity: str(),
   /** Requests a signed node identity. */
   WantsIdentity: bool(),
+  /** Whether the servers have accepted this process before, and whether they last did so within its heartbeat TTL. */
+  WasRegistered: bool(),
+  WasInContact: bool(),
+  /** In place of `Node`, from an agent that has been refused as a clone: it only reports that it still runs. */
+  RefusedAgent: ptr(struct("RefusedAgent", { Name: str(), HTTPAddr: str() })),
 });
 
 /** Body of PUT /v1/node/:id/heartbeat, from a node agent. */

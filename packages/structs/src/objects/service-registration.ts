@@ -60,6 +60,8 @@ export interface ServiceKey extends Static<typeof ServiceKeySchema> {}
 export const ServiceUpdateRequestSchema = struct("ServiceUpdateRequest", {
   Upserts: list(ServiceRegistrationSchema),
   Deletes: list(ServiceKeySchema),
+  /** If set, all of the node's registrations. The servers delete any other, such as one that a restore brought back. */
+  All: ptr(struct("ServiceKeys", { Keys: list(ServiceKeySchema) })),
 });
 
 /** Returns an instance for the Nomad API, without the fields that only the Consul catalog shows. */

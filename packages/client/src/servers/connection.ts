@@ -1,0 +1,80 @@
+import {
+  createJsonTransport,
+  type JsonTransport,
+  type JsonTransportOptions,
+  NODE_INSTANCE_HEADER,
+  NODE_PROOF_HEADER,
+  nodeProof,
+} from "@steppe/api";
+import type { Clock, Logger, Random } from "@steppe/shared";
+import type { Node } from "@steppe/structs";
+
+import { AgentInstance } from "./agent-instance.js";
+import { ClusterBinding } from "./cluster-binding.js";
+import type { NodeIdentity } from "./node-identity.js";
+import type { NodeProof } from "./node-proof.js";
+import { Registration } from "./registration.js";
+import { ServerPool } from "./server-pool.js";
+import { ServiceRegistrar } from "./service-registrar.js";
+import { UpdateQueue } from "./update-queue.js";
+
+/** The maximum number of concurrent blocking queries for all templates of a node. */
+const QUERIES_MAX = 4_096;
+
+/** The components that send requests to the servers. */
+export interface Connection {
+  readonly transport: JsonTransport;
+  readonly queries: JsonTransport;
+  readonly pool: ServerPool;
+  readonly cluster: ClusterBinding;
+  readonly instance: AgentInstance;
+  readonly registration: Registration;
+  readonly queue: UpdateQueue;
+  readonly services: ServiceRegistrar;
+}
+
+interface ConnectionSettings {
+  readonly servers: () => string[];
+  readonly preferredServers?: () => readonly string[];
+  readonly tls?: JsonTransportOptions["tls"];
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+}
+
+interface OwnNode {
+  readonly identity: NodeIdentity;
+  readonly node: () => Node;
+  readonly proof: NodeProof;
+  /** The client's state directory. */
+  readonly directory: string;
+  readonly hasAllocations: () => boolean;
+}
+
+/** Creates the components. None of them sends anything yet. */
+export async function connect(settings: ConnectionSettings, own: OwnNode): Promise<Connection> {
+  const { servers: configured, preferredServers: favored, tls, clock, random, logger } = settings;
+  const { identity, node, proof, directory, hasAllocations } = own;
+  const { nodeId, secretId } = identity;
+  const transport = createJsonTransport(tls ? { tls } : {});
+  const queries = createJsonTransport({ maxSockets: QUERIES_MAX, ...(tls && { tls }) });
+  const cluster = await ClusterBinding.open({ directory, nodeId, hasAllocations, logger });
+  const instance = await AgentInstance.open(directory, settings);
+  const ownHeaders = { [NODE_PROOF_HEADER]: nodeProof(nodeId, secretId), [NODE_INSTANCE_HEADER]: instance.id };
+  const reconnectDelayMs = (): number => registration.reconnectDelayMs();
+  const pool = new ServerPool({
+    configured,
+    favored,
+    isEncrypted: (address) => tls?.(address) !== undefined,
+    transport,
+    queries,
+    secretId,
+    agentHeaders: () => ({ ...ownHeaders, ...cluster.headers() }),
+    moveDelayMs: reconnectDelayMs,
+    logger,
+  });
+  const common = { pool, nodeId, clock, random, logger };
+  const registration: Registration = new Registration({ ...common, node, proof, cluster, instance });
+  const queue = new UpdateQueue({ ...common, reconnectDelayMs });
+  return { transport, queries, pool, cluster, instance, registration, queue, services: new ServiceRegistrar(common) };
+}
