@@ -1,5 +1,5 @@
 import { type Api, apiUrl, tokenHeader } from "./api.js";
-import { responseError } from "./failure.js";
+import { RequestError, responseError } from "./failure.js";
 import { ON_CONSUL_PORT, session } from "./session.js";
 
 export interface RequestOptions {
@@ -45,4 +45,18 @@ export async function request<T>(path: string, options?: RequestOptions): Promis
   const response = await send(path, options);
   const text = await response.text();
   return (text === "" ? undefined : JSON.parse(text)) as T;
+}
+
+/**
+ * For a "New" form whose request would also replace an object of that name, as the API has no check-and-set for it.
+ * @throws RequestError if `path` exists
+ */
+export async function requireUnusedName(path: string, noun: string): Promise<void> {
+  try {
+    await send(path);
+  } catch (error) {
+    if (error instanceof RequestError && error.status === 404) return;
+    throw error;
+  }
+  throw new RequestError(400, `A ${noun} with this name exists already`);
 }

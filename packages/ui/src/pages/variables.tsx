@@ -132,7 +132,8 @@ function NewVariable() {
 
 function ExistingVariable({ path, namespace }: { path: string; namespace: string }) {
   const variable = useLive<Variable>({ path: variablePath(path, namespace), topics: ["Variable"], about: path });
-  const [deleting, setDeleting] = useState(false);
+  // The version that the user saw on clicking Delete. A later one is not deleted.
+  const [seenIndex, setSeenIndex] = useState<number>();
   const { value } = variable;
   return (
     <Page
@@ -142,7 +143,7 @@ function ExistingVariable({ path, namespace }: { path: string; namespace: string
       actions={
         value !== undefined && (
           <IfAllowed do="deleteVariable" in={namespace}>
-            <button type="button" class="danger" onClick={() => setDeleting(true)}>
+            <button type="button" class="danger" onClick={() => setSeenIndex(value.ModifyIndex)}>
               Delete
             </button>
           </IfAllowed>
@@ -154,16 +155,16 @@ function ExistingVariable({ path, namespace }: { path: string; namespace: string
       ) : (
         <VariableForm variable={value} namespace={namespace} onSave={save} />
       )}
-      {deleting && (
+      {seenIndex !== undefined && (
         <ActionDialog
           title={`Delete ${path}?`}
           action="Delete"
           danger
           run={async () => {
-            await request(variablePath(path, namespace), { method: "DELETE" });
+            await request(variablePath(path, namespace), { method: "DELETE", query: { cas: seenIndex } });
             navigate("/variables");
           }}
-          onClose={() => setDeleting(false)}
+          onClose={() => setSeenIndex(undefined)}
         >
           <p>This deletes its values, also for jobs that use them.</p>
         </ActionDialog>

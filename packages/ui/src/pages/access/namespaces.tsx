@@ -12,7 +12,7 @@ import { Empty } from "../../components/states.js";
 import { WhenLoaded } from "../../components/when-loaded.js";
 import { type Column, Table } from "../../components/table.js";
 import { useLive } from "../../data/live.js";
-import { request } from "../../data/request.js";
+import { request, requireUnusedName } from "../../data/request.js";
 import { paths } from "../../paths.js";
 import { Link } from "../../router.js";
 
@@ -93,7 +93,10 @@ function EditDialog({ namespace, onClose }: { namespace: NamespaceRow; onClose: 
     <ActionDialog
       title={isNew ? "New namespace" : `Edit ${namespace.Name}`}
       action="Save"
-      run={() => request("/v1/namespace", { method: "PUT", body: { ...row, Name: name } })}
+      run={async () => {
+        if (isNew) await requireUnusedName(`/v1/namespace/${encodeURIComponent(name)}`, "namespace");
+        await request("/v1/namespace", { method: "PUT", body: { ...row, Name: name } });
+      }}
       onClose={onClose}
     >
       {isNew && <NameField value={name} onChange={setName} />}

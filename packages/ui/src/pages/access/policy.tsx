@@ -10,7 +10,7 @@ import { Card, Page } from "../../components/page.js";
 import { Problem } from "../../components/states.js";
 import { accessSpecs, type RoleRow, type TokenRow } from "../../data/access.js";
 import { useLive } from "../../data/live.js";
-import { request } from "../../data/request.js";
+import { request, requireUnusedName } from "../../data/request.js";
 import { shortId } from "../../format.js";
 import { paths } from "../../paths.js";
 import { navigate } from "../../router.js";
@@ -106,6 +106,7 @@ function PolicyForm({ stored, onSaved, children }: PolicyFormProps) {
   const { busy, failure, start } = useAction(async () => {
     const target = stored?.Name ?? name;
     const body = { Name: target, Description: description, Rules: rules, JobACL: stored?.JobACL ?? null };
+    if (stored === undefined) await requireUnusedName(pathOf(target), "policy");
     await request(pathOf(target), { method: "PUT", body });
     onSaved(target);
   });

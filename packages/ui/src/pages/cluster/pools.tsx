@@ -12,7 +12,7 @@ import { Empty } from "../../components/states.js";
 import { WhenLoaded } from "../../components/when-loaded.js";
 import { type Column, Table } from "../../components/table.js";
 import { useLive, useLiveList } from "../../data/live.js";
-import { request } from "../../data/request.js";
+import { request, requireUnusedName } from "../../data/request.js";
 import type { NodeRow } from "../../data/rows.js";
 import { number } from "../../format.js";
 import { Link } from "../../router.js";
@@ -109,7 +109,10 @@ function EditDialog({ pool, onClose }: { pool: Pool; onClose: () => void }) {
     <ActionDialog
       title={isNew ? "New node pool" : `Edit ${pool.Name}`}
       action="Save"
-      run={() => request("/v1/node/pools", { method: "PUT", body: { ...row, Name: name } })}
+      run={async () => {
+        if (isNew) await requireUnusedName(`/v1/node/pool/${encodeURIComponent(name)}`, "node pool");
+        await request("/v1/node/pools", { method: "PUT", body: { ...row, Name: name } });
+      }}
       onClose={onClose}
     >
       {isNew && (
