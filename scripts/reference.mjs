@@ -173,6 +173,7 @@ function cliPage() {
     "# The command line",
     NOTE,
     "`steppe COMMAND -help` shows a command with all its flags, and `steppe -help` all commands. Flags take one dash or two, before or after the arguments; those with `…` may be repeated. Defaults are in brackets. Some flags of Nomad's are accepted without effect.",
+    "A command that deletes or stops something acts on a prefix of an ID only [when it is confirmed](../garbage-collection.md#names-ids-and-prefixes).",
     "An error is one line, and exit code 1; `STEPPE_DEBUG=1` adds the stack. `job plan` exits with 1 if something would change, and 255 for an error. `job run` exits with 2 if something cannot be placed. `alloc exec`, `job action` and `var lock` exit as their command does.",
     "`run`, `plan`, `stop`, `status`, `validate`, `inspect`, `init`, `logs`, `exec` and `fs` work without their first word. `steppe agent -config=FILE_OR_DIRECTORY` starts an agent, and `steppe agent -dev` one with temporary state. Its other flags override [settings](configuration.md).",
     "## Common flags",

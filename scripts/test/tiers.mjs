@@ -13,6 +13,7 @@ export const TIERS = {
   cluster: {
     command: "npm run test:cluster",
     paths: [
+      "packages/cli/test/destructive/",
       "packages/cli/test/flags.test.ts",
       "packages/cli/test/nomad-link.test.ts",
       "packages/cli/test/transcript.test.ts",

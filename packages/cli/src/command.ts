@@ -50,6 +50,9 @@ export const OUTPUT_FLAGS: FlagSpecs = {
 
 export const VERBOSE: FlagSpecs = { verbose: flag.switch("full IDs and all details") };
 
+/** For a command that deletes, stops or overwrites an object that a prefix can name: see `handlers/target.ts`. */
+export const CONFIRM_PREFIX: FlagSpecs = { yes: flag.switch("accept a prefix of an ID without asking") };
+
 /** The flags of the `init` commands, which write an example file. */
 export const EXAMPLE_FLAGS: FlagSpecs = { json: flag.switch("in JSON"), quiet: flag.switch("print nothing") };
 

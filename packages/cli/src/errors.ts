@@ -19,6 +19,10 @@ export const errors = defineErrors({
   notFound: { message: 'no {kind} with prefix or ID "{id}" found' },
   notFoundWithHint: { message: 'no {kind} with prefix or ID "{id}" found; {hint}' },
   ambiguous: { message: 'prefix "{id}" matched several {kind}s:\n\n{list}' },
+  ambiguousName: { message: 'several {kind}s have the name "{name}"; give the ID of one:\n\n{list}' },
+  emptyArgument: { message: "a name or an ID is empty, so nothing was changed" },
+  unconfirmedPrefix: { message: "{found}, which was not changed: give its whole ID, or add -yes" },
+  declined: { message: '"{id}" was not changed' },
   template: { message: "the template given with -t: {reason}" },
   invalid: { message: "{reason}" },
 });

@@ -1,4 +1,6 @@
-export const shortId = (id: string | undefined | null): string => (id ?? "").slice(0, 8);
+export const SHORT_ID_LENGTH = 8;
+
+export const shortId = (id: string | undefined | null): string => (id ?? "").slice(0, SHORT_ID_LENGTH);
 
 /** The full ID with -verbose, and otherwise its first eight characters. */
 export const idText = (id: string | undefined | null, verbose: boolean): string => (verbose ? (id ?? "") : shortId(id));

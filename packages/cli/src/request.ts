@@ -1,5 +1,6 @@
 import type { BodyOf, EndpointName, HttpMethod, ParamsOf } from "@steppe/api";
 
+import { errors } from "./errors.js";
 import { ROUTES } from "./routes.js";
 
 /** `operator api` puts this before a path that is given without a leading slash. */
@@ -32,6 +33,8 @@ export function route(name: EndpointName, params: object = {}): { method: HttpMe
   const [method, pattern] = found;
   const path = pattern.replaceAll(/:(\w+)\+?/g, (_, param: string) => {
     const encoded = encodeURIComponent(String(Reflect.get(params, param)));
+    // With an empty segment, the path could be that of another endpoint.
+    if (encoded === "" && method === "DELETE") throw errors.emptyArgument();
     // A variable's path keeps its slashes. A job's ID must not: `web/summary` would address another endpoint.
     return param === "path" ? encoded.replaceAll("%2F", "/") : encoded;
   });

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 
 import { afterAll, expect, test } from "@jest/globals";
+import { create } from "tar";
 
 import { answeredCall } from "./answered-call.js";
 import { call, type Shown } from "./transcript.js";
@@ -60,14 +61,18 @@ test("leadership goes to the healthy server with most of the log where none is n
 
 test("a snapshot that breaks off leaves the file that was there", async () => {
   const path = join(directory, "state.snap");
-  writeFileSync(path, "yesterday's");
+  writeFileSync(join(directory, "metadata.json"), "{}");
+  await create({ gzip: true, file: path, cwd: directory }, ["metadata.json"]);
+  rmSync(join(directory, "metadata.json"));
+  const yesterday = readFileSync(path, "hex");
   const breakOff: RequestListener = (_request, response) => {
     response.writeHead(200, { "content-length": 1000 });
     response.write("half", () => response.destroy());
   };
   const { code, err } = await callWith(breakOff, "operator", "snapshot", "save", path);
   expect([code, err]).toEqual([1, expect.stringContaining(`cannot write ${path}`)]);
-  expect([readFileSync(path, "utf8"), readdirSync(directory)]).toEqual(["yesterday's", ["state.snap"]]);
+  expect(err).not.toContain("not a snapshot");
+  expect([readFileSync(path, "hex"), readdirSync(directory)]).toEqual([yesterday, ["state.snap"]]);
 });
 
 test("a snapshot whose end is missing is not shown as if it were whole", async () => {

@@ -159,6 +159,7 @@ async function jobLife(stage: Stage): Promise<void> {
   await t.look("job scaling-events web");
   await t.do("job inspect -t '{{.ID}} {{.Type}} {{range .TaskGroups}}{{.Name}}={{.Count}}{{end}}' web");
   await t.do("job eval -detach web");
+  await t.do("job stop -detach we");
   await t.do("job stop -detach web");
   await t.do("job start -detach web");
   await t.do("job start web");
@@ -480,7 +481,8 @@ async function quotasAndVolumes(t: Transcript): Promise<void> {
   await t.do("volume create volume.hcl");
   await t.do("volume status");
   await t.do("volume register volume.hcl");
-  await t.quietly(`volume delete ${await t.quietly("volume status -t '{{range .}}{{.ID}}{{end}}'")}`);
+  await t.do("volume deregister data");
+  await t.do("volume delete data");
   await t.do("volume init example.hcl");
   await t.do("volume create example.hcl");
   writeFileSync("volume.hcl", 'name = "data"\ntype = "csi"\n');

@@ -1,4 +1,4 @@
-import { type Command, flag, OUTPUT_FLAGS, PAGE_FLAGS, VERBOSE } from "../command.js";
+import { type Command, CONFIRM_PREFIX, flag, OUTPUT_FLAGS, PAGE_FLAGS, VERBOSE } from "../command.js";
 
 const cluster = () => import("../handlers/cluster.js");
 const agent = () => import("../handlers/agent.js");
@@ -12,7 +12,7 @@ const GOSSIP_CHANGES = [
   ["remove", "removes an unused gossip key"],
 ] as const;
 const PRETTY = { pretty: flag.switch("indented") };
-const PEER = { "peer-id": flag.text("the server's ID"), "peer-address": flag.text("the server's RPC address") };
+const PEER = { "peer-id": flag.text("the server's ID or name"), "peer-address": flag.text("the server's RPC address") };
 /** Flags of Nomad's `operator debug` for data that Steppe does not collect. */
 const NOT_COLLECTED = Object.fromEntries(
   [
@@ -60,7 +60,7 @@ export const clusterCommands: readonly Command[] = [
   {
     name: "operator raft remove-peer",
     summary: "removes a server from Raft",
-    flags: PEER,
+    flags: { ...PEER, ...CONFIRM_PREFIX },
     run: async (invocation) => (await cluster()).removePeer(invocation),
   },
   {
@@ -100,7 +100,7 @@ export const clusterCommands: readonly Command[] = [
   {
     name: "operator snapshot save",
     arguments: "[FILE]",
-    summary: "saves the state to a file",
+    summary: "saves the state to a file; an existing file is replaced only if it is a snapshot",
     flags: { redact: flag.switch("accepted for compatibility: keys in a snapshot are always encrypted") },
     run: async (invocation) => (await snapshots()).saveSnapshot(invocation),
   },
@@ -214,6 +214,7 @@ export const clusterCommands: readonly Command[] = [
         prepublish: flag.duration("use it after this time"),
       }),
       ...(verb === "remove" && {
+        ...CONFIRM_PREFIX,
         force: flag.switch("even if it is used"),
         verbose: flag.switch("accepted for compatibility"),
       }),

@@ -1,4 +1,4 @@
-import { type Command, flag, OUTPUT_FLAGS, VERBOSE } from "../command.js";
+import { type Command, CONFIRM_PREFIX, flag, OUTPUT_FLAGS, VERBOSE } from "../command.js";
 
 const DETACH = { detach: flag.switch("do not wait for the result") };
 const FILE_FLAGS = {
@@ -99,7 +99,7 @@ export const jobCommands: readonly Command[] = [
       ...DETACH,
       ...VERBOSE,
       purge: flag.switch("delete the job too"),
-      yes: flag.switch("do not ask when JOB is a prefix"),
+      ...CONFIRM_PREFIX,
       global: flag.switch("in all regions of a multiregion job"),
       "eval-priority": flag.number("the evaluation's priority"),
       "no-shutdown-delay": flag.switch("skip shutdown_delay"),
@@ -124,7 +124,7 @@ export const jobCommands: readonly Command[] = [
     name: "job revert",
     arguments: "JOB VERSION",
     summary: "runs an earlier version again; VERSION is a number or a tag",
-    flags: { ...DETACH, ...VERBOSE },
+    flags: { ...DETACH, ...VERBOSE, ...CONFIRM_PREFIX },
     run: async (invocation) => (await actions()).revertJob(invocation),
   },
   {
@@ -143,21 +143,26 @@ export const jobCommands: readonly Command[] = [
     name: "job tag unset",
     arguments: "JOB",
     summary: "removes a version's name",
-    flags: { name: flag.text("the tag's name") },
+    flags: { ...CONFIRM_PREFIX, name: flag.text("the tag's name") },
     run: async (invocation) => (await versions()).untagVersion(invocation),
   },
   {
     name: "job promote",
     arguments: "JOB",
     summary: "promotes the canaries of the newest deployment",
-    flags: { ...DETACH, ...VERBOSE, group: flag.list("only this group") },
+    flags: { ...DETACH, ...VERBOSE, ...CONFIRM_PREFIX, group: flag.list("only this group") },
     run: async (invocation) => (await actions()).promoteJob(invocation),
   },
   {
     name: "job scale",
     arguments: "JOB [GROUP] COUNT",
     summary: "changes the count of a group",
-    flags: { ...DETACH, ...VERBOSE, "check-index": flag.number("only if the job has this modify index") },
+    flags: {
+      ...DETACH,
+      ...VERBOSE,
+      ...CONFIRM_PREFIX,
+      "check-index": flag.number("only if the job has this modify index"),
+    },
     run: async (invocation) => (await actions()).scaleJob(invocation),
   },
   {
@@ -254,7 +259,7 @@ export const jobCommands: readonly Command[] = [
       reschedule: flag.switch("replace allocations instead of restarting them"),
       "no-shutdown-delay": flag.switch("with -reschedule: skip shutdown_delay"),
       "on-error": flag.text("after an error: ask or fail (ask; in scripts: fail)"),
-      yes: flag.switch("do not ask"),
+      yes: flag.switch("do not ask, and accept a prefix of an ID"),
     },
     run: async (invocation) => (await import("../handlers/job-restart.js")).restartJob(invocation),
   },

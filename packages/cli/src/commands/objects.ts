@@ -177,6 +177,13 @@ export const objectCommands: readonly Command[] = [
   ...common("acl auth-method", "authMethod", "auth method"),
   ...writes("acl auth-method", "auth method", AUTH_METHOD, "NAME", async (invocation) =>
     (await access()).writeAuthMethod(invocation),
+  ).map((command) =>
+    command.name === "acl auth-method create"
+      ? {
+          ...command,
+          flags: { ...command.flags, yes: flag.switch("do not ask before a method of this name is replaced") },
+        }
+      : command,
   ),
   ...common("acl binding-rule", "bindingRule", "binding rule"),
   ...writes("acl binding-rule", "binding rule", BINDING_RULE, "ID", async (invocation) =>
@@ -225,12 +232,13 @@ export const objectCommands: readonly Command[] = [
   {
     name: "var put",
     arguments: "PATH_OR_@FILE [@FILE] [KEY=VALUE...]",
-    summary: "creates or changes a variable; KEY=@FILE reads the value from a file",
+    summary: "creates a variable, or replaces all its items; KEY=@FILE reads the value from a file",
     flags: {
       ...OUTPUT_FLAGS,
       ...VERBOSE,
       "check-index": flag.number("only if it has this modify index"),
       force: flag.switch("overwrite it without a check"),
+      yes: flag.switch("do not ask before items are removed"),
       in: flag.text("the file's format: hcl or json"),
       out: flag.text("print it as none, hcl, json, table or go-template (none; in a pipe json)"),
       ...TEMPLATE,

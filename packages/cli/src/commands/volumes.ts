@@ -1,4 +1,4 @@
-import { type Command, EXAMPLE_FLAGS, flag, OUTPUT_FLAGS, PAGE_FLAGS, VERBOSE } from "../command.js";
+import { type Command, CONFIRM_PREFIX, EXAMPLE_FLAGS, flag, OUTPUT_FLAGS, PAGE_FLAGS, VERBOSE } from "../command.js";
 
 const resources = () => import("../handlers/resources.js");
 const volumes = () => import("../handlers/volumes.js");
@@ -12,7 +12,7 @@ export const volumeCommands: readonly Command[] = [
   {
     name: "volume status",
     arguments: "[VOLUME]",
-    summary: "lists volumes, or shows one",
+    summary: "lists volumes, or shows one by its name or ID",
     flags: {
       ...OUTPUT_FLAGS,
       ...VERBOSE,
@@ -46,30 +46,32 @@ export const volumeCommands: readonly Command[] = [
   {
     name: "volume delete",
     arguments: "VOLUME",
-    summary: "deletes a volume with its data",
+    summary: "deletes a volume with its data. The files of a registered host volume stay",
     flags: {
       ...TYPE,
+      ...CONFIRM_PREFIX,
       ...SECRET,
       force: flag.switch("a host volume: also if a job has claimed it, or its node does not answer"),
     },
-    run: async (invocation) => (await volumes()).removeVolume(invocation, "delete"),
+    run: async (invocation) => (await volumes()).deleteVolume(invocation),
   },
   {
     name: "volume deregister",
     arguments: "VOLUME",
-    summary: "forgets a CSI volume, and keeps its data. For a host volume it is `volume delete`",
+    summary: "forgets a CSI volume or a registered host volume, and keeps its data",
     flags: {
       ...TYPE,
+      ...CONFIRM_PREFIX,
       secret: flag.list("accepted for compatibility"),
-      force: flag.switch("also if finished allocations have not released it"),
+      force: flag.switch("also if finished allocations have not released it; for a host volume as in `volume delete`"),
     },
-    run: async (invocation) => (await volumes()).removeVolume(invocation, "deregister"),
+    run: async (invocation) => (await volumes()).deregisterVolume(invocation),
   },
   {
     name: "volume detach",
     arguments: "VOLUME NODE",
     summary: "takes a CSI volume from a lost node. Make sure first that the node is off",
-    flags: { force: flag.switch("also from a node that is up and cannot unmount it") },
+    flags: { ...CONFIRM_PREFIX, force: flag.switch("also from a node that is up and cannot unmount it") },
     run: async (invocation) => (await csi()).detachCSIVolume(invocation),
   },
   {
@@ -114,7 +116,7 @@ export const volumeCommands: readonly Command[] = [
     name: "volume claim delete",
     arguments: "CLAIM",
     summary: "deletes a claim, so that its allocation may start on another volume",
-    flags: { y: flag.switch("accepted for compatibility"), yes: flag.switch("accepted for compatibility") },
+    flags: { ...CONFIRM_PREFIX, y: flag.switch("the same as -yes") },
     run: async (invocation) => (await volumes()).deleteClaim(invocation),
   },
   {

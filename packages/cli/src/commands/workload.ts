@@ -1,4 +1,4 @@
-import { type Command, flag, OUTPUT_FLAGS, PAGE_FLAGS, VERBOSE } from "../command.js";
+import { type Command, CONFIRM_PREFIX, flag, OUTPUT_FLAGS, PAGE_FLAGS, VERBOSE } from "../command.js";
 
 const DETACH = { detach: flag.switch("do not wait for the result") };
 const JOB = { job: flag.switch("ALLOC is a job: use one of its allocations") };
@@ -50,7 +50,7 @@ export const workloadCommands: readonly Command[] = [
       monitor: flag.switch("only watch the drain"),
       m: flag.text("a message to store with the drain"),
       meta: flag.list("KEY=VALUE: stored with the drain"),
-      yes: flag.switch("do not ask"),
+      yes: flag.switch("do not ask, and accept a prefix of an ID"),
     },
     run: async (invocation) => (await node()).drainNode(invocation),
   },
@@ -72,6 +72,7 @@ export const workloadCommands: readonly Command[] = [
     arguments: "[KEY=VALUE...]",
     summary: "changes a node's metadata",
     flags: {
+      ...CONFIRM_PREFIX,
       "node-id": flag.text("the node (this agent's)"),
       unset: flag.text("keys to remove, separated by commas"),
     },
@@ -208,21 +209,31 @@ export const workloadCommands: readonly Command[] = [
     name: "alloc restart",
     arguments: "ALLOC [TASK]",
     summary: "restarts tasks in place",
-    flags: { ...VERBOSE, task: flag.text("only this task"), "all-tasks": flag.switch("include finished tasks") },
+    flags: {
+      ...VERBOSE,
+      ...CONFIRM_PREFIX,
+      task: flag.text("only this task"),
+      "all-tasks": flag.switch("include finished tasks"),
+    },
     run: async (invocation) => (await allocation()).restartAllocation(invocation),
   },
   {
     name: "alloc signal",
     arguments: "ALLOC [TASK]",
     summary: "sends a signal to an allocation's tasks",
-    flags: { ...UNUSED_VERBOSE, s: flag.text("the signal (SIGKILL)"), task: flag.text("only this task") },
+    flags: {
+      ...UNUSED_VERBOSE,
+      ...CONFIRM_PREFIX,
+      s: flag.text("the signal (SIGKILL)"),
+      task: flag.text("only this task"),
+    },
     run: async (invocation) => (await allocation()).signalAllocation(invocation),
   },
   {
     name: "alloc stop",
     arguments: "ALLOC",
     summary: "stops an allocation and replaces it",
-    flags: { ...DETACH, ...VERBOSE, "no-shutdown-delay": flag.switch("skip shutdown_delay") },
+    flags: { ...DETACH, ...VERBOSE, ...CONFIRM_PREFIX, "no-shutdown-delay": flag.switch("skip shutdown_delay") },
     run: async (invocation) => (await allocation()).stopAllocation(invocation),
   },
   {
@@ -258,6 +269,7 @@ export const workloadCommands: readonly Command[] = [
     flags: {
       ...DETACH,
       ...(verb === "pause" ? UNUSED_VERBOSE : VERBOSE),
+      ...((verb === "fail" || verb === "promote") && CONFIRM_PREFIX),
       ...(verb === "promote" && { group: flag.list("only this group") }),
     },
     run: async (invocation) => (await deployment()).changeDeployment(invocation, verb),
@@ -286,7 +298,10 @@ export const workloadCommands: readonly Command[] = [
     name: "eval delete",
     arguments: "[EVAL...]",
     summary: "deletes evaluations; the broker must be paused",
-    flags: { filter: flag.text("only rows that match this expression"), yes: flag.switch("do not ask") },
+    flags: {
+      filter: flag.text("only rows that match this expression"),
+      yes: flag.switch("do not ask, and accept a prefix of an ID"),
+    },
     run: async (invocation) => (await deployment()).deleteEvaluations(invocation),
   },
 ];

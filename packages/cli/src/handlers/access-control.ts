@@ -4,6 +4,7 @@ import { nameFields } from "@steppe/structs/fields";
 
 import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
+import { confirmOverwrite } from "./confirmation.js";
 import { printObject } from "./object-output.js";
 import { reportApplied, resolveRoleId } from "./resources.js";
 import type { Row } from "./row.js";
@@ -131,7 +132,11 @@ export async function writeAuthMethod(invocation: Invocation): Promise<number> {
     ...(flags.has("default") && { Default: flags.switch("default") }),
     ...(config !== undefined && { Config: await methodConfiguration(invocation, config) }),
   };
-  if (command.name.endsWith("create")) return show(invocation, await api.request("createAuthMethod", { body }));
+  if (command.name.endsWith("create")) {
+    const exists = (await api.request("listAuthMethods")).some((method) => method.Name === Name);
+    if (exists) await confirmOverwrite(invocation, Name, `replaces the auth method "${Name}", with all its settings`);
+    return show(invocation, await api.request("createAuthMethod", { body }));
+  }
   const before = await api.request("getAuthMethod", { name: Name });
   return show(invocation, await api.request("updateAuthMethod", { name: Name, body: { ...before, ...body } }));
 }

@@ -8,6 +8,7 @@ import { byId } from "../request.js";
 import type { Usage } from "./allocation-statistics.js";
 import { followEvaluation } from "./job-run.js";
 import { namespacesOfJob, resolveId, resolveJob } from "./resolve.js";
+import { targetId } from "./target.js";
 
 type Allocation = ResponseOf<"getAllocation">;
 
@@ -189,9 +190,14 @@ async function loadAllocationOrSuggestJob(invocation: Invocation, id: string): P
   }
 }
 
+/** The allocation that a command restarts, signals or stops. */
+async function allocationToInterrupt(invocation: Invocation): Promise<Allocation> {
+  return invocation.api.request("getAllocation", { id: await targetId(invocation, "allocation", invocation.arg(0)) });
+}
+
 export async function restartAllocation(invocation: Invocation): Promise<number> {
   const { api, flags } = invocation;
-  const alloc = await loadAllocation(invocation, invocation.arg(0));
+  const alloc = await allocationToInterrupt(invocation);
   const given = flags.text("task") ?? invocation.args[1];
   const TaskName = given === undefined ? "" : taskOf(alloc, given);
   await api.request("restartAllocation", { ...byId(alloc), body: { TaskName, AllTasks: flags.switch("all-tasks") } });
@@ -201,7 +207,7 @@ export async function restartAllocation(invocation: Invocation): Promise<number>
 
 export async function signalAllocation(invocation: Invocation): Promise<number> {
   const { api, flags } = invocation;
-  const alloc = await loadAllocation(invocation, invocation.arg(0));
+  const alloc = await allocationToInterrupt(invocation);
   const given = flags.text("task") ?? invocation.args[1];
   const Task = given === undefined ? "" : taskOf(alloc, given);
   const Signal = flags.text("s") ?? "SIGKILL";
@@ -211,7 +217,7 @@ export async function signalAllocation(invocation: Invocation): Promise<number> 
 
 export async function stopAllocation(invocation: Invocation): Promise<number> {
   const { api, flags } = invocation;
-  const alloc = await loadAllocation(invocation, invocation.arg(0));
+  const alloc = await allocationToInterrupt(invocation);
   // As in Nomad, running batch work again counts as an attempt to reschedule it.
   const reschedule = alloc.Job.Type === "batch" || undefined;
   const query = { no_shutdown_delay: flags.switch("no-shutdown-delay") || undefined, reschedule };

@@ -4,7 +4,9 @@ import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
 import { idText, timeText } from "../formatting.js";
 import { printRow, splitCamelCase, toCell } from "./object-output.js";
+import { resolveId } from "./resolve.js";
 import type { Row } from "./row.js";
+import { targetId } from "./target.js";
 
 async function showRow(invocation: Invocation, row: Row): Promise<number> {
   if (!(await invocation.printed(row))) printRow(invocation, row);
@@ -85,19 +87,10 @@ export async function listPeers(invocation: Invocation): Promise<number> {
   return 0;
 }
 
-/** Expands the prefix in -peer-id. If no server matches, the prefix is sent unchanged and the leader rejects it. */
-async function peerId({ api, flags }: Invocation): Promise<string | undefined> {
-  const prefix = flags.text("peer-id");
-  if (prefix === undefined) return undefined;
-  const { Servers } = await api.request("getRaftConfiguration");
-  const found = (Servers ?? []).filter((server) => server.ID.startsWith(prefix));
-  if (found.length < 2) return found[0]?.ID ?? prefix;
-  throw errors.ambiguous({ kind: "server", id: prefix, list: found.map((one) => `${one.ID}  ${one.Node}`).join("\n") });
-}
-
 export async function removePeer(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
-  const id = await peerId(invocation);
+  const given = flags.text("peer-id");
+  const id = given === undefined ? undefined : await targetId(invocation, "server", given);
   await api.request("removeRaftPeer", {
     query: { id, address: id === undefined ? flags.text("peer-address") : undefined },
   });
@@ -108,7 +101,9 @@ export async function removePeer(invocation: Invocation): Promise<number> {
 export async function transferLeadership(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
   const address = flags.text("peer-address");
-  const id = (await peerId(invocation)) ?? (address === undefined ? await successor(invocation) : undefined);
+  const given = flags.text("peer-id");
+  const named = given === undefined ? undefined : await resolveId(api, "server", given);
+  const id = named ?? (address === undefined ? await successor(invocation) : undefined);
   await api.request("transferLeadership", { query: { id, address } });
   out.line("Transferred the leadership");
   return 0;
@@ -263,9 +258,7 @@ export async function keyring(invocation: Invocation): Promise<number> {
     return 0;
   }
   if (verb === "remove") {
-    const prefix = invocation.arg(0);
-    const keys = (await api.request("listRootKeys")).filter((key) => key.KeyID.startsWith(prefix));
-    const id = (keys.length === 1 ? keys[0]?.KeyID : undefined) ?? prefix;
+    const id = await targetId(invocation, "rootKey", invocation.arg(0));
     await api.request("deleteRootKey", { id, query: { force: flags.switch("force") || undefined } });
     if (!(await invocation.printed({ KeyID: id }))) out.line(`Removed encryption key ${id}`);
     return 0;

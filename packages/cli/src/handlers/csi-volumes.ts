@@ -9,7 +9,8 @@ import { byId, type NamespacedId } from "../request.js";
 import { printSection } from "./csi-plugins.js";
 import { toCell } from "./object-output.js";
 import { noteNextPage } from "./paging.js";
-import { resolveId } from "./resolve.js";
+import { emptyIfDenied, findMatch, type Match, matchByPrefix, nameFilter } from "./resolve.js";
+import { confirmMatch } from "./target.js";
 
 /** A request can be several calls to a plugin, each with two minutes. */
 const timeoutMs = 300_000;
@@ -17,10 +18,15 @@ const SNAPSHOTS_PER_PAGE = 30;
 
 /** The CSI volume with exactly this ID, if the caller can list one. */
 export async function findCSIVolume({ api }: Invocation, id: string): Promise<NamespacedId | undefined> {
-  const rows = await api.request("listVolumes", { query: { type: "csi", prefix: id } }).catch(() => []);
+  const rows = await api.request("listVolumes", { query: { type: "csi", prefix: id } }).catch(emptyIfDenied);
   const exact = rows.filter(({ ID }) => ID === id);
   if (exact.length <= 1) return exact[0];
   throw errors.ambiguous({ kind: "volume", id, list: exact.map((row) => `${row.ID}  ${row.Namespace}`).join("\n") });
+}
+
+/** The CSI volumes with this name. The name is the storage system's, and need not be unique. */
+export function findCSIVolumesByName({ api }: Invocation, name: string): Promise<NamespacedId[]> {
+  return api.request("listVolumes", { query: { type: "csi", filter: nameFilter(name) } }).catch(emptyIfDenied);
 }
 
 /** Commands that change a volume take its whole ID: `data` must never mean `data-prod`. */
@@ -29,9 +35,9 @@ async function namedVolume(invocation: Invocation): Promise<NamespacedId> {
   return (Namespace === "*" ? await findCSIVolume(invocation, ID) : undefined) ?? { ID, Namespace };
 }
 
-export async function showCSIVolume(invocation: Invocation): Promise<number> {
+export async function showCSIVolume(invocation: Invocation, found: NamespacedId | undefined): Promise<number> {
   const { api, out, flags, verbose } = invocation;
-  const volume = await api.request("getCSIVolume", byId(await namedVolume(invocation)));
+  const volume = await api.request("getCSIVolume", byId(found ?? (await namedVolume(invocation))));
   if (await invocation.printed(volume)) return 0;
   const { FSType, MountFlags } = volume.MountOptions ?? {};
   out.pairs([
@@ -107,17 +113,25 @@ export async function deregisterCSIVolume(invocation: Invocation): Promise<numbe
 
 export async function detachCSIVolume(invocation: Invocation): Promise<number> {
   const { api, out } = invocation;
-  const [volume, given] = [await namedVolume(invocation), invocation.arg(1)];
-  // A claim outlives its node. Of two nodes with one name, it is the one that is down that has the claim.
-  const claimed = new Set((await api.request("getCSIVolume", byId(volume))).Claims.map(({ NodeID }) => NodeID));
-  const byName = await api
-    .request("listNodes", { query: { filter: `Name == ${JSON.stringify(given)}` } })
-    .catch(() => []);
-  const matches = [...claimed].filter((id) => id.startsWith(given) || byName.some(({ ID }) => ID === id));
-  const node = matches.length === 1 ? (matches[0] ?? "") : await resolveId(api, "node", given);
+  const volume = await namedVolume(invocation);
+  const match = await nodeToDetach(invocation, volume, invocation.arg(1));
+  await confirmMatch(invocation, match);
+  const node = match.ID;
   await api.request("detachCSIVolume", { ...byId(volume, { node, ...forceQuery(invocation) }), timeoutMs });
   out.line(`Volume "${volume.ID}" is detached from node ${node}`);
   return 0;
+}
+
+/** A claim outlives its node. Of two nodes with one name, it is the one that is down that has the claim. */
+async function nodeToDetach({ api }: Invocation, volume: NamespacedId, given: string): Promise<Match> {
+  const { Claims } = await api.request("getCSIVolume", byId(volume));
+  const named = await api.request("listNodes", { query: { filter: nameFilter(given) } }).catch(emptyIfDenied);
+  const isMeant = (id: string): boolean =>
+    named.length > 0 ? named.some(({ ID }) => ID === id) : id.startsWith(given.toLowerCase());
+  const [ID, ...others] = new Set(Claims.map(({ NodeID }) => NodeID).filter(isMeant));
+  if (ID === undefined || others.length > 0) return findMatch(api, "node", given);
+  if (named.length > 0) return findMatch(api, "node", ID);
+  return matchByPrefix("node", given, [{ ID, description: `has a claim on ${volume.ID}` }]);
 }
 
 export async function createSnapshot(invocation: Invocation): Promise<number> {

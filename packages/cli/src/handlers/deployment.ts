@@ -1,5 +1,6 @@
 import type { BodyOf } from "@steppe/api";
 
+import { errors } from "../errors.js";
 import { idText, timeText } from "../formatting.js";
 import type { Invocation } from "../invocation.js";
 import { askForConfirmation } from "./confirmation.js";
@@ -8,6 +9,7 @@ import { printAllocations, printDeployments } from "./job-status.js";
 import { failureLines, monitorDeployment } from "./monitor.js";
 import { listPage } from "./paging.js";
 import { resolveId } from "./resolve.js";
+import { targetId } from "./target.js";
 
 export async function listDeployments(invocation: Invocation): Promise<number> {
   const rows = await listPage(invocation, "listDeployments", { query: { filter: invocation.flags.text("filter") } });
@@ -41,7 +43,9 @@ type Verb = keyof typeof ACTIONS;
 /** Changes a deployment's state, and then monitors it. */
 export async function changeDeployment(invocation: Invocation, verb: Verb): Promise<number> {
   const { api, flags, out } = invocation;
-  const id = await resolveId(api, "deployment", invocation.arg(0));
+  const given = invocation.arg(0);
+  const stopsAllocations = verb === "fail" || verb === "promote";
+  const id = await (stopsAllocations ? targetId(invocation, "deployment", given) : resolveId(api, "deployment", given));
   const groups = flags.list("group");
   const bodies: Partial<Record<Verb, BodyOf<"promoteDeployment">>> = {
     pause: { DeploymentID: id, Pause: true },
@@ -124,7 +128,10 @@ export async function showEvaluation(invocation: Invocation): Promise<number> {
 export async function deleteEvaluations(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
   const filter = flags.text("filter");
-  const EvalIDs = await Promise.all(invocation.args.map((prefix) => resolveId(api, "evaluation", prefix)));
+  if (filter !== undefined && invocation.args.length > 0)
+    throw errors.invalid({ reason: "give either evaluations or -filter" });
+  const EvalIDs: string[] = [];
+  for (const given of invocation.args) EvalIDs.push(await targetId(invocation, "evaluation", given));
   const what = filter === undefined ? `${EvalIDs.length} evaluation(s)` : "all evaluations that match the filter";
   if (!(await askForConfirmation(invocation, `Delete ${what}?`))) return 1;
   const body = filter === undefined ? { EvalIDs } : { Filter: filter };

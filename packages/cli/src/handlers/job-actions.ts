@@ -7,10 +7,10 @@ import { keyAndValue } from "../flags.js";
 import { idText, timeText } from "../formatting.js";
 import type { Invocation } from "../invocation.js";
 import { byId, type NamespacedId } from "../request.js";
-import { askForConfirmation } from "./confirmation.js";
 import { followEvaluation, printDiff } from "./job-run.js";
 import { monitorDeployment } from "./monitor.js";
 import { resolveJob } from "./resolve.js";
+import { targetJob } from "./target.js";
 
 type Submission = ResponseOf<"getJobSubmission">;
 
@@ -25,9 +25,9 @@ async function follow(invocation: Invocation, response: { EvalID: string }, done
 export async function stopJob(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
   let worst = 0;
-  for (const prefix of invocation.args) {
-    const name = await resolveJob(api, prefix);
-    if (name.ID !== prefix && !(await askForConfirmation(invocation, `Stop the job "${name.ID}"?`))) continue;
+  // After a purge, a repeated ID would be taken for the prefix of another job.
+  for (const given of new Set(invocation.args)) {
+    const name = await targetJob(invocation, given);
     const query = {
       purge: flags.switch("purge"),
       global: flags.switch("global") || undefined,
@@ -78,7 +78,7 @@ export async function jobHistory(invocation: Invocation): Promise<number> {
 
 export async function revertJob(invocation: Invocation): Promise<number> {
   const { api } = invocation;
-  const name = await resolveJob(api, invocation.arg(0));
+  const name = await targetJob(invocation, invocation.arg(0));
   const version = invocation.arg(1);
   let number = Number(version);
   if (!/^\d+$/.test(version)) {
@@ -93,7 +93,7 @@ export async function revertJob(invocation: Invocation): Promise<number> {
 
 export async function promoteJob(invocation: Invocation): Promise<number> {
   const { api, flags } = invocation;
-  const name = await resolveJob(api, invocation.arg(0));
+  const name = await targetJob(invocation, invocation.arg(0));
   const deployment = await api.request("getJobDeployment", byId(name));
   if (deployment === null) throw errors.invalid({ reason: `the job "${name.ID}" has no deployment to promote` });
   const groups = flags.list("group");
@@ -108,7 +108,7 @@ export async function promoteJob(invocation: Invocation): Promise<number> {
 
 export async function scaleJob(invocation: Invocation): Promise<number> {
   const { api } = invocation;
-  const name = await resolveJob(api, invocation.arg(0));
+  const name = await targetJob(invocation, invocation.arg(0));
   const last = invocation.args.at(-1) ?? "";
   if (!/^\d+$/.test(last)) throw errors.invalid({ reason: `COUNT must be a whole number, not "${last}"` });
   let group = invocation.args.length === 3 ? invocation.arg(1) : undefined;

@@ -7,7 +7,7 @@ import { idText } from "../formatting.js";
 import type { Invocation } from "../invocation.js";
 import { byId, type NamespacedId } from "../request.js";
 import { prompt, askForConfirmation } from "./confirmation.js";
-import { resolveJob } from "./resolve.js";
+import { targetJob } from "./target.js";
 
 /**
  * Restarts the job's allocations in batches, in place or by rescheduling. A batch must be running again before the next
@@ -19,7 +19,7 @@ export async function restartJob(invocation: Invocation): Promise<number> {
   if (!["ask", "fail"].includes(onError))
     throw errors.flagValue({ flag: "on-error", expected: "ask or fail", value: onError });
   const pause = pauseOf(invocation);
-  const name = await resolveJob(api, invocation.arg(0));
+  const name = await targetJob(invocation, invocation.arg(0));
   if (flags.switch("reschedule") && (await api.request("getJob", byId(name))).Type === "sysbatch")
     throw errors.invalid({ reason: "a sysbatch allocation that stops is not replaced: leave out -reschedule" });
   const running = await runningAllocations(invocation, name);

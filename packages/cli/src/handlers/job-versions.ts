@@ -2,6 +2,7 @@ import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
 import { byId } from "../request.js";
 import { resolveJob } from "./resolve.js";
+import { targetJob } from "./target.js";
 
 function tagName(invocation: Invocation): string {
   const name = invocation.flags.text("name");
@@ -26,7 +27,7 @@ export async function tagVersion(invocation: Invocation): Promise<number> {
 
 export async function untagVersion(invocation: Invocation): Promise<number> {
   const { api, out } = invocation;
-  const job = await resolveJob(api, invocation.arg(0));
+  const job = await targetJob(invocation, invocation.arg(0));
   const tag = tagName(invocation);
   await api.request("untagJobVersion", { ...byId(job), name: tag });
   out.line(`Tag "${tag}" removed from job "${job.ID}"`);

@@ -13,7 +13,8 @@ import { askForConfirmation } from "./confirmation.js";
 import { printAllocations } from "./job-status.js";
 import { printAllocated, printHostStatistics, TERMINAL_STATUSES } from "./node-resources.js";
 import { listPage } from "./paging.js";
-import { resolveId } from "./resolve.js";
+import { findMatch, type Match, resolveId } from "./resolve.js";
+import { confirmMatch, targetId } from "./target.js";
 
 type NodeRow = RowOf<"listNodes">;
 
@@ -175,7 +176,8 @@ const HOUR_NS = 3600e9;
 
 export async function drainNode(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
-  const id = flags.switch("self") ? await ownNode(invocation) : await resolveId(api, "node", nodeArgument(invocation));
+  const node = await namedNode(invocation);
+  const id = node.ID;
   if (flags.switch("monitor")) return monitorDrain(invocation, id);
   const enable = flags.switch("enable");
   if (enable === flags.switch("disable")) throw errors.invalid({ reason: "give either -enable or -disable" });
@@ -192,7 +194,7 @@ export async function drainNode(invocation: Invocation): Promise<number> {
         MarkEligible: false,
       }
     : { NodeID: id, DrainSpec: null, MarkEligible: !keep };
-  if (enable && id !== invocation.args[0] && !(await askForConfirmation(invocation, `Drain the node ${id}?`))) return 1;
+  if (enable && !(await confirmDrain(invocation, node))) return 1;
   const message = flags.text("m");
   const Meta = {
     ...Object.fromEntries(flags.list("meta").map((pair) => keyAndValue("meta", pair))),
@@ -209,10 +211,24 @@ export async function drainNode(invocation: Invocation): Promise<number> {
   return monitorDrain(invocation, id);
 }
 
-function nodeArgument(invocation: Invocation): string {
-  if (invocation.args.length === 0)
-    throw errors.usage({ expected: "a node's ID or name, or -self", command: `steppe ${invocation.command.name}` });
-  return invocation.arg(0);
+/** The node of the argument, or with -self the agent's own. */
+async function namedNode(invocation: Invocation): Promise<Match> {
+  const { api, args, flags, command } = invocation;
+  const own = flags.switch("self") ? await ownNode(invocation) : undefined;
+  const given = args[0] ?? own;
+  if (given === undefined)
+    throw errors.usage({ expected: "a node's ID or name, or -self", command: `steppe ${command.name}` });
+  const node = await findMatch(api, "node", given);
+  if (own !== undefined && node.ID !== own)
+    throw errors.invalid({ reason: `"${given}" is not this agent's node: give either a node or -self` });
+  return node;
+}
+
+/** On a terminal, only the whole ID drains a node without a question. */
+async function confirmDrain(invocation: Invocation, node: Match): Promise<boolean> {
+  await confirmMatch(invocation, node);
+  if (!node.isExact || node.ID === invocation.args[0]) return true;
+  return askForConfirmation(invocation, `Drain the node ${node.ID}?`);
 }
 
 /** A response to one of the two blocking queries that monitor a drain. */
@@ -289,7 +305,7 @@ function applyChanges(
 
 export async function nodeEligibility(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
-  const id = flags.switch("self") ? await ownNode(invocation) : await resolveId(api, "node", nodeArgument(invocation));
+  const { ID: id } = await namedNode(invocation);
   if (flags.switch("enable") === flags.switch("disable"))
     throw errors.invalid({ reason: "give either -enable or -disable" });
   const Eligibility = flags.switch("enable") ? "eligible" : "ineligible";
@@ -301,8 +317,10 @@ export async function nodeEligibility(invocation: Invocation): Promise<number> {
 export async function nodeMeta(invocation: Invocation): Promise<number> {
   const { api, flags, out, command } = invocation;
   const nodeId = flags.text("node-id");
-  const query = nodeId === undefined ? {} : { node_id: await resolveId(api, "node", nodeId) };
-  if (command.name === "node meta read") {
+  const reads = command.name === "node meta read";
+  const find = (given: string) => (reads ? resolveId(api, "node", given) : targetId(invocation, "node", given));
+  const query = nodeId === undefined ? {} : { node_id: await find(nodeId) };
+  if (reads) {
     const meta = await api.request("getNodeMetadata", { query });
     if (!(await invocation.printed(meta))) out.pairs(Object.entries(meta.Meta ?? {}).sort());
     return 0;

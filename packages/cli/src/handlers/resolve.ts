@@ -1,55 +1,174 @@
-import type { Connection } from "../connection.js";
+// Finds the object that an argument names: by its whole ID, else by its name, else by a prefix of its ID.
+// A command that deletes, stops or overwrites the object calls target.ts instead, which has a prefix confirmed.
+import { isUUID } from "@steppe/shared";
+
+import { type Connection, StatusError } from "../connection.js";
 import { errors } from "../errors.js";
+import { SHORT_ID_LENGTH, shortId } from "../formatting.js";
 import type { NamespacedId, Query } from "../request.js";
 
-/** An object that matches a prefix, with a few words that distinguish it from the others. */
-type Candidate = readonly [id: string, description: string];
+/** An object that an argument may stand for, with a few words that distinguish it from the others. */
+export interface Candidate {
+  readonly ID: string;
+  readonly description: string;
+}
 
-/** The kinds of object whose UUID users abbreviate, and how to list the candidates. */
+/** The one object that an argument stands for. */
+export interface Match extends Candidate {
+  readonly noun: string;
+  readonly given: string;
+  /** The argument is the object's ID, its name or the short ID that tables print, and not merely a prefix. */
+  readonly isExact: boolean;
+}
+
+/** How to find one kind of object. `byPrefix` may return more rows than match. */
+interface Kind {
+  readonly noun: string;
+  readonly byPrefix: (api: Connection, query: Query) => Promise<Candidate[]>;
+  readonly byName?: (api: Connection, name: string) => Promise<Candidate[]>;
+}
+
+const candidate = (ID: string, description: string): Candidate => ({ ID, description });
+const everywhere = (api: Connection, query: Query) => ({ query: { ...query, namespace: api.namespace ?? "*" } });
+
+/** A string in a filter ends at the first quote, even after a backslash. */
+export const nameFilter = (name: string): string =>
+  `Name == "${JSON.stringify(name).slice(1, -1).replaceAll('\\"', "\\u0022")}"`;
+
+/** The kinds of object whose UUID users abbreviate. */
 const KINDS = {
-  allocation: async (api, query) =>
-    (await api.request("listAllocations", { query })).map((row) => [row.ID, `${row.Name} ${row.ClientStatus}`]),
-  node: async (api, query) =>
-    (await api.request("listNodes", { query })).map((row) => [row.ID, `${row.Name} ${row.Status}`]),
-  evaluation: async (api, query) =>
-    (await api.request("listEvaluations", { query })).map((row) => [row.ID, `${row.JobID ?? ""} ${row.Status}`]),
-  deployment: async (api, query) =>
-    (await api.request("listDeployments", { query })).map((row) => [row.ID, `${row.JobID} ${row.Status}`]),
-  scalingPolicy: async (api, query) =>
-    (await api.request("listScalingPolicies", { query })).map((row) => [row.ID, row.Type]),
-  volume: async (api, query) =>
-    (await api.request("listVolumes", { query: { type: "host", ...query } })).map((row) => [row.ID, row.Name]),
-  claim: async (api, query) =>
-    (await api.request("listVolumeClaims", { query })).map((row) => [row.ID, `${row.JobID} ${row.VolumeName}`]),
-} satisfies Record<string, (api: Connection, query: Query) => Promise<Candidate[]>>;
+  allocation: {
+    noun: "allocation",
+    byPrefix: async (api, query) =>
+      (await api.request("listAllocations", everywhere(api, query))).map((row) =>
+        candidate(row.ID, `${row.Name} ${row.ClientStatus}`),
+      ),
+  },
+  node: {
+    noun: "node",
+    byPrefix: async (api, query) => (await api.request("listNodes", { query })).map(nodeCandidate),
+    byName: findNodesByName,
+  },
+  evaluation: {
+    noun: "evaluation",
+    byPrefix: async (api, query) =>
+      (await api.request("listEvaluations", everywhere(api, query))).map((row) =>
+        candidate(row.ID, `${row.JobID ?? ""} ${row.Status}`),
+      ),
+  },
+  deployment: {
+    noun: "deployment",
+    byPrefix: async (api, query) =>
+      (await api.request("listDeployments", everywhere(api, query))).map((row) =>
+        candidate(row.ID, `${row.JobID} ${row.Status}`),
+      ),
+  },
+  scalingPolicy: {
+    noun: "scaling policy",
+    byPrefix: async (api, query) =>
+      (await api.request("listScalingPolicies", everywhere(api, query))).map((row) => candidate(row.ID, row.Type)),
+  },
+  volume: {
+    noun: "volume",
+    byPrefix: async (api, query) =>
+      (await api.request("listVolumes", everywhere(api, { ...query, type: "host" }))).map(volumeCandidate),
+    byName: findVolumesByName,
+  },
+  claim: {
+    noun: "claim",
+    byPrefix: async (api, query) =>
+      (await api.request("listVolumeClaims", everywhere(api, query))).map((row) =>
+        candidate(row.ID, `${row.JobID} ${row.VolumeName}`),
+      ),
+  },
+  server: {
+    noun: "server",
+    byPrefix: listServers,
+    // A server's name ends with its region, which users leave out.
+    byName: async (api, name) =>
+      (await listServers(api)).filter(({ description }) => [description, withoutRegion(description)].includes(name)),
+  },
+  rootKey: {
+    noun: "root key",
+    byPrefix: async (api) => (await api.request("listRootKeys")).map((key) => candidate(key.KeyID, key.State)),
+  },
+} satisfies Record<string, Kind>;
 
-/** Expands a prefix, or a node's name, to the full ID. Throws unless exactly one object matches. */
-export async function resolveId(api: Connection, kind: keyof typeof KINDS, prefix: string): Promise<string> {
-  if (/^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i.test(prefix)) return prefix.toLowerCase();
-  // A name such as `db1` or `cafe` can also be the prefix of another node's ID. Then neither is chosen.
-  const named = kind === "node" ? await findNodesByName(api, prefix) : [];
-  const matches = [...new Map([...(await findByPrefix(api, kind, prefix)), ...named])];
-  const [first] = matches;
-  if (first === undefined) throw errors.notFound({ kind, id: prefix });
-  if (matches.length === 1) return first[0];
-  throw errors.ambiguous({ kind, id: prefix, list: matches.map((match) => match.join("  ")).join("\n") });
+export type KindName = keyof typeof KINDS;
+
+/** The whole ID of the object. Throws unless exactly one object matches. */
+export async function resolveId(api: Connection, kind: KindName, given: string): Promise<string> {
+  return (await findMatch(api, kind, given)).ID;
 }
 
-async function findByPrefix(api: Connection, kind: keyof typeof KINDS, prefix: string): Promise<Candidate[]> {
-  const wanted = prefix.toLowerCase();
+/** A whole ID costs no request, so it also works for a token that cannot list the objects. */
+export async function findMatch(api: Connection, kind: KindName, given: string): Promise<Match> {
+  const { noun, byPrefix, byName }: Kind = KINDS[kind];
+  const prefix = given.toLowerCase();
+  if (isUUID(prefix)) return { ID: prefix, description: "", noun, given, isExact: true };
+  const named = (await byName?.(api, given)) ?? [];
+  if (named.length > 0) return matchByName(noun, given, named);
   // The server accepts only prefixes with an even number of digits.
-  const even = wanted.replaceAll("-", "").length % 2 === 0 ? wanted : wanted.slice(0, -1);
-  if (!/^[0-9a-f]{1,8}$|^[0-9a-f]{8}-[0-9a-f-]*$/.test(wanted)) return [];
-  const query = { prefix: even, ...(kind !== "node" && { namespace: api.namespace ?? "*" }) };
-  return (await KINDS[kind](api, query)).filter(([id]) => id.startsWith(wanted));
+  const even = prefix.replaceAll("-", "").length % 2 === 0 ? prefix : prefix.slice(0, -1);
+  const isPrefix = /^[0-9a-f]{1,8}$|^[0-9a-f]{8}-[0-9a-f-]*$/.test(prefix);
+  return matchByPrefix(noun, given, isPrefix ? await byPrefix(api, { prefix: even }) : []);
 }
+
+function matchByName(noun: string, given: string, named: readonly Candidate[]): Match {
+  const [first] = named;
+  if (first !== undefined && named.length === 1) return { ...first, noun, given, isExact: true };
+  throw errors.ambiguousName({ kind: noun, name: given, list: listOf(named) });
+}
+
+/** The only candidate whose UUID starts with `given`. */
+export function matchByPrefix(noun: string, given: string, candidates: readonly Candidate[]): Match {
+  const matches = candidates.filter(({ ID }) => ID.startsWith(given.toLowerCase()));
+  const [first] = matches;
+  if (first === undefined) throw errors.notFound({ kind: noun, id: given });
+  if (matches.length > 1) throw errors.ambiguous({ kind: noun, id: given, list: listOf(matches) });
+  return { ...first, noun, given, isExact: given.length >= SHORT_ID_LENGTH };
+}
+
+const listOf = (candidates: readonly Candidate[]): string =>
+  candidates.map(({ ID, description }) => `${ID}  ${description}`).join("\n");
+
+/** A list that the token may not read counts as empty. Any other failure must not pass for "there is no such name". */
+export function emptyIfDenied(error: unknown): never[] {
+  if (error instanceof StatusError && error.statusCode === 403) return [];
+  throw error;
+}
+
+const nodeCandidate = (node: { ID: string; Name: string; Status: string }): Candidate =>
+  candidate(node.ID, `${node.Name} ${node.Status}`);
 
 /** A machine that was installed again leaves a node of the same name that is down. The live one is preferred. */
 async function findNodesByName(api: Connection, name: string): Promise<Candidate[]> {
-  const nodes = await api.request("listNodes", { query: { filter: `Name == ${JSON.stringify(name)}` } });
+  const nodes = await api.request("listNodes", { query: { filter: nameFilter(name) } });
   const live = nodes.filter(({ Status }) => Status !== "down");
-  return (live.length > 0 ? live : nodes).map((node) => [node.ID, `${node.Name} ${node.Status}`]);
+  return (live.length > 0 ? live : nodes).map(nodeCandidate);
 }
+
+const volumeCandidate = (volume: { ID: string; Name: string; Namespace: string; NodeID: string }): Candidate =>
+  candidate(volume.ID, `${volume.Name} in ${volume.Namespace} on node ${shortId(volume.NodeID)}`);
+
+/** A name counts only in the current namespace. If only others have it, it is still not taken for a prefix. */
+async function findVolumesByName(api: Connection, name: string): Promise<Candidate[]> {
+  const all = await api.request("listVolumes", { query: { type: "host", namespace: "*", filter: nameFilter(name) } });
+  const here = all.filter(({ Namespace }) => isCurrentNamespace(api, Namespace));
+  if (here.length > 0 || all.length === 0) return here.map(volumeCandidate);
+  const namespaces = all.map(({ Namespace }) => Namespace);
+  throw inOtherNamespaces("volume", name, namespaces);
+}
+
+const isCurrentNamespace = ({ namespace }: Connection, name: string): boolean =>
+  namespace === "*" || name === (namespace || "default");
+
+async function listServers(api: Connection): Promise<Candidate[]> {
+  const { Servers } = await api.request("getRaftConfiguration");
+  return (Servers ?? []).map((server) => candidate(server.ID, server.Node));
+}
+
+const withoutRegion = (serverName: string): string => serverName.replace(/\.[^.]*$/, "");
 
 /** The namespaces that have a job with this ID. It serves hints, so a failed request gives none. */
 export async function namespacesOfJob(api: Connection, id: string): Promise<string[]> {
@@ -57,12 +176,16 @@ export async function namespacesOfJob(api: Connection, id: string): Promise<stri
   return rows.filter((row) => row.ID === id).map((row) => row.Namespace);
 }
 
+/** The error for a name that only other namespaces have. */
+export function inOtherNamespaces(noun: string, id: string, namespaces: readonly string[], kind = noun): Error {
+  const flags = [...new Set(namespaces)].map((name) => `-namespace=${name}`);
+  return errors.notFoundWithHint({ kind, id, hint: `another namespace has this ${noun}: add ${flags.join(" or ")}` });
+}
+
 /** The error for an ID that the current namespace lacks. It names the namespaces that have such a job. */
 export async function notFoundHere(api: Connection, kind: string, id: string): Promise<Error> {
   const others = await namespacesOfJob(api, id);
-  if (others.length === 0) return errors.notFound({ kind, id });
-  const hint = `another namespace has this job: add ${others.map((name) => `-namespace=${name}`).join(" or ")}`;
-  return errors.notFoundWithHint({ kind, id, hint });
+  return others.length === 0 ? errors.notFound({ kind, id }) : inOtherNamespaces("job", id, others, kind);
 }
 
 /** Finds the job with this ID, or else the only one with this prefix. `-namespace='*'` searches all namespaces. */

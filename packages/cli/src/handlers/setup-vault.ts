@@ -3,7 +3,7 @@ import { parseBool } from "@steppe/shared";
 
 import { errors } from "../errors.js";
 import type { Invocation } from "../invocation.js";
-import { prompt } from "./confirmation.js";
+import { hasYesFlag, prompt } from "./confirmation.js";
 
 const DEFAULT_AUTH_PATH = "jwt-nomad";
 const MOUNT_PATH = /^[\w-][\w.-]*(\/[\w-][\w.-]*)*$/;
@@ -46,7 +46,7 @@ export async function setUpVault(invocation: Invocation): Promise<number> {
   const { vault, address } = connect();
   await assertNotForOtherCluster(vault, setup);
   const question = `${destroys ? "Delete" : "Create"} ${steps.map(({ what }) => what).join(", ")} in ${address}?`;
-  if (!flags.switch("y") && !(await prompt(question)))
+  if (!hasYesFlag(invocation) && !(await prompt(question)))
     throw errors.invalid({ reason: "nothing was changed: answer yes, or use -y" });
   for (const step of steps) {
     if (destroys) await vault({ method: "DELETE", path: step.path });

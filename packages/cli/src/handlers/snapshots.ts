@@ -1,9 +1,10 @@
 import type { KeyObject } from "node:crypto";
-import { createReadStream, createWriteStream, lstatSync, openSync, renameSync, rmSync } from "node:fs";
+import { createReadStream, createWriteStream, lstatSync, openSync, renameSync, rmSync, statSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { pipeline, type Readable } from "node:stream";
+import { buffer } from "node:stream/consumers";
 import { pipeline as pipeToEnd } from "node:stream/promises";
-import { createGunzip } from "node:zlib";
+import { constants, createGunzip, gunzipSync } from "node:zlib";
 
 import { errorMessage } from "@steppe/shared";
 
@@ -16,6 +17,8 @@ import type { Row } from "./row.js";
 /** An archive's first file, its metadata, ends within this many bytes. */
 const HEAD_BYTES = 64 * 1024;
 const TAR_HEADER_BYTES = 512;
+/** The first tar header ends within this many bytes of the compressed file. */
+const COMPRESSED_HEADER_BYTES = 4096;
 
 interface SnapshotMetadata extends Row {
   readonly Configuration: { readonly Servers: readonly { readonly Address: string }[] };
@@ -25,6 +28,11 @@ interface SnapshotMetadata extends Row {
 export async function saveSnapshot(invocation: Invocation): Promise<number> {
   const { api, out } = invocation;
   const path = invocation.args[0] ?? `nomad-state-${new Date().toISOString().replace(/[-:]|\.\d+/g, "")}.snap`;
+  if (!(await isReplaceable(path)))
+    throw errors.unwritten({
+      path,
+      reason: "it exists, and is not a snapshot: choose another name, or delete it first",
+    });
   const response = await api.stream("saveSnapshot", { timeoutMs: 0 });
   await writeAtomically(path, response);
   out.line(`State file written to ${path}`);
@@ -34,6 +42,19 @@ export async function saveSnapshot(invocation: Invocation): Promise<number> {
         "Run `steppe operator recovery-key create FILE`, and save again.",
     );
   return 0;
+}
+
+/** A backup script replaces its last snapshot, or the empty file of `mktemp`. A recovery key must never be replaced. */
+async function isReplaceable(path: string): Promise<boolean> {
+  const existing = statSync(path, { throwIfNoEntry: false });
+  if (existing?.isFile() !== true || existing.size === 0) return true;
+  // Only the start is read, so a snapshot that is damaged further on is replaced too.
+  const start = await buffer(createReadStream(path, { end: COMPRESSED_HEADER_BYTES - 1 }));
+  try {
+    return (await metadataSize(gunzipSync(start, { finishFlush: constants.Z_SYNC_FLUSH }))) !== undefined;
+  } catch {
+    return false;
+  }
 }
 
 /** A download that fails leaves the previous file intact. A device such as /dev/stdout is written directly. */

@@ -5,6 +5,7 @@ import { StatusError } from "../connection.js";
 import { errors } from "../errors.js";
 import { argumentPair } from "../flags.js";
 import type { Invocation } from "../invocation.js";
+import { confirmOverwrite } from "./confirmation.js";
 import { listPage } from "./paging.js";
 import { listResource } from "./resources.js";
 import { readSpecification } from "./specification.js";
@@ -46,9 +47,13 @@ export async function putVariable(invocation: Invocation): Promise<number> {
   };
   if (Object.keys(Items).length === 0)
     throw errors.usage({ expected: "PATH KEY=VALUE..., or @FILE", command: `steppe ${invocation.command.name}` });
-  // A file written by `var get` carries the index at which it was read.
-  const index = flags.number("check-index") ?? specification.ModifyIndex;
-  const cas = force ? undefined : index || before?.ModifyIndex || 0;
+  // A file written by `var get` carries the index at which it was read. -check-index=0 means that the variable is new.
+  const index = flags.number("check-index") ?? (specification.ModifyIndex || undefined);
+  const cas = force ? undefined : (index ?? before?.ModifyIndex ?? 0);
+  // A user who gives the index has seen the items.
+  const lost = index === undefined ? Object.keys(before?.Items ?? {}).filter((key) => !Object.hasOwn(Items, key)) : [];
+  if (lost.length > 0)
+    await confirmOverwrite(invocation, path, `replaces all items of "${path}", and so removes ${lost.join(", ")}`);
 
   if (invocation.verbose) invocation.note(`Writing to path "${path}"`);
   const response = await withoutSecretsInConflict(() =>
@@ -127,6 +132,7 @@ export async function listVariables(invocation: Invocation): Promise<number> {
 
 export async function purgeVariable(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
+  if (api.namespace === "*") throw errors.invalid({ reason: 'name the variable\'s namespace: "*" is not one' });
   await withoutSecretsInConflict(() =>
     api.request("deleteVariable", { path: invocation.arg(0), query: { cas: flags.number("check-index") } }),
   );

@@ -1,20 +1,25 @@
 import type { BodyOf } from "@steppe/api";
+import { isUUID } from "@steppe/shared";
+import type { DynamicHostVolume } from "@steppe/structs";
 import { CSI_VOLUME_FIELDS, HOST_VOLUME_FIELDS } from "@steppe/structs/fields";
 
 import type { Invocation } from "../invocation.js";
 import { errors } from "../errors.js";
+import type { NamespacedId } from "../request.js";
 import {
   type CSIVolumeFile,
   deleteCSIVolume,
   deregisterCSIVolume,
   findCSIVolume,
+  findCSIVolumesByName,
   showCSIVolume,
   writeCSIVolume,
 } from "./csi-volumes.js";
 import { listResource, showResource } from "./resources.js";
-import { resolveId } from "./resolve.js";
+import { emptyIfDenied, nameFilter, resolveId } from "./resolve.js";
 import { isRow, type Row } from "./row.js";
 import { readSpecification } from "./specification.js";
+import { targetId } from "./target.js";
 
 function typeFlag({ flags }: Invocation): "host" | "csi" | undefined {
   const type = flags.text("type");
@@ -22,17 +27,42 @@ function typeFlag({ flags }: Invocation): "host" | "csi" | undefined {
   throw errors.flagValue({ flag: "type", expected: "host or csi", value: type });
 }
 
-/** Whether the first argument is a CSI volume. Host volumes have UUIDs, which may be abbreviated. */
-async function namesCSIVolume(invocation: Invocation): Promise<boolean> {
-  const type = typeFlag(invocation);
-  return type === undefined ? (await findCSIVolume(invocation, invocation.arg(0))) !== undefined : type === "csi";
+/** The volumes whose whole ID or name the first argument is, among the types that -type allows. */
+interface NamedVolumes {
+  readonly csiById: NamespacedId | undefined;
+  readonly isHostName: boolean;
+  /** Looked up only if no volume has matched otherwise. */
+  readonly csiByName: readonly NamespacedId[];
+}
+
+async function findNamedVolumes(invocation: Invocation): Promise<NamedVolumes> {
+  const [type, given] = [typeFlag(invocation), invocation.arg(0)];
+  if (type === "host") return { csiById: undefined, isHostName: false, csiByName: [] };
+  const csiById = await findCSIVolume(invocation, given);
+  if (isUUID(given)) return { csiById, isHostName: false, csiByName: [] };
+  const query = { type: "host", filter: nameFilter(given) };
+  const hosts = type === "csi" ? [] : await invocation.api.request("listVolumes", { query }).catch(emptyIfDenied);
+  const isHostName = hosts.length > 0;
+  return { csiById, isHostName, csiByName: csiById || isHostName ? [] : await findCSIVolumesByName(invocation, given) };
+}
+
+const listOf = (volumes: readonly NamespacedId[]): string =>
+  volumes.map(({ ID, Namespace }) => `${ID}  ${Namespace}`).join("\n");
+
+async function showVolume(invocation: Invocation): Promise<number> {
+  const name = invocation.arg(0);
+  const { csiById, isHostName, csiByName } = await findNamedVolumes(invocation);
+  if (csiByName.length > 1) throw errors.ambiguousName({ kind: "CSI volume", name, list: listOf(csiByName) });
+  const csi = csiById ?? csiByName[0];
+  if (csi === undefined && typeFlag(invocation) !== "csi") return showResource(invocation, "hostVolume");
+  if (isHostName) invocation.noteAtEnd(`A host volume also has the name "${name}": -type=host shows it`);
+  return showCSIVolume(invocation, csi);
 }
 
 /** Without -type, text has both types, and -json and -t have the host volumes, as scripts have always got them. */
 export async function showVolumes(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
-  if (invocation.args.length > 0)
-    return (await namesCSIVolume(invocation)) ? showCSIVolume(invocation) : showResource(invocation, "hostVolume");
+  if (invocation.args.length > 0) return showVolume(invocation);
   const [type, node, plugin] = [typeFlag(invocation), flags.text("node"), flags.text("plugin_id")];
   const query = {
     node_id: node === undefined ? undefined : await resolveId(api, "node", node),
@@ -100,18 +130,56 @@ function csiVolumeOf({ Type: _, RequestedTopologies: request, ...file }: Row): C
   return { ...file, ...maps, RequestedTopologies };
 }
 
-export async function removeVolume(invocation: Invocation, verb: "delete" | "deregister"): Promise<number> {
-  if (await namesCSIVolume(invocation))
-    return verb === "delete" ? deleteCSIVolume(invocation) : deregisterCSIVolume(invocation);
-  const { api, flags, out } = invocation;
-  const id = await resolveId(api, "volume", invocation.arg(0));
-  await api.request("deleteHostVolume", { id, query: { force: flags.switch("force") || undefined } });
-  out.line(`Successfully deleted volume "${id}"!`);
+/**
+ * Whether the command is to remove a CSI volume. Its ID wins over a host volume's name, as in Nomad, unless that would
+ * delete data.
+ */
+async function removesCSIVolume(invocation: Invocation, { deletesData }: { deletesData: boolean }): Promise<boolean> {
+  const [type, given] = [typeFlag(invocation), invocation.arg(0)];
+  if (type !== undefined) return type === "csi";
+  const { csiById, isHostName, csiByName } = await findNamedVolumes(invocation);
+  if (csiById && isHostName && deletesData)
+    throw errors.invalid({ reason: `"${given}" is both a CSI volume and a host volume: add -type=csi or -type=host` });
+  // A script that removes a CSI volume twice must not reach a second one, whose name is the ID of the first.
+  if (csiByName.length > 0)
+    throw errors.invalid({ reason: `"${given}" is the name of a CSI volume; give its ID:\n\n${listOf(csiByName)}` });
+  return csiById !== undefined;
+}
+
+export async function deleteVolume(invocation: Invocation): Promise<number> {
+  if (await removesCSIVolume(invocation, { deletesData: true })) return deleteCSIVolume(invocation);
+  const id = await targetId(invocation, "volume", invocation.arg(0));
+  await deleteHostVolume(invocation, id);
+  invocation.out.line(`Successfully deleted volume "${id}"!`);
   return 0;
 }
 
+/** The API has one request for removing a host volume. It keeps the files only if the volume was registered. */
+export async function deregisterVolume(invocation: Invocation): Promise<number> {
+  if (await removesCSIVolume(invocation, { deletesData: false })) return deregisterCSIVolume(invocation);
+  const id = await targetId(invocation, "volume", invocation.arg(0));
+  const volume = await invocation.api.request("getHostVolume", { id });
+  if (!isRegistered(volume))
+    throw errors.invalid({
+      reason:
+        `the host volume "${volume.Name}" was created by Steppe, so it cannot be deregistered. ` +
+        `\`steppe volume delete ${id}\` deletes it with its files`,
+    });
+  await deleteHostVolume(invocation, id);
+  invocation.out.line(`Successfully deregistered volume "${id}"! Its files stay in ${volume.HostPath}`);
+  return 0;
+}
+
+/** A registration may name a plugin too. The plugin's own directories are named after the volume's ID. */
+const isRegistered = ({ ID, PluginID, HostPath }: Pick<DynamicHostVolume, "ID" | "PluginID" | "HostPath">): boolean =>
+  PluginID === "" || (HostPath !== "" && !HostPath.includes(ID));
+
+async function deleteHostVolume({ api, flags }: Invocation, id: string): Promise<void> {
+  await api.request("deleteHostVolume", { id, query: { force: flags.switch("force") || undefined } });
+}
+
 export async function deleteClaim(invocation: Invocation): Promise<number> {
-  const id = await resolveId(invocation.api, "claim", invocation.arg(0));
+  const id = await targetId(invocation, "claim", invocation.arg(0));
   await invocation.api.request("deleteVolumeClaim", { id });
   invocation.out.line(`Successfully deleted volume claim "${id}"!`);
   return 0;

@@ -111,6 +111,7 @@ async function logins({ steppe }: Stage): Promise<void> {
     },
   );
   await steppe.template(`acl auth-method create -name=two ${required}`, "Name", "two");
+  await steppe.onTerminal(`acl auth-method create -yes -name=two ${required}`);
   const changes =
     "-type=JWT -token-locality=local -max-token-ttl=2h -token-name-format=b -config=@steppe.json -default=false";
   expect(await steppe.json(`acl auth-method update one ${changes}`)).toMatchObject({

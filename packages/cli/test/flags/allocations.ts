@@ -109,7 +109,7 @@ async function sessions(stage: Stage): Promise<void> {
 async function restarts(stage: Stage): Promise<void> {
   const { steppe } = stage;
   const id = await allocationOfB(stage);
-  await steppe.ok(`alloc signal -s=SIGHUP -task=main -verbose ${id}`);
+  await steppe.ok(`alloc signal -s=SIGHUP -task=main -verbose -yes ${id.slice(0, 7)}`);
   await until(async () => (await steppe.ok(`alloc logs -stderr ${id} main`)).endsWith("hangup"), "the signal");
   const restarted = (first: number, main: number): Promise<unknown> =>
     until(async () => {
@@ -120,7 +120,7 @@ async function restarts(stage: Stage): Promise<void> {
     }, `restart ${main}`);
   await steppe.shows(`alloc restart -task=main -verbose ${id}`, id);
   await restarted(1, 1);
-  await steppe.ok(`alloc restart -all-tasks ${id}`);
+  await steppe.ok(`alloc restart -all-tasks -yes ${id.slice(0, 7)}`);
   await restarted(2, 2);
   const restart = "job restart shell -on-error=fail";
   await steppe.shows(`${restart} -group=b -task=main -verbose`, `Restarting ${id}\n==> 1 allocation`);
@@ -132,7 +132,7 @@ async function restarts(stage: Stage): Promise<void> {
   await steppe.sends(`${restart} -reschedule -no-shutdown-delay -batch-wait=1ms`, /stop\?.*no_shutdown_delay=true/);
   const second = await allocationOfB(stage);
   expect(second).not.toBe(id);
-  await steppe.sends(`alloc stop -detach -no-shutdown-delay ${second}`, /no_shutdown_delay=true.*\n$/);
+  await steppe.sends(`alloc stop -detach -no-shutdown-delay -yes ${second.slice(0, 7)}`, /no_shutdown_delay=true.*\n$/);
   await until(async () => (await allocationOfB(stage)) !== second, "a replacement");
   await steppe.shows(`alloc stop -verbose ${await allocationOfB(stage)}`, FULL_ID_IN_QUOTES);
   await steppe.ok("job stop -purge shell");

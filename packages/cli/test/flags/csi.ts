@@ -60,6 +60,7 @@ function csi({ steppe, cluster }: Stage): Promise<void> {
     await steppe.fails("volume snapshot delete -secret open-sesame disks s", /needs KEY=VALUE\n?$/);
 
     await steppe.sends("volume detach -force data storage", `node=${FAKE_NODE}&force=true`);
+    await steppe.sends(`volume detach -yes data ${FAKE_NODE.slice(0, 7)}`, `node=${FAKE_NODE}`);
     // A prefix must never delete a CSI volume.
     await steppe.fails("volume delete -type=csi dat", "volume not found: dat");
     await steppe.ok("volume delete -secret k=v data");

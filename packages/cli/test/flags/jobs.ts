@@ -97,12 +97,12 @@ async function jobVersions(stage: Stage): Promise<void> {
   await steppe.adds("job history web", "-full", '"TaskGroups"');
   for (const flag of ["-p", "-diff-version=0", "-diff-tag=first"])
     await steppe.adds("job history web", flag, '"one" => "two"');
-  await steppe.shows("job revert -detach web first", EVALUATION_ID);
+  await steppe.shows("job revert -detach -yes we first", EVALUATION_ID);
   await steppe.shows("job revert -verbose web 1", FULL_ID_IN_QUOTES);
-  await steppe.ok("job tag unset -name=first web");
+  await steppe.ok("job tag unset -name=first -yes we");
   await steppe.fails("job revert web first", "no version");
   await steppe.fails("job scale -check-index=1 web a 2", /index/i);
-  await steppe.shows("job scale -detach web a 2", /^Job scale successful\nEvaluation ID/);
+  await steppe.shows("job scale -detach -yes we a 2", /^Job scale successful\nEvaluation ID/);
   // A job cannot be scaled during a deployment.
   await until(async () => {
     const [{ Job }, deployment] = [
@@ -161,7 +161,7 @@ async function deployments(stage: Stage): Promise<void> {
   const { steppe } = stage;
   for (const [index, command] of ["job", "deployment"].entries()) {
     const id = await withCanaries(stage, `promoted-${index}`);
-    const promote = `${command} promote ${command === "job" ? "web" : id}`;
+    const promote = `${command} promote -yes ${command === "job" ? "we" : id.slice(0, 7)}`;
     await steppe.shows(`${promote} -detach -group=b`, EVALUATION_ID);
     expect((await steppe.json(`deployment status ${id}`)).TaskGroups).toMatchObject({
       a: { Promoted: false },
@@ -180,7 +180,7 @@ async function deployments(stage: Stage): Promise<void> {
   await steppe.shows(`deployment pause -detach -verbose ${id}`, `"${id}" paused`);
   await steppe.shows(`deployment resume -detach ${id}`, `"${id}" resumed`);
   await steppe.shows(`deployment resume -verbose ${id}`, FULL_ID_IN_QUOTES);
-  await steppe.shows(`deployment fail -detach ${id}`, `"${id}" failed`);
+  await steppe.shows(`deployment fail -detach -yes ${id.slice(0, 7)}`, `"${id}" failed`);
   await steppe.shows(`deployment fail -verbose ${await withCanaries(stage, "failed")}`, FULL_ID_IN_QUOTES);
   // Only a deployment in several regions is ever blocked.
   await withServer(

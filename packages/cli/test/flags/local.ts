@@ -140,6 +140,7 @@ async function vault({ steppe }: Stage): Promise<void> {
       Object.assign(process.env, { VAULT_ADDR: address, VAULT_TOKEN: "root" });
       await steppe.ok("setup vault -destroy -y");
       expect(received).toContainEqual(expect.stringContaining("DELETE /v1/sys/auth/jwt-nomad"));
+      await steppe.shows("setup vault -destroy -yes", "Deleted");
     },
   );
   await steppe.shows("setup vault -check -verbose", "is ready");

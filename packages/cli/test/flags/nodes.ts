@@ -21,7 +21,7 @@ async function nodeReports({ steppe, cluster }: Stage): Promise<void> {
   await steppe.adds("node pool nodes default", "-verbose", ID);
   await steppe.pages("node pool nodes default");
   await steppe.ok("node meta apply -node-id=node-1 rack=r1 old=x");
-  await steppe.ok("node meta apply -node-id=node-1 -unset=old");
+  await steppe.ok(`node meta apply -yes -node-id=${ID.slice(0, 7)} -unset=old`);
   await steppe.formats("node meta read -node-id=node-1", "Meta.rack", "r1");
   expect((await steppe.json("node meta read -node-id=node-1")).Meta).not.toHaveProperty("old");
   await until(async () => (await steppe.run("node identity get node-1")).out.includes(ID), "the node's identity");

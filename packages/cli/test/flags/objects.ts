@@ -40,6 +40,8 @@ async function variables({ steppe }: Stage): Promise<void> {
     err: 'Writing to path "v/two"\n',
   });
   await steppe.shows("var put -out=none v/two a=4", /^Created variable "v\/two" with modify index \d+$/);
+  await steppe.ok("var put v/one a=1 b=2");
+  await steppe.onTerminal("var put -yes v/one a=1");
   await steppe.fails("var put v/two secret", /^steppe: argument 2 must have the form KEY=VALUE\n$/);
   await steppe.formats("var get v/two", "Items.a", "4");
   expect(await steppe.ok("var get -item=a v/two")).toBe("4");
@@ -86,7 +88,12 @@ async function volumes(stage: Stage): Promise<void> {
   await steppe.removes("volume status", "-type=csi", "create");
   await steppe.removes("volume status", "-plugin_id=mkdir", "register");
   await claims(stage);
-  await steppe.sends(`volume delete -type=host -force -secret a=b ${volume.ID}`, /DELETE .*force=true/);
+  await steppe.sends(
+    `volume delete -type=host -force -secret a=b -yes ${volume.ID.slice(0, 7)}`,
+    /DELETE .*force=true/,
+  );
+  const registered = await steppe.json("volume status register");
+  await steppe.shows(`volume deregister -yes ${registered.ID.slice(0, 7)}`, "Its files stay");
   await steppe.shows("plugin status -type=csi -short -verbose", "No CSI plugins");
   await steppe.fails("plugin status -type=host", "-type needs csi");
   expect([await steppe.json("plugin status"), await steppe.ok("plugin status -t '{{len .}}'")]).toEqual([[], "0"]);
@@ -116,8 +123,8 @@ async function claims(stage: Stage): Promise<void> {
   await steppe.removes("volume claim list", "-volume-name=create", "register");
   const [first, second] = await steppe.json("volume claim list");
   await steppe.adds("volume claim list", "-verbose", first.ID);
-  await steppe.ok(`volume claim delete -y ${first.ID}`);
-  await steppe.ok(`volume claim delete -yes ${second.ID}`);
+  await steppe.ok(`volume claim delete -y ${first.ID.slice(0, 7)}`);
+  await steppe.ok(`volume claim delete -yes ${second.ID.slice(0, 7)}`);
   expect(await steppe.json("volume claim list")).toEqual([]);
   await steppe.ok("job stop -purge -detach sticky");
   await until(async () => !/running/.test(await steppe.ok("alloc status")), "the end of the allocations");

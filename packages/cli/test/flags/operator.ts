@@ -68,6 +68,8 @@ async function settings({ steppe }: Stage): Promise<void> {
   await steppe.template("operator autopilot get-config", "MinQuorum", 3);
   await steppe.formats("operator autopilot health", "Servers.0.Leader", true);
   await steppe.adds("operator autopilot health", "-verbose", UUID);
+  const [{ ID }] = (await steppe.json("operator raft list-peers")).Servers;
+  await steppe.fails(`operator raft remove-peer -yes -peer-id=${ID.slice(0, 7)}`, "The only server that votes");
   await steppe.ok("operator consul-datacenter old-dc");
   await steppe.removes("operator consul-datacenter", "-remove", "old-dc");
   const set = "operator scheduler set-config";
@@ -100,7 +102,7 @@ async function rootKeys({ steppe }: Stage): Promise<void> {
   const later = async (): Promise<string> =>
     new RegExp(`(${UUID.source}) +prepublished`).exec(await steppe.ok(`${keyring} rotate -prepublish=1h -verbose`))![1];
   const [first, second, third] = [await later(), await later(), await later()];
-  await steppe.sends(`${keyring} remove -force -verbose ${first}`, "force=true");
+  await steppe.sends(`${keyring} remove -force -verbose -yes ${first.slice(0, 7)}`, "force=true");
   expect(await steppe.json(`${keyring} remove -force ${second}`)).toEqual({ KeyID: second });
   await steppe.template(`${keyring} remove -force ${third}`, "KeyID", third);
 }

@@ -1,0 +1,46 @@
+// Finds the target of a command that deletes, stops or overwrites it. An argument that is merely a prefix must be
+// confirmed: on a terminal by an answer, and in a script by -yes.
+import { errors } from "../errors.js";
+import type { Invocation } from "../invocation.js";
+import type { NamespacedId } from "../request.js";
+import { hasYesFlag, prompt } from "./confirmation.js";
+import { findMatch, inOtherNamespaces, type KindName, type Match, namespacesOfJob, resolveJob } from "./resolve.js";
+
+/** Like `resolveId`, with a prefix confirmed. */
+export async function targetId(invocation: Invocation, kind: KindName, given: string): Promise<string> {
+  const match = await findMatch(invocation.api, kind, given);
+  await confirmMatch(invocation, match);
+  return match.ID;
+}
+
+/** Like `resolveJob`, with a prefix confirmed. A job has no short ID, so its whole ID is the only exact argument. */
+export async function targetJob(invocation: Invocation, given: string): Promise<NamespacedId> {
+  const job = await resolveJob(invocation.api, given);
+  if (job.ID === given) return job;
+  // The whole ID of a job in another namespace is a forgotten -namespace, not a prefix.
+  const others = await namespacesOfJob(invocation.api, given);
+  if (others.length > 0) throw inOtherNamespaces("job", given, others);
+  await confirmMatch(invocation, {
+    ID: job.ID,
+    description: `in ${job.Namespace}`,
+    noun: "job",
+    given,
+    isExact: false,
+  });
+  return job;
+}
+
+/**
+ * Returns if the command may act on the match. An answer is never read from a pipe: that would swallow the input of a
+ * shell loop, and wait forever in a CI job whose input stays open.
+ */
+export async function confirmMatch(invocation: Invocation, match: Match): Promise<void> {
+  const { ID, description, noun, given, isExact } = match;
+  if (isExact) return;
+  // An unset shell variable is a prefix of everything, so not even -yes confirms it.
+  if (given === "") throw errors.emptyArgument();
+  const found = `"${given}" is only a prefix of the ${noun} "${ID}" (${description})`;
+  if (hasYesFlag(invocation)) return invocation.note(`Warning: ${found}`);
+  if (process.stdin.isTTY !== true || process.stderr.isTTY !== true) throw errors.unconfirmedPrefix({ found });
+  if (!(await prompt(`${found}. Run \`steppe ${invocation.command.name}\` on it?`))) throw errors.declined({ id: ID });
+}
