@@ -217,7 +217,7 @@ class NodeAgent implements Client {
   }
 
   async #assemble(): Promise<Parts> {
-    const { dataDir, clock, random, logger, devMode = false } = this.#options;
+    const { dataDir, region, tls, sockaddr, clock, random, logger, hooks = HOOKS, devMode = false } = this.#options;
     const config = { ...(devMode && { network_interface: "lo" }), ...this.#options.config };
     const settings = CLIENT.settle(config);
     const clientDirectory = settings.state_dir || path.join(dataDir, "client");
@@ -250,15 +250,13 @@ class NodeAgent implements Client {
       node.row = { ...row, ComputedClass: computedClass(row) };
       registration.renew();
     };
-    const described = { ...config, meta: metadata.meta };
-    const node: LiveNode = { row: await this.#describe(described, identity, machine, volumes) };
+    const node = { row: await this.#describe({ ...config, meta: metadata.meta }, identity, machine, volumes) };
     consul?.describe(node);
     const hasAllocations = (): boolean => [...this.allocations()].some((runner) => !runner.terminal);
     const own = { identity, node: () => node.row, proof, directory: clientDirectory, hasAllocations };
     const contact = await connect(this.#options, own);
     const { pool, registration, queue, services } = contact;
     const rotator = new LogRotator({ clock, logger });
-    const { region, tls, sockaddr, hooks = HOOKS } = this.#options;
     const common = { node: () => node.row, region, drivers, store, consul, csi, clock, random, logger };
     const nodeContext: NodeContext = {
       ...common,

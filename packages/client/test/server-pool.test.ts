@@ -112,7 +112,7 @@ test.each([
 });
 
 describe("pending requests", () => {
-  /** Servers in `hanging` never respond, and those in `down` refuse. Paths that begin with `/blocking` wait anywhere. */
+  /** Servers in `hanging` never respond, and those in `down` refuse. Paths under `/blocking` wait anywhere. */
   function makeCluster() {
     const [hanging, down, waiting] = [new Set<string>(), new Set<string>(), new Map<string, string>()];
     const pool = makePool(({ address, path, signal }) => {

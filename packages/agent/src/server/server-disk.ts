@@ -78,7 +78,7 @@ export async function openDisk(parts: AgentParts): Promise<Disk> {
   }
 }
 
-/** Applies a peers file if there is one, which also ends an exclusion, and reads which cluster the server belongs to. */
+/** Applies a peers file if there is one, which ends an exclusion, and reads which cluster the server belongs to. */
 async function settleIdentity(
   { directory, logger }: AgentParts,
   { log, rows, state }: Pick<Disk, "log" | "rows" | "state">,

@@ -19,7 +19,7 @@ export function nodeProof(nodeID: string, secretID: string): string {
  */
 export const NODE_CLUSTER_HEADER = "x-steppe-node-cluster";
 
-/** The Raft cluster IDs that a recovery of the node's cluster has ended, separated by commas. Their servers refuse it. */
+/** The Raft cluster IDs that a recovery has ended, separated by commas. Their servers refuse the node. */
 export const NODE_FORMER_CLUSTERS_HEADER = "x-steppe-node-former-clusters";
 
 /** The process of the node agent that sends the request. See `nodeInstance`. */
@@ -40,5 +40,5 @@ export const nodeInstance = (parts: { startedMs: number; location: string; rando
 
 export const locationOfInstance = (instance: string): string | undefined => instance.split("-")[1];
 
-/** The ID of the node that a server forwards a request to. Any other agent that receives the request responds with 508. */
+/** The ID of the node that a server forwards a request to. Any other agent that receives it responds with 508. */
 export const NODE_TARGET_HEADER = "x-steppe-to-node";

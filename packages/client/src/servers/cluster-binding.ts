@@ -20,8 +20,8 @@ const FORMER_FILE = "former-cluster-ids";
 
 /**
  * Remembers which cluster the node's allocations came from. Every request names that cluster and servers of any other
- * refuse it, so tasks keep running until an operator restores a snapshot there or adopts the node. After a recovery with
- * a peers file it also names the cluster's former IDs, so that the servers which were left out refuse it.
+ * refuse it, so tasks keep running until an operator restores a snapshot there or adopts the node. After a recovery
+ * with a peers file it also names the cluster's former IDs, so that the servers which were left out refuse it.
  */
 export class ClusterBinding {
   readonly #options: ClusterBindingOptions;

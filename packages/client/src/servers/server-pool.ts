@@ -39,8 +39,8 @@ const PROBE_LEAD_MS = 1_000;
 /**
  * The servers that a node knows, with failover. Any server can handle any request of a node, so the pool stays with the
  * server that works and moves to the next one when it fails. Each node has its own order of servers, so that a fleet
- * spreads over all of them. Pending requests move with the heartbeat, because a blocking query cannot tell a silent server
- * from one that has nothing to report.
+ * spreads over all of them. Pending requests move with the heartbeat, because a blocking query cannot tell a silent
+ * server from one that has nothing to report.
  */
 export class ServerPool {
   readonly #agentHeaders: () => Readonly<Record<string, string>>;

@@ -52,7 +52,7 @@ export class ServiceRegistrar {
     if (this.#changed.size > 0) this.#sending ??= this.#send();
   }
 
-  /** Makes the servers delete all other registrations of this node. Call it only once every allocation has set its own. */
+  /** Makes the servers delete all other registrations of this node. Call it once every allocation has set its own. */
   prune(): void {
     this.#mustPrune = true;
     this.#sending ??= this.#send();

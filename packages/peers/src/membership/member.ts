@@ -46,8 +46,8 @@ export interface Member extends MemberRecord {
   /** Monotonic time of the last contact. */
   readonly lastSeenMs: number;
   /**
-   * Set if another server answers at the address that the member advertises, as at that of a container bridge. It is the
-   * host that the member's requests come from, and replaces the advertised one in `rpcAddress` and `httpAddress`.
+   * Set if another server answers at the address that the member advertises, as at that of a container bridge. It is
+   * the host that the member's requests come from, and replaces the advertised one in `rpcAddress` and `httpAddress`.
    */
   readonly detourHost?: string;
 }
