@@ -4,11 +4,12 @@ import type { AddressInfo } from "node:net";
 import * as path from "node:path";
 
 import { afterAll, afterEach, beforeAll, expect, test } from "@jest/globals";
+import { createJsonTransport } from "@steppe/api";
 
-import type { ServerPool } from "../src/servers/server-pool.js";
+import { ServerPool } from "../src/servers/server-pool.js";
 import { openTaskApi } from "../src/hooks/task-api/task-api.js";
 import { readSecrets } from "../src/hooks/secrets/task-secrets.js";
-import { removeTemporaryDirectories, temporaryDirectory } from "./fixtures.js";
+import { quietLogger, removeTemporaryDirectories, temporaryDirectory } from "./fixtures.js";
 
 let server: http.Server;
 let pool: ServerPool;
@@ -24,7 +25,8 @@ beforeAll(async () => {
     });
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  pool = { addresses: () => [`127.0.0.1:${(server.address() as AddressInfo).port}`] } as unknown as ServerPool;
+  const configured = () => [`127.0.0.1:${(server.address() as AddressInfo).port}`];
+  pool = new ServerPool({ transport: createJsonTransport(), configured, secretId: "s", logger: quietLogger });
 });
 afterAll(() => void server.close());
 afterEach(removeTemporaryDirectories);
