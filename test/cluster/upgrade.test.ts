@@ -123,6 +123,9 @@ upgradeTest("servers are upgraded one by one, whichever version leads, and tasks
   };
   const meshAnswer = async (path: string): Promise<string> =>
     (await fetch(`http://${cluster.agent("one").consul}/v1/connect/${path}`)).text();
+  // The releases before 71f135ec have no mesh.
+  const rootsWhileMixed =
+    released === programs.get("71f135ec") ? "BEGIN CERTIFICATE" : "upgrade all servers of the region first";
   try {
     for (const { name } of cluster.agents) cluster.start(name, { program: released });
     await cluster.waitForLeader("global");
@@ -141,8 +144,7 @@ upgradeTest("servers are upgraded one by one, whichever version leads, and tasks
         await lead(cluster, leader);
         for (const through of SERVERS) await writeThrough(cluster, through, `${done}-${leader}`);
         await requireEqualStates(cluster);
-        if (done === 0 && leader === server)
-          expect(await meshAnswer("ca/roots")).toContain("upgrade all servers of the region first");
+        if (done === 0 && leader === server) expect(await meshAnswer("ca/roots")).toContain(rootsWhileMixed);
       }
     }
     // The intention that an old server has stored is in effect.
