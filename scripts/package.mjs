@@ -2,16 +2,14 @@
 // `npm run package`: what people install, in dist-packages/: the npm package, a Debian package, and an archive for other systems.
 // The last two bring their own Node, so that the machine needs none. `--version=V` gives the Debian package another version.
 import { spawnSync } from "node:child_process";
-import { cpSync, mkdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
-import { dirname, join, relative } from "node:path";
+import { cpSync, mkdirSync, readFileSync, rmSync, statSync } from "node:fs";
+import { join, relative } from "node:path";
 import { parseArgs } from "node:util";
 
+import { assembleDebian, PROCESSORS } from "./package/debian.mjs";
 import { fetchNode } from "./package/node.mjs";
 import { compileProgram, installProgram, run } from "./package/program.mjs";
 import { prepare, root } from "./prepare.mjs";
-
-/** How Node, npm's packages and Debian call the processors that Node's programs are made for. */
-const PROCESSORS = { x64: "amd64", arm64: "arm64" };
 
 const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
 const { version } = parseArgs({ options: { version: { type: "string", default: manifest.version } } }).values;
@@ -39,7 +37,7 @@ const tree = join(work, `steppe-${version}-linux-${process.arch}`);
 assembleProgram(tree);
 run("tar", "-C", work, "--owner=0", "--group=0", "-czf", `${tree.replace(work, out)}.tar.gz`, relative(work, tree));
 const debian = join(out, `steppe_${version}_${debianName}.deb`);
-assembleDebian(join(work, "debian"));
+assembleDebian(tree, join(work, "debian"), version);
 run("dpkg-deb", "--build", "--root-owner-group", "-Zxz", "-z3", join(work, "debian"), debian);
 rmSync(work, { recursive: true, force: true });
 for (const path of [tarball, `${tree.replace(work, out)}.tar.gz`, debian])
@@ -66,39 +64,4 @@ function bringLibraries(node, directory) {
   cpSync("/usr/share/doc/libatomic1/copyright", join(directory, "libatomic.copyright"), { dereference: true });
   run("strip", node);
   run("patchelf", "--set-rpath", "$ORIGIN/../lib", node);
-}
-
-function assembleDebian(directory) {
-  const install = (from, to) => {
-    mkdirSync(dirname(join(directory, to)), { recursive: true });
-    cpSync(from, join(directory, to), { recursive: true });
-  };
-  install(tree, "usr/lib/steppe");
-  install(join(root, "LICENSE"), "usr/share/doc/steppe/copyright");
-  install(join(files, "steppe.service"), "lib/systemd/system/steppe.service");
-  install(join(files, "steppe.hcl"), "etc/steppe.d/steppe.hcl");
-  install(join(files, "steppe.env"), "etc/default/steppe");
-  for (const script of ["postinst", "prerm", "postrm"]) install(join(files, script), `DEBIAN/${script}`);
-  mkdirSync(join(directory, "usr/bin"));
-  symlinkSync("../lib/steppe/bin/steppe", join(directory, "usr/bin/steppe"));
-  writeFileSync(join(directory, "DEBIAN/conffiles"), "/etc/steppe.d/steppe.hcl\n/etc/default/steppe\n");
-  const [sizeKiB] = run("du", "-sk", "--exclude=DEBIAN", directory).toString().split("\t");
-  const control = {
-    Package: "steppe",
-    Version: version,
-    Architecture: debianName,
-    Maintainer: "The Steppe maintainers",
-    "Installed-Size": sizeKiB,
-    Depends: "libc6, libstdc++6, util-linux, passwd",
-    Recommends: "ca-certificates, iproute2",
-    Section: "admin",
-    Priority: "optional",
-    Description: `${manifest.description}\n It runs jobs on a fleet of machines, and brings its own Node.`,
-  };
-  writeFileSync(
-    join(directory, "DEBIAN/control"),
-    Object.entries(control)
-      .map(([name, value]) => `${name}: ${value}\n`)
-      .join(""),
-  );
 }

@@ -60,7 +60,7 @@ function listImportedSources() {
 }
 
 /** In a bundle `import.meta` would describe the bundle. This plugin lets each module keep its own location. */
-const ownLocations = {
+export const ownLocations = {
   name: "own-locations",
   setup({ onLoad }) {
     onLoad({ filter: /\.(ts|mjs)$/ }, async ({ path }) => {

@@ -42,7 +42,7 @@ export const TIERS = {
   - start Chromium, PostgreSQL, Prometheus, Traefik, dnsmasq, and the nomad, consul, vault and tofu on the PATH,
   - build an image, replace the tag steppe:local, and use the ports 4646 to 4696,
   - as root: start dockerd, podman and QEMU, mount file systems, add network interfaces and firewall rules,
-    download Debian, and boot it in namespaces.`,
+    download Debian into /var/cache/steppe-tests, and boot it in namespaces.`,
     paths: [
       "packages/cli/test/completion.test.ts",
       "packages/client/test/allocation-directory-owner.test.ts",
@@ -67,6 +67,7 @@ export const TIERS = {
       "test/consul/prometheus.test.ts",
       "test/controller/host-agent.test.ts",
       "test/controller/python-agent.test.ts",
+      "test/machines/",
       "test/manual/",
       "test/packages/",
       "test/peers/",

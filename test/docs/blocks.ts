@@ -81,6 +81,13 @@ export function stepsOf(page: string): Block[] {
   });
 }
 
+/** The steps below one heading of a page in `docs/`. */
+export function sectionOf(page: string, heading: string): Block[] {
+  const blocks = stepsOf(`docs/${page}`).filter((block) => block.heading === heading);
+  if (blocks.length === 0) throw new Error(`${page} has nothing to type below ${heading}`);
+  return blocks;
+}
+
 /** Replaces what differs from run to run: times, IDs, ports, indexes, and which of several servers leads. */
 function generalize(line: string): string {
   return line

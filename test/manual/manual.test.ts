@@ -1,27 +1,31 @@
-import { type ChildProcess, execFile, execFileSync, spawn } from "node:child_process";
-import { once } from "node:events";
-import { copyFileSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { execFile, execFileSync } from "node:child_process";
+import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
 import { afterAll, beforeAll, describe, expect, test } from "@jest/globals";
 
-import { type Block, blocksOf, PAGES, ROOT, stepsOf, typeBlock } from "../docs/blocks.js";
+import { type Block, blocksOf, PAGES, ROOT, sectionOf as section, stepsOf, typeBlock } from "../docs/blocks.js";
 import { notYet, until } from "../until.js";
-import { Machine, missingForMachines } from "./machine.js";
-import { unlessMissing } from "../prerequisite.js";
+import { Machine } from "../machines/machine.js";
+import { Network } from "../machines/network.js";
+import { missingForMachines } from "../machines/prerequisite.js";
+import { emptyDebian } from "../machines/software.js";
+import { missingPrograms, unlessMissing } from "../prerequisite.js";
 
 /**
  * The manual, typed as it stands: from machines that have an empty Debian, without Node and without the Internet, to a cluster that is secured, backed up,
  * and restored after most of its servers are gone. `<!-- on NAME -->` above a block says where it is typed.
  */
-const missing = missingForMachines();
+const missing = missingForMachines ?? missingPrograms("patchelf");
 
 const directory = mkdtempSync(join(tmpdir(), "steppe-manual-"));
+/** The packages of Steppe, as a layer on top of Debian. */
 const base = join(directory, "base");
 const machines = new Map<string, Machine>();
-let wire: ChildProcess;
+let debian: string[];
+let network: Network;
 
 const at = (name: string): Machine => {
   const machine = machines.get(name);
@@ -39,28 +43,24 @@ const ADDRESSES: Readonly<Record<string, string>> = {
 
 async function boot(...names: string[]): Promise<void> {
   for (const name of names) {
-    const machine = await Machine.boot(name, base, mkdtempSync(join(directory, name)));
+    const cards = [{ network, host: Number(ADDRESSES[name]?.split(".").at(-1)) }];
+    const machine = new Machine({ name, disk: mkdtempSync(join(directory, name)), layers: [base, ...debian], cards });
     machines.set(name, machine);
-    machine.connect(wire.pid ?? 0, ADDRESSES[name] ?? "");
+    await machine.powerOn();
   }
 }
 
 async function destroy(...names: string[]): Promise<void> {
   for (const name of names) {
-    await at(name).destroy();
+    await at(name).powerOff();
     machines.delete(name);
   }
 }
 
 // test/cluster/recovery-drill.test.ts types the section that needs all servers destroyed.
 const steps = PAGES.machines.flatMap(stepsOf).filter(({ heading }) => heading !== "Into a new cluster");
-const typed = new Set<Block>();
-
-function section(page: string, heading: string): Block[] {
-  const blocks = steps.filter((block) => block.page === `docs/${page}` && block.heading === heading);
-  if (blocks.length === 0) throw new Error(`${page} has nothing to type below ${heading}`);
-  return blocks;
-}
+const typed = new Set<string>();
+const keyOf = ({ page, heading, lines }: Block): string => `${page}, ${heading}: ${lines}`;
 
 /** Types blocks on the machines that they name, or only `on` these. Resolves with what the last one printed. */
 async function type(blocks: readonly Block[], on?: readonly string[]): Promise<string> {
@@ -68,7 +68,7 @@ async function type(blocks: readonly Block[], on?: readonly string[]): Promise<s
   for (const block of blocks) {
     const typing = (on ?? block.on).map((name) => typeBlock(block, (lines) => at(name).type(`exec 2>&1\n${lines}`)));
     printed = (await Promise.all(typing)).at(-1) ?? "";
-    typed.add(block);
+    typed.add(keyOf(block));
   }
   return printed;
 }
@@ -93,25 +93,22 @@ function newer(file: string): void {
 
 unlessMissing(missing).describe("the manual", () => {
   beforeAll(async () => {
-    const include = "--include=systemd,systemd-sysv,dbus,curl";
     const run = promisify(execFile);
-    await Promise.all([
-      run("debootstrap", ["--variant=minbase", include, "bookworm", base]),
+    [debian] = await Promise.all([
+      emptyDebian(),
       run(process.execPath, [join(ROOT, "scripts/package.mjs")], { cwd: ROOT }),
     ]);
     const built = join(ROOT, "dist-packages");
     const file = readdirSync(built).find((name) => name.endsWith(".deb")) ?? "";
+    for (const name of ["root", "srv"]) mkdirSync(join(base, name), { recursive: true });
     newer(join(built, file));
     copyFileSync(join(built, file), join(base, "root", file));
-    const bridge = "ip link add wire type bridge && ip link set wire up && echo ready && exec sleep infinity";
-    const started = spawn("unshare", ["--net", "sh", "-c", bridge], { stdio: ["ignore", "pipe", "inherit"] });
-    wire = started;
-    await once(started.stdout, "data");
+    network = await Network.create({ ipv4: "10.0.0" });
   });
 
   afterAll(async () => {
-    for (const machine of machines.values()) await machine.destroy().catch(() => undefined);
-    if (wire?.kill()) await once(wire, "close");
+    for (const machine of machines.values()) await machine.powerOff();
+    await network?.destroy();
     rmSync(directory, { recursive: true, force: true });
   });
 
@@ -265,6 +262,6 @@ unlessMissing(missing).describe("the manual", () => {
   });
 
   test("no block was skipped", () => {
-    expect(steps.filter((block) => !typed.has(block)).map(({ page, lines }) => `${page}: ${lines}`)).toEqual([]);
+    expect(steps.map(keyOf).filter((key) => !typed.has(key))).toEqual([]);
   });
 });

@@ -1,0 +1,43 @@
+#!/usr/bin/env node
+// `npm run machines -- [--release=COMMIT] [--configuration=HCL] [TRIAL.mjs]`, as root: starts the production-like
+// cluster of the tests, for trials by hand. It runs until Ctrl-C. With a file, it calls that module's default export
+// with the cluster instead, and stops afterwards.
+import { join, resolve } from "node:path";
+import { parseArgs } from "node:util";
+
+import { build } from "esbuild";
+
+import { prepare, root } from "./prepare.mjs";
+import { ownLocations } from "./test/bundles.mjs";
+
+const options = { release: { type: "string" }, configuration: { type: "string" } };
+const { values, positionals } = parseArgs({ options, allowPositionals: true });
+if (process.getuid() !== 0) {
+  console.error("The machines need root.");
+  process.exit(1);
+}
+const trial = positionals.length > 0 ? (await import(resolve(positionals[0]))).default : waitForever;
+
+await prepare();
+const outfile = join(root, "node_modules/.cache/production-cluster.mjs");
+const entryPoints = [join(root, "test/machines/production-cluster.ts")];
+await build({ entryPoints, outfile, bundle: true, format: "esm", packages: "external", plugins: [ownLocations] });
+const { ProductionCluster } = await import(outfile);
+
+console.log("Starting the machines. The first time on a host, this downloads Debian.");
+const interrupted = new Promise((resolve) => process.on("SIGINT", resolve).on("SIGTERM", resolve));
+const cluster = await ProductionCluster.start(values);
+try {
+  console.log("Each of these opens a shell on a machine, or runs its arguments there:");
+  for (const { enter } of [cluster.desk, ...cluster.nodes]) console.log(`  ${enter}`);
+  await Promise.race([trial(cluster), interrupted]);
+} finally {
+  await cluster.destroy();
+}
+// A trial that was interrupted may still be waiting for something.
+process.exit();
+
+function waitForever() {
+  console.log("Ctrl-C stops and deletes them.");
+  return new Promise(() => undefined);
+}
