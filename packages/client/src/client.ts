@@ -18,6 +18,7 @@ import { HOOKS } from "./hook-list.js";
 import type { NodeContext } from "./hooks/node-context.js";
 import type { NodeRequest, NodeResponse, UPGRADED } from "./http/message.js";
 import { NodeApi } from "./http/node-api.js";
+import type { FirewallWatch } from "./network/firewall-watch.js";
 import { findNodeNetworks, type NodeNetworks } from "./network/node-networks.js";
 import { AllocationSet } from "./node/allocation-set.js";
 import type { DisconnectGuard } from "./node/disconnect-guard.js";
@@ -84,6 +85,7 @@ interface Parts extends Connection {
   disk: DiskGuard;
   contact: DisconnectGuard;
   history: UsageHistory;
+  firewall: FirewallWatch;
 }
 
 class NodeAgent implements Client {
@@ -144,6 +146,7 @@ class NodeAgent implements Client {
     parts.disk.start();
     parts.contact.start();
     parts.history.start();
+    parts.firewall.start();
     // The servers return assignments only for a registered node.
     inBackground(
       parts.registration.ready.then(() => {
@@ -285,7 +288,7 @@ class NodeAgent implements Client {
     const watch = this.#followServers(identity, contact, allocations);
     const shared = { config, allocations, allocationsDirectory, clock, logger };
     const http = makeNodeApi({ ...shared, node, metadata, proof, volumes, csi, instanceId: contact.instance.id });
-    const guards = createGuards({ ...shared, registration, drivers, hooks: context.hooks, node, changeNode });
+    const guards = createGuards({ ...nodeContext, ...shared, registration, hooks: context.hooks, node, changeNode });
     return { ...contact, identity, node, store, consul, csi, rotator, watch, allocations, ...http, ...guards };
   }
 
@@ -351,6 +354,7 @@ class NodeAgent implements Client {
     parts.contact.stop();
     parts.history.stop();
     await parts.disk.stop();
+    await parts.firewall.stop();
     await watch.stop();
     if (leaveTasksRunning) allocations.detachAll();
     else await allocations.stopAll();

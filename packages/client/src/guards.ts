@@ -4,6 +4,8 @@ import type { Node } from "@steppe/structs";
 import type { ClientConfig } from "./config/config.js";
 import { CLIENT } from "./config/settings.js";
 import type { HookProvider } from "./hooks/hook.js";
+import { FirewallWatch } from "./network/firewall-watch.js";
+import type { NodeNetworks } from "./network/node-networks.js";
 import type { AllocationSet } from "./node/allocation-set.js";
 import { DisconnectGuard } from "./node/disconnect-guard.js";
 import { DiskGuard, withDiskState } from "./node/disk-guard.js";
@@ -11,9 +13,10 @@ import { DriverWatch } from "./node/driver-watch.js";
 import { HookAttributes } from "./node/hook-attributes.js";
 import type { RunnerContext } from "./runners/allocation-runner.js";
 import type { Registration } from "./servers/registration.js";
+import type { StateStore } from "./state/state-store.js";
 import { diskStatistics } from "./usage/host-statistics.js";
 
-/** Creates the node agent's monitors for its disk, its connection to the servers, its drivers and its hooks. */
+/** Creates the node agent's monitors for its disk, its connection to the servers, its drivers, hooks and firewall. */
 export function createGuards(options: {
   config: ClientConfig;
   allocations: AllocationSet;
@@ -21,11 +24,19 @@ export function createGuards(options: {
   allocationsDirectory: string;
   drivers: RunnerContext["drivers"];
   hooks: readonly HookProvider[];
+  networks: NodeNetworks;
+  store: StateStore;
   node: { row: Node };
   changeNode: (row: Node) => void;
   clock: Clock;
   logger: Logger;
-}): { disk: DiskGuard; contact: DisconnectGuard; drivers: DriverWatch; attributes: HookAttributes } {
+}): {
+  disk: DiskGuard;
+  contact: DisconnectGuard;
+  drivers: DriverWatch;
+  attributes: HookAttributes;
+  firewall: FirewallWatch;
+} {
   const { config, allocations, registration, allocationsDirectory, node, changeNode, clock, logger } = options;
   const { DiskMB } = node.row.NodeResources.Disk;
   const settings = CLIENT.settle(config);
@@ -46,5 +57,7 @@ export function createGuards(options: {
     logger,
   });
   const drivers = new DriverWatch({ ...options, node: () => node.row, onChange: changeNode });
-  return { disk, contact, drivers, attributes: new HookAttributes(options.hooks, node, changeNode) };
+  const { networks, store } = options;
+  const firewall = new FirewallWatch({ plugins: networks.plugins, networks: () => store.networks(), clock, logger });
+  return { disk, contact, drivers, firewall, attributes: new HookAttributes(options.hooks, node, changeNode) };
 }

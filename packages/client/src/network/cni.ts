@@ -4,63 +4,16 @@ import * as path from "node:path";
 import { isExecutable } from "@steppe/linux";
 
 import { errors } from "../errors/index.js";
-
-/** One plugin's part of a network configuration. Other fields are passed to the plugin unchanged. */
-export interface PluginConfig {
-  readonly type: string;
-  /** The runtime values that the plugin wants to receive, such as `portMappings`. */
-  readonly capabilities?: Readonly<Record<string, boolean>>;
-  readonly [field: string]: unknown;
-}
-
-/** A network configuration: a chain of plugins that run in order (cni.dev/docs/spec, section 1). */
-export interface NetworkList {
-  readonly cniVersion: string;
-  readonly name: string;
-  readonly disableCheck?: boolean;
-  readonly plugins: readonly PluginConfig[];
-}
-
-export interface PortMapping {
-  readonly hostPort: number;
-  readonly containerPort: number;
-  readonly protocol: "tcp" | "udp";
-  /** Maps the port only on this address of the host. By default it is mapped on all. */
-  readonly hostIP?: string;
-}
-
-/** One interface in one namespace. It is plain data, because DEL must get exactly the same parameters as ADD. */
-export interface Attachment {
-  readonly list: NetworkList;
-  readonly containerId: string;
-  /** The namespace's file. */
-  readonly namespace: string;
-  readonly interfaceName: string;
-  /** `KEY=value;KEY=value`. */
-  readonly args: string;
-  readonly portMappings: readonly PortMapping[];
-}
-
-/** The result of ADD. It is passed back to the plugins unchanged. */
-export interface AttachmentResult {
-  readonly interfaces?: readonly { readonly name: string; readonly sandbox?: string }[];
-  /** `address` is in CIDR notation. */
-  readonly ips?: readonly { readonly address: string; readonly interface?: number }[];
-  /** Replaces `ips` in CNI versions before 0.3.0. */
-  readonly ip4?: { readonly ip?: string };
-  readonly ip6?: { readonly ip?: string };
-  readonly dns?: {
-    readonly nameservers?: readonly string[];
-    readonly search?: readonly string[];
-    readonly options?: readonly string[];
-  };
-}
-
-/** The addresses inside the namespace, without prefix lengths. */
-export function addressesOf({ ips = [], ip4, ip6 }: AttachmentResult): string[] {
-  const networks = [...ips.map(({ address }) => address), ip4?.ip, ip6?.ip];
-  return networks.flatMap((network) => network?.split("/")[0] || []);
-}
+import {
+  addressesOf,
+  type Attachment,
+  type AttachmentResult,
+  type NetworkList,
+  type PluginConfig,
+} from "./attachment.js";
+import { closePublishedPorts, openPublishedPorts, restoreMasquerade, type RuleKind } from "./firewall-rules.js";
+import { announceAddresses, interfaceExists } from "./interface.js";
+import { PROGRAM_PATH } from "./run-program.js";
 
 /** The versions of the CNI specification, oldest first. */
 export const VERSIONS = ["0.1.0", "0.2.0", "0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0"];
@@ -76,8 +29,6 @@ type Operation = "ADD" | "CHECK" | "DEL";
 const PLUGIN_TIMEOUT_MS = 60_000;
 const ADD_ATTEMPTS = 3;
 const OUTPUT_BYTES_MAX = 1024 * 1024;
-/** The PATH for plugins. They run iptables, which may not be in the PATH of a system service. */
-export const PROGRAM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /** Runs CNI plugins. The operation is passed in their environment, and the configuration on stdin. */
 export class NetworkPlugins {
@@ -96,7 +47,7 @@ export class NetworkPlugins {
 
   /**
    * Creates the interface. `onResult` receives the result after each plugin, which `remove` needs in order to clean up
-   * after an interrupted setup. @throws `networkPlugin`, `networkPluginMissing`
+   * after an interrupted setup. @throws `networkPlugin`, `networkPluginMissing`, `networkFailed`
    */
   async add(attachment: Attachment, onResult: ResultListener = () => Promise.resolve()): Promise<AttachmentResult> {
     for (let attempt = 1; ; attempt++) {
@@ -122,7 +73,29 @@ export class NetworkPlugins {
       results.push(result);
       await onResult(result);
     }
-    return results.at(-1) ?? {};
+    const result = results.at(-1) ?? {};
+    await openPublishedPorts(attachment, result);
+    // Not every kind of interface can do this, and iproute2 may be missing. Neighbors then find the address later.
+    if (attachment.interfaceName !== "lo" && addressesOf(result).length > 0)
+      await announceAddresses(attachment).catch(() => undefined);
+    return result;
+  }
+
+  /**
+   * Writes these kinds of firewall rules again, for an interface that is in use. Returns false if the interface has
+   * been removed meanwhile. @throws the same as `add`
+   */
+  restoreRules(attachment: Attachment, result: AttachmentResult, kinds: readonly RuleKind[]): Promise<boolean> {
+    return this.#serialized(async () => {
+      if (!(await interfaceExists(attachment))) return false;
+      if (kinds.includes("masquerade")) await restoreMasquerade(attachment, result);
+      // These two plugins only add the rules that they do not find.
+      const types: readonly string[] = kinds.filter((kind) => kind === "firewall" || kind === "portmap");
+      for (const plugin of attachment.list.plugins)
+        if (types.includes(plugin.type)) await this.#run("ADD", attachment, plugin, result);
+      await openPublishedPorts(attachment, result);
+      return true;
+    });
   }
 
   /** Checks that the interface is still as it was created. @throws the same as `add` */
@@ -138,6 +111,7 @@ export class NetworkPlugins {
     const previous = supportsCheck(attachment.list) ? result : undefined;
     return this.#serialized(async () => {
       const failures: unknown[] = [];
+      if (result) await prepareRemoval(attachment, result).catch((error: unknown) => failures.push(error));
       for (const plugin of [...attachment.list.plugins].reverse())
         await this.#run("DEL", attachment, plugin, previous).catch((error: unknown) => failures.push(error));
       if (failures.length > 0) throw failures[0] as Error;
@@ -193,6 +167,12 @@ export class NetworkPlugins {
     }
     throw errors.networkPluginMissing({ plugin: type, directories: this.#directories.join(":") });
   }
+}
+
+async function prepareRemoval(attachment: Attachment, result: AttachmentResult): Promise<void> {
+  await closePublishedPorts(attachment, result);
+  // With iptables 1.8.9, older plugins fail if a reload has deleted their chain, and leave their other rules behind.
+  if (await interfaceExists(attachment)) await restoreMasquerade(attachment, result);
 }
 
 /**

@@ -1,15 +1,14 @@
-import { execFile } from "node:child_process";
 import { mkdir, rm, statfs, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
 import { errors } from "../errors/index.js";
 import type { NamespacePrograms } from "./node-networks.js";
+import { runProgram } from "./run-program.js";
 
 /** The directory that `ip netns` uses too, so that operators can run `ip netns exec ALLOCATION ip address`. */
 const DIRECTORY = "/run/netns";
 /** NSFS_MAGIC, the file system type of a namespace file (statfs(2)). */
 const NAMESPACE_FILE_SYSTEM = 0x6e736673;
-const TIMEOUT_MS = 20_000;
 
 export const namespaceFile = (allocationId: string): string => path.join(DIRECTORY, path.basename(allocationId));
 
@@ -24,20 +23,20 @@ export async function isNamespace(file: string): Promise<boolean> {
 /** Creates a network namespace that lasts as long as its file, even without a process in it. @throws `networkFailed` */
 export async function makeNamespace(file: string, programs: NamespacePrograms): Promise<void> {
   await makeFile(file, programs);
-  await run(programs.unshare, [`--net=${file}`, "/bin/sh", "-c", ":"]);
+  await runProgram(programs.unshare, [`--net=${file}`, "/bin/sh", "-c", ":"]);
 }
 
 /** Bind-mounts a process's network namespace on a file. @throws `networkFailed` */
 export async function bindNamespace(file: string, pid: number, programs: NamespacePrograms): Promise<void> {
   await makeFile(file, programs);
-  await run(programs.mount, ["--bind", `/proc/${pid}/ns/net`, file]);
+  await runProgram(programs.mount, ["--bind", `/proc/${pid}/ns/net`, file]);
 }
 
 /** Unmounts and removes the file. The namespace itself lasts until its last process exits. @throws `networkFailed` */
 export async function removeNamespace(file: string, programs: NamespacePrograms | string): Promise<void> {
   if (await isNamespace(file)) {
     if (typeof programs === "string") throw errors.networkFailed({ reason: programs });
-    await run(programs.umount, [file]);
+    await runProgram(programs.umount, [file]);
   }
   await rm(file, { force: true });
 }
@@ -47,13 +46,4 @@ async function makeFile(file: string, programs: NamespacePrograms): Promise<void
   await removeNamespace(file, programs);
   await mkdir(DIRECTORY, { recursive: true, mode: 0o755 });
   await writeFile(file, "", { mode: 0o444 });
-}
-
-function run(program: string, args: readonly string[]): Promise<void> {
-  return new Promise((resolve, reject) => {
-    execFile(program, [...args], { timeout: TIMEOUT_MS }, (error, _stdout, stderr) => {
-      if (!error) return resolve();
-      reject(errors.networkFailed({ reason: stderr.trim() || error.message }, error));
-    });
-  });
 }

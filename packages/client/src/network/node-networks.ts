@@ -9,8 +9,10 @@ import { readJson } from "@steppe/shared/json";
 
 import type { ClientConfig } from "../config/config.js";
 import { CLIENT } from "../config/settings.js";
+import type { NetworkList, PluginConfig } from "./attachment.js";
 import { missingForIPv6 } from "./bridge-ipv6.js";
-import { type NetworkList, NetworkPlugins, type PluginConfig, PROGRAM_PATH, VERSIONS } from "./cni.js";
+import { NetworkPlugins, VERSIONS } from "./cni.js";
+import { PROGRAM_PATH } from "./run-program.js";
 
 /** CNI versions differ in their result format. Every plugin in use still supports this one. */
 const VERSION = "0.4.0";
@@ -49,6 +51,8 @@ export async function findNodeNetworks(config: ClientConfig, logger: Logger): Pr
   if (missing === "") lists.set("bridge", bridgeList(config, missingIPv6 === ""));
   else logger.info("this node offers no bridge networks", { missing });
   if (missing !== missingIPv6) logger.info("bridge networks have no IPv6 addresses", { missing: missingIPv6 });
+  if (missing === "" && typeof (await findPrograms(["ip"])) === "string")
+    logger.warn("an allocation that reuses a bridge address can be unreachable for a minute: install iproute2");
   if (typeof programs !== "string")
     for (const list of await readLists(settings.cni_config_dir, logger)) lists.set(`cni/${list.name}`, list);
   return {

@@ -6,7 +6,7 @@ import { errorMessage, type Logger, must, yieldToEventLoop } from "@steppe/share
 import type { Allocation, AllocDeploymentStatus, AllocNetworkStatus, Job, TaskState } from "@steppe/structs";
 
 import { errors } from "../errors/index.js";
-import type { Attachment, AttachmentResult } from "../network/cni.js";
+import type { Attachment, AttachmentResult } from "../network/attachment.js";
 
 /** What the node agent needs to know about a task after its own restart. */
 export interface StoredTask {

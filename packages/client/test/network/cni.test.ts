@@ -3,7 +3,8 @@ import * as path from "node:path";
 
 import { afterEach, expect, test } from "@jest/globals";
 
-import { type Attachment, NetworkPlugins } from "../../src/network/cni.js";
+import type { Attachment } from "../../src/network/attachment.js";
+import { NetworkPlugins } from "../../src/network/cni.js";
 import { removeTemporaryDirectories, temporaryDirectory } from "../fixtures.js";
 
 afterEach(removeTemporaryDirectories);

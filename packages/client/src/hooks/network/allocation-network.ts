@@ -9,7 +9,7 @@ import {
 } from "@steppe/structs";
 
 import { errors } from "../../errors/index.js";
-import { addressesOf, type AttachmentResult, type PortMapping } from "../../network/cni.js";
+import { addressesOf, type AttachmentResult, type PortMapping } from "../../network/attachment.js";
 import { removeNamespace, isNamespace, bindNamespace, makeNamespace, namespaceFile } from "../../network/namespace.js";
 import { NO_ADDRESS } from "../../network/no-address.js";
 import { LOOPBACK, type NamespacePrograms, type NodeNetworks } from "../../network/node-networks.js";

@@ -1,0 +1,117 @@
+// The rules that an allocation needs in the node's firewall. CNI plugins write all but one of them when it starts.
+import { createHash } from "node:crypto";
+import { existsSync } from "node:fs";
+
+import { addressesOf, type Attachment, type AttachmentResult, type PluginConfig } from "./attachment.js";
+import { deleteRule, ensureChain, ensureRule, type Family, familyOf, hasRule, type Rule } from "./iptables.js";
+
+/**
+ * - `firewall`: the rules of that plugin, which accept the allocation's own connections.
+ * - `portmap`: the rules of that plugin, which translate the node's ports to the allocation's.
+ * - `masquerade`: the rules of a plugin with `ipMasq`, which give outgoing connections the node's address.
+ * - `publishedPorts`: our rule, which accepts the connections that `portmap` has translated.
+ */
+export type RuleKind = "firewall" | "portmap" | "masquerade" | "publishedPorts";
+
+const PUBLISHED_PORTS = "steppe-published-ports";
+const MULTICAST = { iptables: "224.0.0.0/4", ip6tables: "ff00::/8" };
+/** The length of the plugins' chain names, which is the limit of iptables. */
+const CHAIN_NAME_LENGTH = 28;
+
+/** How `iptables-save` prints a rule of each kind. The first group is the allocation's address. */
+const SAVED_RULES: Readonly<Record<RuleKind, RegExp>> = {
+  firewall: /^-A CNI-FORWARD -s (\S+)\/\d+ -j ACCEPT$/gm,
+  portmap: /^-A CNI-DN-.* --to-destination \[?([^\]\s]+)\]?:\d+$/gm,
+  masquerade: /^-A POSTROUTING -s (\S+)\/\d+ .*-j CNI-/gm,
+  publishedPorts: new RegExp(`^-A CNI-FORWARD -d (\\S+)/\\d+ .*${PUBLISHED_PORTS}`, "gm"),
+};
+
+/** The rules of a kind have no effect without these jumps, which all allocations share. */
+const SAVED_JUMPS: Readonly<Partial<Record<RuleKind, readonly RegExp[]>>> = {
+  firewall: [/^-A FORWARD .*-j CNI-FORWARD$/m],
+  portmap: [/^-A PREROUTING .*-j CNI-HOSTPORT-DNAT$/m, /^-A OUTPUT .*-j CNI-HOSTPORT-DNAT$/m],
+};
+
+/** The addresses that have working rules of a kind, by the output of `iptables-save` or `ip6tables-save`. */
+export function addressesWithRules(saved: string, kind: RuleKind): Set<string> {
+  if (SAVED_JUMPS[kind]?.some((jump) => !jump.test(saved))) return new Set();
+  return new Set([...saved.matchAll(SAVED_RULES[kind])].map(([, address = ""]) => address));
+}
+
+/** The addresses of an allocation that need rules, for each kind. Backends other than iptables are left out. */
+export function neededRules(attachment: Attachment, result: AttachmentResult): Record<RuleKind, string[]> {
+  const { list, portMappings } = attachment;
+  const addresses = addressesOf(result);
+  // portmap uses the first address of each family, and a port with an address of the node is mapped in its family only.
+  const hasPorts = (family: Family): boolean =>
+    portMappings.some(({ hostIP }) => hostIP === undefined || familyOf(hostIP) === family);
+  const mapped = (["iptables", "ip6tables"] as const)
+    .filter(hasPorts)
+    .flatMap((family) => addresses.find((address) => familyOf(address) === family) ?? []);
+  const portmap = list.plugins.find(({ type, capabilities }) => type === "portmap" && capabilities?.["portMappings"]);
+  const hasFirewall = list.plugins.some(isIptablesFirewall);
+  return {
+    firewall: hasFirewall ? addresses : [],
+    portmap: portmap && isIptables(portmap["backend"]) ? mapped : [],
+    masquerade: list.plugins.some(masqueradesWithIptables) ? addresses : [],
+    publishedPorts: hasFirewall && portmap ? mapped : [],
+  };
+}
+
+const isIptables = (backend: unknown): boolean => !backend || backend === "iptables";
+
+/** Without a backend in its configuration, the plugin uses firewalld if that runs. */
+function isIptablesFirewall({ type, backend }: PluginConfig): boolean {
+  return type === "firewall" && (backend ? backend === "iptables" : !existsSync("/run/firewalld"));
+}
+
+function masqueradesWithIptables({ type, ipMasq, ipMasqBackend }: PluginConfig): boolean {
+  return ["bridge", "ptp"].includes(type) && ipMasq === true && isIptables(ipMasqBackend);
+}
+
+/**
+ * The plugin `firewall` accepts only replies to an allocation. Where the policy of FORWARD is DROP, as Docker sets it,
+ * no other machine would reach a published port. Nomad accepts everything for the bridge's subnet, which also opens
+ * unpublished ports to any neighbor that adds a route. This rule accepts only translated connections. It comes after
+ * the jump to the operator's chain, so the operator's rules take precedence.
+ */
+function publishedPortsRule(address: string): Rule {
+  const matches = ["-d", address, "-m", "conntrack", "--ctstate", "DNAT", "-m", "comment", "--comment"];
+  const words = [...matches, PUBLISHED_PORTS, "-j", "ACCEPT"];
+  return { family: familyOf(address), table: "filter", chain: "CNI-FORWARD", words };
+}
+
+/** @throws `networkFailed` */
+export async function openPublishedPorts(attachment: Attachment, result: AttachmentResult): Promise<void> {
+  for (const address of neededRules(attachment, result).publishedPorts) await ensureRule(publishedPortsRule(address));
+}
+
+/** @throws `networkFailed` */
+export async function closePublishedPorts(attachment: Attachment, result: AttachmentResult): Promise<void> {
+  for (const address of neededRules(attachment, result).publishedPorts) await deleteRule(publishedPortsRule(address));
+}
+
+/**
+ * A plugin with `ipMasq` cannot run again for an interface that exists. So this writes its rules, with the plugin's own
+ * chain name and comment, by which the plugin finds and deletes them in the end. @throws `networkFailed`
+ */
+export async function restoreMasquerade({ list, containerId }: Attachment, result: AttachmentResult): Promise<void> {
+  if (!list.plugins.some(masqueradesWithIptables)) return;
+  const hash = createHash("sha512").update(`${list.name}${containerId}`).digest("hex");
+  const chain = `CNI-${hash}`.slice(0, CHAIN_NAME_LENGTH);
+  const comment = ["-m", "comment", "--comment", `name: "${list.name}" id: "${containerId}"`];
+  for (const { address: subnet } of result.ips ?? []) {
+    const [address = ""] = subnet.split("/");
+    const family = familyOf(address);
+    const rule = (inChain: string, match: readonly string[], target: string): Rule => {
+      return { family, table: "nat", chain: inChain, words: [...match, ...comment, "-j", target] };
+    };
+    const jump = rule("POSTROUTING", ["-s", address], chain);
+    if (await hasRule(jump)) continue;
+    const withinSubnet = rule(chain, ["-d", subnet], "ACCEPT");
+    await ensureChain(withinSubnet);
+    await ensureRule(withinSubnet);
+    await ensureRule(rule(chain, ["!", "-d", MULTICAST[family]], "MASQUERADE"));
+    await ensureRule(jump);
+  }
+}

@@ -1,0 +1,47 @@
+import { isIPv6 } from "node:net";
+
+import { runProgram } from "./run-program.js";
+
+export type Family = "iptables" | "ip6tables";
+
+export interface Rule {
+  readonly family: Family;
+  readonly table: "filter" | "nat";
+  readonly chain: string;
+  /** The matches and the target. */
+  readonly words: readonly string[];
+}
+
+export const familyOf = (address: string): Family => (isIPv6(address) ? "ip6tables" : "iptables");
+
+/** All rules of a family, as `iptables-save` prints them. @throws `networkFailed` */
+export const saveRules = (family: Family): Promise<string> => runProgram(`${family}-save`, []);
+
+export const hasRule = (rule: Rule): Promise<boolean> => succeeds(run("--check", rule));
+
+/** Appends the rule to its chain, unless it is there. @throws `networkFailed` */
+export async function ensureRule(rule: Rule): Promise<void> {
+  if (!(await hasRule(rule))) await run("--append", rule);
+}
+
+/** Deletes the rule, if it is there. @throws `networkFailed` */
+export async function deleteRule(rule: Rule): Promise<void> {
+  if (await hasRule(rule)) await run("--delete", rule);
+}
+
+/** Creates the chain of the rule, unless it exists. @throws `networkFailed` */
+export async function ensureChain(rule: Rule): Promise<void> {
+  const chain = { ...rule, words: [] };
+  if (!(await succeeds(run("--list-rules", chain)))) await run("--new-chain", chain);
+}
+
+function run(command: string, { family, table, chain, words }: Rule): Promise<string> {
+  return runProgram(family, ["--wait", "--table", table, command, chain, ...words]);
+}
+
+function succeeds(command: Promise<string>): Promise<boolean> {
+  return command.then(
+    () => true,
+    () => false,
+  );
+}
