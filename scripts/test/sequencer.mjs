@@ -12,6 +12,7 @@ const LONGEST = [
   "test/cluster/nemesis.test.ts",
   "test/controller/fleet.test.ts",
   "test/manual/manual.test.ts",
+  "test/machines/operations.test.ts",
   "test/compose/compose.test.ts",
   "test/clients/schemathesis.test.ts",
 ];

@@ -1,0 +1,3 @@
+// The production-like cluster, with limits on how long it takes to recover.
+import "../machines/operations.test.js";
+import "../machines/silent-server.test.js";
