@@ -1,6 +1,8 @@
-import { lstat, mkdir, mkdtemp, readdir, readFile, readlink, rm, symlink, writeFile } from "node:fs/promises";
+import { execFileSync } from "node:child_process";
+import { once } from "node:events";
+import { link, lstat, mkdir, mkdtemp, readdir, readFile, readlink, rm, symlink, writeFile } from "node:fs/promises";
 import * as http from "node:http";
-import type { AddressInfo } from "node:net";
+import * as net from "node:net";
 import { tmpdir } from "node:os";
 import * as path from "node:path";
 import { Readable } from "node:stream";
@@ -64,6 +66,39 @@ describe("a disk as a stream", () => {
     expect(await readdir(path.join(to.root, "t"))).toEqual(["local"]);
   });
 
+  test("leaves out sockets and named pipes, wherever they are among the files", async () => {
+    const data = path.join(from.shared, "data");
+    const socket = net.createServer();
+    await once(socket.listen(path.join(root, "s")), "listening");
+    const names = Array.from({ length: 30 }, (_, i) => `${i}`);
+    for (const name of names) {
+      await writeFile(path.join(data, name), name);
+      await link(path.join(data, name), path.join(data, `deep/${name}`));
+      await link(path.join(root, "s"), path.join(data, `${name}.sock`));
+    }
+    socket.close();
+    execFileSync("mkfifo", [path.join(data, "pipe"), path.join(from.task("t").local, "pipe")]);
+    await unpackDisk(pack(), to, ["t"], forever);
+    await expectMoved();
+    expect((await readdir(path.join(to.shared, "data"))).sort()).toEqual([...names, "deep"].sort());
+    for (const name of names) expect(await readFile(path.join(to.shared, "data/deep", name), "utf8")).toBe(name);
+  });
+
+  test("keeps hard links, however many there are to one file", async () => {
+    const random = seededRandom(3);
+    const names = new Map<string, string>();
+    for (let file = 0; file < 40; file++) {
+      const original = `data/${file}`;
+      await writeFile(path.join(from.shared, original), "x".repeat(random.next() * 50_000));
+      for (let copy = 0; copy < file % 8; copy++)
+        names.set(`data/${copy % 2 ? "deep/" : ""}${random.uuid()}`, original);
+    }
+    for (const [name, original] of names) await link(path.join(from.shared, original), path.join(from.shared, name));
+    await unpackDisk(pack(), to, ["t"], forever);
+    const inode = async (name: string) => (await lstat(path.join(to.shared, name))).ino;
+    for (const [name, original] of names) expect(await inode(name)).toBe(await inode(original));
+  });
+
   test("one that breaks off leaves nothing", async () => {
     async function* broken(): AsyncGenerator<Buffer> {
       for await (const chunk of pack()) {
@@ -111,7 +146,7 @@ describe("a disk on another node", () => {
       answer(response);
     });
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-    const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const address = `127.0.0.1:${(server.address() as net.AddressInfo).port}`;
     const transport = createJsonTransport();
     pool = new ServerPool({ transport, configured: () => [address], secretId: "s3", logger: quietLogger });
   });

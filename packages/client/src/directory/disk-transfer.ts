@@ -1,4 +1,4 @@
-import { lchown, mkdir, rm, symlink } from "node:fs/promises";
+import { lchown, lstat, mkdir, readdir, rm, symlink } from "node:fs/promises";
 import * as path from "node:path";
 import { finished, type Readable } from "node:stream";
 
@@ -10,6 +10,8 @@ import { AllocationDirectory, exists } from "./allocation-directory.js";
 
 /** The staging directory for a migrated disk, so that the disk is adopted either completely or not at all. */
 const INCOMING = ".incoming";
+
+const END_OF_ARCHIVE = Buffer.alloc(1024);
 
 interface Link {
   readonly path: string;
@@ -27,12 +29,23 @@ export async function* packDisk(
   options: { changing: boolean },
 ): AsyncGenerator<Buffer> {
   const tar = await import("tar");
-  const existing: string[] = [];
-  for (const part of partsOf(directory, tasks))
-    if (await exists(part)) existing.push(path.relative(directory.root, part));
-  if (existing.length === 0) return;
-  const archive = tar.create({ cwd: directory.root, strict: !options.changing }, existing);
-  for await (const chunk of archive) yield chunk;
+  const settings = {
+    cwd: directory.root,
+    strict: !options.changing,
+    linkCache: new Map<`${number}:${number}`, string>(),
+  };
+  // This walks the tree itself, because `tar.create` hangs at a socket and throws from a callback among hard links.
+  async function* pack(file: string): AsyncGenerator<Buffer> {
+    const stats = await lstat(file);
+    // Sockets, named pipes and devices hold no data.
+    if (!stats.isFile() && !stats.isDirectory() && !stats.isSymbolicLink()) return;
+    yield* new tar.WriteEntry(path.relative(directory.root, file), settings);
+    if (stats.isDirectory()) for (const name of await readdir(file)) yield* pack(path.join(file, name));
+  }
+  const parts: string[] = [];
+  for (const part of partsOf(directory, tasks)) if (await exists(part)) parts.push(part);
+  for (const part of parts) yield* pack(part);
+  if (parts.length > 0) yield END_OF_ARCHIVE;
 }
 
 /**
