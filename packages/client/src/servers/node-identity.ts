@@ -19,11 +19,17 @@ export interface NodeIdentity {
  */
 export async function loadIdentity(directory: string, random: Random): Promise<NodeIdentity> {
   await mkdir(directory, { recursive: true, mode: 0o711 });
-  return {
-    nodeId: await loadId(path.join(directory, "client-id"), random),
-    secretId: await loadId(path.join(directory, "secret-id"), random),
-  };
+  const [idFile, secretFile] = [path.join(directory, "client-id"), path.join(directory, "secret-id")];
+  // The servers would refuse a new secret for a known ID. The secret is written first, so no crash leaves this state.
+  if (existsSync(idFile) && !existsSync(secretFile))
+    throw errors.identityUnreadable({ file: secretFile, reason: "it is missing", remedy: remedy(directory) });
+  const secretId = await loadId(secretFile, random);
+  return { nodeId: await loadId(idFile, random), secretId };
 }
+
+const remedy = (directory: string): string =>
+  `Restore it from a backup, or delete client-id, secret-id and state/node-identity.jwt in ${directory}: ` +
+  "the machine then joins as a new node, and stops the old node's tasks";
 
 /** Whether a node has run with this directory before. */
 export const hasIdentity = (directory: string): boolean => existsSync(path.join(directory, "client-id"));
@@ -36,7 +42,8 @@ async function loadId(file: string, random: Random): Promise<string> {
     return id;
   }
   // A damaged file must not silently turn this machine into a new node while its tasks still run.
-  if (!isUUID(text)) throw errors.identityUnreadable({ file, reason: "not a UUID" });
+  if (!isUUID(text))
+    throw errors.identityUnreadable({ file, reason: "not a UUID", remedy: remedy(path.dirname(file)) });
   return text;
 }
 
@@ -45,6 +52,9 @@ export async function readIdentityFile(file: string): Promise<string | undefined
   try {
     return await readIfExists(file);
   } catch (error) {
-    throw errors.identityUnreadable({ file, reason: errorMessage(error) }, error);
+    throw errors.identityUnreadable(
+      { file, reason: errorMessage(error), remedy: "Check its owner and its disk" },
+      error,
+    );
   }
 }
