@@ -44,4 +44,9 @@ export class MonotonicDeadline {
   get hasPassed(): boolean {
     return this.#clock.monotonicMs() >= this.#endMs;
   }
+
+  /** 0 once the time has passed. */
+  get remainingMs(): number {
+    return Math.max(0, this.#endMs - this.#clock.monotonicMs());
+  }
 }
