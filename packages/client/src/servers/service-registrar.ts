@@ -9,7 +9,8 @@ const MAX_BATCH = 500;
 const REQUEST_TIMEOUT_MS = 30_000;
 
 interface Known {
-  readonly row: ServiceRegistration;
+  readonly row: ServiceKey;
+  /** Empty if the servers may have the registration in any version, or not at all. */
   readonly text: string;
 }
 
@@ -35,8 +36,12 @@ export class ServiceRegistrar {
     this.#retry = new Backoff({ minMs: 100, maxMs: 3_000, random: options.random });
   }
 
-  /** Replaces all registrations of an allocation. */
-  set(allocationId: string, rows: readonly ServiceRegistration[]): void {
+  /** Replaces all registrations of an allocation. `stale` ones are removed, although an earlier agent sent them. */
+  set(allocationId: string, rows: readonly ServiceRegistration[], stale: readonly ServiceKey[] = []): void {
+    for (const row of stale) {
+      this.#accepted.set(`${allocationId}/${keyOf(row)}`, { row, text: "" });
+      this.#changed.add(`${allocationId}/${keyOf(row)}`);
+    }
     const before = this.#wanted.get(allocationId);
     const after = new Map(rows.map((row) => [keyOf(row), row]));
     if (after.size > 0) this.#wanted.set(allocationId, after);
@@ -47,7 +52,8 @@ export class ServiceRegistrar {
 
   /** Sends all registrations again, because the servers drop them when they mark the node as lost. */
   resendAll(): void {
-    this.#accepted.clear();
+    // The entries stay, because a removal that is still pending is sent only for a known registration.
+    for (const [entry, { row }] of this.#accepted) this.#accepted.set(entry, { row, text: "" });
     for (const [id, rows] of this.#wanted) for (const key of rows.keys()) this.#changed.add(`${id}/${key}`);
     if (this.#changed.size > 0) this.#sending ??= this.#send();
   }
