@@ -10,7 +10,8 @@ export {
   type TrackingCgroup,
 } from "./cgroups.js";
 export { errors as linuxErrors } from "./errors.js";
-export { readMountTable } from "./mount-table.js";
+export { MemoryDirectories } from "./memory-directories.js";
+export { findMount, readMountTable, sharesMountNamespaceWith } from "./mount-table.js";
 export { defaultRouteInterface, isContainerBridge } from "./network-interfaces.js";
 export { chownTree, type TaskOwner } from "./ownership.js";
 export { bootId, isAlive, parseProcessStat, type ProcessIdentity, readProcessStat } from "./process-stat.js";

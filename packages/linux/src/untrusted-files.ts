@@ -1,5 +1,5 @@
 import { closeSync, constants, fstatSync, lstatSync, openSync, readFileSync, realpathSync, type Stats } from "node:fs";
-import { type FileHandle, mkdir, open, readlink, realpath, rename, rm } from "node:fs/promises";
+import { type FileHandle, mkdir, open, readdir, readlink, realpath, rename, rm, rmdir, unlink } from "node:fs/promises";
 import * as path from "node:path";
 
 import { errors } from "./errors.js";
@@ -63,6 +63,31 @@ export async function openDirectory(directory: string): Promise<FileHandle> {
     return await open(directory, constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
   } catch (error) {
     throw replaced(error, directory);
+  }
+}
+
+/** Like `openDirectory`, and checks that no symlink above it has led out of `root`. @throws `escapesDirectory` */
+export async function openDirectoryInside(root: string, directory: string): Promise<FileHandle> {
+  const realRoot = await realpath(root);
+  const handle = await openDirectory(directory);
+  if (isWithin(realRoot, await readlink(descriptorPath(handle)))) return handle;
+  await handle.close();
+  throw errors.escapesDirectory({ path: directory });
+}
+
+/** Removes the contents of an open directory. Unlike `rm`, it follows no symlink that a task swaps in meanwhile. */
+export async function emptyDirectory(directory: FileHandle): Promise<void> {
+  // A task may have made it read-only.
+  await directory.chmod((await directory.stat()).mode | 0o700);
+  for (const entry of await readdir(descriptorPath(directory), { withFileTypes: true })) {
+    const file = path.join(descriptorPath(directory), entry.name);
+    if (entry.isDirectory()) {
+      const inner = await openDirectory(file);
+      await emptyDirectory(inner).finally(() => inner.close());
+    }
+    await (entry.isDirectory() ? rmdir(file) : unlink(file)).catch((error: NodeJS.ErrnoException) => {
+      if (error.code !== "ENOENT") throw error;
+    });
   }
 }
 
