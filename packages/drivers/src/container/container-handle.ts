@@ -16,6 +16,7 @@ interface HandleOptions {
   readonly id: string;
   readonly address: string;
   readonly user: string;
+  readonly hadExited: boolean;
   readonly copy: LogCopy | undefined;
   readonly dispose: () => Promise<void>;
   readonly clock: Clock;
@@ -26,6 +27,7 @@ interface HandleOptions {
 export class ContainerHandle implements TaskHandle {
   readonly state: HandleState;
   readonly address: string;
+  readonly hadExited: boolean;
   readonly #options: HandleOptions;
   readonly #stop = new AbortController();
   readonly #exited: Promise<ExitResult>;
@@ -34,6 +36,7 @@ export class ContainerHandle implements TaskHandle {
     this.#options = options;
     this.state = { containerId: options.id };
     this.address = options.address;
+    this.hadExited = options.hadExited;
     this.#exited = this.#watch();
   }
 
@@ -137,35 +140,6 @@ function exitOf(state: ContainerState["State"]): ExitResult {
   const signal = exitCode > 128 && exitCode <= 128 + 64 ? exitCode - 128 : 0;
   const message = oomKilled ? "OOM Killed" : text;
   return { exitCode, signal, oomKilled, ...(message !== "" && { message }) };
-}
-
-/** A container that an earlier agent started and that no longer exists. */
-export class LostHandle implements TaskHandle {
-  readonly state: HandleState;
-
-  constructor(containerId: string) {
-    this.state = { containerId };
-  }
-
-  wait(): Promise<ExitResult> {
-    return Promise.resolve(REMOVED);
-  }
-
-  kill(): Promise<void> {
-    return Promise.resolve();
-  }
-
-  signal(): Promise<void> {
-    return Promise.reject(errors.taskNotRunning());
-  }
-
-  usage(): Promise<undefined> {
-    return Promise.resolve(undefined);
-  }
-
-  detach(): void {
-    // Nothing is watched.
-  }
 }
 
 interface ContainerStatistics {

@@ -1,9 +1,12 @@
+import { stat } from "node:fs/promises";
+
+import { findMount, sharesMountNamespaceWith } from "@steppe/linux";
 import { type Clock, errorMessage, type Logger, sleep } from "@steppe/shared";
 
 import type { HandleState, TaskConfig, TaskHandle } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
 import { Engine, type EngineTls, type EngineVersion } from "../engine/engine.js";
-import { ContainerHandle, LostHandle } from "./container-handle.js";
+import { ContainerHandle } from "./container-handle.js";
 import {
   addressOf,
   ALLOCATION_LABEL,
@@ -78,6 +81,7 @@ export class ContainerHost {
   #sweep: { readonly isLive: (allocationId: string) => boolean; atMs: number } | undefined;
   /** Containers of exited tasks that can be removed only after those that joined them. */
   readonly #joined = new Set<string>();
+  #isBesideEngine = false;
 
   constructor(options: ContainerHostOptions) {
     this.#options = options;
@@ -142,15 +146,28 @@ export class ContainerHost {
     options: ContainerOptions,
   ): Promise<TaskHandle | undefined> {
     const known = state?.["containerId"];
-    const found = await inspectContainer(engine, typeof known === "string" ? known : containerName(task));
-    if (found === undefined) return typeof known === "string" ? new LostHandle(known) : undefined;
-    if (found.Config.Labels?.[ALLOCATION_LABEL] !== task.allocationId) return undefined;
+    // The earlier agent may have replaced the known container, and died before recording that.
+    const found =
+      (await inspectContainer(engine, containerName(task))) ??
+      (typeof known === "string" ? await inspectContainer(engine, known) : undefined);
+    if (found?.Config.Labels?.[ALLOCATION_LABEL] !== task.allocationId) return undefined;
     if (found.State.Status === "created" || found.State.Status === "configured") {
       // The earlier agent died between creating and starting the container.
       await this.#remove(engine, found.Id);
       return undefined;
     }
     return this.#handle(engine, { id: found.Id, terminal: found.Config.Tty ?? false, found }, task, options);
+  }
+
+  /** See `Driver.seesMounts`. An engine in another mount namespace sees only the mounts that propagate to it. */
+  async seesMounts(directory: string): Promise<boolean> {
+    if ((await findMount(directory))?.isShared) return true;
+    // The start of the task reports an engine that does not respond.
+    const endpoint = (this.#connection ?? (await this.connect().catch(() => undefined)))?.engine.endpoint;
+    if (endpoint === undefined) return true;
+    // A rootless engine has a mount namespace of its own.
+    if (!endpoint.startsWith("unix://") || (await stat(endpoint.slice("unix://".length))).uid !== 0) return false;
+    return (this.#isBesideEngine ||= await sharesMountNamespaceWith(["dockerd", "podman"]));
   }
 
   /** Removes containers of unknown allocations, which remain if an agent dies between a task's exit and its cleanup. */
@@ -195,7 +212,8 @@ export class ContainerHost {
       if (!keepContainers) await this.#removeExited(engine, id);
       onDispose?.();
     };
-    return new ContainerHandle({ engine, id, address, user, copy, dispose, clock, logger });
+    const hadExited = found?.State.Running === false;
+    return new ContainerHandle({ engine, id, address, user, hadExited, copy, dispose, clock, logger });
   }
 
   /** Containers that joined this one may still be shutting down, so it stays until the last of them is removed. */

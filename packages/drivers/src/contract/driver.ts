@@ -143,6 +143,8 @@ export interface TaskHandle {
   readonly address?: string;
   /** The driver does not rotate this task's log files, so the agent must copy and truncate them. */
   readonly needsLogRotation?: boolean;
+  /** `Driver.recover` found that the task had exited. */
+  readonly hadExited?: boolean;
   /** Resolves when the task has exited. Never rejects. Stays pending forever after `detach`. */
   wait(): Promise<ExitResult>;
   /** Sends the signal, then SIGKILL after `timeoutMs`. Resolves when the task has exited. */
@@ -177,6 +179,8 @@ export interface Driver {
   readonly isolated?: boolean;
   /** The driver depends on a service that can start and stop, so the agent fingerprints it periodically. */
   readonly refreshes?: boolean;
+  /** Whether a task would see a file system that the agent mounts in its directory. True if this is absent. */
+  seesMounts?(task: Pick<TaskConfig, "config" | "taskDirectory">): Promise<boolean>;
   /** The signal that stops a task that has no `kill_signal`. */
   readonly defaultKillSignal: string;
   /**
@@ -185,8 +189,8 @@ export interface Driver {
    */
   start(task: TaskConfig): Promise<TaskHandle>;
   /**
-   * Recovers a task that an earlier agent started. `state` is undefined if that agent died before saving it. Returns
-   * undefined if the task was never started. If the task has exited meanwhile, its handle's `wait` resolves at once.
+   * Recovers the latest start of a task by an earlier agent, which may be newer than `state`. Returns undefined if the
+   * task was never started, or has ended without leaving an exit code. Rejects if the driver cannot tell yet.
    */
   recover(state: HandleState | undefined, task: TaskConfig): Promise<TaskHandle | undefined>;
   /** Creates a pause container, for drivers whose tasks can only join a container's network. `pid` is its host PID. */

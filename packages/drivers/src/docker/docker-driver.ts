@@ -73,6 +73,10 @@ export class DockerDriver implements Driver {
     return true;
   }
 
+  seesMounts({ taskDirectory }: Pick<TaskConfig, "taskDirectory">): Promise<boolean> {
+    return this.#host.seesMounts(taskDirectory);
+  }
+
   async fingerprint(): Promise<DriverFingerprint> {
     const absent = { detected: false, healthy: false, attributes: {} };
     if (!this.#options.enabled) return { ...absent, description: this.#options.reason ?? "disabled" };
@@ -124,8 +128,7 @@ export class DockerDriver implements Driver {
     const { engine } = await this.#host.connectWithRetries();
     const reader = new ConfigReader(task.config);
     const handle = await this.#host.recover(engine, state, task, this.#containerOptions(engine, reader));
-    // A handle without `dispose` stands for a container that no longer exists.
-    if (handle?.dispose !== undefined) this.#cleaner?.acquire(imageOf(reader));
+    if (handle) this.#cleaner?.acquire(imageOf(reader));
     return handle;
   }
 

@@ -59,6 +59,10 @@ export class PodmanDriver implements Driver {
   }
 
   /** The driver is healthy while one of its services responds. */
+  seesMounts({ config, taskDirectory }: Pick<TaskConfig, "config" | "taskDirectory">): Promise<boolean> {
+    return this.#hostOf(new ConfigReader(config)).seesMounts(taskDirectory);
+  }
+
   async fingerprint(): Promise<DriverFingerprint> {
     const { enabled, reason = "disabled", rules } = this.#options;
     if (!enabled) return { detected: false, healthy: false, attributes: {}, description: reason };

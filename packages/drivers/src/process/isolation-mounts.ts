@@ -41,7 +41,8 @@ export async function isolationScript(isolated: IsolatedTask): Promise<(group: C
   const { task, programs, privatePid, privateIpc } = isolated;
   const root = task.directories.task;
   const mounts = await createMountPoints(isolated);
-  const unused = await unusedHostMounts([root, task.stateDirectory, ...Object.values(programs), ...HOST_NEEDS]);
+  const own = [task.directories.secrets, path.join(root, "private")];
+  const unused = await unusedHostMounts([...own, task.stateDirectory, ...Object.values(programs), ...HOST_NEEDS]);
   const table = quoted(path.join(task.stateDirectory, "mounts"));
   const rows = (group: Cgroup): string[] => [
     ...mounts.map(bindRow),

@@ -1,48 +1,33 @@
-import { readFile } from "node:fs/promises";
 import * as path from "node:path";
 
-import { isAlive, type ProcessIdentity, listPids, ProcessTable, readProcessStat } from "@steppe/linux";
+import { isAlive, type ProcessIdentity, ProcessTable } from "@steppe/linux";
 import { type Clock, type Logger, sleep } from "@steppe/shared";
+
+import { listSupervisors } from "./find-supervised.js";
 
 /** The time between SIGTERM and SIGKILL. */
 const GRACE_MS = 5_000;
 
-interface Orphan {
-  readonly allocation: string;
-  readonly task: string;
-  readonly supervisor: ProcessIdentity;
-}
-
 /**
- * Kills tasks that were started from this data directory but are unknown to it, because it was lost while they ran. The
- * servers replace their allocations, so the tasks would otherwise run twice. Resolves when they have exited.
+ * Kills tasks that were started from this data directory but are unknown to it, because their records were lost while
+ * they ran. The servers start or replace them, so they would otherwise run twice. Resolves when they have exited.
  */
 export async function killOrphans(options: {
   driversDirectory: string;
-  isKnown: (allocationId: string) => boolean;
+  isKnown: (allocationId: string, task: string) => boolean;
   clock: Clock;
   logger: Logger;
 }): Promise<void> {
   const { driversDirectory, isKnown, clock, logger } = options;
-  const orphans = (await findSupervisors(driversDirectory)).filter(({ allocation }) => !isKnown(allocation));
-  for (const { allocation, task } of orphans)
-    logger.warn("killing an orphaned task whose allocation is unknown to this node", { allocation, task });
-  await Promise.all(orphans.map(({ supervisor }) => killTree(supervisor, clock)));
-}
-
-/** A supervisor's `$0` is its task's state directory: DRIVERS/ALLOCATION/TASK. */
-async function findSupervisors(driversDirectory: string): Promise<Orphan[]> {
-  const found: Orphan[] = [];
-  for (const pid of await listPids()) {
-    const [, option, , directory = ""] = (await readFile(`/proc/${pid}/cmdline`, "utf8").catch(() => "")).split("\0");
+  const kills: Promise<void>[] = [];
+  for (const { directory, supervisor } of await listSupervisors()) {
+    // A task's state directory is DRIVERS/ALLOCATION/TASK.
     const [allocation = "", task = "", ...rest] = path.relative(driversDirectory, directory).split(path.sep);
-    if (option !== "-c" || !path.isAbsolute(directory) || allocation === ".." || task === "" || rest.length > 0)
-      continue;
-    const supervisor = await readProcessStat(pid);
-    // The copiers of its logs have the same command line, but only the supervisor leads their session.
-    if (supervisor?.session === pid) found.push({ allocation, task, supervisor });
+    if (allocation === ".." || task === "" || rest.length > 0 || isKnown(allocation, task)) continue;
+    logger.warn("killing an orphaned task whose allocation is unknown to this node", { allocation, task });
+    kills.push(killTree(supervisor, clock));
   }
-  return found;
+  await Promise.all(kills);
 }
 
 async function killTree(supervisor: ProcessIdentity, clock: Clock): Promise<void> {

@@ -1,10 +1,11 @@
 import * as os from "node:os";
 
 import { isAlive, type ProcessIdentity } from "@steppe/linux";
-import { type Clock, inBackground, type Logger, sleep, type Timer } from "@steppe/shared";
+import { type Clock, inBackground, type Logger, type Timer } from "@steppe/shared";
 
 import type { ExecProcess, ExecRequest, ExitResult, HandleState, TaskHandle, TaskUsage } from "../contract/driver.js";
 import { errors } from "../contract/errors.js";
+import { findSupervised } from "./find-supervised.js";
 import { processUsage } from "./process-usage.js";
 import { hasPipes, isSupervising, readSupervisor, startSupervisor, type SupervisedCommand } from "./supervisor.js";
 
@@ -15,8 +16,6 @@ const POLL_INTERVAL_MS = 250;
  * task.
  */
 const BACKUP_POLL_INTERVAL_MS = 5_000;
-/** How long to wait for a supervisor to record its task, if the previous agent died right after spawning it. */
-const RECOVER_GRACE_MS = 2_000;
 
 /** What the process drivers do differently once a task is running. */
 export interface SupervisedOptions {
@@ -40,26 +39,27 @@ export async function startSupervised(command: SupervisedCommand, options: Super
     throw error;
   });
   watcher.start(BACKUP_POLL_INTERVAL_MS);
-  return new SupervisedHandle(identity, watcher, options, false);
+  return new SupervisedHandle(identity, watcher, options, { needsLogRotation: false, hadExited: false });
 }
 
-/** Recovers an earlier agent's task from its supervisor's files. Returns undefined if it was never started. */
+/** Recovers an earlier agent's task from its supervisor's files. See `Driver.recover`. */
 export async function recoverSupervised(
   directory: string,
   options: SupervisedOptions,
 ): Promise<TaskHandle | undefined> {
   const { clock, logger } = options;
-  let found = await readSupervisor(directory);
-  const deadlineMs = clock.monotonicMs() + RECOVER_GRACE_MS;
-  while (found.attempted && !found.task && found.exitCode === undefined && clock.monotonicMs() < deadlineMs) {
-    await sleep(clock, 50);
-    found = await readSupervisor(directory);
+  const found = await findSupervised(directory, clock, logger);
+  const hadExited = found.exitCode !== undefined || !(await isSupervising(found));
+  // A supervisor that was alive a moment ago has written the exit code since.
+  if (!found.task || (hadExited && (await readSupervisor(directory)).exitCode === undefined)) {
+    await options.dispose?.();
+    return undefined;
   }
-  if (!found.task) return undefined;
   const watcher = new ExitWatcher(directory, clock, logger);
   watcher.start(POLL_INTERVAL_MS);
   watcher.poll();
-  return new SupervisedHandle(found.task, watcher, options, !(await hasPipes(directory)));
+  const needsLogRotation = !(await hasPipes(directory));
+  return new SupervisedHandle(found.task, watcher, options, { needsLogRotation, hadExited });
 }
 
 /** Detects a task's exit from the files in its supervisor's directory. */
@@ -126,7 +126,6 @@ class ExitWatcher {
     const { exitCode = this.#supervisorCode } = await readSupervisor(this.#directory);
     if (exitCode !== undefined) return this.#finish(exitResult(exitCode));
     if (running) return;
-    // The machine was rebooted, or the supervisor was killed with SIGKILL.
     this.#finish({ exitCode: 137, signal: 9, oomKilled: false, message: "the task's supervisor was killed" });
   }
 
@@ -146,6 +145,7 @@ function exitResult(exitCode: number): ExitResult {
 class SupervisedHandle implements TaskHandle {
   readonly state: HandleState;
   readonly needsLogRotation: boolean;
+  readonly hadExited: boolean;
   readonly #identity: ProcessIdentity;
   readonly #watcher: ExitWatcher;
   readonly #options: SupervisedOptions;
@@ -153,8 +153,14 @@ class SupervisedHandle implements TaskHandle {
   readonly #commands = new Set<ExecProcess>();
   #sentSigkill = false;
 
-  constructor(identity: ProcessIdentity, watcher: ExitWatcher, options: SupervisedOptions, needsLogRotation: boolean) {
-    this.needsLogRotation = needsLogRotation;
+  constructor(
+    identity: ProcessIdentity,
+    watcher: ExitWatcher,
+    options: SupervisedOptions,
+    found: { needsLogRotation: boolean; hadExited: boolean },
+  ) {
+    this.needsLogRotation = found.needsLogRotation;
+    this.hadExited = found.hadExited;
     this.state = { ...identity };
     this.#identity = identity;
     this.#watcher = watcher;

@@ -173,7 +173,7 @@ async function findSetpriv(): Promise<string | undefined> {
   return typeof found === "string" || (await findLimitedProgram([found.setpriv])) ? undefined : found.setpriv;
 }
 
-const START_TIMEOUT_MS = 20_000;
+export const START_TIMEOUT_MS = 20_000;
 
 async function waitForTask(directory: string, clock: Clock, failureOf: () => unknown): Promise<ProcessIdentity> {
   const deadlineMs = clock.monotonicMs() + START_TIMEOUT_MS;
@@ -198,7 +198,7 @@ export async function readSupervisor(directory: string): Promise<SupervisorState
     attempted: boot !== undefined && boot === (await bootId()),
     supervisor: identity(supervisor),
     task: identity(task),
-    exitCode: exit?.endsWith("\n") ? Number(exit) : undefined,
+    exitCode: exit !== undefined && /^ *\d+\n/.test(exit) ? Number.parseInt(exit, 10) : undefined,
   };
 }
 

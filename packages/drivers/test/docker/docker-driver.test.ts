@@ -167,7 +167,7 @@ withEngine("a container engine", () => {
     expect(await third?.wait()).toMatchObject({ exitCode: 9 });
     await third?.dispose?.();
     expect(await newDriver().recover(undefined, task)).toBeUndefined();
-    expect(await (await newDriver().recover(handle.state, task))?.wait()).toMatchObject({ exitCode: 137 });
+    expect(await newDriver().recover(handle.state, task)).toBeUndefined();
   });
 
   test("what is left of allocations that are gone is swept away, and only that", async () => {
