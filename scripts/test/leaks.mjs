@@ -1,5 +1,5 @@
 // Finds what a test file has left behind: sockets and timers of this process, other processes, and mounts.
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -71,6 +71,16 @@ export function listMountsIn(directory) {
 
 export function unmountAllIn(directory) {
   for (const mount of listMountsIn(directory).reverse()) execFileSync("umount", [mount]);
+}
+
+/** Tasks that were killed from outside leave their secrets mounted. Those mounts hold no files of the machine. */
+export function unmountSecretsIn(directory) {
+  const mounts = readFileSync("/proc/self/mounts", "utf8")
+    .split("\n")
+    .map((line) => line.split(" "))
+    .filter(([source, point]) => source === "steppe-secrets" && point.startsWith(`${directory}/`));
+  // An agent that is still stopping may remove one first.
+  if (mounts.length > 0) spawnSync("umount", ["--lazy", ...mounts.map(([, point]) => point.replaceAll("\\040", " "))]);
 }
 
 export function listLeaks(resourcesBefore, directory) {

@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 
 import { layOut } from "../../cluster/topology.mjs";
 import { type ReservedPorts, reservePorts } from "../../packages/testing/src/ports.js";
-import { killProcessesOf } from "../../scripts/test/leaks.mjs";
+import { killProcessesOf, unmountSecretsIn } from "../../scripts/test/leaks.mjs";
 import { statusError, until, witnesses } from "../until.js";
 
 const steppe = fileURLToPath(new URL("../../packages/cli/bin/steppe.js", import.meta.url));
@@ -172,6 +172,7 @@ export class Processes {
     witnesses.delete(this.#lastWords);
     // Tasks outlive their agents, as they should. Those of a test would run for ever, and keep their ports.
     killProcessesOf(`${this.directory}/`);
+    unmountSecretsIn(this.directory);
     rmSync(this.directory, { recursive: true, force: true, maxRetries: 5 });
     await this.#ports.release();
   }

@@ -192,9 +192,9 @@ export class CsiCluster {
     expect(this.mounts()).toEqual([]);
   }
 
-  /** The mount points in the agents' directories. */
+  /** The mount points in the agents' directories, apart from those of secrets. */
   mounts(node = ""): string[] {
-    return listMountsIn(join(this.agents.directory, node)) as string[];
+    return (listMountsIn(join(this.agents.directory, node)) as string[]).filter((point) => !point.endsWith("/secrets"));
   }
 
   /** Starts an agent that has exited, and waits until it is in contact with the cluster. */

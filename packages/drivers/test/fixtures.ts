@@ -4,6 +4,7 @@ import * as path from "node:path";
 
 import { type Logger, type Random, seededRandom } from "@steppe/shared";
 
+import { unmountSecretsIn } from "../../../scripts/test/leaks.mjs";
 import type { TaskConfig } from "../src/contract/driver.js";
 
 export const quietLogger: Logger = {
@@ -25,7 +26,10 @@ export async function temporaryDirectory(): Promise<string> {
 }
 
 export async function removeTemporaryDirectories(): Promise<void> {
-  for (const directory of directories.splice(0)) await rm(directory, { recursive: true, force: true, maxRetries: 5 });
+  for (const directory of directories.splice(0)) {
+    unmountSecretsIn(directory);
+    await rm(directory, { recursive: true, force: true, maxRetries: 5 });
+  }
 }
 
 /** What a driver is told of a task in this directory. */
