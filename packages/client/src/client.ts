@@ -2,6 +2,7 @@ import { mkdir } from "node:fs/promises";
 import * as path from "node:path";
 
 import { createDrivers, describeDrivers } from "@steppe/drivers";
+import { MemoryDirectories } from "@steppe/linux";
 import { type Clock, errorMessage, inBackground, type Logger, must, sleep } from "@steppe/shared";
 import { type Node, nodeToken, USAGE_SLOT_MS } from "@steppe/structs";
 
@@ -33,6 +34,7 @@ import { IdentitySigner } from "./servers/identity-signer.js";
 import { loadIdentity, type NodeIdentity } from "./servers/node-identity.js";
 import { NodeProof } from "./servers/node-proof.js";
 import { StateStore } from "./state/state-store.js";
+import { TaskRecords } from "./state/task-records.js";
 import { HostStatistics } from "./usage/host-statistics.js";
 import type { Gauge } from "./usage/node-gauges.js";
 import { UsageHistory } from "./usage/usage-history.js";
@@ -74,6 +76,7 @@ interface Parts extends Connection {
   identity: NodeIdentity;
   node: LiveNode;
   store: StateStore;
+  records: TaskRecords;
   rotator: LogRotator;
   watch: AssignmentWatch;
   consul: ExternalConsul | undefined;
@@ -137,9 +140,8 @@ class NodeAgent implements Client {
     this.#parts = parts;
     parts.rotator.start();
     // Restore before contacting a server, because the allocations that it assigns may be running already.
-    parts.allocations.restore(parts.store.entries());
+    await parts.allocations.restore(parts.store.entries());
     parts.consul?.start(parts.node, () => parts.registration.renew());
-    await parts.allocations.killOrphans();
     parts.registration.start();
     parts.drivers.start();
     parts.attributes.start();
@@ -231,24 +233,24 @@ class NodeAgent implements Client {
     const owner = `${this.#options.nodeName}:${allocationsDirectory}`;
     const consul = await ExternalConsul.open({ ...this.#options, directory: clientDirectory, owner });
     const identity = await loadIdentity(clientDirectory, random);
-    const proof = await openProof(config, path.join(clientDirectory, "state"), clock);
-    const store = await StateStore.open(path.join(clientDirectory, "state"), logger);
+    const { proof, ...state } = await openState(config, clientDirectory, clock, logger);
     const drivers = createDrivers({ config, devMode, owner, usesExternalConsul: consul !== undefined, clock, logger });
     const providersDirectory = path.join(settings.common_plugin_dir || path.join(dataDir, "common_plugins"), "secrets");
     const machine = { allocationsDirectory, drivers, providersDirectory, networks: findNodeNetworks(config, logger) };
+    const stored = { directory: path.join(clientDirectory, "state"), logger };
     const metadata = await NodeMetadata.open({
-      directory: path.join(clientDirectory, "state"),
+      ...stored,
       configured: config.meta ?? {},
       onChange: (meta) => changeNode({ ...node.row, Meta: meta }),
     });
     const volumes = await HostVolumes.open({
-      directory: path.join(clientDirectory, "state"),
+      ...stored,
       volumesDirectory: settings.host_volumes_dir || path.join(dataDir, "host_volumes"),
       onChange: () => changeNode(volumes.fingerprint(node.row, hostVolumes(config))),
       runners: () => allocations.values(),
     });
     const onPluginChange = (): void => changeNode(csi.plugins.fingerprint(node.row));
-    const csi: NodeCsi = await NodeCsi.open({ directory: clientDirectory, clock, onChange: onPluginChange });
+    const csi: NodeCsi = await NodeCsi.open({ directory: clientDirectory, clock, logger, onChange: onPluginChange });
     const changeNode = (row: Node): void => {
       node.row = { ...row, ComputedClass: computedClass(row) };
       registration.renew();
@@ -260,17 +262,17 @@ class NodeAgent implements Client {
     const contact = await connect(this.#options, own);
     const { pool, registration, queue, services } = contact;
     const rotator = new LogRotator({ clock, logger });
-    const common = { node: () => node.row, region, drivers, store, consul, csi, clock, random, logger };
+    const common = { ...state, node: () => node.row, region, drivers, consul, csi, clock, random, logger };
     const nodeContext: NodeContext = {
       ...common,
+      ...machine,
       config,
       networks: await machine.networks,
-      providersDirectory,
       pool,
       tls,
       consulToken: nodeToken(identity.nodeId, identity.secretId),
       signer: new IdentitySigner(pool, identity.nodeId, clock),
-      registerServices: (id, rows) => services.set(id, rows),
+      registerServices: (id, rows, stale) => services.set(id, rows, stale),
       sockaddr,
     };
     const context = {
@@ -289,7 +291,7 @@ class NodeAgent implements Client {
     const shared = { config, allocations, allocationsDirectory, clock, logger };
     const http = makeNodeApi({ ...shared, node, metadata, proof, volumes, csi, instanceId: contact.instance.id });
     const guards = createGuards({ ...nodeContext, ...shared, registration, hooks: context.hooks, node, changeNode });
-    return { ...contact, identity, node, store, consul, csi, rotator, watch, allocations, ...http, ...guards };
+    return { ...contact, ...state, identity, node, consul, csi, rotator, watch, allocations, ...http, ...guards };
   }
 
   /** Creates the watch on assignments, and resends the node's state after every reconnect. */
@@ -368,20 +370,26 @@ class NodeAgent implements Client {
     rotator.stop();
     await allocations.close();
     // A full disk must not keep the agent from stopping. The next agent finds the tasks through their supervisors.
-    await store
-      .close()
-      .catch((error: unknown) =>
-        this.#options.logger.error("cannot save the client's state", { error: errorMessage(error) }),
-      );
+    for (const state of [store, parts.records])
+      await state
+        .close()
+        .catch((error: unknown) =>
+          this.#options.logger.error("cannot save the client's state", { error: errorMessage(error) }),
+        );
     transport.close();
     parts.queries.close();
   }
 }
 
-/** The introduction token comes from the configuration, the environment, or a file in `directory`, in this order. */
-function openProof(config: ClientConfig, directory: string, clock: Clock): Promise<NodeProof> {
+/** The introduction token comes from the configuration, the environment, or a file in `state`, in this order. */
+async function openState(config: ClientConfig, clientDirectory: string, clock: Clock, logger: Logger) {
+  const directory = path.join(clientDirectory, "state");
   const introduction = config.intro_token || process.env["NOMAD_CLIENT_INTRO_TOKEN"] || "";
-  return NodeProof.open({ directory, introduction, clock });
+  const proof = await NodeProof.open({ directory, introduction, clock });
+  const inMemory = CLIENT.settle(config).secrets_in_memory;
+  const memory = new MemoryDirectories(inMemory ? undefined : "client.secrets_in_memory is false");
+  const records = await TaskRecords.open({ directory: path.join(clientDirectory, "secrets"), memory, logger });
+  return { proof, memory, records, store: await StateStore.open(directory, logger) };
 }
 
 function makeNodeApi(options: {

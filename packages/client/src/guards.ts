@@ -53,6 +53,7 @@ export function createGuards(options: {
   const contact = new DisconnectGuard({
     allocations: () => allocations.values(),
     silentMs: () => registration.lastContactMs,
+    startAfterMs: settings.start_without_servers_after,
     clock,
     logger,
   });

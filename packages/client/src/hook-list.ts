@@ -14,9 +14,9 @@ import { vaultHook } from "./hooks/vault/hook.js";
 import { volumesHook } from "./hooks/volumes/hook.js";
 
 /**
- * The hooks in the order in which they are prepared. They are stopped in reverse. A hook can use what earlier hooks add
- * to the task: `secrets` needs the identity's token, an artifact's source may contain a secret, and a template's source
- * may come from an artifact.
+ * The hooks in the order in which they are ensured before a start. They are stopped in reverse. A hook can use what
+ * earlier hooks add to the task: `secrets` needs the identity's token, an artifact's source may contain a secret, and a
+ * template's source may come from an artifact.
  */
 export const HOOKS: readonly HookFactory[] = [
   previousAllocationHook,

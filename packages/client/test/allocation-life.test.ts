@@ -5,6 +5,7 @@ import * as path from "node:path";
 import { afterEach, describe, expect, test } from "@jest/globals";
 import type { AllocClientUpdate, Service, Task, Template } from "@steppe/structs";
 
+import { unmountSecretsIn } from "../../../scripts/test/leaks.mjs";
 import { until } from "../../../test/until.js";
 import { startClient, startServer, stopAgents } from "./agents.js";
 import { allocation, mockTask, shellTask, temporaryDirectory } from "./fixtures.js";
@@ -55,6 +56,7 @@ describe("a node that comes back", () => {
     await server.status(row.ID, "running");
     const pid = await until(async () => (await readFile(pidFile, "utf8").catch(() => "")).trim(), "the task's number");
     await first.stop({ leaveTasksRunning: true });
+    unmountSecretsIn(dataDir);
     await rm(dataDir, { recursive: true });
     expect(existsSync(`/proc/${pid}`)).toBe(true);
     await startClient(() => [server.address], dataDir);

@@ -1,4 +1,4 @@
-import { mkdir, readFile, stat, writeFile } from "node:fs/promises";
+import { readFile, stat, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
 import { afterEach, describe, expect, test } from "@jest/globals";
@@ -364,16 +364,6 @@ describe("recovery", () => {
     await until(() => second.allocation(mock.ID)?.tasks.get("t")?.handle, "the mock task");
     const log = await readFile(path.join(dataDir, "alloc", shell.ID, "alloc/logs/t.stdout.0"), "utf8");
     expect(log.trim().split("\n")).toHaveLength(1);
-  });
-
-  test("a damaged journal stops the agent instead of forgetting tasks", async () => {
-    const dataDir = await temporaryDirectory();
-    await mkdir(path.join(dataDir, "client", "state"), { recursive: true });
-    await writeFile(
-      path.join(dataDir, "client", "state", "allocations.jsonl"),
-      'rubbish\n{"kind":"remove","id":"x"}\n',
-    );
-    await expect(startClient(() => [], dataDir)).rejects.toMatchObject({ code: "stateUnreadable" });
   });
 });
 

@@ -28,8 +28,7 @@ async function startNode(...added: HookFactory[]) {
 function recorder(calls: string[], label: string): HookFactory {
   const hook = (name: string): Hook => ({
     name,
-    prepare: async () => void calls.push(`prepare ${name}`),
-    restore: async () => void calls.push(`restore ${name}`),
+    ensure: async () => void calls.push(`ensure ${name}`),
     update: ({ kind }) => void (kind !== "taskState" && calls.push(`${kind} ${name}`)),
     stop: (reason) => void calls.push(`${reason} ${name}`),
   });
@@ -48,7 +47,7 @@ test("a new hook gives a task a file, a variable and a value to interpolate", as
       needsDirectory: true,
       variables: { TOKEN: "from-variable" },
       attributes: { "token.role": "from-attribute" },
-      prepare: () => writeFile(path.join(context.directories.secrets, "token"), "from-file"),
+      ensure: () => writeFile(path.join(context.directories.secrets, "token"), "from-file"),
     }),
   });
   const { server } = await startNode(tokenHook);
@@ -59,13 +58,13 @@ test("a new hook gives a task a file, a variable and a value to interpolate", as
   expect(await readFile(output, "utf8")).toBe("from-file from-variable from-attribute\n");
 });
 
-test("hooks are prepared and updated in order, and stopped in reverse", async () => {
+test("hooks are ensured and updated in order, and stopped in reverse", async () => {
   const calls: string[] = [];
   const { server, client } = await startNode(recorder(calls, "a"), recorder(calls, "b"));
   const row = allocation([mockTask({ run_for: "1h" })], { type: "service" });
   server.assign(row);
   await server.status(row.ID, "running");
-  expect(calls.splice(0)).toEqual(["prepare A", "prepare B", "prepare a", "prepare b"]);
+  expect(calls.splice(0)).toEqual(["ensure A", "ensure B", "ensure a", "ensure b"]);
   server.assign({ ...row, Job: { ...row.Job, Version: 1 } });
   await until(() => calls.length > 0, "the update");
   expect(calls.splice(0)).toEqual(["job a", "job b", "job A", "job B"]);
@@ -75,7 +74,7 @@ test("hooks are prepared and updated in order, and stopped in reverse", async ()
   );
 });
 
-test("an agent that leaves its tasks running detaches the hooks, and the next agent restores them", async () => {
+test("an agent that leaves its tasks running detaches the hooks, and the next agent ensures them again", async () => {
   const calls: string[] = [];
   const { server, client, startAgent } = await startNode(recorder(calls, "a"));
   const row = allocation([shellTask("exec sleep 600")], { type: "service" });
@@ -84,20 +83,16 @@ test("an agent that leaves its tasks running detaches the hooks, and the next ag
   calls.length = 0;
   await client.stop({ leaveTasksRunning: true });
   await startAgent();
-  await until(() => calls.includes("restore a"), "the restored task");
-  expect(calls.filter((call) => !call.startsWith("job"))).toEqual([
-    "detached A",
-    "detached a",
-    "restore A",
-    "restore a",
-  ]);
+  await until(() => calls.includes("ensure a") && calls.includes("ensure A"), "the recovered task");
+  const [first, second, ...rest] = calls.filter((call) => !call.startsWith("job"));
+  expect([first, second, rest.sort()]).toEqual(["detached A", "detached a", ["ensure A", "ensure a"]]);
 });
 
-test("a task hook that fails is retried under the restart policy, and later hooks are stopped but never prepared", async () => {
+test("a task hook that fails is retried under the restart policy, and later hooks are stopped but never ensured", async () => {
   const calls: string[] = [];
   const error = Object.assign(new Error("sealed"), { recoverable: true });
   const { server, eventsOf } = await startNode(
-    () => ({ forTask: () => failing("prepare", error) }),
+    () => ({ forTask: () => failing("ensure", error) }),
     recorder(calls, "a"),
   );
   const RestartPolicy = { Attempts: 1, Interval: 60e9, Delay: 0, Mode: "fail", RenderTemplates: false };
@@ -107,11 +102,11 @@ test("a task hook that fails is retried under the restart policy, and later hook
   expect(eventsOf(row.ID)?.join(", ")).toBe(
     "Received, Task Setup, Setup Failure, Restarting, Setup Failure, Not Restarting",
   );
-  expect(calls).toEqual(["prepare A", "finished a", "finished A"]);
+  expect(calls).toEqual(["ensure A", "finished a", "finished A"]);
 });
 
 test("an allocation hook that fails fails the allocation before any task starts", async () => {
-  const { server, eventsOf } = await startNode(() => ({ forAllocation: () => failing("prepare") }));
+  const { server, eventsOf } = await startNode(() => ({ forAllocation: () => failing("ensure") }));
   const row = allocation([mockTask({ run_for: "1h" })]);
   server.assign(row);
   await server.status(row.ID, "failed");

@@ -7,10 +7,10 @@ import { systemClock } from "@steppe/shared";
 import type { Template } from "@steppe/structs";
 
 import { Images } from "../../drivers/src/container/images.js";
-import type { ServerPool } from "../src/servers/server-pool.js";
 import { openTaskApi } from "../src/hooks/task-api/task-api.js";
-import { TaskTemplates } from "../src/hooks/templates/task-templates.js";
-import { preparedTask, quietLogger, random, removeTemporaryDirectories } from "./fixtures.js";
+import { templatesHook } from "../src/hooks/templates/hook.js";
+import { preparedTask, removeTemporaryDirectories } from "./fixtures.js";
+import { setUpTask } from "./task-setup.js";
 
 afterEach(removeTemporaryDirectories);
 
@@ -30,22 +30,8 @@ async function prepare() {
       RightDelim: "}}",
       ...fields,
     };
-    const templates = new TaskTemplates({
-      templates: [template as Template],
-      namespace: "default",
-      nodeName: "n1",
-      directories,
-      env: () => ({}),
-      pool: {} as ServerPool,
-      token: () => "",
-      notify: () => undefined,
-      onChange: () => undefined,
-      onFailure: () => undefined,
-      clock: systemClock,
-      random,
-      logger: quietLogger,
-    });
-    await templates.renderAll(new AbortController().signal).finally(() => templates.stop());
+    const { setup } = await setUpTask([templatesHook], { Templates: [template as Template] }, {}, directories);
+    await setup.prepare().finally(() => setup.stop("detached"));
   };
   return { pipe, large, render };
 }

@@ -4,10 +4,10 @@ import * as path from "node:path";
 import { afterEach, describe, expect, test } from "@jest/globals";
 
 import type { IdentityRequest, IdentitySigner } from "../src/servers/identity-signer.js";
-import type { TaskChange } from "../src/tasks/task-change.js";
-import { TaskIdentities } from "../src/hooks/identity/task-identities.js";
+import { identityHook } from "../src/hooks/identity/hook.js";
 import { ManualClock } from "../../shared/test/manual-clock.js";
-import { allocation, mockTask, preparedTask, quietLogger, random, removeTemporaryDirectories } from "./fixtures.js";
+import { preparedTask, removeTemporaryDirectories } from "./fixtures.js";
+import { setUpTask } from "./task-setup.js";
 import { until } from "../../../test/until.js";
 
 const LIFETIME_MS = 3_600_000;
@@ -16,8 +16,6 @@ const identity = { Audience: null, ChangeMode: "", ChangeSignal: "", Env: false,
 /** Signs with a number that grows; refuses while `refusing`. */
 async function prepare(own: object | null, others: object[] = []) {
   const clock = new ManualClock();
-  const { directories } = await preparedTask();
-  const changes: TaskChange[] = [];
   const signer = {
     count: 0,
     refusing: false,
@@ -27,19 +25,31 @@ async function prepare(own: object | null, others: object[] = []) {
       return Promise.resolve({ ...request, JWT: `${request.IdentityName}-${++signer.count}`, Expiration });
     },
   };
-  const task = mockTask({}, { Identity: own && { ...identity, Name: "default", ...own } } as never);
-  Object.assign(task, { Identities: others.map((other) => ({ ...identity, ...other })) });
-  const identities = new TaskIdentities({
-    allocation: allocation([task]),
-    task,
-    directories,
-    isolated: false,
-    signer: signer as unknown as IdentitySigner,
-    onChange: (change) => changes.push(change),
-    clock,
-    random,
-    logger: quietLogger,
-  });
+  const fields = {
+    Identity: own && { ...identity, Name: "default", ...own },
+    Identities: others.map((other) => ({ ...identity, ...other })),
+  };
+  const user = () => ({ forTask: () => ({ name: "user", needsCredentials: true }) });
+  const parts = { clock, signer: signer as unknown as IdentitySigner };
+  const { setup, task, directories } = await setUpTask([identityHook, user], fields as never, parts);
+  const { changes } = task;
+  const identities = {
+    get exposed() {
+      return setup.needsDirectory;
+    },
+    get token() {
+      return setup.credentials.token;
+    },
+    get variables() {
+      return Object.fromEntries(Object.entries(setup.environment.variables).filter(([name]) => name.includes("TOKEN")));
+    },
+    acquire: async () => {
+      await setup.prepare();
+      task.running = true;
+      setup.onRunning();
+    },
+    stop: () => void setup.stop("detached"),
+  };
   const read = (file: string): Promise<string> => readFile(path.join(directories.task, file), "utf8").catch(() => "");
   return { identities, clock, directories, changes, signer, read };
 }
@@ -86,8 +96,8 @@ describe("a task's identities", () => {
       clock.advance(1_000);
       return (await read("secrets/nomad_token")) === "default-2";
     }, "its renewal");
-    await until(() => changes.length > 0, "the word about it");
-    expect(changes).toEqual([
+    await until(() => (clock.advance(1), changes.length > 0), "the word about it");
+    expect(changes).toMatchObject([
       { mode: "signal", signal: "SIGHUP", script: null, reason: 'identity "default" was renewed' },
     ]);
     identities.stop();

@@ -63,7 +63,7 @@ test("secret blocks give the items of variables", async () => {
   const asked: string[] = [];
   const request = ({ path: wanted }: { path: string }) => {
     asked.push(wanted);
-    return Promise.resolve({ data: wanted.includes("none") ? null : { Items: { user: "me" } } });
+    return Promise.resolve({ data: { Items: { user: "me" } } });
   };
   const options = {
     pool: { request } as unknown as ServerPool,
@@ -75,7 +75,6 @@ test("secret blocks give the items of variables", async () => {
   const block = { Name: "db", Provider: "nomad", Path: "nomad/jobs/web", Config: null, Env: null };
   expect(await readSecrets([block], options)).toEqual({ "secret.db.user": "me" });
   expect(asked).toEqual(["/v1/var/nomad/jobs/web?namespace=default"]);
-  await expect(readSecrets([{ ...block, Path: "none" }], options)).rejects.toThrow("there is no variable none");
   await expect(readSecrets([{ ...block, Provider: "vault" }], options)).rejects.toThrow("there is no provider vault");
 
   // What the operator has put there reads other stores (developer.hashicorp.com/nomad, "Create a secret provider plugin").

@@ -3,16 +3,17 @@ import { mkdir, readFile, stat, symlink, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
 import { afterEach, describe, expect, test } from "@jest/globals";
-import { type Clock, systemClock } from "@steppe/shared";
+import { type Clock, systemClock, yieldToEventLoop } from "@steppe/shared";
 import type { Template } from "@steppe/structs";
 
 import type { ServerPool } from "../src/servers/server-pool.js";
-import { TaskTemplates, type TaskTemplatesOptions } from "../src/hooks/templates/task-templates.js";
-import { templateSettings } from "../src/hooks/templates/template-settings.js";
+import type { NodeContext } from "../src/hooks/node-context.js";
+import { templatesHook } from "../src/hooks/templates/hook.js";
+import { ManualClock } from "../../shared/test/manual-clock.js";
 import { until } from "../../../test/until.js";
-import { preparedTask, quietLogger, random, removeTemporaryDirectories } from "./fixtures.js";
+import { preparedTask, removeTemporaryDirectories } from "./fixtures.js";
+import { setUpTask } from "./task-setup.js";
 
-const never = new AbortController().signal;
 const base = {
   ...{ SourcePath: "", DestPath: "local/out", EmbeddedTmpl: "", ChangeMode: "noop", ChangeSignal: "", Splay: 0 },
   ...{ ChangeScript: null, Perms: "0640", Uid: null, Gid: null, LeftDelim: "{{", RightDelim: "}}", Envvars: false },
@@ -23,25 +24,17 @@ async function prepare(...templates: Partial<Template>[]) {
   return await prepareWith({}, ...templates);
 }
 
-async function prepareWith(parts: Partial<TaskTemplatesOptions>, ...templates: Partial<Template>[]) {
-  const { directories } = await preparedTask();
-  const made = new TaskTemplates({
-    templates: templates.map((template) => ({ ...base, ...template })),
-    namespace: "default",
-    nodeName: "n1",
-    directories,
-    env: () => ({ WHO: "me" }),
-    pool: {} as ServerPool,
-    token: () => "",
-    notify: () => undefined,
-    onChange: () => undefined,
-    onFailure: () => undefined,
-    clock: systemClock,
-    random,
-    logger: quietLogger,
-    ...parts,
-  });
-  return { made, directories, renderAll: () => made.renderAll(never) };
+async function prepareWith(parts: Partial<NodeContext>, ...templates: Partial<Template>[]) {
+  const Templates = templates.map((template) => ({ ...base, ...template }));
+  const { setup, directories, task } = await setUpTask([templatesHook], { Templates, Env: { WHO: "me" } }, parts);
+  const made = {
+    get variables() {
+      const own = setup.environmentBefore({ name: "none" }).variables;
+      return Object.fromEntries(Object.entries(setup.environment.variables).filter(([name]) => !(name in own)));
+    },
+    stop: () => void setup.stop("detached"),
+  };
+  return { made, setup, task, directories, renderAll: () => setup.prepare() };
 }
 
 afterEach(removeTemporaryDirectories);
@@ -87,9 +80,9 @@ describe("a task's templates", () => {
   });
 
   test("call no function that the node denies", async () => {
-    const settings = templateSettings({ template: { function_denylist: ["env", "sprig_*"] } });
+    const config = { template: { function_denylist: ["env", "sprig_*"] } };
     for (const source of ['{{ env "WHO" }}', '{{ sprig_upper "a" }}']) {
-      const { renderAll } = await prepareWith({ settings }, { EmbeddedTmpl: source });
+      const { renderAll } = await prepareWith({ config }, { EmbeddedTmpl: source });
       await expect(renderAll()).rejects.toThrow("this node does not allow the function");
     }
   });
@@ -127,7 +120,6 @@ describe("a task's templates", () => {
   });
 
   test("wait for what they need without piling up listeners", async () => {
-    const stop = new AbortController();
     let rounds = 0;
     const after: Clock["after"] = (_delayMs, fn) => {
       rounds++;
@@ -135,43 +127,50 @@ describe("a task's templates", () => {
     };
     const pool = { request: () => new Promise(() => undefined) } as unknown as ServerPool;
     const template = { EmbeddedTmpl: '{{ with nomadVar "a" }}{{ .b }}{{ end }}' };
-    const { made } = await prepareWith({ clock: { ...systemClock, after }, pool }, template);
-    const rendered = made.renderAll(stop.signal);
+    const { setup, made, renderAll } = await prepareWith({ clock: { ...systemClock, after }, pool }, template);
+    const rendered = renderAll();
     await until(() => rounds >= 20, "twenty looks");
-    const listeners = getEventListeners(stop.signal, "abort").length;
-    stop.abort();
-    expect(listeners).toBeLessThanOrEqual(1);
-    await expect(rendered).rejects.toThrow("no longer wanted");
+    // One belongs to the start, and one to the pause before the next attempt.
+    const listeners = getEventListeners(setup.signal, "abort").length;
+    setup.abort();
+    expect(listeners).toBeLessThanOrEqual(2);
+    await expect(rendered).rejects.toThrow("aborted");
     made.stop();
   });
 
   test("are rendered when changes pause for wait.min, or after wait.max", async () => {
-    let nowMs = 0;
-    const delays: number[] = [];
-    const after: Clock["after"] = (delayMs, fn) => {
-      // Shorter timers pace the queries.
-      if (delayMs < 4000) return systemClock.after(0, fn);
-      delays.push(delayMs);
-      return { clear: () => undefined };
-    };
+    const clock = new ManualClock();
     const queries: ((value: unknown) => void)[] = [];
     const pool = { request: () => new Promise((resolve) => queries.push(resolve)) } as unknown as ServerPool;
-    const change = async (index: number) => {
+    let index = 0;
+    const change = async () => {
       const respond = await until(() => queries.shift(), "a query");
-      respond({ data: { Items: { b: String(index) } }, index });
+      respond({ data: { Items: { b: String(++index) } }, index });
+      await yieldToEventLoop();
     };
     const template = { EmbeddedTmpl: '{{ with nomadVar "a" }}{{ .b }}{{ end }}', Wait: { Min: 7e9, Max: 12e9 } };
-    const clock = { ...systemClock, monotonicMs: () => nowMs, after };
-    const { made, renderAll } = await prepareWith({ clock, pool }, template);
-    await Promise.all([renderAll(), change(1)]);
-    for (const atMs of [1000, 2000, 9000]) {
-      nowMs = atMs;
-      const before = delays.length;
-      await change(atMs);
-      await until(() => delays.length > before, "a timer");
-    }
+    const { made, task, directories, renderAll } = await prepareWith({ clock, pool }, template);
+    await Promise.all([renderAll(), change()]);
+    task.running = true;
+    const content = () => readFile(path.join(directories.local, "out"), "utf8");
+    const expectWrittenAfter = async (delayMs: number) => {
+      const before = await content();
+      await clock.pass(delayMs - 1);
+      await task.idle();
+      expect(await content()).toBe(before);
+      await clock.pass(1);
+      await until(async () => (await content()) === String(index), "the new content");
+    };
+    await clock.pass(1000);
+    await change();
+    await clock.pass(1000);
+    await change();
+    await expectWrittenAfter(7000);
+    await change();
+    await clock.pass(6000);
+    await change();
+    await expectWrittenAfter(6000);
     made.stop();
-    expect(delays).toEqual([7000, 7000, 4000]);
   });
 
   test("what is wrong with one is told with its line", async () => {

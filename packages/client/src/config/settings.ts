@@ -164,6 +164,12 @@ export const CLIENT = block({
   min_dynamic_user: unused("integer", WITHOUT_SUCH),
   nomad_service_discovery: unused("toggle", "the services of tasks are always registered", { always: true }),
   stop_tasks_on_shutdown: toggle(false, "Stop the tasks when the agent stops, as `-dev` does"),
+  start_without_servers_after: duration(
+    undefined,
+    "After a reboot, start the tasks even if no server has confirmed them by then",
+    { otherwise: "never" },
+  ),
+  secrets_in_memory: toggle(true, "Keep the secrets of tasks in memory, where the agent may mount"),
   disable_remote_exec: toggle(false, "Forbid `alloc exec`"),
   drivers: unused("anything", WITHOUT_SUCH),
 });

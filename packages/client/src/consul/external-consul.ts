@@ -4,12 +4,11 @@ import * as path from "node:path";
 import { isDeepStrictEqual } from "node:util";
 
 import { Backoff, type Clock, errorMessage, type Logger, pause, type Random } from "@steppe/shared";
-import { writeDurably } from "@steppe/shared/small-file";
 import type { Node } from "@steppe/structs";
 
 import type { ConsulSettings } from "../config/consul-settings.js";
 import { hasIdentity } from "../servers/node-identity.js";
-import { readState } from "../state/state-file.js";
+import { readState, writeState } from "../state/state-file.js";
 import { type AgentSelf, consulAttributes, withConsulAttributes } from "./attributes.js";
 import { ConsulConnection } from "./connection.js";
 import { ConsulRegistrar } from "./registrar.js";
@@ -53,13 +52,17 @@ export class ExternalConsul {
   static async open(options: ExternalConsulOptions): Promise<ExternalConsul | undefined> {
     const { consul: settings, directory, logger } = options;
     const file = path.join(directory, "consul.json");
-    const stored = await readState<StoredConsul | undefined>(file, undefined);
+    const stored = await readState<StoredConsul>(
+      file,
+      "the node then uses `consul.address` only with `consul.enabled = true`",
+      logger,
+    );
     const ignoredBefore = stored ? stored.ignoredAddress : hasIdentity(directory) ? settings?.address : undefined;
     const isIgnored = settings?.enabled !== true && ignoredBefore !== undefined && ignoredBefore === settings?.address;
     const ignoredAddress = isIgnored ? ignoredBefore : undefined;
     if (stored === undefined || stored.ignoredAddress !== ignoredAddress) {
       await mkdir(directory, { recursive: true, mode: 0o711 });
-      await writeDurably(file, JSON.stringify({ ignoredAddress }));
+      await writeState(file, { ignoredAddress });
     }
     if (isIgnored)
       logger.warn(
@@ -139,7 +142,7 @@ export class ExternalConsul {
     const attributes = consulAttributes(data);
     if (isDeepStrictEqual(attributes, this.#attributes)) return;
     this.#attributes = attributes;
-    await writeDurably(this.#file, JSON.stringify({ attributes }));
+    await writeState(this.#file, { attributes });
   }
 
   async #nodeName(): Promise<string> {

@@ -1,7 +1,7 @@
-import { writeDurably } from "@steppe/shared/small-file";
+import type { Logger } from "@steppe/shared";
 import type { CSIVolumeUse } from "@steppe/structs";
 
-import { readState } from "../state/state-file.js";
+import { readState, writeState } from "../state/state-file.js";
 
 /** An allocation's volume that may be staged or published on this node. It has no secrets. */
 export interface MountRecord {
@@ -24,8 +24,9 @@ export class MountJournal {
   }
 
   /** @throws `stateUnreadable` */
-  static async open(file: string): Promise<MountJournal> {
-    return new MountJournal(file, await readState<MountRecord[]>(file, []));
+  static async open(file: string, logger?: Logger): Promise<MountJournal> {
+    const loss = "the node forgets its CSI mounts, so reboot it before the agent starts again";
+    return new MountJournal(file, (await readState<MountRecord[]>(file, loss, logger)) ?? []);
   }
 
   /** What is on disk. */
@@ -49,7 +50,7 @@ export class MountJournal {
     const written = this.#lastWrite.then(async () => {
       const old = this.get(AllocID, VolumeID);
       const records = [...this.#records.filter((record) => record !== old), ...replacement];
-      await writeDurably(this.#file, JSON.stringify(records));
+      await writeState(this.#file, records);
       this.#records = records;
     });
     this.#lastWrite = written.catch(() => undefined);

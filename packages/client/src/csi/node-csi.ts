@@ -2,7 +2,7 @@ import { setMaxListeners } from "node:events";
 import { mkdir, realpath } from "node:fs/promises";
 import * as path from "node:path";
 
-import type { Clock } from "@steppe/shared";
+import type { Clock, Logger } from "@steppe/shared";
 import type { CSIControllerCall } from "@steppe/structs";
 
 import { MountJournal } from "./mount-journal.js";
@@ -18,6 +18,7 @@ interface NodeCsiOptions {
   /** The client's directory. */
   readonly directory: string;
   readonly clock: Clock;
+  readonly logger?: Logger;
   /** Called when `plugins.fingerprint` would give another row. */
   readonly onChange: () => void;
 }
@@ -29,7 +30,7 @@ export class NodeCsi {
   readonly plugins: Plugins;
   readonly mounter: Mounter;
   /** The claims that this agent is giving up, until the servers have confirmed that. */
-  readonly releases = new Set<object>();
+  readonly releases = new Set<{ readonly AllocID: string; readonly VolumeID: string }>();
   readonly #locks = new VolumeLocks();
   readonly #stop = new AbortController();
 
@@ -53,7 +54,7 @@ export class NodeCsi {
     const root = path.join(options.directory, "csi");
     // Keeps the machine's other users from the sockets and the volumes.
     await mkdir(root, { recursive: true, mode: 0o700 });
-    const journal = await MountJournal.open(path.join(root, "mounts.json"));
+    const journal = await MountJournal.open(path.join(root, "mounts.json"), options.logger);
     // The mount table has real paths.
     return new NodeCsi(options, new CsiDirectories(await realpath(root)), journal);
   }

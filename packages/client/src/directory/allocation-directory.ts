@@ -10,6 +10,7 @@ import type { Task } from "@steppe/structs";
  *
  *     ALLOC/alloc/{data,logs,tmp}         shared by its tasks (NOMAD_ALLOC_DIR)
  *     ALLOC/TASK/{local,secrets,tmp}      NOMAD_TASK_DIR is TASK/local
+ *     ALLOC/TASK/private                  only with a Vault token
  *
  * A driver's state is stored elsewhere, out of the task's reach: see `stateDirectory`.
  */
@@ -19,7 +20,6 @@ export class AllocationDirectory {
   readonly logs: string;
   readonly #stateRoot: string;
   #built: Promise<void> | undefined;
-  readonly #builtTasks = new Map<string, Promise<void>>();
   /** Serializes the changes to the root directory's owner and mode. */
   #rootUpdate: Promise<void> = Promise.resolve();
 
@@ -41,6 +41,11 @@ export class AllocationDirectory {
     };
   }
 
+  /** The directory of a task's Vault token that containers do not see. */
+  privateDirectory(task: string): string {
+    return path.join(this.root, task, "private");
+  }
+
   /** The directory in which a driver stores what it needs to recover a task. */
   stateDirectory(task: string): string {
     return path.join(this.#stateRoot, task);
@@ -53,15 +58,22 @@ export class AllocationDirectory {
 
   /**
    * Creates the shared directories and those of one task. `payload` is the dispatch payload in base64. An isolated task
-   * reaches its directories through mounts, so the root directory stays closed to its user.
+   * reaches its directories through mounts, so the root directory stays closed to its user. `mountSecrets` is called
+   * before the secrets directory gets its owner and mode.
    */
-  async build(task: Task, payload: string | null, isolated: boolean, owner?: TaskOwner): Promise<void> {
+  async build(
+    task: Task,
+    payload: string | null,
+    isolated: boolean,
+    owner?: TaskOwner,
+    mountSecrets?: () => Promise<void>,
+  ): Promise<void> {
     assertPlainName(task.Name);
-    this.#built ??= this.#buildShared();
-    await this.#built;
-    let built = this.#builtTasks.get(task.Name);
-    if (!built) this.#builtTasks.set(task.Name, (built = this.#buildTask(task, payload, isolated, owner)));
-    await built;
+    await (this.#built ??= this.#buildShared().catch((error: unknown) => {
+      this.#built = undefined;
+      throw error;
+    }));
+    await this.#buildTask(task, payload, isolated, owner, mountSecrets);
   }
 
   async #buildShared(): Promise<void> {
@@ -75,11 +87,18 @@ export class AllocationDirectory {
     await mkdir(this.root, { recursive: true, mode: 0o700 });
   }
 
-  async #buildTask(task: Task, payload: string | null, isolated: boolean, owner: TaskOwner | undefined): Promise<void> {
+  async #buildTask(
+    task: Task,
+    payload: string | null,
+    isolated: boolean,
+    owner: TaskOwner | undefined,
+    mountSecrets: (() => Promise<void>) | undefined,
+  ): Promise<void> {
     const directories = this.task(task.Name);
     if (owner && !isolated) await (this.#rootUpdate = this.#rootUpdate.then(() => this.#allowTraversal(owner)));
     for (const directory of [directories.task, directories.local, directories.tmp]) await makeWorldWritable(directory);
     await mkdir(directories.secrets, { recursive: true });
+    await mountSecrets?.();
     // A container's user may be known only to its image, so its secrets directory cannot be restricted to an owner.
     const isWorldWritable = owner === undefined && (isolated || task.User !== "");
     await chmod(directories.secrets, isWorldWritable ? 0o777 : 0o700);

@@ -8,7 +8,7 @@ export const errors = defineErrors({
   consulUnavailable: { message: "Consul at {address} is unavailable: {reason}" },
   consulRefused: { message: "Consul at {address} refused the request: {reason}" },
   noServerAnswers: { message: "No server answers {path}: {reason}", status: 502 },
-  stateUnreadable: { message: "Cannot read the client state {file}: {reason}" },
+  stateUnreadable: { message: "Cannot read the client state {file}: {reason}. {remedy}" },
   identityUnreadable: { message: "Cannot read the node's identity {file}: {reason}. {remedy}" },
   unknownDriver: { message: 'Driver "{driver}" is not available on this node' },
   networkPlugin: { message: "network plugin {plugin} failed ({operation}): {reason}" },

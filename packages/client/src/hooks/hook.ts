@@ -1,9 +1,10 @@
 // The contract between the runners and the hooks. `hook-list.ts` in the package's root lists the hooks in their order.
-import type { TaskDirectories, TaskHandle, TaskMount, TaskNetwork } from "@steppe/drivers";
+import type { Driver, TaskDirectories, TaskHandle, TaskMount, TaskNetwork } from "@steppe/drivers";
 import type { TaskOwner } from "@steppe/linux";
 import type { Allocation, AllocNetworkStatus, Node, Task, TaskGroup, TaskState } from "@steppe/structs";
 
 import type { AllocationDirectory } from "../directory/allocation-directory.js";
+import type { RecordPart } from "../state/task-records.js";
 import type { CheckResult } from "../tasks/check-result.js";
 import type { SecretSource } from "../tasks/secret-source.js";
 import type { TaskChange } from "../tasks/task-change.js";
@@ -11,29 +12,40 @@ import type { TaskEnvironment } from "../tasks/task-environment.js";
 import type { EventDraft } from "../tasks/task-events.js";
 
 /**
- * One step of setting up an allocation or a task. A runner calls `prepare`, `restore` and `update` in the order of the
- * list, and `stop` in reverse. Each method may be called more than once, so it must be idempotent.
+ * One part of what surrounds an allocation or a task. It has one step, `ensure`, which compares what is wanted with
+ * what exists and does what is missing. Starting, resuming after a restart of the agent, and repairing are that step.
  */
 export interface Hook {
-  /** Identifies the hook in the agent's log. */
+  /** Identifies the hook in task events and in the agent's log. */
   readonly name: string;
   /**
-   * Called before an allocation's first task starts, or before every start of a task. A rejection skips the later hooks
-   * and fails the allocation or that start. A task's restart policy retries errors that have `recoverable: true`.
+   * Called before each start in the order of the list, when the agent takes over a running task, and after
+   * `ensureAgain`. Calls never overlap, and one that waits must end when the context's signal aborts.
+   *
+   * It throws instead of retrying. Before a start, `NotReady` makes the task wait, and any other error fails that
+   * start: a task's restart policy retries those with `recoverable: true`. At any other time the runner shows the error
+   * as a task event and calls the step again, while the task and the other hooks go on.
    */
-  prepare?(): Promise<void>;
-  /**
-   * Called instead of `prepare` when the agent takes over what an earlier agent started. A rejection is logged and
-   * skips the later hooks. The tasks keep running.
-   */
-  restore?(): Promise<void>;
+  ensure?(): Promise<void>;
+  /** Read after a failure: the task can start anyway, while the runner retries the step. */
+  readonly optional?: boolean;
   /** The context already shows the new state. Must not throw. */
   update?(change: HookChange): void;
   /**
-   * Releases what the hook holds. Also called if `prepare` was skipped, has failed or is still pending. A rejection is
-   * logged, and the other hooks are still stopped.
+   * Releases what the hook holds, in the reverse order of the list. Also called without an `ensure` before it, and
+   * again by the next agent. A rejection is logged, and the other hooks are still stopped.
    */
   stop?(reason: StopReason): void | Promise<void>;
+}
+
+/** A step cannot succeed yet. The runner records the event, if there is one, and calls the step again. */
+export class NotReady extends Error {
+  readonly event: EventDraft | undefined;
+
+  constructor(event?: EventDraft) {
+    super(event?.DisplayMessage);
+    this.event = event;
+  }
 }
 
 /** Hooks of a task receive only `job`. */
@@ -93,8 +105,10 @@ export interface TaskHook extends Hook {
   readonly resolverFile?: string;
   readonly credentials?: TaskCredentials;
   readonly secretSource?: SecretSource;
-  /** The task event that reports a failure of `prepare`. The default is "Setup Failure". */
+  /** The task event that reports a failure before a start. The default is "Setup Failure". */
   readonly failureEvent?: (message: string) => EventDraft;
+  /** A token in the task's environment is new. The runner then calls `ensure`, before it notifies the task. */
+  onEnvironmentChange?(): void;
   /** Delays the kill of a running task that is stopped for good. Must resolve within a limit, and never rejects. */
   beforeKill?(): Promise<void>;
 }
@@ -103,8 +117,8 @@ export interface TaskHook extends Hook {
 export interface TaskCredentials {
   /** Empty until the servers have signed it. */
   readonly token: string;
-  /** Call this when the servers reject the token. Never rejects. */
-  renewRevoked(): Promise<void>;
+  /** Call this when the servers reject the token. Resolves with true if a new one is on its way. Never rejects. */
+  renewRevoked(): Promise<boolean>;
 }
 
 /** What a hook can see of any allocation on this node. */
@@ -113,7 +127,9 @@ export interface LocalAllocation {
   readonly directory: AllocationDirectory;
   /** No task is running, and none will start. */
   readonly terminal: boolean;
-  /** Aborted when the allocation is stopped or the agent exits. */
+  /** The servers count its ports and resources as free, but it still holds them until `done`. */
+  readonly stopping: boolean;
+  /** Aborted when the allocation is stopped or has ended, or the agent exits. */
   readonly signal: AbortSignal;
   /** Resolves when all tasks have exited and the hooks have stopped. */
   readonly done: Promise<void>;
@@ -129,7 +145,7 @@ export interface AllocationContext {
   /** At least one task has started or is dead. */
   readonly started: boolean;
   readonly networkStatus: AllocNetworkStatus;
-  /** Aborted when the allocation is stopped or the agent exits. */
+  /** Aborted when the allocation is stopped or has ended, or the agent exits. */
   readonly signal: AbortSignal;
   /** Records an event on every task. */
   emit(draft: EventDraft): void;
@@ -141,7 +157,12 @@ export interface AllocationContext {
 /** What an allocation hook can see of a task. */
 export interface TaskView {
   readonly state: TaskState;
+  /** The agent has yet to find out whether the task still runs. */
+  readonly recovering: boolean;
+  /** As the task's latest start got it. */
   readonly environment: TaskEnvironment;
+  /** See `TaskContext`. */
+  readonly environmentKnown: boolean;
   /** Undefined unless the task is running. */
   readonly handle: TaskHandle | undefined;
   /** Kills the running task and applies its restart policy, as if it had failed. */
@@ -150,7 +171,7 @@ export interface TaskView {
 
 /** What a hook can see of the task that it belongs to. */
 export interface TaskContext {
-  /** The allocation, group and node as they were when the task's runner was created. */
+  /** The allocation and group as they were when the task's runner was created. */
   readonly allocation: Allocation;
   readonly group: TaskGroup;
   readonly node: Node;
@@ -160,8 +181,18 @@ export interface TaskContext {
   readonly directories: TaskDirectories;
   /** The driver gives the task a file system of its own. */
   readonly isolated: boolean;
-  /** A snapshot that includes what the hooks have added so far. */
+  readonly driver: Driver | undefined;
+  /** The task has a process. */
+  readonly running: boolean;
+  /** The task has started before, possibly under another agent or before a reboot. */
+  readonly hasRun: boolean;
+  /** During a start, a snapshot of what the hooks have added so far. Afterwards, what that start got. */
   readonly environment: TaskEnvironment;
+  /**
+   * False while the hooks work out the environment of a running task that has no record, because an earlier release
+   * started it or the record is damaged. Until then the environment can have `${...}` in place of a value.
+   */
+  readonly environmentKnown: boolean;
   /** The driver or a hook needs the task's directories on disk. */
   readonly needsDirectory: boolean;
   /** A hook will use `credentials`. */
@@ -169,13 +200,26 @@ export interface TaskContext {
   readonly credentials: TaskCredentials;
   /** Serves the Vault functions of templates. */
   readonly secretSource: SecretSource | undefined;
-  /** Aborted when the task is killed or the agent exits. */
+  /** Aborted when a start is cancelled, the task has ended for good, or the agent exits. */
   readonly signal: AbortSignal;
   /** The user that should own the task's files. Undefined if that is the agent's user, or only the image knows. */
   owner(): Promise<TaskOwner | undefined>;
   emit(draft: EventDraft): void;
-  /** Restarts or signals the running task, or runs a script in it, according to a `change_mode`. */
+  /** The environment with the current values of the hooks before this one. */
+  environmentBefore(hook: TaskHook): TaskEnvironment;
+  /**
+   * A part of the task's record, for what the hook has given the task. It is saved after each `ensure` and before the
+   * task starts. It may hold secrets, and lasts until the task has ended or the machine stops.
+   */
+  record<T>(name: string): RecordPart<T>;
+  /** For a step that must be recorded before its end. */
+  saveRecord(): Promise<void>;
+  /** Has the runner call the hook's `ensure`, at once or after a delay. */
+  ensureAgain(hook: TaskHook, delayMs?: number): void;
+  /** Records a change for the running task, which is then restarted or signalled, or runs a script. */
   applyChangeMode(change: TaskChange): void;
+  /** The same for a new token. The change waits for `refresh`, and for the hooks that follow the environment. */
+  applyNewToken(change: TaskChange, refresh?: () => Promise<void>): void;
   /** Kills the running task and applies its restart policy, as if it had failed. */
   fail(reason: string): void;
 }

@@ -1,7 +1,8 @@
 import type { JsonTransportOptions } from "@steppe/api";
 import type { Driver } from "@steppe/drivers";
+import type { MemoryDirectories } from "@steppe/linux";
 import type { Clock, Logger, Random } from "@steppe/shared";
-import type { Node, ServiceRegistration } from "@steppe/structs";
+import type { Node, ServiceKey, ServiceRegistration } from "@steppe/structs";
 
 import type { ClientConfig } from "../config/config.js";
 import type { ExternalConsul } from "../consul/external-consul.js";
@@ -23,6 +24,8 @@ export interface NodeContext {
   readonly csi: NodeCsi;
   /** The directory of the secret provider plugins. */
   readonly providersDirectory: string;
+  readonly allocationsDirectory: string;
+  readonly memory: MemoryDirectories;
   readonly store: StateStore;
   readonly pool: ServerPool;
   /** TLS settings for connections to the servers. */
@@ -30,8 +33,12 @@ export interface NodeContext {
   /** The node's own token for Consul's API on the servers. */
   readonly consulToken: string;
   readonly signer: IdentitySigner;
-  /** Replaces an allocation's service registrations on the servers. */
-  readonly registerServices: (allocationId: string, rows: readonly ServiceRegistration[]) => void;
+  /** Replaces an allocation's service registrations on the servers, and removes `stale` ones of an earlier agent. */
+  readonly registerServices: (
+    allocationId: string,
+    rows: readonly ServiceRegistration[],
+    stale: readonly ServiceKey[],
+  ) => void;
   /** Undefined if services and templates use the built-in catalog. */
   readonly consul: ExternalConsul | undefined;
   /** Evaluates a go-sockaddr template, such as `GetPrivateIP`, on this machine. */

@@ -245,7 +245,7 @@ export class NodeApi {
     if (handle === undefined) throw errors.taskNotRunning();
     if (!("exec" in handle)) throw errors.execUnsupported({ task: name });
     const action = request.query.get("action") || undefined;
-    const command = action === undefined ? commandOf(request) : runner.actionCommand(name, action);
+    const command = action === undefined ? commandOf(request) : actionCommand(runner, name, action);
     const tty = boolOf(request, "tty");
     const handshake = boolOf(request, "ws_handshake");
     const beganMs = clock.monotonicMs();
@@ -298,16 +298,24 @@ function commandOf(request: NodeRequest): string[] {
   return texts;
 }
 
+/** The command of a task's action, interpolated with its environment. @throws `unknownAction` */
+function actionCommand({ group, tasks }: AllocationRunner, name: string, action: string): string[] {
+  const found = group.Tasks.find(({ Name }) => Name === name)?.Actions?.find(({ Name }) => Name === action);
+  const environment = tasks.get(name)?.environment;
+  if (!found || !environment) throw errors.unknownAction({ task: name, action });
+  return [found.Command, ...(found.Args ?? [])].map((word) => environment.interpolate(word));
+}
+
 async function restart(runner: AllocationRunner, request: NodeRequest): Promise<Result> {
   const body = await objectBody(request);
   const name = textOf(body, "taskname");
   if (body.get("alltasks") === true) {
     if (name !== "") throw errors.badBody({ reason: "AllTasks and TaskName exclude each other" });
-    runner.restartAll();
+    await runner.restartAll();
     return jsonResponse({ Index: 0 });
   }
   if (name !== "" && !runner.tasks.has(name)) throw errors.restartTaskMissing({ task: name });
-  runner.restart(name === "" ? undefined : name);
+  await runner.restart(name === "" ? undefined : name);
   return jsonResponse({ Index: 0 });
 }
 

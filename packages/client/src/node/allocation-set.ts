@@ -41,6 +41,8 @@ export class AllocationSet {
   readonly #withdrawn = new Set<string>();
   /** The IDs in the last complete list of assignments; undefined before the first. */
   #assigned: ReadonlySet<string> | undefined;
+  /** New allocations wait for this: the servers may assign one again whose record was lost. */
+  #swept: Promise<unknown> | undefined;
   #closed = false;
 
   constructor(options: {
@@ -75,35 +77,25 @@ export class AllocationSet {
     return this.#runners.values();
   }
 
-  /** Restores the allocations of an earlier agent. */
-  restore(entries: readonly StoredAllocation[]): void {
-    for (const entry of entries) {
-      const runner = new AllocationRunner(this.#context, entry.allocation, entry);
-      this.#runners.set(runner.id, runner);
-    }
+  /** Continues the allocations of an earlier agent, and removes what it has left of any other. */
+  async restore(entries: readonly StoredAllocation[]): Promise<void> {
+    const { hooks, drivers, records, logger } = this.#context;
+    const warn = (message: string, fields?: object) => (error: unknown) =>
+      logger.warn(message, { ...fields, error: errorMessage(error) });
+    for (const entry of entries)
+      this.#runners.set(entry.allocation.ID, new AllocationRunner(this.#context, entry.allocation, entry));
+    const isKnown = (id: string, task: string): boolean => this.#runners.get(id)?.tasks.get(task)?.dead === false;
+    await killOrphans({ ...this.#context, isKnown }).catch(warn("cannot look for tasks without an allocation"));
     for (const runner of this.#runners.values()) this.#start(runner);
-    for (const hook of this.#context.hooks) {
-      hook
-        .sweep?.((id) => this.#runners.has(id))
-        .catch((error: unknown) =>
-          this.#context.logger.warn("cannot remove what was left of earlier allocations", { error }),
-        );
-    }
-    for (const driver of this.#context.drivers.values()) {
-      driver
-        .sweep?.((id) => this.#runners.has(id))
-        .catch((error: unknown) =>
-          this.#context.logger.warn("cannot remove what was left of earlier tasks", { driver: driver.name, error }),
-        );
-    }
-  }
-
-  /** Kills tasks that an earlier agent started and that belong to no known allocation. */
-  async killOrphans(): Promise<void> {
-    const isKnown = (id: string): boolean => this.#runners.has(id);
-    await killOrphans({ ...this.#context, isKnown }).catch((error: unknown) =>
-      this.#context.logger.warn("cannot look for tasks without an allocation", { error: errorMessage(error) }),
+    const isLive = (id: string): boolean => this.#runners.has(id);
+    const sweeps = [records, ...hooks].flatMap((owner) => owner.sweep?.(isLive) ?? []);
+    this.#swept = Promise.all(
+      sweeps.map((one) => one.catch(warn("cannot remove what was left of earlier allocations"))),
     );
+    for (const driver of drivers.values())
+      driver
+        .sweep?.((id) => this.#runners.get(id)?.terminal === false)
+        .catch(warn("cannot remove what was left of earlier tasks", { driver: driver.name }));
   }
 
   /** Reconciles the node with the complete list of its assignments. */
@@ -123,6 +115,7 @@ export class AllocationSet {
         else created.push(assignment);
       }
       if (runner) this.#syncStatus(runner, assignment);
+      if (!changed || isFull(assignment)) runner?.confirm();
     }
     const assigned = new Set(assignments.map((assignment) => assignment.ID));
     this.#assigned = assigned;
@@ -148,7 +141,11 @@ export class AllocationSet {
 
   /** Kills all tasks and waits until they have exited. */
   async stopAll(): Promise<void> {
-    await Promise.all([...this.#runners.values()].map((runner) => runner.stop()));
+    const runners = [...this.#runners.values()];
+    const stopped = runners.map((runner) => (runner.awaitsServers ? runner.abandon() : runner.stop()));
+    // No poststop task may keep the agent waiting for the servers.
+    for (const runner of runners) runner.confirm();
+    await Promise.all(stopped);
   }
 
   /** Garbage-collects an allocation and its directory. Returns false if it is not terminal or has an unsent update. */
@@ -180,6 +177,7 @@ export class AllocationSet {
   /** Saves the allocations before starting them: after a crash, a task without a record would never be stopped. */
   async #startAll(allocations: readonly Allocation[]): Promise<void> {
     if (allocations.length === 0) return;
+    await this.#swept;
     for (const allocation of allocations) this.#context.store.putAllocation(allocation);
     try {
       await this.#context.store.flush();
@@ -213,6 +211,11 @@ export class AllocationSet {
   }
 
   #syncStatus(runner: AllocationRunner, assignment: Assignment): void {
+    // The allocation has ended, and the journal has lost that in a power failure.
+    const isOver =
+      assignment.ClientStatus === AllocClientStatus.complete || assignment.ClientStatus === AllocClientStatus.failed;
+    if (isOver && runner.awaitsServers)
+      inBackground(runner.abandon(isFull(assignment) ? assignment.TaskStates : undefined));
     if (serverTerminal(assignment) && !runner.terminal) inBackground(runner.stop());
     // The servers' status is out of date if an earlier agent died before reporting the exit, if they were restored from
     // a snapshot, or if they marked the allocation unknown or lost just as the node reconnected.
@@ -231,6 +234,7 @@ export class AllocationSet {
     this.#withdrawn.add(runner.id);
     this.#context.logger.info("an allocation was removed by the servers", { allocation: runner.id });
     inBackground(runner.stop().then(() => this.#forget(runner)));
+    runner.confirm();
   }
 
   #changed(runner: AllocationRunner): void {
@@ -239,7 +243,7 @@ export class AllocationSet {
   }
 
   #report(runner: AllocationRunner): void {
-    this.#queue.add(runner.id, () => runner.clientUpdate());
+    if (!runner.awaitsServers) this.#queue.add(runner.id, () => runner.clientUpdate());
   }
 
   #onDone(runner: AllocationRunner): void {
@@ -298,6 +302,7 @@ export class AllocationSet {
   }
 
   async #forget(runner: AllocationRunner): Promise<void> {
+    await runner.done;
     if (this.#closed) return;
     this.#terminal.delete(runner.id);
     this.#withdrawn.delete(runner.id);

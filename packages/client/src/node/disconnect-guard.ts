@@ -1,6 +1,7 @@
 import { type Clock, inBackground, type Logger, type Timer } from "@steppe/shared";
 
 import type { AllocationRunner } from "../runners/allocation-runner.js";
+import * as events from "../tasks/task-events.js";
 
 const INTERVAL_MS = 1_000;
 
@@ -8,6 +9,8 @@ export interface DisconnectGuardOptions {
   readonly allocations: () => Iterable<AllocationRunner>;
   /** The time since a server last responded. Undefined before the first response. */
   readonly silentMs: () => number | undefined;
+  /** The node's `start_without_servers_after`. */
+  readonly startAfterMs?: number | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -15,7 +18,7 @@ export interface DisconnectGuardOptions {
 /**
  * Enforces `disconnect.stop_on_client_after`: stops such an allocation when no server has responded for that long,
  * because the servers replace it and two copies would do harm. If no server has responded yet, the time counts from the
- * agent's start.
+ * agent's start. Also enforces `start_without_servers_after` for all other allocations.
  */
 export class DisconnectGuard {
   readonly #options: DisconnectGuardOptions;
@@ -37,11 +40,15 @@ export class DisconnectGuard {
   }
 
   check(): void {
-    const { allocations, silentMs, clock, logger } = this.#options;
+    const { allocations, silentMs, startAfterMs = Infinity, clock, logger } = this.#options;
     const silence = silentMs() ?? clock.monotonicMs() - this.#startedMs;
     if (silence < INTERVAL_MS) return this.#stopped.clear();
     for (const runner of allocations()) {
       const limitMs = runner.stopAfterDisconnectMs;
+      if (limitMs === undefined && silence >= startAfterMs && runner.awaitsServers) {
+        runner.emit(events.startingWithoutServers());
+        runner.confirm();
+      }
       if (limitMs === undefined || silence < limitMs || runner.terminal || this.#stopped.has(runner.id)) continue;
       this.#stopped.add(runner.id);
       logger.warn("the servers have been unreachable for too long: stopping an allocation, as its job specifies", {

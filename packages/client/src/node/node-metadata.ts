@@ -1,10 +1,10 @@
 import { mkdir } from "node:fs/promises";
 import * as path from "node:path";
 
-import { writeDurably } from "@steppe/shared/small-file";
+import type { Logger } from "@steppe/shared";
 
 import { errors } from "../errors/index.js";
-import { readState } from "../state/state-file.js";
+import { readState, writeState } from "../state/state-file.js";
 
 /** `Static` comes from the configuration, `Dynamic` was set through the API, and `Meta` is the effective result. */
 export interface MetadataView {
@@ -16,6 +16,7 @@ export interface MetadataView {
 const KEY = /^[A-Za-z_][A-Za-z0-9_.-]{0,127}$/;
 const VALUE_MAX = 4096;
 const KEYS_MAX = 256;
+const LOSS = "the node loses the metadata from `steppe node meta apply`";
 
 /** A node's metadata. Dynamic values survive a restart of the agent, and a null hides a configured value. */
 export class NodeMetadata {
@@ -41,10 +42,11 @@ export class NodeMetadata {
     directory: string;
     configured: Readonly<Record<string, string>>;
     onChange: (meta: Record<string, string>) => void;
+    logger?: Logger;
   }): Promise<NodeMetadata> {
     const file = path.join(options.directory, "node-meta.json");
     await mkdir(options.directory, { recursive: true, mode: 0o700 });
-    const dynamic = await readState<Record<string, string | null>>(file, {});
+    const dynamic = (await readState<Record<string, string | null>>(file, LOSS, options.logger)) ?? {};
     return new NodeMetadata(file, options.configured, dynamic, options.onChange);
   }
 
@@ -69,7 +71,7 @@ export class NodeMetadata {
       else changed[key] = value;
     }
     if (Object.keys(changed).length > KEYS_MAX) throw errors.badMeta();
-    await writeDurably(this.#file, JSON.stringify(changed));
+    await writeState(this.#file, changed);
     this.#dynamic = changed;
     this.#onChange(this.meta);
   }

@@ -1,22 +1,30 @@
-import type { Logger } from "@steppe/shared";
 import type { AllocNetworkStatus } from "@steppe/structs";
 
 import type { AllocationContext, AllocationHook, HookProvider, TaskContext, TaskHook } from "../hooks/hook.js";
 import { NO_ADDRESS } from "../network/no-address.js";
 import type { CheckResult } from "../tasks/check-result.js";
-import { HookSequence } from "./hook-sequence.js";
+import { HookSequence, type HookSequenceOptions } from "./hook-sequence.js";
 
 /** The hooks of one allocation. Merges what they report, and creates the hooks of its tasks. */
 export class AllocationHooks extends HookSequence<AllocationHook> {
   /** For each provider, the object whose `forTask` creates its task hook. */
   readonly #taskHookSources: readonly Pick<HookProvider, "forTask">[];
 
-  constructor(providers: readonly HookProvider[], context: AllocationContext, logger: Logger) {
+  constructor(
+    providers: readonly HookProvider[],
+    context: AllocationContext,
+    options: Pick<HookSequenceOptions, "clock" | "random" | "logger">,
+  ) {
     const hooks = providers.map((provider) => provider.forAllocation?.(context));
     super(
       hooks.filter((hook) => hook !== undefined),
-      logger,
-      { allocation: context.allocation.ID },
+      {
+        ...options,
+        signal: context.signal,
+        emit: (draft) => context.emit(draft),
+        save: () => Promise.resolve(),
+        fields: { allocation: context.allocation.ID },
+      },
     );
     this.#taskHookSources = providers.map((provider, i) => (hooks[i]?.forTask ? hooks[i] : provider));
   }

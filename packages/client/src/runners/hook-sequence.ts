@@ -1,64 +1,68 @@
 import { errorMessage, type Logger } from "@steppe/shared";
 
-import type { Hook, HookChange, StopReason } from "../hooks/hook.js";
+import { type Hook, type HookChange, NotReady, type StopReason } from "../hooks/hook.js";
+import { waitUnlessAborted } from "../tasks/abortable-wait.js";
+import { HookStep, type HookStepOptions } from "./hook-step.js";
 
-/** The hooks of one allocation or one task. Calls them in order, and stops them in reverse. */
+export interface HookSequenceOptions extends HookStepOptions {
+  readonly logger: Logger;
+  /** They identify the allocation or task in the log. */
+  readonly fields: Readonly<Record<string, string>>;
+}
+
+/** The hooks of one allocation or one task. Ensures them in order, and stops them in reverse. */
 export class HookSequence<H extends Hook> {
   readonly all: readonly H[];
-  readonly #logger: Logger;
-  readonly #fields: Readonly<Record<string, string>>;
-  /** Once this is set, a `prepare` or `restore` that is still pending does not go on to the next hook. */
-  #stopped = false;
+  readonly #steps: readonly HookStep<H>[];
+  readonly #options: HookSequenceOptions;
 
-  /** `fields` identify the allocation or task in the log. */
-  constructor(hooks: readonly H[], logger: Logger, fields: Readonly<Record<string, string>>) {
+  constructor(hooks: readonly H[], options: HookSequenceOptions) {
     this.all = hooks;
-    this.#logger = logger;
-    this.#fields = fields;
+    this.#steps = hooks.filter((hook) => hook.ensure !== undefined).map((hook) => new HookStep(hook, options));
+    this.#options = options;
   }
 
-  /** Resolves with the first failure, after which no further hook is prepared. Never rejects. */
-  prepare(): Promise<{ hook: H; error: unknown } | undefined> {
-    return this.#run("prepare");
+  /** Before a start: ensures one hook after the other. Resolves with the first failure, which may be the abort. */
+  async ensureInOrder(): Promise<{ hook: H; error: unknown } | undefined> {
+    for (const step of this.#steps) {
+      try {
+        await waitUnlessAborted(this.#options.signal, () => step.ensure((error) => !(error instanceof NotReady)));
+      } catch (error) {
+        return { hook: step.hook, error };
+      }
+    }
+    return undefined;
   }
 
-  /** Never rejects. */
-  async restore(): Promise<void> {
-    const failure = await this.#run("restore");
-    if (failure) this.#warn("cannot restore a hook", failure.hook, failure.error);
+  /** While a task runs: ensures the hooks side by side, so that none holds up another, and retries every failure. */
+  async ensureEach(hooks: readonly H[] = this.all): Promise<void> {
+    const steps = this.#steps.filter(({ hook }) => hooks.includes(hook));
+    await Promise.all(steps.map((step) => step.ensure(() => false)));
+  }
+
+  schedule(hook: Hook, delayMs?: number): void {
+    this.#steps.find((step) => step.hook === hook)?.schedule(delayMs);
   }
 
   update(change: HookChange): void {
     for (const hook of this.all) hook.update?.(change);
   }
 
-  /** Never rejects. */
+  /** Call this after the signal was aborted. Never rejects. */
   async stop(reason: StopReason): Promise<void> {
-    this.#stopped = true;
+    const { logger, fields } = this.#options;
+    const attempts = new Map(this.#steps.map((step) => [step.hook, step.close()]));
     for (const hook of [...this.all].reverse()) {
       try {
-        // Synchronous hooks are not awaited, so that none of their timers or callbacks runs in between.
+        // What an attempt opens or writes must not follow the cleanup. Synchronous hooks are not awaited, so that none
+        // of their timers or callbacks runs in between.
+        const attempt = attempts.get(hook);
+        if (attempt) await attempt;
         const stopping = hook.stop?.(reason);
         if (stopping) await stopping;
       } catch (error) {
-        this.#warn("cannot stop a hook", hook, error);
+        logger.warn("cannot stop a hook", { ...fields, hook: hook.name, error: errorMessage(error) });
       }
     }
-  }
-
-  async #run(step: "prepare" | "restore"): Promise<{ hook: H; error: unknown } | undefined> {
-    for (const hook of this.all) {
-      if (this.#stopped) break;
-      try {
-        if (hook[step]) await hook[step]();
-      } catch (error) {
-        return { hook, error };
-      }
-    }
-    return undefined;
-  }
-
-  #warn(text: string, hook: H, error: unknown): void {
-    this.#logger.warn(text, { ...this.#fields, hook: hook.name, error: errorMessage(error) });
   }
 }

@@ -1,6 +1,8 @@
 import { type Clock, formatDuration, type Random } from "@steppe/shared";
 import { JobType, type RestartPolicy } from "@steppe/structs";
 
+import type { StoredTask } from "../state/state-store.js";
+import { deadlineIn, remainingMs } from "../tasks/deadline.js";
 import { REASON_WITHIN_POLICY } from "../tasks/task-events.js";
 
 /** What to do after a task has exited. `done` is a success without a restart. */
@@ -16,11 +18,11 @@ const JITTER = 0.25;
 /** Counts a task's restarts against its restart policy. Restarts that users request do not count. */
 export class RestartTracker {
   #policy: RestartPolicy;
-  readonly #restartsOnSuccess: boolean;
+  readonly restartsOnSuccess: boolean;
   readonly #clock: Clock;
   readonly #random: Random;
-  #count = 0;
-  #intervalStartMs = Number.NEGATIVE_INFINITY;
+  /** Stored with the task, so that a restart of the agent grants no new attempts. */
+  attempts: StoredTask["attempts"];
 
   /**
    * `ephemeral`: a prestart, poststart or poststop task that is to run once, whatever the type of its job. `sidecar`: a
@@ -33,12 +35,14 @@ export class RestartTracker {
     sidecar: boolean;
     clock: Clock;
     random: Random;
+    attempts?: StoredTask["attempts"];
   }) {
+    this.attempts = options.attempts;
     this.#policy = options.policy;
     this.#clock = options.clock;
     this.#random = options.random;
     const batch = options.jobType === JobType.batch || options.jobType === JobType.sysbatch;
-    this.#restartsOnSuccess = (!batch || options.sidecar) && !options.ephemeral;
+    this.restartsOnSuccess = (!batch || options.sidecar) && !options.ephemeral;
   }
 
   setPolicy(policy: RestartPolicy): void {
@@ -47,23 +51,20 @@ export class RestartTracker {
 
   next(outcome: TaskOutcome): RestartDecision {
     const { Attempts: attempts, Interval: intervalNs, Mode: mode } = this.#policy;
-    if ("success" in outcome && outcome.success && !this.#restartsOnSuccess) return { kind: "done" };
+    if ("success" in outcome && outcome.success && !this.restartsOnSuccess) return { kind: "done" };
     if ("startFailed" in outcome && !outcome.recoverable) return { kind: "fail", reason: "Error was unrecoverable" };
     if (attempts === 0 && mode !== "delay") return { kind: "fail", reason: "Policy allows no restarts" };
-    const nowMs = this.#clock.monotonicMs();
-    const intervalMs = intervalNs / 1e6;
-    if (nowMs >= this.#intervalStartMs + intervalMs) {
-      this.#count = 0;
-      this.#intervalStartMs = nowMs;
-    }
-    this.#count++;
-    if (this.#count <= attempts) return { kind: "restart", delayMs: this.#delayMs(), reason: REASON_WITHIN_POLICY };
+    const { count, until } =
+      this.attempts && remainingMs(this.#clock, this.attempts.until) > 0
+        ? this.attempts
+        : { count: 0, until: deadlineIn(this.#clock, intervalNs / 1e6) };
+    this.attempts = { count: count + 1, until };
+    if (count < attempts) return { kind: "restart", delayMs: this.#delayMs(), reason: REASON_WITHIN_POLICY };
     const exceeded = `Exceeded allowed attempts ${attempts} in interval ${formatDuration(intervalNs)}`;
     if (mode === "fail") return { kind: "fail", reason: `${exceeded} and mode is "fail"` };
-    const untilIntervalEndsMs = this.#intervalStartMs + intervalMs - nowMs;
     return {
       kind: "restart",
-      delayMs: Math.max(0, untilIntervalEndsMs) + this.#delayMs(),
+      delayMs: remainingMs(this.#clock, until) + this.#delayMs(),
       reason: `${exceeded}, applying a delay`,
     };
   }

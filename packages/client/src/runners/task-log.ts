@@ -12,12 +12,15 @@ const LOG_LEVELS: Readonly<Record<string, "info" | "warn">> = {
   Terminated: "info",
   Restarting: "info",
   Killed: "info",
+  "Node Rebooted": "info",
+  "Failed Restoring Task": "warn",
+  "Starting Without Servers": "warn",
   "Driver Failure": "warn",
   "Failed Artifact Download": "warn",
   "Not Restarting": "warn",
 };
 /** Failures that are logged as warnings but without a message, which could quote a secret from a template. */
-const SENSITIVE_FAILURES = new Set(["Setup Failure", "Alloc Unhealthy"]);
+const SENSITIVE_FAILURES = new Set(["Setup Failure", "Task hook failed", "Alloc Unhealthy"]);
 const TEXT_LENGTH_MAX = 300;
 
 /** Writes a task event to the agent's log, on one line. The exit code of a task that was `killed` is not a failure. */

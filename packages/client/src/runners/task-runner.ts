@@ -1,39 +1,40 @@
-import { type ExitResult, isRecoverable, type TaskHandle } from "@steppe/drivers";
-import { type Clock, errorMessage, inBackground, type Random } from "@steppe/shared";
+import { isDeepStrictEqual } from "node:util";
+
+import { type Driver, type ExitResult, isRecoverable, type TaskHandle } from "@steppe/drivers";
+import { Backoff, errorMessage, inBackground, pause } from "@steppe/shared";
 import { type RollingRestart, type Task, type TaskState, TaskStateName } from "@steppe/structs";
 
 import type { LogRotator } from "../directory/log-files.js";
 import { errors } from "../errors/index.js";
 import type { StoredTask } from "../state/state-store.js";
+import { deadlineIn, remainingMs } from "../tasks/deadline.js";
 import { execInTask } from "../tasks/exec-in-task.js";
 import type { TaskChange } from "../tasks/task-change.js";
 import type { TaskEnvironment } from "../tasks/task-environment.js";
 import * as events from "../tasks/task-events.js";
-import { type PreStopOptions, runPreStop } from "./pre-stop.js";
+import { newGate } from "../tasks/task-order.js";
 import { type RestartDecision, RestartTracker } from "./restart-tracker.js";
 import { logTaskEvent } from "./task-log.js";
 import { TaskSetup, type TaskSetupOptions } from "./task-setup.js";
+import { stopTask, type TaskStopOptions } from "./task-stop.js";
 
-export interface TaskRunnerOptions extends TaskSetupOptions {
-  clock: Clock;
-  random: Random;
-  maxKillTimeoutMs: number;
+export interface TaskRunnerOptions
+  extends TaskSetupOptions, Pick<TaskStopOptions, "maxKillTimeoutMs" | "servicesSent"> {
   rotator: LogRotator;
-  /** Resolves when the task's lifecycle phase may start. */
-  phaseOpened: Promise<void>;
+  /** Resolves when the task may start: the servers want it, and its lifecycle phase has begun. */
+  mayStart: Promise<void>;
   /** Called before the running task is killed or restarted. Returns its shutdown delay in nanoseconds. */
   onStopping: (runner: TaskRunner) => number;
   /** Called when a change with `change_mode = "rolling"` asks for a restart. */
   onRollingChange: (runner: TaskRunner, reason: string) => void;
-  servicesSent: PreStopOptions["servicesSent"];
-  /** Called after each change of `state` and of what `stored` returns. */
+  /** Called after each change of `stored`. */
   onChange: () => void;
-  /** What an earlier agent stored about this task. */
-  stored: StoredTask | undefined;
+  /** Resolves when the journal has every change so far, or has failed to take them. */
+  saved: () => Promise<void>;
+  stored: StoredTask;
+  /** `stored` is an earlier agent's, which may have left a process. */
+  isRestored: boolean;
 }
-
-/** A request that wakes the runner. `kill` and `detach` are permanent, while `restart` and `fail` are consumed. */
-type Interrupt = "kill" | "restart" | "fail" | "detach";
 
 /** The state of a task that has no events yet. */
 export const NEW_TASK_STATE: TaskState = {
@@ -48,70 +49,81 @@ export const NEW_TASK_STATE: TaskState = {
 };
 
 /**
- * Runs one task from its first start to its last exit. Only `run` drives it: `kill` and `restart` set an interrupt.
+ * Runs one task from its first start to its last exit. Each step of `run` follows from what is stored and from whether
+ * the task has a process, and is stored before it acts, so the next agent continues at the same step.
  *
  *     pending ──start──▶ running ──exit, kill──▶ dead
  *        │  ▲               │                     ▲
  *        │  └─── delay ◀────┤ exit, fail, restart │
  *        └──────────────────┴─ no restart is left ┘
- *
- * `detach` leaves a running task alone. The next agent recovers it and continues from `running`.
  */
 export class TaskRunner {
   readonly name: string;
   readonly #options: TaskRunnerOptions;
   readonly #restarts: RestartTracker;
-  #task: Task;
-  #state: TaskState;
-  #handle: TaskHandle | undefined;
-  #stored: Pick<StoredTask, "handle" | "ended">;
-  #interrupt: Interrupt | undefined;
-  #wake: (() => void) | undefined;
-  #killDraft: events.EventDraft | undefined;
-  #setupFailed = false;
-  #skipsShutdownDelay = false;
-  #endDelay: () => void = () => undefined;
-  #onDetach: () => void = () => undefined;
   readonly #setup: TaskSetup;
+  readonly #delaySkipped = newGate();
+  #stored: StoredTask;
+  #handle: TaskHandle | undefined;
+  #recovering: boolean;
+  #isStarting = false;
+  /** Set by `kill`: the event that says why, and what differs in the final state of a task that is not running. */
+  #killed: { reason: events.EventDraft | undefined; outcome: Partial<TaskState> } | undefined;
+  #detached = false;
+  /** Ends the current wait of `run`. */
+  #interrupt = new AbortController();
 
   constructor(options: TaskRunnerOptions) {
+    const { task, stored, clock, random } = options;
     this.#options = options;
-    this.#task = options.task;
-    this.name = options.task.Name;
-    this.#state = options.stored?.state ?? NEW_TASK_STATE;
-    this.#setup = new TaskSetup(options, {
-      emit: (draft) => this.emit(draft),
-      applyChangeMode: (change) => inBackground(this.#applyChangeMode(change)),
-      fail: (reason) => this.fail(reason),
-    });
-    this.#stored = { handle: options.stored?.handle ?? null, ended: options.stored?.ended ?? false };
-    const lifecycle = options.task.Lifecycle;
+    this.name = task.Name;
+    this.#stored = stored;
+    this.#recovering = options.isRestored && !this.dead;
+    this.#setup = new TaskSetup(options, this);
+    const lifecycle = task.Lifecycle;
     this.#restarts = new RestartTracker({
-      policy: options.task.RestartPolicy,
+      policy: task.RestartPolicy,
       jobType: options.allocation.Job.Type,
       // A poststop task always runs once, even as a sidecar, which would otherwise be restarted forever.
       ephemeral: lifecycle !== null && (!lifecycle.Sidecar || lifecycle.Hook === "poststop"),
       sidecar: lifecycle?.Sidecar === true,
-      clock: options.clock,
-      random: options.random,
+      attempts: stored.attempts,
+      clock,
+      random,
     });
   }
 
   /** An immutable snapshot, which every change replaces. */
+  get stored(): StoredTask {
+    return this.#stored;
+  }
+
   get state(): TaskState {
-    return this.#state;
+    return this.#stored.state;
   }
 
   get dead(): boolean {
-    return this.#state.State === TaskStateName.dead;
+    return this.state.State === TaskStateName.dead;
+  }
+
+  get running(): boolean {
+    return this.#handle !== undefined;
+  }
+
+  get hasRun(): boolean {
+    return this.state.StartedAt !== null;
+  }
+
+  get recovering(): boolean {
+    return this.#recovering;
   }
 
   get environment(): TaskEnvironment {
     return this.#setup.environment;
   }
 
-  get stored(): StoredTask {
-    return { state: this.#state, ...this.#stored };
+  get environmentKnown(): boolean {
+    return this.#setup.environmentKnown;
   }
 
   /** The running task, for signals and usage. */
@@ -121,7 +133,6 @@ export class TaskRunner {
 
   /** Applies an in-place update, which takes effect with the next start or kill. */
   update(task: Task): void {
-    this.#task = task;
     this.#setup.update(task);
     this.#restarts.setPolicy(task.RestartPolicy);
   }
@@ -132,41 +143,31 @@ export class TaskRunner {
   }
 
   setRollingRestart(RollingRestart: RollingRestart, ...drafts: events.EventDraft[]): void {
-    this.#change({ RollingRestart }, ...drafts);
+    this.#change({ state: { RollingRestart } }, ...drafts);
   }
 
-  /** Kills the task without a restart. Only the first call's reason is recorded. `run` resolves when it has exited. */
-  kill(reason?: events.EventDraft): void {
-    if (this.dead || this.#interrupt === "kill" || this.#interrupt === "detach") return;
-    this.#killDraft = reason;
-    this.#setup.abort();
-    this.#setInterrupt("kill");
-  }
-
-  /** Fails a task that has not started, because a hook of its allocation could not be prepared. */
-  failSetup(message: string): void {
-    if (this.#interrupt === undefined) this.#setupFailed = true;
-    this.kill(events.setupFailure(message));
+  /** Kills the task without a restart. Only the first call counts. `run` resolves when the task has exited. */
+  kill(reason?: events.EventDraft, outcome: Partial<TaskState> = {}): void {
+    if (this.dead || this.#killed || this.#detached) return;
+    this.#killed = { reason, outcome };
+    if (this.#isStarting) this.#setup.abort();
+    if (!this.#stored.stopping) this.#interrupt.abort();
   }
 
   /** Skips the shutdown delay, as `-no-shutdown-delay` requests. */
   skipShutdownDelay(): void {
-    this.#skipsShutdownDelay = true;
-    this.#endDelay();
+    this.#delaySkipped.open();
   }
 
   /** Restarts a running task now, regardless of its restart policy. @throws `taskNotRunning` */
   restart(reason = "User requested task to restart"): void {
-    if (this.#state.State !== TaskStateName.running) throw errors.taskNotRunning();
-    this.emit(events.restartSignaled(reason));
-    if (this.#interrupt === undefined) this.#setInterrupt("restart");
+    if (this.state.State !== TaskStateName.running) throw errors.taskNotRunning();
+    this.#requestStop("restart", reason);
   }
 
   /** Kills a running task and applies its restart policy, as if it had failed. */
   fail(reason: string): void {
-    if (this.#state.State !== TaskStateName.running || this.#interrupt !== undefined) return;
-    this.emit(events.restartSignaled(reason));
-    this.#setInterrupt("fail");
+    if (this.state.State === TaskStateName.running) this.#requestStop("fail", reason);
   }
 
   /** Sends a signal on a user's behalf; throws `taskNotRunning`, `unknownSignal`. */
@@ -176,23 +177,23 @@ export class TaskRunner {
     await this.#handle.signal(signal);
   }
 
-  /** Applies the `change_mode` of a template or identity that has changed. */
-  async #applyChangeMode({ mode, signal, script, reason }: TaskChange): Promise<void> {
-    if (mode === "rolling") return this.#options.onRollingChange(this, reason);
+  /** Applies a `change_mode`. */
+  async applyChange({ mode, signal, script, reason }: TaskChange): Promise<void> {
     const handle = this.#handle;
-    if (!handle || this.#state.State !== TaskStateName.running) return;
     try {
-      if (mode === "restart") return this.restart(reason);
-      if (mode === "signal") {
+      if (mode === "rolling") this.#options.onRollingChange(this, reason);
+      else if (mode === "restart") this.restart(reason);
+      else if (mode === "signal") {
         this.emit(events.signaling(signal, reason));
-        return await handle.signal(signal);
+        return await handle?.signal(signal);
+      } else if (mode === "script" && script && handle) {
+        const { Command: command, Args: args, Timeout: timeoutNs, FailOnError: failing } = script;
+        const { output, code } = await execInTask(handle, [command, ...(args ?? [])], timeoutNs / 1e6);
+        const text = code === 0 ? `Script ${command} ran: ${reason}` : `Script ${command} failed: ${output}`;
+        this.emit(events.templateMessage(text));
+        if (code !== 0 && failing) this.fail(text);
       }
-      if (mode !== "script" || !script) return;
-      const { Command: command, Args: args, Timeout: timeoutNs, FailOnError: failing } = script;
-      const { output, code } = await execInTask(handle, [command, ...(args ?? [])], timeoutNs / 1e6);
-      const text = code === 0 ? `Script ${command} ran: ${reason}` : `Script ${command} failed: ${output}`;
-      this.emit(events.templateMessage(text));
-      if (code !== 0 && failing) this.fail(text);
+      await this.#options.saved();
     } catch (error) {
       this.emit(events.templateMessage(`${reason}, but: ${errorMessage(error)}`));
     }
@@ -200,228 +201,214 @@ export class TaskRunner {
 
   /** Stops supervising the task and leaves it running. Called when the agent exits. */
   detach(): void {
-    this.#setup.abort();
-    this.#setInterrupt("detach");
-    this.#onDetach();
-    this.#endDelay();
+    this.#detached = true;
+    this.#interrupt.abort();
+    inBackground(this.#setup.stop("detached"));
+  }
+
+  removeRecord(): Promise<void> {
+    return this.#setup.removeRecord();
   }
 
   async run(): Promise<void> {
-    if (this.dead) return;
-    if ((this.#state.Events ?? []).length === 0) this.#change({}, events.received());
+    const { rotator, driver, logger } = this.#options;
     try {
-      this.#handle = await this.#recover();
-      if (this.#handle) inBackground(this.#setup.restore());
-      else await this.#until(this.#options.phaseOpened);
-      while (!(await this.#runOnce()));
-    } catch (error) {
-      this.#options.logger.error("a task runner failed", this.#fields({ error }));
-      this.#die(true, events.setupFailure(errorMessage(error)));
-    } finally {
-      this.#options.rotator.remove(this.#key);
-      await this.#setup.stop(this.#state.State === TaskStateName.dead ? "finished" : "detached");
-    }
-  }
-
-  /** Starts and supervises the task once. Returns true if this agent will not start it again. */
-  async #runOnce(): Promise<boolean> {
-    if (this.#interrupt === "detach") return true;
-    if (this.#interrupt === "kill" && !this.#handle) return this.#dieUnstarted();
-    let decision: RestartDecision | undefined;
-    if (!this.#handle) decision = await this.#start();
-    // A cancelled start is not a failure.
-    if (decision && this.#isCancelled) return this.#interrupt === "kill" ? this.#dieUnstarted() : true;
-    decision ??= await this.#supervise();
-    if (decision === undefined) return true;
-    switch (decision.kind) {
-      case "done":
-        this.#die(false);
-        return true;
-      case "fail":
-        this.#die(true, events.notRestarting(decision.reason));
-        return true;
-      case "restart":
-        this.#markRestart(events.restarting(decision.reason, Math.round(decision.delayMs * 1e6)));
-        await this.#delay(decision.delayMs);
-        return false;
-    }
-  }
-
-  /** Starts the task. Returns undefined on success, and otherwise the restart policy's decision. */
-  async #start(): Promise<RestartDecision | undefined> {
-    const { driver } = this.#options;
-    try {
-      if (!driver) throw errors.unknownDriver({ driver: this.#task.Driver });
-      if (this.#isFirstStart()) this.emit(events.taskSetup("Building Task Directory"));
-      const task = await this.#setup.prepare();
-      this.#handle = await driver.start(task);
-      this.#setRotation(this.#handle);
-    } catch (error) {
-      if (!this.#isCancelled) this.emit(this.#setup.failureEvent(errorMessage(error)));
-      return this.#restarts.next({ startFailed: true, recoverable: isRecoverable(error) });
-    }
-    this.#stored = { handle: this.#handle.state, ended: false };
-    this.#change({ State: TaskStateName.running, StartedAt: this.#now(), FinishedAt: null }, events.started());
-    return undefined;
-  }
-
-  /** Waits for the task's exit and returns the restart decision. Returns undefined if it was killed or detached. */
-  async #supervise(): Promise<RestartDecision | undefined> {
-    const handle = this.#handle;
-    if (!handle) return undefined;
-    let exit: ExitResult | undefined;
-    const exited = handle.wait().then((result) => (exit = result));
-    await this.#until(exited);
-    const interrupt = exit ? undefined : this.#interrupt;
-    if (interrupt === "detach") {
-      await handle.detach();
-      return undefined;
-    }
-    if (this.#interrupt === "restart" || this.#interrupt === "fail") this.#interrupt = undefined;
-    if (interrupt) {
-      if (interrupt === "kill" && this.#killDraft) this.emit(this.#killDraft);
-      await this.#awaitShutdownDelay(exited);
-      if (!exit && !this.#isDetached) await this.#runPreStop(handle, exited);
-      if (!exit && !this.#isDetached && interrupt === "kill") await this.#awaitHooks(exited);
-      // The agent is exiting. The next agent kills the task if the servers still want it stopped.
-      if (this.#isDetached) {
-        await handle.detach();
-        return undefined;
+      if (!this.state.Events?.length) this.emit(events.received());
+      if (this.#recovering) await this.#recover(driver);
+      // A task that still runs needs no permission for its later starts.
+      const mayStart = this.#handle ? undefined : this.#options.mayStart;
+      while (!this.dead && !this.#detached) {
+        if (this.#handle) await this.#supervise(this.#handle);
+        else if (this.#stored.exit) this.#conclude(this.#stored.exit);
+        else if (this.#killed) this.#die(this.#killed.outcome, this.#killed.reason);
+        else await this.#start(mayStart);
       }
-      await this.#killHandle(handle, interrupt);
-    }
-    exit ??= await exited;
-    this.#handle = undefined;
-    this.#stored = { ...this.#stored, ended: true };
-    this.emit(events.terminated(exit));
-    await this.#dispose(handle);
-    if (interrupt === "kill") {
-      this.#die(false, events.killed());
-      return undefined;
-    }
-    if (interrupt === "restart") return { kind: "restart", delayMs: 0, reason: "" };
-    const { exitCode, signal, message } = exit;
-    return this.#restarts.next({ success: interrupt !== "fail" && exitCode === 0 && signal === 0 && !message });
-  }
-
-  /** Keeps the task running so that in-flight requests can finish. Returns early if the task exits. */
-  async #awaitShutdownDelay(exited: Promise<unknown>): Promise<void> {
-    const delayNs = this.#options.onStopping(this);
-    if (delayNs <= 0 || this.#skipsShutdownDelay) return;
-    this.emit(events.waitingForShutdownDelay(delayNs));
-    const ended = new Promise<void>((resolve) => (this.#endDelay = resolve));
-    const timer = this.#options.clock.after(delayNs / 1e6, this.#endDelay, true);
-    await Promise.race([ended, exited]);
-    timer.clear();
-  }
-
-  async #runPreStop(handle: TaskHandle, exited: Promise<unknown>): Promise<void> {
-    if (!this.#task.PreStop) return;
-    const { maxKillTimeoutMs: timeoutMaxMs, servicesSent } = this.#options;
-    const emit = (draft: events.EventDraft): void => void (this.#handle === handle && this.emit(draft));
-    const options = { handle, environment: this.environment, timeoutMaxMs, servicesSent, emit };
-    const detached = new Promise<void>((resolve) => (this.#onDetach = resolve));
-    await Promise.race([runPreStop(this.#task.PreStop, options), exited, detached]);
-  }
-
-  async #awaitHooks(exited: Promise<unknown>): Promise<void> {
-    const delay = this.#setup.beforeKill();
-    if (delay) await Promise.race([delay, exited, new Promise<void>((resolve) => (this.#onDetach = resolve))]);
-  }
-
-  async #killHandle(handle: TaskHandle, interrupt: Interrupt): Promise<void> {
-    const { maxKillTimeoutMs, driver } = this.#options;
-    const timeoutMs = Math.min(this.#task.KillTimeout / 1e6, maxKillTimeoutMs);
-    if (interrupt === "kill") this.emit(events.killing(timeoutMs * 1e6));
-    const signal = this.#task.KillSignal || driver?.defaultKillSignal || "SIGINT";
-    try {
-      await handle.kill(signal, timeoutMs);
     } catch (error) {
-      // A signal that this system does not know must not keep a task alive.
-      this.#options.logger.warn("cannot send a task its kill signal", this.#fields({ signal, error }));
-      await handle.kill("SIGKILL", timeoutMs);
+      logger.error("a task runner failed", this.#fields({ error }));
+      this.#recovering = false;
+      this.#die({ Failed: true }, events.setupFailure(errorMessage(error)));
     }
+    rotator.remove(this.#key);
+    if (this.#detached) await this.#handle?.detach();
+    await this.#setup.stop("finished");
   }
 
-  /** Recovers the task of an earlier agent. An exit that this earlier agent already recorded is not reported again. */
-  async #recover(): Promise<TaskHandle | undefined> {
-    const { stored, driver } = this.#options;
-    if (!stored || !driver) return undefined;
-    const config = await this.#setup.driverConfig(!this.#task.LogConfig.Disabled);
-    const handle = await driver.recover(stored.handle ?? undefined, config);
-    if (!handle) return undefined;
-    if (stored.ended && JSON.stringify(handle.state) === JSON.stringify(stored.handle)) {
-      await handle.detach();
-      await this.#dispose(handle);
-      return undefined;
-    }
-    this.#handle = handle;
-    this.#setRotation(handle);
-    this.#stored = { handle: handle.state, ended: false };
+  /** Finds out what has become of the process of an earlier agent. */
+  async #recover(driver: Driver | undefined): Promise<void> {
+    const handle = driver && (await this.#findHandle(driver));
+    if (this.#detached) return await handle?.detach();
+    const { handle: known, ended, stopping, lost } = this.#stored;
+    const isKnown = !handle || isDeepStrictEqual(handle.state, known);
     // The earlier agent may have died between starting the task and recording that.
-    const startedAt = this.#state.StartedAt ?? this.#now();
-    if (this.#state.State === TaskStateName.running) this.#options.onChange();
-    else this.#change({ State: TaskStateName.running, StartedAt: startedAt }, events.started());
-    return handle;
+    if (handle && !isKnown) this.#recordStart(handle, { lost: lost === true && handle.hadExited });
+    if (known && isKnown && ended) {
+      await handle?.detach();
+      await this.#dispose(handle);
+    } else if (handle && !handle.hadExited) {
+      if (lost && isKnown) this.#recordStart(handle, { stopping });
+      this.#adopt(handle);
+      inBackground(this.#setup.resume().then(() => this.#options.onChange()));
+    } else if (handle ?? known) {
+      const exit = await handle?.wait();
+      // Only a task that has done its work can have ended for another reason than the reboot.
+      if (exit && (!lost || (isSuccess(exit) && !this.#restarts.restartsOnSuccess)))
+        await this.#recordExit(handle, exit);
+      else await this.#recordLoss(handle, lost ? events.rebooted() : events.lost());
+    }
+    this.#recovering = false;
+    this.#options.onChange();
   }
 
-  /** Removes what remains of an exited task. If that fails, the driver's next sweep removes it. */
-  async #dispose(handle: TaskHandle): Promise<void> {
-    await handle.dispose?.().catch((error: unknown) => {
+  /** A driver that cannot tell, such as one whose engine is down, is no proof that the task has exited. */
+  async #findHandle(driver: Driver): Promise<TaskHandle | undefined> {
+    const { clock, random } = this.#options;
+    const retry = new Backoff({ minMs: 250, maxMs: 10_000, random });
+    for (;;) {
+      try {
+        const config = await this.#setup.driverConfig(!this.#setup.task.LogConfig.Disabled);
+        return await driver.recover(this.#stored.handle ?? undefined, config);
+      } catch (error) {
+        // The driver's sweep removes what is left of a killed task.
+        if (this.#stored.lost || this.#killed || this.#detached) return undefined;
+        if (retry.failures === 0)
+          this.emit(events.driverMessage(`Cannot recover the task yet: ${errorMessage(error)}`));
+        await pause(clock, retry.nextMs(), this.#nextWait());
+      }
+    }
+  }
+
+  async #start(mayStart: Promise<void> | undefined): Promise<void> {
+    const { driver, clock, saved } = this.#options;
+    const { restartAt, handle: earlier } = this.#stored;
+    const signal = this.#nextWait();
+    // The exit of the earlier start must not be mistaken for that of the next.
+    if (earlier) await saved();
+    if (restartAt) await pause(clock, remainingMs(clock, restartAt), signal);
+    if (mayStart) await Promise.race([mayStart, aborted(signal)]);
+    if (signal.aborted) return;
+    this.#isStarting = true;
+    try {
+      if (!driver) throw errors.unknownDriver({ driver: this.#setup.task.Driver });
+      if (!this.hasRun && this.state.Restarts === 0 && !this.state.Events?.some(({ Type }) => Type === "Task Setup"))
+        this.emit(events.taskSetup("Building Task Directory"));
+      const handle = await driver.start(await this.#setup.prepare());
+      this.#adopt(handle);
+      this.#recordStart(handle);
+    } catch (error) {
+      // A cancelled start is not a failure.
+      if (signal.aborted) return;
+      const decision = this.#restarts.next({ startFailed: true, recoverable: isRecoverable(error) });
+      this.#follow(decision, this.#setup.failureEvent(errorMessage(error)));
+    } finally {
+      this.#isStarting = false;
+    }
+  }
+
+  /** Waits for the task's exit, and brings that about if the task is to stop. */
+  async #supervise(handle: TaskHandle): Promise<void> {
+    let exit: ExitResult | undefined;
+    const exited = handle.wait().then((result) => {
+      exit = result;
+      this.#interrupt.abort();
+    });
+    if (!this.#killed && !this.#stored.stopping) await aborted(this.#nextWait());
+    if (!exit && !this.#detached) {
+      if (!this.#stored.stopping) this.#change({ stopping: "kill" }, this.#killed?.reason);
+      const signal = this.#nextWait();
+      const shutdownDelayNs = this.#options.onStopping(this);
+      await this.#options.saved();
+      const isFinal = this.#stored.stopping === "kill";
+      const delaySkipped = this.#delaySkipped.opened;
+      await stopTask({ ...this.#options, handle, setup: this.#setup, isFinal, shutdownDelayNs, delaySkipped, signal });
+      if (!this.#detached) await exited;
+    }
+    if (exit && !this.#detached) await this.#recordExit(handle, exit);
+  }
+
+  #requestStop(stopping: "restart" | "fail", reason: string): void {
+    if (this.#killed || this.#stored.stopping || this.#stored.exit) return;
+    this.#change({ stopping }, events.restartSignaled(reason));
+    this.#interrupt.abort();
+  }
+
+  #adopt(handle: TaskHandle): void {
+    const { rotator, directory } = this.#options;
+    const { Disabled: disabled, MaxFiles: maxFiles, MaxFileSizeMB: megabytes } = this.#setup.task.LogConfig;
+    this.#handle = handle;
+    this.#setup.onRunning();
+    if (disabled || !handle.needsLogRotation) return rotator.remove(this.#key);
+    rotator.add(this.#key, { directory: directory.logs, task: this.name, maxFiles, maxBytes: megabytes * 1024 * 1024 });
+  }
+
+  #recordStart({ state: handle }: TaskHandle, kept: Pick<StoredTask, "stopping" | "lost"> = {}): void {
+    const state = { State: TaskStateName.running, StartedAt: this.#now(), FinishedAt: null };
+    const cleared = { stopping: undefined, exit: undefined, lost: undefined, restartAt: undefined };
+    this.#change({ ...cleared, ...kept, state, handle, ended: false }, events.started());
+  }
+
+  async #recordExit(handle: TaskHandle | undefined, exit: ExitResult): Promise<void> {
+    this.#handle = undefined;
+    this.#change({ ended: true, exit }, events.terminated(exit));
+    await this.#dispose(handle);
+  }
+
+  async #recordLoss(handle: TaskHandle | undefined, event: events.EventDraft): Promise<void> {
+    if (this.#stored.stopping === "kill") this.kill();
+    this.#change({ state: { State: TaskStateName.pending }, ended: true, lost: true, stopping: undefined }, event);
+    await this.#dispose(handle);
+  }
+
+  /** Removes what remains of an exited task, once the journal has its exit. After a failure the driver's sweep does. */
+  async #dispose(handle: TaskHandle | undefined): Promise<void> {
+    if (!handle?.dispose) return;
+    await this.#options.saved();
+    await handle.dispose().catch((error: unknown) => {
       this.#options.logger.warn("cannot remove what is left of a task", this.#fields({ error: errorMessage(error) }));
     });
   }
 
-  /** The task was killed or detached. This is a getter so that TypeScript does not narrow it across an await. */
-  get #isCancelled(): boolean {
-    return this.#interrupt === "kill" || this.#interrupt === "detach";
+  #conclude(exit: ExitResult): void {
+    const { stopping } = this.#stored;
+    if (stopping === "kill") this.#die({}, events.killed());
+    else if (stopping === "restart") this.#follow({ kind: "restart", delayMs: 0, reason: "" });
+    else this.#follow(this.#restarts.next({ success: stopping !== "fail" && isSuccess(exit) }));
   }
 
-  /** A getter for the same reason. */
-  get #isDetached(): boolean {
-    return this.#interrupt === "detach";
+  #follow(decision: RestartDecision, cause?: events.EventDraft): void {
+    if (decision.kind === "done") return this.#die({}, cause);
+    if (decision.kind === "fail") return this.#die({ Failed: true }, cause, events.notRestarting(decision.reason));
+    const { delayMs, reason } = decision;
+    const state = { State: TaskStateName.pending, Restarts: this.state.Restarts + 1, LastRestart: this.#now() };
+    const restartAt = deadlineIn(this.#options.clock, delayMs);
+    const next = { state, restartAt, attempts: this.#restarts.attempts, stopping: undefined, exit: undefined };
+    this.#change(next, cause, events.restarting(reason, Math.round(delayMs * 1e6)));
   }
 
-  #isFirstStart(): boolean {
-    return this.#state.Restarts === 0 && !this.#state.Events?.some((event) => event.Type === "Task Setup");
+  #die(outcome: Partial<TaskState>, ...drafts: (events.EventDraft | undefined)[]): void {
+    const state = { FinishedAt: this.#now(), ...outcome, State: TaskStateName.dead };
+    this.#change({ state, exit: undefined, lost: undefined }, ...drafts);
   }
 
-  #setRotation({ needsLogRotation }: TaskHandle): void {
-    const { LogConfig: log } = this.#task;
-    if (log.Disabled || !needsLogRotation) return this.#options.rotator.remove(this.#key);
-    this.#options.rotator.add(this.#key, {
-      directory: this.#options.directory.logs,
-      task: this.name,
-      maxFiles: log.MaxFiles,
-      maxBytes: log.MaxFileSizeMB * 1024 * 1024,
-    });
+  #change(
+    patch: Partial<Omit<StoredTask, "state">> & { state?: Partial<TaskState> },
+    ...given: (events.EventDraft | undefined)[]
+  ): void {
+    const { clock, logger, allocation } = this.#options;
+    const drafts = given.filter((draft) => draft !== undefined);
+    for (const draft of drafts) logTaskEvent(logger, allocation, this.name, draft, this.#killed !== undefined);
+    const state = { ...this.state, ...patch.state };
+    const all = [...(state.Events ?? []), ...drafts.map((draft) => events.taskEvent(draft, clock))];
+    this.#stored = { ...this.#stored, ...patch, state: { ...state, Events: all.slice(-events.MAX_TASK_EVENTS) } };
+    this.#options.onChange();
+  }
+
+  /** The signal for a new wait. */
+  #nextWait(): AbortSignal {
+    return (this.#interrupt = new AbortController()).signal;
   }
 
   get #key(): string {
     return `${this.#options.allocation.ID}/${this.name}`;
-  }
-
-  #markRestart(draft: events.EventDraft): void {
-    this.#change({ State: TaskStateName.pending, Restarts: this.#state.Restarts + 1, LastRestart: this.#now() }, draft);
-  }
-
-  #dieUnstarted(): true {
-    this.#die(this.#setupFailed, ...(this.#killDraft ? [this.#killDraft] : []));
-    return true;
-  }
-
-  #die(failed: boolean, ...drafts: events.EventDraft[]): void {
-    const finished = this.#now();
-    this.#change({ State: TaskStateName.dead, Failed: failed, FinishedAt: finished }, ...drafts);
-  }
-
-  #change(patch: Partial<TaskState>, ...drafts: events.EventDraft[]): void {
-    const { clock, logger, allocation } = this.#options;
-    const recorded = drafts.map((draft) => events.taskEvent(draft, clock));
-    for (const draft of drafts) logTaskEvent(logger, allocation, this.name, draft, this.#interrupt === "kill");
-    const all = [...(this.#state.Events ?? []), ...recorded].slice(-events.MAX_TASK_EVENTS);
-    this.#state = { ...this.#state, ...patch, Events: all };
-    this.#options.onChange();
   }
 
   #now(): string {
@@ -431,25 +418,9 @@ export class TaskRunner {
   #fields(more: object): Record<string, unknown> {
     return { allocation: this.#options.allocation.ID, task: this.name, ...more };
   }
-
-  #setInterrupt(interrupt: Interrupt): void {
-    this.#interrupt = interrupt;
-    this.#wake?.();
-  }
-
-  /** Waits for the promise or for an interrupt, whichever comes first. */
-  async #until(promise: Promise<unknown>): Promise<void> {
-    if (this.#interrupt !== undefined) return;
-    const woken = new Promise<void>((resolve) => (this.#wake = resolve));
-    await Promise.race([promise, woken]);
-    this.#wake = undefined;
-  }
-
-  async #delay(delayMs: number): Promise<void> {
-    let fire: () => void = () => undefined;
-    const passed = new Promise<void>((resolve) => (fire = resolve));
-    const timer = this.#options.clock.after(delayMs, fire, true);
-    await this.#until(passed);
-    timer.clear();
-  }
 }
+
+const isSuccess = ({ exitCode, signal, message }: ExitResult): boolean => exitCode === 0 && signal === 0 && !message;
+
+const aborted = (signal: AbortSignal): Promise<void> =>
+  new Promise((resolve) => (signal.aborted ? resolve() : signal.addEventListener("abort", () => resolve())));

@@ -1,18 +1,20 @@
 import type { Driver, TaskConfig, TaskDirectories } from "@steppe/drivers";
 import type { TaskOwner } from "@steppe/linux";
-import type { Logger } from "@steppe/shared";
+import { type Clock, errorMessage, inBackground, type Logger, type Random } from "@steppe/shared";
 import type { Allocation, AllocNetworkStatus, Node, Task, TaskGroup } from "@steppe/structs";
 
 import type { AllocationDirectory } from "../directory/allocation-directory.js";
 import { currentLogFile } from "../directory/log-files.js";
 import { taskOwner } from "../directory/task-owner.js";
 import type { StopReason, TaskContext, TaskCredentials, TaskHook } from "../hooks/hook.js";
+import type { RecordPart, TaskRecord } from "../state/task-records.js";
 import type { SecretSource } from "../tasks/secret-source.js";
 import type { TaskChange } from "../tasks/task-change.js";
-import { type TaskEnvironment, taskEnvironment } from "../tasks/task-environment.js";
+import { type NodeValues, type TaskEnvironment, taskEnvironment } from "../tasks/task-environment.js";
 import * as events from "../tasks/task-events.js";
 import { taskDns, taskLimits, taskPorts } from "../tasks/task-resources.js";
 import { HookSequence } from "./hook-sequence.js";
+import { type ChangeTarget, PendingChanges } from "./pending-changes.js";
 
 export interface TaskSetupOptions {
   allocation: Allocation;
@@ -20,28 +22,39 @@ export interface TaskSetupOptions {
   task: Task;
   driver: Driver | undefined;
   directory: AllocationDirectory;
-  node: Node;
+  record: TaskRecord;
+  node: () => Node;
   region: string;
   networkStatus: () => AllocNetworkStatus;
   /** The agent's environment, for drivers that pass it on to tasks. */
   hostVariables: Readonly<Record<string, string | undefined>>;
   createHooks: (context: TaskContext) => TaskHook[];
+  clock: Clock;
+  random: Random;
   logger: Logger;
 }
 
-/** What hooks can ask of the task's runner. */
-export type TaskControls = Pick<TaskContext, "emit" | "applyChangeMode" | "fail">;
+/** What the hooks need of the task's runner. */
+export type TaskControls = Pick<TaskContext, "emit" | "fail" | "hasRun"> & ChangeTarget;
 
-const ANONYMOUS: TaskCredentials = { token: "", renewRevoked: () => Promise.resolve() };
+/** The inputs of a start's environment that the journal does not have. The next agent's own may differ. */
+interface Given {
+  readonly node: NodeValues;
+  readonly hostVariables: TaskSetupOptions["hostVariables"];
+  /** The variables of all hooks. */
+  readonly added: Readonly<Record<string, string>>;
+}
+
+const ANONYMOUS: TaskCredentials = { token: "", renewRevoked: () => Promise.resolve(false) };
 
 /**
- * Runs the hooks of one task, and merges what they add into the task's environment and the driver's configuration. It
- * is also the context that those hooks see.
+ * Runs the hooks of one task, merges what they add into the task's environment and the driver's configuration, and
+ * records that. It is also the context that those hooks see.
  */
 export class TaskSetup implements TaskContext {
   readonly allocation: Allocation;
   readonly group: TaskGroup;
-  readonly node: Node;
+  readonly driver: Driver | undefined;
   readonly directory: AllocationDirectory;
   readonly directories: TaskDirectories;
   readonly isolated: boolean;
@@ -49,23 +62,49 @@ export class TaskSetup implements TaskContext {
   readonly #controls: TaskControls;
   readonly #abort = new AbortController();
   readonly #hooks: HookSequence<TaskHook>;
+  readonly #changes: PendingChanges;
+  /** Undefined while the hooks put a start together, and for a running task without a record. */
+  #given: Given | undefined;
   #task: Task;
   /** Looked up once for each start. */
   #owner: Promise<TaskOwner | undefined> | undefined;
   #failureEvent = events.setupFailure;
+  #stopped = false;
 
   constructor(options: TaskSetupOptions, controls: TaskControls) {
-    const { allocation, task, directory, logger } = options;
+    const { allocation, task, directory, record, clock, random, logger } = options;
     this.#options = options;
     this.#controls = controls;
     this.#task = task;
     this.allocation = allocation;
     this.group = options.group;
-    this.node = options.node;
+    this.driver = options.driver;
     this.directory = directory;
     this.directories = directory.task(task.Name);
     this.isolated = options.driver?.isolated ?? false;
-    this.#hooks = new HookSequence(options.createHooks(this), logger, { allocation: allocation.ID, task: task.Name });
+    this.#given = record.part<Given>("given").value;
+    this.#changes = new PendingChanges(record, controls, clock);
+    this.#hooks = new HookSequence(options.createHooks(this), {
+      emit: (draft) => this.emit(draft),
+      save: () => record.save(),
+      signal: this.signal,
+      fields: { allocation: allocation.ID, task: task.Name },
+      clock,
+      random,
+      logger,
+    });
+  }
+
+  get node(): Node {
+    return this.#options.node();
+  }
+
+  get running(): boolean {
+    return this.#controls.running;
+  }
+
+  get hasRun(): boolean {
+    return this.#controls.hasRun;
   }
 
   get task(): Task {
@@ -79,7 +118,7 @@ export class TaskSetup implements TaskContext {
   get needsDirectory(): boolean {
     const { Config: config, LogConfig: log } = this.#task;
     if (this.#hooks.all.some((hook) => hook.needsDirectory)) return true;
-    return this.#options.driver?.needsDirectories(config ?? {}, !log.Disabled) ?? false;
+    return this.driver?.needsDirectories(config ?? {}, !log.Disabled) ?? false;
   }
 
   get needsCredentials(): boolean {
@@ -95,26 +134,29 @@ export class TaskSetup implements TaskContext {
   }
 
   get environment(): TaskEnvironment {
-    const { region, hostVariables, driver, networkStatus } = this.#options;
-    const added: Record<string, string> = {};
-    let attributes: Record<string, string> | undefined;
-    for (const hook of this.#hooks.all) {
-      Object.assign(added, hook.variables);
-      if (hook.attributes) attributes = { ...attributes, ...hook.attributes };
-    }
-    return taskEnvironment({
-      allocation: this.allocation,
-      group: this.group,
-      task: this.#task,
-      node: this.node,
-      region,
-      network: networkStatus(),
-      directories: this.directories,
-      isolated: this.isolated,
-      hostVariables: driver?.inheritsHostVariables ? hostVariables : {},
-      added,
-      attributes,
-    });
+    return this.#environment(this.#given ?? this.#gather());
+  }
+
+  get environmentKnown(): boolean {
+    return this.#given !== undefined || !this.running;
+  }
+
+  environmentBefore(hook: TaskHook): TaskEnvironment {
+    const { all } = this.#hooks;
+    const current = this.#gather(all.slice(0, all.indexOf(hook)));
+    return this.#environment({ ...(this.#given ?? current), added: current.added });
+  }
+
+  record<T>(name: string): RecordPart<T> {
+    return this.#options.record.part(name);
+  }
+
+  saveRecord(): Promise<void> {
+    return this.#options.record.save();
+  }
+
+  ensureAgain(hook: TaskHook, delayMs?: number): void {
+    this.#hooks.schedule(hook, delayMs);
   }
 
   owner(): Promise<TaskOwner | undefined> {
@@ -126,20 +168,36 @@ export class TaskSetup implements TaskContext {
   }
 
   applyChangeMode(change: TaskChange): void {
-    this.#controls.applyChangeMode(change);
+    this.#changes.add(change);
+  }
+
+  applyNewToken(change: TaskChange, refresh?: () => Promise<void>): void {
+    this.#changes.add(change);
+    inBackground(
+      this.#changes.holdDuring(async () => {
+        await refresh?.();
+        await this.#followEnvironment();
+      }),
+    );
   }
 
   fail(reason: string): void {
     this.#controls.fail(reason);
   }
 
-  /** Prepares the hooks and returns the configuration for `Driver.start`. Report a rejection with `failureEvent`. */
+  /** Ensures the hooks and returns the configuration for `Driver.start`. Report a rejection with `failureEvent`. */
   async prepare(): Promise<TaskConfig> {
     this.#owner = undefined;
-    const failure = await this.#hooks.prepare();
-    this.#failureEvent = failure ? (failure.hook.failureEvent ?? events.setupFailure) : events.driverFailure;
+    this.#given = undefined;
+    const failure = await this.#hooks.ensureInOrder();
+    this.#failureEvent = failure?.hook.failureEvent ?? events.setupFailure;
     if (failure) throw failure.error;
-    return await this.driverConfig(!this.#task.LogConfig.Disabled && this.needsDirectory);
+    this.#changes.onStarting();
+    this.#recordGiven();
+    await this.#options.record.save();
+    this.#failureEvent = events.driverFailure;
+    const config = await this.driverConfig(!this.#task.LogConfig.Disabled && this.needsDirectory);
+    return Object.assign(config, { mounts: this.#hooks.all.flatMap((hook) => hook.mounts ?? []) });
   }
 
   /** The task event for an error of the last `prepare`, or of the driver's start that followed it. */
@@ -147,9 +205,19 @@ export class TaskSetup implements TaskContext {
     return this.#failureEvent(message);
   }
 
-  /** Resumes the hooks of a task that an earlier agent started. Never rejects. */
-  restore(): Promise<void> {
-    return this.#hooks.restore();
+  /** Call this when the task has got a process. */
+  onRunning(): void {
+    this.#changes.onRunning();
+  }
+
+  /** Ensures the hooks of a task that an earlier agent started. Resolves when its environment is known. */
+  async resume(): Promise<void> {
+    await this.#hooks.ensureEach();
+    if (this.environmentKnown) return;
+    this.#recordGiven();
+    inBackground(this.#followEnvironment());
+    // The next step of a hook saves the record again, and reports a failure.
+    await this.#options.record.save().catch(() => undefined);
   }
 
   update(task: Task): void {
@@ -157,10 +225,8 @@ export class TaskSetup implements TaskContext {
     this.#hooks.update({ kind: "job" });
   }
 
-  /** Undefined if no hook delays a kill. */
-  beforeKill(): Promise<unknown> | undefined {
-    const delays = this.#hooks.all.flatMap((hook) => hook.beforeKill?.() ?? []);
-    return delays.length === 0 ? undefined : Promise.all(delays);
+  beforeKill(): Promise<unknown> {
+    return Promise.all(this.#hooks.all.flatMap((hook) => hook.beforeKill?.() ?? []));
   }
 
   /** Cancels a start that is in progress. */
@@ -168,10 +234,25 @@ export class TaskSetup implements TaskContext {
     this.#abort.abort();
   }
 
-  stop(reason: StopReason): Promise<void> {
-    return this.#hooks.stop(reason);
+  /** Only the first call counts. */
+  async stop(reason: StopReason): Promise<void> {
+    if (this.#stopped) return;
+    this.#stopped = true;
+    this.#abort.abort();
+    this.#changes.stop();
+    await this.#hooks.stop(reason);
+    // A service of the group is interpolated with a task's environment, also after that task has ended.
+    if (reason === "finished" && !this.group.Services?.length) await this.removeRecord();
   }
 
+  async removeRecord(): Promise<void> {
+    await this.#options.record.remove().catch((error: unknown) => {
+      const fields = { allocation: this.allocation.ID, task: this.#task.Name, error: errorMessage(error) };
+      this.#options.logger.warn("cannot remove a task's record", fields);
+    });
+  }
+
+  /** Without the mounts, which only a start needs: a volume that the node has lost must not hinder a recovery. */
   async driverConfig(withLogs: boolean): Promise<TaskConfig> {
     const { allocation, node, directory, directories, environment } = this;
     const logs = withLogs ? await this.#logFiles() : undefined;
@@ -193,7 +274,7 @@ export class TaskSetup implements TaskContext {
       network: this.#hooks.all.find((hook) => hook.network)?.network,
       resolverFile: this.#hooks.all.find((hook) => hook.resolverFile)?.resolverFile,
       dns: taskDns(this.group, task, (text) => environment.interpolate(text)),
-      mounts: this.#hooks.all.flatMap((hook) => hook.mounts ?? []),
+      mounts: [],
       namespace: allocation.Namespace,
       jobID: allocation.JobID,
       jobName: allocation.Job.Name,
@@ -204,6 +285,38 @@ export class TaskSetup implements TaskContext {
       notify: (message) => this.emit(events.driverMessage(message)),
       abort: this.signal,
     };
+  }
+
+  #gather(hooks = this.#hooks.all): Given {
+    const hostVariables = this.driver?.inheritsHostVariables ? this.#options.hostVariables : {};
+    const added = Object.assign({}, ...hooks.map((hook) => hook.variables)) as Given["added"];
+    return { node: this.node, hostVariables, added };
+  }
+
+  /** A task without files and tokens, such as a simulated one, needs no record. */
+  #recordGiven(): void {
+    const given = (this.#given = this.#gather());
+    if (!this.needsDirectory && !this.needsCredentials) return;
+    const { ID, Name, Datacenter, NodeClass, NodePool, Attributes, Meta } = given.node;
+    this.record<Given>("given").set({
+      ...given,
+      node: { ID, Name, Datacenter, NodeClass, NodePool, Attributes, Meta },
+    });
+  }
+
+  #environment(given: Given): TaskEnvironment {
+    let attributes: Record<string, string> | undefined;
+    for (const hook of this.#hooks.all) if (hook.attributes) attributes = { ...attributes, ...hook.attributes };
+    const { allocation, group, task, directories, isolated } = this;
+    const { region, networkStatus } = this.#options;
+    const network = networkStatus();
+    return taskEnvironment({ ...given, allocation, group, task, region, network, directories, isolated, attributes });
+  }
+
+  #followEnvironment(): Promise<void> {
+    const followers = this.#hooks.all.filter((hook) => hook.onEnvironmentChange !== undefined);
+    for (const hook of followers) hook.onEnvironmentChange?.();
+    return this.#hooks.ensureEach(followers);
   }
 
   async #logFiles(): Promise<TaskConfig["logs"]> {

@@ -1,12 +1,17 @@
-import { type FileHandle, mkdir, open, readFile, rename, rm } from "node:fs/promises";
+import { copyFile, type FileHandle, mkdir, open, rename, rm, stat } from "node:fs/promises";
+import { uptime } from "node:os";
 import * as path from "node:path";
 
-import type { HandleState } from "@steppe/drivers";
-import { errorMessage, type Logger, must, yieldToEventLoop } from "@steppe/shared";
+import type { ExitResult, HandleState } from "@steppe/drivers";
+import { bootId } from "@steppe/linux";
+import { errorMessage, type Logger, yieldToEventLoop } from "@steppe/shared";
+import { readIfExists } from "@steppe/shared/small-file";
 import type { Allocation, AllocDeploymentStatus, AllocNetworkStatus, Job, TaskState } from "@steppe/structs";
 
 import { errors } from "../errors/index.js";
 import type { Attachment, AttachmentResult } from "../network/attachment.js";
+import type { Deadline } from "../tasks/deadline.js";
+import { parseChecked, withChecksum } from "./checksum.js";
 
 /** What the node agent needs to know about a task after its own restart. */
 export interface StoredTask {
@@ -15,6 +20,16 @@ export interface StoredTask {
   handle: HandleState | null;
   /** The exit of that start has been recorded, so it is not reported again if the driver recovers it. */
   ended: boolean;
+  /** Why the agent is stopping that start. Its exit is then no crash, whichever agent sees it. */
+  stopping?: "kill" | "restart" | "fail" | undefined;
+  /** The exit, from its recording until the restart decision. */
+  exit?: ExitResult | undefined;
+  /** The task has ended together with the machine or its supervisor, and has not started again. */
+  lost?: boolean | undefined;
+  /** The end of the restart policy's delay. */
+  restartAt?: Deadline | undefined;
+  /** The restart attempts that were used in the policy's current interval. */
+  attempts?: { readonly count: number; readonly until: Deadline } | undefined;
 }
 
 export interface StoredAllocation {
@@ -23,6 +38,10 @@ export interface StoredAllocation {
   deploymentStatus: AllocDeploymentStatus | null;
   /** When `max_run_duration` began to count. */
   startedAtMs?: number | undefined;
+  /** What is being done to all tasks. */
+  intention?: "stop" | "restart" | undefined;
+  /** Why the record may be out of date, so that the servers must confirm it before a task starts. */
+  doubt?: "reboot" | "damage" | undefined;
 }
 
 /**
@@ -47,6 +66,7 @@ export type StoredProgress = Omit<StoredAllocation, "allocation">;
 
 /** A job is stored once and referenced, because it is the largest part of an allocation and thousands can share it. */
 type JournalRecord =
+  | { kind: "boot"; id: string }
   | { kind: "job"; id: string; job: Job }
   | { kind: "allocation"; id: string; job: string; allocation: Omit<Allocation, "Job"> }
   | { kind: "progress"; id: string; progress: StoredProgress }
@@ -59,9 +79,9 @@ const RECORDS_PER_SLICE = 100;
 
 /**
  * The node agent's persistent state: one journal of JSON lines, appended to in batches, so that thousands of
- * allocations cost one write per batch instead of a file each. Writes are not synced. They only have to survive a crash
- * of the agent, because a crash of the machine stops the tasks too. A last line without a newline is a torn write and
- * is dropped.
+ * allocations cost one write per batch instead of a file each. Appends are not synced. They only have to survive a
+ * crash of the agent: a crash of the machine stops the tasks too, and the servers then confirm every allocation. Each
+ * line has a checksum, and a damaged one is dropped. The servers and the drivers still know what it said.
  */
 export class StateStore {
   readonly #file: string;
@@ -221,7 +241,7 @@ export class StateStore {
       await handle.appendFile(bytes);
     };
     for (const record of records) {
-      lines.push(`${JSON.stringify(record)}\n`);
+      lines.push(`${withChecksum(record)}\n`);
       if (lines.length >= RECORDS_PER_SLICE) await write();
     }
     if (lines.length > 0) await write();
@@ -237,6 +257,8 @@ export class StateStore {
     const handle = await open(temporary, "w", 0o600);
     try {
       await this.#writeAll(handle);
+      // Otherwise a power failure could leave an empty file in place of the old one.
+      await handle.sync();
       await rename(temporary, this.#file);
     } catch (error) {
       await handle.close();
@@ -253,7 +275,9 @@ export class StateStore {
   async #writeAll(handle: FileHandle): Promise<void> {
     this.#bytes = 0;
     this.#jobs.clear();
+    const boot = await bootId();
     const records = function* (this: StateStore): Generator<JournalRecord> {
+      yield { kind: "boot", id: boot };
       for (const [id, { allocation, progress }] of [...this.#live]) {
         yield* this.#allocationRecords(allocation);
         yield { kind: "progress", id, progress };
@@ -264,40 +288,57 @@ export class StateStore {
   }
 
   async #load(): Promise<void> {
-    let text: string;
-    try {
-      text = await readFile(this.#file, "utf8");
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === "ENOENT") return;
-      throw errors.stateUnreadable({ file: this.#file, reason: errorMessage(error) }, error);
-    }
+    const file = this.#file;
+    const text = await readIfExists(file).catch((error: unknown) => {
+      const remedy = "Check its owner and its disk, or delete it: the node then stops its tasks, and starts them again";
+      throw errors.stateUnreadable({ file, reason: errorMessage(error), remedy }, error);
+    });
+    if (text === undefined) return;
     const lines = text.split("\n");
-    const cutOff = lines.pop();
-    if (cutOff) this.#logger.warn("the client state ends in a cut-off line, which is dropped", { file: this.#file });
-    for (const line of lines) this.#apply(this.#parse(line));
-  }
-
-  #parse(line: string): JournalRecord {
-    try {
-      return JSON.parse(line) as JournalRecord;
-    } catch (error) {
-      throw errors.stateUnreadable({ file: this.#file, reason: errorMessage(error) }, error);
+    if (lines.pop()) this.#logger.warn("the client state ends in a cut-off line, which is dropped", { file });
+    const records = lines.map(parseLine);
+    const dropped = records.filter((record) => !record || !this.#apply(record)).length;
+    if (dropped > 0) {
+      const copy = await copyFile(file, `${file}.damaged`).then(() => `${file}.damaged`, errorMessage);
+      const message = "the client state is damaged: tasks whose records are lost are stopped, and started again";
+      this.#logger.warn(message, { file, dropped, copy });
+    }
+    // Earlier releases stored no boot ID. A wrong guess costs little, because tasks that still run are taken over.
+    const boot = records.find((record) => record?.kind === "boot")?.id;
+    const isEarlierBoot =
+      boot === undefined ? (await stat(file)).mtimeMs < Date.now() - uptime() * 1000 : boot !== (await bootId());
+    for (const { progress } of this.#live.values()) {
+      if (isEarlierBoot) progress.doubt = "reboot";
+      else if (dropped > 0) progress.doubt ??= "damage";
     }
   }
 
-  #apply(record: JournalRecord): void {
+  /** Returns false if the record depends on one that is lost. */
+  #apply(record: JournalRecord): boolean {
     if (record.kind === "remove") this.#live.delete(record.id);
     else if (record.kind === "network") {
       if (record.network) this.#networks.set(record.id, record.network);
       else this.#networks.delete(record.id);
     } else if (record.kind === "job") this.#jobs.set(record.id, record.job);
     else if (record.kind === "allocation") {
-      const job = must(this.#jobs.get(record.job), `the client state lacks job ${record.job}`);
+      const job = this.#jobs.get(record.job);
+      if (!job) return false;
       const progress = this.#live.get(record.id)?.progress ?? { tasks: {}, deploymentStatus: null };
       this.#live.set(record.id, { allocation: { ...record.allocation, Job: job }, progress });
-    } else {
+    } else if (record.kind === "progress") {
       const live = this.#live.get(record.id);
-      if (live) live.progress = record.progress;
+      if (!live) return false;
+      live.progress = record.progress;
     }
+    return true;
+  }
+}
+
+/** Undefined for a damaged line. Those of earlier releases have no checksum, and begin with their kind. */
+function parseLine(line: string): JournalRecord | undefined {
+  try {
+    return line.startsWith('{"kind":') ? (JSON.parse(line) as JournalRecord) : parseChecked(line);
+  } catch {
+    return undefined;
   }
 }

@@ -1,9 +1,10 @@
-/** Waits for work that several tasks share. A task that is killed meanwhile stops waiting, and the work continues. */
-export async function waitUnlessAborted(signal: AbortSignal, work: () => Promise<unknown>): Promise<void> {
+/** Waits for work that cannot be cancelled, or that several tasks share. After an abort the work continues. */
+export async function waitUnlessAborted<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
   signal.throwIfAborted();
   let onAbort = (): void => undefined;
-  const aborted = new Promise<void>((resolve) => (onAbort = resolve));
+  const aborted = new Promise<undefined>((resolve) => (onAbort = () => resolve(undefined)));
   signal.addEventListener("abort", onAbort);
-  await Promise.race([work(), aborted]).finally(() => signal.removeEventListener("abort", onAbort));
+  const result = await Promise.race([work(), aborted]).finally(() => signal.removeEventListener("abort", onAbort));
   signal.throwIfAborted();
+  return result as T;
 }

@@ -11,17 +11,12 @@ export interface TemplatePass {
   readonly destination: string;
   /** Watches a path of this cluster's API. Returns null if the object does not exist, undefined if not yet fetched. */
   read(input: TemplateInput): unknown;
-  /** Records that the template uses data that the source watches itself. */
-  use(path: string): void;
-  /** Makes rendering wait for the data. */
+  /** Records that the template uses data that the source watches itself. `value` is its JSON. */
+  use(path: string, value: unknown): void;
+  /** Makes rendering wait for data from `read` that does not exist. */
   require(input: TemplateInput): void;
-}
-
-export interface SecretSubscriber {
-  /** Schedules a render. */
-  onChange(): void;
-  /** Renders without the usual delay, and resolves when the files are written. */
-  renderNow(): Promise<void>;
+  /** Makes rendering wait for data that the source has not fetched. `failure` is empty during its first attempt. */
+  lack(input: TemplateInput, failure: string): void;
 }
 
 /** Provides the template functions `secret`, `secrets` and `pkiCert` for one task. They never block. */
@@ -31,7 +26,7 @@ export interface SecretSource {
   redact(message: string): string;
   /** Values for the function `env`, which may change while the task runs. */
   variables?(): Readonly<Record<string, string>>;
-  subscribe?(subscriber: SecretSubscriber): void;
+  subscribe?(onChange: () => void): void;
   /** Stops watching everything but these paths. */
   retain?(paths: ReadonlySet<string>): void;
 }

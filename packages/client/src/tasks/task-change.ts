@@ -2,10 +2,12 @@ import type { Template } from "@steppe/structs";
 
 /** A change of a template or identity that a running task has to be notified of. */
 export interface TaskChange {
-  /** The `change_mode`: `restart`, `rolling`, `signal` or `script`. A change with `noop` is never reported. */
+  /** The `change_mode`: `restart`, `rolling`, `signal` or `script`. Any other has no effect. */
   readonly mode: string;
   readonly signal: string;
   readonly script: Template["ChangeScript"];
   /** The message of the task event. */
   readonly reason: string;
+  /** The change is applied after this delay. */
+  readonly delayMs?: number;
 }

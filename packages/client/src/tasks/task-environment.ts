@@ -66,7 +66,7 @@ export interface EnvironmentOptions {
   allocation: Allocation;
   group: TaskGroup;
   task: Task;
-  node: Node;
+  node: NodeValues;
   region: string;
   /** The allocation's address in its group's network namespace. Undefined or empty if it uses the host's network. */
   network: AllocNetworkStatus | undefined;
@@ -80,6 +80,9 @@ export interface EnvironmentOptions {
   /** Further values for `${...}` that hooks provide, such as `secret.NAME.KEY`. */
   attributes?: Readonly<Record<string, string>> | undefined;
 }
+
+/** What a task's environment takes from its node. */
+export type NodeValues = Pick<Node, "ID" | "Name" | "Datacenter" | "NodeClass" | "NodePool" | "Attributes" | "Meta">;
 
 /** Builds a task's environment. */
 export function taskEnvironment(options: EnvironmentOptions): TaskEnvironment {
@@ -147,10 +150,10 @@ function cleanNames(variables: Record<string, string>): Record<string, string> {
 }
 
 /** A cache by row. Rows are immutable and an agent has one region, so an entry never becomes stale. */
-const attributesOfNodes = new WeakMap<Node, ReadonlyMap<string, string>>();
+const attributesOfNodes = new WeakMap<NodeValues, ReadonlyMap<string, string>>();
 
 /** `${node.*}`, `${attr.*}` and `${meta.*}`. */
-function nodeAttributes(node: Node, region: string): ReadonlyMap<string, string> {
+function nodeAttributes(node: NodeValues, region: string): ReadonlyMap<string, string> {
   const known = attributesOfNodes.get(node);
   if (known) return known;
   const values = new Map<string, string>([
@@ -167,7 +170,12 @@ function nodeAttributes(node: Node, region: string): ReadonlyMap<string, string>
   return values;
 }
 
-function identityVariables(allocation: Allocation, task: Task, node: Node, region: string): Record<string, string> {
+function identityVariables(
+  allocation: Allocation,
+  task: Task,
+  node: NodeValues,
+  region: string,
+): Record<string, string> {
   const { Job: job } = allocation;
   return {
     NOMAD_ALLOC_ID: allocation.ID,

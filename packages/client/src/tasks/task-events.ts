@@ -81,6 +81,32 @@ export const artifactFailure = (text: string): EventDraft => ({
   Details: { download_error: text },
 });
 
+export const rebooted = (): EventDraft => ({
+  Type: "Node Rebooted",
+  DisplayMessage: "The task ended when its node was rebooted, which uses no restart attempt",
+});
+
+export const lost = (): EventDraft => ({
+  Type: "Failed Restoring Task",
+  DisplayMessage: "The task ended without an exit code while its node agent was down, which uses no restart attempt",
+});
+
+export const startingWithoutServers = (): EventDraft => ({
+  Type: "Starting Without Servers",
+  DisplayMessage: "No server has confirmed the allocation within the node's start_without_servers_after",
+});
+
+export const waitingForResource = (resource: string, holder: string): EventDraft => {
+  const message = `Waiting for allocation ${holder} to end: it still holds ${resource}`;
+  return { Type: "Waiting for Resources", Message: message, DisplayMessage: message };
+};
+
+/** A step has failed that the task can do without for now. The runner retries it. */
+export const hookFailure = (hook: string, reason: string): EventDraft => {
+  const message = `${hook}: ${reason}`;
+  return { Type: "Task hook failed", Message: message, DisplayMessage: message, Details: { message } };
+};
+
 export const started = (): EventDraft => ({ Type: "Started", DisplayMessage: "Task started by client" });
 
 export const driverFailure = (text: string): EventDraft => ({

@@ -1,11 +1,11 @@
 import { mkdir, stat } from "node:fs/promises";
 import * as path from "node:path";
 
-import { writeDurably } from "@steppe/shared/small-file";
+import type { Logger } from "@steppe/shared";
 import type { HostVolume, HostVolumeOperation, HostVolumeReport, Node } from "@steppe/structs";
 
 import { errors } from "../errors/index.js";
-import { readState } from "../state/state-file.js";
+import { readState, writeState } from "../state/state-file.js";
 import { freeBytes, MKDIR_PLUGIN, MkdirPlugin } from "./mkdir-plugin.js";
 import { usersOfVolume, type VolumeUser } from "./volume-users.js";
 
@@ -23,7 +23,10 @@ export interface HostVolumesOptions {
   readonly onChange: () => void;
   /** The node's allocations. */
   readonly runners?: () => Iterable<VolumeUser>;
+  readonly logger?: Logger;
 }
+
+const LOSS = "the volumes keep their data, and `steppe volume register` offers each again";
 
 /**
  * The dynamic host volumes that servers have created or registered on this node. They appear in the node's fingerprint
@@ -47,7 +50,7 @@ export class HostVolumes {
   static async open(options: HostVolumesOptions): Promise<HostVolumes> {
     const file = path.join(options.directory, "host-volumes.json");
     await mkdir(options.directory, { recursive: true, mode: 0o700 });
-    const stored = await readState<StoredVolume[]>(file, []);
+    const stored = (await readState<StoredVolume[]>(file, LOSS, options.logger)) ?? [];
     return new HostVolumes(file, options, new Map(stored.map((volume) => [volume.ID, volume])));
   }
 
@@ -123,7 +126,7 @@ export class HostVolumes {
   }
 
   async #store(volumes: readonly StoredVolume[]): Promise<void> {
-    await writeDurably(this.#file, JSON.stringify(volumes));
+    await writeState(this.#file, volumes);
     this.#volumes = new Map(volumes.map((volume) => [volume.ID, volume]));
     this.#options.onChange();
   }

@@ -2,10 +2,18 @@ import { chmod, cp, lstat, mkdir, mkdtemp, readdir, realpath, rename, rm } from 
 import * as path from "node:path";
 import { fileURLToPath } from "node:url";
 
-import { assertResolvesInside, assertRealPathInside, chownTree, joinInside, type TaskOwner } from "@steppe/linux";
+import {
+  assertResolvesInside,
+  assertRealPathInside,
+  chownTree,
+  isWithin,
+  joinInside,
+  type TaskOwner,
+} from "@steppe/linux";
 import { errorMessage, Glob } from "@steppe/shared";
 import type { Artifact } from "@steppe/structs";
 
+import { exists } from "../../directory/allocation-directory.js";
 import { errors } from "../../errors/index.js";
 import { archiveKind, decompress, unpack } from "./archives.js";
 import { fetchFromGcs, fetchFromS3 } from "./buckets.js";
@@ -41,7 +49,9 @@ export async function fetchArtifact(
   // An earlier artifact, or the migrated disk of an earlier allocation, may have put a symlink there.
   assertResolvesInside(taskDirectory, artifact.GetterMode === "file" ? path.dirname(target) : target);
   // Download to the same file system and then rename, so that the task never sees a partial file.
-  const workDirectory = await mkdtemp(path.join(taskDirectory, ".artifact-"));
+  const secrets = path.join(taskDirectory, "secrets");
+  const parent = isWithin(secrets, target) && (await exists(secrets)) ? secrets : taskDirectory;
+  const workDirectory = await mkdtemp(path.join(parent, ".artifact-"));
   try {
     const source = readSource(artifact);
     const fetched = await selectPart(source, await fetchSource(source, artifact, settings, workDirectory));

@@ -1,9 +1,10 @@
-import { mkdir, stat, writeFile } from "node:fs/promises";
+import { mkdir, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
-import { chownTree } from "@steppe/linux";
+import { chownTree, isWithin, joinInside } from "@steppe/linux";
 import type { Artifact } from "@steppe/structs";
 
+import { exists } from "../../directory/allocation-directory.js";
 import * as events from "../../tasks/task-events.js";
 import type { HookProvider, TaskContext } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
@@ -14,29 +15,33 @@ import { type ArtifactSettings, artifactSettings } from "./settings.js";
 export function artifactsHook(node: NodeContext): HookProvider {
   const settings = artifactSettings(node.config);
   return {
-    forTask: (context) => ({
-      name: "artifacts",
-      get needsDirectory() {
-        return (context.task.Artifacts ?? []).length > 0;
-      },
-      failureEvent: events.artifactFailure,
-      prepare: () => fetchAll(context, settings),
-    }),
+    forTask: (context) =>
+      context.task.Artifacts?.length
+        ? {
+            name: "artifacts",
+            needsDirectory: true,
+            failureEvent: events.artifactFailure,
+            ensure: () => fetchAll(context, settings),
+          }
+        : undefined,
   };
 }
 
 async function fetchAll(context: TaskContext, settings: ArtifactSettings): Promise<void> {
-  const artifacts = context.task.Artifacts ?? [];
-  if (artifacts.length === 0) return;
   const { task, directory, directories, environment } = context;
-  // This file records the download across restarts of the task and of the agent.
+  // The record lasts as long as the secrets directory, and the marker as long as the task's other files.
+  const fetched = context.record<true>("artifacts");
+  if (fetched.value || context.running) return fetched.set(true);
   const marker = `${directory.stateDirectory(task.Name)}.artifacts`;
-  if (await stat(marker).catch(() => undefined)) return;
-  context.emit(events.downloadingArtifacts());
+  const isFirst = !(await exists(marker));
+  const artifacts = (environment.interpolateValue(task.Artifacts) as Artifact[]).filter(
+    ({ RelativeDest }) => isFirst || isWithin(directories.secrets, joinInside(directories.task, RelativeDest)),
+  );
+  if (artifacts.length > 0) context.emit(events.downloadingArtifacts());
   const owner = await context.owner();
-  for (const artifact of artifacts)
-    await fetchArtifact(environment.interpolateValue(artifact) as Artifact, directories.task, settings, owner);
-  if (owner) await chownTree(owner, directories.local);
+  for (const artifact of artifacts) await fetchArtifact(artifact, directories.task, settings, owner);
+  if (owner && isFirst) await chownTree(owner, directories.local);
   await mkdir(path.dirname(marker), { recursive: true, mode: 0o700 });
   await writeFile(marker, "");
+  fetched.set(true);
 }

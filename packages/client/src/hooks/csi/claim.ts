@@ -11,6 +11,7 @@ import * as events from "./events.js";
 const REQUEST_TIMEOUT_MS = 30_000;
 /** After this time a plugin that stays unavailable fails the allocation, which can then be placed elsewhere. */
 const PLUGIN_PATIENCE_MS = 5 * 60_000;
+const RELEASE_POLL_MS = 100;
 /** The plugin is restarting, or is still busy with an earlier call. */
 const TRANSIENT = ["UNAVAILABLE", "ABORTED", "DEADLINE_EXCEEDED", "CANCELLED"];
 
@@ -36,6 +37,9 @@ export async function acquireVolume(
   emit: (draft: EventDraft) => void,
 ): Promise<void> {
   const { csi, clock, random } = node;
+  // An allocation whose record was lost is assigned again, while the sweep releases its volume.
+  const isSame = ({ AllocID, VolumeID }: Claim): boolean => AllocID === claim.AllocID && VolumeID === claim.VolumeID;
+  while ([...csi.releases].some(isSame) && !signal.aborted) await pause(clock, RELEASE_POLL_MS, signal);
   if (await csi.mounter.isPublished(claim.AllocID, claim.VolumeID)) return;
   const retry = new Backoff({ minMs: 250, maxMs: 5_000, random });
   const failure = (reason: string): Error => errors.csiVolumeFailed({ volume: claim.VolumeID, reason });

@@ -2,7 +2,7 @@ import { chmod, mkdir, rm } from "node:fs/promises";
 import * as path from "node:path";
 
 import type { TaskHandle, TaskMount } from "@steppe/drivers";
-import { isWithin, readMountTable } from "@steppe/linux";
+import { findMount } from "@steppe/linux";
 import { Backoff, errorMessage, formatDuration, inBackground, pause } from "@steppe/shared";
 import { CSIPluginType, runsContainers, type Task } from "@steppe/structs";
 
@@ -73,8 +73,9 @@ export class PluginTaskHook implements TaskHook {
     return mounts;
   }
 
-  async prepare(): Promise<void> {
-    const { isolated, task } = this.#context;
+  async ensure(): Promise<void> {
+    const { isolated, task, running } = this.#context;
+    if (running) return;
     const socket = path.join(this.socketDirectory, SOCKET_NAME);
     if (!isolated && Buffer.byteLength(socket) > SOCKET_PATH_BYTES_MAX) throw errors.csiSocketPath({ path: socket });
     await mkdir(this.socketDirectory, { recursive: true });
@@ -87,8 +88,7 @@ export class PluginTaskHook implements TaskHook {
     if (!isolated) return;
     if (!runsContainers(task.Driver)) throw errors.csiPluginDriver({ driver: task.Driver });
     // Otherwise the plugin's mounts would stay in its container, and tasks would write to the node's own disk.
-    const above = (await readMountTable()).filter(({ point }) => point === "/" || isWithin(point, this.#mountsOnNode));
-    if (above.sort((a, b) => a.point.length - b.point.length).at(-1)?.isShared === false)
+    if ((await findMount(this.#mountsOnNode))?.isShared === false)
       throw errors.csiNotShared({ directory: this.#node.csi.directories.root });
   }
 

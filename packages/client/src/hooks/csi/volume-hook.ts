@@ -17,7 +17,7 @@ export function csiVolumeIds({ allocation, group }: AllocationContext): string[]
   return [...new Set(requests.map((request) => volumeName(request, nameIndex(allocation))))].sort();
 }
 
-/** The CSI volumes of one allocation. It needs no `restore`: the journal has what an earlier agent published. */
+/** The CSI volumes of one allocation. The mount journal has what an earlier agent published. */
 export class VolumeHook implements AllocationHook {
   readonly name = "csi-volumes";
   readonly #node: NodeContext;
@@ -34,8 +34,8 @@ export class VolumeHook implements AllocationHook {
     this.#volumeIds = csiVolumeIds(context);
   }
 
-  prepare(): Promise<void> {
-    return (this.#acquiring ??= this.#acquire().finally(() => (this.#acquiring = undefined)));
+  ensure(): Promise<void> {
+    return this.#awaitVolumes(this.#context.signal);
   }
 
   forTask(context: TaskContext): TaskHook | undefined {
@@ -44,8 +44,10 @@ export class VolumeHook implements AllocationHook {
     const mounts = (): TaskMount[] => this.#mounts(context);
     return {
       name: this.name,
-      // Publishes again what a reboot has unmounted.
-      prepare: () => waitUnlessAborted(context.signal, () => this.prepare()),
+      // Publishes again what was unmounted since the task's last start.
+      ensure: async () => {
+        if (!context.running) await this.#awaitVolumes(context.signal);
+      },
       get mounts() {
         return mounts();
       },
@@ -66,6 +68,13 @@ export class VolumeHook implements AllocationHook {
     inBackground(this.#release());
   }
 
+  #awaitVolumes(signal: AbortSignal): Promise<void> {
+    return waitUnlessAborted(
+      signal,
+      () => (this.#acquiring ??= this.#acquire().finally(() => (this.#acquiring = undefined))),
+    );
+  }
+
   async #acquire(): Promise<void> {
     const AllocID = this.#context.allocation.ID;
     for (const VolumeID of this.#volumeIds)
@@ -84,7 +93,7 @@ export class VolumeHook implements AllocationHook {
     await Promise.all(this.#volumeIds.map(release));
   }
 
-  /** Lacks the volumes that are not published, but no task starts before `prepare` has published all. */
+  /** Lacks the volumes that are not published, but no task starts before `ensure` has published all. */
   #mounts({ allocation, group, task, environment }: TaskContext): TaskMount[] {
     const { journal, mounter } = this.#node.csi;
     return (task.VolumeMounts ?? []).flatMap((mount) => {

@@ -46,7 +46,7 @@ class MeshHook implements AllocationHook {
     if (proxied && task.task.Driver === MESH_DRIVER) return this.#proxyHook(proxied, task);
     const awaitSidecars = (): Promise<void> => this.#awaitSidecars(task);
     if (!services.some((one) => !hasProxyTask(one) && one.TaskName === task.task.Name) || this.#node.consul)
-      return { name: "mesh", prepare: awaitSidecars };
+      return { name: "mesh", ensure: awaitSidecars };
     return new NativeHook(this.#node, task, awaitSidecars);
   }
 
@@ -64,10 +64,10 @@ class MeshHook implements AllocationHook {
   }
 
   /** A task can call its upstreams from its first moment. If a sidecar fails for good, the task is killed. */
-  async #awaitSidecars({ task, signal }: TaskContext): Promise<void> {
+  async #awaitSidecars({ task, signal, running }: TaskContext): Promise<void> {
     const sidecars = this.#context.group.Tasks.filter(({ Driver, Lifecycle }) => Driver === MESH_DRIVER && Lifecycle);
     const areReady = (): boolean => sidecars.every(({ Name }) => this.#proxies.get(Name)?.ready);
-    if (taskPhase(task) === "poststop") return;
+    if (running || taskPhase(task) === "poststop") return;
     while (!areReady()) {
       signal.throwIfAborted();
       await new Promise<void>((resolve) => {

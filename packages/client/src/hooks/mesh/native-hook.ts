@@ -39,16 +39,11 @@ export class NativeHook implements TaskHook {
     return Object.fromEntries(Object.entries(all).filter(([name, value]) => value && task.Env?.[name] === undefined));
   }
 
-  async prepare(): Promise<void> {
-    await this.restore();
-    await this.#awaitSidecars();
-  }
-
-  async restore(): Promise<void> {
-    if (!this.needsDirectory) return;
+  async ensure(): Promise<void> {
     const { pool, tls } = this.#node;
     const options: ApiSocketOptions = { pool, tls, route: (request) => this.#route(request) };
-    this.#close ??= await openApiSocket(this.#context.directories.secrets, SOCKET, options);
+    if (this.needsDirectory) this.#close ??= await openApiSocket(this.#context.directories.secrets, SOCKET, options);
+    await this.#awaitSidecars();
   }
 
   stop(): void {

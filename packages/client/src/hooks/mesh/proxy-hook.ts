@@ -38,8 +38,6 @@ export class ProxyHook implements TaskHook, Subscriber {
   #closeListener: (() => void) | undefined;
   #explainTimer: Timer | undefined;
   #explained = "";
-  /** Changes with each `stop`, so that a `prepare` that was pending then leaves nothing open. */
-  #generation = 0;
 
   constructor(
     node: NodeContext,
@@ -60,33 +58,27 @@ export class ProxyHook implements TaskHook, Subscriber {
     this.needsVirtualAddresses = Boolean(sidecarProxyOf(service)?.TransparentProxy);
   }
 
-  async prepare(): Promise<void> {
-    await this.restore();
-    const transparent = sidecarProxyOf(this.#definition)?.TransparentProxy;
-    if (transparent) await redirectTraffic(transparent, this.#allocation, this.#task.environment, this.#node.networks);
-  }
-
-  async restore(): Promise<void> {
-    const generation = this.#generation;
-    const { allocation, environment, directory, directories } = this.#task;
+  async ensure(): Promise<void> {
+    const { allocation, environment, directory, running } = this.#task;
     const transparent = sidecarProxyOf(this.#definition)?.TransparentProxy;
     this.#settings = {
       ...proxySettings(allocation, this.#definition, (text) => environment.interpolate(text)),
       transparent: transparent ? await transparentSettings(transparent, directory.resolverFile) : undefined,
     };
-    if (this.#closeListener) return;
+    if (!this.#closeListener) await this.#listen(this.#settings);
+    if (transparent && !running) await redirectTraffic(transparent, this.#allocation, environment, this.#node.networks);
+  }
+
+  async #listen(settings: SidecarSettings): Promise<void> {
     const server = createServer((socket) => this.#accept(socket));
-    const close = await listenInDirectory(server, directories.secrets, AGENT_SOCKET);
-    if (generation !== this.#generation) return close();
-    this.#closeListener = close;
-    for (const { service } of this.#settings.upstreams) this.upstreams.add(service);
+    this.#closeListener = await listenInDirectory(server, this.#task.directories.secrets, AGENT_SOCKET);
+    for (const { service } of settings.upstreams) this.upstreams.add(service);
     this.#watch.subscribe(this);
     this.#explainTimer = this.#node.clock.every(EXPLAIN_INTERVAL_MS, () => this.#explain(), true);
     this.onChange();
   }
 
   stop(): void {
-    this.#generation++;
     this.#watch.unsubscribe(this);
     this.#explainTimer?.clear();
     const proxy = this.#proxy;

@@ -1,5 +1,5 @@
 import type { Driver, TaskNetwork } from "@steppe/drivers";
-import { errorMessage, type Logger } from "@steppe/shared";
+import { errorMessage, inBackground, type Logger } from "@steppe/shared";
 import {
   type Allocation,
   type AllocNetworkStatus,
@@ -32,7 +32,7 @@ interface AllocationNetworkOptions extends NetworkContext {
   readonly network: NetworkResource;
   /** Where the network's resolv.conf is written. */
   readonly resolverFile: string;
-  /** Called before a lost network is created again. Tasks that still run are cut off in the old one. */
+  /** Called before the network is created. Running tasks are in an earlier one, which is lost or unrecorded. */
   readonly onLost?: () => void;
 }
 
@@ -109,7 +109,7 @@ export class AllocationNetwork {
     const earlier = store.network(allocation.ID);
     if (earlier?.status && (await this.#isIntact(earlier))) return;
     if (list) await networks.plugins.assertInstalled(list);
-    if (earlier?.status) this.#options.onLost?.();
+    this.#options.onLost?.();
     // An interrupted setup or a reboot may have left address leases and firewall rules behind.
     if (earlier) await tearDownStored(allocation.ID, earlier, this.#options);
     const namespace = namespaceFile(allocation.ID);
@@ -181,27 +181,30 @@ export class AllocationNetwork {
 }
 
 /**
- * Goes through the networks of earlier agents. Tears down those of unknown allocations. Runs CNI CHECK on the others
- * and only logs a failure, because tasks are running in them. Handles one at a time, since nothing waits for it.
+ * Goes through the networks of earlier agents, and tears down those of unknown allocations. Then runs CNI CHECK on the
+ * others, one at a time since nothing waits for it, and only logs a failure, because tasks are running in them.
  */
 export async function reviewNetworks(
   context: NetworkContext,
   isLive: (allocationId: string) => boolean,
 ): Promise<void> {
-  const { store, networks, logger } = context;
+  for (const [id, stored] of [...context.store.networks()]) if (!isLive(id)) await tearDownStored(id, stored, context);
+  inBackground(checkNetworks(context));
+}
+
+async function checkNetworks({ store, networks, logger }: NetworkContext): Promise<void> {
   for (const [id, stored] of [...store.networks()]) {
     const { namespace, attachment, result, status } = stored;
-    if (!isLive(id)) await tearDownStored(id, stored, context);
-    else if (attachment && result && status && (await isNamespace(namespace)))
-      await networks.plugins.check(attachment, result).catch((error: unknown) => {
-        // The network may have been torn down meanwhile.
-        if (store.network(id) !== stored) return;
-        const fields = { allocation: id, reason: errorMessage(error) };
-        logger.warn(
-          "an allocation's network has changed since it was created: stop the allocation to replace it",
-          fields,
-        );
-      });
+    if (!attachment || !result || !status || !(await isNamespace(namespace))) continue;
+    await networks.plugins.check(attachment, result).catch((error: unknown) => {
+      // The network may have been torn down meanwhile.
+      if (store.network(id) !== stored) return;
+      const fields = { allocation: id, reason: errorMessage(error) };
+      logger.warn(
+        "an allocation's network has changed since it was created: stop the allocation to replace it",
+        fields,
+      );
+    });
   }
 }
 

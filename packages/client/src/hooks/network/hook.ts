@@ -50,7 +50,7 @@ function allocationHook(
         get network() {
           return network.namespace;
         },
-        prepare: () => join(network, context),
+        ensure: () => join(network, context),
       };
     },
     stop: (reason) => (reason === "finished" ? network.tearDown() : undefined),
@@ -61,17 +61,21 @@ function allocationHook(
 function resolverHook(dns: NetworkResource["DNS"] | undefined, resolverFile: string): AllocationHook | undefined {
   if (!dns) return undefined;
   let written: Promise<void> | undefined;
-  const write = ({ environment }: TaskContext): Promise<void> =>
-    (written ??= writeResolver(resolverFile, environment.interpolateValue(dns) as typeof dns).catch(
+  const write = async ({ environment, running }: TaskContext): Promise<void> => {
+    if (running) return;
+    await (written ??= writeResolver(resolverFile, environment.interpolateValue(dns) as typeof dns).catch(
       (error: unknown) => {
         written = undefined;
         throw error;
       },
     ));
-  return { name: "network", forTask: (context) => ({ name: "network", resolverFile, prepare: () => write(context) }) };
+  };
+  return { name: "network", forTask: (context) => ({ name: "network", resolverFile, ensure: () => write(context) }) };
 }
 
-function join(network: AllocationNetwork, context: TaskContext): Promise<void> {
+async function join(network: AllocationNetwork, context: TaskContext): Promise<void> {
+  // A running task keeps its namespace even if the pause container is lost. The next start repairs that.
+  if (context.running && network.namespace) return;
   const notify = (message: string): void => context.emit(events.driverMessage(message));
-  return waitUnlessAborted(context.signal, () => network.setUp(context.environment, notify));
+  await waitUnlessAborted(context.signal, () => network.setUp(context.environment, notify));
 }

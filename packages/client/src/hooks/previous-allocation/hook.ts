@@ -1,24 +1,35 @@
 import { errorMessage } from "@steppe/shared";
 import { keepsDisk } from "@steppe/structs";
 
+import { exists } from "../../directory/allocation-directory.js";
+import { waitUnlessAborted } from "../../tasks/abortable-wait.js";
 import * as events from "../../tasks/task-events.js";
 import type { AllocationContext, HookProvider } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
 import { migrateDisk } from "./disk-migration.js";
+import { findHolder } from "./held-resources.js";
 
 /**
- * Waits for the allocations that this one preempts or replaces, because it may need their ports and resources. Then
+ * Waits for the allocations that this one preempts or replaces, and for those that still hold what it needs. Then
  * takes over the ephemeral disk of the replaced one, if the group's disk is sticky or migrates.
  */
 export function previousAllocationHook(node: NodeContext): HookProvider {
-  return { forAllocation: (context) => ({ name: "previous-allocation", prepare: () => prepare(node, context) }) };
+  return { forAllocation: (context) => ({ name: "previous-allocation", ensure: () => ensure(node, context) }) };
 }
 
-async function prepare(node: NodeContext, context: AllocationContext): Promise<void> {
-  for (const id of context.allocation.PreemptedAllocations ?? []) await context.localAllocation(id)?.done;
+async function ensure(node: NodeContext, context: AllocationContext): Promise<void> {
+  if (context.started) return;
   const previousId = context.allocation.PreviousAllocation ?? "";
-  // Meanwhile a driver may have found a task that an earlier agent started but did not record.
-  if (previousId === "" || context.started) return;
+  for (const id of [...(context.allocation.PreemptedAllocations ?? []), previousId])
+    await waitUnlessAborted(context.signal, async () => await context.localAllocation(id)?.done);
+  for (;;) {
+    const held = findHolder(context.allocation, node.node(), [...context.localAllocations()]);
+    if (!held) break;
+    context.emit(events.waitingForResource(held.resource, held.holder.allocation.ID));
+    await waitUnlessAborted(context.signal, () => held.holder.done);
+  }
+  // The tasks' directories are built after this step. Another copy of the disk would replace their files.
+  if (previousId === "" || (await exists(context.directory.logs))) return;
   const reason = await inheritDisk(node, context, previousId);
   if (reason === undefined) return;
   node.logger.warn("cannot take over a disk", { allocation: context.allocation.ID, previous: previousId, reason });
@@ -29,7 +40,6 @@ async function prepare(node: NodeContext, context: AllocationContext): Promise<v
 /** Resolves with the reason if the group wants the previous disk and cannot get it. */
 async function inheritDisk(node: NodeContext, context: AllocationContext, id: string): Promise<string | undefined> {
   const previous = context.localAllocation(id);
-  await previous?.done;
   const { allocation, group, directory, signal } = context;
   if (!keepsDisk(group)) return undefined;
   const tasks = [...context.tasks.keys()];

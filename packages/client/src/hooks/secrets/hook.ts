@@ -1,70 +1,57 @@
+import { hasStatus, isOutage } from "../../servers/server-pool.js";
+import type { RecordPart } from "../../state/task-records.js";
 import * as events from "../../tasks/task-events.js";
-import type { HookProvider, TaskContext, TaskHook } from "../hook.js";
+import { type HookProvider, NotReady, type TaskContext } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
-import { readSecrets, type SecretSources } from "./task-secrets.js";
+import { readSecrets } from "./task-secrets.js";
+
+type Values = RecordPart<Readonly<Record<string, string>>>;
 
 /** Reads a task's `secret` blocks before each start, and provides their values as `${secret.NAME.KEY}`. */
 export function secretsHook(node: NodeContext): HookProvider {
-  return { forTask: (context) => new SecretsHook(node, context) };
+  return {
+    forTask: (context) => {
+      if (!context.task.Secrets?.length) return undefined;
+      const values: Values = context.record("secrets");
+      return {
+        name: "secrets",
+        needsDirectory: true,
+        needsCredentials: true,
+        get attributes() {
+          return values.value;
+        },
+        ensure: () => ensureValues(node, context, values),
+      };
+    },
+  };
 }
 
-class SecretsHook implements TaskHook {
-  readonly name = "secrets";
-  attributes: Readonly<Record<string, string>> | undefined;
-  readonly #node: NodeContext;
-  readonly #context: TaskContext;
-
-  constructor(node: NodeContext, context: TaskContext) {
-    this.#node = node;
-    this.#context = context;
-  }
-
-  get needsDirectory(): boolean {
-    return this.needsCredentials;
-  }
-
-  get needsCredentials(): boolean {
-    return (this.#context.task.Secrets ?? []).length > 0;
-  }
-
-  prepare(): Promise<void> {
-    const { clock, random } = this.#node;
-    const onMissing = (label: string): void => this.#context.emit(events.templateMessage(`Missing: ${label}`));
-    return this.#read({ clock, random, onMissing });
-  }
-
-  /** The task is running, so the hooks after this one must not wait for a variable that has been deleted. */
-  restore(): Promise<void> {
-    return this.#read(undefined);
-  }
-
-  async #read(wait: SecretSources["wait"]): Promise<void> {
-    const { Secrets: all, Vault: vault } = this.#context.task;
-    // The vault hook reads those with the provider "vault". Without a vault block, that name means a plugin.
-    const blocks = (all ?? []).filter(({ Provider }) => Provider !== "vault" || !vault);
-    if (blocks.length === 0) return;
-    const { environment, allocation, credentials, signal } = this.#context;
-    const { pool, providersDirectory } = this.#node;
-    const secrets = environment.interpolateValue(blocks) as typeof blocks;
-    const firstToken = credentials.token;
-    const sources = {
-      pool,
-      namespace: allocation.Namespace,
-      // The identity can be renewed during a long wait.
-      get token() {
-        return credentials.token;
-      },
-      providersDirectory,
-      signal,
-      wait,
-    };
-    try {
-      this.attributes = await readSecrets(secrets, sources);
-    } catch (error) {
-      // The token's signing key may have been removed. Retry once if that yields a new token.
-      await credentials.renewRevoked();
-      if (credentials.token === firstToken) throw error;
-      this.attributes = await readSecrets(secrets, sources);
-    }
+async function ensureValues(node: NodeContext, context: TaskContext, values: Values): Promise<void> {
+  const { task, environment, allocation, credentials, signal } = context;
+  // The vault hook reads those with the provider "vault". Without a vault block, that name means a plugin.
+  const blocks = (task.Secrets ?? []).filter(({ Provider }) => Provider !== "vault" || !task.Vault);
+  if (blocks.length === 0 || (context.running && values.value)) return;
+  const { pool, providersDirectory, clock, random } = node;
+  const onMissing = (label: string): void => context.emit(events.templateMessage(`Missing: ${label}`));
+  const firstToken = credentials.token;
+  const sources = {
+    pool,
+    namespace: allocation.Namespace,
+    // The identity can be renewed during a long wait.
+    get token() {
+      return credentials.token;
+    },
+    providersDirectory,
+    signal,
+    wait: { clock, random, onMissing },
+  };
+  try {
+    values.set(await readSecrets(environment.interpolateValue(blocks) as typeof blocks, sources));
+  } catch (error) {
+    const { cause } = error as Error;
+    if (isOutage(cause)) throw new NotReady(events.hookFailure("secrets", "no server answers"));
+    // The task's token has not been signed yet, or its signing key has been removed.
+    if (hasStatus(cause, 403) && (firstToken === "" || (await credentials.renewRevoked()))) throw new NotReady();
+    throw credentials.token === firstToken ? error : new NotReady();
   }
 }

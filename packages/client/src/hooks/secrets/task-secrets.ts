@@ -30,9 +30,8 @@ export interface SecretSources {
   /** The directory of the secret provider plugins, each named after its provider. */
   readonly providersDirectory: string;
   readonly signal: AbortSignal;
-  /** If set, a variable that does not exist is waited for. `onMissing` gets its name as a template would show it. */
-  readonly wait?:
-    { readonly clock: Clock; readonly random: Random; readonly onMissing: (label: string) => void } | undefined;
+  /** A variable that does not exist is waited for. `onMissing` gets its name as a template would show it. */
+  readonly wait: { readonly clock: Clock; readonly random: Random; readonly onMissing: (label: string) => void };
 }
 
 /** Reads a task's `secret` blocks into values named `secret.NAME.KEY`. @throws `secretFailed`, which is recoverable */
@@ -65,7 +64,6 @@ async function readVariable({ Path: secretPath, Config: config }: Secret, source
     });
   let response = await read();
   if (response.data) return response.data.Items;
-  if (!wait) throw new Error(`there is no variable ${secretPath} in the namespace ${namespace}`);
   wait.onMissing(`nomad.var.block(${secretPath}@${namespace})`);
   const retry = new Backoff({ minMs: 250, maxMs: 10_000, random: wait.random });
   while (!response.data) {

@@ -11,6 +11,7 @@ import {
   type RegisteredCheck,
   type Service,
   type ServiceCheck,
+  type ServiceKey,
   type ServiceRegistration,
   type Task,
   type TaskGroup,
@@ -37,9 +38,11 @@ export interface AllocationServicesOptions {
   readonly network: () => AllocNetworkStatus;
   /** A task's environment, for interpolating `${...}` in services. */
   readonly environment: (task: Task) => TaskEnvironment;
+  /** False while that environment is incomplete. */
+  readonly isKnown?: (task: Task) => boolean;
   readonly handle: (task: string) => TaskHandle | undefined;
-  /** Replaces the allocation's registrations on the servers. */
-  readonly register: (rows: readonly ServiceRegistration[]) => void;
+  /** Replaces the allocation's registrations on the servers, and removes the `stale` ones of an earlier agent. */
+  readonly register: (rows: readonly ServiceRegistration[], stale: readonly ServiceKey[]) => void;
   /** Takes the services with the provider `consul` instead of the servers, if the node has an external Consul. */
   readonly consul: ConsulServices | undefined;
   /** Called when a check's state has changed, which may change the allocation's health. */
@@ -85,6 +88,8 @@ export class AllocationServices {
   #published = new Map<string, ServiceRegistration>();
   /** Tasks that started before this were started by an earlier agent, whose rows the servers still have. */
   readonly #createdMs: number;
+  /** The rows that such an agent may have left, and this one has neither replaced nor removed. */
+  #inherited: ServiceKey[] | undefined;
 
   constructor(options: AllocationServicesOptions) {
     this.#options = options;
@@ -101,7 +106,8 @@ export class AllocationServices {
 
   /** Call this after every change of a task's state. */
   observe(states: ReadonlyMap<string, TaskState>): void {
-    if (this.#withdrawn) return;
+    if (this.#withdrawn || this.#services().some((defined) => this.#lacksValues(defined))) return;
+    this.#inherit(states);
     let changed = this.#outdated;
     this.#outdated = false;
     for (const name of this.#stoppingTasks)
@@ -135,8 +141,9 @@ export class AllocationServices {
   }
 
   /** Deregisters all services for good, because the allocation is stopping. */
-  withdraw(): void {
+  withdraw(states: ReadonlyMap<string, TaskState>): void {
     if (this.#withdrawn) return;
+    this.#inherit(states);
     this.#withdrawn = true;
     for (const [key, registered] of this.#registered) this.#stopService(key, registered);
     this.#register();
@@ -203,7 +210,44 @@ export class AllocationServices {
         return { ...row, Checks: checks.map((check) => kept(check) ?? registeredCheck(check)) };
       });
     this.#published = new Map(rows.map((row) => [row.ID, row]));
-    this.#options.register(rows);
+    const stale = (this.#inherited ?? []).filter(({ ID }) => !all.some(({ row }) => row.ID === ID));
+    this.#inherited &&= this.#inherited.filter((key) => !stale.includes(key) && !this.#published.has(key.ID));
+    this.#options.register(rows, stale);
+  }
+
+  #inherit(states: ReadonlyMap<string, TaskState>): void {
+    const wasStartedEarlier = (name: string): boolean =>
+      Date.parse(states.get(name)?.StartedAt ?? "") < this.#createdMs;
+    // The servers remove the services of an allocation that has ended.
+    const hasEnded = (): boolean => [...states.values()].every(({ State }) => State === TaskStateName.dead);
+    this.#inherited ??= this.#services()
+      .filter(({ tasks }) => tasks.every(wasStartedEarlier) && !hasEnded())
+      .map((defined) => this.#keyOf(defined, defined.service));
+  }
+
+  /** Whether the service would be registered with `${...}` in place of a value that is still being read. */
+  #lacksValues(defined: DefinedService): boolean {
+    const { environment, isKnown = () => true } = this.#options;
+    const task = this.#taskOf(defined);
+    return !isKnown(task) && JSON.stringify(environment(task).interpolateValue(defined.service)).includes("${");
+  }
+
+  /** The task whose environment a service is interpolated with. */
+  #taskOf({ task }: DefinedService): Task {
+    return task ?? (this.#group.Tasks[0] as Task);
+  }
+
+  /** The key of `defined` itself, or of the service whose sidecar it is. */
+  #keyOf(defined: DefinedService, { Name, PortLabel }: Service): ServiceKey {
+    const { allocation, environment } = this.#options;
+    const ServiceName = environment(this.#taskOf(defined)).interpolate(Name);
+    const isOfGroup = defined.sidecarOf || this.#group.Services?.includes(defined.service);
+    const part = isOfGroup ? `group-${this.#group.Name}` : (defined.task?.Name ?? "");
+    return {
+      ID: `_nomad-task-${allocation.ID}-${part}-${ServiceName}-${PortLabel}`,
+      ServiceName,
+      Namespace: allocation.Namespace,
+    };
   }
 
   /** Undefined if the service belongs in the built-in catalog. */
@@ -216,22 +260,17 @@ export class AllocationServices {
     this.#registered.delete(key);
   }
 
-  #startService({ service, task, sidecarOf }: DefinedService, starts: string): RegisteredService {
+  #startService(defined: DefinedService, starts: string): RegisteredService {
+    const { service, sidecarOf } = defined;
     const { allocation, node, environment } = this.#options;
-    const env = environment(task ?? (this.#group.Tasks[0] as Task));
-    const name = env.interpolate(service.Name);
+    const env = environment(this.#taskOf(defined));
     const canary = allocation.DeploymentStatus?.Canary === true;
     const tags = (canary && service.CanaryTags?.length ? service.CanaryTags : service.Tags) ?? [];
     const meta = canary && service.CanaryMeta ? service.CanaryMeta : service.Meta;
     const { address, port } = this.#resolveAddress(service, service.PortLabel, service.AddressMode, env);
     const own = (this.#group.Services ?? []).includes(service);
-    const part = own || sidecarOf ? `group-${this.#group.Name}` : (task?.Name ?? "");
-    const idOf = ({ Name, PortLabel }: Service): string =>
-      `_nomad-task-${allocation.ID}-${part}-${env.interpolate(Name)}-${PortLabel}`;
     const row: ServiceRegistration = {
-      ID: idOf(service),
-      ServiceName: name,
-      Namespace: allocation.Namespace,
+      ...this.#keyOf(defined, service),
       NodeID: node().ID,
       Datacenter: node().Datacenter,
       JobID: allocation.JobID,
@@ -249,7 +288,7 @@ export class AllocationServices {
       }),
       ...(service.EnableTagOverride && { EnableTagOverride: true }),
       ...(own && meshFields(service, env)),
-      ...(sidecarOf && sidecarFields(sidecarOf, idOf(sidecarOf), allocation, env)),
+      ...(sidecarOf && sidecarFields(sidecarOf, this.#keyOf(defined, sidecarOf).ID, allocation, env)),
     };
     const checks = (service.Checks ?? []).map((check) => this.#check(service, check, row, env));
     for (const check of checks) check.start();
@@ -329,7 +368,7 @@ export class AllocationServices {
     if (!consul) return new CheckRunner(options);
     return new ConsulCheck(consul.registrar, checkDefinition(row.ID, check, target), {
       ...options,
-      // After a restart of the agent, a script must not fail only because its task has not been recovered yet.
+      // A script must not fail only because its task is restarting.
       probe: async (timeoutMs, signal) =>
         this.#options.handle(task) ? await options.probe(timeoutMs, signal) : undefined,
       onChange: onCheckChange,

@@ -1,8 +1,8 @@
 import { must } from "@steppe/shared";
-import type { TaskState } from "@steppe/structs";
+import { type TaskState, TaskStateName } from "@steppe/structs";
 
 import type { CheckResult } from "../../tasks/check-result.js";
-import type { AllocationContext, AllocationHook, HookChange, HookProvider, StopReason } from "../hook.js";
+import type { AllocationContext, AllocationHook, HookChange, HookProvider, StopReason, TaskView } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
 import { AllocationServices } from "./allocation-services.js";
 import { ConsulServices } from "./consul-services.js";
@@ -40,8 +40,9 @@ class ServicesHook implements AllocationHook {
       node,
       network: () => context.networkStatus,
       environment: (task) => must(context.tasks.get(task.Name), "every task has a runner").environment,
+      isKnown: (task) => context.tasks.get(task.Name)?.environmentKnown === true,
       handle: (task) => context.tasks.get(task)?.handle,
-      register: (rows) => registerServices(allocation.ID, rows),
+      register: (rows, stale) => registerServices(allocation.ID, rows, stale),
       consul: consul && new ConsulServices(consul.registrar, context),
       onCheckChange: () => context.onHealthChange(),
       onUnhealthy: (task, check) => this.#failUnhealthy(task, check),
@@ -65,20 +66,26 @@ class ServicesHook implements AllocationHook {
         if (this.#revision === revisionOf(this.#context)) return;
         this.#revision = revisionOf(this.#context);
         this.#services.update(this.#context.group);
-        return this.#services.observe(this.#states());
+        return this.#observe();
       case "taskState":
-        return this.#services.observe(this.#states());
+        return this.#observe();
       case "taskStopping":
         return this.#services.leave(change.task, this.#states());
       case "stopping":
         // Deregister before `shutdown_delay` begins: the delay gives clients time to move to other instances.
-        return this.#services.withdraw();
+        return this.#services.withdraw(this.#states());
     }
   }
 
   stop(reason: StopReason): void {
     if (reason === "detached") this.#services.detach();
-    else this.#services.withdraw();
+    else this.#services.withdraw(this.#states());
+  }
+
+  /** The registrations of an earlier agent stay as they are until it is known which tasks still run. */
+  #observe(): void {
+    const isInDoubt = ({ recovering, state }: TaskView): boolean => recovering && state.State === TaskStateName.running;
+    if (![...this.#context.tasks.values()].some(isInDoubt)) this.#services.observe(this.#states());
   }
 
   /** A check that names no task fails all long-running tasks: the main tasks and the sidecars. */

@@ -1,72 +1,169 @@
-import type { TaskOwner } from "@steppe/linux";
+import { createHash } from "node:crypto";
 
-import { inBackground } from "@steppe/shared";
+import { errorMessage, inBackground } from "@steppe/shared";
+import type { Template } from "@steppe/structs";
+import { bytesOf, parseTemplate, type Template as ParsedTemplate } from "@steppe/template";
 
 import { AGENT_NODE } from "../../consul/template-queries.js";
+import { WatchedQueries } from "../../servers/watched-queries.js";
+import type { RecordPart } from "../../state/task-records.js";
 import * as events from "../../tasks/task-events.js";
-import type { HookProvider, TaskContext, TaskHook } from "../hook.js";
+import { type HookProvider, NotReady, type TaskContext, type TaskHook } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
-import { TaskTemplates } from "./task-templates.js";
-import { type TemplateSettings, templateSettings } from "./template-settings.js";
+import { parseVariables } from "./env-file.js";
+import { describeMissing, type MissingData, render, type Rendering, type RenderSources } from "./render.js";
+import { TemplateFiles } from "./template-files.js";
+import { type TemplateSettings, templateSettings, templateWait } from "./template-settings.js";
+
+/** Debounce: changes within this time are rendered together. */
+const DEBOUNCE_MS = 100;
+/** After waiting this long for missing data, the task gets an event that names it. */
+const MISSING_REPORT_MS = 3_000;
+/** How long a restart waits for this agent's first responses, before it goes on with the files that the task has. */
+const LOADING_WAIT_MS = 10_000;
+/** Moves every field of a date and a time. */
+const ANOTHER_TIME_MS = 400 * 24 * 3600_000 + 3_661_000;
+const JWT = /eyJ[\w-]+\.[\w-]+\.[\w-]+/g;
+
+/** What the record has of one template. The digests are missing while its file is being replaced. */
+interface Written {
+  readonly inputs?: string;
+  readonly text?: string;
+  readonly variables?: Readonly<Record<string, string>> | undefined;
+}
+
+/** The next step for one template. */
+interface Update {
+  readonly index: number;
+  readonly template: Template;
+  readonly written: Written;
+  /** The file's new content. Undefined if only the record changes. */
+  readonly text: string | undefined;
+}
 
 /** Renders a task's templates before it starts, and again whenever their data changes. */
 export function templatesHook(node: NodeContext): HookProvider {
   const settings = templateSettings(node.config, node.sockaddr);
-  return { forTask: (context) => new TemplatesHook(node, settings, context) };
+  return {
+    forTask: (context) => (context.task.Templates?.length ? new TemplatesHook(node, settings, context) : undefined),
+  };
 }
 
+/**
+ * A file is written when the data that its template reads differs from the record. So no restart of the agent replaces
+ * a file that the task has edited, or one with a time or a random value in it. Each template succeeds or fails alone.
+ */
 class TemplatesHook implements TaskHook {
   readonly name = "templates";
+  readonly needsDirectory = true;
+  readonly needsCredentials = true;
   readonly #node: NodeContext;
   readonly #settings: TemplateSettings;
   readonly #context: TaskContext;
-  #templates: TaskTemplates | undefined;
+  readonly #files: TemplateFiles;
+  readonly #queries: WatchedQueries;
+  /** By the template's position in the task. A job with other templates gets another allocation. */
+  readonly #written: RecordPart<Readonly<Record<number, Written>>>;
+  readonly #parsed: ParsedTemplate[] = [];
+  /** While changes are being collected: when to render them, and the latest that this can become. */
+  #debounce: { readonly atMs: number; readonly limitMs: number } | undefined;
+  #missing: { readonly sinceMs: number; readonly isLoading: boolean } | undefined;
+  /** What the last pass threw. */
+  #problem: Error | undefined;
 
   constructor(node: NodeContext, settings: TemplateSettings, context: TaskContext) {
+    const { pool, consul, clock, random, logger } = node;
     this.#node = node;
     this.#settings = settings;
     this.#context = context;
+    this.#files = new TemplateFiles(context.directories);
+    this.#written = context.record("templates");
+    this.#queries = new WatchedQueries({
+      pool: consul?.queries.inFrontOf(pool) ?? pool,
+      token: () => context.credentials.token,
+      onDenied: () => inBackground(context.credentials.renewRevoked()),
+      queryWaitMs: settings.queryWaitMs,
+      onChange: () => this.#dataChanged(),
+      clock,
+      random,
+      logger,
+    });
   }
 
-  get needsDirectory(): boolean {
-    return this.#hasTemplates;
+  get variables(): Record<string, string> {
+    const all = Object.values(this.#written.value ?? {}).map(({ variables }) => variables);
+    return Object.assign({}, ...all) as Record<string, string>;
   }
 
-  get needsCredentials(): boolean {
-    return this.#hasTemplates;
+  /** A restart goes on with the files that the task has, unless `render_templates` is set. */
+  get optional(): boolean {
+    const { running, task } = this.#context;
+    const isLoading = this.#missing?.isLoading && this.#nowMs - this.#missing.sinceMs < LOADING_WAIT_MS;
+    const areWritten = (task.Templates ?? []).every((_, index) => this.#written.value?.[index]?.text !== undefined);
+    return running || (areWritten && !isLoading && !task.RestartPolicy.RenderTemplates);
   }
 
-  get variables(): Record<string, string> | undefined {
-    return this.#templates?.variables;
+  async ensure(): Promise<void> {
+    const context = this.#context;
+    const waitMs = context.running && this.#debounce ? this.#debounce.atMs - this.#nowMs : 0;
+    if (waitMs > 0) context.ensureAgain(this, waitMs);
+    else {
+      this.#debounce = undefined;
+      this.#problem = await this.#pass();
+    }
+    if (this.#problem) throw this.#problem;
   }
 
-  async prepare(): Promise<void> {
-    if (!this.#hasTemplates) return;
-    // The files are kept up to date anyway. A restart preserves the task's edits unless `render_templates` is set.
-    if (this.#templates?.rendered && !this.#context.task.RestartPolicy.RenderTemplates) return;
-    const owner = await this.#context.owner();
-    await (this.#templates ??= this.#create(owner)).renderAll(this.#context.signal);
-  }
-
-  async restore(): Promise<void> {
-    if (!this.#hasTemplates) return;
-    const owner = await this.#context.owner();
-    await (this.#templates ??= this.#create(owner)).renderAfterRestart();
+  onEnvironmentChange(): void {
+    this.#debounce = undefined;
   }
 
   stop(): void {
-    this.#templates?.stop();
+    this.#queries.stop();
   }
 
-  get #hasTemplates(): boolean {
-    return (this.#context.task.Templates ?? []).length > 0;
+  get #nowMs(): number {
+    return this.#node.clock.monotonicMs();
   }
 
-  #create(owner: TaskOwner | undefined): TaskTemplates {
-    const context = this.#context;
-    const { pool, consul, clock, random, logger } = this.#node;
-    // This snapshot is taken before any template is rendered, so templates never see each other's variables.
-    const { task, allocation, node, directories, environment, credentials, secretSource } = context;
+  /** Updates every file whose data is there. Returns what holds up the others. */
+  async #pass(): Promise<Error | undefined> {
+    const { templates, sources } = await this.#gather();
+    const missing: MissingData[] = [];
+    const failures: { template: Template; error: unknown }[] = [];
+    const updates: Update[] = [];
+    for (const [index, template] of templates.entries())
+      await this.#compare(index, template, sources, missing).then(
+        (update) => update && updates.push(update),
+        (error: unknown) => failures.push({ template, error }),
+      );
+    // Behind unknown data there may be more, such as credentials that must not be issued again.
+    if (missing.every(({ state }) => state === "absent")) {
+      this.#queries.retain(sources.used);
+      sources.secrets?.retain?.(sources.used);
+    }
+    const done: Update[] = [];
+    for (const update of updates)
+      await this.#write(update).then(
+        () => done.push(update),
+        (error: unknown) => failures.push({ template: update.template, error }),
+      );
+    this.#commit(done);
+    const waiting = this.#noteMissing(missing);
+    const [failure] = failures;
+    if (!failure) return waiting;
+    // An error may quote a secret, and it ends up in task events.
+    const reason = sources.secrets?.redact(errorMessage(failure.error)) ?? errorMessage(failure.error);
+    if (this.optional) return new Error(`${failure.template.DestPath} keeps its content: ${reason}`);
+    return reason === errorMessage(failure.error) ? (failure.error as Error) : new Error(reason);
+  }
+
+  async #gather(): Promise<{ templates: Template[]; sources: RenderSources }> {
+    const { task, allocation, node, secretSource: secrets } = this.#context;
+    const owner = await this.#context.owner();
+    secrets?.subscribe?.(() => this.#dataChanged());
+    // Templates never see each other's variables.
+    const environment = this.#context.environmentBefore(this);
     // Only the paths are interpolated: `${...}` in a template's text belongs to the template.
     const templates = (task.Templates ?? []).map((template) => ({
       ...template,
@@ -75,23 +172,119 @@ class TemplatesHook implements TaskHook {
       SourcePath: environment.interpolate(template.SourcePath),
       DestPath: environment.interpolate(template.DestPath),
     }));
-    return new TaskTemplates({
-      templates,
+    const sources = {
       namespace: allocation.Namespace,
-      nodeName: consul ? AGENT_NODE : node.Name,
-      directories,
-      env: () => ({ ...environment.interpolationValues, ...secretSource?.variables?.() }),
-      secretSource,
+      nodeName: this.#node.consul ? AGENT_NODE : node.Name,
+      env: { ...environment.interpolationValues, ...secrets?.variables?.() },
+      queries: this.#queries,
+      secrets,
+      files: this.#files,
       settings: this.#settings,
-      pool: consul?.queries.inFrontOf(pool) ?? pool,
-      token: () => credentials.token,
-      onDenied: () => inBackground(credentials.renewRevoked()),
-      notify: (message) => context.emit(events.templateMessage(message)),
-      onChange: (change) => context.applyChangeMode(change),
-      onFailure: (reason) => context.fail(reason),
-      clock,
-      random,
-      logger,
-    });
+      nowMs: this.#node.clock.nowMs(),
+      used: new Set<string>(),
+    };
+    return { templates, sources };
   }
+
+  /** Compares one template with its record. Undefined if nothing is to be done, or its data is `missing`. */
+  async #compare(
+    index: number,
+    template: Template,
+    sources: RenderSources,
+    missing: MissingData[],
+  ): Promise<Update | undefined> {
+    const { running, hasRun, task, environmentKnown } = this.#context;
+    // Without a record, the file is all that is known of what a task was given.
+    const isUnrecorded = !this.#written.value?.[index] && (running || (hasRun && template.Once));
+    const found = isUnrecorded ? await this.#files.current(template) : undefined;
+    if (found !== undefined) this.#record(index, { ...describe(template, found), inputs: UNRECORDED });
+    const known = this.#written.value?.[index];
+    const isLost = !running && !this.#files.exists(template);
+    if (template.Once && known?.text !== undefined && !isLost) return undefined;
+    const delimiters = { left: template.LeftDelim, right: template.RightDelim };
+    const parsed = (this.#parsed[index] ??= parseTemplate(await this.#files.source(template), delimiters));
+    const rendering = render(template, parsed, sources);
+    const { text, inputs } = rendering;
+    missing.push(...rendering.missing);
+    if (rendering.missing.length > 0) return undefined;
+    if (!environmentKnown && (rendering.readsEnvironment || template.DestPath.includes("${"))) return undefined;
+    const rewrites = isLost || (!running && task.RestartPolicy.RenderTemplates);
+    if (inputs === known?.inputs && !rewrites) return undefined;
+    const written = { ...describe(template, text), inputs };
+    let isCurrent: boolean;
+    if (known?.inputs === UNRECORDED && running) {
+      const again = render(template, parsed, { ...sources, nowMs: sources.nowMs + ANOTHER_TIME_MS });
+      isCurrent = !showsNewData(await this.#files.current(template), rendering, again);
+    } else if (known && !rewrites) isCurrent = known.text === written.text;
+    else isCurrent = text === (await this.#files.current(template, bytesOf(text).length));
+    return { index, template, written, text: isCurrent ? undefined : text };
+  }
+
+  /** The record says first that the file is in doubt, so that the next agent writes it again. */
+  async #write({ index, template, text }: Update): Promise<void> {
+    if (text === undefined) return;
+    const before = this.#written.value?.[index];
+    if (before) this.#record(index, { variables: before.variables });
+    await this.#context.saveRecord();
+    await this.#files.write(template, text);
+  }
+
+  /** Records the files together with the changes that they cause. */
+  #commit(updates: readonly Update[]): void {
+    const { running, task } = this.#context;
+    // Splay: a random delay, because restarting all tasks that read the same data at once would cause an outage.
+    const splayMs = this.#node.random.next() * Math.max(...(task.Templates ?? []).map(({ Splay }) => Splay / 1e6));
+    for (const { index, template, written, text } of updates) {
+      const { ChangeMode: mode, ChangeSignal: signal, ChangeScript: script, Once: once } = template;
+      const isChange = text !== undefined && !once && (running || this.#written.value?.[index] !== undefined);
+      this.#record(index, written);
+      const reason = `Template with change_mode ${mode} re-rendered`;
+      // The servers space rolling restarts out, and must learn of all allocations before the first has restarted.
+      if (isChange)
+        this.#context.applyChangeMode({ mode, signal, script, reason, delayMs: mode === "rolling" ? 0 : splayMs });
+    }
+  }
+
+  #record(index: number, written: Written): void {
+    this.#written.set({ ...this.#written.value, [index]: written });
+  }
+
+  #noteMissing(missing: readonly MissingData[]): NotReady | undefined {
+    const sinceMs = this.#missing?.sinceMs ?? this.#nowMs;
+    this.#missing =
+      missing.length > 0 ? { sinceMs, isLoading: missing.some(({ state }) => state === "loading") } : undefined;
+    if (!this.#missing) return undefined;
+    const quietMs = sinceMs + MISSING_REPORT_MS - this.#nowMs;
+    if (quietMs > 0) this.#context.ensureAgain(this, quietMs);
+    // A running task misses nothing while a new agent fetches its data.
+    if (quietMs > 0 || (this.#context.running && this.#missing.isLoading)) return new NotReady();
+    return new NotReady(events.templateMessage(`Missing: ${describeMissing(missing)}`));
+  }
+
+  #dataChanged(): void {
+    const { running, task } = this.#context;
+    if (!running) return this.#context.ensureAgain(this);
+    const waits = (task.Templates ?? []).map(({ Wait: wait }) => templateWait(wait, this.#settings));
+    const after = (field: "minMs" | "maxMs"): number =>
+      this.#nowMs + Math.max(DEBOUNCE_MS, ...waits.map((wait) => wait[field]));
+    const limitMs = this.#debounce?.limitMs ?? after("maxMs");
+    this.#debounce = { atMs: Math.min(after("minMs"), limitMs), limitMs };
+    this.#context.ensureAgain(this, this.#debounce.atMs - this.#nowMs);
+  }
+}
+
+/** In place of a digest of the inputs, for a file that was found. */
+const UNRECORDED = "unrecorded";
+
+function describe({ Envvars, DestPath }: Template, text: string): Written {
+  const digest = createHash("sha256").update(`${DestPath}\0`).update(bytesOf(text)).digest("base64");
+  return { text: digest, variables: Envvars ? parseVariables(text) : undefined };
+}
+
+/**
+ * Whether a file without a record is out of date. A difference proves that only if the template reads data, gives the
+ * same text each time, and differs in more than the task's tokens, which earlier releases did not keep.
+ */
+function showsNewData(found: string | undefined, { text, readsData }: Rendering, again: Rendering): boolean {
+  return readsData && text === again.text && found?.replace(JWT, "") !== text.replace(JWT, "");
 }

@@ -20,8 +20,10 @@ export interface SecretCacheOptions {
   readonly token: () => string;
   readonly onDenied: () => void;
   readonly onChange: () => void;
-  /** Stores `issued` for the next agent. Never rejects. */
-  readonly save: () => Promise<void>;
+  /** What an earlier agent was issued. */
+  readonly restored: Readonly<Record<string, FetchedSecret>>;
+  /** Called when `issued` has changed. */
+  readonly onIssued: () => void;
 }
 
 interface Entry {
@@ -31,6 +33,8 @@ interface Entry {
   fetched: FetchedSecret | undefined;
   /** The error of the last request, or "". */
   failure: string;
+  /** It was fetched with a token that has been replaced. */
+  isOutdated?: boolean;
 }
 
 export const keyOf = ({ kind, path, data, destination }: SecretQuery): string =>
@@ -48,23 +52,20 @@ export class SecretCache {
   readonly #options: SecretCacheOptions;
   readonly #entries = new Map<string, Entry>();
   /** What an earlier agent was issued, until a template asks for it. */
-  #restored = new Map<string, FetchedSecret>();
+  readonly #restored: Map<string, FetchedSecret>;
 
   constructor(options: SecretCacheOptions) {
     this.#options = options;
+    this.#restored = new Map(Object.entries(options.restored));
     options.session.signal.addEventListener("abort", () => this.#entries.forEach(({ stop }) => stop.abort()));
   }
 
   /** The credentials and certificates that the next agent must reuse, because new ones would restart the task. */
   get issued(): Record<string, FetchedSecret> {
     const issued = Object.fromEntries(this.#restored);
-    for (const [key, { query, fetched }] of this.#entries)
-      if (fetched && isIssued(query, fetched.secret)) issued[key] = fetched;
+    for (const [key, { query, fetched, isOutdated }] of this.#entries)
+      if (fetched && !isOutdated && isIssued(query, fetched.secret)) issued[key] = fetched;
     return issued;
-  }
-
-  restore(issued: Readonly<Record<string, FetchedSecret>>): void {
-    this.#restored = new Map(Object.entries(issued));
   }
 
   /** Returns the cached secret or the reason why there is none. The first call starts to watch it. */
@@ -75,7 +76,8 @@ export class SecretCache {
       entry = { query, stop: new AbortController(), fetched: this.#restored.get(key), failure: "" };
       this.#restored.delete(key);
       this.#entries.set(key, entry);
-      inBackground(this.#watch(entry, entry.fetched ? "restored" : "missing"));
+      if (!this.#options.session.signal.aborted)
+        inBackground(this.#watch(entry, entry.fetched ? "restored" : "missing"));
     }
     return { secret: entry.fetched?.secret, failure: entry.failure };
   }
@@ -92,11 +94,13 @@ export class SecretCache {
 
   /** Tries once to fetch everything with a new token, because leases end with the old one. Certificates stay valid. */
   async refresh(): Promise<void> {
+    for (const [key, { secret }] of this.#restored) if (!secret.data?.["certificate"]) this.#restored.delete(key);
     const stale = [...this.#entries.values()].filter(({ query, fetched }) => query.kind !== "pki" || !fetched);
     await Promise.all(
       stale.map(async (entry) => {
         entry.stop.abort();
         entry.stop = new AbortController();
+        entry.isOutdated = true;
         inBackground(this.#watch(entry, (await this.#fetch(entry)) ? "fetched" : "missing"));
       }),
     );
@@ -117,14 +121,15 @@ export class SecretCache {
 
   /** Returns false after a failure. */
   async #fetch(entry: Entry): Promise<boolean> {
-    const { session, token, onDenied, onChange, save } = this.#options;
+    const { session, token, onDenied, onChange, onIssued } = this.#options;
     const { query, stop } = entry;
     try {
       const secret = await fetchSecret(session, token(), query);
       if (stop.signal.aborted) return false;
       entry.fetched = { secret, fetchedAtMs: session.clock.nowMs() };
       entry.failure = "";
-      if (isIssued(query, secret)) await save();
+      entry.isOutdated = false;
+      if (isIssued(query, secret)) onIssued();
       onChange();
       return true;
     } catch (error) {

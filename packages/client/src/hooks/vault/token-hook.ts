@@ -1,43 +1,55 @@
 import { setMaxListeners } from "node:events";
+import { readFileSync, statSync } from "node:fs";
+import { rm } from "node:fs/promises";
+import * as path from "node:path";
 
 import { requestVault, VaultError } from "@steppe/api/vault";
-import { errorMessage } from "@steppe/shared";
+import { writeTaskFile } from "@steppe/linux";
+import { errorMessage, inBackground } from "@steppe/shared";
 import { type Vault, VAULT_IDENTITY_NAME } from "@steppe/structs";
 
+import { addressProblem, vaultConnection, type VaultSettings } from "../../config/vault-settings.js";
 import { errors } from "../../errors/index.js";
-import type { SecretSource, SecretSubscriber } from "../../tasks/secret-source.js";
-import type { StopReason, TaskContext, TaskHook } from "../hook.js";
+import type { RecordPart } from "../../state/task-records.js";
+import { waitUnlessAborted } from "../../tasks/abortable-wait.js";
+import { Redactor } from "../../tasks/redactor.js";
+import type { SecretSource } from "../../tasks/secret-source.js";
+import { NotReady, type StopReason, type TaskContext, type TaskHook } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
 import { vaultEvent } from "./events.js";
-import { Redactor } from "../../tasks/redactor.js";
-import { hasVaultSecrets, readSecretBlocks, waitForSecretBlocks } from "./secret-blocks.js";
-import { SecretCache } from "./secret-cache.js";
+import { ensureSecretBlocks, secretBlockValues } from "./secret-blocks.js";
+import { type FetchedSecret, SecretCache } from "./secret-cache.js";
 import { fetchSecret } from "./secret-request.js";
 import type { VaultSession } from "./session.js";
-import { addressProblem, vaultConnection, type VaultSettings } from "../../config/vault-settings.js";
-import { TaskToken, type VaultAuth } from "./task-token.js";
-import { TokenFiles } from "./token-files.js";
+import { isRefusal, logIn, TokenRenewal, type VaultAuth } from "./task-token.js";
 import { vaultFunctions } from "./vault-functions.js";
+
+/** What the next agent needs to continue without a login and without new credentials. */
+interface SavedSession {
+  readonly auth: VaultAuth;
+  readonly loggedInAtMs: number;
+  readonly issued: Readonly<Record<string, FetchedSecret>>;
+}
 
 /** Gives a task with a `vault` block its token, the values of its `secret` blocks, and its templates' secrets. */
 export class TokenHook implements TaskHook {
   readonly name = "vault";
   readonly needsDirectory = true;
   readonly secretSource: SecretSource;
-  attributes: Readonly<Record<string, string>> | undefined;
   readonly #node: NodeContext;
   readonly #settings: VaultSettings;
   readonly #context: TaskContext;
   readonly #block: Vault;
   readonly #namespace: string;
-  readonly #stop = new AbortController();
   readonly #session: VaultSession;
-  readonly #files: TokenFiles;
-  readonly #token: TaskToken;
+  readonly #saved: RecordPart<SavedSession>;
+  /** Where release 71f135ec kept the session, on the disk. */
+  readonly #oldFile: string;
   readonly #cache: SecretCache;
   readonly #redactor = new Redactor();
-  #templates: SecretSubscriber | undefined;
-  #resuming: Promise<void> | undefined;
+  #renewal: TokenRenewal | undefined;
+  #isSpent = false;
+  #onChange: (() => void) | undefined;
 
   constructor(node: NodeContext, settings: VaultSettings, context: TaskContext, block: Vault) {
     this.#node = node;
@@ -46,39 +58,34 @@ export class TokenHook implements TaskHook {
     this.#block = block;
     const connection = vaultConnection(settings, block.Namespace);
     this.#namespace = connection.namespace;
-    const { signal } = this.#stop;
+    const { signal } = context;
     // Every pending request listens, and a template can read any number of secrets at once.
     setMaxListeners(0, signal);
-    const session: VaultSession = (this.#session = {
+    this.#session = {
       request: (request) => requestVault(connection, { ...request, signal }),
       notify: (message) => context.emit(vaultEvent(this.#redactor.redact(message))),
       signal,
       clock: node.clock,
       random: node.random,
-    });
-    this.#files = new TokenFiles(context);
-    const identity = { AllocID: context.allocation.ID, TaskName: context.task.Name, IdentityName: VAULT_IDENTITY_NAME };
-    this.#token = new TaskToken({
-      session,
-      authPath: settings.jwt_auth_backend_path,
-      role: block.Role || settings.create_from_role,
-      renews: !block.AllowTokenExpiration,
-      identity: async () => (await node.signer.sign(identity)).JWT,
-      store: (auth) => this.#store(auth),
-      onReplaced: () => this.#onTokenReplaced(),
-    });
+    };
+    this.#saved = context.record("vault");
+    this.#oldFile = `${context.directory.stateDirectory(context.task.Name)}.vault.json`;
+    const old = !this.#saved.value && context.hasRun ? readOldSession(this.#oldFile) : undefined;
+    if (old) this.#saved.set(old);
+    this.#redactor.add(this.#token);
     this.#cache = new SecretCache({
-      session,
-      token: () => this.#tokenText,
-      onDenied: () => this.#token.check(),
-      onChange: () => this.#templates?.onChange(),
-      save: () => this.#save(this.#token.auth),
+      session: this.#session,
+      restored: this.#saved.value?.issued ?? {},
+      token: () => this.#token,
+      onDenied: () => this.#renewal?.check(),
+      onChange: () => this.#onChange?.(),
+      onIssued: () => this.#recordIssued(),
     });
     this.secretSource = {
       functions: (pass) => vaultFunctions(this.#cache, this.#redactor, pass),
       redact: (message) => this.#redactor.redact(message),
       variables: () => this.#allVariables,
-      subscribe: (subscriber) => (this.#templates = subscriber),
+      subscribe: (onChange) => (this.#onChange = onChange),
       retain: (keys) => this.#cache.retain(keys),
     };
   }
@@ -87,96 +94,117 @@ export class TokenHook implements TaskHook {
     return this.#block.Env ? this.#allVariables : undefined;
   }
 
-  async prepare(): Promise<void> {
-    const problem = addressProblem(this.#settings);
-    if (problem !== undefined) throw errors.vaultUnusable({ reason: problem });
-    // A recovered task can exit and restart before or during `restore`. Only one of the two may obtain the token.
-    await (this.#resuming ??= Promise.resolve());
-    const { signal } = this.#context;
-    signal.throwIfAborted();
-    // Only a start is cancelled by a kill. A running task needs its token until it has exited.
-    const cancel = (): void => this.#stop.abort();
-    signal.addEventListener("abort", cancel);
-    try {
-      await this.#token.acquire();
-      signal.throwIfAborted();
-      if (hasVaultSecrets(this.#context))
-        this.attributes = await waitForSecretBlocks(this.#node, this.#context, (path) => this.#readItems(path));
-    } finally {
-      signal.removeEventListener("abort", cancel);
-    }
+  get attributes(): Readonly<Record<string, string>> | undefined {
+    return secretBlockValues(this.#context).value;
   }
 
-  async restore(): Promise<void> {
-    await (this.#resuming ??= this.#resume());
-    if (!hasVaultSecrets(this.#context)) return;
-    // The running task has its values already, and a failure must not keep the later hooks from being restored.
-    this.attributes = await readSecretBlocks(this.#context, (path) => this.#readItems(path)).catch(() => undefined);
+  async ensure(): Promise<void> {
+    const problem = addressProblem(this.#settings);
+    if (problem !== undefined) throw errors.vaultUnusable({ reason: problem });
+    const saved = this.#saved.value;
+    if (!saved || this.#isSpent) await this.#replaceToken();
+    else if (!this.#renewal) {
+      this.#keepAlive(saved.auth, Math.max(1, this.#node.clock.nowMs() - saved.loggedInAtMs));
+      await this.#context.saveRecord();
+      await rm(this.#oldFile, { force: true });
+    }
+    await ensureSecretBlocks(this.#context, (path) => this.#readItems(path));
   }
 
   /** The token is left to expire. Revoking it would also revoke credentials that the task has passed on. */
   stop(reason: StopReason): Promise<void> | undefined {
-    this.#stop.abort();
-    return reason === "finished" ? this.#files.removeSession() : undefined;
+    return reason === "finished" ? rm(this.#oldFile, { force: true }) : undefined;
   }
 
-  get #tokenText(): string {
-    return this.#token.auth?.client_token ?? "";
+  get #token(): string {
+    return this.#saved.value?.auth.client_token ?? "";
   }
 
   get #allVariables(): Record<string, string> {
     return {
-      ...(this.#tokenText && { VAULT_TOKEN: this.#tokenText }),
+      ...(this.#token && { VAULT_TOKEN: this.#token }),
       ...(this.#namespace && { VAULT_NAMESPACE: this.#namespace }),
     };
   }
 
-  async #resume(): Promise<void> {
-    const saved = await this.#files.load();
-    this.#cache.restore(saved?.issued ?? {});
-    this.#redactor.add(saved?.auth.client_token);
-    this.#token.resume(saved?.auth);
-  }
-
-  async #store(auth: VaultAuth): Promise<void> {
+  async #replaceToken(): Promise<void> {
+    const context = this.#context;
+    const hadToken = this.#isSpent || context.running;
+    const auth = await this.#logIn(hadToken);
     this.#redactor.add(auth.client_token);
-    await this.#files.expose(auth.client_token);
-    await this.#save(auth);
+    await this.#expose(auth.client_token);
+    this.#isSpent = false;
+    this.#saved.set({ auth, loggedInAtMs: this.#node.clock.nowMs(), issued: {} });
+    this.#keepAlive(auth, 0);
+    if (!hadToken) return;
+    const { ChangeMode: given, ChangeSignal: signal } = this.#block;
+    const mode = ["noop", "signal", "rolling"].includes(given) ? given : "restart";
+    // The files are brought up to date first, so that a restarted task finds credentials of the new token.
+    context.applyNewToken({ mode, signal, script: null, reason: "Vault: new Vault token acquired" }, () =>
+      this.#cache.refresh(),
+    );
+    this.#recordIssued();
   }
 
-  /** A failure only costs a login after the next restart of the agent. */
-  async #save(auth: VaultAuth | undefined): Promise<void> {
-    if (auth === undefined || this.#stop.signal.aborted) return;
-    await this.#files.save({ auth, issued: this.#cache.issued }).catch((error: unknown) => {
-      const fields = { allocation: this.#context.allocation.ID, error: errorMessage(error) };
-      this.#node.logger.warn("cannot save a task's Vault token", fields);
-    });
+  /** A task that has had a token must outlast any refusal. A new one need not. */
+  async #logIn(outlastsRefusal: boolean): Promise<VaultAuth> {
+    const { allocation, task, signal } = this.#context;
+    const { jwt_auth_backend_path: authPath, create_from_role: defaultRole } = this.#settings;
+    const identity = { AllocID: allocation.ID, TaskName: task.Name, IdentityName: VAULT_IDENTITY_NAME };
+    try {
+      const { JWT } = await waitUnlessAborted(signal, () => this.#node.signer.sign(identity));
+      return await logIn(this.#session, authPath, this.#block.Role || defaultRole, JWT);
+    } catch (error) {
+      const reason = this.#redactor.redact(errorMessage(error));
+      if (!outlastsRefusal && isRefusal(error)) throw errors.vaultLogin({ path: authPath, reason });
+      throw new NotReady(vaultEvent(`Waiting for a Vault token: ${reason}`));
+    }
   }
 
-  /** The files are brought up to date first, so that a restarted task finds credentials of the new token. */
-  async #onTokenReplaced(): Promise<void> {
-    await this.#cache.refresh();
-    await this.#templates?.renderNow();
-    const { ChangeMode: mode, ChangeSignal: signal } = this.#block;
-    if (mode === "noop" || this.#stop.signal.aborted) return;
-    const reason = "Vault: new Vault token acquired";
-    this.#context.applyChangeMode({
-      mode: mode === "signal" || mode === "rolling" ? mode : "restart",
-      signal,
-      script: null,
-      reason,
-    });
+  #keepAlive(auth: VaultAuth, ageMs: number): void {
+    if (this.#block.AllowTokenExpiration || !(auth.lease_duration > 0)) return;
+    this.#renewal = new TokenRenewal(this.#session, auth, ageMs);
+    inBackground(
+      this.#renewal.spent.then(() => {
+        this.#isSpent = true;
+        this.#context.ensureAgain(this);
+      }),
+    );
+  }
+
+  /** Writes `private/vault_token`, and `secrets/vault_token` unless the job disables it. */
+  async #expose(token: string): Promise<void> {
+    const { directory, directories, task } = this.#context;
+    const write = (folder: string, mode: number): Promise<void> =>
+      writeTaskFile({ root: directory.root, path: path.join(folder, "vault_token"), content: token, mode });
+    await write(directory.privateDirectory(task.Name), 0o600);
+    if (!this.#block.DisableFile) await write(directories.secrets, 0o644);
+  }
+
+  /** The templates' next step saves the record, before it writes a file. */
+  #recordIssued(): void {
+    if (this.#saved.value) this.#saved.set({ ...this.#saved.value, issued: this.#cache.issued });
   }
 
   /** The response shows the version of the key/value store, so the block's `engine` is not needed. */
   async #readItems(path: string): Promise<Readonly<Record<string, unknown>>> {
     try {
-      const data = (await fetchSecret(this.#session, this.#tokenText, { kind: "read", path })).data ?? {};
+      const data = (await fetchSecret(this.#session, this.#token, { kind: "read", path })).data ?? {};
       const isVersion2 = [data["data"], data["metadata"]].every((part) => typeof part === "object" && part !== null);
       return isVersion2 ? (data["data"] as Record<string, unknown>) : data;
     } catch (error) {
-      if (error instanceof VaultError && error.status === 403) this.#token.check();
+      if (error instanceof VaultError && error.status === 403) this.#renewal?.check();
       throw error;
     }
+  }
+}
+
+/** This is synchronous, because no template may be rendered before it. Without the file the task logs in again. */
+function readOldSession(file: string): SavedSession | undefined {
+  try {
+    const { auth, issued } = JSON.parse(readFileSync(file, "utf8")) as SavedSession;
+    return auth.client_token ? { auth, issued, loggedInAtMs: statSync(file).mtimeMs } : undefined;
+  } catch {
+    return undefined;
   }
 }

@@ -13,7 +13,7 @@ import type { SecretSource, TemplatePass } from "../../tasks/secret-source.js";
 import type { TaskContext, TaskHook } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
 import { Redactor } from "../../tasks/redactor.js";
-import { hasVaultSecrets, readSecretBlocks, waitForSecretBlocks } from "./secret-blocks.js";
+import { ensureSecretBlocks, hasVaultSecrets, secretBlockValues } from "./secret-blocks.js";
 import { secretValue } from "./template-values.js";
 
 const TIMEOUT_MS = 15_000;
@@ -21,7 +21,6 @@ const TIMEOUT_MS = 15_000;
 /** Serves a task's Vault paths from this cluster's variables, on a node without Vault. The task's own rights apply. */
 export class VariablesHook implements TaskHook {
   readonly name = "vault";
-  attributes: Readonly<Record<string, string>> | undefined;
   readonly #node: NodeContext;
   readonly #context: TaskContext;
   readonly #redactor = new Redactor();
@@ -39,15 +38,12 @@ export class VariablesHook implements TaskHook {
     return { functions: (pass) => this.#functions(pass), redact: (message) => this.#redactor.redact(message) };
   }
 
-  async prepare(): Promise<void> {
-    if (!this.needsCredentials) return;
-    this.attributes = await waitForSecretBlocks(this.#node, this.#context, (path) => this.#readItems(path));
+  get attributes(): Readonly<Record<string, string>> | undefined {
+    return secretBlockValues(this.#context).value;
   }
 
-  async restore(): Promise<void> {
-    if (!this.needsCredentials) return;
-    // The running task has its values already, and a failure must not keep the later hooks from being restored.
-    this.attributes = await readSecretBlocks(this.#context, (path) => this.#readItems(path)).catch(() => undefined);
+  ensure(): Promise<void> {
+    return ensureSecretBlocks(this.#context, (path) => this.#readItems(path));
   }
 
   #functions(pass: TemplatePass): Record<string, TemplateFunction> {

@@ -17,11 +17,11 @@ export function vaultFunctions(
     if (query.path === "") return undefined;
     const path = keyOf(query);
     const { secret, failure } = cache.read(query);
-    pass.use(path);
-    if (secret === undefined) {
-      const label = `vault.${query.kind}(${query.path})${failure && ` (${failure})`}`;
-      pass.require({ path, label: redactor.redact(label) });
-    } else if (query.kind !== "list") redactor.add([secret.data, secret.auth?.client_token]);
+    // The other fields differ with every response.
+    pass.use(path, [secret?.data, secret?.lease_id, secret?.auth?.client_token]);
+    if (secret === undefined)
+      pass.lack({ path, label: redactor.redact(`vault.${query.kind}(${query.path})`) }, redactor.redact(failure));
+    else if (query.kind !== "list") redactor.add([secret.data, secret.auth?.client_token]);
     return secret;
   };
   return {

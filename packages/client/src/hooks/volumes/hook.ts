@@ -1,3 +1,4 @@
+import { waitUnlessAborted } from "../../tasks/abortable-wait.js";
 import * as events from "../../tasks/task-events.js";
 import { earlierWriter } from "../../volumes/volume-users.js";
 import type { AllocationContext, HookProvider } from "../hook.js";
@@ -7,7 +8,7 @@ import { hostMounts } from "./host-mounts.js";
 /** Waits until no older allocation writes to the group's single-writer host volumes, and mounts them into the tasks. */
 export function volumesHook(node: NodeContext): HookProvider {
   return {
-    forAllocation: (context) => ({ name: "volumes", prepare: () => awaitWriters(node, context) }),
+    forAllocation: (context) => ({ name: "volumes", ensure: () => awaitWriters(node, context) }),
     forTask: (context) => ({
       name: "volumes",
       get mounts() {
@@ -19,10 +20,10 @@ export function volumesHook(node: NodeContext): HookProvider {
 }
 
 async function awaitWriters(node: NodeContext, context: AllocationContext): Promise<void> {
-  while (context.group.Volumes && !context.started && !context.signal.aborted) {
+  while (context.group.Volumes && !context.started) {
     const writer = earlierWriter(context.allocation, node.node(), context.localAllocations());
     if (!writer) return;
     context.emit(events.waitingForVolume(writer.volume, writer.user.allocation.ID));
-    await writer.user.done;
+    await waitUnlessAborted(context.signal, () => writer.user.done);
   }
 }

@@ -1,0 +1,95 @@
+import { createHash } from "node:crypto";
+import * as path from "node:path";
+
+import type { Template } from "@steppe/structs";
+import { evaluate, PURE_FUNCTIONS, type Template as ParsedTemplate } from "@steppe/template";
+
+import type { Dependency, WatchedQueries } from "../../servers/watched-queries.js";
+import type { SecretSource, TemplatePass } from "../../tasks/secret-source.js";
+import type { TemplateFiles } from "./template-files.js";
+import { clusterFunctions, withoutDenied } from "./template-functions.js";
+import type { TemplateSettings } from "./template-settings.js";
+
+export interface RenderSources {
+  readonly namespace: string;
+  readonly nodeName: string;
+  /** The task's environment, without the variables that templates add. */
+  readonly env: Readonly<Record<string, string>>;
+  readonly queries: WatchedQueries;
+  readonly secrets: SecretSource | undefined;
+  readonly files: TemplateFiles;
+  readonly settings: TemplateSettings;
+  readonly nowMs: number;
+  /** Collects the paths of the data that has to be watched. */
+  readonly used: Set<string>;
+}
+
+export interface MissingData extends Dependency {
+  /** `loading`: the first request is under way. `unknown`: it has failed. `absent`: the data does not exist. */
+  readonly state: "loading" | "unknown" | "absent";
+  readonly failure: string;
+}
+
+export interface Rendering {
+  /** Meaningless if data is missing. */
+  readonly text: string;
+  /** A digest of all that the template has read, apart from the clock and random values. */
+  readonly inputs: string;
+  readonly missing: readonly MissingData[];
+  readonly readsData: boolean;
+  readonly readsEnvironment: boolean;
+}
+
+/** Renders a template with the cached data, and collects what is missing, so that template functions never block. */
+export function render(template: Template, parsed: ParsedTemplate, sources: RenderSources): Rendering {
+  const { namespace, nodeName, queries, secrets, files, settings, used } = sources;
+  const hash = createHash("sha256").update(template.DestPath);
+  const note = <T>(name: unknown, value: T): T => (hash.update(JSON.stringify([name, value])), value);
+  const missing: MissingData[] = [];
+  let [readsData, readsEnvironment] = [false, false];
+  const pass: TemplatePass = {
+    destination: template.DestPath,
+    use: (key, value) => {
+      readsData = true;
+      used.add(key);
+      note(key, value);
+    },
+    lack: (input, failure) => missing.push({ ...input, state: failure ? "unknown" : "loading", failure }),
+    read: (input) => {
+      const { known, value } = queries.read(input);
+      pass.use(input.path, value);
+      if (!known) pass.lack(input, queries.failureOf(input));
+      return known ? value : undefined;
+    },
+    require: (input) => {
+      if (queries.read(input).known) missing.push({ ...input, state: "absent", failure: queries.failureOf(input) });
+    },
+  };
+  const env = new Proxy(sources.env, {
+    get: (values, name: string) => ((readsEnvironment = true), note(name, values[name])),
+  });
+  const fileOf = (name: string): string =>
+    settings.readsAnyFile && path.isAbsolute(name) ? name : files.readable(name);
+  const { sockaddr } = settings;
+  const cluster = clusterFunctions({ ...pass, namespace, nodeName, env, sockaddr, fileOf, nowMs: () => sources.nowMs });
+  const file = (name: unknown): unknown => note("file", cluster["file"]?.(name));
+  const functions = withoutDenied(
+    { ...PURE_FUNCTIONS, ...cluster, file, ...secrets?.functions(pass) },
+    settings.denied,
+  );
+  let text = "";
+  try {
+    text = evaluate(parsed, { functions, missingKeyFails: template.ErrMissingKey });
+  } catch (error) {
+    // Missing data may be the cause, for example `index` on a variable that has not been fetched yet.
+    if (missing.length === 0) throw error;
+  }
+  return { text, inputs: hash.digest("base64"), missing, readsData, readsEnvironment };
+}
+
+/** Lists missing data, grouped by its last error. */
+export function describeMissing(missing: readonly MissingData[]): string {
+  const byReason = new Map<string, Set<string>>();
+  for (const { label, failure } of missing) byReason.set(failure, (byReason.get(failure) ?? new Set()).add(label));
+  return [...byReason].map(([reason, labels]) => [...labels].join(", ") + (reason && ` (${reason})`)).join("; ");
+}

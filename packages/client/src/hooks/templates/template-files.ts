@@ -1,0 +1,85 @@
+import { existsSync } from "node:fs";
+import { lstat } from "node:fs/promises";
+import * as path from "node:path";
+
+import type { TaskDirectories } from "@steppe/drivers";
+import { assertResolvesInside, assertRealPathInside, joinInside, readRegularFile, writeTaskFile } from "@steppe/linux";
+import { decodeText } from "@steppe/shared/text";
+import type { Template } from "@steppe/structs";
+import { bytesOf, textOfBytes } from "@steppe/template";
+
+import { errors } from "../../errors/index.js";
+
+const SOURCE_BYTES_MAX = 4 * 1024 * 1024;
+const RENDERED_BYTES_MAX = 64 * 1024 * 1024;
+
+/** The files that a task's templates read and write. The templates' paths are interpolated already. */
+export class TemplateFiles {
+  readonly #directories: TaskDirectories;
+  readonly #root: string;
+
+  constructor(directories: TaskDirectories) {
+    this.#directories = directories;
+    this.#root = path.dirname(directories.shared);
+  }
+
+  async source(template: Template): Promise<string> {
+    const source = template.EmbeddedTmpl || (await this.#readSource(template));
+    if (source.length > SOURCE_BYTES_MAX) throw errors.templateFailed({ reason: "its source is too long" });
+    return source;
+  }
+
+  /** What the destination has now. Undefined unless it is a regular file inside the allocation, and not too large. */
+  async current({ DestPath }: Template, bytesMax = RENDERED_BYTES_MAX): Promise<string | undefined> {
+    const file = this.#resolve(DestPath);
+    try {
+      if (!(await lstat(file)).isFile()) return undefined;
+      await assertRealPathInside(this.#root, file);
+      return textOfBytes(await readRegularFile(file, bytesMax));
+    } catch {
+      return undefined;
+    }
+  }
+
+  exists({ DestPath }: Template): boolean {
+    return existsSync(this.#resolve(DestPath));
+  }
+
+  write({ DestPath, Perms, Uid: uid, Gid: gid }: Template, text: string): Promise<void> {
+    const isOwned = (uid ?? -1) >= 0 || (gid ?? -1) >= 0;
+    return writeTaskFile({
+      root: this.#root,
+      path: this.#resolve(DestPath),
+      content: bytesOf(text),
+      mode: Number.parseInt(Perms || "0644", 8) & 0o7777,
+      owner: isOwned ? { uid: Math.max(0, uid ?? 0), gid: Math.max(0, gid ?? 0) } : undefined,
+    });
+  }
+
+  /** Resolves a path for the synchronous function `file`. A task's symlink must not lead outside its allocation. */
+  readable(name: string): string {
+    const file = joinInside(this.#directories.task, name);
+    assertResolvesInside(this.#root, file);
+    return file;
+  }
+
+  async #readSource({ SourcePath, Envvars }: Template): Promise<string> {
+    const file = this.#resolve(SourcePath);
+    if (!existsSync(file))
+      throw errors.templateFailed({ reason: `its source ${SourcePath} is not in the allocation directory` });
+    await assertRealPathInside(this.#root, file);
+    // A source in UTF-16 has two bytes for each character.
+    const bytes = await readRegularFile(file, 2 * SOURCE_BYTES_MAX + 2);
+    return Envvars ? decodeText(bytes, SourcePath) : textOfBytes(bytes);
+  }
+
+  /** A path from the job is either absolute as the task sees it, or relative to its directory. */
+  #resolve(name: string): string {
+    const { task, shared } = this.#directories;
+    if (name === shared || name.startsWith(`${shared}/`)) return joinInside(shared, name.slice(shared.length));
+    if (name.startsWith(`${task}/`)) return joinInside(task, name.slice(task.length));
+    if (name === "/alloc" || name.startsWith("/alloc/")) return joinInside(shared, name.slice("/alloc".length));
+    if (name.startsWith("../alloc/")) return joinInside(shared, name.slice("../alloc".length));
+    return joinInside(this.#root, path.relative(this.#root, joinInside(task, name)));
+  }
+}

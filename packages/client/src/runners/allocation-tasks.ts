@@ -1,0 +1,171 @@
+import { must } from "@steppe/shared";
+import { type Task, type TaskGroup, type TaskState, TaskStateName } from "@steppe/structs";
+
+import { errors } from "../errors/index.js";
+import type { StoredProgress, StoredTask } from "../state/state-store.js";
+import * as events from "../tasks/task-events.js";
+import { newGate, type PhaseGate, type StopCause, taskOrder, type TaskPhase, taskPhase } from "../tasks/task-order.js";
+import { NEW_TASK_STATE, type TaskRunner, type TaskRunnerOptions } from "./task-runner.js";
+
+export interface AllocationTasksOptions {
+  /** The current version. Undefined if the allocation's job lacks its group. */
+  readonly group: () => TaskGroup | undefined;
+  readonly createTask: (options: Pick<TaskRunnerOptions, "task" | "stored" | "isRestored" | "mayStart">) => TaskRunner;
+  readonly onChange: () => void;
+  readonly now: () => string;
+  /** What an earlier agent stored. */
+  readonly stored: StoredProgress | undefined;
+}
+
+const NEW_TASK: StoredTask = { state: NEW_TASK_STATE, handle: null, ended: false };
+
+/** The tasks of one allocation. Starts and stops them in the order of their lifecycle. */
+export class AllocationTasks {
+  readonly runners = new Map<string, TaskRunner>();
+  readonly #options: AllocationTasksOptions;
+  readonly #gates = new Map<TaskPhase, PhaseGate>();
+  #intention: StoredProgress["intention"];
+  /** A task has ended in a way that ends the others. */
+  #isEnding = false;
+  #mayStart = false;
+  #detached = false;
+
+  constructor(options: AllocationTasksOptions) {
+    this.#options = options;
+    this.#intention = options.stored?.intention;
+  }
+
+  /** Creates the runners. This is no part of the constructor, because their hooks look at this object. */
+  create(): void {
+    const { stored } = this.#options;
+    const after = stored?.doubt === "reboot" ? afterReboot : (task: StoredTask) => task;
+    // The earlier agent may have started a task and died before recording it, so every task counts as restored.
+    this.#create((name) => after(stored?.tasks[name] ?? NEW_TASK), stored !== undefined);
+  }
+
+  get intention(): StoredProgress["intention"] {
+    return this.#intention;
+  }
+
+  /** No task is running, and none will start. */
+  get ended(): boolean {
+    return this.#intention !== "restart" && this.all.every((task) => task.dead);
+  }
+
+  /** The tasks are being stopped for good, or have ended. */
+  get ending(): boolean {
+    return this.#intention === "stop" || (this.#isEnding && this.#intention === undefined);
+  }
+
+  get all(): TaskRunner[] {
+    return [...this.runners.values()];
+  }
+
+  states(): Map<string, TaskState> {
+    return new Map([...this.runners].map(([name, task]) => [name, task.state]));
+  }
+
+  definitionOf(name: string): Task | undefined {
+    return this.#options.group()?.Tasks.find((task) => task.Name === name);
+  }
+
+  /** Resolves when all tasks have ended for good, or the agent has detached from them. */
+  async run(): Promise<void> {
+    for (;;) {
+      this.coordinate();
+      await Promise.all(this.all.map((task) => task.run()));
+      if (!this.#detached) await Promise.all(this.all.map((task) => task.removeRecord()));
+      if (this.#intention !== "restart" || this.#detached) return;
+      this.#intention = undefined;
+      this.#create((name) => this.#restarted(must(this.runners.get(name), "every task has a runner").stored), false);
+      this.#options.onChange();
+    }
+  }
+
+  /** No task starts before this is called. */
+  allowStarts(): void {
+    this.#mayStart = true;
+    this.coordinate();
+  }
+
+  /** Stops the leader task, the other main tasks, and the sidecars, then runs the poststop tasks. */
+  stop(): void {
+    this.#intend("stop");
+  }
+
+  /** Stops all tasks, and runs the whole lifecycle again, including tasks that had ended. @throws `taskNotRunning` */
+  restart(): void {
+    if (this.ended || this.#intention === "stop") throw errors.taskNotRunning();
+    this.#intend("restart");
+  }
+
+  detach(): void {
+    this.#detached = true;
+    for (const task of this.all) task.detach();
+  }
+
+  /** Lets the phases start whose time has come, and kills the tasks that must end. Call this after every change. */
+  coordinate(): void {
+    const { all } = this;
+    // A lost task counts as not started, so that its phase runs again.
+    const states = new Map(all.map(({ name, state, stored }) => [name, stored.lost ? NEW_TASK_STATE : state]));
+    const { open, end } = taskOrder(this.#options.group()?.Tasks ?? [], states);
+    this.#isEnding = end !== undefined;
+    if (this.#intention === "restart") {
+      const reason = events.restartSignaled("User requested all tasks to restart");
+      for (const task of all) if (!this.#outlivesMainTasks(task)) task.kill(task.hasRun ? reason : undefined);
+    } else if (this.#intention === "stop") {
+      const leader = all.find((task) => this.definitionOf(task.name)?.Leader && !task.dead);
+      if (leader && !end) leader.kill();
+      else this.#killAll();
+    } else if (end) this.#killAll(end);
+    if (this.#mayStart) for (const phase of open) this.#gates.get(phase)?.open();
+  }
+
+  #intend(intention: "stop" | "restart"): void {
+    this.#intention = intention;
+    this.#options.onChange();
+  }
+
+  #create(storedOf: (name: string) => StoredTask, isRestored: boolean): void {
+    this.#gates.clear();
+    for (const task of this.#options.group()?.Tasks ?? []) {
+      const gate = this.#gates.get(taskPhase(task)) ?? newGate();
+      this.#gates.set(taskPhase(task), gate);
+      const options = { task, stored: storedOf(task.Name), isRestored, mayStart: gate.opened };
+      this.runners.set(task.Name, this.#options.createTask(options));
+    }
+  }
+
+  /** A task keeps only its events and its restart count. One that has not run yet is not counted as restarted. */
+  #restarted({ state: { Events, Restarts, LastRestart, StartedAt }, handle }: StoredTask): StoredTask {
+    const counted =
+      StartedAt === null ? { Restarts, LastRestart } : { Restarts: Restarts + 1, LastRestart: this.#options.now() };
+    return { state: { ...NEW_TASK_STATE, Events, ...counted }, handle, ended: true };
+  }
+
+  /** Kills all tasks except poststop ones. Called again after each exit, because sidecars wait for the main tasks. */
+  #killAll(reason?: StopCause): void {
+    for (const task of this.all) {
+      const definition = this.definitionOf(task.name);
+      if (definition && taskPhase(definition) === "poststop") continue;
+      // A poststart task that is not a sidecar may start and finish after the main tasks.
+      if (reason?.kind === "mainDead" && definition?.Lifecycle && !definition.Lifecycle.Sidecar) continue;
+      if (!this.#outlivesMainTasks(task)) task.kill(reason && events.siblingExited(reason));
+    }
+  }
+
+  /** Main tasks need their sidecars, such as proxies and log shippers, until they have exited. */
+  #outlivesMainTasks(task: TaskRunner): boolean {
+    const isMain = ({ name }: TaskRunner): boolean => !this.definitionOf(name)?.Lifecycle;
+    const isSidecar = this.definitionOf(task.name)?.Lifecycle?.Sidecar === true;
+    return isSidecar && this.all.some((other) => isMain(other) && !other.dead);
+  }
+}
+
+/** No task runs, or needs to wait for its restart delay. One that had ended stays so. */
+function afterReboot(task: StoredTask): StoredTask {
+  const { state } = task;
+  if (state.State === TaskStateName.dead) return task;
+  return { ...task, state: { ...state, State: TaskStateName.pending }, lost: true, restartAt: undefined };
+}

@@ -1,0 +1,71 @@
+import type { TaskHandle } from "@steppe/drivers";
+import { type Clock, formatDuration, type Logger, pause } from "@steppe/shared";
+import type { PreStop, Task } from "@steppe/structs";
+
+import { waitUnlessAborted } from "../tasks/abortable-wait.js";
+import { execInTask } from "../tasks/exec-in-task.js";
+import * as events from "../tasks/task-events.js";
+import type { TaskSetup } from "./task-setup.js";
+
+export interface TaskStopOptions {
+  readonly handle: TaskHandle;
+  readonly setup: TaskSetup;
+  /** The task will not start again. */
+  readonly isFinal: boolean;
+  readonly shutdownDelayNs: number;
+  /** Resolves if the operator skips the shutdown delay. */
+  readonly delaySkipped: Promise<void>;
+  /** Aborted when the task has exited, or the agent exits. The next agent then begins again. */
+  readonly signal: AbortSignal;
+  /** The node's limit, so that a job cannot hold up a drain. */
+  readonly maxKillTimeoutMs: number;
+  /** Resolves when the servers know that the task's services are gone, or after a few seconds. */
+  readonly servicesSent: () => Promise<void>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** Stops a running task: its shutdown delay, its `pre_stop` command, the delays of hooks, and then its kill signal. */
+export async function stopTask(options: TaskStopOptions): Promise<void> {
+  const { setup, isFinal, shutdownDelayNs, signal, clock } = options;
+  const step = (work: () => Promise<unknown>): Promise<unknown> =>
+    waitUnlessAborted(signal, work).catch((error: unknown) => {
+      if (!signal.aborted) throw error;
+    });
+  if (shutdownDelayNs > 0 && !signal.aborted) {
+    setup.emit(events.waitingForShutdownDelay(shutdownDelayNs));
+    await pause(clock, shutdownDelayNs / 1e6, signal, options.delaySkipped);
+  }
+  const { PreStop: preStop } = setup.task;
+  if (preStop) await step(() => runPreStop(preStop, options));
+  if (isFinal) await step(() => setup.beforeKill());
+  if (!signal.aborted) await kill(setup.task, options);
+}
+
+/** Runs a task's `pre_stop` command in it. A failure is recorded, and does not keep the task from being stopped. */
+async function runPreStop({ Command, Args, Timeout }: PreStop, options: TaskStopOptions): Promise<void> {
+  const { handle, setup, signal } = options;
+  const emit = (message: string): void => void (signal.aborted || setup.emit(events.preStop(message)));
+  if (handle.exec === undefined) return emit("The task's driver cannot run a pre_stop command");
+  await options.servicesSent();
+  const timeoutMs = Math.min(Timeout / 1e6, options.maxKillTimeoutMs);
+  emit(`Running ${Command} for at most ${formatDuration(timeoutMs * 1e6)}`);
+  const command = [Command, ...(Args ?? [])].map((word) => setup.environment.interpolate(word));
+  const { code, output } = await execInTask(handle, command, timeoutMs);
+  // The command's output can have secrets, and every reader of the job sees events.
+  if (code !== 0) emit(code === undefined ? `${Command} failed: ${output}` : `${Command} exited with ${code}`);
+}
+
+async function kill({ Name, KillTimeout, KillSignal }: Task, options: TaskStopOptions): Promise<void> {
+  const { handle, setup, isFinal, maxKillTimeoutMs, logger } = options;
+  const timeoutMs = Math.min(KillTimeout / 1e6, maxKillTimeoutMs);
+  if (isFinal) setup.emit(events.killing(timeoutMs * 1e6));
+  const signal = KillSignal || setup.driver?.defaultKillSignal || "SIGINT";
+  try {
+    await handle.kill(signal, timeoutMs);
+  } catch (error) {
+    // A signal that this system does not know must not keep a task alive.
+    logger.warn("cannot send a task its kill signal", { allocation: setup.allocation.ID, task: Name, signal, error });
+    await handle.kill("SIGKILL", timeoutMs);
+  }
+}
