@@ -94,7 +94,6 @@ const EXAMPLES: Record<string, Parts> = {
   "Task.VolumeMounts": mount({}, "raw_exec"),
   "Resources.DiskMB": resources({ DiskMB: 100 }),
   "Resources.IOPS": resources({ IOPS: 100 }),
-  "Resources.SecretsMB": resources({ SecretsMB: 2 }),
   "Resources.NUMA": resources({ NUMA: { Affinity: "require" } }),
   "Template.VaultGrace": { task: { Templates: [{ EmbeddedTmpl: "x", DestPath: "local/x", VaultGrace: 15e9 }] } },
   "VolumeMount.SELinuxLabel": mount({ SELinuxLabel: "z" }),

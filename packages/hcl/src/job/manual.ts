@@ -80,7 +80,7 @@ export const JOB_FILE_MANUAL: Readonly<Record<string, BlockManual>> = {
       cores: ["", "Whole processors to reserve, instead of `cpu`."],
       memory: ["`300`", "Memory in MB. A task that needs more is killed."],
       memory_max: ["", "The most memory in MB, if the operator allows oversubscription."],
-      secrets: ["", "No effect: the secrets directory has no limit of its own."],
+      secrets: ["`memory`", "The size of the secrets directory in MB, where it is in memory."],
     },
   },
   network: {

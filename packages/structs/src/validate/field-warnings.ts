@@ -169,7 +169,6 @@ export const FIELDS_WITHOUT_EFFECT = {
   Resources: rows<Resources>({
     DiskMB: ["resources.disk", "use ephemeral_disk in the group"],
     IOPS: ["resources.iops", "disk operations are not limited"],
-    SecretsMB: ["resources.secrets", "the secrets directory is on the node's disk, and has no limit of its own"],
     NUMA: ["numa", "cores are not chosen by their memory", ({ NUMA }) => !["", "none"].includes(NUMA?.Affinity ?? "")],
   }),
   Template: rows<Template>({ VaultGrace: ["template.vault_grace", "secrets are renewed before they expire"] }),
