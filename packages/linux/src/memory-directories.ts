@@ -58,12 +58,14 @@ export class MemoryDirectories {
       // Other mount namespaces can have a copy of the mount, which would keep the files.
       await emptyDirectory(handle);
       if (!(await isMountPoint(handle))) return;
-      let failure: string | undefined;
-      for (const flags of FLAGS) if ((failure = await run("umount", [...flags, "-l"], handle)) === undefined) return;
-      if (await isMountPoint(handle)) throw new Error(failure);
+      let failure = await run("umount", [...FLAGS[0], "-l"], handle);
+      if (failure !== undefined) failure = await run("umount", [...FLAGS[1], "-l"], handle);
+      if (failure !== undefined) throw new Error(failure);
     } finally {
       await handle.close();
     }
+    // The `mount` of an agent that was killed can finish after that of the next, and cover it.
+    await this.remove(root, directory);
   }
 
   async #mount(directory: FileHandle, size: string): Promise<string | undefined> {

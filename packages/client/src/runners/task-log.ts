@@ -36,7 +36,7 @@ export function logTaskEvent(
   const failed = SENSITIVE_FAILURES.has(type) || (!killed && (exitCode !== 0 || signal !== 0));
   const level = failed ? "warn" : (knownLevel ?? "debug");
   if (!logger.isLevelEnabled?.(level)) return;
-  logger[level](`task ${type.toLowerCase()}`, {
+  logger[level](`task ${type.toLowerCase().replace(/^task /, "")}`, {
     job: allocation.JobID,
     task,
     allocation: allocation.ID,

@@ -27,6 +27,7 @@ export class TaskRecord {
   #parts: Parts;
   #saved: Parts;
   #saving: Promise<void> | undefined;
+  #removed = false;
 
   constructor(parts: Parts, write: (parts: Parts) => Promise<void>) {
     this.#parts = this.#saved = parts;
@@ -40,7 +41,9 @@ export class TaskRecord {
       get value() {
         return get();
       },
-      set: (value) => void (this.#parts = { ...this.#parts, [name]: value }),
+      set: (value) => {
+        if (!this.#removed) this.#parts = { ...this.#parts, [name]: value };
+      },
     };
   }
 
@@ -53,7 +56,9 @@ export class TaskRecord {
     this.#saved = parts;
   }
 
+  /** The record stays empty, whatever a late callback sets. */
   async remove(): Promise<void> {
+    this.#removed = true;
     if (!isEmpty(this.#parts)) this.#parts = {};
     await this.save();
   }

@@ -165,8 +165,10 @@ export class ContainerHost {
     // The start of the task reports an engine that does not respond.
     const endpoint = (this.#connection ?? (await this.connect().catch(() => undefined)))?.engine.endpoint;
     if (endpoint === undefined) return true;
+    if (!endpoint.startsWith("unix://")) return false;
+    const socket = await stat(endpoint.slice("unix://".length)).catch(() => undefined);
     // A rootless engine has a mount namespace of its own.
-    if (!endpoint.startsWith("unix://") || (await stat(endpoint.slice("unix://".length))).uid !== 0) return false;
+    if (socket?.uid !== 0) return socket === undefined;
     return (this.#isBesideEngine ||= await sharesMountNamespaceWith(["dockerd", "podman"]));
   }
 

@@ -5,26 +5,31 @@ import type { LocalAllocation } from "../hook.js";
 type Holder = Pick<LocalAllocation, "allocation" | "stopping" | "terminal">;
 
 /**
- * Finds a stopping allocation that holds something that this one needs. The servers give out ports and resources as
- * soon as their holder is told to stop, and only the node knows when its processes have exited.
+ * Finds a stopping allocation that must end before this one has what it needs. The servers give out ports and resources
+ * as soon as their holder is told to stop, and only the node knows when its processes have exited. `local` is in the
+ * order of arrival, which is also the order in which allocations get what becomes free.
  */
 export function findHolder<T extends Holder>(
   allocation: Allocation,
   node: Node,
   local: readonly T[],
 ): { holder: T; resource: string } | undefined {
-  const stopping = local.filter((other) => other.stopping && other.allocation.ID !== allocation.ID);
+  const stopping = local.filter((other) => other.stopping);
   if (stopping.length === 0) return undefined;
-  const needed = amountsOf(allocation);
-  const used = new Map<string, number>();
-  for (const other of local.filter(({ stopping, terminal }) => stopping || !terminal))
-    for (const [name, amount] of amountsOf(other.allocation)) used.set(name, (used.get(name) ?? 0) + amount);
+  const position = local.findIndex((other) => other.allocation.ID === allocation.ID);
+  const earlier = local.slice(0, position).filter((other) => !other.stopping && !other.terminal);
   const capacity = capacityOf(node);
-  // Each port and each core exists once.
-  const isShort = (name: string): boolean => needed.has(name) && (used.get(name) ?? 0) > (capacity.get(name) ?? 1);
-  for (const holder of stopping) {
-    const resource = [...amountsOf(holder.allocation).keys()].find(isShort);
-    if (resource !== undefined) return { holder, resource };
+  const amountOf = (name: string, other: Holder): number => amountsOf(other.allocation).get(name) ?? 0;
+  for (const [resource, needed] of amountsOf(allocation)) {
+    const holders = stopping.filter((other) => amountOf(resource, other) > 0);
+    if (holders.length === 0) continue;
+    // Each port and each core exists once.
+    let lacking = needed - (capacity.get(resource) ?? 1);
+    for (const other of [...earlier, ...holders]) lacking += amountOf(resource, other);
+    if (lacking <= 0) continue;
+    // The last of those that have to end, so that many waiting allocations do not all look again after each.
+    const holder = holders.find((other) => (lacking -= amountOf(resource, other)) <= 0) ?? (holders.at(-1) as T);
+    return { holder, resource };
   }
   return undefined;
 }

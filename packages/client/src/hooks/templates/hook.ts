@@ -23,6 +23,8 @@ const MISSING_REPORT_MS = 3_000;
 const LOADING_WAIT_MS = 10_000;
 /** Moves every field of a date and a time. */
 const ANOTHER_TIME_MS = 400 * 24 * 3600_000 + 3_661_000;
+/** In place of a digest, for a file that was found without a record. */
+const UNRECORDED = "unrecorded";
 const JWT = /eyJ[\w-]+\.[\w-]+\.[\w-]+/g;
 
 /** What the record has of one template. The digests are missing while its file is being replaced. */
@@ -30,6 +32,8 @@ interface Written {
   readonly inputs?: string;
   readonly text?: string;
   readonly variables?: Readonly<Record<string, string>> | undefined;
+  /** The file was found with another text, which the running task keeps. The next start gets this one. */
+  readonly differs?: boolean;
 }
 
 /** The next step for one template. */
@@ -176,6 +180,7 @@ class TemplatesHook implements TaskHook {
       namespace: allocation.Namespace,
       nodeName: this.#node.consul ? AGENT_NODE : node.Name,
       env: { ...environment.interpolationValues, ...secrets?.variables?.() },
+      isEnvKnown: this.#context.environmentKnown,
       queries: this.#queries,
       secrets,
       files: this.#files,
@@ -193,31 +198,43 @@ class TemplatesHook implements TaskHook {
     sources: RenderSources,
     missing: MissingData[],
   ): Promise<Update | undefined> {
-    const { running, hasRun, task, environmentKnown } = this.#context;
+    const { running, hasRun, task } = this.#context;
     // Without a record, the file is all that is known of what a task was given.
     const isUnrecorded = !this.#written.value?.[index] && (running || (hasRun && template.Once));
     const found = isUnrecorded ? await this.#files.current(template) : undefined;
-    if (found !== undefined) this.#record(index, { ...describe(template, found), inputs: UNRECORDED });
+    if (found !== undefined) this.#record(index, describeFound(template, found));
     const known = this.#written.value?.[index];
     const isLost = !running && !this.#files.exists(template);
     if (template.Once && known?.text !== undefined && !isLost) return undefined;
-    const delimiters = { left: template.LeftDelim, right: template.RightDelim };
-    const parsed = (this.#parsed[index] ??= parseTemplate(await this.#files.source(template), delimiters));
+    const parsed = (this.#parsed[index] ??= await this.#parse(index, template));
     const rendering = render(template, parsed, sources);
     const { text, inputs } = rendering;
     missing.push(...rendering.missing);
     if (rendering.missing.length > 0) return undefined;
-    if (!environmentKnown && (rendering.readsEnvironment || template.DestPath.includes("${"))) return undefined;
-    const rewrites = isLost || (!running && task.RestartPolicy.RenderTemplates);
+    if (!sources.isEnvKnown && (rendering.readsEnvironment || template.DestPath.includes("${"))) return undefined;
+    const rewrites = isLost || (!running && (task.RestartPolicy.RenderTemplates || known?.differs));
     if (inputs === known?.inputs && !rewrites) return undefined;
     const written = { ...describe(template, text), inputs };
-    let isCurrent: boolean;
     if (known?.inputs === UNRECORDED && running) {
       const again = render(template, parsed, { ...sources, nowMs: sources.nowMs + ANOTHER_TIME_MS });
-      isCurrent = !showsNewData(await this.#files.current(template), rendering, again);
-    } else if (known && !rewrites) isCurrent = known.text === written.text;
-    else isCurrent = text === (await this.#files.current(template, bytesOf(text).length));
+      if (showsNewData(await this.#files.current(template), rendering, again))
+        return { index, template, written, text };
+      return { index, template, written: { ...known, inputs, differs: known.text !== written.text }, text: undefined };
+    }
+    const isCurrent =
+      known && !rewrites
+        ? known.text === written.text
+        : text === (await this.#files.current(template, bytesOf(text).length));
     return { index, template, written, text: isCurrent ? undefined : text };
+  }
+
+  /** A source file is recorded, because the task may change or delete it. */
+  async #parse(index: number, template: Template): Promise<ParsedTemplate> {
+    const recorded = this.#context.record<string>(`template-source-${index}`);
+    const source = recorded.value ?? (await this.#files.source(template));
+    const parsed = parseTemplate(source, { left: template.LeftDelim, right: template.RightDelim });
+    if (!template.EmbeddedTmpl && recorded.value === undefined) recorded.set(source);
+    return parsed;
   }
 
   /** The record says first that the file is in doubt, so that the next agent writes it again. */
@@ -273,12 +290,18 @@ class TemplatesHook implements TaskHook {
   }
 }
 
-/** In place of a digest of the inputs, for a file that was found. */
-const UNRECORDED = "unrecorded";
-
 function describe({ Envvars, DestPath }: Template, text: string): Written {
   const digest = createHash("sha256").update(`${DestPath}\0`).update(bytesOf(text)).digest("base64");
   return { text: digest, variables: Envvars ? parseVariables(text) : undefined };
+}
+
+/** A task may have turned its file of variables into something else. */
+function describeFound(template: Template, text: string): Written {
+  try {
+    return { ...describe(template, text), inputs: UNRECORDED };
+  } catch {
+    return { text: UNRECORDED, inputs: UNRECORDED };
+  }
 }
 
 /**

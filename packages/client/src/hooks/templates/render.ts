@@ -15,6 +15,8 @@ export interface RenderSources {
   readonly nodeName: string;
   /** The task's environment, without the variables that templates add. */
   readonly env: Readonly<Record<string, string>>;
+  /** False if that environment may still lack values. */
+  readonly isEnvKnown: boolean;
   readonly queries: WatchedQueries;
   readonly secrets: SecretSource | undefined;
   readonly files: TemplateFiles;

@@ -20,8 +20,6 @@ export interface SecretCacheOptions {
   readonly token: () => string;
   readonly onDenied: () => void;
   readonly onChange: () => void;
-  /** What an earlier agent was issued. */
-  readonly restored: Readonly<Record<string, FetchedSecret>>;
   /** Called when `issued` has changed. */
   readonly onIssued: () => void;
 }
@@ -40,6 +38,8 @@ interface Entry {
 export const keyOf = ({ kind, path, data, destination }: SecretQuery): string =>
   `vault:${JSON.stringify([kind, path, Object.entries(data ?? {}).sort(), destination])}`;
 
+const PKI_KEY_PREFIX = 'vault:["pki"';
+
 /** Vault created the secret for this request, so a second request would yield a different one. */
 const isIssued = ({ kind }: SecretQuery, secret: VaultSecret): boolean =>
   kind === "write" || kind === "pki" || Boolean(secret.lease_id);
@@ -52,11 +52,10 @@ export class SecretCache {
   readonly #options: SecretCacheOptions;
   readonly #entries = new Map<string, Entry>();
   /** What an earlier agent was issued, until a template asks for it. */
-  readonly #restored: Map<string, FetchedSecret>;
+  #restored = new Map<string, FetchedSecret>();
 
   constructor(options: SecretCacheOptions) {
     this.#options = options;
-    this.#restored = new Map(Object.entries(options.restored));
     options.session.signal.addEventListener("abort", () => this.#entries.forEach(({ stop }) => stop.abort()));
   }
 
@@ -66,6 +65,10 @@ export class SecretCache {
     for (const [key, { query, fetched, isOutdated }] of this.#entries)
       if (fetched && !isOutdated && isIssued(query, fetched.secret)) issued[key] = fetched;
     return issued;
+  }
+
+  restore(issued: Readonly<Record<string, FetchedSecret>>): void {
+    this.#restored = new Map(Object.entries(issued));
   }
 
   /** Returns the cached secret or the reason why there is none. The first call starts to watch it. */
@@ -94,7 +97,7 @@ export class SecretCache {
 
   /** Tries once to fetch everything with a new token, because leases end with the old one. Certificates stay valid. */
   async refresh(): Promise<void> {
-    for (const [key, { secret }] of this.#restored) if (!secret.data?.["certificate"]) this.#restored.delete(key);
+    for (const key of this.#restored.keys()) if (!key.startsWith(PKI_KEY_PREFIX)) this.#restored.delete(key);
     const stale = [...this.#entries.values()].filter(({ query, fetched }) => query.kind !== "pki" || !fetched);
     await Promise.all(
       stale.map(async (entry) => {

@@ -48,6 +48,7 @@ export class TokenHook implements TaskHook {
   readonly #cache: SecretCache;
   readonly #redactor = new Redactor();
   #renewal: TokenRenewal | undefined;
+  #isLoaded = false;
   #isSpent = false;
   #onChange: (() => void) | undefined;
 
@@ -70,12 +71,8 @@ export class TokenHook implements TaskHook {
     };
     this.#saved = context.record("vault");
     this.#oldFile = `${context.directory.stateDirectory(context.task.Name)}.vault.json`;
-    const old = !this.#saved.value && context.hasRun ? readOldSession(this.#oldFile) : undefined;
-    if (old) this.#saved.set(old);
-    this.#redactor.add(this.#token);
     this.#cache = new SecretCache({
       session: this.#session,
-      restored: this.#saved.value?.issued ?? {},
       token: () => this.#token,
       onDenied: () => this.#renewal?.check(),
       onChange: () => this.#onChange?.(),
@@ -99,12 +96,12 @@ export class TokenHook implements TaskHook {
   }
 
   async ensure(): Promise<void> {
+    const isFirst = !this.#isLoaded;
+    if (isFirst) this.#load();
     const problem = addressProblem(this.#settings);
     if (problem !== undefined) throw errors.vaultUnusable({ reason: problem });
-    const saved = this.#saved.value;
-    if (!saved || this.#isSpent) await this.#replaceToken();
-    else if (!this.#renewal) {
-      this.#keepAlive(saved.auth, Math.max(1, this.#node.clock.nowMs() - saved.loggedInAtMs));
+    if (!this.#saved.value || this.#isSpent) await this.#replaceToken();
+    if (isFirst) {
       await this.#context.saveRecord();
       await rm(this.#oldFile, { force: true });
     }
@@ -125,6 +122,17 @@ export class TokenHook implements TaskHook {
       ...(this.#token && { VAULT_TOKEN: this.#token }),
       ...(this.#namespace && { VAULT_NAMESPACE: this.#namespace }),
     };
+  }
+
+  /** Continues an earlier agent's session. This is synchronous, so that no template asks for a secret before it. */
+  #load(): void {
+    this.#isLoaded = true;
+    const saved = this.#saved.value ?? (this.#context.running ? readOldSession(this.#oldFile) : undefined);
+    if (!saved) return;
+    this.#saved.set(saved);
+    this.#redactor.add(saved.auth.client_token);
+    this.#cache.restore(saved.issued);
+    this.#keepAlive(saved.auth, Math.max(1, this.#node.clock.nowMs() - saved.loggedInAtMs));
   }
 
   async #replaceToken(): Promise<void> {
@@ -199,7 +207,7 @@ export class TokenHook implements TaskHook {
   }
 }
 
-/** This is synchronous, because no template may be rendered before it. Without the file the task logs in again. */
+/** Undefined if there is no readable file, in which case the task logs in again. */
 function readOldSession(file: string): SavedSession | undefined {
   try {
     const { auth, issued } = JSON.parse(readFileSync(file, "utf8")) as SavedSession;
