@@ -202,6 +202,35 @@ unlessMissing(missingPrograms("vault", "nomad", "consul")).describe("with the re
     await Promise.all([job, bounded, expiring].map((each) => each.stop()));
   });
 
+  test("a new token and the credentials that come with it restart a task once", async () => {
+    await vault.put("kv.one/once", { word: "planted-1", ttl: "2s" });
+    const issued = `{{ (secret ${CERTIFICATE} "ttl=1h").Data.serial_number }}`;
+    const Templates = [
+      template(issued, { ChangeMode: "restart", Splay: 1e9 }),
+      template('{{ (secret "kv.one/once").Data.word }}', { DestPath: "local/word" }),
+    ];
+    const job = await run("once", { Templates });
+    await job.file("local/starts");
+    const serial = await job.file("local/out");
+    await vault.put("auth/token/revoke", { token: await job.file("secrets/vault_token") });
+    await job.file("local/starts", (text) => lines(text).length > 1);
+    expect(await job.file("local/out")).not.toBe(serial);
+    // Two reads of the stored secret take longer than the splay.
+    for (const word of ["planted-2", "planted-3"]) {
+      await vault.put("kv.one/once", { word, ttl: "2s" });
+      await job.file("local/word", (text) => text === word);
+    }
+    expect([lines(await job.file("local/starts")).length, (await job.state()).Restarts]).toEqual([2, 1]);
+    await job.stop();
+  });
+
+  test("a token that cannot be renewed is replaced", async () => {
+    await vault.role("batch", { token_type: "batch", token_ttl: "4s" });
+    const job = await run("batch", { Vault: { Role: "batch" } });
+    await job.file("local/starts", (text) => new Set(lines(text)).size > 1);
+    await job.stop();
+  });
+
   test("the first event says why a task waits or fails", async () => {
     const reading = (path: string) => [
       template(`{{ with secret "${path}" }}{{ .Data.data.a }}{{ else }}none{{ end }}`),

@@ -1,3 +1,4 @@
+import { once } from "node:events";
 import { readFile, writeFile } from "node:fs/promises";
 import * as path from "node:path";
 
@@ -5,7 +6,7 @@ import { afterEach, expect, test } from "@jest/globals";
 
 import { until } from "../../../test/until.js";
 import { HOOKS } from "../src/hook-list.js";
-import type { Hook } from "../src/hooks/hook.js";
+import { type Hook, NotReady } from "../src/hooks/hook.js";
 import type { HookFactory } from "../src/hooks/node-context.js";
 import { startClient, startServer, stopAgents } from "./agents.js";
 import { allocation, mockTask, recordingLogger, shellTask, temporaryDirectory } from "./fixtures.js";
@@ -111,6 +112,64 @@ test("an allocation hook that fails fails the allocation before any task starts"
   server.assign(row);
   await server.status(row.ID, "failed");
   expect(eventsOf(row.ID)).toEqual(["Received", "Setup Failure"]);
+});
+
+test("a step that fails under a running task is shown once and retried, and holds up no other hook", async () => {
+  const calls: string[] = [];
+  let [isBroken, failures] = [false, 0];
+  const ensure = async () => {
+    if (!isBroken) return void calls.push("ensure flaky");
+    failures++;
+    throw new Error("sealed");
+  };
+  const hanging: HookFactory = () => ({
+    forTask: ({ signal }) => ({
+      name: "hanging",
+      ensure: async () => void (isBroken && (await once(signal, "abort"))),
+    }),
+  });
+  const node = await startNode(() => ({ forTask: () => ({ name: "flaky", ensure }) }), hanging, recorder(calls, "a"));
+  const { server, client, startAgent, eventsOf } = node;
+  const row = allocation([shellTask("exec sleep 600")], { type: "service" });
+  server.assign(row);
+  await server.status(row.ID, "running");
+  await client.stop({ leaveTasksRunning: true });
+  [isBroken, calls.length] = [true, 0];
+  await startAgent();
+  await until(() => failures >= 3 && calls.includes("ensure a"), "three attempts");
+  isBroken = false;
+  await until(() => calls.includes("ensure flaky") && eventsOf(row.ID)?.includes("Task hook failed"), "the repair");
+  expect(eventsOf(row.ID)).toEqual(["Received", "Task Setup", "Started", "Task hook failed"]);
+  expect(server.updates.get(row.ID)?.TaskStates?.["t"]?.Events?.at(-1)?.DisplayMessage).toBe("flaky: sealed");
+});
+
+test("a step that is not ready makes the task wait, without using a restart attempt", async () => {
+  let attempts = 0;
+  const event = { Type: "Waiting", DisplayMessage: "for a token" };
+  const ensure = () => (++attempts < 3 ? Promise.reject(new NotReady(event)) : Promise.resolve());
+  const { server, eventsOf } = await startNode(() => ({ forTask: () => ({ name: "slow", ensure }) }));
+  const row = allocation([mockTask({ run_for: "1h" })]);
+  server.assign(row);
+  await server.status(row.ID, "running");
+  expect(eventsOf(row.ID)).toEqual(["Received", "Task Setup", "Waiting", "Started"]);
+});
+
+test("a driver that cannot tell whether a task runs is asked again, and the task is neither failed nor started", async () => {
+  let refusals = 0;
+  const { server, client, startAgent, eventsOf } = await startNode(({ drivers }) => {
+    const driver = drivers.get("raw_exec")!;
+    const recover = driver.recover.bind(driver);
+    driver.recover = (...args) => (refusals++ < 2 ? Promise.reject(new Error("the engine is down")) : recover(...args));
+    return {};
+  });
+  const row = allocation([shellTask("exec sleep 600")], { type: "service" });
+  server.assign(row);
+  await server.status(row.ID, "running");
+  const before = client.allocation(row.ID)?.tasks.get("t")?.handle?.state;
+  await client.stop({ leaveTasksRunning: true });
+  const task = (await startAgent()).allocation(row.ID)!.tasks.get("t")!;
+  await until(() => (task.handle ?? task.dead) && eventsOf(row.ID)?.length !== 3, "the recovery");
+  expect([task.handle?.state, eventsOf(row.ID)]).toEqual([before, ["Received", "Task Setup", "Started", "Driver"]]);
 });
 
 test("a hook that cannot be stopped is logged, and the earlier hooks are still stopped", async () => {
