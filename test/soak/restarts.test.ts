@@ -1,0 +1,13 @@
+import { unlessMissing } from "../prerequisite.js";
+import { checkRestarts } from "../restarts/property.js";
+import { missingForRestarts } from "../restarts/restarted-node.js";
+
+for (const externalConsul of [false, true])
+  unlessMissing(missingForRestarts).test(
+    `a job notices no end of its agent at any step, with ${externalConsul ? "a real Consul" : "the built-in catalog"}`,
+    async () => {
+      const tried = await checkRestarts({ externalConsul, share: 1 });
+      process.stdout.write(`The agent was ended at ${tried.length} steps:\n${tried.join("\n")}\n`);
+    },
+    3 * 3600_000,
+  );
