@@ -219,7 +219,9 @@ class TemplatesHook implements TaskHook {
       const again = render(template, parsed, { ...sources, nowMs: sources.nowMs + ANOTHER_TIME_MS });
       if (showsNewData(await this.#files.current(template), rendering, again))
         return { index, template, written, text };
-      return { index, template, written: { ...known, inputs, differs: known.text !== written.text }, text: undefined };
+      // If the template reads nothing, the difference is the task's own edit.
+      const differs = known.text !== written.text && (rendering.readsData || rendering.readsEnvironment);
+      return { index, template, written: { ...known, inputs, differs }, text: undefined };
     }
     const isCurrent =
       known && !rewrites
