@@ -97,7 +97,7 @@ unlessMissing(missingForEngines || missingForGuests).describe("drivers on a node
     await cluster.kill("n", "SIGKILL");
     cluster.start("n");
     const statistics = `/v1/client/allocation/${id}/stats`;
-    await until(async () => (await cluster.request("n", statistics)).status === 200, "the agent to know its tasks");
+    await until(async () => Object.keys((await cluster.json("n", statistics)).Tasks).length > 0, "the tasks' recovery");
   }
 
   /** The sample, with the image that the test's registry has. */

@@ -5,6 +5,7 @@ import {
   type ApiRequest,
   type ApiResponse,
   bodyResponse,
+  httpErrors,
   JSON_TYPE,
   type Metrics,
   type NodeHandler,
@@ -92,6 +93,7 @@ export function healthResponse(client: Client): ApiResponse {
 function authorizedByServer({ client, access, forward }: NodeContext, handler: NodeHandler): NodeHandler {
   return async (request, route) => {
     if (hasNodeSecret(client, request)) return handler(request, route);
+    if (!client.started && route.params["id"] === undefined) return forward(withDefaultNode(client, request));
     if (!isAboutThisNode(client, request, route.params["id"])) return forward(request);
     return (await access.aclEnabled()) ? forward(withDefaultNode(client, request)) : handler(request, route);
   };
@@ -105,7 +107,9 @@ function isAboutThisNode(client: Client, { query }: ApiRequest, allocationID: st
 
 /** A request that names no node is about this one. Without the ID, a server would apply it to its own node. */
 function withDefaultNode(client: Client, request: ApiRequest): ApiRequest {
-  return request.query.get("node_id") || !client.started ? request : withNode(request, client.nodeId);
+  if (request.query.get("node_id")) return request;
+  if (!client.started) throw httpErrors.nodeStarting();
+  return withNode(request, client.nodeId);
 }
 
 /** A change of metadata can name its node in the body. This copies the node's ID to the query. */

@@ -62,6 +62,8 @@ const SANDBOX = {
   "X-XSS-Protection": "1; mode=block",
 };
 
+const RECOVERY_WAIT_MS = 3_000;
+
 /** The node agent's HTTP handlers for its own node and allocations. The caller must have authorized the request. */
 export class NodeApi {
   readonly #options: NodeApiOptions;
@@ -132,6 +134,9 @@ export class NodeApi {
     if (id === undefined) return await this.#node[name as NodeEndpoint](request);
     const runner = this.#options.allocations.get(id);
     if (runner === undefined) throw errors.unknownAllocation({ id });
+    // Right after the agent's start, a task that runs would otherwise be reported as not running.
+    const { signal: aborted = new AbortController().signal } = request;
+    await pause(this.#options.clock, RECOVERY_WAIT_MS, aborted, runner.recovery.opened);
     return await this.#allocation[name as AllocationEndpoint](runner, request);
   }
 

@@ -20,6 +20,7 @@ import type { StateStore, StoredProgress } from "../state/state-store.js";
 import type { TaskRecords } from "../state/task-records.js";
 import type { CheckResult } from "../tasks/check-result.js";
 import * as events from "../tasks/task-events.js";
+import { newGate } from "../tasks/task-order.js";
 import { AllocationHooks } from "./allocation-hooks.js";
 import { AllocationTasks, type AllocationTasksOptions } from "./allocation-tasks.js";
 import { type ClientStatus, clientStatus } from "./client-status.js";
@@ -60,6 +61,8 @@ export class AllocationRunner implements AllocationContext {
   readonly directory: AllocationDirectory;
   /** Resolves when all tasks have exited and the hooks have stopped, or when the agent has detached from the tasks. */
   readonly done: Promise<void>;
+  /** Opens when the agent knows which tasks of an earlier agent still run. */
+  readonly recovery = newGate();
   readonly #context: RunnerContext;
   readonly #tasks: AllocationTasks;
   readonly #hooks: AllocationHooks;
@@ -307,7 +310,9 @@ export class AllocationRunner implements AllocationContext {
   /** Ensures the hooks and then lets tasks start, once it is known which tasks run and that the others are wanted. */
   #begin(): void {
     const { all } = this.#tasks;
-    if (this.#begun || this.terminal || this.awaitsServers || all.some((task) => task.recovering)) return;
+    if (all.some((task) => task.recovering)) return;
+    this.recovery.open();
+    if (this.#begun || this.terminal || this.awaitsServers) return;
     this.#begun = true;
     this.#watchHealth();
     if (all.some((task) => task.running)) {
