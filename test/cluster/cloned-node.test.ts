@@ -1,4 +1,5 @@
-import { cpSync, rmSync, writeFileSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 
 import { afterEach, expect, test } from "@jest/globals";
 
@@ -60,6 +61,26 @@ test("a copy of a running node is refused for good, and joins as a new node afte
   rmSync(cluster.agent("copy").dataDir, { recursive: true });
   cluster.start("copy");
   await cluster.waitForNodes("server", 2);
+  expect([startedPids(cluster, "db").length, livingPids(cluster, "db").length]).toEqual([1, 1]);
+});
+
+test("a copy on the same machine leaves the tasks alone that it finds running", async () => {
+  await startAndCopy();
+  cluster.start("original");
+  await runJob(cluster, "server", sleepingJob(cluster, "db"));
+  const { ID } = await runningAllocation(cluster, "server", "db");
+  const [original, copy] = ["original", "copy"].map((name) => cluster.agent(name).dataDir);
+  await cluster.kill("original", "SIGTERM");
+  execFileSync("cp", ["-a", `${original}/.`, copy]);
+  cluster.start("original");
+  await untilHealthy("original");
+  for (const start of [1, 2]) {
+    cluster.start("copy");
+    await untilRefused("copy");
+    const journal = () => readFileSync(`${copy}/client/state/allocations.jsonl`, "utf8");
+    await until(() => !journal().includes(ID) || /"kind":"remove"|"Killed"/.test(journal()), `the end of try ${start}`);
+    await cluster.kill("copy", "SIGTERM");
+  }
   expect([startedPids(cluster, "db").length, livingPids(cluster, "db").length]).toEqual([1, 1]);
 });
 

@@ -8,7 +8,7 @@ import { unlessMissing } from "../prerequisite.js";
 import { until } from "../until.js";
 import { Processes } from "./processes.js";
 import { buildReleased, RELEASES, withoutReleased } from "./released.js";
-import { putVariable } from "./shell-tasks.js";
+import { livingPids, putVariable, runJob, runningAllocation, sleepingJob, startedPids } from "./shell-tasks.js";
 
 const SERVERS = ["s1", "s2", "s3"];
 const directory = mkdtempSync(join(tmpdir(), "steppe-released-"));
@@ -19,6 +19,12 @@ afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 const formatOf = (name) => JSON.parse(readFileSync(join(cluster.agent(name).dataDir, "format.json"), "utf8")).format;
 const valueOn = async (name) => (await cluster.json(name, "/v1/var/a?stale")).Items.value;
+
+const programs = new Map();
+async function released(commit) {
+  if (!programs.has(commit)) programs.set(commit, await buildReleased(commit, join(directory, commit)));
+  return { program: programs.get(commit) };
+}
 
 async function restart(name, options) {
   await cluster.kill(name, "SIGTERM");
@@ -34,7 +40,7 @@ for (const commit of RELEASES)
   unlessMissing(withoutReleased).test(
     `a server can go back to ${commit} until all are upgraded, and not after`,
     async () => {
-      const old = { program: await buildReleased(commit, join(directory, commit)) };
+      const old = await released(commit);
       cluster = await Processes.layOut(SERVERS.map((name) => ({ name, region: "global", role: "server" })));
       for (const name of SERVERS) cluster.start(name, old);
       await expectToFollow("s1", "old");
@@ -83,3 +89,27 @@ for (const commit of RELEASES)
       await expectToFollow("s1", "again");
     },
   );
+
+unlessMissing(withoutReleased).test("a node goes back and forward, and keeps its task and each change", async () => {
+  const plan = [
+    { name: "server", region: "global", role: "server" },
+    { name: "node", region: "global", role: "client" },
+  ];
+  cluster = await Processes.layOut(plan, { server: { heartbeat_grace: "5m" } });
+  const metadata = (options) => until(() => cluster.json("node", "/v1/client/metadata", options), "the metadata");
+  const setRack = (rack) => metadata({ method: "POST", body: { Meta: { rack } } });
+  for (const { name } of plan) cluster.start(name);
+  await runJob(cluster, "server", sleepingJob(cluster, "db"));
+  const { ID } = await runningAllocation(cluster, "server", "db");
+  await setRack("first");
+
+  await restart("node", await released("71f135ec"));
+  // While it starts, that release passes such requests on to a server.
+  await until(async () => (await cluster.request("node", "/v1/agent/health")).status === 200, "the old agent");
+  expect((await metadata()).Dynamic).toEqual({ rack: "first" });
+  await setRack("second");
+  await restart("node");
+  expect((await metadata()).Dynamic).toEqual({ rack: "second" });
+  expect(Object.keys((await cluster.json("node", `/v1/client/allocation/${ID}/stats`)).Tasks)).toHaveLength(1);
+  expect([startedPids(cluster, "db").length, livingPids(cluster, "db").length]).toEqual([1, 1]);
+});

@@ -33,7 +33,8 @@ import { connect, type Connection } from "./servers/connection.js";
 import { IdentitySigner } from "./servers/identity-signer.js";
 import { loadIdentity, type NodeIdentity } from "./servers/node-identity.js";
 import { NodeProof } from "./servers/node-proof.js";
-import { StateStore } from "./state/state-store.js";
+import { removeCopiesIn } from "./state/state-file.js";
+import { isFromEarlierRelease, StateStore } from "./state/state-store.js";
 import { TaskRecords } from "./state/task-records.js";
 import { HostStatistics } from "./usage/host-statistics.js";
 import type { Gauge } from "./usage/node-gauges.js";
@@ -231,6 +232,7 @@ class NodeAgent implements Client {
     await mkdir(allocationsDirectory, { recursive: true, mode: 0o711 });
     // Unlike the node's ID, this survives the loss of the data directory, so containers and services are still found.
     const owner = `${this.#options.nodeName}:${allocationsDirectory}`;
+    await removeOutdatedCopies(clientDirectory);
     const consul = await ExternalConsul.open({ ...this.#options, directory: clientDirectory, owner });
     const identity = await loadIdentity(clientDirectory, random);
     const { proof, ...state } = await openState(config, clientDirectory, clock, logger);
@@ -309,7 +311,7 @@ class NodeAgent implements Client {
       },
       onRestore: () => services.prune(),
       // The agent that holds the ID runs the same allocations.
-      onRefused: () => inBackground(this.#running.watch.stop().then(() => allocations.stopAll())),
+      onRefused: () => inBackground(this.#running.watch.stop().then(() => allocations.yieldToOriginal())),
     });
     return new AssignmentWatch({
       pool,
@@ -379,6 +381,12 @@ class NodeAgent implements Client {
     transport.close();
     parts.queries.close();
   }
+}
+
+/** Call this before any state is read, and before the journal is written again. */
+async function removeOutdatedCopies(clientDirectory: string): Promise<void> {
+  if (!(await isFromEarlierRelease(path.join(clientDirectory, "state")))) return;
+  for (const name of [".", "state", "csi"]) await removeCopiesIn(path.join(clientDirectory, name));
 }
 
 /** The introduction token comes from the configuration, the environment, or a file in `state`, in this order. */

@@ -148,6 +148,20 @@ export class AllocationSet {
     await Promise.all(stopped);
   }
 
+  /** Like `stopAll`, for an agent that is a duplicate. It only forgets the tasks that are the original's own. */
+  async yieldToOriginal(): Promise<void> {
+    const { store } = this.#context;
+    for (const id of store.copied) {
+      this.#runners.get(id)?.detach();
+      this.#runners.delete(id);
+      this.#terminal.delete(id);
+      store.remove(id);
+      store.removeNetwork(id);
+    }
+    this.#saveSoon();
+    await this.stopAll();
+  }
+
   /** Garbage-collects an allocation and its directory. Returns false if it is not terminal or has an unsent update. */
   async collect(id: string): Promise<boolean> {
     const runner = this.#runners.get(id);

@@ -1,12 +1,10 @@
-import { createHash } from "node:crypto";
-import { stat } from "node:fs/promises";
 import * as path from "node:path";
 
 import { type Endpoint, NODE_INSTANCE_PATH, nodeInstance } from "@steppe/api";
-import { bootId } from "@steppe/linux";
 import { type Clock, errorMessage, type Logger, type Random } from "@steppe/shared";
 import { writeDurably } from "@steppe/shared/small-file";
 
+import { directoryLocation } from "../state/directory-location.js";
 import { readIdentityFile } from "./node-identity.js";
 
 /** Only servers call it, so it is not in the public endpoint table. */
@@ -46,11 +44,7 @@ export class AgentInstance {
     sources: { clock: Clock; random: Random; logger: Logger },
   ): Promise<AgentInstance> {
     const { clock, random, logger } = sources;
-    const { dev, ino } = await stat(directory);
-    const location = createHash("sha256")
-      .update(`${await bootId()} ${dev} ${ino}`)
-      .digest("hex")
-      .slice(0, 12);
+    const location = await directoryLocation(directory);
     const id = nodeInstance({ startedMs: clock.nowMs(), location, random: random.uuid().slice(0, 8) });
     const file = path.join(directory, REFUSAL_FILE);
     const instance = new AgentInstance(id, file, (await readIdentityFile(file))?.trim(), logger);

@@ -1,4 +1,7 @@
 // The agent's small JSON files. Each has a copy with a checksum, from which it is repaired.
+import { readdir, rm } from "node:fs/promises";
+import * as path from "node:path";
+
 import { errorMessage, type Logger } from "@steppe/shared";
 import { readIfExists, writeDurably } from "@steppe/shared/small-file";
 
@@ -36,4 +39,10 @@ export async function readState<T>(file: string, loss: string, logger?: Logger):
 export async function writeState(file: string, value: unknown): Promise<void> {
   await writeDurably(copyOf(file), withChecksum({ value }));
   await writeDurably(file, JSON.stringify(value));
+}
+
+/** An earlier release changes the files but not their copies, which would then undo its changes. */
+export async function removeCopiesIn(directory: string): Promise<void> {
+  const names = await readdir(directory).catch((): string[] => []);
+  for (const name of names) if (name.endsWith(copyOf(".json"))) await rm(path.join(directory, name));
 }

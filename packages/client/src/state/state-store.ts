@@ -12,6 +12,7 @@ import { errors } from "../errors/index.js";
 import type { Attachment, AttachmentResult } from "../network/attachment.js";
 import type { Deadline } from "../tasks/deadline.js";
 import { parseChecked, withChecksum } from "./checksum.js";
+import { directoryLocation } from "./directory-location.js";
 
 /** What the node agent needs to know about a task after its own restart. */
 export interface StoredTask {
@@ -66,7 +67,7 @@ export type StoredProgress = Omit<StoredAllocation, "allocation">;
 
 /** A job is stored once and referenced, because it is the largest part of an allocation and thousands can share it. */
 type JournalRecord =
-  | { kind: "boot"; id: string }
+  | { kind: "boot"; id: string; location?: string }
   | { kind: "job"; id: string; job: Job }
   | { kind: "allocation"; id: string; job: string; allocation: Omit<Allocation, "Job"> }
   | { kind: "progress"; id: string; progress: StoredProgress }
@@ -76,6 +77,17 @@ type JournalRecord =
 /** The journal is compacted when it exceeds both this size and twice its size after the last compaction. */
 const COMPACTION_MIN_BYTES = 4 * 1024 * 1024;
 const RECORDS_PER_SLICE = 100;
+const JOURNAL = "allocations.jsonl";
+/** How the lines of earlier releases begin, which have no checksum. */
+const UNCHECKED_START = '{"kind":';
+
+/** Whether an earlier release was the last to use the state in `directory`. */
+export async function isFromEarlierRelease(directory: string): Promise<boolean> {
+  const handle = await open(path.join(directory, JOURNAL)).catch(() => undefined);
+  if (!handle) return false;
+  const start = await handle.read(Buffer.alloc(UNCHECKED_START.length)).finally(() => handle.close());
+  return start.bytesRead === 0 || start.buffer.toString() === UNCHECKED_START;
+}
 
 /**
  * The node agent's persistent state: one journal of JSON lines, appended to in batches, so that thousands of
@@ -84,6 +96,8 @@ const RECORDS_PER_SLICE = 100;
  * line has a checksum, and a damaged one is dropped. The servers and the drivers still know what it said.
  */
 export class StateStore {
+  /** The allocations that were found in a copy of another directory of this machine. Their tasks are that one's. */
+  readonly copied = new Set<string>();
   readonly #file: string;
   readonly #logger: Logger;
   readonly #live = new Map<string, { allocation: Allocation; progress: StoredProgress }>();
@@ -113,7 +127,7 @@ export class StateStore {
   /** Opens the store in `directory` and reads what an earlier agent wrote. @throws `stateUnreadable` */
   static async open(directory: string, logger: Logger): Promise<StateStore> {
     await mkdir(directory, { recursive: true, mode: 0o700 });
-    const store = new StateStore(path.join(directory, "allocations.jsonl"), logger);
+    const store = new StateStore(path.join(directory, JOURNAL), logger);
     await store.#load();
     await store.#compact();
     return store;
@@ -275,9 +289,9 @@ export class StateStore {
   async #writeAll(handle: FileHandle): Promise<void> {
     this.#bytes = 0;
     this.#jobs.clear();
-    const boot = await bootId();
+    const boot = { id: await bootId(), location: await directoryLocation(path.dirname(this.#file)) };
     const records = function* (this: StateStore): Generator<JournalRecord> {
-      yield { kind: "boot", id: boot };
+      yield { kind: "boot", ...boot };
       for (const [id, { allocation, progress }] of [...this.#live]) {
         yield* this.#allocationRecords(allocation);
         yield { kind: "progress", id, progress };
@@ -304,10 +318,12 @@ export class StateStore {
       this.#logger.warn(message, { file, dropped, copy });
     }
     // Earlier releases stored no boot ID. A wrong guess costs little, because tasks that still run are taken over.
-    const boot = records.find((record) => record?.kind === "boot")?.id;
+    const boot = records.find((record) => record?.kind === "boot");
     const isEarlierBoot =
-      boot === undefined ? (await stat(file)).mtimeMs < Date.now() - uptime() * 1000 : boot !== (await bootId());
-    for (const { progress } of this.#live.values()) {
+      boot === undefined ? (await stat(file)).mtimeMs < Date.now() - uptime() * 1000 : boot.id !== (await bootId());
+    const isCopy = !isEarlierBoot && boot?.location && boot.location !== (await directoryLocation(path.dirname(file)));
+    for (const [id, { progress }] of this.#live) {
+      if (isCopy) this.copied.add(id);
       if (isEarlierBoot) progress.doubt = "reboot";
       else if (dropped > 0) progress.doubt ??= "damage";
     }
@@ -334,10 +350,10 @@ export class StateStore {
   }
 }
 
-/** Undefined for a damaged line. Those of earlier releases have no checksum, and begin with their kind. */
+/** Undefined for a damaged line. */
 function parseLine(line: string): JournalRecord | undefined {
   try {
-    return line.startsWith('{"kind":') ? (JSON.parse(line) as JournalRecord) : parseChecked(line);
+    return line.startsWith(UNCHECKED_START) ? (JSON.parse(line) as JournalRecord) : parseChecked(line);
   } catch {
     return undefined;
   }
