@@ -37,7 +37,7 @@ resources {
 const IDLE = "while :; do sleep 1 & wait $!; done";
 const digest = (text: string): string => `$(echo ${text} | md5sum | cut -c1-8)`;
 
-/** A job that uses every hook, and each in the ways that a restart of the agent could disturb. It has no restart attempt. */
+/** A job without restart attempts that uses every hook, each in the ways that a restart of the agent could disturb. */
 export function everyHookJob({ notes, artifacts, mesh, needsRecords, tag, generation }: JobOptions): string {
   const main = [
     "trap 'cat /local/backend >>/notes/signals' HUP",

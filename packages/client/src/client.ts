@@ -228,11 +228,9 @@ class NodeAgent implements Client {
     const settings = CLIENT.settle(config);
     const clientDirectory = settings.state_dir || path.join(dataDir, "client");
     const allocationsDirectory = settings.alloc_dir || path.join(dataDir, "alloc");
-    // Tasks can run as any user, and must be able to traverse this directory but not to list it.
-    await mkdir(allocationsDirectory, { recursive: true, mode: 0o711 });
+    await prepareDirectories(clientDirectory, allocationsDirectory);
     // Unlike the node's ID, this survives the loss of the data directory, so containers and services are still found.
     const owner = `${this.#options.nodeName}:${allocationsDirectory}`;
-    await removeOutdatedCopies(clientDirectory);
     const consul = await ExternalConsul.open({ ...this.#options, directory: clientDirectory, owner });
     const identity = await loadIdentity(clientDirectory, random);
     const { proof, ...state } = await openState(config, clientDirectory, clock, logger);
@@ -384,7 +382,9 @@ class NodeAgent implements Client {
 }
 
 /** Call this before any state is read, and before the journal is written again. */
-async function removeOutdatedCopies(clientDirectory: string): Promise<void> {
+async function prepareDirectories(clientDirectory: string, allocationsDirectory: string): Promise<void> {
+  // Tasks can run as any user, and must be able to traverse this directory but not to list it.
+  await mkdir(allocationsDirectory, { recursive: true, mode: 0o711 });
   if (!(await isFromEarlierRelease(path.join(clientDirectory, "state")))) return;
   for (const name of [".", "state", "csi"]) await removeCopiesIn(path.join(clientDirectory, name));
 }

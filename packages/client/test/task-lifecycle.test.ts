@@ -61,7 +61,7 @@ test("a poststart task runs although the main task has exited before its start",
 test("a restart of all tasks does not count for a poststop task", async () => {
   const { server, client, id } = await run([task("main", "1h"), task("last", "1ms", "poststop")]);
   await server.status(id, "running");
-  client.allocation(id)?.restartAll();
+  await client.allocation(id)?.restartAll();
   const states = await until(async () => {
     const { TaskStates } = await server.status(id, "running");
     return TaskStates?.["main"]?.Restarts === 1 && TaskStates["main"].State === "running" && TaskStates;

@@ -28,8 +28,8 @@ export function findHolder<T extends Holder>(
     for (const other of [...earlier, ...holders]) lacking += amountOf(resource, other);
     if (lacking <= 0) continue;
     // The last of those that have to end, so that many waiting allocations do not all look again after each.
-    const holder = holders.find((other) => (lacking -= amountOf(resource, other)) <= 0) ?? (holders.at(-1) as T);
-    return { holder, resource };
+    const holder = holders.find((other) => (lacking -= amountOf(resource, other)) <= 0) ?? holders.at(-1);
+    return holder && { holder, resource };
   }
   return undefined;
 }
