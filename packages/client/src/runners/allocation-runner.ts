@@ -161,7 +161,8 @@ export class AllocationRunner implements AllocationContext {
   }
 
   get stopping(): boolean {
-    return !this.#isDone && this.#tasks.ending;
+    // A group without main tasks is ending from its first moment, but holds nothing until a task starts.
+    return !this.#isDone && this.#tasks.ending && (this.started || this.#tasks.intention === "stop");
   }
 
   /**
