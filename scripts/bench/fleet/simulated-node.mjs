@@ -1,7 +1,7 @@
 // A node agent without tasks. The parts that talk to servers are the agent's own, so protocol and timing are real.
 import { randomUUID } from "node:crypto";
 
-import { createJsonTransport } from "../../../packages/api/dist/index.js";
+import { createJsonTransport, nodeInstance } from "../../../packages/api/dist/index.js";
 import { AssignmentWatch } from "../../../packages/client/dist/servers/assignment-watch.js";
 import { Registration } from "../../../packages/client/dist/servers/registration.js";
 import { ServerPool } from "../../../packages/client/dist/servers/server-pool.js";
@@ -30,7 +30,8 @@ export class SimulatedNode {
     this.pool = new ServerPool({ transport, configured: () => servers, secretId: row.SecretID, logger });
     const common = { pool: this.pool, nodeId: row.ID, clock, random, logger };
     const cluster = { accepted() {}, refused() {} };
-    this.registration = new Registration({ ...common, node: () => row, proof: identityInMemory(), cluster });
+    const instance = { id: nodeInstance({ startedMs: clock.nowMs(), location: "0", random: row.ID.slice(0, 8) }) };
+    this.registration = new Registration({ ...common, node: () => row, proof: identityInMemory(), cluster, instance });
     const reconnectDelayMs = () => this.registration.reconnectDelayMs();
     this.#queue = new UpdateQueue({ ...common, reconnectDelayMs });
     this.watch = new AssignmentWatch({
