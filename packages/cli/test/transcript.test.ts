@@ -1,4 +1,5 @@
 import { type ChildProcess, execFile, spawn } from "node:child_process";
+import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -60,8 +61,9 @@ beforeAll(async () => {
   throw new Error("the agent did not come up");
 });
 
-afterAll(() => {
-  agent.kill("SIGKILL");
+afterAll(async () => {
+  agent.kill("SIGTERM");
+  await once(agent, "exit");
   rmSync(directory, { recursive: true, force: true });
 });
 
