@@ -1,6 +1,18 @@
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
-import { link, lstat, mkdir, mkdtemp, readdir, readFile, readlink, rm, symlink, writeFile } from "node:fs/promises";
+import {
+  chmod,
+  link,
+  lstat,
+  mkdir,
+  mkdtemp,
+  readdir,
+  readFile,
+  readlink,
+  rm,
+  symlink,
+  writeFile,
+} from "node:fs/promises";
 import * as http from "node:http";
 import * as net from "node:net";
 import { tmpdir } from "node:os";
@@ -10,7 +22,9 @@ import { pipeline } from "node:stream";
 
 import { afterEach, beforeEach, describe, expect, test } from "@jest/globals";
 import { createJsonTransport } from "@steppe/api";
+import { chownTree, joinBytes } from "@steppe/linux";
 import { seededRandom, systemClock } from "@steppe/shared";
+import fc from "fast-check";
 import * as tar from "tar";
 
 import { AllocationDirectory } from "../src/directory/allocation-directory.js";
@@ -97,6 +111,41 @@ describe("a disk as a stream", () => {
     await unpackDisk(pack(), to, ["t"], forever);
     const inode = async (name: string) => (await lstat(path.join(to.shared, name))).ino;
     for (const [name, original] of names) expect(await inode(name)).toBe(await inode(original));
+  });
+
+  test("keeps any bytes in the names of files and directories, and in the targets of symlinks", async () => {
+    const pieces = ["a", "..", "\\", "\n", " ", "=", "\xff", "\xc3\xa4", "\xc3", "x".repeat(60)];
+    const names = fc
+      .array(fc.constantFrom(...pieces), { minLength: 1, maxLength: 4 })
+      .map((parts) => Buffer.from(parts.join(""), "latin1"))
+      .filter((name) => `${name}` !== "..");
+    const [source, arrived] = [from, to].map(({ shared }) => path.join(shared, "data/odd"));
+    const property = fc.asyncProperty(
+      fc.uniqueArray(names, { minLength: 4, maxLength: 4, selector: (name) => name.toString("hex") }),
+      async (all) => {
+        const [directory, file, hardLink, softLink] = all;
+        const inside = (top: string, name: Buffer) => joinBytes(joinBytes(top, directory), name);
+        await rm(source, { recursive: true, force: true });
+        await mkdir(source);
+        await mkdir(joinBytes(source, directory));
+        await writeFile(inside(source, file), file);
+        await link(inside(source, file), inside(source, hardLink));
+        await symlink(file, inside(source, softLink));
+        await unpackDisk(pack(), to, ["t"], forever);
+        await chownTree({ uid: process.getuid(), gid: process.getgid() }, arrived);
+        for (const name of [file, hardLink, softLink]) expect(await readFile(inside(arrived, name))).toEqual(file);
+        expect(await readlink(inside(arrived, softLink), "buffer")).toEqual(file);
+        expect(await readdir(joinBytes(arrived, directory))).toHaveLength(3);
+        await expectMoved();
+      },
+    );
+    await fc.assert(property, { numRuns: 30 });
+  });
+
+  test.each([0o1777, 0o2775, 0o700])("keeps the mode %d of a directory", async (mode) => {
+    await chmod(path.join(from.shared, "data/deep"), mode);
+    await unpackDisk(pack(), to, ["t"], forever);
+    expect((await lstat(path.join(to.shared, "data/deep"))).mode & 0o7777).toBe(mode);
   });
 
   test("one that breaks off leaves nothing", async () => {

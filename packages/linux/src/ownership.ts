@@ -1,5 +1,4 @@
-import { lchown, readdir } from "node:fs/promises";
-import * as path from "node:path";
+import { lchown, lstat, readdir } from "node:fs/promises";
 
 /** The owner of a task's files. */
 export interface TaskOwner {
@@ -8,12 +7,12 @@ export interface TaskOwner {
 }
 
 /** Changes the owner of a file, or of a directory and its contents. Does not follow symlinks. */
-export async function chownTree({ uid, gid }: TaskOwner, file: string): Promise<void> {
+export async function chownTree({ uid, gid }: TaskOwner, file: string | Buffer): Promise<void> {
   await lchown(file, uid, gid);
-  const entries = await readdir(file, { withFileTypes: true }).catch(() => []);
-  for (const entry of entries) {
-    const inner = path.join(file, entry.name);
-    if (entry.isDirectory()) await chownTree({ uid, gid }, inner);
-    else await lchown(inner, uid, gid);
-  }
+  if (!(await lstat(file)).isDirectory()) return;
+  for (const name of await readdir(file, "buffer")) await chownTree({ uid, gid }, joinBytes(file, name));
 }
+
+/** Joins the parts of a path whose names need not be UTF-8. */
+export const joinBytes = (directory: string | Buffer, name: Buffer): Buffer =>
+  Buffer.concat([Buffer.from(directory), Buffer.from("/"), name]);

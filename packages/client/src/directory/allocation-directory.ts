@@ -5,6 +5,9 @@ import type { TaskDirectories } from "@steppe/drivers";
 import { chownTree, joinInside, linuxErrors, openDirectory, type TaskOwner, writeTaskFile } from "@steppe/linux";
 import type { Task } from "@steppe/structs";
 
+/** The directories of a task that hold secrets. */
+export const SECRET_DIRECTORIES = ["secrets", "private"];
+
 /**
  * The directory of one allocation:
  *

@@ -1,51 +1,35 @@
-import { lchown, lstat, mkdir, readdir, rm, symlink } from "node:fs/promises";
+import { chmod, lchown, mkdir, realpath, rename, rm, symlink } from "node:fs/promises";
 import * as path from "node:path";
 import { finished, type Readable } from "node:stream";
 
-import { joinInside, isWithin } from "@steppe/linux";
-import type { Unpack } from "tar";
+import { isWithin, joinBytes, joinInside, linuxErrors } from "@steppe/linux";
+import type { ReadEntry, Unpack } from "tar";
 
 import { errors } from "../errors/index.js";
 import { AllocationDirectory, exists } from "./allocation-directory.js";
+import { archiveTrees, rawNamesOf } from "./disk-archive.js";
 
 /** The staging directory for a migrated disk, so that the disk is adopted either completely or not at all. */
 const INCOMING = ".incoming";
 
-const END_OF_ARCHIVE = Buffer.alloc(1024);
-
-interface Link {
-  readonly path: string;
-  readonly target: string;
-  readonly owner: { readonly uid: number; readonly gid: number } | undefined;
+/** An entry of the archive that needs more than the extractor does, and where that has put it. */
+interface Unfinished {
+  readonly file: string;
+  readonly entry: ReadEntry;
 }
 
 /**
  * Streams the ephemeral disk (`alloc/data` and every task's `local`) as a tar archive. Set `changing` for a running
- * allocation: a file that shrinks while it is read is then skipped. Otherwise such a file fails the whole stream.
+ * allocation, whose files may shrink or disappear meanwhile. Otherwise such a file fails the whole stream.
  */
 export async function* packDisk(
   directory: AllocationDirectory,
   tasks: readonly string[],
   options: { changing: boolean },
 ): AsyncGenerator<Buffer> {
-  const tar = await import("tar");
-  const settings = {
-    cwd: directory.root,
-    strict: !options.changing,
-    linkCache: new Map<`${number}:${number}`, string>(),
-  };
-  // This walks the tree itself, because `tar.create` hangs at a socket and throws from a callback among hard links.
-  async function* pack(file: string): AsyncGenerator<Buffer> {
-    const stats = await lstat(file);
-    // Sockets, named pipes and devices hold no data.
-    if (!stats.isFile() && !stats.isDirectory() && !stats.isSymbolicLink()) return;
-    yield* new tar.WriteEntry(path.relative(directory.root, file), settings);
-    if (stats.isDirectory()) for (const name of await readdir(file)) yield* pack(path.join(file, name));
-  }
   const parts: string[] = [];
-  for (const part of partsOf(directory, tasks)) if (await exists(part)) parts.push(part);
-  for (const part of parts) yield* pack(part);
-  if (parts.length > 0) yield END_OF_ARCHIVE;
+  for (const part of partsOf(directory, tasks)) if (await exists(part)) parts.push(path.relative(directory.root, part));
+  if (parts.length > 0) yield* archiveTrees(directory.root, parts, options);
 }
 
 /**
@@ -59,13 +43,15 @@ export async function unpackDisk(
   signal: AbortSignal,
 ): Promise<void> {
   const tar = await import("tar");
+  await mkdir(directory.root, { recursive: true, mode: 0o700 });
+  const root = await realpath(directory.root);
   const incoming = new AllocationDirectory({
-    allocationsDirectory: directory.root,
-    driversDirectory: directory.root,
+    allocationsDirectory: root,
+    driversDirectory: root,
     allocationId: INCOMING,
   });
   const wanted = partsOf(incoming, tasks);
-  const links: Link[] = [];
+  const unfinished: Unfinished[] = [];
   await rm(incoming.root, { recursive: true, force: true });
   try {
     await mkdir(incoming.root, { recursive: true, mode: 0o700 });
@@ -74,21 +60,17 @@ export async function unpackDisk(
       strict: true,
       // Only root can preserve the files' owners.
       preserveOwner: process.getuid?.() === 0,
-      filter: (name, entry) => {
-        const target = joinInside(incoming.root, name);
-        if (!wanted.some((part) => isWithin(part, target))) return false;
-        if (!("linkpath" in entry) || entry.type !== "SymbolicLink") return true;
-        const { uid, gid, linkpath = "" } = entry;
-        links.push({
-          path: target,
-          target: linkpath,
-          owner: uid === undefined || gid === undefined ? undefined : { uid, gid },
-        });
-        return false;
+      filter: (name, given) => {
+        const [file, entry] = [joinInside(incoming.root, name), given as ReadEntry];
+        if (!wanted.some((part) => isWithin(part, file))) return false;
+        const isPlainFile = entry.type === "File" && rawNamesOf(entry).name === undefined;
+        if (!isPlainFile && !wanted.includes(file)) unfinished.push({ file, entry });
+        return entry.type !== "SymbolicLink";
       },
     });
     await extract(source, unpacking, signal);
-    await makeLinks(links);
+    // A directory's contents come first, while it still has its temporary name.
+    for (const one of unfinished.reverse()) await finish(one);
     await directory.adopt(incoming, tasks);
   } finally {
     // Retry, because writes that were in flight when the stream failed can still create files.
@@ -115,14 +97,20 @@ function extract(source: Readable, unpacking: Unpack, signal: AbortSignal): Prom
 }
 
 /**
- * A task's symlinks can point anywhere. They are created last and unchanged, so that no file is written through one.
+ * Gives a directory its mode regardless of the umask, and a file its name. A task's symlinks can point anywhere, so they
+ * are created only now, and no file is written through one.
  */
-async function makeLinks(links: readonly Link[]): Promise<void> {
-  for (const { path: file, target, owner } of links) {
-    await mkdir(path.dirname(file), { recursive: true });
-    await symlink(target, file);
-    if (owner && process.getuid?.() === 0) await lchown(file, owner.uid, owner.gid);
-  }
+async function finish({ file, entry }: Unfinished): Promise<void> {
+  const { type, mode, uid, gid, linkpath = "" } = entry;
+  const { name, target } = rawNamesOf(entry);
+  const parent = path.dirname(file);
+  await mkdir(parent, { recursive: true });
+  if ((await realpath(parent)) !== parent) throw linuxErrors.escapesDirectory({ path: entry.path });
+  if (type === "SymbolicLink") {
+    await symlink(target ?? linkpath, file);
+    if (uid !== undefined && gid !== undefined && process.getuid?.() === 0) await lchown(file, uid, gid);
+  } else if (type === "Directory" && mode !== undefined) await chmod(file, mode);
+  if (name) await rename(file, joinBytes(parent, name));
 }
 
 const partsOf = (directory: AllocationDirectory, tasks: readonly string[]): string[] => [

@@ -3,11 +3,9 @@ import * as path from "node:path";
 
 import { isUUID } from "@steppe/shared";
 
+import { SECRET_DIRECTORIES } from "../../directory/allocation-directory.js";
 import type { HookProvider, TaskContext, TaskHook } from "../hook.js";
 import type { NodeContext } from "../node-context.js";
-
-/** The directories of a task that hold secrets. */
-const SECRET_DIRECTORIES = ["secrets", "private"];
 
 /**
  * Builds a task's directories and writes its dispatch payload. Its secrets are in memory where the agent may mount, and
