@@ -7,7 +7,16 @@ import { dataEntries, isNil, Mapping, plainText } from "./values.js";
 
 /** Parses JSON as Go does: objects become `Mapping`s, and every number is a float64. */
 export function parseJson(text: string): unknown {
-  return text === "" ? new Mapping(new Map()) : toTemplateValue(JSON.parse(text), (number) => floatOf(Number(number)));
+  if (text === "") return new Mapping(new Map());
+  let value: unknown;
+  try {
+    value = JSON.parse(text);
+  } catch (error) {
+    // The parser's message quotes a part of the text, which may be a secret.
+    const position = /at position \d+/.exec(String(error))?.[0];
+    throw new SyntaxError(`the text is not valid JSON${position ? ` ${position}` : ""}`, { cause: error });
+  }
+  return toTemplateValue(value, (number) => floatOf(Number(number)));
 }
 
 export function parseYaml(text: string): unknown {
@@ -15,7 +24,13 @@ export function parseYaml(text: string): unknown {
   // Keep dates as strings.
   const customTags = (tags: Tags): Tags =>
     tags.filter((tag) => typeof tag === "string" || tag.tag !== "tag:yaml.org,2002:timestamp");
-  const data: unknown = parse(text, { version: "1.1", intAsBigInt: true, merge: true, customTags });
+  const data: unknown = parse(text, {
+    version: "1.1",
+    intAsBigInt: true,
+    merge: true,
+    customTags,
+    prettyErrors: false,
+  });
   return toTemplateValue(data, (number) => (typeof number === "bigint" ? integerOf(number) : floatOf(number)));
 }
 

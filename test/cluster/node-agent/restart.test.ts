@@ -78,6 +78,17 @@ describe("the next agent continues", () => {
     await machine.awaitState("asked", "asked", ({ State, Restarts }) => State === "running" && Restarts === 1);
   });
 
+  test("a stop without a second kill signal", async () => {
+    const script = `trap 'echo >>${machine.path("once-signalled")}' TERM; echo >${machine.path("once-ready")}; ${IDLE}`;
+    await machine.run("once", machine.task("once", 'kill_timeout = "10s"', script));
+    await awaitNote("once-ready");
+    await machine.send("DELETE", "/v1/job/once");
+    await until(() => readFileSync(`${machine.dataDir}/client/state/allocations.jsonl`, "utf8").includes('"killAt"'));
+    await restartAgent();
+    await machine.awaitStatus("once", "complete");
+    expect(machine.lines("once-signalled")).toHaveLength(1);
+  });
+
   test("a restart delay, and the count of attempts", async () => {
     const policy = (delay: string) => block("restart", { attempts: 1, interval: "10h", delay, mode: "fail" });
     await machine.run("delayed", policy("1h") + machine.task("delayed", "", "exit 1"));
@@ -110,6 +121,32 @@ describe("the next agent continues", () => {
   });
 });
 
+test("a restart of all tasks keeps a `once` file and a deleted source, and is no reason to be unhealthy", async () => {
+  await machine.setVariable("again", "one");
+  const templates = [
+    template("local/once", valueOf("again"), { once: true }),
+    block("template", { source: "../alloc/data/source", destination: "local/copy", change_mode: "noop" }),
+  ];
+  const source = "$NOMAD_ALLOC_DIR/data/source";
+  const prepare = `[ -e ${machine.path("again")} ] || echo '${valueOf("again")}' >${source}`;
+  const group = [
+    NO_ATTEMPTS,
+    block("migrate", { min_healthy_time: "1h", healthy_deadline: "2h" }),
+    machine.task("prepare", block("lifecycle", { hook: "prestart" }), prepare),
+    machine.task("again", templates.join(""), `rm -f ${source}; echo >${machine.path("again-ready")}; ${IDLE}`),
+  ];
+  await machine.run("again", group.join(""));
+  await awaitNote("again-ready");
+  await machine.setVariable("again", "two");
+  await machine.send("PUT", `/v1/client/allocation/${(await machine.allocation("again")).ID}/restart`, {
+    AllTasks: true,
+  });
+  const { Events } = await machine.awaitState("again", "again", (state) => state.State === "running" && state.Restarts);
+  expect(Events?.map(({ Type }) => Type)).not.toContain("Alloc Unhealthy");
+  await machine.awaitContent("again", "local/copy", "two\n");
+  expect(await machine.read("again", "local/once")).toBe("one");
+});
+
 describe("one fault stays in its place:", () => {
   test("a template that waits or fails keeps its file and its task, and holds up no other", async () => {
     for (const [name, value] of Object.entries({ waits: "old", fails: '{"a":"old"}', other: "old" }))
@@ -125,7 +162,10 @@ describe("one fault stays in its place:", () => {
     await machine.send("DELETE", "/v1/var/nomad/jobs/waits");
     await machine.awaitEvent("three", /^Template: Missing: nomad.var.block\(nomad\/jobs\/waits@default\)/);
     await machine.setVariable("fails", '{"a":"new",}');
-    await machine.awaitEvent("three", /^Task hook failed: templates: local\/fails keeps its content: .*line 1/);
+    await machine.awaitEvent(
+      "three",
+      /^Task hook failed: templates: local\/fails keeps its content: .*line 1.*Also missing.*waits/,
+    );
     await machine.setVariable("other", "new");
     await machine.awaitContent("three", "local/other", "new");
     expect([await machine.read("three", "local/waits"), await machine.read("three", "local/fails")]).toEqual([
@@ -135,6 +175,21 @@ describe("one fault stays in its place:", () => {
     await machine.setVariable("fails", '{"a":"new"}');
     await machine.awaitContent("three", "local/fails", "new");
     expect(machine.lines("three")).toHaveLength(1);
+  });
+
+  test.each([
+    [
+      "parseJSON",
+      template("secrets/f", '{{ with nomadVar "nomad/jobs/quoted" }}{{ parseJSON .value.Value }}{{ end }}'),
+    ],
+    ["parseInt", template("secrets/f", '{{ with nomadVar "nomad/jobs/quoted" }}{{ parseInt .value.Value }}{{ end }}')],
+    ["user", `user = "\${secret.s.value}"\n${block('secret "s"', { provider: "nomad", path: "nomad/jobs/quoted" })}`],
+  ])("an error of %s does not quote a secret", async (name, blocks) => {
+    await machine.setVariable("quoted", `marked-${"x".repeat(name === "parseJSON" ? 60 : 3)}`);
+    await machine.submit(name, NO_ATTEMPTS + machine.task(name, blocks));
+    const { Events } = await machine.awaitState(name, name, ({ Failed }) => Failed);
+    expect(JSON.stringify(Events)).toMatch(/not valid JSON|<redacted>/);
+    expect(JSON.stringify(Events) + machine.cluster.log("node")).not.toContain("marked");
   });
 
   test.each(["port", "licence"])("an allocation waits for the %s that a stopping one holds", async (kind) => {

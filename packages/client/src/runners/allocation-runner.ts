@@ -101,7 +101,7 @@ export class AllocationRunner implements AllocationContext {
     const checksHealthy = (): boolean => this.#hooks.healthy;
     this.#health = new DeploymentHealth(stored?.deploymentStatus ?? allocation.DeploymentStatus ?? null, {
       owner: this,
-      states: () => this.#tasks.states(),
+      states: () => this.#tasks.statesForHealth(),
       checksHealthy,
       onVerdict: () => this.#save(),
       clock,

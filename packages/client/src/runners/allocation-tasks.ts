@@ -65,6 +65,11 @@ export class AllocationTasks {
     return new Map([...this.runners].map(([name, task]) => [name, task.state]));
   }
 
+  /** A task that has ended for a restart of all tasks has not died. */
+  statesForHealth(): Map<string, TaskState> {
+    return this.#intention === "restart" ? new Map(this.all.map(({ name }) => [name, NEW_TASK_STATE])) : this.states();
+  }
+
   definitionOf(name: string): Task | undefined {
     return this.#options.group()?.Tasks.find((task) => task.Name === name);
   }

@@ -317,9 +317,17 @@ export class TaskRunner {
       const signal = this.#nextWait();
       const shutdownDelayNs = this.#options.onStopping(this);
       await this.#options.saved();
-      const isFinal = this.#stored.stopping === "kill";
-      const delaySkipped = this.#delaySkipped.opened;
-      await stopTask({ ...this.#options, handle, setup: this.#setup, isFinal, shutdownDelayNs, delaySkipped, signal });
+      await stopTask({
+        ...this.#options,
+        handle,
+        setup: this.#setup,
+        isFinal: this.#stored.stopping === "kill",
+        shutdownDelayNs,
+        delaySkipped: this.#delaySkipped.opened,
+        killAt: this.#stored.killAt,
+        onSignalled: (killAt) => this.#change({ killAt }),
+        signal,
+      });
       if (!this.#detached) await exited;
     }
     if (exit && !this.#detached) await this.#recordExit(handle, exit);
@@ -342,7 +350,7 @@ export class TaskRunner {
 
   #recordStart({ state: handle }: TaskHandle, kept: Pick<StoredTask, "stopping" | "lost"> = {}): void {
     const state = { State: TaskStateName.running, StartedAt: this.#now(), FinishedAt: null };
-    const cleared = { stopping: undefined, exit: undefined, lost: undefined, restartAt: undefined };
+    const cleared = { stopping: undefined, killAt: undefined, exit: undefined, lost: undefined, restartAt: undefined };
     this.#change({ ...cleared, ...kept, state, handle, ended: false }, events.started());
   }
 

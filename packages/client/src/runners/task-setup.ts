@@ -1,13 +1,14 @@
 import type { Driver, TaskConfig, TaskDirectories } from "@steppe/drivers";
 import type { TaskOwner } from "@steppe/linux";
 import { type Clock, errorMessage, inBackground, type Logger, type Random } from "@steppe/shared";
-import type { Allocation, AllocNetworkStatus, Node, Task, TaskGroup } from "@steppe/structs";
+import type { Allocation, AllocNetworkStatus, Node, Task, TaskGroup, TaskState } from "@steppe/structs";
 
 import type { AllocationDirectory } from "../directory/allocation-directory.js";
 import { currentLogFile } from "../directory/log-files.js";
 import { taskOwner } from "../directory/task-owner.js";
 import type { StopReason, TaskContext, TaskCredentials, TaskHook } from "../hooks/hook.js";
 import type { RecordPart, TaskRecord } from "../state/task-records.js";
+import { Redactor } from "../tasks/redactor.js";
 import type { SecretSource } from "../tasks/secret-source.js";
 import type { TaskChange } from "../tasks/task-change.js";
 import { type NodeValues, type TaskEnvironment, taskEnvironment } from "../tasks/task-environment.js";
@@ -35,7 +36,7 @@ export interface TaskSetupOptions {
 }
 
 /** What the hooks need of the task's runner. */
-export type TaskControls = Pick<TaskContext, "emit" | "fail" | "hasRun"> & ChangeTarget;
+export type TaskControls = Pick<TaskContext, "emit" | "fail" | "hasRun"> & ChangeTarget & { readonly state: TaskState };
 
 /** The inputs of a start's environment that the journal does not have. The next agent's own may differ. */
 interface Given {
@@ -104,7 +105,8 @@ export class TaskSetup implements TaskContext {
   }
 
   get hasRun(): boolean {
-    return this.#controls.hasRun;
+    // A restart of all tasks clears the time of the start.
+    return this.#controls.hasRun || this.#controls.state.Restarts > 0;
   }
 
   get task(): Task {
@@ -202,7 +204,10 @@ export class TaskSetup implements TaskContext {
 
   /** The task event for an error of the last `prepare`, or of the driver's start that followed it. */
   failureEvent(message: string): events.EventDraft {
-    return this.#failureEvent(message);
+    // The values of `secret` blocks can be in any field that the error quotes.
+    const redactor = new Redactor();
+    redactor.add(this.#hooks.all.map((hook) => hook.attributes));
+    return this.#failureEvent(redactor.redact(message));
   }
 
   /** Call this when the task has got a process. */

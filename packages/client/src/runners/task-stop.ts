@@ -3,9 +3,13 @@ import { type Clock, formatDuration, type Logger, pause } from "@steppe/shared";
 import type { PreStop, Task } from "@steppe/structs";
 
 import { waitUnlessAborted } from "../tasks/abortable-wait.js";
+import { type Deadline, deadlineIn, remainingMs } from "../tasks/deadline.js";
 import { execInTask } from "../tasks/exec-in-task.js";
 import * as events from "../tasks/task-events.js";
 import type { TaskSetup } from "./task-setup.js";
+
+/** After this time, a driver has delivered the kill signal. */
+const DELIVERY_MS = 1000;
 
 export interface TaskStopOptions {
   readonly handle: TaskHandle;
@@ -15,7 +19,11 @@ export interface TaskStopOptions {
   readonly shutdownDelayNs: number;
   /** Resolves if the operator skips the shutdown delay. */
   readonly delaySkipped: Promise<void>;
-  /** Aborted when the task has exited, or the agent exits. The next agent then begins again. */
+  /** Set if an earlier agent has sent the kill signal. */
+  readonly killAt: Deadline | undefined;
+  /** Called when the task has got its kill signal. If the agent exits before that, the next one begins again. */
+  readonly onSignalled: (killAt: Deadline) => void;
+  /** Aborted when the task has exited, or the agent exits. */
   readonly signal: AbortSignal;
   /** The node's limit, so that a job cannot hold up a drain. */
   readonly maxKillTimeoutMs: number;
@@ -27,7 +35,13 @@ export interface TaskStopOptions {
 
 /** Stops a running task: its shutdown delay, its `pre_stop` command, the delays of hooks, and then its kill signal. */
 export async function stopTask(options: TaskStopOptions): Promise<void> {
-  const { setup, isFinal, shutdownDelayNs, signal, clock } = options;
+  const { setup, isFinal, shutdownDelayNs, killAt, signal, clock } = options;
+  // Many programs take a second signal as the order to exit at once.
+  if (killAt) {
+    await pause(clock, remainingMs(clock, killAt), signal);
+    if (!signal.aborted) await options.handle.kill("SIGKILL", DELIVERY_MS);
+    return;
+  }
   const step = (work: () => Promise<unknown>): Promise<unknown> =>
     waitUnlessAborted(signal, work).catch((error: unknown) => {
       if (!signal.aborted) throw error;
@@ -57,15 +71,19 @@ async function runPreStop({ Command, Args, Timeout }: PreStop, options: TaskStop
 }
 
 async function kill({ Name, KillTimeout, KillSignal }: Task, options: TaskStopOptions): Promise<void> {
-  const { handle, setup, isFinal, maxKillTimeoutMs, logger } = options;
+  const { handle, setup, isFinal, maxKillTimeoutMs, clock, logger } = options;
   const timeoutMs = Math.min(KillTimeout / 1e6, maxKillTimeoutMs);
   if (isFinal) setup.emit(events.killing(timeoutMs * 1e6));
   const signal = KillSignal || setup.driver?.defaultKillSignal || "SIGINT";
+  const killAt = deadlineIn(clock, timeoutMs);
+  const delivered = clock.after(DELIVERY_MS, () => options.signal.aborted || options.onSignalled(killAt), true);
   try {
     await handle.kill(signal, timeoutMs);
   } catch (error) {
     // A signal that this system does not know must not keep a task alive.
     logger.warn("cannot send a task its kill signal", { allocation: setup.allocation.ID, task: Name, signal, error });
     await handle.kill("SIGKILL", timeoutMs);
+  } finally {
+    delivered.clear();
   }
 }

@@ -23,6 +23,8 @@ export interface StoredTask {
   ended: boolean;
   /** Why the agent is stopping that start. Its exit is then no crash, whichever agent sees it. */
   stopping?: "kill" | "restart" | "fail" | undefined;
+  /** That start has got its kill signal, and gets SIGKILL at this time. */
+  killAt?: Deadline | undefined;
   /** The exit, from its recording until the restart decision. */
   exit?: ExitResult | undefined;
   /** The task has ended together with the machine or its supervisor, and has not started again. */

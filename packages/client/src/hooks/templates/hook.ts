@@ -158,7 +158,9 @@ class TemplatesHook implements TaskHook {
     if (!failure) return waiting;
     // An error may quote a secret, and it ends up in task events.
     const reason = sources.secrets?.redact(errorMessage(failure.error)) ?? errorMessage(failure.error);
-    if (this.optional) return new Error(`${failure.template.DestPath} keeps its content: ${reason}`);
+    const absent = missing.filter(({ state }) => state === "absent");
+    const others = absent.length > 0 ? `. Also missing: ${describeMissing(absent)}` : "";
+    if (this.optional) return new Error(`${failure.template.DestPath} keeps its content: ${reason}${others}`);
     return reason === errorMessage(failure.error) ? (failure.error as Error) : new Error(reason);
   }
 
@@ -233,7 +235,9 @@ class TemplatesHook implements TaskHook {
   /** A source file is recorded, because the task may change or delete it. */
   async #parse(index: number, template: Template): Promise<ParsedTemplate> {
     const recorded = this.#context.record<string>(`template-source-${index}`);
-    const source = recorded.value ?? (await this.#files.source(template));
+    const { directory, task } = this.#context;
+    const copy = `${directory.stateDirectory(task.Name)}.template-${index}`;
+    const source = recorded.value ?? (await this.#files.source(template, copy));
     const parsed = parseTemplate(source, { left: template.LeftDelim, right: template.RightDelim });
     if (!template.EmbeddedTmpl && recorded.value === undefined) recorded.set(source);
     return parsed;

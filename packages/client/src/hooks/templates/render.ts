@@ -1,10 +1,12 @@
 import { createHash } from "node:crypto";
 import * as path from "node:path";
 
+import { errorMessage } from "@steppe/shared";
 import type { Template } from "@steppe/structs";
 import { evaluate, PURE_FUNCTIONS, type Template as ParsedTemplate } from "@steppe/template";
 
 import type { Dependency, WatchedQueries } from "../../servers/watched-queries.js";
+import { Redactor } from "../../tasks/redactor.js";
 import type { SecretSource, TemplatePass } from "../../tasks/secret-source.js";
 import type { TemplateFiles } from "./template-files.js";
 import { clusterFunctions, withoutDenied } from "./template-functions.js";
@@ -48,6 +50,8 @@ export function render(template: Template, parsed: ParsedTemplate, sources: Rend
   const hash = createHash("sha256").update(template.DestPath);
   const note = <T>(name: unknown, value: T): T => (hash.update(JSON.stringify([name, value])), value);
   const missing: MissingData[] = [];
+  /** What may be secret, besides the data from Vault. */
+  const sensitive: unknown[] = [];
   let [readsData, readsEnvironment] = [false, false];
   const pass: TemplatePass = {
     destination: template.DestPath,
@@ -60,6 +64,7 @@ export function render(template: Template, parsed: ParsedTemplate, sources: Rend
     read: (input) => {
       const { known, value } = queries.read(input);
       pass.use(input.path, value);
+      sensitive.push((value as { Items?: unknown } | null | undefined)?.Items);
       if (!known) pass.lack(input, queries.failureOf(input));
       return known ? value : undefined;
     },
@@ -68,7 +73,11 @@ export function render(template: Template, parsed: ParsedTemplate, sources: Rend
     },
   };
   const env = new Proxy(sources.env, {
-    get: (values, name: string) => ((readsEnvironment = true), note(name, values[name])),
+    get: (values, name: string) => {
+      readsEnvironment = true;
+      sensitive.push(values[name]);
+      return note(name, values[name]);
+    },
   });
   const fileOf = (name: string): string =>
     settings.readsAnyFile && path.isAbsolute(name) ? name : files.readable(name);
@@ -84,9 +93,17 @@ export function render(template: Template, parsed: ParsedTemplate, sources: Rend
     text = evaluate(parsed, { functions, missingKeyFails: template.ErrMissingKey });
   } catch (error) {
     // Missing data may be the cause, for example `index` on a variable that has not been fetched yet.
-    if (missing.length === 0) throw error;
+    if (missing.length === 0) throw withoutValues(error, sensitive);
   }
   return { text, inputs: hash.digest("base64"), missing, readsData, readsEnvironment };
+}
+
+/** A function's error may quote its argument, and it ends up in task events. */
+function withoutValues(error: unknown, values: unknown): unknown {
+  const redactor = new Redactor();
+  redactor.add(values);
+  const message = redactor.redact(errorMessage(error));
+  return message === errorMessage(error) ? error : new Error(message);
 }
 
 /** Lists missing data, grouped by its last error. */

@@ -1,13 +1,15 @@
 import { existsSync } from "node:fs";
-import { lstat } from "node:fs/promises";
+import { lstat, mkdir, readFile, realpath } from "node:fs/promises";
 import * as path from "node:path";
 
 import type { TaskDirectories } from "@steppe/drivers";
 import { assertResolvesInside, assertRealPathInside, joinInside, readRegularFile, writeTaskFile } from "@steppe/linux";
+import { writeDurably } from "@steppe/shared/small-file";
 import { decodeText } from "@steppe/shared/text";
 import type { Template } from "@steppe/structs";
 import { bytesOf, textOfBytes } from "@steppe/template";
 
+import { SECRET_DIRECTORIES } from "../../directory/allocation-directory.js";
 import { errors } from "../../errors/index.js";
 
 const SOURCE_BYTES_MAX = 4 * 1024 * 1024;
@@ -23,9 +25,16 @@ export class TemplateFiles {
     this.#root = path.dirname(directories.shared);
   }
 
-  async source(template: Template): Promise<string> {
-    const source = template.EmbeddedTmpl || (await this.#readSource(template));
-    if (source.length > SOURCE_BYTES_MAX) throw errors.templateFailed({ reason: "its source is too long" });
+  /** The file `copy` stands in for a source that the task has deleted, or that the template has rendered over. */
+  async source(template: Template, copy: string): Promise<string> {
+    if (template.EmbeddedTmpl) return bounded(template.EmbeddedTmpl);
+    const file = this.#resolve(template.SourcePath);
+    const isGone = !existsSync(file) || file === this.#resolve(template.DestPath);
+    if (isGone && existsSync(copy)) return JSON.parse(await readFile(copy, "utf8")) as string;
+    const source = bounded(await this.#readSource(template));
+    if (await this.#isSecret(file)) return source;
+    await mkdir(path.dirname(copy), { recursive: true, mode: 0o700 });
+    await writeDurably(copy, JSON.stringify(source));
     return source;
   }
 
@@ -73,6 +82,11 @@ export class TemplateFiles {
     return Envvars ? decodeText(bytes, SourcePath) : textOfBytes(bytes);
   }
 
+  async #isSecret(file: string): Promise<boolean> {
+    const [, directory = ""] = path.relative(await realpath(this.#root), await realpath(file)).split(path.sep);
+    return SECRET_DIRECTORIES.includes(directory);
+  }
+
   /** A path from the job is either absolute as the task sees it, or relative to its directory. */
   #resolve(name: string): string {
     const { task, shared } = this.#directories;
@@ -82,4 +96,9 @@ export class TemplateFiles {
     if (name.startsWith("../alloc/")) return joinInside(shared, name.slice("../alloc".length));
     return joinInside(this.#root, path.relative(this.#root, joinInside(task, name)));
   }
+}
+
+function bounded(source: string): string {
+  if (source.length > SOURCE_BYTES_MAX) throw errors.templateFailed({ reason: "its source is too long" });
+  return source;
 }
