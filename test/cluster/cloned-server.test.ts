@@ -78,6 +78,24 @@ test.each([
   await until(async () => (await peerAddresses("s2")).length === 4, "a fourth server");
 });
 
+test("a new server with the name of a running one is refused until it has a name of its own", async () => {
+  await startServers("s1", "s2", "s3");
+  const { file, config, serf } = cluster.agent("copy");
+  writeFileSync(file, JSON.stringify({ ...config, name: "s1" }));
+  cluster.start("copy");
+  const warning = `(${serf}) is refused, because the server at ${cluster.agent("s1").serf} has that name`;
+  await until(async () => (await health("copy")).text.includes(warning), "the refusal");
+  for (const name of ["s1", "s2"])
+    await until(async () => (await steppeAt(cluster, name, "server", "members")).stderr.includes(warning), name);
+  expect(await until(() => peerAddresses("s2"))).toEqual(addressesOf("s1", "s2", "s3"));
+
+  await cluster.kill("copy", "SIGTERM");
+  writeFileSync(file, JSON.stringify(config));
+  cluster.start("copy");
+  await until(async () => (await peerAddresses("s2")).length === 4, "a fourth server");
+  for (const name of ["s1", "s2", "s3"]) expect(cluster.log(name)).not.toContain("has come back as another one");
+});
+
 test("a server whose data directory has moved to another address keeps its vote", async () => {
   await startServers("s1", "s2", "s3");
   await copyDataOf("s1");

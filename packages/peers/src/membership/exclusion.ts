@@ -1,5 +1,6 @@
 import { rm } from "node:fs/promises";
 
+import type { Clock } from "@steppe/shared";
 import { readIfExists, writeDurably } from "@steppe/shared/small-file";
 
 import type { ExclusionReason, GossipMessage } from "./gossip-message.js";
@@ -54,7 +55,7 @@ export function describeExclusion({ reason, other }: Exclusion): string {
   const server = `${other.name} (${other.serfAddress})`;
   return reason === "clone"
     ? `This server has the same ID as ${server}, because one data_dir is a copy of the other, and so it has stopped serving. To add this machine as a new server, give it a name of its own, ${RESET}. See "Two servers have the same ID" in docs/on-call.md`
-    : `This server was left out when the cluster was recovered with peers.json on ${server}, and so it has stopped serving. To add it again, ${RESET}. See "A server was left out" in docs/on-call.md`;
+    : `This server was left out when the cluster was recovered with peers.json on ${server}, and so it has stopped serving. If that file lists this server, stop it and give it the same file. Otherwise, to add it again, ${RESET}. See "A server was left out" in docs/on-call.md`;
 }
 
 /** An excluded server repeats its notice this often. */
@@ -62,22 +63,41 @@ export const NOTICE_INTERVAL_MS = 2000;
 const NOTICE_TTL_MS = 4 * NOTICE_INTERVAL_MS;
 const NOTICES_MAX = 16;
 
-/** The excluded servers that have recently sent a notice. Pure data: time is passed in. */
+/** The servers that have recently been refused, each with a text for operators. */
 export class ExclusionNotices {
   readonly #notices = new Map<string, { readonly text: string; readonly atMs: number }>();
+  readonly #clock: Clock;
+  readonly #warn: (text: string) => void;
 
-  /** Returns the text for operators. `holder` is the member that has the sender's ID, if there is one. */
-  record(sender: MemberRecord, reason: ExclusionReason, holder: MemberRecord | undefined, nowMs: number): string {
+  constructor(clock: Clock, warn: (text: string) => void) {
+    this.#clock = clock;
+    this.#warn = warn;
+  }
+
+  /** Records an excluded server's notice. `holder` is the member that has the sender's ID, if there is one. */
+  record(sender: MemberRecord, reason: ExclusionReason, holder: MemberRecord | undefined): void {
     const server = `Server ${sender.name} (${sender.serfAddress})`;
     const text =
       reason === "clone"
         ? `${server} is refused, because it has the same ID as ${holder?.name ?? "another server"}. On that machine, set a name of its own, ${RESET}.`
-        : `${server} is refused, because peers.json left it out. On that machine, ${RESET}.`;
-    if (this.texts(nowMs).length < NOTICES_MAX) this.#notices.set(sender.serfAddress, { text, atMs: nowMs });
+        : `${server} is refused, because peers.json left it out. On that machine, ${RESET}. If the file does list it, keep its data, and give it the same file instead.`;
+    this.#keep(sender, text);
+  }
+
+  /** A server whose name is taken is refused without an exclusion, because a new name is all that it needs. */
+  recordSameName(refused: MemberRecord, holder: MemberRecord): string {
+    const text = `Server ${refused.name} (${refused.serfAddress}) is refused, because the server at ${holder.serfAddress} has that name. Give the first a name of its own, and restart its agent.`;
+    this.#keep(refused, text);
     return text;
   }
 
-  texts(nowMs: number): string[] {
+  #keep({ serfAddress }: MemberRecord, text: string): void {
+    if (this.texts().length < NOTICES_MAX) this.#notices.set(serfAddress, { text, atMs: this.#clock.monotonicMs() });
+    this.#warn(text);
+  }
+
+  texts(): string[] {
+    const nowMs = this.#clock.monotonicMs();
     for (const [address, { atMs }] of this.#notices) if (nowMs - atMs > NOTICE_TTL_MS) this.#notices.delete(address);
     return [...this.#notices.values()].map(({ text }) => text).sort();
   }

@@ -15,7 +15,8 @@ export interface IdentityHoldersOptions {
 
 /**
  * Tells a server that has changed its address from a copy of its data directory. Both appear as a known ID at a new
- * address. The ID moves only if its holder no longer answers at the old one.
+ * address. The ID moves only if its holder no longer answers at the old one. So does a name, which a new server takes
+ * over from the one that it replaces.
  *
  * A real move does not wait for long: the old port refuses the connection at once, or the holder is silent, and then
  * the wait ends when it would count as failed anyway.
@@ -29,12 +30,13 @@ export class IdentityHolders {
     this.#options = options;
   }
 
-  /** The other member that has the record's ID at another address, and was alive when last heard of. */
+  /** The other member that has the record's ID or name at another address, and was alive when last heard of. */
   rivalOf(record: MemberRecord): Member | undefined {
     const { list } = this.#options;
-    const known = list.withId(record.id);
-    const isRival = known?.status === "alive" && known.serfAddress !== record.serfAddress;
-    return isRival && known.name !== list.self().name ? known : undefined;
+    return [list.withId(record.id), list.get(record.name)].find(
+      (known) =>
+        known?.status === "alive" && known.serfAddress !== record.serfAddress && known.name !== list.self().name,
+    );
   }
 
   /** Whether the member's process still runs at its address. Never rejects. */

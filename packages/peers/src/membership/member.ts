@@ -123,3 +123,7 @@ export function parseRecord(value: unknown): MemberRecord | undefined {
     left,
   };
 }
+
+/** The region part of a full server name, `NAME.REGION`. */
+export const regionOf = (name: unknown): string =>
+  typeof name === "string" ? name.slice(name.lastIndexOf(".") + 1) : "";

@@ -26,7 +26,7 @@ import {
 import { gossipErrors, type GossipOperation } from "./gossip-keys.js";
 import type { GossipMessage } from "./gossip-message.js";
 import { IdentityHolders } from "./identity-holders.js";
-import { describeDetour, type Member, type MemberRecord, parseRecord } from "./member.js";
+import { describeDetour, type Member, type MemberRecord, parseRecord, regionOf } from "./member.js";
 import { MemberList } from "./member-list.js";
 import type { MembershipOptions } from "./membership-options.js";
 
@@ -53,7 +53,7 @@ export class Membership {
   /** The addresses to join at startup. */
   readonly #joinAddresses: readonly string[];
   readonly #conflicts = new ClusterConflicts();
-  readonly #notices = new ExclusionNotices();
+  readonly #notices: ExclusionNotices;
   readonly #holders: IdentityHolders;
   #exclusion: Exclusion | undefined;
   readonly #probing = new Set<string>();
@@ -71,14 +71,14 @@ export class Membership {
     const addresses = new Set([...options.retryJoin, ...(options.remembered?.addresses ?? [])]);
     addresses.delete(options.self.serfAddress);
     this.#joinAddresses = [...addresses];
-    // The start time in milliseconds, so that the record of a previous run never looks newer, even after a fast
-    // restart.
+    // The start time in milliseconds, so that a previous run's record never looks newer, even after a fast restart.
     const incarnation = Math.floor(options.clock.nowMs());
     this.#list = new MemberList({ ...options.self, incarnation, left: false }, options.clock.monotonicMs());
     this.#exclusion = options.exclusion;
     const { clock, failAfterMs = FAIL_AFTER_MS } = options;
     const ping = (address: string, timeoutMs: number): Promise<Received> => this.#ping(address, timeoutMs);
     this.#holders = new IdentityHolders({ list: this.#list, ping, failAfterMs, clock });
+    this.#notices = new ExclusionNotices(clock, (text) => this.#warnOnce(text));
   }
 
   async start(): Promise<void> {
@@ -134,7 +134,7 @@ export class Membership {
     const own = this.#list.withStatus("alive").filter((member) => member.region === self.region);
     const foreign = this.#conflicts.report(self.region, own.length, clock.monotonicMs());
     const misdirected = own.filter(({ detourHost }) => detourHost !== undefined).map(describeDetour);
-    const messages = [foreign?.message ?? [], this.#notices.texts(clock.monotonicMs()), misdirected].flat();
+    const messages = [foreign?.message ?? [], this.#notices.texts(), misdirected].flat();
     return messages.length === 0 ? undefined : { message: messages.join(" "), unhealthy: foreign?.unhealthy === true };
   }
 
@@ -302,7 +302,10 @@ export class Membership {
     if (reply.holder !== undefined) {
       // The list names the leader, whose verdict counts.
       this.#merge(reply.members);
-      throw membershipErrors.sameId({ address, holder: parseRecord(reply.holder)?.name ?? "another server" });
+      const holder = parseRecord(reply.holder);
+      if (holder && holder.id !== self.id)
+        throw membershipErrors.excluded({ reason: this.#notices.recordSameName(this.self(), holder) });
+      throw membershipErrors.sameId({ address, holder: holder?.name ?? "another server" });
     }
     if (reply.from === self.name) throw gossipErrors.leadsHere({ address });
     // A reply without members is a rejection.
@@ -423,8 +426,7 @@ export class Membership {
     const [self, sender] = [this.#list.self(), parseRecord((request as Received).sender)];
     if (type === "excluded") {
       if (sender?.region !== self.region || reason === undefined) return {};
-      const nowMs = this.#options.clock.monotonicMs();
-      this.#warnOnce(this.#notices.record(sender, reason, this.#list.withId(sender.id), nowMs));
+      this.#notices.record(sender, reason, this.#list.withId(sender.id));
       return {};
     }
     this.#checkOwnStanding(request);
@@ -438,11 +440,12 @@ export class Membership {
       }
       return { type, ...this.#sender, digest: "" } satisfies GossipMessage;
     }
-    if (sender?.id === self.id && sender.serfAddress !== self.serfAddress) return this.#refusal(type, self);
+    if ((sender?.id === self.id || sender?.name === self.name) && sender.serfAddress !== self.serfAddress)
+      return this.#refusal(type, sender, self);
     const rival = sender && this.#holders.rivalOf(sender);
     if (sender === undefined || rival === undefined) return this.#accept(type, request, host);
     return this.#holders.stillAnswers(rival).then((answers) => {
-      if (answers) return this.#refusal(type, rival);
+      if (answers) return this.#refusal(type, sender, rival);
       this.#adopt([sender]);
       return this.#accept(type, request, host);
     });
@@ -458,8 +461,9 @@ export class Membership {
     return type === "ping" ? reply : { ...reply, members: this.#list.records() };
   }
 
-  /** The reply to a server whose ID is held by another. */
-  #refusal(type: GossipMessage["type"], holder: Member): GossipMessage {
+  /** The reply to a server whose ID or name is held by another. */
+  #refusal(type: GossipMessage["type"], sender: MemberRecord, holder: Member): GossipMessage {
+    if (sender.id !== holder.id) this.#notices.recordSameName(sender, holder);
     const members = this.#list.records();
     return { type, ...this.#sender, digest: "", members, holder: members.find(({ id }) => id === holder.id) ?? holder };
   }
@@ -494,6 +498,3 @@ export class Membership {
     for (const listener of this.#listeners) listener();
   }
 }
-
-/** The region part of a full server name, `NAME.REGION`. */
-const regionOf = (name: unknown): string => (typeof name === "string" ? name.slice(name.lastIndexOf(".") + 1) : "");
