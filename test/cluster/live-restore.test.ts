@@ -118,3 +118,24 @@ test("after a restore, the servers learn again what has happened on the node sin
   }
   expect(livingPids(cluster, "starting")).toEqual(pids);
 });
+
+test("a host volume that was created after the snapshot can be registered again under its name", async () => {
+  const snapshot = join(cluster.directory, "before-volume.snap");
+  await steppeAt(cluster, "server", "operator", "snapshot", "save", snapshot);
+  const RequestedCapabilities = [{ AccessMode: "single-node-writer", AttachmentMode: "file-system" }];
+  const put = (verb, fields) =>
+    cluster.request("server", `/v1/volume/host/${verb}`, {
+      method: "PUT",
+      body: { Volume: { Name: "late", RequestedCapabilities, ...fields } },
+    });
+  const { ID, NodeID, HostPath } = JSON.parse((await put("create")).text).Volume;
+  const isOffered = async () => (await cluster.json("server", `/v1/node/${NodeID}`)).HostVolumes?.late;
+  await until(isOffered, "the node's volume");
+  await steppeAt(cluster, "server", "operator", "snapshot", "restore", snapshot);
+  await until(isOffered, "the node's volume after the restore");
+
+  const wayOut = `with node_id = "${NodeID}" and host_path = "${HostPath}"`;
+  expect(await put("create")).toMatchObject({ status: 409, text: expect.stringContaining(wayOut) });
+  const { text } = await put("register", { NodeID, HostPath });
+  expect(JSON.parse(text).Volume).toMatchObject({ ID, State: "ready", HostPath });
+});

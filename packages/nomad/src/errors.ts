@@ -182,7 +182,7 @@ export const errors = defineErrors({
   volumeInUse: { message: "volume {id} in use by allocations: {allocations}", status: 409 },
   volumeNoNode: {
     message:
-      'no node is ready for volume "{name}": none meets the constraints, has the plugin, and no volume of that name',
+      'no node is ready for volume "{name}": none meets the constraints, has the plugin, and no volume of that name{more}',
     status: 409,
   },
   volumeRefused: { message: "node {node} refuses: {reason}", status: 400 },

@@ -1,5 +1,5 @@
 import { errorMessage, SteppeError } from "@steppe/shared";
-import type { Node } from "@steppe/structs";
+import { type Node, NodeStatus } from "@steppe/structs";
 import { NODE_TARGET_HEADER, type OutboundTls } from "@steppe/api";
 
 import type { NodeAgents } from "@steppe/server-context";
@@ -43,8 +43,10 @@ export class NodeForwarder implements NodeAgents {
         ? error
         : errors.nodeUnreachable({ ...where, reason: errorMessage(error) }, error);
     });
-    if (response.status === LOOP_DETECTED) throw errors.nodeAddressWrong(where);
-    return response;
+    if (response.status !== LOOP_DETECTED) return response;
+    throw node.Status === NodeStatus.down
+      ? errors.nodeUnreachable({ ...where, reason: "it is down, and another agent has that address now" })
+      : errors.nodeAddressWrong(where);
   }
 
   close(): void {

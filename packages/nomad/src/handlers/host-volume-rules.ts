@@ -9,6 +9,8 @@ import {
   type DynamicHostVolume,
   isReservedName,
   JobStatus,
+  type Node,
+  nodeVolume,
   serverTerminal,
   volumeUses,
 } from "@steppe/structs";
@@ -107,3 +109,21 @@ export function volumeWarnings(given: DynamicHostVolume, stored: DynamicHostVolu
     warnings.push("parameters have no effect on a registered volume: its directory stays as it is");
   return warnings;
 }
+
+/** A dynamic volume that only its node knows: it was created after a snapshot that was then restored. */
+interface UnlistedVolume {
+  readonly node: Node;
+  readonly ID: string;
+  readonly Name: string;
+  readonly Path: string;
+}
+
+export function unlistedVolumes(view: ReadView, Name: string): UnlistedVolume[] {
+  return [...view.scan("nodes")].flatMap((node) => {
+    const { ID = "", Path = "" } = nodeVolume(node, Name) ?? {};
+    return ID === "" || view.get("hostVolumes", ID) ? [] : [{ node, ID, Name, Path }];
+  });
+}
+
+export const describeUnlisted = ({ node, Name, Path }: UnlistedVolume): string =>
+  `Node ${node.Name} has a volume "${Name}" that the servers do not list, as after a restore. To get its files back, run \`steppe volume register\` with node_id = "${node.ID}" and host_path = "${Path}"`;

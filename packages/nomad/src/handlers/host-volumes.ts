@@ -24,6 +24,8 @@ import {
   checkDeletion,
   checkUpdate,
   checkVolume,
+  describeUnlisted,
+  unlistedVolumes,
   usersOf,
   type VolumeVerb,
   volumeWarnings,
@@ -107,16 +109,21 @@ async function putVolume(context: ServerContext, request: ParsedRequest, verb: V
     throw errors.volumeInvalid({ reason: `no namespace "${namespace}"` });
   const existing = given.ID === "" ? undefined : context.state.get("hostVolumes", given.ID);
   if (given.ID !== "" && existing?.Namespace !== namespace) throw errors.volumeNotFound();
+  const unlisted = existing ? [] : unlistedVolumes(context.state, given.Name);
+  const adopted = unlisted.find(
+    ({ node, Path }) => verb === "register" && node.ID === given.NodeID && Path === given.HostPath,
+  );
   const volume: DynamicHostVolume = {
     ...given,
-    ID: existing?.ID ?? context.random.uuid(),
+    ID: existing?.ID ?? adopted?.ID ?? context.random.uuid(),
     Namespace: namespace,
     Name: existing?.Name ?? given.Name,
     PluginID: verb === "create" ? given.PluginID || PLUGIN : given.PluginID,
   };
   checkVolume(volume, verb);
   if (existing) checkUpdate(context.state, existing, volume, verb);
-  const node = nodeFor(context, existing === undefined ? volume : { ...volume, NodeID: existing.NodeID });
+  const notices = unlisted.filter((other) => other !== adopted).map(describeUnlisted);
+  const node = nodeFor(context, existing === undefined ? volume : { ...volume, NodeID: existing.NodeID }, notices);
   const timeNs = nowNs(context.clock);
   const pending: DynamicHostVolume = {
     ...volume,
@@ -141,11 +148,12 @@ async function putVolume(context: ServerContext, request: ParsedRequest, verb: V
   const CapacityBytes = volume.CapacityBytes || report.CapacityBytes;
   const ready: DynamicHostVolume = { ...pending, State: "ready", HostPath: report.HostPath, CapacityBytes };
   const { index, result } = await context.propose("hostVolumeUpsert", { volume: ready, enforceIndex });
-  return { data: { Volume: result.rows[0], Warnings: formatWarnings(volumeWarnings(given, ready, verb)) }, index };
+  const Warnings = formatWarnings([...volumeWarnings(given, ready, verb), ...notices]);
+  return { data: { Volume: result.rows[0], Warnings }, index };
 }
 
 /** The named node, or else the first suitable one by ID with the plugin and no volume of that name. @throws 400, 409 */
-function nodeFor(context: ServerContext, volume: DynamicHostVolume): Node {
+function nodeFor(context: ServerContext, volume: DynamicHostVolume, notices: readonly string[]): Node {
   const { NodeID, NodePool, PluginID, Name, ID } = volume;
   const { state, config } = context;
   const nodes = NodeID === "" ? [...state.scan("nodes")] : [state.get("nodes", NodeID)];
@@ -163,7 +171,7 @@ function nodeFor(context: ServerContext, volume: DynamicHostVolume): Node {
     (volume.Constraints ?? []).every((constraint) => constraintHolds(constraint, node, { region: config.region })) &&
     !taken(node);
   const found = nodes.find(fits);
-  if (found === undefined) throw errors.volumeNoNode({ name: Name });
+  if (found === undefined) throw errors.volumeNoNode({ name: Name, more: notices.map((text) => `. ${text}`).join("") });
   return found;
 }
 
