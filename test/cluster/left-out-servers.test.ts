@@ -93,6 +93,17 @@ test("a node does not obey the servers that were left out, also if they have not
   expect([livingPids(cluster, "old"), livingPids(cluster, "new")]).toEqual(pids);
 });
 
+test("a node gives up what only the servers that were left out had scheduled, however far they had got", async () => {
+  await cluster.kill("s1", "SIGKILL");
+  for (let write = 0; write < 50; write++) await putVariable(cluster, "s2", "theirs", `${write}`);
+  await runJob(cluster, "s2", sleepingJob(cluster, "theirs"));
+  await runningAllocation(cluster, "s2", "theirs");
+  const pids = await until(() => livingPids(cluster, "theirs").length === 1 && livingPids(cluster, "old"));
+  recover("s1");
+  await until(() => livingPids(cluster, "theirs").length === 0, "the task to be stopped");
+  expect(livingPids(cluster, "old")).toEqual(pids);
+});
+
 test("two survivors derive the same new cluster, and a recovery that leaves nobody out keeps it", async () => {
   for (const name of SERVERS) await cluster.kill(name, "SIGKILL");
   recover("s1", "s2");

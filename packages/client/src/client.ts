@@ -307,7 +307,10 @@ class NodeAgent implements Client {
         allocations.reportAll();
         this.#options.onReconnect?.();
       },
-      onRestore: () => services.prune(),
+      onRestore: () => {
+        services.prune();
+        this.#running.watch.readAgain();
+      },
       // The agent that holds the ID runs the same allocations.
       onRefused: () => inBackground(this.#running.watch.stop().then(() => allocations.yieldToOriginal())),
     });

@@ -1,6 +1,7 @@
 import { seededRandom, systemClock } from "@steppe/shared";
 import { expect, test } from "@jest/globals";
 
+import { until } from "../../../test/until.js";
 import { AssignmentWatch } from "../src/servers/assignment-watch.js";
 import type { ServerPool } from "../src/servers/server-pool.js";
 import { quietLogger } from "./fixtures.js";
@@ -31,4 +32,28 @@ test("assignments that cannot be taken, as on a full disk, are asked for less an
   });
   await watch.stop();
   expect(pausesMs[9]).toBeGreaterThanOrEqual(1_500);
+});
+
+test("a query that waits for an index of another history is replaced by one for everything", async () => {
+  const indexes: (string | null)[] = [];
+  const request = ({ path, signal }) => {
+    indexes.push(new URL(path, "http://server").searchParams.get("index"));
+    if (indexes.length === 1) return Promise.resolve({ data: [], index: 500 });
+    return new Promise((_, reject) => signal.addEventListener("abort", () => reject(new Error("aborted"))));
+  };
+  const watch = new AssignmentWatch({
+    pool: { request } as unknown as ServerPool,
+    nodeId: "node",
+    onAssignments: () => Promise.resolve("changed"),
+    onUnknownNode: () => undefined,
+    clock: systemClock,
+    random: seededRandom(1),
+    logger: quietLogger,
+  });
+  watch.start();
+  await until(() => indexes.length === 2);
+  watch.readAgain();
+  await until(() => indexes.length === 3);
+  await watch.stop();
+  expect(indexes).toEqual(["0", "500", "0"]);
 });

@@ -41,6 +41,8 @@ export class AssignmentWatch {
   /** No server has answered since an outage, in which the state may have been restored. */
   #afterOutage = false;
   #loop: Promise<void> | undefined;
+  /** Ends the query that is under way. */
+  #query = new AbortController();
 
   constructor(options: AssignmentWatchOptions) {
     this.#options = options;
@@ -54,7 +56,13 @@ export class AssignmentWatch {
 
   async stop(): Promise<void> {
     this.#stop.abort();
+    this.#query.abort();
     await this.#loop;
+  }
+
+  /** The servers have another history, in which the query's index may not be reached for a long time. */
+  readAgain(): void {
+    this.#query.abort();
   }
 
   async #run(): Promise<void> {
@@ -68,16 +76,21 @@ export class AssignmentWatch {
   /** Runs one query, and returns the pause before the next. */
   async #poll(): Promise<number> {
     const { pool, nodeId, onAssignments, onUnknownNode, reconnectDelayMs = () => 0, logger } = this.#options;
+    if (this.#query.signal.aborted) {
+      this.#query = new AbortController();
+      this.#forgetIndex();
+    }
+    const { signal } = this.#query;
     const waitMs = this.#batcher.waiting || this.#afterOutage ? GATHER_MS : WAIT_MS;
     try {
       const response = await pool.request<AssignmentRow[] | null>({
         method: "GET",
         path: `/v1/node/${nodeId}/assignments?consistent&jobs=once&index=${this.#index}&wait=${waitMs}ms`,
         timeoutMs: waitMs + waitMs / 16 + RESPONSE_TIMEOUT_MS,
-        signal: this.#stop.signal,
+        signal,
         canWait: true,
       });
-      if (this.#stop.signal.aborted) return 0;
+      if (signal.aborted) return 0;
       const rows = response.data ?? [];
       // The stubs of older servers do not show whether a restore has lost the node's reports.
       const needsFullRows = this.#afterOutage && rows.some((row) => row.ClientStatus === undefined);
@@ -94,17 +107,19 @@ export class AssignmentWatch {
       this.#index = outcome === "incomplete" || needsFullRows || response.index < this.#index ? 0 : response.index;
       return outcome === "changed" ? 0 : QUIET_PAUSE_MS;
     } catch (error) {
-      if (this.#stop.signal.aborted) return 0;
+      if (signal.aborted) return 0;
       // Keep the index through an outage. Servers that recover from overload must not have to send everything again.
       this.#afterOutage = isOutage(error);
-      if (!this.#afterOutage) {
-        this.#index = 0;
-        this.#batcher.clear();
-      }
+      if (!this.#afterOutage) this.#forgetIndex();
       const reason = errorMessage(error);
       if (hasStatus(error, 404)) onUnknownNode();
       else if (this.#retry.isNewReason(reason)) logger.warn("cannot read this node's assignments", { error: reason });
       return this.#retry.nextMs() + reconnectDelayMs();
     }
+  }
+
+  #forgetIndex(): void {
+    this.#index = 0;
+    this.#batcher.clear();
   }
 }
