@@ -78,6 +78,31 @@ test.each([
   await until(async () => (await peerAddresses("s2")).length === 4, "a fourth server");
 });
 
+test("an outdated copy that starts while the original is paused is refused, and the original returns", async () => {
+  await startServers("s1", "s2", "s3");
+  await copyDataOf("s1");
+  cluster.start("s1");
+  await putVariable(cluster, "s1", "later", "1");
+  // The leader must know that s1 has the entry.
+  await until(async () => {
+    const leader = await cluster.waitForLeader("global");
+    const path = `/v1/operator/raft/transfer-leadership?address=${cluster.agent("s2").rpc}`;
+    if (leader !== "s2") return void (await cluster.request("s2", path, { method: "PUT" }));
+    const { Servers } = await cluster.json("s2", "/v1/operator/autopilot/health");
+    return new Set(Servers.map(({ LastIndex }) => LastIndex)).size === 1;
+  }, "s2 to lead, and s1 to have its log");
+  cluster.signal("s1", "SIGSTOP");
+  cluster.start("copy");
+  await untilRefused();
+
+  cluster.signal("s1", "SIGCONT");
+  await putVariable(cluster, "s2", "last", "1");
+  await until(async () => (await cluster.json("s1", "/v1/vars?stale")).length === 3, "s1 to follow again");
+  await untilHealthy("s1");
+  expect(await until(() => peerAddresses("s2"))).toEqual(addressesOf("s1", "s2", "s3"));
+  expect((await health("copy")).status).toBe(500);
+});
+
 test("a new server with the name of a running one is refused until it has a name of its own", async () => {
   await startServers("s1", "s2", "s3");
   const { file, config, serf } = cluster.agent("copy");

@@ -8,6 +8,7 @@ import {
   Membership,
   type RaftDriver,
 } from "@steppe/peers";
+import { SteppeError } from "@steppe/shared";
 import { LOG_VERSION } from "@steppe/state";
 
 import type { ServerConfiguration } from "../configuration/index.js";
@@ -78,6 +79,22 @@ export function formerClusters({ state, recovered }: Pick<Disk, "state" | "recov
   const stored = formerClustersOf(state);
   const isNew = recovered !== undefined && recovered.formerCluster !== "" && !stored.includes(recovered.formerCluster);
   return isNew ? [...stored, recovered.formerCluster].slice(-FORMER_CLUSTERS_MAX) : stored;
+}
+
+/**
+ * The exclusion that an error of Raft proves, if any. A server that lacks acknowledged entries, at another address than
+ * its log names, is an outdated copy. If it ended instead, each of its restarts would take the ID from the original.
+ */
+export function exclusionProvedBy(
+  error: unknown,
+  { configuration, directory }: AgentParts,
+  raft: RaftDriver,
+): Exclusion | undefined {
+  if (!(error instanceof SteppeError && error.code === "logLost")) return undefined;
+  const own = raft.configuration().find(({ id }) => id === directory.nodeId);
+  const address = own?.movedFrom ?? own?.address;
+  if (own === undefined || address === undefined || address === configuration.advertise.rpc) return undefined;
+  return { reason: "clone", other: { name: own.name, serfAddress: address, httpAddress: "" } };
 }
 
 function announceExclusion({ logger, chosenServers }: AgentParts, exclusion: Exclusion): void {

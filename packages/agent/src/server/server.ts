@@ -64,7 +64,7 @@ import { webInterface } from "../apis/web-interface.js";
 
 import { makeContext, nodeOf } from "./server-context.js";
 import { type Disk, openDisk } from "./server-disk.js";
-import { makeMembership } from "./server-membership.js";
+import { exclusionProvedBy, makeMembership } from "./server-membership.js";
 
 /** A server that has been started. */
 export interface RunningServer {
@@ -192,7 +192,7 @@ function makeRaft(
     },
   });
   const peerRoutes = new Map<string, PeerRequestHandler>();
-  const raft = new RaftDriver({
+  const raft: RaftDriver = new RaftDriver({
     id: directory.nodeId,
     log: disk.log,
     stateMachine: disk.state,
@@ -206,7 +206,11 @@ function makeRaft(
     random,
     logger,
     snapshotFiles: snapshotDirectory(directory.subdirectory("snapshots")),
-    onFatal: (error) => onFatal(error instanceof Error ? error : new Error(String(error))),
+    onFatal: (error) => {
+      const exclusion = exclusionProvedBy(error, parts, raft);
+      if (exclusion !== undefined && late.membership !== undefined) late.membership.exclude(exclusion);
+      else onFatal(error instanceof Error ? error : new Error(String(error)));
+    },
     onRole: (role) => metrics.increment(`nomad.raft.state.${role}`),
     compaction: { ...DEFAULT_COMPACTION, ...settings.compaction },
     timing: { ...DEFAULT_TIMING, tickMs: DEFAULT_TIMING.tickMs * configuration.settings.server.raft_multiplier },

@@ -57,3 +57,6 @@ export class ClusterConflicts {
     };
   }
 }
+
+export const describeForeignServer = (name: string): string =>
+  `Server ${name} cannot join: it belongs to another cluster of the same region. To make one cluster, stop the server whose data you do not need, move its data_dir away, and start it again`;

@@ -7,7 +7,7 @@ import {
   type Protection,
   type RejectsRegion,
 } from "./exchange.js";
-import { type ClusterConflict, ClusterConflicts } from "./cluster-conflicts.js";
+import { type ClusterConflict, ClusterConflicts, describeForeignServer } from "./cluster-conflicts.js";
 import { isOfAnotherCluster } from "./cluster-identity.js";
 import { membershipErrors } from "./errors.js";
 import {
@@ -29,9 +29,6 @@ import { IdentityHolders } from "./identity-holders.js";
 import { describeDetour, type Member, type MemberRecord, parseRecord, regionOf } from "./member.js";
 import { MemberList } from "./member-list.js";
 import type { MembershipOptions } from "./membership-options.js";
-
-const FOREIGN_SERVER =
-  "cannot join: it belongs to another cluster of the same region. To make one cluster, stop the server whose data you do not need, move its data_dir away, and start it again";
 
 /** Bounds the set of logged warnings, because unknown peers can send arbitrary names. */
 const WARNINGS_MAX = 1000;
@@ -361,12 +358,14 @@ export class Membership {
   /** Excludes this server if the message shows that it is a clone, or that its cluster was recovered without it. */
   #checkOwnStanding(message: Received): void {
     const rpcAddressesOf = (id: string) => [this.#raftAddressOf(id), this.#list.withId(id)?.rpcAddress];
-    const exclusion = exclusionShownBy(message, {
-      self: this.#list.self(),
-      selfLeads: !!this.#options.leads?.(),
-      rpcAddressesOf,
-    });
-    if (exclusion === undefined || !this.#takesPart) return;
+    const selfLeads = !!this.#options.leads?.();
+    const exclusion = exclusionShownBy(message, { self: this.#list.self(), selfLeads, rpcAddressesOf });
+    if (exclusion !== undefined) this.exclude(exclusion);
+  }
+
+  /** Ends this server's part in its cluster. */
+  exclude(exclusion: Exclusion): void {
+    if (!this.#takesPart) return;
     this.#exclusion = exclusion;
     this.#options.onExcluded?.(exclusion);
     this.#sendNotices();
@@ -435,7 +434,7 @@ export class Membership {
       // No warning without a cluster ID: the sender may be an upgraded server that was removed before it learned its
       // own.
       if (sender?.cluster !== undefined) {
-        this.#warnOnce(`Server ${String(from)} ${FOREIGN_SERVER}`);
+        this.#warnOnce(describeForeignServer(String(from)));
         this.#noteConflict(request, sender.serfAddress);
       }
       return { type, ...this.#sender, digest: "" } satisfies GossipMessage;
