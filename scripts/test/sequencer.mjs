@@ -9,12 +9,16 @@ const LONGEST = [
   "packages/peers/test/raft/driver.test.ts",
   "test/cluster/extremes.test.ts",
   "test/cluster/upgrade.test.ts",
+  "test/cluster/going-back.test.ts",
   "test/cluster/nemesis.test.ts",
   "test/controller/fleet.test.ts",
   "test/manual/manual.test.ts",
   "test/machines/operations.test.ts",
   "test/compose/compose.test.ts",
   "test/clients/schemathesis.test.ts",
+  "test/restarts/restarts.test.ts",
+  "test/ui/cluster.test.ts",
+  "test/ui/tasks.test.ts",
 ];
 
 /** Starts the longest files first, then the others in Jest's order, which is by size. */
