@@ -96,7 +96,10 @@ export const errors = defineErrors({
     status: 404,
   },
   nodeUnreachable: { message: "Node {name} does not answer at {address}: {reason}", status: 502 },
-  otherAgentRegistered: { message: "another process has registered this node: register again", status: 404 },
+  otherAgentRegistered: {
+    message: "the node is registered by an earlier or another agent process: register again",
+    status: 404,
+  },
   nodeAddressWrong: {
     message:
       "Node {name} advertises {address}, which leads to another agent. Upgrade the node, or set advertise.http on it to an address of its own, and restart its agent",

@@ -101,6 +101,7 @@ test("start_without_servers_after starts tasks, except those that must not run w
   await machine.startAgentAlone();
   await machine.awaitStarts("site", 2);
   expect([machine.lines("site")[1], machine.lines("single").length]).toEqual(["started fixed", 1]);
+  await until(() => machine.cluster.log("node").includes("tasks wait for a server to confirm them"));
   await machine.startServer();
   await machine.awaitEvent("site", /^Starting Without Servers/);
   await machine.awaitStarts("single", 2);

@@ -4,6 +4,8 @@ import type { AllocationRunner } from "../runners/allocation-runner.js";
 import * as events from "../tasks/task-events.js";
 
 const INTERVAL_MS = 1_000;
+/** After so long, the log explains why tasks do not start. */
+const EXPLAIN_AFTER_MS = 5_000;
 
 export interface DisconnectGuardOptions {
   readonly allocations: () => Iterable<AllocationRunner>;
@@ -25,6 +27,7 @@ export class DisconnectGuard {
   readonly #startedMs: number;
   readonly #stopped = new Set<string>();
   #timer: Timer | undefined;
+  #hasExplained = false;
 
   constructor(options: DisconnectGuardOptions) {
     this.#options = options;
@@ -48,6 +51,10 @@ export class DisconnectGuard {
       if (limitMs === undefined && silence >= startAfterMs && runner.awaitsServers) {
         runner.emit(events.startingWithoutServers());
         runner.confirm();
+      }
+      if (runner.awaitsServers && silence >= EXPLAIN_AFTER_MS && !this.#hasExplained) {
+        this.#hasExplained = true;
+        logger.warn("tasks wait for a server to confirm them: see client.start_without_servers_after in docs/nodes.md");
       }
       if (limitMs === undefined || silence < limitMs || runner.terminal || this.#stopped.has(runner.id)) continue;
       this.#stopped.add(runner.id);

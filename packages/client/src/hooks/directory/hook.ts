@@ -44,6 +44,7 @@ async function mountSecrets({ memory, logger }: NodeContext, context: TaskContex
   const { allocation, task, driver, directory, directories, environment } = context;
   const memoryMB = allocation.AllocatedResources.Tasks?.[task.Name]?.Memory.MemoryMB;
   const sizeMB = Math.max(1, task.Resources?.SecretsMB || memoryMB || 0);
+  const { canMount } = memory;
   if (task.Vault) {
     await mkdir(directory.privateDirectory(task.Name), { recursive: true });
     await memory.mount(directory.root, directory.privateDirectory(task.Name), "1m");
@@ -53,8 +54,8 @@ async function mountSecrets({ memory, logger }: NodeContext, context: TaskContex
     (await driver?.seesMounts?.({ config, taskDirectory: directories.task })) === false
       ? "its container engine does not see the agent's mounts"
       : await memory.mount(directory.root, directories.secrets, `${sizeMB}m`);
-  // `TaskRecords` warns once if no task's secrets are in memory.
-  if (reason && memory.canMount)
+  // Once it is known that nothing can be mounted, one warning has been logged: here, or by `TaskRecords`.
+  if (reason && canMount)
     logger.warn("a task's secrets directory is on the disk", { allocation: allocation.ID, task: task.Name, reason });
 }
 
