@@ -31,7 +31,7 @@ function commentOf({ name, target }: RawNames): string | undefined {
   return name || target ? `raw:${name?.toString("base64") ?? ""}:${target?.toString("base64") ?? ""}` : undefined;
 }
 
-/** `trees` are relative to `root`. With `changing`, a file that disappears is left out, and one that shrinks is padded. */
+/** `trees` are relative to `root`. With `changing`, a file that disappears is left out, one that shrinks is padded. */
 export async function* archiveTrees(
   root: string,
   trees: readonly string[],

@@ -97,8 +97,8 @@ function extract(source: Readable, unpacking: Unpack, signal: AbortSignal): Prom
 }
 
 /**
- * Gives a directory its mode regardless of the umask, and a file its name. A task's symlinks can point anywhere, so they
- * are created only now, and no file is written through one.
+ * Gives a directory its mode regardless of the umask, and a file its name. A task's symlinks can point anywhere, so
+ * they are created only now, and no file is written through one.
  */
 async function finish({ file, entry }: Unfinished): Promise<void> {
   const { type, mode, uid, gid, linkpath = "" } = entry;
