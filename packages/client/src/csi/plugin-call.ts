@@ -69,7 +69,8 @@ export async function callPlugin<M extends Method>(
   });
   let cancel = (): void => undefined;
   try {
-    signal.throwIfAborted();
+    // The status tells a server to repeat the call with the next agent.
+    if (signal.aborted) throw new PluginError("CANCELLED", "the call was cancelled before it began", method);
     return await new Promise((resolve, reject) => {
       const call = client.makeUnaryRequest(
         `/csi.v1.${SERVICES[method]}/${method}`,

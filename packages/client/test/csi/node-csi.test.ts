@@ -214,3 +214,18 @@ test("a controller gets the calls for one volume one after another, and only tho
   for (const method of ["NodeUnpublishVolume", "constructor"])
     expect(await controller(method, "7")).toMatchObject({ Error: { Code: "UNIMPLEMENTED" } });
 });
+
+test("a call to a controller that waits while the agent stops gets a status on which the server repeats it", async () => {
+  const { client, plugin, runPlugin, call } = await startNode();
+  await runPlugin();
+  plugin.handlers.ControllerExpandVolume = () => new Promise(() => undefined);
+  const results = ["ControllerExpandVolume", "ControllerPublishVolume"].map((Method) =>
+    call("controller", { PluginID: "p", Method, Request: { volume_id: "7" } }),
+  );
+  await until(() => plugin.calls.length > 0);
+  await client.stop({ leaveTasksRunning: true });
+  expect(await Promise.all(results)).toMatchObject([
+    { Error: { Code: "CANCELLED" } },
+    { Error: { Code: "CANCELLED" } },
+  ]);
+});
