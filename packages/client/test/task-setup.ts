@@ -30,6 +30,7 @@ export async function setUpTask(
   const task = {
     running: false,
     hasRun: false,
+    state: { Restarts: 0 },
     changes: [] as TaskChange[],
     emit: () => undefined,
     fail: () => undefined,
