@@ -1,6 +1,7 @@
 import { beforeEach, describe, expect, test } from "@jest/globals";
 import { type Clock, systemClock, type Timer } from "@steppe/shared";
 
+import { until } from "../../../../test/until.js";
 import { VariableLocks } from "../../../leader/src/variable-locks.js";
 import { golden, goldenTest, shapeOf, TestServer } from "./fixture.js";
 
@@ -131,7 +132,7 @@ describe("before the first root key", () => {
     expect((await put("app/conf", { Items: {} })).status).toBe(400);
     expect(timers).toEqual([]);
     const written = put("app/conf", { Items: { k: "v" } });
-    for (let turn = 0; turn < 1000 && timers.length === 0; turn++) await Promise.resolve();
+    await until(() => timers.length > 0);
     timers[0]?.fn();
     const { status, text } = await written;
     expect([status, text]).toEqual([503, "keyring has not been initialized yet"]);
@@ -165,7 +166,7 @@ describe("locks", () => {
     const timer = timers.find(({ cleared, ms }) => !cleared && ms === 20_000);
     nowMs += 20_000;
     timer?.fn();
-    for (let turn = 0; turn < 100 && server.state.get("variables", "default\0l")?.Lock; turn++) await Promise.resolve();
+    await until(() => !server.state.get("variables", "default\0l")?.Lock);
     expect(server.state.get("variables", "default\0l")?.Lock).toBeNull();
     next.stop();
     expect((await put("l", { Items: { a: "b" } }, "?lock-acquire")).status).toBe(409);
