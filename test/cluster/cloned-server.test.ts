@@ -32,6 +32,14 @@ async function peerAddresses(name) {
   return Servers.map(({ Address }) => Address).sort();
 }
 
+/** Whether the server leads. If it does not, the leader is asked to hand over. */
+async function leadsOrTakesOver(name) {
+  if ((await cluster.waitForLeader("global")) === name) return true;
+  const path = `/v1/operator/raft/transfer-leadership?address=${cluster.agent(name).rpc}`;
+  await cluster.request("s2", path, { method: "PUT" });
+  return false;
+}
+
 const addressesOf = (...names) => names.map((name) => cluster.agent(name).rpc).sort();
 
 test.each([
@@ -43,11 +51,7 @@ test.each([
   cluster.start("s1");
   await untilHealthy("s1");
   const wanted = leads ? "s1" : "s2";
-  await until(async () => {
-    if ((await cluster.waitForLeader("global")) === wanted) return true;
-    const path = `/v1/operator/raft/transfer-leadership?address=${cluster.agent(wanted).rpc}`;
-    return void (await cluster.request("s2", path, { method: "PUT" }));
-  }, `${wanted} to lead`);
+  await until(() => leadsOrTakesOver(wanted), `${wanted} to lead`);
   const { file, config, serf, dataDir } = cluster.agent("copy");
   if (keepsName) writeFileSync(file, JSON.stringify({ ...config, name: "s1" }));
 
@@ -85,9 +89,7 @@ test("an outdated copy that starts while the original is paused is refused, and 
   await putVariable(cluster, "s1", "later", "1");
   // The leader must know that s1 has the entry.
   await until(async () => {
-    const leader = await cluster.waitForLeader("global");
-    const path = `/v1/operator/raft/transfer-leadership?address=${cluster.agent("s2").rpc}`;
-    if (leader !== "s2") return void (await cluster.request("s2", path, { method: "PUT" }));
+    if (!(await leadsOrTakesOver("s2"))) return false;
     const { Servers } = await cluster.json("s2", "/v1/operator/autopilot/health");
     return new Set(Servers.map(({ LastIndex }) => LastIndex)).size === 1;
   }, "s2 to lead, and s1 to have its log");
