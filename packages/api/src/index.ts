@@ -24,6 +24,7 @@ export {
   type JsonResponse,
   type JsonRequest,
   type JsonTransport,
+  readJsonResponse,
   splitAddress,
   withPort,
   type JsonTransportOptions,
@@ -45,3 +46,4 @@ export { type OutboundTls, type PeerName, type PeerTls, ResumingAgent, withoutDe
 export { limitBytes, sendLimitedRequest } from "./client/limited-request.js";
 export { proxyAgent, proxyOf } from "./client/proxy.js";
 export type { ResponseMeta, QueryValues } from "./client/query.js";
+export { aborted, timedOut, unreachable } from "./client/errors.js";

@@ -25,10 +25,11 @@ import { AllocationSet } from "./node/allocation-set.js";
 import type { DisconnectGuard } from "./node/disconnect-guard.js";
 import type { DiskGuard } from "./node/disk-guard.js";
 import type { DriverWatch } from "./node/driver-watch.js";
+import { followServers } from "./node/follow-servers.js";
 import type { HookAttributes } from "./node/hook-attributes.js";
 import { NodeMetadata } from "./node/node-metadata.js";
 import type { AllocationRunner } from "./runners/allocation-runner.js";
-import { AssignmentWatch } from "./servers/assignment-watch.js";
+import type { AssignmentWatch } from "./servers/assignment-watch.js";
 import { connect, type Connection } from "./servers/connection.js";
 import { IdentitySigner } from "./servers/identity-signer.js";
 import { loadIdentity, type NodeIdentity } from "./servers/node-identity.js";
@@ -287,43 +288,11 @@ class NodeAgent implements Client {
     };
     const onDiskFull = (): void => inBackground(guards.disk.check());
     const allocations = new AllocationSet({ context, queue, keepTerminal: settings.gc_max_allocs, onDiskFull });
-    const watch = this.#followServers(identity, contact, allocations);
+    const watch = followServers({ ...this.#options, ...contact, nodeId: identity.nodeId, allocations });
     const shared = { config, allocations, allocationsDirectory, clock, logger };
     const http = makeNodeApi({ ...shared, node, metadata, proof, volumes, csi, instanceId: contact.instance.id });
     const guards = createGuards({ ...nodeContext, ...shared, registration, hooks: context.hooks, node, changeNode });
     return { ...contact, ...state, identity, node, consul, csi, rotator, watch, allocations, ...http, ...guards };
-  }
-
-  /** Creates the watch on assignments, and resends the node's state after every reconnect. */
-  #followServers(
-    { nodeId }: NodeIdentity,
-    { pool, registration, services }: Pick<Parts, "pool" | "registration" | "services">,
-    allocations: AllocationSet,
-  ): AssignmentWatch {
-    const { clock, random, logger } = this.#options;
-    registration.listen({
-      onReconnect: () => {
-        services.resendAll();
-        allocations.reportAll();
-        this.#options.onReconnect?.();
-      },
-      onRestore: () => {
-        services.prune();
-        this.#running.watch.readAgain();
-      },
-      // The agent that holds the ID runs the same allocations.
-      onRefused: () => inBackground(this.#running.watch.stop().then(() => allocations.yieldToOriginal())),
-    });
-    return new AssignmentWatch({
-      pool,
-      nodeId,
-      clock,
-      random,
-      logger,
-      onAssignments: (assignments) => allocations.reconcile(assignments),
-      onUnknownNode: () => registration.renew(),
-      reconnectDelayMs: () => registration.reconnectDelayMs(),
-    });
   }
 
   async #describe(

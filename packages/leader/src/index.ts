@@ -39,5 +39,5 @@ export { describeRollingRestarts } from "./rules/rolling-restart.js";
 export { SCHEDULER_KINDS } from "./scheduler-kinds.js";
 export { heapBudgetBytes, stateLimitBytes } from "./snapshot/heap-budget.js";
 export { inspectArchive } from "./snapshot/inspect.js";
-export { AbandonedRestores } from "./snapshot/restore.js";
+export { AbandonedRestores, restoreOpenArchive, type SavedRows } from "./snapshot/restore.js";
 export { SnapshotSchedule } from "./snapshot/schedule.js";

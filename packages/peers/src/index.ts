@@ -14,7 +14,9 @@ export {
   originOf,
   restoredAt,
 } from "./membership/cluster-identity.js";
+export { formerClusters, recordClusterIdentity } from "./membership/cluster-records.js";
 export { CONSUL_DATACENTER_KEY, consulDatacenterOf, datacenterNames } from "./membership/consul-datacenter.js";
+export { keepFormatCurrent } from "./membership/data-format.js";
 export { describeExclusion, type Exclusion, ExclusionFile } from "./membership/exclusion.js";
 export type { GossipKeysResponse } from "./membership/gossip-key-operations.js";
 export { gossipErrors, type GossipKeys, type GossipOperation, openGossipKeys } from "./membership/gossip-keys.js";
@@ -35,7 +37,12 @@ export { raftErrors } from "./raft/errors.js";
 export type { ServerAddress } from "./raft/members.js";
 export { type CompactionLimits, DEFAULT_COMPACTION } from "./raft/compaction.js";
 export { DEFAULT_TIMING } from "./raft/options.js";
-export { readRecoveredCluster, type RecoveredCluster, recoverFromPeersFile } from "./raft/peers-file.js";
+export {
+  readRecoveredCluster,
+  type RecoveredCluster,
+  recoverFromPeersFile,
+  replaceServers,
+} from "./raft/peers-file.js";
 export { raftIdOf } from "./raft/raft-id.js";
 export { makePropose, type Propose } from "./raft/propose.js";
 export type { Raft, RaftPeer } from "./raft/raft.js";

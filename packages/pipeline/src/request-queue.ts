@@ -35,7 +35,7 @@ export class RequestQueue {
 
   /** Whether a request may run now. If not, the caller must `push` it. */
   hasTime(): boolean {
-    return this.#size === 0 && performance.now() < this.#endOfSlice();
+    return this.#size === 0 && systemClock.monotonicMs() < this.#endOfSlice();
   }
 
   push(priority: Priority, run: () => void): void {
@@ -47,7 +47,7 @@ export class RequestQueue {
 
   #endOfSlice(): number {
     if (this.#sliceEndsMs === undefined) {
-      this.#sliceEndsMs = performance.now() + this.#budgetMs;
+      this.#sliceEndsMs = systemClock.monotonicMs() + this.#budgetMs;
       systemClock.immediate(() => {
         this.#sliceEndsMs = undefined;
         if (this.#size > 0) inBackground(this.#runSlice());
@@ -64,12 +64,12 @@ export class RequestQueue {
       run();
       // Most of a request's work follows in promise callbacks. They must run before the time is checked.
       await new Promise((resolve) => process.nextTick(resolve));
-      if (performance.now() >= endMs) return;
+      if (systemClock.monotonicMs() >= endMs) return;
     }
   }
 
   #holdsBulk(): boolean {
-    const nowMs = performance.now();
+    const nowMs = systemClock.monotonicMs();
     const sinceMs = this.#heldSinceMs ?? nowMs;
     const holds = this.#seenConnections !== acceptedConnections && nowMs - sinceMs < HOLD_MAX_MS;
     this.#seenConnections = acceptedConnections;

@@ -68,7 +68,7 @@ export class Keyring {
 
   /** Generates a key and seals it for these public keys. It signs with RSA, which external verifiers support best. */
   async generate(id: string, clock: Clock, recipients: readonly string[]): Promise<RootKey> {
-    const { publicKey, privateKey } = await generateKeys("rsa", { modulusLength: 2048 });
+    const { publicKey, privateKey } = await this.generateSigningKeys();
     const signing = privateKey.export({ type: "pkcs8", format: "pem" }).toString();
     const encryption = randomBytes(32).toString("base64");
     const sealed = Buffer.from(JSON.stringify({ encryption, signing }));
@@ -83,6 +83,11 @@ export class Keyring {
       PublicKey: { use: "sig", kty: "RSA", kid: id, alg: "RS256", ...rsaParts(publicKey) },
       Wrapped: sealForAll(id, sealed, recipients),
     };
+  }
+
+  /** Runs in the thread pool. */
+  protected generateSigningKeys(): Promise<{ publicKey: KeyObject; privateKey: KeyObject }> {
+    return generateKeys("rsa", { modulusLength: 2048 });
   }
 
   /** Seals a key for the recipients that do not have it yet. Undefined if all have it. */

@@ -6,15 +6,11 @@ import {
   AUTOPILOT_KEY,
   autopilotConfig,
   changedAutopilotConfig,
-  CLUSTER_KEY,
   DEFAULT_AUTOPILOT_CONFIG,
-  FORMER_CLUSTERS_KEY,
-  formerClustersOf,
   type Membership,
-  ORIGIN_KEY,
-  originOf,
   type RaftDriver,
   raftErrors,
+  recordClusterIdentity,
   ServerReconciler,
   type StateComparison,
 } from "@steppe/peers";
@@ -28,7 +24,6 @@ import { followLog } from "../logging/log-stream.js";
 import type { Configuration } from "../configuration/index.js";
 import type { AgentParts } from "../parts.js";
 import type { Disk } from "./server-disk.js";
-import { formerClusters } from "./server-membership.js";
 
 interface OperationsOptions {
   readonly parts: Pick<AgentParts, "configuration" | "clock" | "random" | "logger" | "directory" | "tls">;
@@ -102,7 +97,7 @@ export function makeAgentOperations(parts: AgentParts, membership: Membership): 
 }
 
 interface ReconcilerParts {
-  readonly parts: Pick<AgentParts, "configuration" | "clock" | "logger" | "random">;
+  readonly parts: Pick<AgentParts, "configuration" | "clock" | "logger">;
   readonly disk: Pick<Disk, "state" | "recovered">;
   readonly raft: RaftDriver;
   readonly membership: Membership;
@@ -114,7 +109,7 @@ export function makeReconciler(
   { parts, disk, raft, membership, stateComparison }: ReconcilerParts,
   context: () => ServerContext,
 ): ServerReconciler {
-  const { configuration, clock, logger, random } = parts;
+  const { configuration, clock, logger } = parts;
   const { region } = configuration;
   return new ServerReconciler({
     raft,
@@ -125,10 +120,7 @@ export function makeReconciler(
     state: disk.state,
     differs: (id) => stateComparison.differs(id),
     initialize: async () => {
-      await recordRecovery(context(), formerClusters(disk));
-      const { cluster } = membership.self();
-      const value = cluster ?? random.uuid();
-      await context().propose("metaSet", { key: CLUSTER_KEY, value, onlyIfMissing: cluster === undefined });
+      await recordClusterIdentity(context(), membership.self().cluster, disk.recovered);
       if (autopilotConfig(context().state).ModifyIndex > 0) return;
       const scheduler = initialScheduler(configuration);
       if (scheduler !== undefined)
@@ -138,16 +130,6 @@ export function makeReconciler(
       await context().propose("metaSet", { key: AUTOPILOT_KEY, value: autopilot, onlyIfMissing: true });
     },
   });
-}
-
-/**
- * After a recovery with a peers file, before the cluster's ID changes. Node agents know the state by its origin, which
- * stays. Writing it also makes them report again what only the lost servers may have had.
- */
-async function recordRecovery({ state, propose }: ServerContext, former: readonly string[]): Promise<void> {
-  if (former.at(-1) === formerClustersOf(state).at(-1)) return;
-  await propose("metaSet", { key: ORIGIN_KEY, value: originOf(state) });
-  await propose("metaSet", { key: FORMER_CLUSTERS_KEY, value: former });
 }
 
 /** The scheduler configuration from the agent's file, for a new cluster. */

@@ -6,6 +6,7 @@ import {
   ExclusionFile,
   fetchState,
   type GossipKeys,
+  keepFormatCurrent,
   openGossipKeys,
   otherServers,
   raftIdOf,
@@ -23,7 +24,6 @@ import { LOG_VERSION, type StateStore } from "@steppe/state";
 import { type LogStore, openLogStore, type RowStore } from "@steppe/storage";
 
 import type { AgentParts } from "../parts.js";
-import { keepFormatCurrent } from "./data-format.js";
 import { loadStoredState } from "./stored-state.js";
 
 /** A server's stored data. */

@@ -4,7 +4,7 @@ import {
   consulDatacenterOf,
   describeExclusion,
   type Exclusion,
-  formerClustersOf,
+  formerClusters,
   Membership,
   type RaftDriver,
 } from "@steppe/peers";
@@ -48,7 +48,7 @@ export function makeMembership(
       ...(cluster && { cluster }),
     },
     cluster: () => clusterOf(state),
-    formerClusters: () => formerClusters(disk),
+    formerClusters: () => formerClusters(state, recovered),
     consulDatacenter: () => consulDatacenterOf(state),
     raftPeers: () => raft.configuration(),
     leads: () => raft.hasLease(),
@@ -69,16 +69,6 @@ export function makeMembership(
     peers: tls?.peerConnections(),
     keys: gossipKeys,
   });
-}
-
-/** How many recoveries are remembered. Node agents send the list with every request. */
-const FORMER_CLUSTERS_MAX = 4;
-
-/** The cluster's IDs before its recoveries, including one that no leader has written to the state yet. */
-export function formerClusters({ state, recovered }: Pick<Disk, "state" | "recovered">): readonly string[] {
-  const stored = formerClustersOf(state);
-  const isNew = recovered !== undefined && recovered.formerCluster !== "" && !stored.includes(recovered.formerCluster);
-  return isNew ? [...stored, recovered.formerCluster].slice(-FORMER_CLUSTERS_MAX) : stored;
 }
 
 /**

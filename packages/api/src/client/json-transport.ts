@@ -96,7 +96,15 @@ function send<T>(open: Open, request: JsonRequest): Promise<JsonResponse<T>> {
       const chunks: Buffer[] = [];
       incoming.on("data", (chunk: Buffer) => chunks.push(chunk));
       incoming.on("error", (error) => finish(() => reject(unreachable(line, error))));
-      incoming.on("end", () => finish(() => settle(request, incoming, Buffer.concat(chunks), resolve, reject)));
+      incoming.on("end", () =>
+        finish(() => {
+          try {
+            resolve(readJsonResponse(request, incoming.statusCode ?? 0, incoming.headers, Buffer.concat(chunks)));
+          } catch (error) {
+            reject(error as SteppeError);
+          }
+        }),
+      );
       incoming.on("aborted", () =>
         finish(() => reject(unreachable(line, new Error("connection closed before the response was complete")))),
       );
@@ -153,23 +161,21 @@ function openStream(open: Open, request: JsonRequest): Promise<Readable> {
   });
 }
 
-function settle<T>(
+/** Interprets a complete response. Header names are in lower case. @throws as `JsonTransport.request` rejects */
+export function readJsonResponse<T>(
   request: JsonRequest,
-  incoming: http.IncomingMessage,
-  body: Buffer,
-  resolve: (response: JsonResponse<T>) => void,
-  reject: (error: unknown) => void,
-): void {
-  const status = incoming.statusCode ?? 0;
-  const meta = responseMeta(incoming.headers);
-  if (status === 404 && request.nullIfMissing === true && meta.index > 0) return resolve({ data: null as T, ...meta });
-  if (status < 200 || status > 299) return reject(unexpectedResponse(status, body.toString()));
+  status: number,
+  headers: http.IncomingHttpHeaders,
+  body: Buffer | string,
+): JsonResponse<T> {
+  const meta = responseMeta(headers);
+  if (status === 404 && request.nullIfMissing === true && meta.index > 0) return { data: null as T, ...meta };
+  if (status < 200 || status > 299) throw unexpectedResponse(status, body.toString());
   try {
-    const data = (body.length === 0 ? null : JSON.parse(body.toString())) as T;
-    resolve({ data, ...meta });
+    return { data: (body.length === 0 ? null : JSON.parse(body.toString())) as T, ...meta };
   } catch (error) {
     const { method, address, path } = request;
-    reject(badAnswer({ method, address, path }, error));
+    throw badAnswer({ method, address, path }, error);
   }
 }
 

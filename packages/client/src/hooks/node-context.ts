@@ -48,5 +48,20 @@ export interface NodeContext {
   readonly logger: Logger;
 }
 
+/** The part that needs no operating system. The simulator runs the hooks that use no more than this. */
+export type PortableContext = Pick<
+  NodeContext,
+  "config" | "node" | "pool" | "registerServices" | "consul" | "sockaddr" | "clock" | "random" | "logger"
+>;
+
+/** The same for CSI volumes, which something else mounts. */
+export interface VolumeContext extends PortableContext {
+  readonly csi: Pick<NodeCsi, "signal" | "releases"> & {
+    readonly journal: Pick<NodeCsi["journal"], "records" | "get">;
+    readonly mounter: Pick<NodeCsi["mounter"], "target" | "isPublished" | "publish" | "unpublish" | "expand">;
+    readonly plugins: Pick<NodeCsi["plugins"], "find">;
+  };
+}
+
 /** A row of the hook list. Called once, when the agent starts. */
 export type HookFactory = (node: NodeContext) => HookProvider;

@@ -78,14 +78,14 @@ export class AllocationSet {
   }
 
   /** Continues the allocations of an earlier agent, and removes what it has left of any other. */
-  async restore(entries: readonly StoredAllocation[]): Promise<void> {
+  async restore(entries: readonly StoredAllocation[], killUnknown = killOrphans): Promise<void> {
     const { hooks, drivers, records, logger } = this.#context;
     const warn = (message: string, fields?: object) => (error: unknown) =>
       logger.warn(message, { ...fields, error: errorMessage(error) });
     for (const entry of entries)
       this.#runners.set(entry.allocation.ID, new AllocationRunner(this.#context, entry.allocation, entry));
     const isKnown = (id: string, task: string): boolean => this.#runners.get(id)?.tasks.get(task)?.dead === false;
-    await killOrphans({ ...this.#context, isKnown }).catch(warn("cannot look for tasks without an allocation"));
+    await killUnknown({ ...this.#context, isKnown }).catch(warn("cannot look for tasks without an allocation"));
     for (const runner of this.#runners.values()) this.#start(runner);
     const isLive = (id: string): boolean => this.#runners.has(id);
     const sweeps = [records, ...hooks].flatMap((owner) => owner.sweep?.(isLive) ?? []);

@@ -42,9 +42,11 @@ export interface RunnerContext {
   hostVariables: Readonly<Record<string, string | undefined>>;
   /** Resolves when the servers have the node's current services, or after a few seconds. */
   servicesSent: () => Promise<void>;
-  rotator: LogRotator;
-  store: StateStore;
-  records: TaskRecords;
+  rotator: Pick<LogRotator, "add" | "remove">;
+  store: Pick<StateStore, "putAllocation" | "putProgress" | "remove" | "removeNetwork" | "flush" | "copied">;
+  records: Pick<TaskRecords, "of" | "sweep">;
+  /** For a machine without a file system. */
+  directoryOf?: (allocationId: string) => AllocationDirectory;
   clock: Clock;
   random: Random;
   logger: Logger;
@@ -89,7 +91,7 @@ export class AllocationRunner implements AllocationContext {
     this.#group = findGroup(allocation.Job, allocation.TaskGroup);
     this.#doubt = stored?.doubt;
     this.#confirmed = stored === undefined;
-    this.directory = new AllocationDirectory({ ...context, allocationId: allocation.ID });
+    this.directory = context.directoryOf?.(this.id) ?? new AllocationDirectory({ ...context, allocationId: this.id });
     this.done = new Promise((resolve) => (this.#markDone = resolve));
     this.#tasks = new AllocationTasks({
       group: () => this.#group,

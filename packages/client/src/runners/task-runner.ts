@@ -20,7 +20,7 @@ import { stopTask, type TaskStopOptions } from "./task-stop.js";
 
 export interface TaskRunnerOptions
   extends TaskSetupOptions, Pick<TaskStopOptions, "maxKillTimeoutMs" | "servicesSent"> {
-  rotator: LogRotator;
+  rotator: Pick<LogRotator, "add" | "remove">;
   /** Resolves when the task may start: the servers want it, and its lifecycle phase has begun. */
   mayStart: Promise<void>;
   /** Called before the running task is killed or restarted. Returns its shutdown delay in nanoseconds. */

@@ -13,7 +13,7 @@ import { AgentInstance } from "./agent-instance.js";
 import { ClusterBinding } from "./cluster-binding.js";
 import type { NodeIdentity } from "./node-identity.js";
 import type { NodeProof } from "./node-proof.js";
-import { Registration } from "./registration.js";
+import { type OwnRecords, Registration } from "./registration.js";
 import { ServerPool } from "./server-pool.js";
 import { ServiceRegistrar } from "./service-registrar.js";
 import { UpdateQueue } from "./update-queue.js";
@@ -22,12 +22,10 @@ import { UpdateQueue } from "./update-queue.js";
 const QUERIES_MAX = 4_096;
 
 /** The components that send requests to the servers. */
-export interface Connection {
+export interface Connection extends Pick<OwnRecords, "cluster" | "instance"> {
   readonly transport: JsonTransport;
   readonly queries: JsonTransport;
   readonly pool: ServerPool;
-  readonly cluster: ClusterBinding;
-  readonly instance: AgentInstance;
   readonly registration: Registration;
   readonly queue: UpdateQueue;
   readonly services: ServiceRegistrar;
@@ -53,13 +51,29 @@ interface OwnNode {
 
 /** Creates the components. None of them sends anything yet. */
 export async function connect(settings: ConnectionSettings, own: OwnNode): Promise<Connection> {
+  const { tls, logger } = settings;
+  const { identity, directory, hasAllocations } = own;
+  return connectOver(settings, {
+    ...own,
+    transport: createJsonTransport(tls ? { tls } : {}),
+    queries: createJsonTransport({ maxSockets: QUERIES_MAX, ...(tls && { tls }) }),
+    cluster: await ClusterBinding.open({ directory, nodeId: identity.nodeId, hasAllocations, logger }),
+    instance: await AgentInstance.open(directory, settings),
+  });
+}
+
+type OpenParts = OwnRecords &
+  Pick<OwnNode, "identity" | "node"> &
+  Pick<Connection, "transport" | "queries"> & {
+    /** The clock of the transports, if that is not the system's. */
+    readonly wireClock?: Clock;
+  };
+
+/** The same over given transports and records. */
+export function connectOver(settings: ConnectionSettings, parts: OpenParts): Connection {
   const { servers: configured, preferredServers: favored, tls, clock, random, logger } = settings;
-  const { identity, node, proof, directory, hasAllocations } = own;
+  const { identity, node, proof, cluster, instance, transport, queries, wireClock } = parts;
   const { nodeId, secretId } = identity;
-  const transport = createJsonTransport(tls ? { tls } : {});
-  const queries = createJsonTransport({ maxSockets: QUERIES_MAX, ...(tls && { tls }) });
-  const cluster = await ClusterBinding.open({ directory, nodeId, hasAllocations, logger });
-  const instance = await AgentInstance.open(directory, settings);
   const ownHeaders = { [NODE_PROOF_HEADER]: nodeProof(nodeId, secretId), [NODE_INSTANCE_HEADER]: instance.id };
   const reconnectDelayMs = (): number => registration.reconnectDelayMs();
   const pool = new ServerPool({
@@ -71,6 +85,7 @@ export async function connect(settings: ConnectionSettings, own: OwnNode): Promi
     secretId,
     agentHeaders: () => ({ ...ownHeaders, ...cluster.headers() }),
     moveDelayMs: reconnectDelayMs,
+    clock: wireClock,
     logger,
   });
   const common = { pool, nodeId, clock, random, logger };

@@ -34,6 +34,13 @@ export interface RegistrationListeners {
   readonly onRefused: () => void;
 }
 
+/** What the agent stores about its node, its cluster and its own process. */
+export interface OwnRecords {
+  readonly proof: Pick<NodeProof, "credentials" | "renewalRequest" | "accept">;
+  readonly cluster: Pick<ClusterBinding, "headers" | "conflict" | "accepted" | "refused">;
+  readonly instance: Pick<AgentInstance, "id" | "refusal" | "refuse">;
+}
+
 /** `Deadline` is in nanoseconds. A negative one forces the drain at once. */
 export interface DrainSpec {
   readonly Deadline: number;
@@ -49,9 +56,9 @@ export class Registration {
   readonly ready: Promise<void>;
   readonly #pool: ServerPool;
   readonly #node: () => Node;
-  readonly #proof: NodeProof;
-  readonly #cluster: ClusterBinding;
-  readonly #instance: Pick<AgentInstance, "id" | "refusal" | "refuse">;
+  readonly #proof: OwnRecords["proof"];
+  readonly #cluster: OwnRecords["cluster"];
+  readonly #instance: OwnRecords["instance"];
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #logger: Logger;
@@ -72,16 +79,15 @@ export class Registration {
   #duplicate = "";
   #loop: Promise<void> | undefined;
 
-  constructor(options: {
-    pool: ServerPool;
-    node: () => Node;
-    proof: NodeProof;
-    cluster: ClusterBinding;
-    instance: Pick<AgentInstance, "id" | "refusal" | "refuse">;
-    clock: Clock;
-    random: Random;
-    logger: Logger;
-  }) {
+  constructor(
+    options: OwnRecords & {
+      pool: ServerPool;
+      node: () => Node;
+      clock: Clock;
+      random: Random;
+      logger: Logger;
+    },
+  ) {
     this.#pool = options.pool;
     this.#node = options.node;
     this.#proof = options.proof;

@@ -1,7 +1,7 @@
 import type { Readable } from "node:stream";
 
 import type { JsonResponse, JsonRequest, JsonTransport } from "@steppe/api";
-import { errorMessage, inBackground, type Logger, pause, SteppeError, systemClock } from "@steppe/shared";
+import { type Clock, errorMessage, inBackground, type Logger, pause, SteppeError, systemClock } from "@steppe/shared";
 
 import { errors } from "../errors/index.js";
 import { inOrderFor } from "./server-order.js";
@@ -50,6 +50,7 @@ export class ServerPool {
   readonly #favored: () => readonly string[];
   readonly #isEncrypted: (address: string) => boolean;
   readonly #secretId: string;
+  readonly #clock: Clock;
   readonly #logger: Logger;
   /** The addresses from the servers' responses. They take precedence over the configured ones, which are a fallback. */
   #announced: readonly string[] = [];
@@ -74,6 +75,8 @@ export class ServerPool {
     agentHeaders?: () => Readonly<Record<string, string>>;
     /** How long a request waits before it follows the pool to another server. None by default. */
     moveDelayMs?: () => number;
+    /** For the waits on the network, like those of the transport. The system's by default. */
+    clock?: Clock | undefined;
     logger: Logger;
   }) {
     this.#transport = options.transport;
@@ -84,6 +87,7 @@ export class ServerPool {
     this.#secretId = options.secretId;
     this.#agentHeaders = options.agentHeaders ?? (() => ({}));
     this.#moveDelayMs = options.moveDelayMs ?? (() => 0);
+    this.#clock = options.clock ?? systemClock;
     this.#logger = options.logger;
   }
 
@@ -206,7 +210,7 @@ export class ServerPool {
         if (request.signal?.aborted || (isFinal && !hasStatus(error, MISDIRECTED))) throw error;
         if (!hasStatus(last, MISDIRECTED)) last = error;
         if (attempt.signal.reason === MOVED) {
-          await pause(systemClock, this.#moveDelayMs(), request.signal ?? new AbortController().signal);
+          await pause(this.#clock, this.#moveDelayMs(), request.signal ?? new AbortController().signal);
           tried.clear();
         } else this.#fail(address, errorMessage(error), error instanceof SteppeError && error.code === "timedOut");
       }
@@ -225,7 +229,7 @@ export class ServerPool {
     signal?.addEventListener("abort", abort);
     this.#pending.add(pending);
     const check = (): void => inBackground(this.#leaveIfSilent(address, attempt.signal));
-    const timer = heartbeat && systemClock.every(heartbeat.slowAfterMs, check, true);
+    const timer = heartbeat && this.#clock.every(heartbeat.slowAfterMs, check, true);
     try {
       return await send(address, attempt.signal);
     } finally {
@@ -245,7 +249,7 @@ export class ServerPool {
       .map(async (other) => ((await this.#hasLeader(other, signal)) ? other : Promise.reject(new Error(other))));
     const better = await Promise.any(probes).catch(() => undefined);
     if (better === undefined) return;
-    const isWell = await Promise.race([own, pause(systemClock, PROBE_LEAD_MS, signal)]);
+    const isWell = await Promise.race([own, pause(this.#clock, PROBE_LEAD_MS, signal)]);
     if (isWell === true || signal.aborted) return;
     this.#succeed(better);
     this.#fail(address, `it is silent or has no leader, unlike ${better}`, true);

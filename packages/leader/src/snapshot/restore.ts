@@ -43,6 +43,11 @@ export interface RestoreResult {
   readonly unreadable: Unreadable;
 }
 
+/** What a restore reads of an archive. */
+export interface SavedRows extends Pick<OpenArchive, "state"> {
+  readonly metadata: Pick<OpenArchive["metadata"], "Index" | "Size">;
+}
+
 /** The servers that are running a restore. A second one at the same time would need a third copy of the state. */
 const restoring = new WeakSet<ServerContext["state"]>();
 
@@ -60,19 +65,25 @@ export async function restoreArchive(
 ): Promise<RestoreResult> {
   const restoreID = context.random.uuid();
   const archive = await openArchive(source, context.operations.archiveDirectory, restoreID);
-  try {
-    if (restoring.has(context.state)) throw archiveErrors.restoreRunning();
-    restoring.add(context.state);
-    return await restore(context, restoreID, archive, options).finally(() => restoring.delete(context.state));
-  } finally {
-    await archive.close();
-  }
+  return await restoreOpenArchive(context, restoreID, archive, options).finally(() => archive.close());
+}
+
+/** The same for an archive whose checksums have been checked. */
+export async function restoreOpenArchive(
+  context: ServerContext,
+  restoreID: string,
+  archive: SavedRows,
+  options: RestoreOptions,
+): Promise<RestoreResult> {
+  if (restoring.has(context.state)) throw archiveErrors.restoreRunning();
+  restoring.add(context.state);
+  return await restore(context, restoreID, archive, options).finally(() => restoring.delete(context.state));
 }
 
 async function restore(
   context: ServerContext,
   restoreID: string,
-  archive: OpenArchive,
+  archive: SavedRows,
   { keys, force }: RestoreOptions,
 ): Promise<RestoreResult> {
   const { logger, state } = context;
@@ -138,7 +149,7 @@ async function checkFits({ state, clock, members, raft, config }: ServerContext,
 async function proposeRows(
   context: ServerContext,
   restoreID: string,
-  archive: OpenArchive,
+  archive: SavedRows,
   { index, replaced }: { index: number; replaced: () => ReplacedTables },
 ): Promise<number> {
   let parts = 0;
@@ -151,7 +162,7 @@ async function proposeRows(
 async function proposeText(
   context: ServerContext,
   restoreID: string,
-  archive: OpenArchive,
+  archive: SavedRows,
   summary: SnapshotSummary,
 ): Promise<number> {
   await checkFits(context, summary.heapBytes + archive.metadata.Size);

@@ -78,22 +78,32 @@ export async function recoverFromPeersFile(recovery: PeersRecovery): Promise<boo
     throw raftErrors.peersFile({ file, reason: `this server, ${id}, is not listed` });
   if (log.lastIndex() === 0)
     throw raftErrors.peersFile({ file, reason: "this server has no Raft log to recover from" });
-  const committed = await applyCommitted(recovery);
-  const isListed = (raftId: number): boolean => peers.some((peer) => raftIdOf(peer.id) === raftId);
-  const { voters, learners } = log.configuration.confState;
-  if (recovery.wasLeftOut === true || ![...voters, ...learners].every(isListed)) {
-    const identity = identityAfter(recovery.cluster?.() ?? "", peers);
-    await writeDurably(join(recovery.directory, IDENTITY_FILE), `${JSON.stringify(identity)}\n`);
-  }
-  const configuration = configurationOf(peers, log.configuration, committed);
-  await log.append({ entries: withoutChanges(entriesAfter(log, committed)), configuration });
-  await log.compact(committed);
+  await replaceServers(recovery, peers, (identity) =>
+    writeDurably(join(recovery.directory, IDENTITY_FILE), `${JSON.stringify(identity)}\n`),
+  );
   await rename(file, `${file}.applied`);
   logger.warn(
     `raft: the servers are now those of ${file}, in place of what the log has: ` +
       peers.map((peer) => `${peer.id} at ${peer.address}${peer.non_voter === true ? " (no vote)" : ""}`).join(", "),
   );
   return true;
+}
+
+/** The steps of that recovery. `saveIdentity` is called first, if the cluster gets a new ID. */
+export async function replaceServers(
+  recovery: Omit<PeersRecovery, "directory" | "id" | "logger">,
+  peers: readonly Peer[],
+  saveIdentity: (identity: RecoveredCluster) => Promise<void> | void,
+): Promise<void> {
+  const { log } = recovery;
+  const committed = await applyCommitted(recovery);
+  const isListed = (raftId: number): boolean => peers.some((peer) => raftIdOf(peer.id) === raftId);
+  const { voters, learners } = log.configuration.confState;
+  if (recovery.wasLeftOut === true || ![...voters, ...learners].every(isListed))
+    await saveIdentity(identityAfter(recovery.cluster?.() ?? "", peers));
+  const configuration = configurationOf(peers, log.configuration, committed);
+  await log.append({ entries: withoutChanges(entriesAfter(log, committed)), configuration });
+  await log.compact(committed);
 }
 
 function identityAfter(formerCluster: string, peers: readonly Peer[]): RecoveredCluster {
@@ -140,7 +150,11 @@ function parsePeers(file: string, bytes: Uint8Array): Peer[] {
 }
 
 /** Applies and syncs all entries that are known to be committed. Returns the last one's index. */
-async function applyCommitted({ log, stateMachine, syncState }: PeersRecovery): Promise<number> {
+async function applyCommitted({
+  log,
+  stateMachine,
+  syncState,
+}: Pick<PeersRecovery, "log" | "stateMachine" | "syncState">): Promise<number> {
   await replayCommitted(log, stateMachine, { skipMembershipChanges: true });
   await stateMachine.flush();
   await syncState();

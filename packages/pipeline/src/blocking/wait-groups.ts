@@ -149,11 +149,11 @@ export class WaitGroups<F extends IndexedResult> {
   #flush(): void {
     this.#scheduled = false;
     // Each node agent has a group of its own, so a system job wakes thousands.
-    const sliceEndsMs = performance.now() + EVENT_LOOP_BUDGET_MS.computation;
+    const sliceEndsMs = systemClock.monotonicMs() + EVENT_LOOP_BUDGET_MS.computation;
     for (const group of this.#woken) {
       this.#woken.delete(group);
       if (this.#groups.get(group.key) === group) this.#evaluate(group);
-      if (performance.now() >= sliceEndsMs) break;
+      if (systemClock.monotonicMs() >= sliceEndsMs) break;
     }
     for (const { waiter, outcome } of this.#deliveries.splice(0, WAKES_PER_ITERATION)) waiter.settle(outcome);
     if (this.#deliveries.length + this.#woken.size > 0) this.#schedule();

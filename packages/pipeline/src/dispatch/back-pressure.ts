@@ -1,5 +1,5 @@
 import type { Endpoint } from "@steppe/api";
-import { EVENT_LOOP_BUDGET_MS } from "@steppe/shared";
+import { EVENT_LOOP_BUDGET_MS, systemClock } from "@steppe/shared";
 
 import { httpErrors } from "../errors.js";
 import { RequestQueue } from "../request-queue.js";
@@ -19,9 +19,11 @@ export class BackPressure {
     if (priority === "urgent") return undefined;
     if (priority === undefined)
       return this.#queue.hasTime() ? undefined : new Promise((resolve) => this.#queue.push("normal", resolve));
-    const deadlineMs = performance.now() + BULK_WAIT_MAX_MS;
+    const deadlineMs = systemClock.monotonicMs() + BULK_WAIT_MAX_MS;
     return new Promise((resolve, reject) =>
-      this.#queue.push("bulk", () => (performance.now() < deadlineMs ? resolve() : reject(httpErrors.overloaded()))),
+      this.#queue.push("bulk", () =>
+        systemClock.monotonicMs() < deadlineMs ? resolve() : reject(httpErrors.overloaded()),
+      ),
     );
   }
 }

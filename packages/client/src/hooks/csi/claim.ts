@@ -4,7 +4,7 @@ import type { CSIClaimResponse, CSIMount } from "@steppe/structs";
 import { hasStatus } from "../../csi/plugin-call.js";
 import { errors } from "../../errors/index.js";
 import type { EventDraft } from "../../tasks/task-events.js";
-import type { NodeContext } from "../node-context.js";
+import type { VolumeContext } from "../node-context.js";
 import * as events from "./events.js";
 
 /** A server holds a claim's request for some seconds, and may first have to wait for an election. */
@@ -20,7 +20,7 @@ export interface Claim {
   readonly VolumeID: string;
 }
 
-export async function sendClaim<T>(node: NodeContext, action: "claim" | "release", body: Claim): Promise<T> {
+export async function sendClaim<T>(node: VolumeContext, action: "claim" | "release", body: Claim): Promise<T> {
   const path = `/v1/node/${node.node().ID}/csi/${action}`;
   const { signal } = node.csi;
   return (await node.pool.request<T>({ method: "PUT", path, body, timeoutMs: REQUEST_TIMEOUT_MS, signal })).data;
@@ -31,7 +31,7 @@ export async function sendClaim<T>(node: NodeContext, action: "claim" | "release
  * so that the plugin is called only while the claim holds. @throws `csiVolumeFailed`, or the signal's reason
  */
 export async function acquireVolume(
-  node: NodeContext,
+  node: VolumeContext,
   claim: Claim,
   signal: AbortSignal,
   emit: (draft: EventDraft) => void,
@@ -71,7 +71,7 @@ export async function acquireVolume(
 }
 
 /** A failure does not keep the tasks from their data, which is intact in its old size. */
-async function expand({ csi }: NodeContext, mount: CSIMount, emit: (draft: EventDraft) => void): Promise<void> {
+async function expand({ csi }: VolumeContext, mount: CSIMount, emit: (draft: EventDraft) => void): Promise<void> {
   if (!mount.Expansion || !csi.plugins.find(mount.PluginID, "NodeInfo").fingerprint.NodeInfo?.SupportsExpand) return;
   await csi.mounter
     .expand({ ...mount, CapacityRange: mount.Expansion })

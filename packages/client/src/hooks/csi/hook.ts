@@ -1,7 +1,7 @@
 import { inBackground } from "@steppe/shared";
 
 import type { HookProvider } from "../hook.js";
-import type { NodeContext } from "../node-context.js";
+import type { NodeContext, VolumeContext } from "../node-context.js";
 import { PluginHook, removeSockets } from "./plugin-hook.js";
 import { releaseVolume } from "./release.js";
 import { csiVolumeIds, VolumeHook } from "./volume-hook.js";
@@ -18,7 +18,7 @@ export function csiPluginHook(node: NodeContext): HookProvider {
 }
 
 /** Claims, stages and publishes a group's CSI volumes before its tasks start, and releases them afterwards. */
-export function csiVolumeHook(node: NodeContext): HookProvider {
+export function csiVolumeHook(node: VolumeContext): HookProvider {
   return {
     forAllocation: (context) => (csiVolumeIds(context).length > 0 ? new VolumeHook(node, context) : undefined),
     sweep: (isLive) => {

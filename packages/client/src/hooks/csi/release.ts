@@ -1,7 +1,7 @@
 import { Backoff, errorMessage, pause } from "@steppe/shared";
 import type { CSIVolumeUse } from "@steppe/structs";
 
-import type { NodeContext } from "../node-context.js";
+import type { VolumeContext } from "../node-context.js";
 import { type Claim, sendClaim } from "./claim.js";
 
 /** A plugin's message may differ each time, and each reported failure is a write to the replicated state. */
@@ -12,7 +12,7 @@ const REPORTS_MAX = 3;
  * Retries until that has succeeded or the agent exits. Never rejects.
  */
 export async function releaseVolume(
-  node: NodeContext,
+  node: VolumeContext,
   claim: Claim,
   onFailure?: (reason: string) => void,
 ): Promise<void> {

@@ -5,7 +5,7 @@ import { nameIndex, volumeName } from "@steppe/structs";
 import { waitUnlessAborted } from "../../tasks/abortable-wait.js";
 import { volumeMount } from "../../tasks/volume-mount.js";
 import type { AllocationContext, AllocationHook, HookChange, StopReason, TaskContext, TaskHook } from "../hook.js";
-import type { NodeContext } from "../node-context.js";
+import type { VolumeContext } from "../node-context.js";
 import { acquireVolume } from "./claim.js";
 import * as events from "./events.js";
 import { releaseVolume } from "./release.js";
@@ -20,7 +20,7 @@ export function csiVolumeIds({ allocation, group }: AllocationContext): string[]
 /** The CSI volumes of one allocation. The mount journal has what an earlier agent published. */
 export class VolumeHook implements AllocationHook {
   readonly name = "csi-volumes";
-  readonly #node: NodeContext;
+  readonly #node: VolumeContext;
   readonly #context: AllocationContext;
   readonly #volumeIds: readonly string[];
   /** Aborted when nothing more may be published. */
@@ -28,7 +28,7 @@ export class VolumeHook implements AllocationHook {
   #acquiring: Promise<void> | undefined;
   #isReleasing = false;
 
-  constructor(node: NodeContext, context: AllocationContext) {
+  constructor(node: VolumeContext, context: AllocationContext) {
     this.#node = node;
     this.#context = context;
     this.#volumeIds = csiVolumeIds(context);

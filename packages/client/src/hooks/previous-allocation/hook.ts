@@ -5,7 +5,7 @@ import { exists } from "../../directory/allocation-directory.js";
 import { waitUnlessAborted } from "../../tasks/abortable-wait.js";
 import * as events from "../../tasks/task-events.js";
 import type { AllocationContext, HookProvider } from "../hook.js";
-import type { NodeContext } from "../node-context.js";
+import type { PortableContext } from "../node-context.js";
 import { migrateDisk } from "./disk-migration.js";
 import { findHolder } from "./held-resources.js";
 
@@ -13,11 +13,11 @@ import { findHolder } from "./held-resources.js";
  * Waits for the allocations that this one preempts or replaces, and for those that still hold what it needs. Then
  * takes over the ephemeral disk of the replaced one, if the group's disk is sticky or migrates.
  */
-export function previousAllocationHook(node: NodeContext): HookProvider {
+export function previousAllocationHook(node: PortableContext): HookProvider {
   return { forAllocation: (context) => ({ name: "previous-allocation", ensure: () => ensure(node, context) }) };
 }
 
-async function ensure(node: NodeContext, context: AllocationContext): Promise<void> {
+async function ensure(node: PortableContext, context: AllocationContext): Promise<void> {
   if (context.started) return;
   const previousId = context.allocation.PreviousAllocation ?? "";
   for (const id of [...(context.allocation.PreemptedAllocations ?? []), previousId])
@@ -29,7 +29,7 @@ async function ensure(node: NodeContext, context: AllocationContext): Promise<vo
     await waitUnlessAborted(context.signal, () => held.holder.done);
   }
   // The tasks' directories are built after this step. Another copy of the disk would replace their files.
-  if (previousId === "" || (await exists(context.directory.logs))) return;
+  if (previousId === "" || !keepsDisk(context.group) || (await exists(context.directory.logs))) return;
   const reason = await inheritDisk(node, context, previousId);
   if (reason === undefined) return;
   node.logger.warn("cannot take over a disk", { allocation: context.allocation.ID, previous: previousId, reason });
@@ -37,11 +37,10 @@ async function ensure(node: NodeContext, context: AllocationContext): Promise<vo
   context.emit(events.diskMigration(text));
 }
 
-/** Resolves with the reason if the group wants the previous disk and cannot get it. */
-async function inheritDisk(node: NodeContext, context: AllocationContext, id: string): Promise<string | undefined> {
+/** Resolves with the reason if the allocation cannot get the previous disk. */
+async function inheritDisk(node: PortableContext, context: AllocationContext, id: string): Promise<string | undefined> {
   const previous = context.localAllocation(id);
   const { allocation, group, directory, signal } = context;
-  if (!keepsDisk(group)) return undefined;
   const tasks = [...context.tasks.keys()];
   if (previous) return await directory.adopt(previous.directory, tasks).then(() => undefined, errorMessage);
   if (!group.EphemeralDisk.Migrate || signal.aborted) return undefined;

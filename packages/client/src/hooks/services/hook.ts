@@ -3,12 +3,12 @@ import { type TaskState, TaskStateName } from "@steppe/structs";
 
 import type { CheckResult } from "../../tasks/check-result.js";
 import type { AllocationContext, AllocationHook, HookChange, HookProvider, StopReason, TaskView } from "../hook.js";
-import type { NodeContext } from "../node-context.js";
+import type { PortableContext } from "../node-context.js";
 import { AllocationServices } from "./allocation-services.js";
 import { ConsulServices } from "./consul-services.js";
 
 /** Registers an allocation's services while their tasks run, and runs their health checks. */
-export function servicesHook(node: NodeContext): HookProvider {
+export function servicesHook(node: PortableContext): HookProvider {
   // Also for a group without services, because an in-place update can add the first one.
   return { forAllocation: (context) => new ServicesHook(node, context) };
 }
@@ -27,7 +27,7 @@ class ServicesHook implements AllocationHook {
   readonly #services: AllocationServices;
   #revision: string;
 
-  constructor({ node, registerServices, consul, clock, random }: NodeContext, context: AllocationContext) {
+  constructor({ node, registerServices, consul, clock, random }: PortableContext, context: AllocationContext) {
     this.#context = context;
     this.#revision = revisionOf(context);
     const { allocation, group } = context;

@@ -1,5 +1,6 @@
 import { createHash } from "node:crypto";
 
+import type { TaskDirectories } from "@steppe/drivers";
 import { errorMessage, inBackground } from "@steppe/shared";
 import type { Template } from "@steppe/structs";
 import { bytesOf, parseTemplate, type Template as ParsedTemplate } from "@steppe/template";
@@ -9,10 +10,10 @@ import { WatchedQueries } from "../../servers/watched-queries.js";
 import type { RecordPart } from "../../state/task-records.js";
 import * as events from "../../tasks/task-events.js";
 import { type HookProvider, NotReady, type TaskContext, type TaskHook } from "../hook.js";
-import type { NodeContext } from "../node-context.js";
+import type { PortableContext } from "../node-context.js";
 import { parseVariables } from "./env-file.js";
 import { describeMissing, type MissingData, render, type Rendering, type RenderSources } from "./render.js";
-import { TemplateFiles } from "./template-files.js";
+import { TemplateFiles, type TemplateStorage } from "./template-files.js";
 import { type TemplateSettings, templateSettings, templateWait } from "./template-settings.js";
 
 /** Debounce: changes within this time are rendered together. */
@@ -46,10 +47,16 @@ interface Update {
 }
 
 /** Renders a task's templates before it starts, and again whenever their data changes. */
-export function templatesHook(node: NodeContext): HookProvider {
+export function templatesHook(
+  node: PortableContext,
+  filesOf = (directories: TaskDirectories): TemplateStorage => new TemplateFiles(directories),
+): HookProvider {
   const settings = templateSettings(node.config, node.sockaddr);
   return {
-    forTask: (context) => (context.task.Templates?.length ? new TemplatesHook(node, settings, context) : undefined),
+    forTask: (context) =>
+      context.task.Templates?.length
+        ? new TemplatesHook(node, settings, context, filesOf(context.directories))
+        : undefined,
   };
 }
 
@@ -61,10 +68,10 @@ class TemplatesHook implements TaskHook {
   readonly name = "templates";
   readonly needsDirectory = true;
   readonly needsCredentials = true;
-  readonly #node: NodeContext;
+  readonly #node: PortableContext;
   readonly #settings: TemplateSettings;
   readonly #context: TaskContext;
-  readonly #files: TemplateFiles;
+  readonly #files: TemplateStorage;
   readonly #queries: WatchedQueries;
   /** By the template's position in the task. A job with other templates gets another allocation. */
   readonly #written: RecordPart<Readonly<Record<number, Written>>>;
@@ -75,12 +82,12 @@ class TemplatesHook implements TaskHook {
   /** What the last pass threw. */
   #problem: Error | undefined;
 
-  constructor(node: NodeContext, settings: TemplateSettings, context: TaskContext) {
+  constructor(node: PortableContext, settings: TemplateSettings, context: TaskContext, files: TemplateStorage) {
     const { pool, consul, clock, random, logger } = node;
     this.#node = node;
     this.#settings = settings;
     this.#context = context;
-    this.#files = new TemplateFiles(context.directories);
+    this.#files = files;
     this.#written = context.record("templates");
     this.#queries = new WatchedQueries({
       pool: consul?.queries.inFrontOf(pool) ?? pool,

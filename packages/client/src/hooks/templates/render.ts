@@ -8,7 +8,7 @@ import { evaluate, PURE_FUNCTIONS, type Template as ParsedTemplate } from "@step
 import type { Dependency, WatchedQueries } from "../../servers/watched-queries.js";
 import { Redactor } from "../../tasks/redactor.js";
 import type { SecretSource, TemplatePass } from "../../tasks/secret-source.js";
-import type { TemplateFiles } from "./template-files.js";
+import type { TemplateStorage } from "./template-files.js";
 import { clusterFunctions, withoutDenied } from "./template-functions.js";
 import type { TemplateSettings } from "./template-settings.js";
 
@@ -21,7 +21,7 @@ export interface RenderSources {
   readonly isEnvKnown: boolean;
   readonly queries: WatchedQueries;
   readonly secrets: SecretSource | undefined;
-  readonly files: TemplateFiles;
+  readonly files: TemplateStorage;
   readonly settings: TemplateSettings;
   readonly nowMs: number;
   /** Collects the paths of the data that has to be watched. */

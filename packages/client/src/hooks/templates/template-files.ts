@@ -15,6 +15,8 @@ import { errors } from "../../errors/index.js";
 const SOURCE_BYTES_MAX = 4 * 1024 * 1024;
 const RENDERED_BYTES_MAX = 64 * 1024 * 1024;
 
+export type TemplateStorage = Pick<TemplateFiles, "source" | "current" | "exists" | "write" | "readable">;
+
 /** The files that a task's templates read and write. The templates' paths are interpolated already. */
 export class TemplateFiles {
   readonly #directories: TaskDirectories;

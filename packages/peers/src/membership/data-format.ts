@@ -1,6 +1,7 @@
-import { requiredLogVersion } from "@steppe/peers";
 import type { StateStore } from "@steppe/state";
 import type { DataDirectory } from "@steppe/storage";
+
+import { requiredLogVersion } from "./log-versions.js";
 
 /**
  * Releases up to `71f135ec` all open format 2, though each knows less of the log than the next. One of them can be
@@ -13,7 +14,7 @@ const FORMAT_3_LOG_VERSION = 6;
  * Until then a server can go back to the release that it came from. Returns a function that ends the watch.
  */
 export async function keepFormatCurrent(
-  directory: DataDirectory,
+  directory: Pick<DataDirectory, "raiseFormat">,
   state: StateStore,
   onFatal: (error: Error) => void,
 ): Promise<() => void> {
