@@ -1,4 +1,4 @@
-import { SteppeError, type Timer, yieldToEventLoop } from "@steppe/shared";
+import { Mutex, SteppeError, type Timer, yieldToEventLoop } from "@steppe/shared";
 import {
   isUnusedCatalogIndex,
   jobFinished,
@@ -41,7 +41,7 @@ export class GarbageCollector implements LeaderLoop {
   readonly #thresholds: GarbageThresholds;
   readonly #intervalMs: number;
   #timer: Timer | undefined;
-  #running: Promise<void> = Promise.resolve();
+  readonly #runs = new Mutex();
 
   constructor(context: LeaderContext, thresholds: Partial<GarbageThresholds & { intervalMs: number }> = {}) {
     this.#context = context;
@@ -72,12 +72,7 @@ export class GarbageCollector implements LeaderLoop {
    * Rejects if a proposal fails.
    */
   collect(force: boolean): Promise<void> {
-    const thresholds = force ? FORCED : this.#thresholds;
-    this.#running = this.#running.then(
-      () => this.#collect(thresholds),
-      () => this.#collect(thresholds),
-    );
-    return this.#running;
+    return this.#runs.run(() => this.#collect(force ? FORCED : this.#thresholds));
   }
 
   /** Rows that refer to others are deleted first, so that one run can delete both. */

@@ -1,5 +1,5 @@
 import { type PlanFit, planFits, QuotaBudget, quotaOf, type SchedulerResult, type UsageCache } from "@steppe/scheduler";
-import { inBackground, SteppeError, timestampNs, yieldToEventLoop } from "@steppe/shared";
+import { inBackground, Mutex, SteppeError, timestampNs, yieldToEventLoop } from "@steppe/shared";
 import type { PlanPayload } from "@steppe/state";
 import {
   addAmounts,
@@ -62,8 +62,8 @@ export class PlanApplier {
   #commandsInFlight = 0;
   #flushQueued = false;
   #generation = 0;
-  /** Settles when the last submitted plan has been checked and queued. */
-  #lastCheck: Promise<unknown> = Promise.resolve();
+  /** Held while a plan is checked and queued. */
+  readonly #checks = new Mutex();
   #uncheckedPlans = 0;
   /** Counted across plans, so that many small plans behind a large one also yield. */
   #nodesSinceYield = 0;
@@ -116,12 +116,12 @@ export class PlanApplier {
     const { clock, metrics } = this.#context;
     const [generation, submittedMs] = [this.#generation, clock.monotonicMs()];
     this.#uncheckedPlans++;
-    const admission = this.#lastCheck.then(() => this.#admit(plan, [evaluation, ...createdEvaluations], generation));
+    const admission = this.#checks.run(() => this.#admit(plan, [evaluation, ...createdEvaluations], generation));
     const next = (): void => {
       if (--this.#uncheckedPlans === 0) this.#nodesSinceYield = 0;
       this.#wake();
     };
-    this.#lastCheck = admission.then(next, next);
+    admission.then(next, next);
     const { complete, committed } = await admission;
     const admittedMs = clock.monotonicMs();
     if (!(await committed)) return "failed";

@@ -1,4 +1,4 @@
-import type { Logger } from "@steppe/shared";
+import { type Logger, Mutex } from "@steppe/shared";
 import type { CSIVolumeUse } from "@steppe/structs";
 
 import { readState, writeState } from "../state/state-file.js";
@@ -16,7 +16,7 @@ export interface MountRecord {
 export class MountJournal {
   readonly #file: string;
   #records: readonly MountRecord[];
-  #lastWrite: Promise<unknown> = Promise.resolve();
+  readonly #writes = new Mutex();
 
   private constructor(file: string, records: readonly MountRecord[]) {
     this.#file = file;
@@ -47,13 +47,11 @@ export class MountJournal {
   }
 
   #replace({ AllocID, VolumeID }: CSIVolumeUse, replacement: readonly MountRecord[]): Promise<void> {
-    const written = this.#lastWrite.then(async () => {
+    return this.#writes.run(async () => {
       const old = this.get(AllocID, VolumeID);
       const records = [...this.#records.filter((record) => record !== old), ...replacement];
       await writeState(this.#file, records);
       this.#records = records;
     });
-    this.#lastWrite = written.catch(() => undefined);
-    return written;
   }
 }

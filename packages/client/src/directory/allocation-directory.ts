@@ -3,6 +3,7 @@ import * as path from "node:path";
 
 import type { TaskDirectories } from "@steppe/drivers";
 import { chownTree, joinInside, linuxErrors, openDirectory, type TaskOwner, writeTaskFile } from "@steppe/linux";
+import { Mutex } from "@steppe/shared";
 import type { Task } from "@steppe/structs";
 
 /** The directories of a task that hold secrets. */
@@ -24,7 +25,7 @@ export class AllocationDirectory {
   readonly #stateRoot: string;
   #built: Promise<void> | undefined;
   /** Serializes the changes to the root directory's owner and mode. */
-  #rootUpdate: Promise<void> = Promise.resolve();
+  readonly #rootUpdates = new Mutex();
 
   constructor(options: { allocationsDirectory: string; driversDirectory: string; allocationId: string }) {
     this.root = path.join(options.allocationsDirectory, options.allocationId);
@@ -98,7 +99,7 @@ export class AllocationDirectory {
     mountSecrets: (() => Promise<void>) | undefined,
   ): Promise<void> {
     const directories = this.task(task.Name);
-    if (owner && !isolated) await (this.#rootUpdate = this.#rootUpdate.then(() => this.#allowTraversal(owner)));
+    if (owner && !isolated) await this.#rootUpdates.run(() => this.#allowTraversal(owner));
     for (const directory of [directories.task, directories.local, directories.tmp]) await makeWorldWritable(directory);
     await mkdir(directories.secrets, { recursive: true });
     await mountSecrets?.();

@@ -2,6 +2,7 @@ import { execFile } from "node:child_process";
 import * as path from "node:path";
 
 import { isExecutable } from "@steppe/linux";
+import { Mutex } from "@steppe/shared";
 
 import { errors } from "../errors/index.js";
 import {
@@ -33,7 +34,8 @@ const OUTPUT_BYTES_MAX = 1024 * 1024;
 /** Runs CNI plugins. The operation is passed in their environment, and the configuration on stdin. */
 export class NetworkPlugins {
   readonly #directories: readonly string[];
-  #last: Promise<unknown> = Promise.resolve();
+  /** One operation runs at a time, because plugins share iptables chains and do not update them atomically. */
+  readonly #mutex = new Mutex();
 
   /** `directories` are searched for plugins in this order. */
   constructor(directories: readonly string[]) {
@@ -53,7 +55,7 @@ export class NetworkPlugins {
     for (let attempt = 1; ; attempt++) {
       const results: AttachmentResult[] = [];
       try {
-        return await this.#serialized(() => this.#addOnce(attachment, results, onResult));
+        return await this.#mutex.run(() => this.#addOnce(attachment, results, onResult));
       } catch (error) {
         // Retry, because another process on this machine may have been creating the same iptables chain.
         if (attempt === ADD_ATTEMPTS) throw error;
@@ -86,7 +88,7 @@ export class NetworkPlugins {
    * been removed meanwhile. @throws the same as `add`
    */
   restoreRules(attachment: Attachment, result: AttachmentResult, kinds: readonly RuleKind[]): Promise<boolean> {
-    return this.#serialized(async () => {
+    return this.#mutex.run(async () => {
       if (!(await interfaceExists(attachment))) return false;
       if (kinds.includes("masquerade")) await restoreMasquerade(attachment, result);
       // These two plugins only add the rules that they do not find.
@@ -109,20 +111,13 @@ export class NetworkPlugins {
   /** Removes the interface, in whatever state it is. Runs all plugins even if one fails. @throws the first failure */
   remove(attachment: Attachment, result: AttachmentResult | undefined): Promise<void> {
     const previous = supportsCheck(attachment.list) ? result : undefined;
-    return this.#serialized(async () => {
+    return this.#mutex.run(async () => {
       const failures: unknown[] = [];
       if (result) await prepareRemoval(attachment, result).catch((error: unknown) => failures.push(error));
       for (const plugin of [...attachment.list.plugins].reverse())
         await this.#run("DEL", attachment, plugin, previous).catch((error: unknown) => failures.push(error));
       if (failures.length > 0) throw failures[0] as Error;
     });
-  }
-
-  /** Runs one operation at a time, because plugins share iptables chains and do not update them atomically. */
-  #serialized<T>(work: () => Promise<T>): Promise<T> {
-    const result = this.#last.then(work);
-    this.#last = result.catch(() => undefined);
-    return result;
   }
 
   async #run(

@@ -1,4 +1,5 @@
 import type { ServerContext } from "@steppe/server-context";
+import { Mutex } from "@steppe/shared";
 import { type MeshAuthority, type MeshLeaf, serviceUri } from "@steppe/structs";
 
 import { errors } from "../errors.js";
@@ -43,7 +44,7 @@ export class Leaves {
   #signer: { readonly rootID: string; readonly signer: Signer } | undefined;
   #creating: Promise<void> | undefined;
   /** After a rotation all holders come at once. They are served one by one, so that other requests are not delayed. */
-  #queue: Promise<unknown> = Promise.resolve();
+  readonly #renewals = new Mutex();
 
   /** `create` has the leader create the authority. */
   constructor(context: ServerContext, create: () => Promise<void>) {
@@ -80,9 +81,7 @@ export class Leaves {
     const cached = this.#cache.get(key);
     if (cached !== undefined && !this.#isDue(cached)) return cached;
     await this.authority();
-    const renewed = this.#queue.then(() => this.#renew(key, service));
-    this.#queue = renewed.catch(() => undefined);
-    return renewed;
+    return this.#renewals.run(() => this.#renew(key, service));
   }
 
   /** Waits until the leaf is due for renewal. Returns false on timeout, or if the signal aborts. */

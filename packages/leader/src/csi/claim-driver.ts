@@ -1,5 +1,5 @@
 import type { ServerContext } from "@steppe/server-context";
-import { Backoff, errorMessage, inBackground, pause } from "@steppe/shared";
+import { Backoff, errorMessage, inBackground, KeyedMutex, pause } from "@steppe/shared";
 import {
   type Change,
   csiClaimKey,
@@ -53,8 +53,8 @@ export class CSIClaimDriver implements LeaderLoop {
   readonly #context: Context;
   /** By the claim's key. */
   readonly #tasks = new Map<string, Task>();
-  /** The last controller step in the queue of each volume of a storage system. */
-  readonly #queues = new Map<string, Promise<unknown>>();
+  /** The controller steps of one volume run one after another, as the CSI specification asks. */
+  readonly #volumes = new KeyedMutex();
 
   constructor(context: Context) {
     this.#context = context;
@@ -165,23 +165,12 @@ export class CSIClaimDriver implements LeaderLoop {
       if (node) await releaseOnNode(this.#context, node, claim, signal);
       return await propose("csiClaimRelease", { keys: [key] });
     }
-    return await this.#inOrder(storageKey(claim), async () => {
+    return await this.#volumes.run(storageKey(claim), async () => {
       // A leader that has been replaced must not act on what it remembers.
       await raft.readIndex();
       if (!isCurrent() || state.get("csiClaims", key)?.Step !== claim.Step) return;
       await (action === "attach" ? this.#attach(claim) : this.#detach(claim));
     });
-  }
-
-  /** Runs the controller steps of one volume one after another, as the CSI specification asks. */
-  async #inOrder(volume: string, step: () => Promise<void>): Promise<void> {
-    const done = (this.#queues.get(volume) ?? Promise.resolve()).then(step, step);
-    this.#queues.set(volume, done);
-    try {
-      await done;
-    } finally {
-      if (this.#queues.get(volume) === done) this.#queues.delete(volume);
-    }
   }
 
   async #attach(claim: CSIClaim): Promise<unknown> {

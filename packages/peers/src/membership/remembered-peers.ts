@@ -1,4 +1,4 @@
-import { errorMessage } from "@steppe/shared";
+import { errorMessage, Mutex } from "@steppe/shared";
 import { readIfExists, writeDurably } from "@steppe/shared/small-file";
 
 /**
@@ -11,7 +11,7 @@ export class RememberedPeers {
   readonly #path: string;
   readonly #warn: (text: string) => void;
   #content: string;
-  #writing: Promise<void> = Promise.resolve();
+  readonly #writes = new Mutex();
 
   private constructor(path: string, addresses: readonly string[], warn: (text: string) => void) {
     this.#path = path;
@@ -35,14 +35,14 @@ export class RememberedPeers {
     const content = contentOf(addresses);
     if (content === this.#content) return;
     this.#content = content;
-    this.#writing = this.#writing
-      .then(() => writeDurably(this.#path, content))
+    this.#writes
+      .run(() => writeDurably(this.#path, content))
       .catch((error: unknown) => this.#warn(`${this.#path} cannot be written: ${errorMessage(error)}`));
   }
 
   /** Resolves when everything is on disk. */
   written(): Promise<void> {
-    return this.#writing;
+    return this.#writes.idle();
   }
 }
 

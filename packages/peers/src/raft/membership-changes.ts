@@ -1,3 +1,4 @@
+import { Mutex } from "@steppe/shared";
 import { type ConfChange, ConfChangeType, RaftError, type RawNode } from "raft-ts";
 
 import { raftErrors } from "./errors.js";
@@ -17,7 +18,7 @@ export interface MembershipChangesOptions {
 /** Serializes configuration changes: Raft rejects a new one until the previous one is applied. */
 export class MembershipChanges {
   readonly #options: MembershipChangesOptions;
-  #last: Promise<void> = Promise.resolve();
+  readonly #mutex = new Mutex();
 
   constructor(options: MembershipChangesOptions) {
     this.#options = options;
@@ -33,11 +34,7 @@ export class MembershipChanges {
   }
 
   #enqueue(change: ConfChange & { version: 1 }): Promise<void> {
-    const result = this.#last.then(() => this.#propose(change));
-    this.#last = result.catch(() => {
-      // The caller gets the error; the next change only waits for this one to settle.
-    });
-    return result;
+    return this.#mutex.run(() => this.#propose(change));
   }
 
   async #propose(change: ConfChange & { version: 1 }): Promise<void> {
