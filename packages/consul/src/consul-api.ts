@@ -1,3 +1,4 @@
+import type { LeaderLoop } from "@steppe/leader";
 import { datacenterNames } from "@steppe/peers";
 import { type ApiRequest, bodyText, makeRequest, Pipeline, staleMeta } from "@steppe/pipeline";
 import type { SideApiOptions } from "@steppe/server-context";
@@ -18,10 +19,10 @@ import { errors } from "./errors.js";
 import { otherRegions } from "./handlers/members.js";
 import { consulHandlers } from "./handlers/index.js";
 import { queryToken } from "./handlers/prepared-queries.js";
-import { JobServices } from "./leader/job-services.js";
-import { MeshUpkeep } from "./leader/mesh-upkeep.js";
-import { managedNode, NodePresence } from "./leader/node-presence.js";
-import { ServersToken } from "./leader/servers-token.js";
+import { catalogLoops } from "./leader/catalog-loops.js";
+import { meshAuthority, virtualAddresses } from "./leader/mesh-upkeep.js";
+import { managedNode } from "./leader/node-presence.js";
+import { serversToken } from "./leader/servers-token.js";
 import { SessionTimers } from "./leader/session-timers.js";
 import { Leaves } from "./mesh/leaves.js";
 import { jsonOf } from "./translated-addresses.js";
@@ -42,29 +43,29 @@ export class ConsulApi {
   readonly agent: LocalAgent;
   /** The entry point for requests from clients and for those that node agents forward. */
   readonly middleware: AgentMiddleware;
+  /** For the server to run while it is the leader. */
+  readonly loops: readonly LeaderLoop[];
   readonly #options: ConsulApiOptions;
   readonly #access: ConsulAccess;
   readonly #sessionTimers: SessionTimers;
-  readonly #presence: NodePresence;
-  readonly #jobServices: JobServices;
-  readonly #meshUpkeep: MeshUpkeep;
   readonly #leaves: Leaves;
-  readonly #serversToken: ServersToken;
   readonly #tokens: ServerTokens;
   readonly #runtime: AgentRuntime;
   readonly #cache: AgentCache;
-  #stopLeading: () => void = () => undefined;
+  /** It stays true, because a restore can empty the catalog. */
+  #hasBeenUsed = false;
 
   constructor(options: ConsulApiOptions) {
     const { context } = options;
     const { clock, logger, random } = context;
     this.#options = options;
     this.#sessionTimers = new SessionTimers(context);
-    this.#presence = new NodePresence(context);
-    this.#serversToken = new ServersToken(context);
+    const loops = [this.#sessionTimers, ...catalogLoops(context), meshAuthority(context), virtualAddresses(context)];
+    this.loops = [
+      serversToken(context),
+      ...loops.map((loop) => Object.assign(loop, { isNeeded: () => this.#isUsed() })),
+    ];
     this.#tokens = new ServerTokens(context.state, options.defaultToken);
-    this.#jobServices = new JobServices(context);
-    this.#meshUpkeep = new MeshUpkeep(context);
     this.#leaves = new Leaves(context, () => this.#createAuthority());
     this.#runtime = new AgentRuntime({
       settings: options,
@@ -148,34 +149,16 @@ export class ConsulApi {
   }
 
   async stop(): Promise<void> {
-    this.lead(false);
     this.#leaves.stop();
     this.#cache.stop();
     await this.#runtime.stop();
   }
 
-  /**
-   * Starts or stops the leader loops. If this server does not listen on the Consul API's port, the loops start only
-   * once the catalog has a node or the mesh an authority, which shows that another agent uses the API.
-   */
-  lead(leading: boolean): void {
+  /** If this server does not listen on the API's port, a catalog node or an authority shows that another agent does. */
+  #isUsed(): boolean {
     const { state } = this.#options.context;
-    this.#stopLeading();
-    if (!leading) return;
-    this.#serversToken.start();
-    const loops = [this.#sessionTimers, this.#presence, this.#jobServices, this.#meshUpkeep];
-    const begin = (): void => loops.forEach((loop) => loop.start());
-    let unsubscribe: () => void = () => undefined;
-    this.#stopLeading = () => {
-      unsubscribe();
-      for (const loop of [...loops, this.#serversToken]) loop.stop();
-    };
-    if (this.#runtime.isListening || state.count("catalogNodes") + state.count("meshAuthority") > 0) return begin();
-    unsubscribe = state.subscribe((changes) => {
-      if (!changes.some(({ table }) => table === "catalogNodes" || table === "meshAuthority")) return;
-      unsubscribe();
-      begin();
-    });
+    this.#hasBeenUsed ||= this.#runtime.isListening || state.count("catalogNodes") + state.count("meshAuthority") > 0;
+    return this.#hasBeenUsed;
   }
 
   /** Sends a request to the catalog with the servers' own token. */

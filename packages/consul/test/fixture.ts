@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { AclSystem } from "@steppe/access";
+import { LoopRunner } from "@steppe/leader";
 import { makeRequest, openAccess } from "@steppe/pipeline";
 import { type Clock, systemClock } from "@steppe/shared";
 
@@ -20,6 +21,8 @@ export interface Answer {
 export class TestConsul {
   readonly server: TestServer;
   readonly api: ConsulApi;
+  /** The leader loops of the API. A test that needs them starts them. */
+  readonly loops: LoopRunner;
   readonly #directory = mkdtempSync(join(tmpdir(), "steppe-consul-"));
 
   constructor(options: { acl?: boolean; scriptChecks?: boolean; checkUpdateIntervalMs?: number; clock?: Clock } = {}) {
@@ -33,6 +36,7 @@ export class TestConsul {
       ...{ directory: this.#directory, nodeName: "n1", address: "127.0.0.1", host: "127.0.0.1", port: 0 },
       ...settings,
     });
+    this.loops = new LoopRunner(context, this.api.loops);
   }
 
   async ask(method: string, url: string, body?: unknown, token = ""): Promise<Answer> {
@@ -54,6 +58,7 @@ export class TestConsul {
   }
 
   async stop(): Promise<void> {
+    this.loops.stop();
     await this.api.stop();
     rmSync(this.#directory, { recursive: true, force: true });
   }

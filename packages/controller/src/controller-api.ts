@@ -1,5 +1,6 @@
 import type { Server } from "node:http";
 
+import type { LeaderLoop } from "@steppe/leader";
 import { type AccessControl, closeServer, createHttpServer, listen, Pipeline } from "@steppe/pipeline";
 import type { SideApiOptions } from "@steppe/server-context";
 
@@ -28,12 +29,11 @@ export interface ControllerApiOptions extends SideApiOptions {
 export class ControllerApi {
   readonly pipeline: Pipeline;
   readonly middleware: ControllerMiddleware;
+  /** For the server to run while it is the leader. */
+  readonly loops: readonly LeaderLoop[];
   readonly #options: ControllerApiOptions;
   readonly #access: AccessControl;
-  readonly #loops: readonly { start(): void; stop(): void }[];
-  #leading = false;
   #http: Server | undefined;
-  #unsubscribe: () => void = () => undefined;
 
   constructor(options: ControllerApiOptions) {
     const { context, settings } = options;
@@ -43,7 +43,7 @@ export class ControllerApi {
     const hosts = new HostTimers(context, settings, reports);
     const instances = new InstanceTimers(context, settings, statuses);
     const leases = new WorkLeases(context, settings);
-    this.#loops = [hosts, instances, leases];
+    this.loops = [hosts, instances, leases, leases.collector];
     const { state, acl } = context;
     this.#access = controllerAccess({ access: options.access, state, aclEnabled: acl.enabled });
     this.pipeline = new Pipeline({
@@ -81,22 +81,10 @@ export class ControllerApi {
     });
     await listen(http, host, port);
     this.#http = http;
-    this.#unsubscribe = context.state.onRestore(() => this.lead(this.#leading));
   }
 
   async stop(): Promise<void> {
-    this.lead(false);
-    this.#unsubscribe();
     if (this.#http !== undefined) await closeServer(this.#http);
-  }
-
-  /** Starts or stops the leader loops. They rebuild their memory from the state each time. */
-  lead(leading: boolean): void {
-    this.#leading = leading;
-    for (const loop of this.#loops) {
-      loop.stop();
-      if (leading) loop.start();
-    }
   }
 }
 

@@ -3,6 +3,7 @@ import { Readable } from "node:stream";
 import { type Random, seededRandom } from "@steppe/shared";
 import { makeRequest, openAccess } from "@steppe/pipeline";
 import { AclSystem } from "@steppe/access";
+import { LoopRunner } from "@steppe/leader";
 import type { ServerContext } from "@steppe/server-context";
 
 import { ControllerApi } from "../src/controller-api.js";
@@ -36,6 +37,7 @@ export class World {
   readonly clock = new ManualClock();
   readonly server: TestServer;
   readonly api: ControllerApi;
+  readonly loops: LoopRunner;
   readonly random: Random = seededRandom(3);
 
   constructor(
@@ -54,7 +56,8 @@ export class World {
       host: "127.0.0.1",
       port: 0,
     });
-    this.api.lead(true);
+    this.loops = new LoopRunner(this.server.context, this.api.loops);
+    this.loops.start();
   }
 
   /** Raft's index: moves when something is written. */

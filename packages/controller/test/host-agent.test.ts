@@ -45,7 +45,7 @@ class Fleet {
 
   async start(): Promise<void> {
     await this.api.start();
-    this.api.lead(true);
+    this.#loops.add(this.api.loops);
     this.#loops.start();
   }
 

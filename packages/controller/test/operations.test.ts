@@ -137,7 +137,7 @@ describe("every operation, in every spelling of its path", () => {
       if (row.status === 204 || name === "updateInstanceStatus") expect(answer.raw).toHaveLength(0);
       expect(answer.headers["X-Aiware-Version"]).toBe("0.1.0");
       expect(answer.headers["X-Correlation-Id"]).toMatch(/^[0-9a-f-]{36}$/);
-      world.api.lead(false);
+      world.loops.stop();
     },
   );
 
@@ -157,7 +157,7 @@ describe("every operation, in every spelling of its path", () => {
       const url = path.replace(":id", id?.(running) ?? "");
       const answer = await running.world.ask(method, url, "null", tokenOf(running, as));
       expect([name, path, answer.status < 500, answer.raw.toString()]).toEqual([name, path, true, expect.anything()]);
-      running.world.api.lead(false);
+      running.world.loops.stop();
     }
   });
 
@@ -378,7 +378,7 @@ describe("the codes of the seed", () => {
   test("408 where a body does not come, in each of an error's two spellings", async () => {
     const { world, host } = await makeRunning();
     // Time only passes for bodies: the host stays.
-    world.api.lead(false);
+    world.loops.stop();
     await world.api.start();
     for (const [base, spelling] of [
       ["", "ErrorId"],

@@ -11,7 +11,7 @@ beforeEach(async () => {
   world = new World();
   engines = [await world.addEngine(), await world.addEngine()];
 });
-afterEach(() => world.api.lead(false));
+afterEach(() => world.loops.stop());
 
 const submit = async (engine: 0 | 1, ...workItem: object[]) =>
   (await world.post(`/engine/${engines[engine]}/work`, { workItem })).status;

@@ -5,7 +5,7 @@ import { Backoff, defineErrors, errorMessage, inBackground, pause } from "@stepp
 import { REPLICATED_TABLES, type ReplicatedTable, type ReplicationResponse, type Row } from "@steppe/access";
 import type { ServerContext } from "@steppe/server-context";
 import { type ApiRequest, type ApiResponse, bodyText, indexOf, makeRequest } from "@steppe/pipeline";
-import type { LeaderLoop } from "./leader-context.js";
+import type { LeaderLoop, LoopQueue } from "./leader-loop.js";
 
 const errors = defineErrors({
   replicationRefused: { message: "region {region} answers {status}: {text}" },
@@ -40,7 +40,9 @@ const RESPONSE_BYTES_MAX = 256 * 1024 * 1024;
  * authoritative region is unreachable, the local copy stays unchanged.
  */
 export class AclReplication implements LeaderLoop {
+  readonly name = "acl-replication";
   readonly #options: AclReplicationOptions;
+  #queue: LoopQueue | undefined;
   #stop: AbortController | undefined;
   /** The last error of each table that is out of date. */
   readonly #reasons = new Map<string, string>();
@@ -49,7 +51,8 @@ export class AclReplication implements LeaderLoop {
     this.#options = options;
   }
 
-  start(): void {
+  start(queue?: LoopQueue): void {
+    this.#queue = queue;
     const stop = (this.#stop = new AbortController());
     this.#reasons.clear();
     // One signal for each table: Node warns of a leak when one signal has more than ten listeners.
@@ -89,6 +92,7 @@ export class AclReplication implements LeaderLoop {
     const { authoritativeRegion: region, context } = this.#options;
     const known = [...this.#reasons.values()].includes(reason);
     this.#reasons.set(name, reason);
+    this.#queue?.report(reason);
     if (!known) context.logger.warn(`acl: the copy of region ${region} (${name} first) is not up to date: ${reason}`);
   }
 
@@ -96,6 +100,7 @@ export class AclReplication implements LeaderLoop {
     const { authoritativeRegion: region, context } = this.#options;
     if (this.#reasons.delete(name) && this.#reasons.size === 0)
       context.logger.info(`acl: the copy of region ${region} is up to date again`);
+    if (this.#reasons.size === 0) this.#queue?.report();
   }
 
   async #fetch(

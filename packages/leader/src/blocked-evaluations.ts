@@ -1,9 +1,9 @@
-import { type Timer, timestampNs } from "@steppe/shared";
 import { type Change, jobKey, pluginIDsOf, pluginStateOn } from "@steppe/state";
 import { admittedChildren, unmetReason } from "@steppe/scheduler";
 import {
   clientTerminal,
   EvalStatus,
+  EvalTrigger,
   type Evaluation,
   hasShrunk,
   HostVolumeState,
@@ -11,21 +11,35 @@ import {
   nodeReady,
   QUEUED,
 } from "@steppe/structs";
+import type { DryRuns } from "./dry-runs.js";
 import type { EvaluationBroker } from "./evaluation-broker.js";
-import type { LeaderContext, LeaderLoop } from "./leader-context.js";
+import type { LeaderContext } from "./leader-context.js";
+import { type FullPass, type LoopQueue, type Pace, type Reconciler, TICK } from "./leader-loop.js";
+import type { PendingEvaluations } from "./pending-evaluations.js";
 
 /** Capacity changes within this window unblock evaluations once. */
 const COALESCE_MS = 20;
 /** A class that no evaluation has ruled out, so new capacity in it unblocks all that wait for capacity. */
 const ANY_CLASS = "*";
+/** Each check runs the scheduler, so a longer backlog is spread over several full passes. */
+const CHECKS_PER_PASS = 200;
+/** The wait of an evaluation that was blocked by conflicts between plans. It lacks no capacity, so no event is due. */
+const CONFLICT_RETRY_MS = 60_000;
 
 /**
  * Tracks blocked evaluations, at most one per job. When a node becomes ready or frees resources, the evaluations that
  * can run on its computed class are enqueued in the broker. The scheduler then decides whether they fit.
+ *
+ * `TICK` wakes the evaluations that the noted changes concern. Any other key is a job whose evaluation is to run.
  */
-export class BlockedEvaluations implements LeaderLoop {
+export class BlockedEvaluations implements Reconciler {
+  readonly name = "blocked-evaluations";
+  readonly pace: Pace = { coalesceMs: COALESCE_MS, batchSize: Infinity };
+  readonly fullPass: FullPass = { keys: () => this.#nextToCheck(), hasWork: (key) => this.#couldPlace(key) };
   readonly #context: LeaderContext;
   readonly #broker: EvaluationBroker;
+  readonly #pending: Pick<PendingEvaluations, "cancel">;
+  readonly #dryRuns: DryRuns;
   readonly #byJob = new Map<string, Evaluation>();
   /** The index at which each computed class last gained capacity. */
   readonly #capacityIndex = new Map<string, number>();
@@ -35,11 +49,20 @@ export class BlockedEvaluations implements LeaderLoop {
   readonly #pendingJobs = new Set<string>();
   readonly #pendingQuotas = new Set<string>();
   readonly #superseded: Evaluation[] = [];
-  #timer: Timer | undefined;
+  /** The jobs that the full passes have yet to check in this round. */
+  #unchecked: string[] = [];
+  #queue: LoopQueue | undefined;
 
-  constructor(context: LeaderContext, broker: EvaluationBroker) {
+  constructor(
+    context: LeaderContext,
+    broker: EvaluationBroker,
+    pending: Pick<PendingEvaluations, "cancel">,
+    dryRuns: DryRuns,
+  ) {
     this.#context = context;
     this.#broker = broker;
+    this.#pending = pending;
+    this.#dryRuns = dryRuns;
   }
 
   get size(): number {
@@ -50,17 +73,27 @@ export class BlockedEvaluations implements LeaderLoop {
     return [...this.#byJob.values()];
   }
 
-  start(): void {
+  /** Whether a change that is still being coalesced may wake the job's evaluation. */
+  isAboutToWake(key: string): boolean {
+    const evaluation = this.#byJob.get(key);
+    if (evaluation === undefined) return false;
+    const awaited = (evaluation.AwaitedJobs ?? []).map(({ Namespace, JobID }) => jobKey(Namespace, JobID));
+    return (
+      this.#queue?.has(key) === true || this.#hasGained(evaluation) || awaited.some((job) => this.#pendingJobs.has(job))
+    );
+  }
+
+  start(queue: LoopQueue): void {
+    this.#queue = queue;
     for (const evaluation of this.#context.state.snapshotView().scan("evaluations")) {
       if (evaluation.Status === EvalStatus.blocked) this.#track(evaluation);
     }
     // Capacity may have appeared while there was no leader, so each evaluation is retried once.
-    for (const evaluation of this.#byJob.values()) this.#broker.enqueue(evaluation);
+    this.#wakeAll();
   }
 
   stop(): void {
-    this.#timer?.clear();
-    this.#timer = undefined;
+    this.#unchecked = [];
     this.#byJob.clear();
     this.#capacityIndex.clear();
     this.#pendingClasses.clear();
@@ -70,7 +103,7 @@ export class BlockedEvaluations implements LeaderLoop {
     this.#superseded.length = 0;
   }
 
-  observe(changes: readonly Change[], index: number): void {
+  observe(changes: readonly Change[], _queue: LoopQueue, index: number): void {
     for (const change of changes) {
       if (change.table === "evaluations") this.#evaluationChanged(change);
       else if (change.table === "nodes") this.#nodeChanged(change, index);
@@ -79,8 +112,32 @@ export class BlockedEvaluations implements LeaderLoop {
       else if (change.table === "quotas") this.#quotaChanged(change.key);
       else if (change.table === "quotaUsages") this.#usageChanged(change);
       else if (change.table === "namespaces") this.#quotaChanged(change.before?.Quota ?? "");
+      else if (resumesBroker(change)) this.#wakeAll();
       else if (freesVolume(change)) this.#capacityGained(ANY_CLASS, index);
     }
+  }
+
+  reconcile(keys: readonly string[]): void {
+    for (const key of keys) {
+      const evaluation = this.#byJob.get(key);
+      if (key === TICK) this.#flush();
+      else if (evaluation) this.#broker.enqueue(evaluation);
+    }
+  }
+
+  #nextToCheck(): string[] {
+    if (this.#unchecked.length === 0) this.#unchecked = [...this.#byJob.keys()];
+    return this.#unchecked.splice(0, CHECKS_PER_PASS);
+  }
+
+  *#couldPlace(key: string): Generator<void, boolean> {
+    const evaluation = this.#byJob.get(key);
+    const plan = evaluation && (yield* this.#dryRuns.missedPlan(evaluation));
+    return (plan?.placed.size ?? 0) > 0;
+  }
+
+  #wakeAll(): void {
+    for (const evaluation of this.#byJob.values()) this.#broker.enqueue(evaluation);
   }
 
   #evaluationChanged({ before, after }: Change<"evaluations">): void {
@@ -104,6 +161,8 @@ export class BlockedEvaluations implements LeaderLoop {
     if (known && known.CreateIndex > evaluation.CreateIndex) return;
     if (known) this.#forget(known);
     this.#byJob.set(key, evaluation);
+    if (evaluation.TriggeredBy === EvalTrigger.maxPlans && !evaluation.SnapshotIndex)
+      this.#queue?.enqueue(key, CONFLICT_RETRY_MS);
     // A dependency may have been met since the snapshot that the evaluation was computed on.
     for (const { Namespace, JobID } of evaluation.AwaitedJobs ?? []) this.#addDependent(jobKey(Namespace, JobID), key);
     const quota = evaluation.QuotaLimitReached ?? "";
@@ -198,21 +257,20 @@ export class BlockedEvaluations implements LeaderLoop {
   }
 
   #schedule(): void {
-    this.#timer ??= this.#context.clock.after(COALESCE_MS, () => this.#flush(), true);
+    this.#queue?.enqueue(TICK);
   }
 
   #flush(): void {
-    this.#timer = undefined;
-    const classes = [...this.#pendingClasses];
+    for (const evaluation of this.#byJob.values()) if (this.#hasGained(evaluation)) this.#broker.enqueue(evaluation);
     this.#pendingClasses.clear();
-    const quotas = new Set(this.#pendingQuotas);
     this.#pendingQuotas.clear();
-    for (const evaluation of this.#byJob.values()) {
-      const hasNewCapacity = classes.some((nodeClass) => mayRunOn(evaluation, nodeClass));
-      if (hasNewCapacity || quotas.has(evaluation.QuotaLimitReached ?? "")) this.#broker.enqueue(evaluation);
-    }
     this.#wakeDependents();
-    this.#cancelSuperseded();
+    this.#pending.cancel(this.#superseded.splice(0), "canceled: a newer evaluation of the job takes its place");
+  }
+
+  #hasGained(evaluation: Evaluation): boolean {
+    for (const nodeClass of this.#pendingClasses) if (mayRunOn(evaluation, nodeClass)) return true;
+    return this.#pendingQuotas.has(evaluation.QuotaLimitReached ?? "");
   }
 
   /** Enqueues evaluations for which at least one dependency is now met. The scheduler checks the rest. */
@@ -235,21 +293,11 @@ export class BlockedEvaluations implements LeaderLoop {
     const admitted = admittedChildren(this.#context.state, key)?.map(({ Namespace, ID }) => jobKey(Namespace, ID));
     return admitted?.filter((child) => waiting.has(child)) ?? [...waiting];
   }
-
-  #cancelSuperseded(): void {
-    const { state, clock, propose, logger } = this.#context;
-    const ModifyTime = timestampNs(clock.nowMs());
-    const StatusDescription = "canceled: a newer evaluation of the job takes its place";
-    const evaluations = this.#superseded
-      .splice(0)
-      .filter(({ ID }) => state.get("evaluations", ID)?.Status === EvalStatus.blocked)
-      .map((evaluation) => ({ ...evaluation, Status: EvalStatus.canceled, StatusDescription, ModifyTime }));
-    if (evaluations.length === 0) return;
-    propose("evalUpsert", { evaluations }).catch((error: unknown) => {
-      logger.warn("superseded blocked evaluations were not canceled", { error: String(error) });
-    });
-  }
 }
+
+/** The broker has dropped its evaluations when it was paused. */
+const resumesBroker = (change: Change): boolean =>
+  change.table === "schedulerConfig" && change.before?.PauseEvalBroker === true && !change.after?.PauseEvalBroker;
 
 /** A volume may accept requests that it rejected before, or a claim no longer binds its allocation to a node. */
 function freesVolume(change: Change): boolean {

@@ -1,5 +1,6 @@
 import { errorMessage, inBackground, type Timer } from "@steppe/shared";
 import type { LeaderContext } from "./leader-context.js";
+import type { LoopQueue } from "./leader-loop.js";
 
 const RETRY_MS = 1000;
 
@@ -46,6 +47,7 @@ export class Deadlines {
   readonly #calls = new Set<ReadonlyMap<string, Entry | undefined>>();
   #running = false;
   #failing = false;
+  #loop: Pick<LoopQueue, "report"> | undefined;
 
   constructor(context: Pick<LeaderContext, "clock" | "logger">, options: DeadlinesOptions) {
     this.#context = context;
@@ -70,7 +72,9 @@ export class Deadlines {
     return false;
   }
 
-  start(): void {
+  /** Each call of `expire` shows in the status of `loop`. */
+  start(loop?: Pick<LoopQueue, "report">): void {
+    this.#loop = loop;
     this.#running = true;
   }
 
@@ -147,8 +151,10 @@ export class Deadlines {
     this.#calls.add(batch);
     try {
       await expire([...batch.keys()]);
+      this.#loop?.report();
     } catch (error) {
       failed = true;
+      if (this.#running) this.#loop?.report(errorMessage(error));
       const level = this.#running && !this.#failing ? "warn" : "debug";
       this.#context.logger[level](`cannot ${action} yet, will retry: ${errorMessage(error)}`);
     }

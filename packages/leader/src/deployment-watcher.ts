@@ -1,13 +1,8 @@
 import { restoredAt } from "@steppe/peers";
-import { inBackground, MonotonicDeadline, type Timer, timestampNs } from "@steppe/shared";
+import { MonotonicDeadline, timestampNs } from "@steppe/shared";
 import type { Change } from "@steppe/state";
-import {
-  type Deployment,
-  deploymentActive,
-  DeploymentStatus,
-  DeploymentStatusDescription,
-  type Evaluation,
-} from "@steppe/structs";
+import { type Deployment, deploymentActive, DeploymentStatus, DeploymentStatusDescription } from "@steppe/structs";
+import type { DryRuns } from "./dry-runs.js";
 import {
   deploymentEvaluation,
   failedGroups,
@@ -17,7 +12,8 @@ import {
   readyToAutoPromote,
 } from "./rules/deployment-progress.js";
 import { rollbackOf } from "./rules/deployment-rollback.js";
-import type { LeaderContext, LeaderLoop } from "./leader-context.js";
+import type { LeaderContext } from "./leader-context.js";
+import { type FullPass, type LoopQueue, type LoopRun, type Pace, type Reconciler, TICK } from "./leader-loop.js";
 
 /** Health reports within this window share one evaluation per deployment. */
 const COALESCE_MS = 100;
@@ -35,18 +31,25 @@ interface Progress {
  * rolls out the next ones or completes the deployment. It promotes healthy canaries if `auto_promote` is set. It fails
  * a deployment that misses its progress deadline or cannot succeed, and reverts to the latest stable version if
  * `auto_revert` is set.
+ *
+ * A key is the ID of a deployment. `TICK` checks the deadlines of all.
  */
-export class DeploymentWatcher implements LeaderLoop {
+export class DeploymentWatcher implements Reconciler {
+  readonly name = "deployments";
+  readonly pace: Pace = {
+    coalesceMs: COALESCE_MS,
+    intervalMs: DEADLINE_CHECK_MS,
+    batchSize: Infinity,
+    concurrency: 16,
+  };
+  readonly fullPass: FullPass = { keys: () => [...this.#active.keys()], hasWork: (id) => this.#couldAdvance(id) };
+  readonly #dryRuns: DryRuns;
   readonly #context: LeaderContext;
   /** The progress deadlines of each active deployment, by group. */
   readonly #active = new Map<string, ReadonlyMap<string, Progress>>();
-  readonly #changed = new Set<string>();
-  /** Deployments with a proposal in flight. */
-  readonly #busy = new Set<string>();
-  #flushTimer: Timer | undefined;
-  #deadlineTimer: Timer | undefined;
 
-  constructor(context: LeaderContext) {
+  constructor(context: LeaderContext, dryRuns: DryRuns) {
+    this.#dryRuns = dryRuns;
     this.#context = context;
   }
 
@@ -54,7 +57,7 @@ export class DeploymentWatcher implements LeaderLoop {
     return this.#active.size;
   }
 
-  start(): void {
+  start(queue: LoopQueue): void {
     const { state, clock } = this.#context;
     for (const deployment of state.scan("deployments")) {
       if (!deploymentActive(deployment)) continue;
@@ -62,22 +65,15 @@ export class DeploymentWatcher implements LeaderLoop {
       this.#track(deployment, deployment.ModifyIndex <= restoredAt(state) ? clock.monotonicMs() : -Infinity);
       // The previous leader may not have acted on the latest health reports.
       if (Object.values(deployment.TaskGroups).some((group) => group.HealthyAllocs + group.UnhealthyAllocs > 0))
-        this.#markChanged(deployment.ID);
+        queue.enqueue(deployment.ID);
     }
-    this.#deadlineTimer = clock.every(DEADLINE_CHECK_MS, () => this.#checkDeadlines(), true);
   }
 
   stop(): void {
-    this.#flushTimer?.clear();
-    this.#deadlineTimer?.clear();
-    this.#flushTimer = undefined;
-    this.#deadlineTimer = undefined;
     this.#active.clear();
-    this.#changed.clear();
-    this.#busy.clear();
   }
 
-  observe(changes: readonly Change[]): void {
+  observe(changes: readonly Change[], queue: LoopQueue): void {
     for (const change of changes) {
       if (change.table !== "deployments") continue;
       const { key, before, after } = change;
@@ -86,7 +82,7 @@ export class DeploymentWatcher implements LeaderLoop {
         continue;
       }
       this.#track(after);
-      if (before && healthChanged(before, after)) this.#markChanged(key);
+      if (before && healthChanged(before, after)) queue.enqueue(key);
     }
   }
 
@@ -101,100 +97,103 @@ export class DeploymentWatcher implements LeaderLoop {
     this.#active.set(ID, new Map(deadlines));
   }
 
-  #markChanged(deploymentID: string): void {
-    this.#changed.add(deploymentID);
-    this.#flushTimer ??= this.#context.clock.after(COALESCE_MS, () => this.#flush(), true);
+  async reconcile(keys: readonly string[], run: LoopRun): Promise<void> {
+    const { state, propose } = this.#context;
+    if (keys.includes(TICK)) this.#poll(run);
+    const steps: Promise<unknown>[] = [];
+    const unfinished: Deployment[] = [];
+    for (const id of keys) {
+      const deployment = state.get("deployments", id);
+      if (!deployment || !deploymentActive(deployment)) continue;
+      const step = this.#failOrPromote(deployment);
+      if (step) steps.push(step.catch((error: unknown) => run.fail([id], error)));
+      else unfinished.push(deployment);
+    }
+    if (unfinished.length > 0) {
+      const evaluations = unfinished.map((deployment) => deploymentEvaluation(this.#context, deployment));
+      const ids = unfinished.map(({ ID }) => ID);
+      steps.push(propose("evalUpsert", { evaluations }).catch((error: unknown) => run.fail(ids, error)));
+    }
+    await Promise.all(steps);
   }
 
-  #flush(): void {
-    this.#flushTimer = undefined;
+  #poll(run: LoopRun): void {
     const { state } = this.#context;
-    const evaluations: Evaluation[] = [];
-    for (const id of this.#changed) {
+    for (const id of this.#active.keys()) {
       const deployment = state.get("deployments", id);
-      if (!deployment || !deploymentActive(deployment) || this.#busy.has(id)) continue;
-      const failed = failedGroups(state, deployment, this.#context.clock.nowMs());
-      if (failed.length > 0)
-        inBackground(this.#fail(deployment, DeploymentStatusDescription.failedAllocations, failed));
-      else if (readyToAutoPromote(state, deployment)) inBackground(this.#promote(deployment));
-      else evaluations.push(deploymentEvaluation(this.#context, deployment));
-    }
-    this.#changed.clear();
-    if (evaluations.length === 0) return;
-    this.#context.propose("evalUpsert", { evaluations }).catch((error: unknown) => {
-      this.#context.logger.warn("deployments were not evaluated", { error: String(error) });
-      // The health reports are in the state, so retrying the evaluation loses nothing.
-      if (this.#deadlineTimer)
-        for (const { DeploymentID } of evaluations) if (DeploymentID) this.#markChanged(DeploymentID);
-    });
-  }
-
-  #checkDeadlines(): void {
-    const { state, clock } = this.#context;
-    const nowMs = clock.monotonicMs();
-    for (const [id, groups] of this.#active) {
-      const deployment = state.get("deployments", id);
-      if (deployment?.Status !== DeploymentStatus.running || this.#busy.has(id)) continue;
-      const behind = [...groups.keys()].filter((name) => isBehind(state, deployment, name));
-      let overdue = false;
-      for (const [name, progress] of groups) {
-        const allowedMs = (deployment.TaskGroups[name]?.ProgressDeadline ?? 0) / 1e6;
-        if (!behind.includes(name)) progress.onTrackMs = nowMs;
-        else overdue ||= progress.deadline.hasPassed && nowMs - progress.onTrackMs >= allowedMs;
-      }
-      if (overdue) inBackground(this.#fail(deployment, DeploymentStatusDescription.progressDeadline, behind));
+      if (!deployment) continue;
+      if (this.#overdueGroups(deployment).length > 0) run.enqueue(id, 0);
       // A canary that reconnects is healthy again without a change of the deployment's row.
-      else if (readyToAutoPromote(state, deployment)) this.#markChanged(id);
+      else if (readyToAutoPromote(state, deployment)) run.enqueue(id);
     }
   }
 
-  #fail(deployment: Deployment, reason: string, groups: readonly string[]): Promise<void> {
+  /** Deadlines and promotions are left to `#poll`, which finds them within a second. */
+  *#couldAdvance(id: string): Generator<void, boolean> {
+    const { state, clock } = this.#context;
+    const deployment = state.get("deployments", id);
+    if (deployment?.Status !== DeploymentStatus.running) return false;
+    if (failedGroups(state, deployment, clock.nowMs()).length > 0) return true;
+    const plan = yield* this.#dryRuns.missedPlan(deploymentEvaluation(this.#context, deployment));
+    return plan !== null && plan.placed.size + plan.deploymentUpdates.length > 0;
+  }
+
+  /** Undefined if the next step is the scheduler's. */
+  #failOrPromote(deployment: Deployment): Promise<unknown> | undefined {
+    const { state, clock } = this.#context;
+    const failed = failedGroups(state, deployment, clock.nowMs());
+    if (failed.length > 0) return this.#fail(deployment, DeploymentStatusDescription.failedAllocations, failed);
+    const overdue = this.#overdueGroups(deployment);
+    if (overdue.length > 0) return this.#fail(deployment, DeploymentStatusDescription.progressDeadline, overdue);
+    return readyToAutoPromote(state, deployment) ? this.#promote(deployment) : undefined;
+  }
+
+  /** All groups that are behind, if one of them has missed its deadline. Notes which groups are on track. */
+  #overdueGroups(deployment: Deployment): string[] {
+    const { state, clock } = this.#context;
+    const groups = this.#active.get(deployment.ID);
+    if (!groups || deployment.Status !== DeploymentStatus.running) return [];
+    const nowMs = clock.monotonicMs();
+    const behind = [...groups.keys()].filter((name) => isBehind(state, deployment, name));
+    let overdue = false;
+    for (const [name, progress] of groups) {
+      const allowedMs = (deployment.TaskGroups[name]?.ProgressDeadline ?? 0) / 1e6;
+      if (!behind.includes(name)) progress.onTrackMs = nowMs;
+      else overdue ||= progress.deadline.hasPassed && nowMs - progress.onTrackMs >= allowedMs;
+    }
+    return overdue ? behind : [];
+  }
+
+  #fail(deployment: Deployment, reason: string, groups: readonly string[]): Promise<unknown> {
     const { state, clock, propose } = this.#context;
     const nowMs = clock.nowMs();
     const { job, description } = rollbackOf(state, deployment, reason, nowMs, groups);
-    return this.#proposeExclusively(deployment, () =>
-      propose("deploymentStatusUpdate", {
-        update: {
-          DeploymentID: deployment.ID,
-          Status: DeploymentStatus.failed,
-          StatusDescription: description,
-        },
-        job,
-        keepStable: true,
-        decidedAt: state.index,
-        evaluation: deploymentEvaluation(this.#context, deployment),
-        nowNs: timestampNs(nowMs),
-      }),
-    );
+    return propose("deploymentStatusUpdate", {
+      update: {
+        DeploymentID: deployment.ID,
+        Status: DeploymentStatus.failed,
+        StatusDescription: description,
+      },
+      job,
+      keepStable: true,
+      decidedAt: state.index,
+      evaluation: deploymentEvaluation(this.#context, deployment),
+      nowNs: timestampNs(nowMs),
+    });
   }
 
-  #promote(deployment: Deployment): Promise<void> {
+  #promote(deployment: Deployment): Promise<unknown> {
     const { clock, propose } = this.#context;
-    return this.#proposeExclusively(deployment, () =>
-      propose("deploymentPromote", {
-        deploymentID: deployment.ID,
-        groups: null,
-        update: {
-          DeploymentID: deployment.ID,
-          Status: DeploymentStatus.running,
-          StatusDescription: DeploymentStatusDescription.running,
-        },
-        evaluation: deploymentEvaluation(this.#context, deployment),
-        nowNs: timestampNs(clock.nowMs()),
-      }),
-    );
-  }
-
-  /** Allows one proposal for a deployment at a time. If it fails, the decision is made again. */
-  async #proposeExclusively({ ID }: Deployment, act: () => Promise<unknown>): Promise<void> {
-    this.#busy.add(ID);
-    try {
-      await act();
-    } catch (error) {
-      this.#context.logger.warn("deployment could not be changed", { deploymentID: ID, error: String(error) });
-      if (this.#deadlineTimer) this.#markChanged(ID);
-    } finally {
-      this.#busy.delete(ID);
-    }
+    return propose("deploymentPromote", {
+      deploymentID: deployment.ID,
+      groups: null,
+      update: {
+        DeploymentID: deployment.ID,
+        Status: DeploymentStatus.running,
+        StatusDescription: DeploymentStatusDescription.running,
+      },
+      evaluation: deploymentEvaluation(this.#context, deployment),
+      nowNs: timestampNs(clock.nowMs()),
+    });
   }
 }

@@ -1,4 +1,4 @@
-import { inBackground, MonotonicDeadline, type Timer } from "@steppe/shared";
+import { MonotonicDeadline } from "@steppe/shared";
 import { parseTimestampMs, succeeds } from "@steppe/scheduler";
 import { type Change, jobKey } from "@steppe/state";
 import {
@@ -13,7 +13,8 @@ import {
   runsNodePlugin,
   terminalStatus,
 } from "@steppe/structs";
-import type { LeaderContext, LeaderLoop } from "./leader-context.js";
+import type { LeaderContext } from "./leader-context.js";
+import { type LoopQueue, type LoopRun, type Pace, type Reconciler, TICK } from "./leader-loop.js";
 import type { PlanApplier } from "./plan-applier.js";
 import { moveAllocations, withoutDelay } from "./rules/move-allocations.js";
 
@@ -28,8 +29,12 @@ const RELEASE_GRACE_MS = 120_000;
  * remaining services migrate and batch work stops. The drain is complete when the node is empty.
  *
  * The moves of a rebalance share that pace. With `start_first`, an allocation stops when its replacement is healthy.
+ *
+ * Its only key is `TICK`: a job can span several draining nodes, and two runs must never decide on it at once.
  */
-export class Drainer implements LeaderLoop {
+export class Drainer implements Reconciler {
+  readonly name = "drainer";
+  readonly pace: Pace = { coalesceMs: COALESCE_MS, intervalMs: CHECK_MS };
   readonly #context: LeaderContext;
   readonly #applier: Pick<PlanApplier, "isPlacingOn">;
   /** The deadline of each draining node. */
@@ -38,9 +43,6 @@ export class Drainer implements LeaderLoop {
   readonly #marked = new Set<string>();
   /** Since when each overdue node has only waited for its CSI volumes to be detached. */
   readonly #releasingSinceMs = new Map<string, number>();
-  #checkTimer: Timer | undefined;
-  #soonTimer: Timer | undefined;
-  #busy = false;
 
   constructor(context: LeaderContext, applier: Pick<PlanApplier, "isPlacingOn">) {
     this.#context = context;
@@ -51,33 +53,28 @@ export class Drainer implements LeaderLoop {
     return this.#draining.size;
   }
 
-  start(): void {
+  start(queue: LoopQueue): void {
     for (const node of this.#context.state.scan("nodes")) this.#track(node.ID, node.DrainStrategy);
     for (const alloc of this.#context.state.scan("allocations")) if (isMarked(alloc)) this.#marked.add(alloc.ID);
-    this.#checkTimer = this.#context.clock.every(CHECK_MS, () => inBackground(this.#check()), true);
-    if (this.#draining.size > 0) this.#checkSoon();
+    if (this.#draining.size > 0) queue.enqueue(TICK);
   }
 
   stop(): void {
-    this.#checkTimer?.clear();
-    this.#soonTimer?.clear();
-    this.#checkTimer = undefined;
-    this.#soonTimer = undefined;
     this.#draining.clear();
     this.#marked.clear();
     this.#releasingSinceMs.clear();
   }
 
-  observe(changes: readonly Change[]): void {
+  observe(changes: readonly Change[], queue: LoopQueue): void {
     for (const change of changes) {
       if (change.table === "nodes") {
         const { key, after } = change;
         this.#track(key, after?.DrainStrategy);
-        if (after?.DrainStrategy) this.#checkSoon();
+        if (after?.DrainStrategy) queue.enqueue(TICK);
       } else if (change.table === "allocations") {
         if (change.after && isMarked(change.after)) this.#marked.add(change.key);
         else this.#marked.delete(change.key);
-        if (this.#draining.size + this.#marked.size > 0) this.#checkSoon();
+        if (this.#draining.size + this.#marked.size > 0) queue.enqueue(TICK);
       }
     }
   }
@@ -90,37 +87,19 @@ export class Drainer implements LeaderLoop {
     this.#draining.set(nodeID, new MonotonicDeadline(this.#context.clock, dueAtMs, strategy.Deadline / 1e6));
   }
 
-  #checkSoon(): void {
-    this.#soonTimer ??= this.#context.clock.after(
-      COALESCE_MS,
-      () => {
-        this.#soonTimer = undefined;
-        inBackground(this.#check());
-      },
-      true,
-    );
-  }
-
-  async #check(): Promise<void> {
-    if (this.#busy || this.#draining.size + this.#marked.size === 0) return;
-    this.#busy = true;
-    try {
-      const moves = new Map<string, Allocation>();
-      for (const nodeID of this.#draining.keys()) {
-        const node = this.#context.state.get("nodes", nodeID);
-        if (node?.DrainStrategy) await this.#drain(node, moves);
-      }
-      this.#advanceMarked(moves);
-      const allocs = [...moves.values()];
-      const trigger = allocs.some(({ NodeID }) => this.#draining.has(NodeID))
-        ? EvalTrigger.nodeDrain
-        : EvalTrigger.allocStop;
-      if (allocs.length > 0) await moveAllocations(this.#context, allocs, trigger, (alloc) => this.#detailsOf(alloc));
-    } catch (error) {
-      this.#context.logger.warn("cannot advance a drain, will retry", { error: String(error) });
-    } finally {
-      this.#busy = false;
+  async reconcile(_keys: readonly string[], { signal }: LoopRun): Promise<void> {
+    const moves = new Map<string, Allocation>();
+    for (const nodeID of this.#draining.keys()) {
+      const node = this.#context.state.get("nodes", nodeID);
+      if (node?.DrainStrategy) await this.#drain(node, moves);
+      if (signal.aborted) return;
     }
+    this.#advanceMarked(moves);
+    const allocs = [...moves.values()];
+    const trigger = allocs.some(({ NodeID }) => this.#draining.has(NodeID))
+      ? EvalTrigger.nodeDrain
+      : EvalTrigger.allocStop;
+    if (allocs.length > 0) await moveAllocations(this.#context, allocs, trigger, (alloc) => this.#detailsOf(alloc));
   }
 
   /** Starts the next moves of a rebalance, and releases the allocations that need not wait any longer. */

@@ -70,6 +70,10 @@ export class EvaluationBroker {
     return this.#known.size;
   }
 
+  has(evalID: string): boolean {
+    return this.#known.has(evalID);
+  }
+
   /** Nomad's broker metrics. `pending` wait for their job or for a disabled scheduler; `waiting` are delayed. */
   counts(): { ready: number; unacked: number; pending: number; waiting: number } {
     const waiting = this.#delayed.size;

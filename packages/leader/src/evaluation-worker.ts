@@ -3,7 +3,8 @@ import { EventLoopSlices, inBackground, timestampNs } from "@steppe/shared";
 import { type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import { EvalStatus, EvalTrigger, type Evaluation, JobType, nextEvaluation } from "@steppe/structs";
 import { DELIVERY_LIMIT, type EvaluationBroker } from "./evaluation-broker.js";
-import type { LeaderContext, LeaderLoop } from "./leader-context.js";
+import type { LeaderContext } from "./leader-context.js";
+import type { PendingEvaluations } from "./pending-evaluations.js";
 import type { PlanApplier } from "./plan-applier.js";
 import type { RoundPacer } from "./round-pacer.js";
 import { newIdAndTime } from "./rules/job-evaluation.js";
@@ -20,9 +21,10 @@ const FAILED_FOLLOW_UP_SPREAD_MS = 540_000;
  * Runs the scheduler for ready evaluations, each on the newest state, and submits the results to the plan applier
  * without waiting: the next round starts while the previous round's plans are being committed.
  */
-export class EvaluationWorker implements LeaderLoop {
+export class EvaluationWorker {
   readonly #context: LeaderContext;
   readonly #broker: EvaluationBroker;
+  readonly #pending: PendingEvaluations;
   readonly #applier: PlanApplier;
   readonly #pacer: RoundPacer | undefined;
   readonly #attempts = new Map<string, number>();
@@ -36,6 +38,7 @@ export class EvaluationWorker implements LeaderLoop {
   constructor(
     context: LeaderContext,
     broker: EvaluationBroker,
+    pending: PendingEvaluations,
     applier: PlanApplier,
     usages: UsageCache,
     pacer?: RoundPacer,
@@ -46,6 +49,7 @@ export class EvaluationWorker implements LeaderLoop {
     this.#cache = new SchedulerCache(usages);
     this.#slices = new EventLoopSlices(context.clock);
     this.#broker = broker;
+    this.#pending = pending;
     this.#applier = applier;
   }
 
@@ -125,7 +129,7 @@ export class EvaluationWorker implements LeaderLoop {
 
   #finish(evaluation: Evaluation): void {
     this.#attempts.delete(evaluation.ID);
-    this.#cancel(this.#broker.ack(evaluation));
+    this.#pending.cancel(this.#broker.ack(evaluation), "canceled after more recent eval was processed");
   }
 
   /** The plan was rejected too often. Fails the evaluation and creates a blocked one, so that other jobs go first. */
@@ -172,23 +176,8 @@ export class EvaluationWorker implements LeaderLoop {
       await this.#context.propose("evalUpsert", { evaluations });
     } catch (error) {
       this.#context.logger.warn("cannot mark an evaluation as failed", { evalID: evaluation.ID, error: String(error) });
+      this.#pending.retry(evaluation);
     }
     if (generation === this.#generation) this.#finish(evaluation);
-  }
-
-  /** Cancels evaluations that a newer one of the same job makes redundant. */
-  #cancel(superseded: readonly Evaluation[]): void {
-    if (superseded.length === 0) return;
-    const nowNs = timestampNs(this.#context.clock.nowMs());
-    const StatusDescription = "canceled after more recent eval was processed";
-    const evaluations = superseded.map((evaluation) => ({
-      ...evaluation,
-      Status: EvalStatus.canceled,
-      StatusDescription,
-      ModifyTime: nowNs,
-    }));
-    this.#context.propose("evalUpsert", { evaluations }).catch((error: unknown) => {
-      this.#context.logger.warn("superseded evaluations were not canceled", { error: String(error) });
-    });
   }
 }

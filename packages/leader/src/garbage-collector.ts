@@ -1,4 +1,4 @@
-import { Mutex, SteppeError, type Timer, yieldToEventLoop } from "@steppe/shared";
+import { type Clock, Mutex, SteppeError, yieldToEventLoop } from "@steppe/shared";
 import {
   isUnusedCatalogIndex,
   jobFinished,
@@ -10,7 +10,8 @@ import {
   tables,
 } from "@steppe/state";
 import { dependenciesOf, hasDependencies, type Job } from "@steppe/structs";
-import type { LeaderContext, LeaderLoop } from "./leader-context.js";
+import type { LeaderContext } from "./leader-context.js";
+import type { LoopRun, Pace, Reconciler } from "./leader-loop.js";
 import {
   type CollectionRun,
   type GarbageThresholds,
@@ -36,50 +37,37 @@ const ROWS_PER_COMMAND = 500;
 const ROWS_PER_SLICE = 1000;
 
 /** Deletes finished jobs, allocations, evaluations, deployments and nodes, by the rules in `rules/garbage.ts`. */
-export class GarbageCollector implements LeaderLoop {
+export class GarbageCollector implements Reconciler {
+  readonly name = "garbage-collector";
+  readonly pace: Pace;
   readonly #context: LeaderContext;
   readonly #thresholds: GarbageThresholds;
-  readonly #intervalMs: number;
-  #timer: Timer | undefined;
   readonly #runs = new Mutex();
 
   constructor(context: LeaderContext, thresholds: Partial<GarbageThresholds & { intervalMs: number }> = {}) {
     this.#context = context;
     const { intervalMs = INTERVAL_MS, ...given } = thresholds;
-    this.#intervalMs = intervalMs;
+    this.pace = { intervalMs };
     this.#thresholds = { ...THRESHOLDS, ...given };
   }
 
-  start(): void {
-    this.#timer = this.#context.clock.every(
-      this.#intervalMs,
-      () => {
-        this.collect(false).catch((error: unknown) =>
-          this.#context.logger.warn("garbage collection failed", { error: String(error) }),
-        );
-      },
-      true,
-    );
-  }
-
-  stop(): void {
-    this.#timer?.clear();
-    this.#timer = undefined;
+  reconcile(_keys: readonly string[], { signal }: LoopRun): Promise<void> {
+    return this.collect(false, signal);
   }
 
   /**
    * Collects finished objects that are old enough, or with `force` (`system gc`) all of them. Runs are serialized.
    * Rejects if a proposal fails.
    */
-  collect(force: boolean): Promise<void> {
-    return this.#runs.run(() => this.#collect(force ? FORCED : this.#thresholds));
+  collect(force: boolean, signal?: AbortSignal): Promise<void> {
+    return this.#runs.run(() => this.#collect(force ? FORCED : this.#thresholds, signal));
   }
 
   /** Rows that refer to others are deleted first, so that one run can delete both. */
-  async #collect(thresholds: GarbageThresholds): Promise<void> {
+  async #collect(thresholds: GarbageThresholds, signal: AbortSignal | undefined): Promise<void> {
     const { state, clock, propose } = this.#context;
     const dependencies = new Dependencies();
-    await dependencies.load(state.snapshotView());
+    await dependencies.load(state.snapshotView(), clock);
     const deletedJobs = new Set<string>();
     const run: CollectionRun = { thresholds, nowMs: clock.nowMs(), dependedOn: dependencies.targets, deletedJobs };
 
@@ -91,8 +79,10 @@ export class GarbageCollector implements LeaderLoop {
       const snapshot = state.snapshotView();
       const keyOf = tables[table].key as (row: RowOf<T>) => string;
       const keys: string[] = [];
-      for await (const row of sliced(snapshot.scan(table))) if (isGarbage(snapshot, row, run)) keys.push(keyOf(row));
+      for await (const row of sliced(snapshot.scan(table), clock))
+        if (isGarbage(snapshot, row, run)) keys.push(keyOf(row));
       for (const part of chunks(keys)) {
+        signal?.throwIfAborted();
         // The scan took time, so decide again on the live state. The command skips rows changed after `decidedAt`.
         dependencies.catchUp(state);
         const rows = part.flatMap((key) => state.get(table, key) ?? []).filter((row) => isGarbage(state, row, run));
@@ -135,8 +125,8 @@ class Dependencies {
   readonly targets = new Set<string>();
   #index = 0;
 
-  async load(snapshot: ReadView): Promise<void> {
-    for await (const job of sliced(snapshot.scan("jobs"))) this.#add(job);
+  async load(snapshot: ReadView, clock: Clock): Promise<void> {
+    for await (const job of sliced(snapshot.scan("jobs"), clock)) this.#add(job);
     this.#index = snapshot.index;
   }
 
@@ -155,11 +145,11 @@ class Dependencies {
 
 const idsOf = (rows: readonly { ID: string }[]): string[] => rows.map(({ ID }) => ID);
 
-async function* sliced<T>(rows: Iterable<T>): AsyncGenerator<T> {
+async function* sliced<T>(rows: Iterable<T>, clock: Clock): AsyncGenerator<T> {
   let seen = 0;
   for (const row of rows) {
     yield row;
-    if (++seen % ROWS_PER_SLICE === 0) await yieldToEventLoop();
+    if (++seen % ROWS_PER_SLICE === 0) await yieldToEventLoop(clock);
   }
 }
 

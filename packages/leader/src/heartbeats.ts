@@ -2,7 +2,8 @@ import { survivesDisconnect } from "@steppe/scheduler";
 import type { Change, ReadView } from "@steppe/state";
 import { type Node, NodeStatus, terminalStatus } from "@steppe/structs";
 import { Deadlines } from "./deadlines.js";
-import type { LeaderContext, LeaderLoop } from "./leader-context.js";
+import type { LeaderContext } from "./leader-context.js";
+import type { LeaderLoop, LoopQueue } from "./leader-loop.js";
 import { nodeEvaluations } from "./rules/node-evaluations.js";
 
 /** After an election nodes need time to find the new leader. */
@@ -12,6 +13,7 @@ const INTERVAL_PER_TTL = 0.45;
 
 /** Marks a node down when its heartbeat is overdue, and evaluates its jobs. */
 export class Heartbeats implements LeaderLoop {
+  readonly name = "heartbeats";
   readonly #context: LeaderContext;
   readonly #deadlines: Deadlines;
   readonly #failoverTTLMs: number;
@@ -31,8 +33,8 @@ export class Heartbeats implements LeaderLoop {
     return this.#deadlines.size;
   }
 
-  start(): void {
-    this.#deadlines.start();
+  start(queue: LoopQueue): void {
+    this.#deadlines.start(queue);
     const nodes = [...this.#context.state.scan("nodes")].filter((node) => isUp(node) && this.#reportsHere(node.ID));
     // In a very large fleet, the TTL that the last leader gave is longer than the time allowed for a failover.
     const ttlMs = Math.max(this.#failoverTTLMs, this.#fleetTTLMs(nodes.length));

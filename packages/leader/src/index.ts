@@ -26,9 +26,20 @@ export {
 } from "./csi/plugin-calls.js";
 export { Deadlines } from "./deadlines.js";
 export { KeyringManager, shareRootKeys } from "./keyring-manager.js";
-export type { LeaderContext, LeaderLoop } from "./leader-context.js";
+export type { LeaderContext } from "./leader-context.js";
+export {
+  type FullPass,
+  type LeaderLoop,
+  type LoopQueue,
+  type LoopRun,
+  type LoopStatus,
+  type Pace,
+  type Reconciler,
+  TICK,
+} from "./leader-loop.js";
 export { LeaderLoops } from "./leader-loops.js";
 export { LogVersions } from "./log-versions.js";
+export { LoopRunner } from "./loop-runner.js";
 export { MultiregionWatcher } from "./multiregion-watcher.js";
 export { jobEvaluation } from "./rules/job-evaluation.js";
 export { moveAllocations } from "./rules/move-allocations.js";

@@ -1,4 +1,4 @@
-import { errorMessage, nowNs, type Timer, yieldToEventLoop } from "@steppe/shared";
+import { nowNs, yieldToEventLoop } from "@steppe/shared";
 import { type EncryptedVariable, MESH_AUTHORITY_KEY, type RootKey } from "@steppe/structs";
 
 import {
@@ -12,7 +12,7 @@ import {
 } from "@steppe/access";
 import type { ServerContext } from "@steppe/server-context";
 import { fingerprintOf, type Member } from "@steppe/peers";
-import type { LeaderLoop } from "./leader-context.js";
+import { type LoopQueue, type LoopRun, type Pace, type Reconciler, TICK } from "./leader-loop.js";
 
 type KeyringContext = Pick<
   ServerContext,
@@ -27,38 +27,25 @@ const VARIABLES_PER_COMMAND = 100;
  * prepublishes the next key halfway through the active one's period, re-encrypts variables after a full rotation, and
  * deletes unused keys.
  */
-export class KeyringManager implements LeaderLoop {
+export class KeyringManager implements Reconciler {
+  readonly name = "keyring";
+  readonly pace: Pace = { intervalMs: INTERVAL_MS };
   readonly #context: KeyringContext;
-  #timer: Timer | undefined;
   /** The key that this server cannot open and has warned of. The warning would otherwise fill the log. */
   #warnedKeyId: string | undefined;
-  #running: Promise<void> | undefined;
 
   constructor(context: KeyringContext) {
     this.#context = context;
   }
 
-  start(): void {
-    this.#timer = this.#context.clock.every(INTERVAL_MS, () => this.#tick(), true);
-    this.#tick();
+  start(queue: LoopQueue): void {
+    queue.enqueue(TICK);
   }
 
-  stop(): void {
-    this.#timer?.clear();
-    this.#timer = undefined;
-  }
-
-  #tick(): void {
-    if (this.#running !== undefined) return;
-    this.#running = this.#run()
-      .catch((error: unknown) => this.#context.logger.warn(`keyring: ${errorMessage(error)}`))
-      .finally(() => (this.#running = undefined));
-  }
-
-  async #run(): Promise<void> {
+  async reconcile(_keys: readonly string[], { signal }: LoopRun): Promise<void> {
     const keys = [...this.#context.state.scan("rootKeys")];
     const active = keys.find((key) => key.State === KeyState.active);
-    if (active === undefined) return this.#createFirst();
+    if (active === undefined) return this.#createFirst(signal);
     await shareRootKeys(this.#context);
     if ((await this.#transferIfUnable()) || !this.#context.keyring.canOpen(active)) return;
     await this.#rekeyAuthority(active);
@@ -70,18 +57,19 @@ export class KeyringManager implements LeaderLoop {
     if (superseded !== undefined) return this.#delete(superseded);
     const due = waiting.find((key) => activeFromMs(key) <= nowMs);
     if (due !== undefined) return this.#activate(due);
-    if (waiting.length === 0 && activeFromMs(active) + rotationMs / 2 <= nowMs) await this.#prepublish(rotationMs / 2);
+    if (waiting.length === 0 && activeFromMs(active) + rotationMs / 2 <= nowMs)
+      await this.#prepublish(rotationMs / 2, signal);
     for (const key of keys) {
-      if (key.State === KeyState.rekeying) await this.#rekey(key);
+      if (key.State === KeyState.rekeying) await this.#rekey(key, signal);
       else if (key.State === KeyState.inactive && signaturesEndMs(key, keys, rotationMs) <= nowMs)
         await this.#delete(key);
     }
   }
 
-  async #createFirst(): Promise<void> {
+  async #createFirst(signal: AbortSignal): Promise<void> {
     const { keyring, random, clock, propose, logger } = this.#context;
     const key = await keyring.generate(random.uuid(), clock, sealingKeys(this.#context));
-    if (this.#timer === undefined) return;
+    if (signal.aborted) return;
     const { result } = await propose("rootKeyUpsert", { key, previous: KeyState.inactive, onlyIfNone: true });
     if (result.written) logger.info("keyring: the cluster's first root key was made", { key: key.KeyID });
   }
@@ -113,12 +101,12 @@ export class KeyringManager implements LeaderLoop {
   }
 
   /** Verifiers fetch the public keys on their own schedule: they must have a key before they see its signature. */
-  async #prepublish(aheadMs: number): Promise<void> {
+  async #prepublish(aheadMs: number, signal: AbortSignal): Promise<void> {
     const { keyring, random, clock, propose, logger, state } = this.#context;
     const activeID = keyring.active().KeyID;
     const made = await keyring.generate(random.uuid(), clock, sealingKeys(this.#context));
     // Generating takes a while: an operator may have rotated meanwhile.
-    if (this.#timer === undefined || state.get("rootKeys", activeID)?.State !== KeyState.active) return;
+    if (signal.aborted || state.get("rootKeys", activeID)?.State !== KeyState.active) return;
     const key = { ...made, State: KeyState.prepublished, PublishTime: nowNs(clock) + aheadMs * 1e6 };
     await propose("rootKeyUpsert", { key, previous: KeyState.inactive });
     logger.info("keyring: published the next root key", {
@@ -128,14 +116,14 @@ export class KeyringManager implements LeaderLoop {
   }
 
   /** Re-encrypts all variables of `key` with the active key. */
-  async #rekey(key: RootKey): Promise<void> {
+  async #rekey(key: RootKey, signal: AbortSignal): Promise<void> {
     const { state, propose } = this.#context;
     for (;;) {
       const rows = state.byIndex("variables", "byKey", key.KeyID).slice(0, VARIABLES_PER_COMMAND);
-      if (this.#timer === undefined) return;
+      if (signal.aborted) return;
       if (rows.length === 0) break;
       await propose("variableRekey", { variables: rows.map((row) => this.#reencrypted(row)) });
-      await yieldToEventLoop();
+      await yieldToEventLoop(this.#context.clock);
     }
     const done = state.get("rootKeys", key.KeyID);
     if (done)

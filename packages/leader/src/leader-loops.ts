@@ -1,15 +1,19 @@
 import { originOf } from "@steppe/peers";
 import { UsageCache } from "@steppe/scheduler";
-import { type Change, SCHEDULER_CONFIG_KEY } from "@steppe/state";
-import { type Evaluation, EvalStatus } from "@steppe/structs";
+import type { Change } from "@steppe/state";
+import { EvalStatus } from "@steppe/structs";
 import { BlockedEvaluations } from "./blocked-evaluations.js";
 import { DeploymentWatcher } from "./deployment-watcher.js";
 import { Drainer } from "./drainer.js";
+import { DryRuns } from "./dry-runs.js";
 import { EvaluationBroker } from "./evaluation-broker.js";
 import { EvaluationWorker } from "./evaluation-worker.js";
 import { GarbageCollector } from "./garbage-collector.js";
 import { Heartbeats } from "./heartbeats.js";
-import type { LeaderContext, LeaderLoop } from "./leader-context.js";
+import type { LeaderContext } from "./leader-context.js";
+import type { LeaderLoop, LoopStatus } from "./leader-loop.js";
+import { LoopRunner } from "./loop-runner.js";
+import { PendingEvaluations } from "./pending-evaluations.js";
 import { PeriodicDispatcher } from "./periodic-dispatcher.js";
 import { PlanApplier } from "./plan-applier.js";
 import type { GarbageThresholds } from "./rules/garbage.js";
@@ -28,13 +32,15 @@ export interface LeaderOptions {
   readonly tokenGarbageMs?: number | undefined;
   /** Whether a steady stream of evaluations runs in batches. The context's clock must then advance by itself. */
   readonly pacesRounds?: boolean;
+  /** The time between the full passes that repair what an event missed. Default: a minute. */
+  readonly fullPassIntervalMs?: number;
 }
 
 /**
  * All background work of the leader. Call `start` once this server leads and has applied the log up to its own term,
  * and `stop` when it loses leadership. Each loop rebuilds its memory from the state, then follows applied entries.
  */
-export class LeaderLoops implements LeaderLoop {
+export class LeaderLoops {
   readonly broker: EvaluationBroker;
   readonly blocked: BlockedEvaluations;
   readonly applier: PlanApplier;
@@ -44,13 +50,15 @@ export class LeaderLoops implements LeaderLoop {
   readonly periodic: PeriodicDispatcher;
   readonly garbageCollector: GarbageCollector;
   readonly variableLocks: VariableLocks;
-  /** In start and notification order: blocked evaluations come before the loops that create work. */
-  readonly #loops: readonly LeaderLoop[];
+  readonly #pending: PendingEvaluations;
+  readonly #stranded: StrandedAllocations;
+  readonly #runner: LoopRunner;
+  readonly #dryRuns: DryRuns;
   readonly #context: LeaderContext;
   readonly #worker: EvaluationWorker;
   /** Node usage, shared by the scheduler and the plan applier. */
   readonly #usages = new UsageCache();
-  #unsubscribe: (() => void)[] = [];
+  #unsubscribe: (() => void) | undefined;
   /** The origin of the state before a restore. */
   #origin = "";
 
@@ -59,21 +67,26 @@ export class LeaderLoops implements LeaderLoop {
     this.broker = new EvaluationBroker(context.clock, () => this.#worker.notify());
     this.applier = new PlanApplier(context, this.#usages);
     const pacer = options.pacesRounds === true ? new RoundPacer(context.clock) : undefined;
-    this.#worker = new EvaluationWorker(context, this.broker, this.applier, this.#usages, pacer);
-    this.blocked = new BlockedEvaluations(context, this.broker);
+    this.#pending = new PendingEvaluations(context, this.broker);
+    this.#worker = new EvaluationWorker(context, this.broker, this.#pending, this.applier, this.#usages, pacer);
+    this.#dryRuns = new DryRuns(context, this.#usages, (key) => this.#willBeEvaluated(key));
+    this.blocked = new BlockedEvaluations(context, this.broker, this.#pending, this.#dryRuns);
+    this.#stranded = new StrandedAllocations(context, this.#dryRuns);
     this.heartbeats = new Heartbeats(
       context,
       options.failoverHeartbeatTTLMs === undefined ? {} : { failoverTTLMs: options.failoverHeartbeatTTLMs },
     );
-    this.deploymentWatcher = new DeploymentWatcher(context);
+    this.deploymentWatcher = new DeploymentWatcher(context, this.#dryRuns);
     this.drainer = new Drainer(context, this.applier);
     this.periodic = new PeriodicDispatcher(context);
     this.garbageCollector = new GarbageCollector(context, options.garbage);
     this.variableLocks = new VariableLocks(context);
-    this.#loops = [
+    // In start and notification order: the evaluations come before the loops that create work.
+    const loops = [
+      this.#pending,
       this.blocked,
       this.heartbeats,
-      new StrandedAllocations(context),
+      this.#stranded,
       this.deploymentWatcher,
       this.drainer,
       new RestartCoordinator(context),
@@ -83,35 +96,42 @@ export class LeaderLoops implements LeaderLoop {
       this.variableLocks,
       ...(options.more ?? []),
     ];
+    const { fullPassIntervalMs } = options;
+    this.#runner = new LoopRunner(context, loops, { fullPassIntervalMs, restart: () => this.#restart() });
   }
 
   get running(): boolean {
-    return this.#unsubscribe.length > 0;
+    return this.#runner.running;
+  }
+
+  /** Adds loops that did not exist yet when `options.more` was given. */
+  add(loops: readonly LeaderLoop[]): void {
+    this.#runner.add(loops);
+  }
+
+  status(): LoopStatus[] {
+    return this.#runner.status();
   }
 
   start(): void {
     if (this.running) return;
     const { state } = this.#context;
-    this.#unsubscribe = [
-      state.subscribe((changes, index) => this.#observe(changes, index)),
-      state.onRestore(() => this.#restart()),
-    ];
+    // This comes before the runner's subscription: evaluations that a loop enqueues need the usage of this entry.
+    this.#unsubscribe = state.subscribe((changes, index) => this.#observe(changes, index));
     this.#origin = originOf(state);
     this.applier.reset();
     this.#usages.follow();
+    this.#dryRuns.reset();
     this.#worker.start();
-    this.broker.setPaused(state.get("schedulerConfig", SCHEDULER_CONFIG_KEY)?.PauseEvalBroker ?? false);
-    for (const evaluation of state.scan("evaluations")) this.#enqueue(evaluation);
-    for (const loop of this.#loops) loop.start();
+    this.#runner.start();
   }
 
   stop(): void {
-    for (const unsubscribe of this.#unsubscribe.splice(0)) unsubscribe();
+    this.#unsubscribe?.();
     this.#worker.stop();
     this.#usages.unfollow();
     this.applier.reset();
-    this.broker.clear();
-    for (const loop of this.#loops) loop.stop();
+    this.#runner.stop();
   }
 
   #restart(): void {
@@ -123,29 +143,25 @@ export class LeaderLoops implements LeaderLoop {
   }
 
   #observe(changes: readonly Change[], index: number): void {
-    // Update the usage cache first: evaluations enqueued below may be computed on a view of this entry.
-    for (const change of changes)
-      if (change.table === "allocations") this.#usages.changed(change.before, change.after, index);
     for (const change of changes) {
-      if (change.table === "evaluations" && change.after) this.#enqueue(change.after);
-      if (change.table === "meta") this.#origin = originOf(this.#context.state);
-      if (change.table === "schedulerConfig") this.#pause(change.after?.PauseEvalBroker ?? false);
+      if (change.table === "allocations") this.#usages.changed(change.before, change.after, index);
+      else if (change.table === "meta") this.#origin = originOf(this.#context.state);
     }
-    for (const loop of this.#loops) loop.observe?.(changes, index);
   }
 
-  /** Follows `PauseEvalBroker`, which an operator sets in order to delete evaluations. */
-  #pause(paused: boolean): void {
-    if (paused === this.broker.paused) return;
-    this.#context.logger.warn(paused ? "The evaluation broker is paused" : "The evaluation broker has resumed");
-    this.broker.setPaused(paused);
-    if (paused) return;
-    for (const evaluation of this.#context.state.scan("evaluations")) this.#enqueue(evaluation);
-    this.blocked.stop();
-    this.blocked.start();
-  }
-
-  #enqueue(evaluation: Evaluation): void {
-    if (evaluation.Status === EvalStatus.pending) this.broker.enqueue(evaluation);
+  /** Whether the job has an evaluation to come, or a loop is about to give it one. */
+  #willBeEvaluated(key: string): boolean {
+    const { state } = this.#context;
+    const runner = this.#runner;
+    const isQueued = (id: string): boolean => this.broker.has(id) || runner.has(this.#pending, id);
+    return (
+      this.broker.paused ||
+      this.blocked.isAboutToWake(key) ||
+      state
+        .byIndex("evaluations", "byJob", key)
+        .some(({ ID, Status }) => Status === EvalStatus.pending || isQueued(ID)) ||
+      state.byIndex("deployments", "byJob", key).some(({ ID }) => runner.has(this.deploymentWatcher, ID)) ||
+      state.byIndex("allocations", "byJob", key).some(({ NodeID }) => runner.has(this.#stranded, NodeID))
+    );
   }
 }

@@ -1,7 +1,7 @@
 import { LOG_VERSIONS_KEY, type Membership, type Raft, rememberedLogVersions, requiredLogVersion } from "@steppe/peers";
-import { errorMessage, inBackground, type Timer } from "@steppe/shared";
 import { deepEqual } from "@steppe/structs";
-import type { LeaderContext, LeaderLoop } from "./leader-context.js";
+import type { LeaderContext } from "./leader-context.js";
+import { type LoopQueue, type Pace, type Reconciler, TICK } from "./leader-loop.js";
 
 const INTERVAL_MS = 1000;
 
@@ -10,12 +10,12 @@ const INTERVAL_MS = 1000;
  * assume that the server runs the oldest release, and refuse every newer command until it returns. No version is
  * recorded below `requiredLogVersion`: a server that has fallen below it gets no entries.
  */
-export class LogVersions implements LeaderLoop {
+export class LogVersions implements Reconciler {
+  readonly name = "log-versions";
+  readonly pace: Pace = { intervalMs: INTERVAL_MS };
   readonly #context: LeaderContext;
   readonly #raft: Pick<Raft, "configuration">;
   readonly #membership: Pick<Membership, "logVersionOf">;
-  #timer: Timer | undefined;
-  #busy = false;
 
   constructor(context: LeaderContext, raft: Pick<Raft, "configuration">, membership: Pick<Membership, "logVersionOf">) {
     this.#context = context;
@@ -23,31 +23,17 @@ export class LogVersions implements LeaderLoop {
     this.#membership = membership;
   }
 
-  start(): void {
-    this.#timer = this.#context.clock.every(INTERVAL_MS, () => inBackground(this.#record()), true);
-    inBackground(this.#record());
+  start(queue: LoopQueue): void {
+    queue.enqueue(TICK);
   }
 
-  stop(): void {
-    this.#timer?.clear();
-  }
-
-  async #record(): Promise<void> {
-    const { state, propose, logger } = this.#context;
+  async reconcile(): Promise<void> {
+    const { state, propose } = this.#context;
     const servers = this.#raft.configuration();
-    if (this.#busy) return;
     const [remembered, required] = [rememberedLogVersions(state), requiredLogVersion(state)];
     const value: Record<string, number> = {};
     for (const { id } of servers)
       value[id] = Math.max(required, this.#membership.logVersionOf(id) ?? remembered[id] ?? 1);
-    if (deepEqual(value, remembered)) return;
-    this.#busy = true;
-    try {
-      await propose("metaSet", { key: LOG_VERSIONS_KEY, value });
-    } catch (error) {
-      logger.debug(`cannot record the servers' versions yet: ${errorMessage(error)}`);
-    } finally {
-      this.#busy = false;
-    }
+    if (!deepEqual(value, remembered)) await propose("metaSet", { key: LOG_VERSIONS_KEY, value });
   }
 }

@@ -1,4 +1,4 @@
-import { errorMessage, inBackground, type Timer, timestampNs } from "@steppe/shared";
+import { errorMessage, timestampNs } from "@steppe/shared";
 import { jobKey } from "@steppe/state";
 import {
   type Deployment,
@@ -12,7 +12,8 @@ import {
 import type { RegionCalls } from "@steppe/pipeline";
 import { deploymentEvaluation } from "./rules/deployment-progress.js";
 import { rollbackOf } from "./rules/deployment-rollback.js";
-import type { LeaderContext, LeaderLoop } from "./leader-context.js";
+import type { LeaderContext } from "./leader-context.js";
+import type { LoopRun, Pace, Reconciler } from "./leader-loop.js";
 import {
   ABSENT,
   type DeploymentStep,
@@ -49,40 +50,23 @@ export interface MultiregionOptions {
  * Advances multiregion deployments. It polls the other regions' progress and changes only the local deployment, so an
  * unreachable region delays the others but cannot harm them.
  */
-export class MultiregionWatcher implements LeaderLoop {
+export class MultiregionWatcher implements Reconciler {
+  readonly name = "multiregion-deployments";
+  readonly pace: Pace;
   readonly #context: LeaderContext;
   readonly #options: MultiregionOptions;
-  #timer: Timer | undefined;
-  #polling = false;
 
   constructor(context: LeaderContext, options: MultiregionOptions) {
     this.#context = context;
     this.#options = options;
+    this.pace = { intervalMs: options.intervalMs ?? POLL_INTERVAL_MS };
   }
 
-  start(): void {
-    const { intervalMs = POLL_INTERVAL_MS } = this.#options;
-    this.#timer = this.#context.clock.every(intervalMs, () => inBackground(this.#poll()), true);
-  }
-
-  stop(): void {
-    this.#timer?.clear();
-    this.#timer = undefined;
-  }
-
-  async #poll(): Promise<void> {
-    if (this.#polling) return;
-    this.#polling = true;
-    try {
-      const waiting = [...this.#context.state.scan("deployments")].filter(
-        (deployment) => deployment.IsMultiregion && deploymentActive(deployment),
-      );
-      for (const deployment of waiting) if (this.#timer) await this.#advance(deployment);
-    } catch (error) {
-      this.#context.logger.warn("cannot advance a multiregion deployment", { error: errorMessage(error) });
-    } finally {
-      this.#polling = false;
-    }
+  async reconcile(_keys: readonly string[], { signal }: LoopRun): Promise<void> {
+    const waiting = [...this.#context.state.scan("deployments")].filter(
+      (deployment) => deployment.IsMultiregion && deploymentActive(deployment),
+    );
+    for (const deployment of waiting) if (!signal.aborted) await this.#advance(deployment);
   }
 
   async #advance(deployment: Deployment): Promise<void> {

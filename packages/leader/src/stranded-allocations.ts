@@ -1,4 +1,4 @@
-import { type Change, jobKey } from "@steppe/state";
+import { type Change, jobKey, type ReadView } from "@steppe/state";
 import {
   AllocClientStatus,
   EvalStatus,
@@ -8,67 +8,84 @@ import {
   NodeStatus,
   terminalStatus,
 } from "@steppe/structs";
-import { Deadlines } from "./deadlines.js";
-import type { LeaderContext, LeaderLoop } from "./leader-context.js";
+import type { DryRuns } from "./dry-runs.js";
+import type { LeaderContext } from "./leader-context.js";
+import type { FullPass, LoopQueue, LoopRun, Pace, Reconciler } from "./leader-loop.js";
 import { jobEvaluation } from "./rules/job-evaluation.js";
 
 /** Usually long enough for the evaluations created by the node's status change to finish. */
 const CHECK_AFTER_MS = 1000;
 
 /**
- * Evaluates jobs that still have allocations on a node that is down or purged.
+ * Evaluates jobs that still have allocations on a node that is down or purged. A key is the ID of a node.
  *
  * The command that marks a node down carries an evaluation for each job that was on the node when it was proposed. A
  * plan in flight at that moment adds allocations which none of them covers, and which would stay pending for ever.
  */
-export class StrandedAllocations implements LeaderLoop {
+export class StrandedAllocations implements Reconciler {
+  readonly name = "stranded-allocations";
+  readonly pace: Pace = { concurrency: 16 };
+  readonly fullPass: FullPass = { keys: unreachableNodesInUse, hasWork: (nodeID) => this.#isOverlooked(nodeID) };
   readonly #context: LeaderContext;
-  /** By node ID. */
-  readonly #checks: Deadlines;
+  readonly #dryRuns: DryRuns;
 
-  constructor(context: LeaderContext) {
+  constructor(context: LeaderContext, dryRuns: DryRuns) {
     this.#context = context;
-    this.#checks = new Deadlines(context, {
-      action: "evaluate the jobs on an unreachable node",
-      resolutionMs: 100,
-      expire: ([nodeID = ""]) => this.#check(nodeID),
-    });
+    this.#dryRuns = dryRuns;
   }
 
-  start(): void {
-    this.#checks.start();
+  start(queue: LoopQueue): void {
     for (const node of this.#context.state.scan("nodes"))
-      if (isUnreachable(node)) this.#checks.set(node.ID, CHECK_AFTER_MS);
+      if (isUnreachable(node)) queue.enqueue(node.ID, CHECK_AFTER_MS);
   }
 
-  stop(): void {
-    this.#checks.stop();
-  }
-
-  observe(changes: readonly Change[]): void {
+  observe(changes: readonly Change[], queue: LoopQueue): void {
     for (const change of changes) {
-      if (change.table === "nodes" && isUnreachable(change.after)) this.#checks.set(change.key, CHECK_AFTER_MS);
+      if (change.table === "nodes" && isUnreachable(change.after)) queue.enqueue(change.key, CHECK_AFTER_MS);
       if (change.table !== "allocations" || change.before || !change.after) continue;
       const { NodeID } = change.after;
-      if (isUnreachable(this.#context.state.get("nodes", NodeID))) this.#checks.set(NodeID, CHECK_AFTER_MS);
+      if (isUnreachable(this.#context.state.get("nodes", NodeID))) queue.enqueue(NodeID, CHECK_AFTER_MS);
     }
   }
 
-  async #check(nodeID: string): Promise<void> {
+  async reconcile([nodeID = ""]: readonly string[], run: LoopRun): Promise<void> {
     const { state, propose } = this.#context;
-    if (!isUnreachable(state.get("nodes", nodeID))) return;
-    const jobs = new Map<string, Job>();
-    for (const alloc of state.byIndex("allocations", "byNode", nodeID))
-      if (!terminalStatus(alloc) && alloc.ClientStatus !== AllocClientStatus.unknown)
-        jobs.set(jobKey(alloc.Namespace, alloc.JobID), alloc.Job);
+    const jobs = this.#strandedJobs(nodeID);
     const isBeingEvaluated = (key: string): boolean =>
       state.byIndex("evaluations", "byJob", key).some((row) => row.Status === EvalStatus.pending && !row.WaitUntil);
     const evaluations = [...jobs]
       .filter(([key]) => !isBeingEvaluated(key))
       .map(([, job]) => jobEvaluation(this.#context, job, EvalTrigger.nodeUpdate, { NodeID: nodeID }));
     // A pending evaluation may have been computed before the node changed.
-    if (evaluations.length < jobs.size) this.#checks.set(nodeID, CHECK_AFTER_MS);
+    if (evaluations.length < jobs.size) run.enqueue(nodeID, CHECK_AFTER_MS);
     if (evaluations.length > 0) await propose("evalUpsert", { evaluations });
+  }
+
+  #strandedJobs(nodeID: string): Map<string, Job> {
+    const { state } = this.#context;
+    const jobs = new Map<string, Job>();
+    if (!isUnreachable(state.get("nodes", nodeID))) return jobs;
+    for (const alloc of state.byIndex("allocations", "byNode", nodeID))
+      if (!terminalStatus(alloc) && alloc.ClientStatus !== AllocClientStatus.unknown)
+        jobs.set(jobKey(alloc.Namespace, alloc.JobID), alloc.Job);
+    return jobs;
+  }
+
+  *#isOverlooked(nodeID: string): Generator<void, boolean> {
+    for (const job of this.#strandedJobs(nodeID).values()) {
+      const plan = yield* this.#dryRuns.missedPlan(jobEvaluation(this.#context, job, EvalTrigger.nodeUpdate));
+      if (plan?.changed.has(nodeID)) return true;
+    }
+    return false;
+  }
+}
+
+/** A purged node has no row, so only its allocations name it. */
+function* unreachableNodesInUse(view: ReadView): Generator<string | undefined> {
+  const seen = new Set<string>();
+  for (const { NodeID } of view.scan("allocations")) {
+    yield !seen.has(NodeID) && isUnreachable(view.get("nodes", NodeID)) ? NodeID : undefined;
+    seen.add(NodeID);
   }
 }
 

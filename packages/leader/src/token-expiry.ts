@@ -1,6 +1,5 @@
-import { errorMessage, type Timer } from "@steppe/shared";
-
-import type { LeaderContext, LeaderLoop } from "./leader-context.js";
+import type { LeaderContext } from "./leader-context.js";
+import type { Pace, Reconciler } from "./leader-loop.js";
 
 const INTERVAL_MS = 60_000;
 const ROWS_PER_COMMAND = 500;
@@ -10,31 +9,19 @@ const THRESHOLD_MS = 3600e3;
  * Deletes expired tokens. Authentication already rejects them from the moment they expire; this only frees the space,
  * after a delay during which operators can still see them.
  */
-export class TokenExpiry implements LeaderLoop {
+export class TokenExpiry implements Reconciler {
+  readonly name = "token-expiry";
+  readonly pace: Pace = { intervalMs: INTERVAL_MS };
   readonly #context: LeaderContext;
   readonly #thresholdMs: number;
-  #timer: Timer | undefined;
 
   constructor(context: LeaderContext, thresholdMs = THRESHOLD_MS) {
     this.#context = context;
     this.#thresholdMs = thresholdMs;
   }
 
-  start(): void {
-    const { clock, logger } = this.#context;
-    const run = (): void => {
-      this.collect().catch((error: unknown) => logger.warn(`acl: expired tokens: ${errorMessage(error)}`));
-    };
-    this.#timer = clock.every(INTERVAL_MS, run, true);
-  }
-
-  stop(): void {
-    this.#timer?.clear();
-    this.#timer = undefined;
-  }
-
-  /** Deletes tokens that expired longer ago than the threshold. Rejects if a proposal fails. */
-  async collect(): Promise<void> {
+  /** Deletes tokens that expired longer ago than the threshold. */
+  async reconcile(): Promise<void> {
     const { state, clock, propose } = this.#context;
     const nowMs = clock.nowMs();
     const decidedAt = state.index;

@@ -3,13 +3,15 @@ import { type Change, jobKey } from "@steppe/state";
 import type { EncryptedVariable } from "@steppe/structs";
 
 import { Deadlines } from "./deadlines.js";
-import type { LeaderContext, LeaderLoop } from "./leader-context.js";
+import type { LeaderContext } from "./leader-context.js";
+import type { LeaderLoop, LoopQueue } from "./leader-loop.js";
 
 /**
  * Releases locks that are not renewed within their TTL. A new leader gives every holder a whole TTL, because renewals
  * are not in the log. The end of the lock delay is in the state, so that an election does not shorten it.
  */
 export class VariableLocks implements LeaderLoop {
+  readonly name = "variable-locks";
   readonly #context: LeaderContext;
   readonly #deadlines: Deadlines;
   /** The lock delays that this leader began, by variable. */
@@ -24,8 +26,8 @@ export class VariableLocks implements LeaderLoop {
     });
   }
 
-  start(): void {
-    this.#deadlines.start();
+  start(queue: LoopQueue): void {
+    this.#deadlines.start(queue);
     for (const row of this.#context.state.scanIndex("variables", "locked")) this.#arm(row);
   }
 

@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from "@jest/globals";
 import { canonicalizeJob } from "@steppe/structs";
 import { EvaluationBroker } from "../src/evaluation-broker.js";
+import { LoopRunner } from "../src/loop-runner.js";
 import { PeriodicDispatcher } from "../src/periodic-dispatcher.js";
 import { makeEvaluation } from "../../scheduler/test/fixtures.js";
 import { ManualClock } from "../../shared/test/manual-clock.js";
@@ -20,14 +21,14 @@ beforeEach(() => {
 });
 
 describe("a periodic job", () => {
-  let dispatcher: PeriodicDispatcher;
+  let dispatcher: LoopRunner;
   afterEach(() => dispatcher.stop());
 
   function start(spec: string): void {
     const TaskGroups = [{ Name: "g", Tasks: [{ Name: "t", Driver: "mock_driver" }] }];
     const input = { ID: "cron", Type: "batch", Periodic: { Specs: [spec] }, TaskGroups };
     leader.applyNow("jobRegister", { job: canonicalizeJob(input, { nowNs: clock.nowMs() * 1e6 }), evaluation: null });
-    dispatcher = new PeriodicDispatcher(leader);
+    dispatcher = new LoopRunner(leader, [new PeriodicDispatcher(leader)]);
     dispatcher.start();
   }
   async function wrongFor(durationMs: number, offsetMs: number): Promise<void> {

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, test } from "@jest/globals";
+import { beforeEach, describe, expect, test } from "@jest/globals";
 import { jobKey, type TableName } from "@steppe/state";
 import type { Allocation, Job } from "@steppe/structs";
 import { GarbageCollector } from "../src/garbage-collector.js";
@@ -29,7 +29,6 @@ beforeEach(() => {
   };
   collector = new GarbageCollector({ state: cluster.store, clock, random, logger, metrics, config, propose });
 });
-afterEach(() => collector.stop());
 
 const gc = () => collector.collect(true);
 const has = (table: TableName, key: string) => cluster.store.get(table, key) !== undefined;

@@ -1,6 +1,7 @@
 import { expect, test } from "@jest/globals";
 import { rememberedLogVersions } from "@steppe/peers";
 import { LogVersions } from "../src/log-versions.js";
+import { LoopRunner } from "../src/loop-runner.js";
 import { ManualClock } from "../../shared/test/manual-clock.js";
 import { TestLeader } from "./fixtures.js";
 
@@ -10,7 +11,7 @@ test("a server's version is remembered while it is not heard, falls only to the 
   let ids = ["a", "b", "c"];
   let heard: Record<string, number> = { a: 3, b: 3, c: 3 };
   const raft = { configuration: () => ids.map((id) => ({ id, name: id, address: "", voter: true })) };
-  const loop = new LogVersions(leader, raft, { logVersionOf: (id) => heard[id] });
+  const loop = new LoopRunner(leader, [new LogVersions(leader, raft, { logVersionOf: (id) => heard[id] })]);
   loop.start();
   await clock.pass(0);
   const { index } = leader.state;

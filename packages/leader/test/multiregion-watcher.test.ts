@@ -11,7 +11,6 @@ const PENDING = "Deployment is pending, waiting for peer region";
 
 let leader: TestLeader;
 let loops: LeaderLoops;
-let watcher: MultiregionWatcher;
 /** What region `us` answers to everything that it is asked. */
 let answer: (path: string) => { status: number; body?: unknown };
 let questions = 0;
@@ -29,15 +28,11 @@ const regions: RegionCalls = {
 beforeEach(() => {
   leader = new TestLeader();
   loops = new LeaderLoops(leader);
-  watcher = new MultiregionWatcher(leader, { regions, region: "eu", token: "", intervalMs: 10 });
+  loops.add([new MultiregionWatcher(leader, { regions, region: "eu", token: "", intervalMs: 10 })]);
   loops.start();
-  watcher.start();
   leader.addNode();
 });
-afterEach(() => {
-  watcher.stop();
-  loops.stop();
-});
+afterEach(() => loops.stop());
 
 const deployment = (): Deployment | undefined => [...leader.state.scan("deployments")][0];
 const saying = (description: string) =>

@@ -7,6 +7,8 @@ import { run } from "../../scheduler/test/fixtures.js";
 import { makeVolume, volumeJob } from "../../scheduler/test/volume-fixtures.js";
 import { ManualClock } from "../../shared/test/manual-clock.js";
 import { BlockedEvaluations } from "../src/blocked-evaluations.js";
+import { DryRuns } from "../src/dry-runs.js";
+import { LoopRunner } from "../src/loop-runner.js";
 import type { EvaluationBroker } from "../src/evaluation-broker.js";
 import { PlanApplier } from "../src/plan-applier.js";
 import { TestLeader } from "./fixtures.js";
@@ -64,16 +66,18 @@ test("a blocked evaluation wakes when a claim is deleted, and when a volume chan
   await applier.apply(plan(volumeJob("single-writer", { Sticky: true }, { count: 2 })));
   const woken: Evaluation[] = [];
   const broker = { enqueue: (evaluation: Evaluation) => woken.push(evaluation) } as unknown as EvaluationBroker;
-  const blocked = new BlockedEvaluations(leader, broker);
+  const dryRuns = new DryRuns(leader, new UsageCache(), () => true);
+  const blocked = new LoopRunner(leader, [
+    new BlockedEvaluations(leader, broker, { cancel: () => undefined }, dryRuns),
+  ]);
   blocked.start();
-  leader.state.subscribe((changes, index) => blocked.observe(changes, index));
   woken.length = 0;
   const [claim] = leader.state.scan("volumeClaims");
   leader.applyNow("volumeClaimDelete", { id: claim!.ID });
-  await clock.advance(100);
+  await clock.pass(100);
   expect(woken).toHaveLength(1);
   leader.applyNow("hostVolumeUpsert", { volume: { ...volumes[0]!, RequestedCapabilities: null } });
-  await clock.advance(100);
+  await clock.pass(100);
   expect(woken).toHaveLength(2);
   blocked.stop();
 });

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from "@jest/globals";
 import type { ServerConfig } from "@steppe/server-context";
-import { KeyringManager } from "@steppe/leader";
+import { KeyringManager, LoopRunner } from "@steppe/leader";
 import { systemClock } from "@steppe/shared";
 
 import { until } from "../../../test/until.js";
@@ -10,7 +10,7 @@ const DAY_MS = 86_400_000;
 
 let nowMs: number;
 let server: TestServer;
-let keeper: KeyringManager;
+let keeper: LoopRunner;
 let first: string;
 let rounds = 0;
 
@@ -22,12 +22,13 @@ beforeEach(async () => {
   (context as { config: ServerConfig }).config = { ...context.config, settings };
   await server.makeRootKey();
   first = context.keyring.active().KeyID;
-  keeper = new KeyringManager({
+  const hurried: typeof context = {
     ...context,
     clock: { ...context.clock, every: (_ms, tick) => systemClock.every(1, tick) },
     // Each round asks once for the servers to seal the keys for.
     members: { ...context.members, members: () => (rounds++, context.members.members()) },
-  });
+  };
+  keeper = new LoopRunner(hurried, [new KeyringManager(hurried)]);
   keeper.start();
 });
 afterEach(() => keeper.stop());

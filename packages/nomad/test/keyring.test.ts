@@ -7,7 +7,7 @@ import { systemClock } from "@steppe/shared";
 import type { RootKey } from "@steppe/structs";
 
 import { Keyring, openServerKeys } from "@steppe/access";
-import { KeyringManager } from "@steppe/leader";
+import { KeyringManager, LoopRunner } from "@steppe/leader";
 import { golden, goldenTest, memoryKeys, shapeOf, TestServer } from "./handlers/fixture.js";
 import { until } from "../../../test/until.js";
 
@@ -51,7 +51,7 @@ describe("root keys", () => {
 describe("the keeper", () => {
   test("makes the first key, and encrypts anew after a full rotation without changing a variable", async () => {
     const server = new TestServer();
-    const keeper = new KeyringManager(server.context);
+    const keeper = new LoopRunner(server.context, [new KeyringManager(server.context)]);
     const keys = () => [...server.state.scan("rootKeys")];
     keeper.start();
     await until(() => keys().length === 1);
@@ -76,7 +76,7 @@ describe("the keeper", () => {
     });
     const warnings: string[] = [];
     const logger = { ...server.context.logger, warn: (text: string) => void warnings.push(text) };
-    const keeper = new KeyringManager({ ...server.context, logger });
+    const keeper = new LoopRunner({ ...server.context, logger }, [new KeyringManager({ ...server.context, logger })]);
     for (let round = 0; round < 3; round++) {
       keeper.start();
       await new Promise(setImmediate);

@@ -56,6 +56,8 @@ export interface LeaderLoopControls {
   /** The job types that this server schedules while it is the leader. */
   schedulerKinds(): readonly string[];
   setSchedulerKinds(kinds: readonly string[]): void;
+  /** The last error of each loop that is failing, by the name of the loop. */
+  loopErrors(): Record<string, string>;
 }
 
 /** Operator actions on the Raft cluster. */

@@ -81,6 +81,8 @@ export function makeContext(options: ContextParts): { context: NomadContext; loo
       collectGarbage: () => loops.garbageCollector.collect(true),
       schedulerKinds: () => loops.broker.kinds,
       setSchedulerKinds: (kinds) => loops.broker.setKinds(kinds),
+      loopErrors: () =>
+        Object.fromEntries(loops.status().flatMap(({ name, lastError }) => (lastError ? [[name, lastError]] : []))),
     },
     operations,
     acl: aclSettings(parts),

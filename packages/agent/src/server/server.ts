@@ -109,10 +109,10 @@ export async function startServer(given: AgentParts, client: () => Client | unde
     raft.onLeadership((leading) => duties.lead(leading));
     duties.add((leading) => (leading ? loops.start() : loops.stop()));
     await startConsulApi(consul, parts);
-    duties.add((leading) => consul.lead(leading));
+    loops.add(consul.loops);
     stops.push(() => consul.stop());
     if (controller !== undefined && (await startControllerApi(controller, parts))) {
-      duties.add((leading) => controller.lead(leading));
+      loops.add(controller.loops);
       stops.push(() => controller.stop());
     }
     stops.push(({ handOver = true }) => stopRaft({ raft, loops, logger, handOver }));

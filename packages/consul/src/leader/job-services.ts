@@ -1,11 +1,12 @@
-import type { ServerContext } from "@steppe/server-context";
-import { errorMessage, inBackground, sleep, type Timer } from "@steppe/shared";
+import type { FullPass, LoopQueue, Pace, Reconciler } from "@steppe/leader";
 import {
   catalogServiceKey,
   type CatalogDeregistration,
   type CatalogRegistration,
   type Change,
+  checkKey,
   configEntryKey,
+  type ReadView,
   serviceKey,
 } from "@steppe/state";
 import {
@@ -19,72 +20,115 @@ import {
   SIDECAR_SUFFIX,
 } from "@steppe/structs";
 
-import { JOB_CHECK_PREFIX, isJobService } from "../catalog-names.js";
+import { allocationIDOf, JOB_CHECK_PREFIX, isJobService } from "../catalog-names.js";
 import { aliasResult } from "../agent/probes.js";
 import { ingressEntryOf } from "../mesh/ingress.js";
-import { catalogNodeOf } from "./node-presence.js";
+import { type CatalogContext, catalogNodeOf } from "./node-presence.js";
 
 /** How long changes are batched before they are proposed. */
 const BATCH_DELAY_MS = 5;
-const RETRY_MS = 500;
-/** The number of rows per command, and per time slice of a full comparison. */
+/** The number of rows per command. */
 const BATCH = 256;
+
+/** A key names a place in the catalog, so that a registration and its copy have the same key even if one is missing. */
+const keyOf = (node: string, name: string, id: string): string => JSON.stringify([node, name, id]);
+const partsOf = (key: string) => JSON.parse(key) as [node: string, name: string, id: string];
+const keyOfCopy = (row: CatalogService | CatalogCheck): string => keyOf(row.Node, row.ServiceName, row.ServiceID);
+
+/** What makes one service in the catalog match its registration. */
+interface Difference {
+  readonly deregistrations: readonly CatalogDeregistration[];
+  readonly registration?: CatalogRegistration;
+}
 
 /**
  * A leader loop that copies the service registrations of jobs, with their checks, into the catalog. A change shows at
- * `/v1/health/service/NAME` one Raft round after the node agent has reported it. A new leader compares everything once,
- * and then follows the changes of the state.
+ * `/v1/health/service/NAME` one Raft round after the node agent has reported it.
  */
-export class JobServices {
-  readonly #context: ServerContext;
-  /** Registrations to sync. Each value is the earlier row, which locates a deleted registration in the catalog. */
-  #changed = new Map<string, ServiceRegistration>();
-  #timer: Timer | undefined;
-  #unsubscribe: () => void = () => undefined;
-  #busy = false;
-  /**
-   * Identifies the current period of leadership, to detect outdated async work. 0 while this server is not the leader.
-   */
-  #epoch = 0;
-  #epochCount = 0;
+export class JobServices implements Reconciler {
+  readonly name = "catalog-job-services";
+  readonly pace: Pace = { coalesceMs: BATCH_DELAY_MS, batchSize: BATCH };
+  readonly fullPass: FullPass = {
+    keys: (view) => this.#allKeys(view),
+    hasWork: (key) => this.#differenceOf(key) !== undefined,
+  };
+  readonly #context: CatalogContext;
+  /** The namespaces that have registrations, by service name. The catalog does not record the namespace. */
+  readonly #namespaces = new Map<string, Set<string>>();
+  #isFirstPass = true;
 
-  constructor(context: ServerContext) {
+  constructor(context: CatalogContext) {
     this.#context = context;
   }
 
   start(): void {
-    const { state } = this.#context;
-    this.#epoch = ++this.#epochCount;
-    const subscriptions = [
-      state.subscribe((changes) => this.#observe(changes)),
-      state.onRestore(() => inBackground(this.#compare())),
-    ];
-    this.#unsubscribe = () => subscriptions.forEach((unsubscribe) => unsubscribe());
-    inBackground(this.#compare());
+    for (const row of this.#context.state.scan("serviceRegistrations")) this.#addNamespace(row);
   }
 
   stop(): void {
-    this.#epoch = 0;
-    this.#unsubscribe();
-    this.#unsubscribe = () => undefined;
-    this.#timer?.clear();
-    this.#timer = undefined;
-    this.#changed.clear();
+    this.#namespaces.clear();
+    this.#isFirstPass = true;
   }
 
-  #observe(changes: readonly Change[]): void {
-    for (const change of changes) {
-      if (change.table !== "serviceRegistrations") continue;
-      const row = change.before ?? change.after;
-      // Keep the oldest version since the last sync, because that is the one in the catalog.
-      if (row !== undefined && !this.#changed.has(change.key)) this.#changed.set(change.key, row);
-      const sidecar = row && this.#sidecarOf(row);
-      if (sidecar !== undefined) this.#mark(sidecar);
-    }
-    if (this.#changed.size > 0) this.#schedule(BATCH_DELAY_MS);
+  observe(changes: readonly Change[], queue: LoopQueue): void {
     // Deleting a catalog node also deletes its services, whose jobs may still be running.
-    if (changes.some(({ table, after }) => table === "catalogNodes" && after === undefined))
-      inBackground(this.#compare());
+    const deletesNode = changes.some(({ table, after }) => table === "catalogNodes" && after === undefined);
+    for (const change of changes) {
+      if (change.table === "serviceRegistrations") this.#registrationChanged(change, queue);
+      else if (change.table === "nodes") this.#nodeChanged(change, queue);
+      else if (change.table === "catalogServices" && deletesNode) this.#copyChanged(change, queue);
+    }
+  }
+
+  #registrationChanged({ before, after }: Change<"serviceRegistrations">, queue: LoopQueue): void {
+    if (after) this.#addNamespace(after);
+    else if (before) this.#removeUnusedNamespace(before);
+    const row = after ?? before;
+    this.#enqueue([before, after, row && this.#sidecarOf(row)], queue);
+  }
+
+  /** The catalog knows a node by its name. */
+  #nodeChanged({ key, before, after }: Change<"nodes">, queue: LoopQueue): void {
+    if (before?.Name === after?.Name) return;
+    const { state } = this.#context;
+    for (const row of before ? state.byIndex("catalogServices", "byNode", before.Name) : [])
+      if (isJobService(row.ServiceID)) queue.enqueue(keyOfCopy(row));
+    this.#enqueue(state.byIndex("serviceRegistrations", "byNode", key), queue);
+  }
+
+  #copyChanged({ before, after }: Change<"catalogServices"> | Change<"catalogChecks">, queue: LoopQueue): void {
+    for (const row of [before, after]) {
+      const key = row && isJobService(row.ServiceID) ? keyOfCopy(row) : undefined;
+      if (key !== undefined && this.#rowOf(key)) queue.enqueue(key);
+    }
+  }
+
+  /** Only the first pass removes services of unknown allocations: a Nomad agent that uses this API has the same IDs. */
+  *#allKeys(view: ReadView): Generator<string | undefined> {
+    const isFirstPass = this.#isFirstPass;
+    this.#isFirstPass = false;
+    const isOwn = (id: string): boolean => isFirstPass || view.get("allocations", allocationIDOf(id)) !== undefined;
+    for (const row of view.scan("serviceRegistrations")) yield keyOfRegistration(view, row);
+    for (const row of view.scan("catalogServices"))
+      yield isJobService(row.ServiceID) && isOwn(row.ServiceID) ? keyOfCopy(row) : undefined;
+  }
+
+  #enqueue(rows: readonly (ServiceRegistration | undefined)[], queue: LoopQueue): void {
+    for (const row of rows) {
+      const key = row && keyOfRegistration(this.#context.state, row);
+      if (key !== undefined) queue.enqueue(key);
+    }
+  }
+
+  #addNamespace({ Namespace, ServiceName }: ServiceRegistration): void {
+    this.#namespaces.set(ServiceName, (this.#namespaces.get(ServiceName) ?? new Set<string>()).add(Namespace));
+  }
+
+  #removeUnusedNamespace({ Namespace, ServiceName }: ServiceRegistration): void {
+    const prefix = serviceKey({ Namespace, ServiceName, ID: "" });
+    const [other] = this.#context.state.scan("serviceRegistrations", { prefix });
+    const namespaces = this.#namespaces.get(ServiceName);
+    if (!other && namespaces?.delete(Namespace) && namespaces.size === 0) this.#namespaces.delete(ServiceName);
   }
 
   #sidecarOf({ Namespace, ServiceName, ID }: ServiceRegistration): ServiceRegistration | undefined {
@@ -108,39 +152,11 @@ export class JobServices {
     return [...(row.Checks ?? []), alias];
   }
 
-  #schedule(delayMs: number): void {
-    if (this.#busy || this.#epoch === 0) return;
-    this.#timer ??= this.#context.clock.after(delayMs, () => inBackground(this.#run()), true);
-  }
-
-  async #run(): Promise<void> {
-    const epoch = this.#epoch;
-    this.#timer = undefined;
-    this.#busy = true;
-    const batch = new Map([...this.#changed].slice(0, BATCH));
-    for (const key of batch.keys()) this.#changed.delete(key);
-    let delayMs = BATCH_DELAY_MS;
-    try {
-      await this.#sync(batch);
-    } catch (error) {
-      this.#context.logger.debug(`consul: jobs' services are not in the catalog yet: ${errorMessage(error)}`);
-      if (epoch === this.#epoch) for (const [key, row] of batch) this.#changed.set(key, row);
-      delayMs = RETRY_MS;
-    }
-    this.#busy = false;
-    if (this.#changed.size > 0) this.#schedule(delayMs);
-  }
-
-  async #sync(batch: ReadonlyMap<string, ServiceRegistration>): Promise<void> {
-    const { state, clock } = this.#context;
-    const registrations: CatalogRegistration[] = [];
-    const deregistrations: CatalogDeregistration[] = [];
-    for (const [key, before] of batch) {
-      const now = state.get("serviceRegistrations", key);
-      for (const each of this.#deregistrations(before, now)) deregistrations.push(each);
-      const registration = now && this.#registration(now);
-      if (registration) registrations.push(registration);
-    }
+  async reconcile(keys: readonly string[]): Promise<void> {
+    const { clock } = this.#context;
+    const differences = keys.flatMap((key) => this.#differenceOf(key) ?? []);
+    const deregistrations = differences.flatMap((difference) => difference.deregistrations);
+    const registrations = differences.flatMap((difference) => difference.registration ?? []);
     const nowMs = clock.nowMs();
     if (deregistrations.length > 0) await this.#context.propose("catalogDeregister", { deregistrations, nowMs });
     for (const { service } of registrations)
@@ -156,18 +172,32 @@ export class JobServices {
       await this.#context.propose("configEntrySet", { entry });
   }
 
-  /** What to deregister after a registration has changed: the whole service, or the checks that were removed. */
-  #deregistrations(before: ServiceRegistration, now: ServiceRegistration | undefined): CatalogDeregistration[] {
+  #rowOf(key: string): ServiceRegistration | undefined {
     const { state } = this.#context;
-    const node = state.get("nodes", before.NodeID)?.Name;
-    // The services of a deleted node leave the catalog together with the node.
-    if (node === undefined) return [];
-    if (now === undefined || now.NodeID !== before.NodeID) return [{ node, serviceID: before.ID }];
-    const remaining = new Set(this.#checksOf(now).map(checkID));
-    return state
+    const [, ServiceName, ID] = partsOf(key);
+    return [...(this.#namespaces.get(ServiceName) ?? [])]
+      .flatMap((Namespace) => state.get("serviceRegistrations", serviceKey({ Namespace, ServiceName, ID })) ?? [])
+      .find((row) => keyOfRegistration(state, row) === key);
+  }
+
+  /** Undefined if the catalog is up to date. */
+  #differenceOf(key: string): Difference | undefined {
+    const { state } = this.#context;
+    const [node, ServiceName, ID] = partsOf(key);
+    const row = this.#rowOf(key);
+    const registration = row && this.#registration(row);
+    const copy = state.get("catalogServices", catalogServiceKey(node, ID));
+    if (registration?.service === undefined)
+      return copy?.ServiceName === ServiceName ? { deregistrations: [{ node, serviceID: ID }] } : undefined;
+    const { service, checks = [] } = registration;
+    const deregistrations = state
       .byIndex("catalogChecks", "byNode", node)
-      .filter((check) => check.ServiceID === before.ID && !remaining.has(check.CheckID))
-      .map((check) => ({ node, checkID: check.CheckID }));
+      .filter(({ ServiceID, CheckID }) => ServiceID === ID && !checks.some((check) => check.CheckID === CheckID))
+      .map(({ CheckID }) => ({ node, checkID: CheckID }));
+    const isCopied = (check: CatalogCheck): boolean =>
+      same(state.get("catalogChecks", checkKey(node, check.CheckID)), check);
+    const isCurrent = deregistrations.length === 0 && same(copy, service) && checks.every(isCopied);
+    return isCurrent ? undefined : { deregistrations, registration };
   }
 
   #registration(row: ServiceRegistration): CatalogRegistration | undefined {
@@ -186,54 +216,12 @@ export class JobServices {
       checks: this.#checksOf(row).map((check) => checkOf(check, tagged, node.Name)),
     };
   }
+}
 
-  /** A full comparison: queues registrations that the catalog lacks or has outdated, and removes orphans. */
-  async #compare(): Promise<void> {
-    const epoch = this.#epoch;
-    const { state, clock } = this.#context;
-    let compared = 0;
-    for (const row of [...state.scan("serviceRegistrations")]) {
-      if (!this.#isInCatalog(row)) this.#mark(row);
-      if (++compared % BATCH === 0) await sleep(clock, 0);
-      if (epoch !== this.#epoch) return;
-    }
-    await this.#removeOrphans();
-    if (this.#changed.size > 0) this.#schedule(BATCH_DELAY_MS);
-  }
-
-  #mark(row: ServiceRegistration): void {
-    const key = serviceKey(row);
-    if (!this.#changed.has(key)) this.#changed.set(key, row);
-  }
-
-  #isInCatalog(row: ServiceRegistration): boolean {
-    const { state } = this.#context;
-    const wanted = this.#registration(row);
-    if (wanted?.service === undefined) return true;
-    const { Node, ServiceID } = wanted.service;
-    if (!same(state.get("catalogServices", catalogServiceKey(Node, ServiceID)), wanted.service)) return false;
-    const checks = state.byIndex("catalogChecks", "byNode", Node).filter((check) => check.ServiceID === ServiceID);
-    const known = new Map(checks.map((check) => [check.CheckID, check.Status]));
-    const now = wanted.checks ?? [];
-    return known.size === now.length && now.every((check) => known.get(check.CheckID) === check.Status);
-  }
-
-  /** Deregisters job services whose registration no longer exists. */
-  async #removeOrphans(): Promise<void> {
-    const { state, clock, logger } = this.#context;
-    const ids = new Set<string>();
-    for (const row of state.scan("serviceRegistrations")) ids.add(row.ID);
-    const deregistrations: CatalogDeregistration[] = [];
-    for (const row of state.scan("catalogServices"))
-      if (isJobService(row.ServiceID) && !ids.has(row.ServiceID))
-        deregistrations.push({ node: row.Node, serviceID: row.ServiceID });
-    if (deregistrations.length === 0) return;
-    await this.#context
-      .propose("catalogDeregister", { deregistrations, nowMs: clock.nowMs() })
-      .catch((error: unknown) =>
-        logger.debug(`consul: cannot deregister orphaned services yet: ${errorMessage(error)}`),
-      );
-  }
+/** Undefined if the registration's node has been deleted. */
+function keyOfRegistration(view: ReadView, { NodeID, ServiceName, ID }: ServiceRegistration): string | undefined {
+  const node = view.get("nodes", NodeID);
+  return node && keyOf(node.Name, ServiceName, ID);
 }
 
 const checkID = (check: RegisteredCheck): string => JOB_CHECK_PREFIX + check.ID;
@@ -303,8 +291,8 @@ function checkOf(check: RegisteredCheck, row: ServiceRegistration, node: string)
   };
 }
 
-/** Compares two services, ignoring their indexes. Both must have their fields in the same order. */
-function same(before: CatalogService | undefined, after: CatalogService): boolean {
-  const text = (row: CatalogService): string => JSON.stringify({ ...row, CreateIndex: 0, ModifyIndex: 0 });
+/** Compares two rows, ignoring their indexes. Both must have their fields in the same order. */
+function same<Row extends CatalogService | CatalogCheck>(before: Row | undefined, after: Row): boolean {
+  const text = (row: Row): string => JSON.stringify({ ...row, CreateIndex: 0, ModifyIndex: 0 });
   return before !== undefined && text(before) === text(after);
 }

@@ -1,82 +1,40 @@
+import type { Reconciler } from "@steppe/leader";
 import type { ServerContext } from "@steppe/server-context";
-import { errorMessage, inBackground, type Timer } from "@steppe/shared";
-import { caselessName, type Change } from "@steppe/state";
-import { type CatalogService, meshDestinationOf } from "@steppe/structs";
+import { caselessName } from "@steppe/state";
+import { meshDestinationOf } from "@steppe/structs";
 
 import { maintainAuthority } from "../mesh/authority.js";
 
 const AUTHORITY_INTERVAL_MS = 60_000;
 const BATCH_DELAY_MS = 5;
-const RETRY_MS = 500;
 const BATCH = 256;
 
-/** A leader loop that rotates and retires the mesh's roots on schedule, and gives its services virtual addresses. */
-export class MeshUpkeep {
-  readonly #context: ServerContext;
-  /** The services that may lack an address. */
-  readonly #unaddressed = new Set<string>();
-  #assignTimer: Timer | undefined;
-  #stop: (() => void) | undefined;
+/** A leader loop that rotates and retires the mesh's roots on schedule. */
+export const meshAuthority = (context: ServerContext): Reconciler => ({
+  name: "mesh-authority",
+  pace: { intervalMs: AUTHORITY_INTERVAL_MS },
+  reconcile: () => maintainAuthority(context),
+});
 
-  constructor(context: ServerContext) {
-    this.#context = context;
-  }
-
-  start(): void {
-    const { state, clock } = this.#context;
-    const noteAll = (): void => {
-      for (const service of state.scanIndex("catalogServices", "byDestination")) this.#note(service);
-    };
-    const subscriptions = [state.subscribe((changes) => this.#observe(changes)), state.onRestore(noteAll)];
-    const timer = clock.every(AUTHORITY_INTERVAL_MS, () => inBackground(this.#maintain()), true);
-    this.#stop = () => {
-      timer.clear();
-      for (const unsubscribe of subscriptions) unsubscribe();
-    };
-    noteAll();
-  }
-
-  stop(): void {
-    this.#stop?.();
-    this.#stop = undefined;
-    this.#assignTimer?.clear();
-    this.#assignTimer = undefined;
-    this.#unaddressed.clear();
-  }
-
-  async #maintain(): Promise<void> {
-    await maintainAuthority(this.#context).catch((error: unknown) =>
-      this.#context.logger.warn(`mesh: the root certificates are not up to date: ${errorMessage(error)}`),
-    );
-  }
-
-  #observe(changes: readonly Change[]): void {
-    for (const change of changes) if (change.table === "catalogServices" && change.after) this.#note(change.after);
-  }
-
-  #note(service: CatalogService): void {
-    const name = meshDestinationOf(service);
-    if (name === undefined || this.#context.state.get("virtualAddresses", caselessName(name))) return;
-    this.#unaddressed.add(name);
-    this.#schedule(BATCH_DELAY_MS);
-  }
-
-  #schedule(delayMs: number): void {
-    if (this.#stop === undefined || this.#unaddressed.size === 0) return;
-    this.#assignTimer ??= this.#context.clock.after(delayMs, () => inBackground(this.#assign()), true);
-  }
-
-  async #assign(): Promise<void> {
-    this.#assignTimer = undefined;
-    const services = [...this.#unaddressed].slice(0, BATCH);
-    if (services.length === 0) return;
-    try {
-      await this.#context.propose("virtualAddressesAssign", { services });
-      for (const name of services) this.#unaddressed.delete(name);
-      this.#schedule(BATCH_DELAY_MS);
-    } catch (error) {
-      this.#context.logger.debug(`mesh: services have no virtual address yet: ${errorMessage(error)}`);
-      this.#schedule(RETRY_MS);
-    }
-  }
+/** A leader loop that gives the mesh's services virtual addresses. A key is the name of a service. */
+export function virtualAddresses({ state, propose }: ServerContext): Reconciler {
+  const lacksAddress = (name: string): boolean => state.get("virtualAddresses", caselessName(name)) === undefined;
+  return {
+    name: "mesh-addresses",
+    pace: { coalesceMs: BATCH_DELAY_MS, batchSize: BATCH },
+    fullPass: {
+      *keys(view) {
+        for (const service of view.scanIndex("catalogServices", "byDestination")) yield meshDestinationOf(service);
+      },
+      hasWork: (name) =>
+        lacksAddress(name) && state.byIndex("catalogServices", "byDestination", caselessName(name)).length > 0,
+    },
+    observe(changes, queue) {
+      for (const change of changes) {
+        const name = change.table === "catalogServices" && change.after ? meshDestinationOf(change.after) : undefined;
+        if (name !== undefined && lacksAddress(name)) queue.enqueue(name);
+      }
+    },
+    reconcile: (services) => propose("virtualAddressesAssign", { services: [...services] }),
+  };
 }

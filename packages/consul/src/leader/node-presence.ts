@@ -1,6 +1,6 @@
+import { type LoopQueue, type Pace, type Reconciler, TICK } from "@steppe/leader";
 import type { Member } from "@steppe/peers";
 import type { ServerContext } from "@steppe/server-context";
-import { errorMessage, inBackground, type Timer } from "@steppe/shared";
 import {
   type CatalogDeregistration,
   type CatalogRegistration,
@@ -22,45 +22,36 @@ import { hostOf, nodeNameOf, portOf } from "../handlers/members.js";
 
 const INTERVAL_MS = 1000;
 
+/** The part of the server context that the loops of the catalog use. */
+export type CatalogContext = Pick<ServerContext, "state" | "clock" | "propose"> & {
+  readonly config: Pick<ServerContext["config"], "region">;
+  readonly members: Pick<ServerContext["members"], "members">;
+};
+
 /**
  * A leader loop that mirrors the cluster's nodes in the catalog: servers from the membership, and node agents from
  * their heartbeats. It maintains each node's `serfHealth` check, on which sessions and services depend, and registers
  * the servers as the service `consul`.
  */
-export class NodePresence {
-  readonly #context: ServerContext;
-  #timer: Timer | undefined;
-  #busy = false;
+export class NodePresence implements Reconciler {
+  readonly name = "catalog-nodes";
+  readonly pace: Pace = { intervalMs: INTERVAL_MS };
+  readonly #context: CatalogContext;
 
-  constructor(context: ServerContext) {
+  constructor(context: CatalogContext) {
     this.#context = context;
   }
 
-  start(): void {
-    this.#timer = this.#context.clock.every(INTERVAL_MS, () => inBackground(this.#sync()), true);
-    inBackground(this.#sync());
+  start(queue: LoopQueue): void {
+    queue.enqueue(TICK);
   }
 
-  stop(): void {
-    this.#timer?.clear();
-    this.#timer = undefined;
-  }
-
-  async #sync(): Promise<void> {
-    if (this.#busy) return;
-    this.#busy = true;
-    try {
-      const wanted = this.#desiredRegistrations();
-      const { state, clock } = this.#context;
-      const registrations = [...wanted.values()].filter((registration) => !isInCatalog(state, registration));
-      if (registrations.length > 0)
-        await this.#context.propose("catalogRegister", { registrations, nowMs: clock.nowMs() });
-      await this.#removeDeparted(wanted);
-    } catch (error) {
-      this.#context.logger.debug(`consul: the catalog's nodes are not up to date yet: ${errorMessage(error)}`);
-    } finally {
-      this.#busy = false;
-    }
+  async reconcile(): Promise<void> {
+    const wanted = this.#desiredRegistrations();
+    const { state, clock, propose } = this.#context;
+    const registrations = [...wanted.values()].filter((registration) => !isInCatalog(state, registration));
+    if (registrations.length > 0) await propose("catalogRegister", { registrations, nowMs: clock.nowMs() });
+    await this.#removeDeparted(wanted);
   }
 
   /** Deregisters members that have left and purged node agents, and the `consul` service of former servers. */

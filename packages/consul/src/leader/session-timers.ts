@@ -1,6 +1,7 @@
 import type { ServerContext } from "@steppe/server-context";
-import { Deadlines } from "@steppe/leader";
-import { errorMessage, MonotonicDeadline, parseDuration, type Timer } from "@steppe/shared";
+import { Deadlines, type LoopQueue, type Pace, type Reconciler } from "@steppe/leader";
+import { MonotonicDeadline, parseDuration } from "@steppe/shared";
+import type { Change } from "@steppe/state";
 import { LOCK_DELAY_MAX_MS, type Session } from "@steppe/structs";
 
 /**
@@ -17,11 +18,11 @@ const TOMBSTONE_MS = 15 * 60_000;
  * Expires sessions on the leader. Renewals are held only in memory. A new leader restarts every session's timer, so
  * that a failover never expires one early.
  */
-export class SessionTimers {
+export class SessionTimers implements Reconciler {
+  readonly name = "consul-sessions";
+  readonly pace: Pace = { intervalMs: COLLECT_INTERVAL_MS };
   readonly #context: ServerContext;
   readonly #deadlines: Deadlines;
-  #unsubscribe: (() => void)[] = [];
-  #collect: Timer | undefined;
   /** When each lock delay ends at the latest, by key. */
   #lockDelays = new Map<string, MonotonicDeadline>();
 
@@ -35,27 +36,23 @@ export class SessionTimers {
     });
   }
 
-  start(): void {
-    const { state, clock } = this.#context;
-    this.#armAll();
-    this.#unsubscribe = [
-      state.subscribe((changes) => {
-        for (const change of changes) {
-          if (change.table === "keyLockDelays" && change.after)
-            this.#lockDelays.set(change.key, new MonotonicDeadline(clock, change.after.UntilMs, LOCK_DELAY_MAX_MS));
-          if (change.table !== "sessions") continue;
-          if (change.after === undefined) this.#deadlines.delete(change.key);
-          else if (change.before === undefined) this.#arm(change.after);
-        }
-      }),
-      state.onRestore(() => this.#armAll()),
-    ];
-    this.#collect = clock.every(COLLECT_INTERVAL_MS, () => this.#collectGarbage(), true);
+  start(queue: LoopQueue): void {
+    this.#deadlines.start(queue);
+    for (const session of this.#context.state.scan("sessions")) this.#arm(session);
+  }
+
+  observe(changes: readonly Change[]): void {
+    const { clock } = this.#context;
+    for (const change of changes) {
+      if (change.table === "keyLockDelays" && change.after)
+        this.#lockDelays.set(change.key, new MonotonicDeadline(clock, change.after.UntilMs, LOCK_DELAY_MAX_MS));
+      if (change.table !== "sessions") continue;
+      if (change.after === undefined) this.#deadlines.delete(change.key);
+      else if (change.before === undefined) this.#arm(change.after);
+    }
   }
 
   stop(): void {
-    for (const end of this.#unsubscribe.splice(0)) end();
-    this.#collect?.clear();
     this.#lockDelays.clear();
     this.#deadlines.stop();
   }
@@ -70,12 +67,6 @@ export class SessionTimers {
   #arm(session: Session): void {
     const ttlNs = parseDuration(session.TTL) ?? 0;
     if (ttlNs > 0) this.#deadlines.set(session.ID, (ttlNs / 1e6) * GRACE);
-  }
-
-  #armAll(): void {
-    this.#deadlines.stop();
-    this.#deadlines.start();
-    for (const session of this.#context.state.scan("sessions")) this.#arm(session);
   }
 
   /**
@@ -99,12 +90,11 @@ export class SessionTimers {
     return endMs;
   }
 
-  #collectGarbage(): void {
-    const { state, clock, logger } = this.#context;
+  /** Deletes old tombstones, and lock delays that have ended. */
+  async reconcile(): Promise<void> {
+    const { state, clock, propose } = this.#context;
     if (state.count("keyTombstones") === 0 && state.count("keyLockDelays") === 0) return;
     const nowMs = clock.nowMs();
-    this.#context
-      .propose("keyValueCollect", { deletedBeforeMs: nowMs - TOMBSTONE_MS, nowMs: this.#lockDelaysEndMs(nowMs) })
-      .catch((error: unknown) => logger.debug(`consul: cannot collect tombstones yet: ${errorMessage(error)}`));
+    await propose("keyValueCollect", { deletedBeforeMs: nowMs - TOMBSTONE_MS, nowMs: this.#lockDelaysEndMs(nowMs) });
   }
 }

@@ -52,7 +52,7 @@ test("jobs' services are listed without the catalog, and once when it has them t
   register("2", "critical", { Provider: "nomad" });
   register("3", "pending", { Namespace: "ops" });
   expect(await services()).toEqual(["web@default consul,nomad 1/0/1", "web@ops nomad 0/0/1"]);
-  consul.api.lead(true);
+  consul.loops.start();
   const Check = { Name: "disk", Status: "warning" };
   await put("/v1/catalog/register", { Node: "far", Address: "10.0.0.9", Service: { Service: "web" }, Check });
   await until(() => consul.server.state.byIndex("catalogServices", "byName", "web").length === 4, "the catalog");

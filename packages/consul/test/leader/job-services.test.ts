@@ -11,7 +11,7 @@ let consul: TestConsul;
 
 beforeEach(async () => {
   consul = new TestConsul();
-  consul.api.lead(true);
+  consul.loops.start();
   await consul.json("PUT", "/v1/catalog/register", { Node: "other", Address: "10.0.0.9" });
   await consul.server.addNode(NODE);
 });

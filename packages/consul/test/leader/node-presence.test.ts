@@ -11,7 +11,7 @@ let consul: TestConsul;
 
 beforeEach(async () => {
   consul = new TestConsul();
-  consul.api.lead(true);
+  consul.loops.start();
   // This API has no port: it keeps the catalog once another server's is used, and tells that of itself.
   await consul.json("PUT", "/v1/catalog/register", { Node: "other", Address: "10.0.0.9" });
   await until(makesSession);

@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, expect, test } from "@jest/globals";
+import { LoopRunner } from "@steppe/leader";
 import type { Session } from "@steppe/structs";
 
 import { TestServer } from "../../../nomad/test/handlers/fixture.js";
@@ -18,6 +19,7 @@ const session = {
 let clock: ManualClock;
 let server: TestServer;
 let timers: SessionTimers;
+let runner: LoopRunner;
 let refusals: number;
 
 beforeEach(() => {
@@ -29,11 +31,12 @@ beforeEach(() => {
     propose: (name, payload) =>
       refusals-- > 0 ? Promise.reject(new Error("the log is full")) : server.context.propose(name, payload),
   });
-  timers.start();
+  runner = new LoopRunner(server.context, [timers]);
+  runner.start();
   server.apply("catalogRegister", { registrations: [{ node: managedNode("n", "", "10.0.0.1", "dc") }], nowMs: 0 });
   server.apply("sessionCreate", { session } as never);
 });
-afterEach(() => timers.stop());
+afterEach(() => runner.stop());
 
 const exists = () => server.state.get("sessions", "s") !== undefined;
 const renew = () => timers.renew(session as unknown as Session);

@@ -1,4 +1,12 @@
-import { Deadlines, nodeEvaluations } from "@steppe/leader";
+import {
+  Deadlines,
+  type LoopQueue,
+  type LoopRun,
+  nodeEvaluations,
+  type Pace,
+  type Reconciler,
+  TICK,
+} from "@steppe/leader";
 import type { Change } from "@steppe/state";
 import { type ControllerHost, HostMode, NodeStatus } from "@steppe/structs";
 
@@ -6,14 +14,7 @@ import { changeMode, drainFor, forcedDrain } from "../hosts/host-modes.js";
 import type { HostReports } from "../hosts/host-reports.js";
 import type { RenewableDeadlines } from "../dependencies.js";
 import type { ControllerSettings } from "../settings.js";
-import {
-  runAndLogFailure,
-  type LeaderLoop,
-  type LoopContext,
-  repeat,
-  resolutionOf,
-  ROWS_PER_COMMAND,
-} from "./loop-context.js";
+import { type LoopContext, resolutionOf, ROWS_PER_COMMAND } from "./loop-context.js";
 
 /**
  * A leader loop for the deadlines of hosts. A new leader restarts all timers.
@@ -22,20 +23,22 @@ import {
  * - A terminated host is kept for `retention`, so that its machine receives the order again if it returns.
  * - A host with a limited lifetime is drained and then terminated.
  */
-export class HostTimers implements LeaderLoop, RenewableDeadlines {
+export class HostTimers implements Reconciler, RenewableDeadlines {
+  readonly name = "controller-hosts";
+  readonly pace: Pace;
   readonly #context: LoopContext;
   readonly #settings: ControllerSettings;
   readonly #reports: HostReports;
   readonly #heartbeats: Deadlines;
   readonly #silence: Deadlines;
   readonly #retention: Deadlines;
-  #stops: (() => void)[] = [];
 
   constructor(context: LoopContext, settings: ControllerSettings, reports: HostReports) {
     this.#context = context;
     this.#settings = settings;
     this.#reports = reports;
     const { heartbeatMs, missedHeartbeats, silenceMs } = settings;
+    this.pace = { intervalMs: heartbeatMs };
     this.#heartbeats = new Deadlines(context, {
       action: "mark a host down",
       resolutionMs: resolutionOf(heartbeatMs * missedHeartbeats),
@@ -50,20 +53,15 @@ export class HostTimers implements LeaderLoop, RenewableDeadlines {
     this.#retention = new Deadlines(context, { ...removal, expire: (ids) => this.#remove(ids) });
   }
 
-  start(): void {
+  start(queue: LoopQueue): void {
     const { state } = this.#context;
-    this.#heartbeats.start();
-    this.#silence.start();
-    this.#retention.start();
+    this.#heartbeats.start(queue);
+    this.#silence.start(queue);
+    this.#retention.start(queue);
     for (const host of state.scan("controllerHosts")) this.renew(host.ID);
-    this.#stops = [
-      state.subscribe((changes) => this.#observe(changes)),
-      repeat(this.#context, this.#settings.heartbeatMs, () => this.#expire()),
-    ];
   }
 
   stop(): void {
-    for (const stop of this.#stops.splice(0)) stop();
     this.#heartbeats.stop();
     this.#silence.stop();
     this.#retention.stop();
@@ -77,7 +75,7 @@ export class HostTimers implements LeaderLoop, RenewableDeadlines {
     this.#retention.set(id, Math.max(silenceMs, retentionMs));
   }
 
-  #observe(changes: readonly Change[]): void {
+  observe(changes: readonly Change[]): void {
     for (const change of changes) {
       if (change.table !== "controllerHosts" || change.after !== undefined) continue;
       this.#heartbeats.delete(change.key);
@@ -112,7 +110,8 @@ export class HostTimers implements LeaderLoop, RenewableDeadlines {
     await this.#context.propose("hostRemove", { hostIDs: existing, nowMs, evaluations });
   }
 
-  async #expire(): Promise<void> {
+  /** Drains and terminates the hosts whose lifetime ends. */
+  async reconcile(_keys: readonly string[], run: LoopRun): Promise<void> {
     const { state, clock } = this.#context;
     const nowMs = clock.nowMs();
     const due: ControllerHost[] = [];
@@ -126,9 +125,8 @@ export class HostTimers implements LeaderLoop, RenewableDeadlines {
       if (!expired && (host.Mode === HostMode.drain || host.Mode === HostMode.terminate)) continue;
       const drainStrategy = expired ? forcedDrain(clock) : drainFor(clock, host.ExpiresAtMs - nowMs);
       const mode = expired ? HostMode.terminate : HostMode.drain;
-      await runAndLogFailure(this.#context, `to ${mode} host ${host.ID}`, () =>
-        changeMode(this.#context, this.#reports, host, { mode, ...reason, drainStrategy }),
-      );
+      const change = { mode, ...reason, drainStrategy };
+      await changeMode(this.#context, this.#reports, host, change).catch((error: unknown) => run.fail([TICK], error));
     }
   }
 }

@@ -1,4 +1,4 @@
-import { Deadlines, moveAllocations } from "@steppe/leader";
+import { Deadlines, type LoopQueue, moveAllocations, type Pace, type Reconciler } from "@steppe/leader";
 import { type Change, jobKey } from "@steppe/state";
 import {
   AllocClientStatus,
@@ -14,14 +14,7 @@ import { runtimeSeconds } from "../hosts/launches.js";
 import { lossEvaluations } from "../hosts/status-report.js";
 import type { RenewableDeadlines } from "../dependencies.js";
 import type { ControllerSettings } from "../settings.js";
-import {
-  runAndLogFailure,
-  type LeaderLoop,
-  type LoopContext,
-  repeat,
-  resolutionOf,
-  ROWS_PER_COMMAND,
-} from "./loop-context.js";
+import { type LoopContext, resolutionOf, ROWS_PER_COMMAND } from "./loop-context.js";
 
 const RUNTIME_CHECKS_PER_GRACE = 20;
 const RUNTIME_CHECK_MAX_MS = 30_000;
@@ -31,21 +24,25 @@ const RUNTIME_CHECK_MAX_MS = 30_000;
  * instance whose launch has finished is terminated. A launch that exceeds its runtime and the grace period is stopped
  * and replaced.
  */
-export class InstanceTimers implements LeaderLoop, RenewableDeadlines {
+export class InstanceTimers implements Reconciler, RenewableDeadlines {
+  readonly name = "controller-instances";
+  readonly pace: Pace;
   readonly #context: LoopContext;
   readonly #settings: ControllerSettings;
   readonly #checkIns: Deadlines;
   /** Instances whose launch has finished. */
   readonly #orphans: Deadlines;
   readonly #statuses: Map<string, unknown>;
-  #stops: (() => void)[] = [];
 
   /** `statuses` holds each running instance's last check-in. This loop removes the entries of finished ones. */
   constructor(context: LoopContext, settings: ControllerSettings, statuses: Map<string, unknown>) {
     this.#statuses = statuses;
     this.#context = context;
     this.#settings = settings;
-    const { checkInMs, missedCheckIns } = settings;
+    const { checkInMs, missedCheckIns, instanceGraceMs } = settings;
+    this.pace = {
+      intervalMs: Math.min(RUNTIME_CHECK_MAX_MS, Math.max(100, instanceGraceMs / RUNTIME_CHECKS_PER_GRACE)),
+    };
     this.#checkIns = new Deadlines(context, {
       action: "fail silent engine instances",
       resolutionMs: resolutionOf(checkInMs * missedCheckIns),
@@ -60,26 +57,19 @@ export class InstanceTimers implements LeaderLoop, RenewableDeadlines {
     });
   }
 
-  start(): void {
+  start(queue: LoopQueue): void {
     const { state } = this.#context;
-    const { instanceGraceMs } = this.#settings;
-    this.#checkIns.start();
-    this.#orphans.start();
+    this.#checkIns.start(queue);
+    this.#orphans.start(queue);
     for (const instance of state.scan("engineInstances")) {
       if (instance.Status !== "active") continue;
       this.renew(instance.ID);
       if (instance.LaunchID !== "" && isFinished(state.get("allocations", instance.LaunchID)))
         this.#orphans.set(instance.ID, 0);
     }
-    const intervalMs = Math.min(RUNTIME_CHECK_MAX_MS, Math.max(100, instanceGraceMs / RUNTIME_CHECKS_PER_GRACE));
-    this.#stops = [
-      state.subscribe((changes) => this.#observe(changes)),
-      repeat(this.#context, intervalMs, () => this.#stopOverdue()),
-    ];
   }
 
   stop(): void {
-    for (const stop of this.#stops.splice(0)) stop();
     this.#checkIns.stop();
     this.#orphans.stop();
     this.#statuses.clear();
@@ -89,7 +79,7 @@ export class InstanceTimers implements LeaderLoop, RenewableDeadlines {
     this.#checkIns.set(id, this.#settings.checkInMs * this.#settings.missedCheckIns);
   }
 
-  #observe(changes: readonly Change[]): void {
+  observe(changes: readonly Change[]): void {
     for (const change of changes) {
       if (change.table === "engineInstances") {
         if (change.after?.Status === "active") this.renew(change.key);
@@ -128,7 +118,8 @@ export class InstanceTimers implements LeaderLoop, RenewableDeadlines {
     await propose("instancesEnd", { instances, allocs, evaluations, nowMs });
   }
 
-  async #stopOverdue(): Promise<void> {
+  /** Stops the launches whose time is over. */
+  async reconcile(): Promise<void> {
     const { state, clock } = this.#context;
     const nowMs = clock.nowMs();
     const overdue: Allocation[] = [];
@@ -137,10 +128,7 @@ export class InstanceTimers implements LeaderLoop, RenewableDeadlines {
         if (this.#isOverdue(alloc, nowMs)) overdue.push(alloc);
     }
     if (overdue.length === 0) return;
-    const stopped = overdue.slice(0, ROWS_PER_COMMAND);
-    await runAndLogFailure(this.#context, "to stop launches whose time is over", () =>
-      moveAllocations(this.#context, stopped, EvalTrigger.allocStop),
-    );
+    await moveAllocations(this.#context, overdue.slice(0, ROWS_PER_COMMAND), EvalTrigger.allocStop);
   }
 
   #isOverdue(alloc: Allocation, nowMs: number): boolean {

@@ -1,17 +1,10 @@
-import { Deadlines } from "@steppe/leader";
+import { Deadlines, type LoopQueue, type Pace, type Reconciler } from "@steppe/leader";
 import { type Change, queuePrefix } from "@steppe/state";
 import { type WorkItem, WorkStatus } from "@steppe/structs";
 
 import type { RenewableDeadlines } from "../dependencies.js";
 import type { ControllerSettings } from "../settings.js";
-import {
-  runAndLogFailure,
-  type LeaderLoop,
-  type LoopContext,
-  repeat,
-  resolutionOf,
-  ROWS_PER_COMMAND,
-} from "./loop-context.js";
+import { type LoopContext, resolutionOf, ROWS_PER_COMMAND } from "./loop-context.js";
 
 const DUE_CHECK_MS = 200;
 const COLLECT_MS = 10_000;
@@ -20,15 +13,20 @@ const COLLECT_MS = 10_000;
  * A leader loop that requeues work with an expired lease, releases delayed items, and deletes old finished ones. Lease
  * renewals are held only in memory. A new leader restarts every lease, so that a failover expires none.
  */
-export class WorkLeases implements LeaderLoop, RenewableDeadlines {
+export class WorkLeases implements Reconciler, RenewableDeadlines {
+  readonly name = "controller-work";
+  readonly pace: Pace = { intervalMs: DUE_CHECK_MS };
+  /** The loop that deletes finished work and instances. */
+  readonly collector: Reconciler;
   readonly #context: LoopContext;
   readonly #settings: ControllerSettings;
   readonly #leases: Deadlines;
-  #stops: (() => void)[] = [];
 
   constructor(context: LoopContext, settings: ControllerSettings) {
     this.#context = context;
     this.#settings = settings;
+    const intervalMs = Math.min(COLLECT_MS, Math.max(100, settings.retentionMs / 10));
+    this.collector = { name: "controller-garbage", pace: { intervalMs }, reconcile: () => this.#collect() };
     this.#leases = new Deadlines(context, {
       action: "take back expired leases of work",
       resolutionMs: resolutionOf(settings.leaseMs),
@@ -37,20 +35,13 @@ export class WorkLeases implements LeaderLoop, RenewableDeadlines {
     });
   }
 
-  start(): void {
+  start(queue: LoopQueue): void {
     const { state } = this.#context;
-    this.#leases.start();
+    this.#leases.start(queue);
     for (const item of state.scanIndex("workItems", "byInstance")) this.#leases.set(item.ID, this.#settings.leaseMs);
-    const collectMs = Math.min(COLLECT_MS, Math.max(100, this.#settings.retentionMs / 10));
-    this.#stops = [
-      state.subscribe((changes) => this.#observe(changes)),
-      repeat(this.#context, DUE_CHECK_MS, () => this.#releaseDue()),
-      repeat(this.#context, collectMs, () => this.#collect()),
-    ];
   }
 
   stop(): void {
-    for (const stop of this.#stops.splice(0)) stop();
     this.#leases.stop();
   }
 
@@ -59,7 +50,7 @@ export class WorkLeases implements LeaderLoop, RenewableDeadlines {
     if (this.#leases.has(id)) this.#leases.set(id, this.#settings.leaseMs);
   }
 
-  #observe(changes: readonly Change[]): void {
+  observe(changes: readonly Change[]): void {
     for (const change of changes) {
       if (change.table !== "workItems") continue;
       if (change.after?.Status === WorkStatus.leased) this.#leases.set(change.key, this.#settings.leaseMs);
@@ -76,7 +67,8 @@ export class WorkLeases implements LeaderLoop, RenewableDeadlines {
     if (expired.length > 0) await propose("workRelease", { expired, dueIDs: [], nowMs: clock.nowMs() });
   }
 
-  async #releaseDue(): Promise<void> {
+  /** Releases the delayed items that are due. */
+  async reconcile(): Promise<void> {
     const { state, clock, propose } = this.#context;
     const nowMs = clock.nowMs();
     const dueIDs: string[] = [];
@@ -85,9 +77,7 @@ export class WorkLeases implements LeaderLoop, RenewableDeadlines {
       dueIDs.push(item.ID);
     }
     if (dueIDs.length === 0) return;
-    await runAndLogFailure(this.#context, "to release delayed work", () =>
-      propose("workRelease", { expired: [], dueIDs, nowMs }),
-    );
+    await propose("workRelease", { expired: [], dueIDs, nowMs });
   }
 
   async #collect(): Promise<void> {
@@ -98,9 +88,7 @@ export class WorkLeases implements LeaderLoop, RenewableDeadlines {
     if (itemIDs.length < ROWS_PER_COMMAND)
       for (const each of this.#orphans(ROWS_PER_COMMAND - itemIDs.length)) itemIDs.push(each);
     if (instanceIDs.length + itemIDs.length === 0) return;
-    await runAndLogFailure(this.#context, "to delete finished work and instances", () =>
-      propose("controllerCollect", { instanceIDs, itemIDs }),
-    );
+    await propose("controllerCollect", { instanceIDs, itemIDs });
   }
 
   /** Finds items of deleted engines. It reads one item per engine, and skips the rest of an existing engine's queue. */

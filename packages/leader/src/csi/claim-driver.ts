@@ -1,5 +1,5 @@
 import type { ServerContext } from "@steppe/server-context";
-import { Backoff, errorMessage, inBackground, KeyedMutex, pause } from "@steppe/shared";
+import { errorMessage, KeyedMutex } from "@steppe/shared";
 import {
   type Change,
   csiClaimKey,
@@ -7,6 +7,7 @@ import {
   type PayloadOf,
   pluginIDsOf,
   pluginStateOn,
+  type ReadView,
   storageKey,
 } from "@steppe/state";
 import {
@@ -20,7 +21,8 @@ import {
   terminalStatus,
 } from "@steppe/structs";
 
-import type { LeaderContext, LeaderLoop } from "../leader-context.js";
+import type { LeaderContext } from "../leader-context.js";
+import type { FullPass, LoopQueue, LoopRun, Pace, Reconciler } from "../leader-loop.js";
 import {
   callController,
   controllerAbilities,
@@ -35,13 +37,10 @@ type Context = LeaderContext & PluginCallContext & { readonly raft: Pick<ServerC
 /** How long a node agent has to release a finished allocation's volume by itself, before the leader asks it to. */
 const NODE_RELEASE_GRACE_MS = 10_000;
 const RETRY = { minMs: 1000, maxMs: 30_000 };
+/** High, so that the claims of a plugin that hangs do not hold up those of other plugins. */
+const CONCURRENCY = 1024;
 
 type Action = "release" | "unmount" | "attach" | "detach";
-
-/** The work on one claim. Aborting `wake` ends a wait, so that the claim is looked at again. */
-interface Task {
-  wake: AbortController;
-}
 
 /**
  * Takes each claim on a CSI volume to its next step, and retries until the plugin succeeds. Everything that it needs is
@@ -49,10 +48,15 @@ interface Task {
  *
  * It never gives up a claim on a node that is down, because the task there may still be writing.
  */
-export class CSIClaimDriver implements LeaderLoop {
+export class CSIClaimDriver implements Reconciler {
+  readonly name = "csi-claims";
+  readonly pace: Pace = { concurrency: CONCURRENCY, retry: RETRY };
+  readonly fullPass: FullPass = { keys: claimKeys, hasWork: (key) => this.#hasWork(key) };
   readonly #context: Context;
-  /** By the claim's key. */
-  readonly #tasks = new Map<string, Task>();
+  /** The claims whose node agent has been given time to release them. */
+  readonly #leftToNode = new Set<string>();
+  /** Ends a call to a node agent, so that the claim is looked at again. */
+  readonly #nodeCalls = new Map<string, AbortController>();
   /** The controller steps of one volume run one after another, as the CSI specification asks. */
   readonly #volumes = new KeyedMutex();
 
@@ -60,58 +64,47 @@ export class CSIClaimDriver implements LeaderLoop {
     this.#context = context;
   }
 
-  start(): void {
-    for (const claim of this.#context.state.scan("csiClaims")) this.#examine(claim);
-  }
-
   stop(): void {
-    for (const { wake } of this.#tasks.values()) wake.abort();
-    this.#tasks.clear();
+    this.#leftToNode.clear();
+    for (const call of this.#nodeCalls.values()) call.abort();
   }
 
-  observe(changes: readonly Change[]): void {
-    const { state } = this.#context;
-    if (state.count("csiClaims") + this.#tasks.size === 0) return;
+  observe(changes: readonly Change[], queue: LoopQueue): void {
+    const hasClaims = this.#context.state.count("csiClaims") > 0;
     for (const change of changes) {
-      if (change.table === "csiClaims") {
-        if (!change.after) this.#tasks.get(change.key)?.wake.abort();
-        else if (change.before?.Step !== change.after.Step) this.#examine(change.after);
-      } else if (change.table === "allocations") this.#allocationChanged(change);
-      else if (change.table === "nodes") this.#nodeChanged(change);
+      if (change.table === "csiClaims" && change.before?.Step !== change.after?.Step) this.#examine(change.key, queue);
+      else if (hasClaims && change.table === "allocations") this.#allocationChanged(change, queue);
+      else if (hasClaims && change.table === "nodes") this.#nodeChanged(change, queue);
     }
   }
 
-  #allocationChanged({ before, after }: Change<"allocations">): void {
+  #allocationChanged({ before, after }: Change<"allocations">, queue: LoopQueue): void {
     if (!before || (after?.ClientStatus === before.ClientStatus && after.DesiredStatus === before.DesiredStatus))
       return;
-    for (const { name: VolumeID } of csiUses(before)) {
-      const key = csiClaimKey({ Namespace: before.Namespace, VolumeID, AllocID: before.ID });
-      const claim = this.#context.state.get("csiClaims", key);
-      if (claim) this.#examine(claim);
-    }
+    for (const { name: VolumeID } of csiUses(before))
+      this.#examine(csiClaimKey({ Namespace: before.Namespace, VolumeID, AllocID: before.ID }), queue);
   }
 
   /** A node or a plugin that is back need not wait for the end of a back-off. */
-  #nodeChanged({ key, before, after }: Change<"nodes">): void {
+  #nodeChanged({ key, before, after }: Change<"nodes">, queue: LoopQueue): void {
     if (after?.Status !== NodeStatus.ready) return;
     const { state } = this.#context;
     const changed = pluginIDsOf(after).filter((id) => pluginStateOn(before, id) !== pluginStateOn(after, id));
     if (changed.length > 0 || before?.Status !== after.Status)
-      for (const claim of state.byIndex("csiClaims", "byNode", key)) this.#examine(claim);
+      for (const claim of state.byIndex("csiClaims", "byNode", key)) this.#examine(csiClaimKey(claim), queue);
     if (!changed.some((id) => Object.hasOwn(after.CSIControllerPlugins, id))) return;
-    for (const [claimKey, { wake }] of this.#tasks)
-      if (changed.includes(state.get("csiClaims", claimKey)?.PluginID ?? "")) wake.abort();
+    for (const claim of state.scan("csiClaims"))
+      if (changed.includes(claim.PluginID)) this.#examine(csiClaimKey(claim), queue);
   }
 
-  #examine(claim: CSIClaim): void {
-    const key = csiClaimKey(claim);
-    const running = this.#tasks.get(key);
-    if (running) return running.wake.abort();
-    if (this.#actionFor(claim) === undefined) return;
-    const task = { wake: new AbortController() };
-    this.#tasks.set(key, task);
-    // Not at once: the caller is inside the application of a log entry.
-    inBackground(Promise.resolve().then(() => this.#run(key, task)));
+  #examine(key: string, queue: LoopQueue): void {
+    this.#nodeCalls.get(key)?.abort();
+    if (queue.has(key) || this.#hasWork(key)) queue.enqueue(key);
+  }
+
+  #hasWork(key: string): boolean {
+    const claim = this.#context.state.get("csiClaims", key);
+    return claim !== undefined && this.#actionFor(claim) !== undefined;
   }
 
   #actionFor({ Step, AllocID, NodeID }: CSIClaim): Action | undefined {
@@ -127,32 +120,27 @@ export class CSIClaimDriver implements LeaderLoop {
     return Step === CSIClaimStep.attaching ? "attach" : undefined;
   }
 
-  async #run(key: string, task: Task): Promise<void> {
-    const { state, clock, random, logger } = this.#context;
-    const backoff = new Backoff({ ...RETRY, random });
-    const isCurrent = (): boolean => this.#tasks.get(key) === task;
-    let hasWaitedForNode = false;
-    while (isCurrent()) {
-      const claim = state.get("csiClaims", key);
-      const action = claim && this.#actionFor(claim);
-      if (!claim || !action) return void this.#tasks.delete(key);
-      const { signal } = (task.wake = new AbortController());
-      if (action === "unmount" && !hasWaitedForNode) {
-        hasWaitedForNode = true;
-        await pause(clock, NODE_RELEASE_GRACE_MS, signal);
-        continue;
-      }
-      try {
-        await this.#perform(action, claim, signal, isCurrent);
-        backoff.reset();
-      } catch (error) {
-        if (signal.aborted) continue;
-        const Message = errorMessage(error);
-        if (backoff.isNewReason(Message))
-          logger.warn(`cannot ${action} a CSI volume, will retry`, { volume: claim.VolumeID, error: Message });
-        if (Message !== claim.Message) await this.#update(claim, { Message }).catch(() => undefined);
-        await pause(clock, backoff.nextMs(), signal);
-      }
+  async reconcile([key = ""]: readonly string[], run: LoopRun): Promise<void> {
+    const claim = this.#context.state.get("csiClaims", key);
+    const action = claim && this.#actionFor(claim);
+    if (!claim || !action) return void this.#leftToNode.delete(key);
+    if (action === "unmount" && !this.#leftToNode.has(key)) {
+      this.#leftToNode.add(key);
+      return run.enqueue(key, NODE_RELEASE_GRACE_MS);
+    }
+    const call = new AbortController();
+    const isCurrent = (): boolean => !run.signal.aborted;
+    this.#nodeCalls.set(key, call);
+    try {
+      await this.#perform(action, claim, call.signal, isCurrent);
+      run.enqueue(key);
+    } catch (error) {
+      if (call.signal.aborted) return;
+      const Message = errorMessage(error);
+      if (Message !== claim.Message) await this.#update(claim, { Message }).catch(() => undefined);
+      throw new Error(`cannot ${action} the CSI volume ${claim.VolumeID}: ${Message}`, { cause: error });
+    } finally {
+      this.#nodeCalls.delete(key);
     }
   }
 
@@ -222,6 +210,10 @@ export class CSIClaimDriver implements LeaderLoop {
   #update(claim: CSIClaim, change: PayloadOf<"csiClaimUpdate">["change"]): Promise<unknown> {
     return this.#context.propose("csiClaimUpdate", { key: csiClaimKey(claim), from: claim.Step, change });
   }
+}
+
+function* claimKeys(view: ReadView): Generator<string> {
+  for (const claim of view.scan("csiClaims")) yield csiClaimKey(claim);
 }
 
 const DETACHING = { Step: CSIClaimStep.detaching, Message: "" };

@@ -13,7 +13,8 @@ import {
   stateHeapBytes,
 } from "@steppe/state";
 
-import type { LeaderContext, LeaderLoop } from "../leader-context.js";
+import type { LeaderContext } from "../leader-context.js";
+import { type LoopQueue, type Pace, type Reconciler, TICK } from "../leader-loop.js";
 import { type OpenArchive, openArchive } from "./archive.js";
 import { archiveErrors } from "./errors.js";
 import { heapBudgetBytes } from "./heap-budget.js";
@@ -182,26 +183,28 @@ async function* wholeLines(chunks: AsyncIterable<Buffer>): AsyncGenerator<string
 
 function abandon({ propose, logger }: LeaderContext, restoreID: string): void {
   propose("restoreAbandon", { restoreID }).catch((error: unknown) => {
-    // The next leader or the next restore deletes them.
+    // `AbandonedRestores` or the next restore deletes them.
     logger.warn(`cannot delete the parts of a failed restore yet: ${errorMessage(error)}`);
   });
 }
 
 /** Frees the memory of a restore that ended with its leader's term. */
-export class AbandonedRestores implements LeaderLoop {
+export class AbandonedRestores implements Reconciler {
+  readonly name = "abandoned-restores";
+  readonly pace: Pace = { intervalMs: 60_000 };
   readonly #context: LeaderContext;
 
   constructor(context: LeaderContext) {
     this.#context = context;
   }
 
-  start(): void {
-    const { state } = this.#context;
-    const [part] = state.scan("restoreParts");
-    if (part !== undefined && !restoring.has(state)) abandon(this.#context, part.RestoreID);
+  start(queue: LoopQueue): void {
+    queue.enqueue(TICK);
   }
 
-  stop(): void {
-    // Nothing runs after `start`.
+  async reconcile(): Promise<void> {
+    const { state, propose } = this.#context;
+    const [part] = state.scan("restoreParts");
+    if (part !== undefined && !restoring.has(state)) await propose("restoreAbandon", { restoreID: part.RestoreID });
   }
 }

@@ -95,6 +95,7 @@ function agentMember(member: Member, context: ServerContext): AgentMember {
 function statistics(context: ServerContext): Record<string, Record<string, string>> {
   const { raft, members, client } = context;
   const all = members.members();
+  const loopErrors = context.duties.loopErrors();
   return {
     nomad: {
       server: "true",
@@ -104,6 +105,7 @@ function statistics(context: ServerContext): Record<string, Record<string, strin
       known_regions: String(new Set(all.map((member) => member.region)).size),
     },
     ...serverStatistics(context),
+    ...(Object.keys(loopErrors).length > 0 ? { leader_loop_errors: loopErrors } : {}),
     ...(client ? { client: { ...client.stats() } } : {}),
   };
 }

@@ -174,6 +174,7 @@ export class TestServer {
           this.collected++;
           return Promise.resolve();
         },
+        loopErrors: () => ({}),
         schedulerKinds: () => this.kinds,
         setSchedulerKinds: (kinds) => void (this.kinds = kinds),
       },

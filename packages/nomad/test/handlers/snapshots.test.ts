@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { describe, expect, test } from "@jest/globals";
-import { AbandonedRestores, SnapshotSchedule } from "@steppe/leader";
+import { AbandonedRestores, LoopRunner, SnapshotSchedule } from "@steppe/leader";
 import { clusterOf, exportKey, makePropose, originOf } from "@steppe/peers";
 import { tableNames } from "@steppe/state";
 
@@ -141,8 +141,10 @@ describe("a restore", () => {
   test("that its leader did not finish is deleted by the next leader", async () => {
     const server = emptyCluster("a");
     server.apply("restoreStageRows", { restoreID: "r", number: 0, table: "meta", rows: [] });
-    new AbandonedRestores(server.context).start();
+    const runner = new LoopRunner(server.context, [new AbandonedRestores(server.context)]);
+    runner.start();
     await until(() => server.state.count("restoreParts") === 0);
+    runner.stop();
     expect(() => server.apply("restoreCommit", { restoreID: "r", parts: 1, index: 100 })).toThrow();
   });
 });
