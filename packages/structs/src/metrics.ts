@@ -22,6 +22,8 @@ const blockedNodes = declareFor("leader", "gauge", ["datacenter", "node_class", 
 const group = declareFor("leader", "gauge", ["job", "namespace", "task_group"]);
 const queue = declareFor("leader", "gauge", ["engine_id", "engine", "namespace"]);
 const leaderCounter = declareFor("leader", "counter");
+const loop = declareFor("leader", "gauge", ["loop"]);
+const loopCounter = declareFor("leader", "counter", ["loop"]);
 const NODE = ["node_id", "datacenter", "node_class", "node_pool", "node_status", "node_scheduling_eligibility"];
 const client = declareFor("client", "gauge", NODE);
 const processor = declareFor("client", "gauge", [...NODE, "cpu"]);
@@ -114,6 +116,10 @@ export const METRICS = {
   "nomad.nomad.job_summary.failed": group("allocations", "failed allocations"),
   "nomad.nomad.job_summary.lost": group("allocations", "allocations on lost nodes"),
   "nomad.nomad.job_summary.unknown": group("allocations", "allocations on unreachable nodes"),
+  "steppe.leader.loop.last_run_age_seconds": loop("s", "time since the loop's last run or full pass ended"),
+  "steppe.leader.loop.failing": loop("0 or 1", "whether the loop has work whose last attempt failed"),
+  "steppe.leader.loop.failures": loopCounter("runs", "runs of the loop that failed; only for Prometheus"),
+  "steppe.leader.loop.repairs": loopCounter("repairs", "work that only a full pass found; only for Prometheus"),
   "steppe.work.queued": queue("work items", "work items waiting for an instance"),
   "steppe.work.delayed": queue("work items", "work items waiting for another attempt"),
   "steppe.work.leased": queue("work items", "work items in progress"),

@@ -94,8 +94,8 @@ export class MetricsRegistry implements Metrics {
 
   /** Starts the counters and timers of these publishers at zero. Prometheus misses the event that creates a series. */
   initialize(publishers: readonly MetricDeclaration["from"][]): void {
-    for (const [name, { kind, from }] of Object.entries(METRICS) as [MetricName, MetricDeclaration][]) {
-      if (!publishers.includes(from)) continue;
+    for (const [name, { kind, from, labels = [] }] of Object.entries(METRICS) as [MetricName, MetricDeclaration][]) {
+      if (!publishers.includes(from) || labels.length > 0) continue;
       if (kind === "counter") this.#total(name, name, NONE, 0);
       if (kind === "summary") this.#timer(name);
     }

@@ -6,7 +6,7 @@ import { blockedGauges } from "./blocked-gauges.js";
 import { jobGauges, type JobSummaryOptions } from "./job-gauges.js";
 import { type LeaderLoops, SCHEDULER_KINDS } from "@steppe/leader";
 import { failureTolerance, type RaftDriver } from "@steppe/peers";
-import type { MetricsRegistry } from "./metrics-registry.js";
+import type { LabelledGauge, MetricsRegistry } from "./metrics-registry.js";
 import { queueGauges } from "./queue-gauges.js";
 
 export interface GaugeSources {
@@ -64,6 +64,20 @@ function leaderReadings({ context, loops }: GaugeSources): Readings {
   };
 }
 
+function loopGauges({ context, loops }: GaugeSources): LabelledGauge[] {
+  return loops.status().flatMap(({ name: loop, lastRunMs, lastError, failures, repairs }) => {
+    const readings: Readings = {
+      ...(lastRunMs !== undefined && {
+        "steppe.leader.loop.last_run_age_seconds": Math.max(0, context.clock.nowMs() - lastRunMs) / 1000,
+      }),
+      "steppe.leader.loop.failing": lastError === undefined ? 0 : 1,
+      "steppe.leader.loop.failures": failures,
+      "steppe.leader.loop.repairs": repairs,
+    };
+    return entries(readings).map(([name, value]) => ({ name, value, labels: { loop } }));
+  });
+}
+
 const entries = (readings: Readings): [MetricName, number][] => Object.entries(readings) as [MetricName, number][];
 
 /** Collects a server's gauges before each report. The leader's gauges disappear when it loses leadership. */
@@ -84,6 +98,12 @@ export function registerServerGauges(metrics: MetricsRegistry, sources: GaugeSou
       if (ms !== undefined) metrics.sample("nomad.raft.leader.lastContact", ms);
     }
     const own = readings.map(([name, value]) => ({ name, value, labels: {} }));
-    metrics.replaceGauges("leader", [...own, ...ofJobs, ...ofQueues, ...ofBlocked]);
+    metrics.replaceGauges("leader", [
+      ...own,
+      ...ofJobs,
+      ...ofQueues,
+      ...ofBlocked,
+      ...(leads ? loopGauges(sources) : []),
+    ]);
   });
 }
