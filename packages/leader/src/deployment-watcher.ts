@@ -160,7 +160,6 @@ export class DeploymentWatcher implements LeaderLoop {
           StatusDescription: description,
         },
         job,
-        keepStable: true,
         decidedAt: state.index,
         evaluation: deploymentEvaluation(this.#context, deployment),
         nowNs: timestampNs(nowMs),

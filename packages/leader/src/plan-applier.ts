@@ -289,7 +289,7 @@ export class PlanApplier {
       const deferrable = this.#parts.length === 0;
       const plans = batch.map((part) => part.payload);
       const nowNs = timestampNs(this.#context.clock.nowMs());
-      const payload = { plans, nowNs, claimVolumes: true, keepNewerWrites: true, changeGoals: true };
+      const payload = { plans, nowNs };
       await this.#context.propose("planApply", payload, { deferrable });
       applied = true;
     } catch (error) {

@@ -115,7 +115,7 @@ describe("jobs", () => {
     tag(job, version);
     stop(job);
     await gc();
-    expect([jobIDs(), cluster.store.count("jobVersions")]).toEqual([["web"], 1]);
+    expect([jobIDs(), cluster.store.count("jobVersions")]).toEqual([["web"], 2]);
     cluster.apply("jobVersionTag", { namespace: "default", jobID: "web", name: "golden", tag: null });
     await gc();
     expect(jobIDs()).toEqual([]);

@@ -1,5 +1,5 @@
 import { type Random, seededRandom } from "@steppe/shared";
-import { type CommandName, encodeCommand, type PayloadOf, StateStore } from "@steppe/state";
+import { type CommandName, encodeCommand, LOG_VERSION, type PayloadOf, StateStore } from "@steppe/state";
 import {
   type Allocation,
   canonicalizeJob,
@@ -20,8 +20,8 @@ export class TestState {
   readonly store = new StateStore({ freeze: "deep" });
   readonly random: Random;
   nowMs = NOW_MS;
-  /** False for a region that still has servers that store no claims. */
-  claimVolumes = true;
+  /** Lower in a region that still has older servers. */
+  logVersion = LOG_VERSION;
   #index = 100;
 
   constructor(seed = 1) {
@@ -30,7 +30,8 @@ export class TestState {
 
   apply<N extends CommandName>(name: N, payload: PayloadOf<N>): unknown {
     this.#index++;
-    const [result] = this.store.apply([{ index: this.#index, term: 1, data: encodeCommand(name, payload) }]);
+    const data = encodeCommand(name, payload, this.logVersion);
+    const [result] = this.store.apply([{ index: this.#index, term: 1, data }]);
     if (result instanceof Error) throw result;
     return result;
   }
@@ -61,8 +62,6 @@ export class TestState {
 
   applyResult({ plan, evaluation, createdEvaluations }: SchedulerResult): void {
     this.apply("planApply", {
-      claimVolumes: this.claimVolumes,
-      changeGoals: true,
       plans: [
         {
           evalID: evaluation.ID,

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "@jest/globals";
+import { LOG_VERSION } from "@steppe/state";
 import type { Job, Node } from "@steppe/structs";
 
 import { explain, type Explanation } from "../src/index.js";
@@ -140,9 +141,9 @@ describe("sticky volumes", () => {
     volumeJob(mode, { Sticky: true }, { ...options, job: { ...prefer(node), ...options.job } });
   const claims = (state: TestState) => [...state.store.scan("volumeClaims")].filter(({ Released }) => !Released);
 
-  function started(options: JobOptions = {}, mode = "", claimVolumes = true) {
+  function started(options: JobOptions = {}, mode = "", logVersion = LOG_VERSION) {
     const state = new TestState();
-    state.claimVolumes = claimVolumes;
+    state.logVersion = logVersion;
     const [n1] = ["n1", "n2"].map((name) => addVolumeNode(state, name)) as [Node];
     expect(deploy(state, sticky("n1", options, mode))[0]).toBe("0 n1");
     for (const alloc of state.liveAllocs(sticky("n1"))) state.report(alloc, "running");
@@ -216,11 +217,11 @@ describe("sticky volumes", () => {
   });
 
   test("an allocation from before claims were stored keeps its volume, and gets its claim after the upgrade", () => {
-    const { state, n1 } = started({}, "", false);
+    const { state, n1 } = started({}, "", 2);
     setStatus(state, n1, "down");
     expect(deploy(state, sticky("n1"))).toEqual([]);
     expect(claims(state)).toEqual([]);
-    state.claimVolumes = true;
+    state.logVersion = LOG_VERSION;
     expect(deploy(state, sticky("n1"))).toEqual([]);
     expect(claims(state)).toMatchObject([{ NodeID: n1.ID }]);
   });

@@ -1,5 +1,5 @@
 import { assert } from "@steppe/shared";
-import { commandByName, type CommandName, type PayloadOf } from "./commands/index.js";
+import { commandByName, type CommandName, LOG_VERSION, type PayloadOf } from "./commands/index.js";
 
 /**
  * Raised when entries change in a way that older servers cannot read. Entries of every earlier format are still read.
@@ -16,11 +16,20 @@ let usedBytes = 0;
 
 /**
  * An entry's data: one byte of format version, two of the command's id (big-endian), then the payload's JSON text in
- * UTF-8.
+ * UTF-8. The entry is applied as `logVersion` prescribes, and omits the payload fields of later versions.
+ *
+ * The log version is a field of the JSON text, which older servers ignore. They would refuse a longer header.
  */
-export function encodeCommand<N extends CommandName>(name: N, payload: PayloadOf<N>): Uint8Array {
-  const { id, encode } = commandByName(name);
-  const text = JSON.stringify(encode ? encode(payload) : payload);
+export function encodeCommand<N extends CommandName>(
+  name: N,
+  payload: PayloadOf<N>,
+  logVersion: number = LOG_VERSION,
+): Uint8Array {
+  const { id, encode, later = {}, corrections } = commandByName(name);
+  const fields: Record<string, unknown> = { ...((encode ? encode(payload) : payload) as object), logVersion };
+  for (const [field, since] of Object.entries<number>(later)) if (since > logVersion) fields[field] = undefined;
+  for (const [flag, since] of corrections) fields[flag] = since <= logVersion ? true : undefined;
+  const text = JSON.stringify(fields);
   // A UTF-16 unit takes at most three bytes in UTF-8.
   const bytesMax = HEADER_BYTES + text.length * 3;
   // A large entry gets its own buffer: starting a new block for it would waste much of the current one.
@@ -44,6 +53,8 @@ export function encodeCommand<N extends CommandName>(name: N, payload: PayloadOf
 export interface DecodedCommand {
   readonly id: number;
   readonly payload: unknown;
+  /** The log version under which the entry was proposed; undefined if its leader did not record one. */
+  readonly logVersion: number | undefined;
 }
 
 /** Throws `InvariantError` for an entry of another format. */
@@ -52,7 +63,9 @@ export function decodeCommand(data: Uint8Array): DecodedCommand {
     data.length > HEADER_BYTES && (data[0] as number) <= FORMAT_VERSION,
     "The entry's format is unknown: this server is older than its leader.",
   );
-  return { id: commandIdOf(data), payload: JSON.parse(decoder.decode(data.subarray(HEADER_BYTES))) };
+  const text = decoder.decode(data.subarray(HEADER_BYTES));
+  const { logVersion, ...payload } = JSON.parse(text) as { logVersion?: number };
+  return { id: commandIdOf(data), payload, logVersion };
 }
 
 /** Reads only the command ID of an encoded entry. */

@@ -13,7 +13,6 @@ export {
   type CommandName,
   commandReplacesState,
   commandVersion,
-  laterFields,
   payloadNeeds,
   LOG_VERSION,
   type PayloadOf,

@@ -1,6 +1,7 @@
 import { assert, InvariantError, must, SteppeError } from "@steppe/shared";
 import { commandIdOf, decodeCommand } from "./command-codec.js";
-import { commandById, type CommandName } from "./commands/index.js";
+import { commandById, type CommandName, LOG_VERSION } from "./commands/index.js";
+import { correctionsInUse } from "./corrections.js";
 import { hashState, type TableChecksums, tableChecksums } from "./content-hash.js";
 import { JobTally } from "./job-tally.js";
 import { Persistence } from "./persistence.js";
@@ -92,9 +93,14 @@ export class StateStore implements ReadView {
       this.live.appliedIndex = entry.index;
       return undefined;
     }
-    const { id, payload } = decodeCommand(entry.data);
+    const { id, payload, logVersion } = decodeCommand(entry.data);
     const command = commandById(id);
-    const txn = new Transaction(entry.index + this.live.indexOffset, this.live, this.jobTally, this.freezeMode);
+    // This server would apply the entry without the corrections of that version, and differ from the others.
+    if (logVersion !== undefined && logVersion > LOG_VERSION)
+      throw new InvariantError(`Log version ${logVersion} is unknown: this server is older than its leader.`);
+    const corrections = correctionsInUse(command.corrections, { payload, logVersion });
+    const index = entry.index + this.live.indexOffset;
+    const txn = new Transaction(index, this.live, this.jobTally, this.freezeMode, corrections);
     let result: unknown;
     try {
       result = command.apply(txn, payload);

@@ -1,4 +1,5 @@
 import { assert } from "@steppe/shared";
+import type { Correction } from "./corrections.js";
 import { DerivedChanges, hooks } from "./derived.js";
 import type { JobTally } from "./job-tally.js";
 import type { RangeOptions } from "./ordered-map.js";
@@ -39,7 +40,12 @@ export class Transaction implements Txn {
     private readonly live: TableSet,
     private readonly jobTally: JobTally,
     private readonly freezeMode: FreezeMode = "shallow",
+    private readonly corrections: readonly Correction[] = [],
   ) {}
+
+  uses(correction: Correction): boolean {
+    return this.corrections.includes(correction);
+  }
 
   get<T extends TableName>(table: T, key: string): RowOf<T> | undefined {
     return this.live.get(table, key);

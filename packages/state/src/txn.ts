@@ -1,3 +1,4 @@
+import type { Correction } from "./corrections.js";
 import type { RangeOptions } from "./ordered-map.js";
 import type { IndexOf, RowOf, TableName } from "./tables.js";
 
@@ -5,6 +6,8 @@ import type { IndexOf, RowOf, TableName } from "./tables.js";
 export interface Txn {
   /** The index of the entry that is applied. */
   readonly index: number;
+  /** Whether the log version of the entry includes this correction of its command. */
+  uses(correction: Correction): boolean;
   get<T extends TableName>(table: T, key: string): RowOf<T> | undefined;
   byIndex<T extends TableName>(table: T, index: IndexOf<T>, value: string): RowOf<T>[];
   /** The rows in key order, as an array: safe to walk while writing. */

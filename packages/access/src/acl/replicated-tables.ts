@@ -57,14 +57,14 @@ export const REPLICATED_TABLES: Readonly<Record<string, ReplicatedTable>> = {
     // Every region has its own default namespace.
     includes: (row) => row.Name !== "default",
     upsert: (namespaces) => propose("namespaceUpsert", { namespaces }),
-    remove: (names) => propose("namespaceDelete", { names, keepWanted: true }),
+    remove: (names) => propose("namespaceDelete", { names }),
   }),
   "node-pools": replicated({
     table: "nodePools",
     // Every region has its own built-in pools.
     includes: (row) => !BUILT_IN_NODE_POOLS.has(row.Name),
     upsert: (pools) => propose("nodePoolUpsert", { pools }),
-    remove: (names) => propose("nodePoolDelete", { names, keepWanted: true }),
+    remove: (names) => propose("nodePoolDelete", { names }),
     // A node that registers in an unknown pool creates that pool locally.
     mustKeep: (view, name) => view.byIndex("nodes", "byPool", name).length > 0,
   }),

@@ -37,7 +37,7 @@ export function workHandlers(deps: ControllerDependencies): HandlersOf<typeof wo
       const items = workItem.map((item, position) => workRow(context, deps, engine, item, position));
       // The command checks again, for submissions that race, but only once all servers are upgraded.
       checkWorkIDs(context.state, items);
-      await context.propose("workSubmit", { items, nowMs: context.clock.nowMs(), checkIDs: true });
+      await context.propose("workSubmit", { items, nowMs: context.clock.nowMs() });
       return { status: 201, data: { result: items.map(({ ID }) => ID), success: true } };
     },
 

@@ -30,7 +30,6 @@ export const deploymentWriteHandlers = {
     const { index } = await context.propose("deploymentStatusUpdate", {
       update: { DeploymentID: deployment.ID, Status: DeploymentStatus.failed, StatusDescription: description },
       job,
-      keepStable: true,
       decidedAt: context.state.index,
       evaluation,
       nowNs: nowNs(context.clock),
@@ -96,7 +95,6 @@ export const deploymentWriteHandlers = {
     const evaluation = deploymentEvaluation(context, deployment);
     const { index } = await context.propose("deploymentAllocHealth", {
       deploymentID: deployment.ID,
-      keepStable: true,
       decidedAt: context.state.index,
       healthyAllocIDs: healthy,
       unhealthyAllocIDs: unhealthy,

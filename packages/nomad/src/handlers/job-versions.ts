@@ -68,7 +68,6 @@ export const jobVersionHandlers = {
     const submission = context.state.get("jobSubmissions", versionKey(namespace, JobID, JobVersion));
     const { index, result } = await context.propose("jobRegister", {
       job,
-      keepStable: true,
       evaluation,
       submission: submission ?? null,
       // Fail if the job has changed since it was read above.

@@ -105,7 +105,6 @@ export const jobHandlers = {
       purge: purge && failures.length === 0,
       evaluation,
       submitTimeNs: nowNs(context.clock),
-      asVersion: true,
     });
     if (failures.length > 0)
       throw errors.stoppedPartly({ region: context.config.region, reasons: failures.join("; ") });

@@ -57,7 +57,6 @@ export const namespaceHandlers = {
     await checkUnusedInOtherRegions(context, request, params.name);
     const { index } = await context.propose("namespaceDelete", {
       names: [params.name],
-      keepWanted: true,
       region: context.config.region,
     });
     return { index };
@@ -82,7 +81,7 @@ export const namespaceHandlers = {
     if (!identity.allowsPool("delete", name)) throw errors.permissionDenied();
     checkPoolUnused(context, name);
     if (context.state.get("nodePools", name) === undefined) throw errors.deletedPoolNotFound({ name });
-    const { index } = await context.propose("nodePoolDelete", { names: [name], keepWanted: true });
+    const { index } = await context.propose("nodePoolDelete", { names: [name] });
     return { index };
   },
 

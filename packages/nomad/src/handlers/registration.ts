@@ -56,7 +56,6 @@ export async function register(context: ServerContext, request: ParsedRequest, p
     : null;
   const { index, result } = await context.propose("jobRegister", {
     job,
-    keepStable: true,
     evaluation,
     submission: body.Submission ? submissionOf(body.Submission, job) : null,
     enforceIndex: body.EnforceIndex ? (body.JobModifyIndex ?? 0) : null,

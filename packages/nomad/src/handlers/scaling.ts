@@ -69,7 +69,6 @@ export const scalingHandlers = {
     const { index, result } = await context.propose("jobScale", {
       namespace,
       jobID: job.ID,
-      keepStable: true,
       group: name,
       count: Count,
       event: { Time: timeNs, Count, Message, Error, Meta, EvalID: evaluation?.ID ?? null },

@@ -147,7 +147,7 @@ const STEPS: Record<string, (cluster: Cluster, n: number) => unknown> = {
     if (row) c.server.place(row, `${String(n).padStart(8, "c")}-1111-4111-8111-111111111111`, NODES[0]);
     const nothing = { allocsPlaced: [], allocsUpdated: [], deployment: null, deploymentUpdates: [], evaluations: [] };
     const evalID = (registered as { EvalID?: string } | null)?.EvalID ?? "";
-    c.server.apply("planApply", { plans: [{ evalID, snapshotIndex: 0, ...nothing }], claimVolumes: true });
+    c.server.apply("planApply", { plans: [{ evalID, snapshotIndex: 0, ...nothing }] });
   },
   releaseClaim: (c, n) => c.write("DELETE", `volumes/claim/${c.pick("volumeClaims", n)?.ID ?? uuid("0")}`),
   token: (c, n) => c.write("PUT", "acl/token", { Name: `${n}`, Type: "management" }),

@@ -212,9 +212,13 @@ export class TestServer {
     this.#pipeline = new Pipeline({ context, handlers, access, callLeader: unused, forwardToRegion: unused });
   }
 
-  apply<N extends CommandName>(name: N, payload: PayloadOf<N>): { index: number; result: ResultOf<N> } {
+  apply<N extends CommandName>(
+    name: N,
+    payload: PayloadOf<N>,
+    logVersion?: number,
+  ): { index: number; result: ResultOf<N> } {
     const index = this.state.appliedIndex + 1;
-    const [result] = this.state.apply([{ index, term: 1, data: encodeCommand(name, payload) }]);
+    const [result] = this.state.apply([{ index, term: 1, data: encodeCommand(name, payload, logVersion) }]);
     if (result instanceof SteppeError) throw result;
     return { index: this.state.index, result: result as ResultOf<N> };
   }

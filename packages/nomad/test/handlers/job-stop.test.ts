@@ -59,21 +59,15 @@ describe("a stop is a version", () => {
 });
 
 describe("a version that was stopped before log version 4", () => {
-  const stopInPlace = (server: TestServer) =>
-    server.context.propose("jobDeregister", {
-      namespace: "default",
-      jobID: "web",
-      purge: false,
-      evaluation: null,
-      submitTimeNs: 1,
-    });
+  const payload = { namespace: "default", jobID: "web", purge: false, evaluation: null, submitTimeNs: 1 };
+  const stopInPlace = (server: TestServer) => server.apply("jobDeregister", payload, 3);
 
   test("runs after a revert, also while it is the current one", async () => {
     const server = new TestServer();
     await register(server);
-    await stopInPlace(server);
+    stopInPlace(server);
     await revert(server, 0);
-    await stopInPlace(server);
+    stopInPlace(server);
     await register(server, { Priority: 60 });
     await revert(server, 1);
     expect(await history(server)).toEqual(["0 stopped", "1 stopped", "2 running", "3 running"]);

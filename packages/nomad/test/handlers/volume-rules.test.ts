@@ -49,7 +49,7 @@ async function use(ClientStatus: string, Sticky = false): Promise<void> {
   server.place(server.state.get("jobs", "default\0db")!, ALLOC, NODE);
   const { EvalID: evalID } = registered.json as { EvalID: string };
   const nothing = { allocsPlaced: [], allocsUpdated: [], deployment: null, deploymentUpdates: [], evaluations: [] };
-  server.apply("planApply", { plans: [{ evalID, snapshotIndex: 0, ...nothing }], claimVolumes: true });
+  server.apply("planApply", { plans: [{ evalID, snapshotIndex: 0, ...nothing }] });
   const allocs = [{ ID: ALLOC, ClientStatus, ClientDescription: "", TaskStates: null }];
   server.apply("allocClientUpdate", { allocs, evaluations: [], nowNs: 1 });
 }

@@ -4,7 +4,7 @@ import {
   commandVersion,
   commandReplacesState,
   encodeCommand,
-  laterFields,
+  LOG_VERSION,
   payloadNeeds,
   type PayloadOf,
   type ResultOf,
@@ -32,7 +32,7 @@ export type Propose = <N extends CommandName>(
   options?: ProposeOptions,
 ) => Promise<{ readonly index: number; readonly result: ResultOf<N> }>;
 
-/** `propose` for the commands of the state machine. */
+/** `propose` for the commands of the state machine. Each entry carries the log version that all servers know. */
 export function makePropose(
   raft: Pick<Raft, "propose" | "configuration">,
   membership: { olderThan(logVersion: number, serverIDs: readonly string[]): string | undefined },
@@ -52,7 +52,7 @@ export function makePropose(
     }
     requireKnown({ name, since: commandVersion(name) });
     requireKnown(payloadNeeds(name, payload));
-    const proposal = raft.propose(encodeCommand(name, withKnownFields(name, payload)), options);
+    const proposal = raft.propose(encodeCommand(name, payload, regionLogVersion()), options);
     if (commandReplacesState(name)) restore = proposal.then(endRestore, endRestore);
     const { index, result } = await proposal;
     if (result instanceof Error) throw result;
@@ -67,11 +67,11 @@ export function makePropose(
     if (id !== undefined) throw errors.olderServer({ id, name: needed.name });
   }
 
-  /** Omits the payload fields that a server on an older version would ignore. */
-  function withKnownFields<P>(name: CommandName, payload: P): P {
-    const unknown = laterFields(name).filter(([, version]) => olderThan(version) !== undefined);
-    if (unknown.length === 0) return payload;
-    return { ...payload, ...Object.fromEntries(unknown.map(([field]) => [field, undefined])) };
+  /** The highest log version that this server and all others of the region know. */
+  function regionLogVersion(): number {
+    let version = LOG_VERSION;
+    while (version > 1 && olderThan(version) !== undefined) version--;
+    return version;
   }
 
   function olderThan(version: number): string | undefined {

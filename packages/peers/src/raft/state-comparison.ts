@@ -1,5 +1,5 @@
 import { type Clock, errorMessage, type Logger, type Timer } from "@steppe/shared";
-import { encodeCommand, type StateStore, type TableChecksums } from "@steppe/state";
+import { commandVersion, encodeCommand, type StateStore, type TableChecksums } from "@steppe/state";
 
 import { type CallPeer, peerRequest, textResponse } from "../rpc/peer-requests.js";
 import type { RpcResponse } from "../rpc/types.js";
@@ -135,7 +135,7 @@ export class StateComparison {
     if (this.#computing || clock.monotonicMs() < this.#restUntilMs) return;
     this.#comparedRuns = this.#options.followerRuns?.() ?? [];
     raft
-      .propose(encodeCommand("noop", {}))
+      .propose(encodeCommand("noop", {}, commandVersion("noop")))
       .catch((error: unknown) => logger.debug(`raft: cannot start a comparison of states: ${errorMessage(error)}`));
   }
 

@@ -1,5 +1,5 @@
 import { expect, test } from "@jest/globals";
-import { COMMAND_IDS, decodeCommand } from "@steppe/state";
+import { COMMAND_IDS, decodeCommand, LOG_VERSION } from "@steppe/state";
 
 import { makePropose } from "../../src/raft/propose.js";
 
@@ -35,6 +35,20 @@ test("a field that a server would pass over is left out until all know it", asyn
     expect(entries).toEqual([payload]);
   }
 });
+
+test.each([1, 2, 3, 4, LOG_VERSION, LOG_VERSION + 1])(
+  "an entry carries the version of the oldest server, %i, but none above the proposer's",
+  async (oldest) => {
+    const versions: (number | undefined)[] = [];
+    const raft = {
+      configuration: () => [],
+      propose: (data: Uint8Array) => Promise.resolve({ index: versions.push(decodeCommand(data).logVersion) }),
+    };
+    const membership = { olderThan: (version: number) => (version > oldest ? "s2" : undefined) };
+    await makePropose(raft as never, membership, { index: 0, appliedIndex: 0 })("noop", {});
+    expect(versions).toEqual([Math.min(oldest, LOG_VERSION)]);
+  },
+);
 
 test("what was decided before a restore is not proposed behind it, and what is decided on the new state is", async () => {
   const names = [];

@@ -23,7 +23,7 @@ import type { Txn } from "../txn.js";
 import { aclRoleUpsert, authMethodUpsert, bindingRuleUpsert, deleteTokens, putTokens } from "./cluster/acl.js";
 import { csiVolumeUpsert } from "./cluster/csi-volumes.js";
 import { hostVolumeDelete, hostVolumeUpsert } from "./cluster/host-volumes.js";
-import { namespaceDelete, namespaceUpsert, nodePoolDelete } from "./cluster/namespaces.js";
+import { checkNamespaceEmpty, checkNamespaceIdle, namespaceUpsert, nodePoolDelete } from "./cluster/namespaces.js";
 import { variableSet } from "./cluster/variables.js";
 import { command } from "./command.js";
 import { preparedQuerySet } from "./consul/catalog-queries.js";
@@ -59,7 +59,9 @@ const KINDS = {
     write: (txn, { row }) => namespaceUpsert.apply(txn, { namespaces: [row] }),
     remove: (txn, { Name }) => {
       if (txn.list("jobs", { prefix: `${Name}\0` }).length > 0) throw errors.importInUse({ user: "a job" });
-      namespaceDelete.apply(txn, { names: [Name], keepWanted: true });
+      checkNamespaceIdle(txn, Name, "global");
+      checkNamespaceEmpty(txn, Name);
+      txn.delete("namespaces", Name);
     },
   }),
   scheduler: storage("schedulerConfig", { remove: () => undefined }),

@@ -1,4 +1,5 @@
 import { assert, must } from "@steppe/shared";
+import { type Correction, CORRECTION_VERSIONS, correctionsOf } from "../corrections.js";
 import {
   aclBootstrap,
   aclExpire,
@@ -206,7 +207,11 @@ export type PayloadOf<N extends CommandName> =
 export type ResultOf<N extends CommandName> =
   (typeof commands)[N] extends Command<infer _, infer Result> ? Result : never;
 
-type AnyCommand = Command<unknown, unknown> & { readonly id: number; readonly name: CommandName };
+type AnyCommand = Command<unknown, unknown> & {
+  readonly id: number;
+  readonly name: CommandName;
+  readonly corrections: readonly (readonly [name: Correction, since: number])[];
+};
 
 const byId = new Map<number, AnyCommand>();
 const byName = new Map<string, AnyCommand>();
@@ -214,7 +219,12 @@ const names: Readonly<Record<string, CommandName | "retired">> = COMMAND_IDS;
 for (const [id, name] of Object.entries(names)) {
   if (name === "retired") continue;
   assert(!byName.has(name), `Command ${name} has two ids in commands/ids.ts: remove the later one.`);
-  const known = { ...(commands[name] as Command<unknown, unknown>), id: Number(id), name };
+  const known = {
+    ...(commands[name] as Command<unknown, unknown>),
+    id: Number(id),
+    name,
+    corrections: correctionsOf(name),
+  };
   byId.set(known.id, known);
   byName.set(name, known);
 }
@@ -230,12 +240,13 @@ export const payloadNeeds = (name: CommandName, payload: unknown): { name: strin
   (commands[name] as Command<unknown, unknown>).needs?.(payload);
 
 /** The payload fields that were added after the command itself, each with its log version. */
-export const laterFields = (name: CommandName): [field: string, version: number][] =>
+const laterFields = (name: CommandName): [field: string, version: number][] =>
   Object.entries((commands[name] as Command<unknown, unknown>).later ?? {});
 
 /** The highest log version that this server can apply, which it advertises to the other servers. */
 export const LOG_VERSION = (Object.keys(commands) as CommandName[])
   .flatMap((name) => [commandVersion(name), ...laterFields(name).map(([, version]) => version)])
+  .concat(CORRECTION_VERSIONS)
   .reduce((newest, version) => Math.max(newest, version));
 
 /** Throws `InvariantError` for an unknown id: this server is older than the leader that wrote the entry. */

@@ -84,7 +84,7 @@ describe("jobRegister", () => {
     expect([...store.scan("jobSubmissions")].map((row) => row.Version)).toEqual([0, 3, 4, 5, 6, 7, 8, 9]);
   });
 
-  test("stopping keeps the version and turns scaling off; registering the same again raises it", () => {
+  test("stopping makes a version and turns scaling off; registering the same again makes another", () => {
     const scaled = (): ReturnType<typeof job> => {
       const [group] = groups("g");
       return job({
@@ -101,14 +101,14 @@ describe("jobRegister", () => {
       submitTimeNs: 7,
     });
     expect(result).toEqual({ index: 2, jobModifyIndex: 2, evalCreateIndex: 2 });
-    expect(store.get("jobs", WEB)).toMatchObject({ Stop: true, Version: 0, JobModifyIndex: 2, SubmitTime: 7 });
+    expect(store.get("jobs", WEB)).toMatchObject({ Stop: true, Version: 1, JobModifyIndex: 2, SubmitTime: 7 });
     expect(store.get("jobs", WEB)?.TaskGroups[0]?.Scaling).toMatchObject({
       Enabled: false,
       CreateIndex: 1,
       ModifyIndex: 2,
     });
     store.run("jobRegister", { job: scaled(), evaluation: null });
-    expect(store.get("jobs", WEB)).toMatchObject({ Stop: false, Version: 1 });
+    expect(store.get("jobs", WEB)).toMatchObject({ Stop: false, Version: 2 });
   });
 
   test("enforceIndex refuses with Nomad's texts and writes nothing", () => {

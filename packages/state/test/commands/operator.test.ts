@@ -36,6 +36,8 @@ test("namespaces and pools in use are not deleted", () => {
   );
   expect(() => store.run("namespaceDelete", { names: ["none"] })).toThrow(stateErrors.namespaceNotFound().message);
   store.run("evalUpsert", { evaluations: [evaluation({ Namespace: "ns1", Status: "complete" })] });
+  expect(() => store.run("namespaceDelete", { names: ["ns1"] })).toThrow("which is not stopped");
+  store.run("jobDeregister", { namespace: "ns1", jobID: "web", purge: false, evaluation: null, submitTimeNs: 1 });
   store.run("namespaceDelete", { names: ["ns1"] });
   expect(store.get("namespaces", "ns1")).toBeUndefined();
   store.run("nodeRegister", { node: node({ NodePool: "gpu" }), nowMs: 1, evaluations: [] });

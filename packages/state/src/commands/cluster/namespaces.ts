@@ -16,27 +16,33 @@ export const namespaceUpsert = command<{ namespaces: Namespace[] }, { index: num
 
 export interface DeletePayload {
   names: string[];
-  /** Also reject if idle objects remain, such as a service scaled to 0. */
-  keepWanted?: boolean;
 }
 
 /** Refuses while a namespace has jobs that are not dead. `region` is for the error's text. */
 export const namespaceDelete = command<DeletePayload & { region?: string }, { index: number }>({
-  later: { keepWanted: 3 },
-  apply: (txn, { names, keepWanted, region = "global" }) => {
+  apply: (txn, { names, region = "global" }) => {
     for (const name of names) {
-      if (!txn.get("namespaces", name)) throw errors.namespaceNotFound();
-      const busy = txn.list("jobs", { prefix: `${name}\0` }).some((job) => job.Status !== JobStatus.dead);
-      if (busy) throw errors.namespaceInUse({ name, region });
-      if (txn.list("variables", { prefix: `${name}\0` }).length > 0)
-        throw errors.namespaceHasVariables({ name, region });
-      const reason = keepWanted ? deletionBlocker(txn, name) : undefined;
-      if (reason !== undefined) throw errors.namespaceNotEmpty({ name, reason });
+      checkNamespaceIdle(txn, name, region);
+      if (txn.uses("keepWanted")) checkNamespaceEmpty(txn, name);
     }
     for (const name of names) txn.delete("namespaces", name);
     return { index: txn.index };
   },
 });
+
+/** @throws if the namespace is missing, or has variables or jobs that are not dead. */
+export function checkNamespaceIdle(txn: Txn, name: string, region: string): void {
+  if (!txn.get("namespaces", name)) throw errors.namespaceNotFound();
+  const busy = txn.list("jobs", { prefix: `${name}\0` }).some((job) => job.Status !== JobStatus.dead);
+  if (busy) throw errors.namespaceInUse({ name, region });
+  if (txn.list("variables", { prefix: `${name}\0` }).length > 0) throw errors.namespaceHasVariables({ name, region });
+}
+
+/** @throws if idle objects remain in the namespace, such as a service scaled to 0. */
+export function checkNamespaceEmpty(txn: Txn, name: string): void {
+  const reason = deletionBlocker(txn, name);
+  if (reason !== undefined) throw errors.namespaceNotEmpty({ name, reason });
+}
 
 /** The first thing that still needs the namespace, and how to remove it. */
 function deletionBlocker(txn: Txn, namespace: string): string | undefined {
@@ -62,8 +68,8 @@ export const nodePoolUpsert = command<{ pools: NodePool[] }, { index: number }>(
 
 /** Refuses while a pool has nodes, or jobs that are not dead. */
 export const nodePoolDelete = command<DeletePayload, { index: number }>({
-  later: { keepWanted: 3 },
-  apply: (txn, { names, keepWanted }) => {
+  apply: (txn, { names }) => {
+    const keepWanted = txn.uses("keepWanted");
     const isWanted = (job: Job): boolean => (keepWanted ? !jobFinished(job) : job.Status !== JobStatus.dead);
     for (const name of names) {
       const hasNodes = txn.byIndex("nodes", "byPool", name).length > 0;

@@ -17,12 +17,11 @@ export function checkWorkIDs(read: Pick<Txn, "get">, items: readonly WorkItem[])
 }
 
 /** Adds work items to their engines' queues. Existing items are skipped, so a client can safely retry. */
-export const workSubmit = command<{ items: WorkItem[]; nowMs: number; checkIDs?: boolean }, { index: number }>({
-  later: { checkIDs: 3 },
-  apply: (txn, { items, nowMs, checkIDs }) => {
+export const workSubmit = command<{ items: WorkItem[]; nowMs: number }, { index: number }>({
+  apply: (txn, { items, nowMs }) => {
     for (const item of items)
       if (!txn.get("engines", item.EngineID)) throw errors.engineNotFound({ id: item.EngineID });
-    if (checkIDs) checkWorkIDs(txn, items);
+    if (txn.uses("checkIDs")) checkWorkIDs(txn, items);
     for (const item of items) {
       if (txn.get("workItems", item.ID)) continue;
       const engine = txn.get("engines", item.EngineID);

@@ -13,7 +13,7 @@ import { formatTimestamp } from "../../timestamp.js";
 import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
 import { putEvaluations } from "./evaluations.js";
-import { setStability, type VersionRetention } from "./job-versions.js";
+import { setStability } from "./job-versions.js";
 import { upsertJob } from "./jobs.js";
 
 function activeDeployment(txn: Txn, id: string): Deployment {
@@ -58,20 +58,15 @@ function checkRollback(txn: Txn, job: Job | null | undefined, decidedAt: number 
   if (!current || current.JobModifyIndex > decidedAt) throw errors.jobChanged({ jobID: job.ID });
 }
 
-function putJobAndEvaluation(
-  txn: Txn,
-  job: Job | null | undefined,
-  evaluation: Evaluation | null | undefined,
-  keepStable: boolean | undefined,
-): void {
+function putJobAndEvaluation(txn: Txn, job: Job | null | undefined, evaluation: Evaluation | null | undefined): void {
   if (job) {
-    const written = upsertJob(txn, job, null, keepStable);
+    const written = upsertJob(txn, job, null);
     if (evaluation) evaluation.JobModifyIndex = written.JobModifyIndex;
   }
   if (evaluation) putEvaluations(txn, [evaluation]);
 }
 
-export interface DeploymentStatusUpdatePayload extends VersionRetention, LeaderDecision {
+export interface DeploymentStatusUpdatePayload extends LeaderDecision {
   update: DeploymentStatusUpdate;
   /** The job version to revert to if the deployment has failed. */
   job?: Job | null;
@@ -81,17 +76,17 @@ export interface DeploymentStatusUpdatePayload extends VersionRetention, LeaderD
 
 /** Refuses to change a deployment that has ended. */
 export const deploymentStatusUpdate = command<DeploymentStatusUpdatePayload, { index: number }>({
-  later: { keepStable: 3, decidedAt: 3 },
-  apply: (txn, { update, job, evaluation, nowNs, keepStable, decidedAt }) => {
+  later: { decidedAt: 3 },
+  apply: (txn, { update, job, evaluation, nowNs, decidedAt }) => {
     activeDeployment(txn, update.DeploymentID);
     checkRollback(txn, job, decidedAt);
     updateDeploymentStatus(txn, update, nowNs);
-    putJobAndEvaluation(txn, job, evaluation, keepStable);
+    putJobAndEvaluation(txn, job, evaluation);
     return { index: txn.index };
   },
 });
 
-export interface DeploymentAllocHealthPayload extends VersionRetention, LeaderDecision {
+export interface DeploymentAllocHealthPayload extends LeaderDecision {
   deploymentID: string;
   healthyAllocIDs: string[];
   unhealthyAllocIDs: string[];
@@ -103,11 +98,8 @@ export interface DeploymentAllocHealthPayload extends VersionRetention, LeaderDe
 
 /** Sets the health of a deployment's allocations manually. Allocations of other deployments are ignored. */
 export const deploymentAllocHealth = command<DeploymentAllocHealthPayload, { index: number }>({
-  later: { keepStable: 3, decidedAt: 3 },
-  apply: (
-    txn,
-    { deploymentID, healthyAllocIDs, unhealthyAllocIDs, nowNs, update, job, evaluation, keepStable, decidedAt },
-  ) => {
+  later: { decidedAt: 3 },
+  apply: (txn, { deploymentID, healthyAllocIDs, unhealthyAllocIDs, nowNs, update, job, evaluation, decidedAt }) => {
     activeDeployment(txn, deploymentID);
     checkRollback(txn, job, decidedAt);
     const set = (id: string, healthy: boolean): void => {
@@ -118,7 +110,7 @@ export const deploymentAllocHealth = command<DeploymentAllocHealthPayload, { ind
     for (const id of healthyAllocIDs) set(id, true);
     for (const id of unhealthyAllocIDs) set(id, false);
     if (update) updateDeploymentStatus(txn, update, nowNs);
-    putJobAndEvaluation(txn, job, evaluation, keepStable);
+    putJobAndEvaluation(txn, job, evaluation);
     return { index: txn.index };
   },
 });

@@ -6,12 +6,6 @@ import { command } from "../command.js";
 /** How many superseded versions of a job are kept, not counting tagged ones. */
 const SUPERSEDED_VERSIONS = 6;
 
-/** Part of a payload that can write a new version of a job. */
-export interface VersionRetention {
-  /** Never drop the newest stable version, which `auto_revert` returns to. Entries before log version 3 lack it. */
-  keepStable?: boolean;
-}
-
 /** Stores a superseded version, and deletes the oldest ones if there are too many. */
 export function supersedeVersion(txn: Txn, job: Job, keepStable: boolean): void {
   txn.put("jobVersions", job);

@@ -16,10 +16,10 @@ import type { Txn } from "../../txn.js";
 import { deleteVolumeClaims } from "../../volume-claims.js";
 import { command } from "../command.js";
 import { putEvaluations } from "./evaluations.js";
-import { deleteVersions, supersedeVersion, type VersionRetention } from "./job-versions.js";
+import { deleteVersions, supersedeVersion } from "./job-versions.js";
 import { syncScalingPolicies } from "./scaling-policies.js";
 
-export interface JobRegisterPayload extends VersionRetention {
+export interface JobRegisterPayload {
   job: Job;
   /** Null for jobs that are never evaluated themselves. */
   evaluation: Evaluation | null;
@@ -44,14 +44,11 @@ export interface JobDeregisterPayload {
   purge: boolean;
   evaluation: Evaluation | null;
   submitTimeNs: number;
-  /** Store the stop as a new version. Entries before log version 4 lack it, and mark the current version as stopped. */
-  asVersion?: boolean;
 }
 
 export const jobRegister = command<JobRegisterPayload, JobWriteResult>({
   needs: ({ job }) => newestFeatureOf(job),
-  later: { keepStable: 3 },
-  apply: (txn, { job, evaluation, submission, enforceIndex, preserveCounts, keepStable }) => {
+  apply: (txn, { job, evaluation, submission, enforceIndex, preserveCounts }) => {
     const existing = txn.get("jobs", jobKey(job.Namespace, job.ID));
     checkEnforceIndex(existing, enforceIndex);
     if (!txn.get("namespaces", job.Namespace))
@@ -59,7 +56,7 @@ export const jobRegister = command<JobRegisterPayload, JobWriteResult>({
     const cycle = dependencyCycle(job, (namespace, id) => txn.get("jobs", jobKey(namespace, id)));
     if (cycle !== undefined) throw errors.dependencyCycle({ jobID: job.ID, cycle });
     if (existing && preserveCounts) keepCounts(job, existing);
-    const written = upsertJob(txn, job, submission, keepStable);
+    const written = upsertJob(txn, job, submission);
     if (evaluation) {
       evaluation.JobModifyIndex = written.JobModifyIndex;
       putEvaluations(txn, [evaluation]);
@@ -72,10 +69,10 @@ export const jobRegister = command<JobRegisterPayload, JobWriteResult>({
  * Writes a job as its next version and moves the current one to `jobVersions`. A job with an unchanged specification is
  * left as it is, unless it was stopped. Returns the job's row.
  */
-export function upsertJob(txn: Txn, job: Job, submission?: JobSubmission | null, keepStable = false): Job {
+export function upsertJob(txn: Txn, job: Job, submission?: JobSubmission | null): Job {
   const existing = txn.get("jobs", jobKey(job.Namespace, job.ID));
   if (existing && existing.Stop === job.Stop && jobSpecEqual(existing, job)) return existing;
-  return putNextVersion(txn, job, submission, keepStable);
+  return putNextVersion(txn, job, submission, txn.uses("keepStable"));
 }
 
 function putNextVersion(txn: Txn, job: Job, submission: JobSubmission | null | undefined, keepStable: boolean): Job {
@@ -140,13 +137,12 @@ function stampScaling(index: number, job: Job, existing: Job | undefined): void 
 }
 
 export const jobDeregister = command<JobDeregisterPayload, JobWriteResult>({
-  later: { asVersion: 4 },
-  apply: (txn, { namespace, jobID, purge, evaluation, submitTimeNs, asVersion }) => {
+  apply: (txn, { namespace, jobID, purge, evaluation, submitTimeNs }) => {
     const existing = txn.get("jobs", jobKey(namespace, jobID));
     // Deleting a missing job succeeds.
     if (!existing) return { index: txn.index, jobModifyIndex: 0, evalCreateIndex: 0 };
     if (purge) deleteJob(txn, existing, "purge");
-    else if (asVersion) {
+    else if (txn.uses("asVersion")) {
       // The source is carried over, because `job start` reads it from the current version.
       const submission = txn.get("jobSubmissions", versionKey(namespace, jobID, existing.Version));
       putNextVersion(txn, stoppedJob(existing, txn.index, submitTimeNs), submission, true);

@@ -47,12 +47,6 @@ export interface PlanApplyPayload {
   plans: PlanPayload[];
   /** The time of the deployment status updates. */
   nowNs?: number;
-  /** Whether the claims on sticky volumes are stored. */
-  claimVolumes?: boolean;
-  /** Do not undo what was written after the plan was made: an allocation's `DesiredTransition`, a deployment's end. */
-  keepNewerWrites?: boolean;
-  /** Whether the plans' `deploymentGoals` are applied. */
-  changeGoals?: boolean;
 }
 
 export interface PlanApplyResult {
@@ -80,42 +74,37 @@ function withoutRepetition(allocs: readonly PlacedAllocation[]): object {
 }
 
 export const planApply = command<PlanApplyPayload, PlanApplyResult>({
-  later: { nowNs: 2, claimVolumes: 3, keepNewerWrites: 3, changeGoals: 4 },
+  later: { nowNs: 2 },
   encode: ({ plans, ...rest }) => ({
     ...rest,
     plans: plans.map((plan) => ({ ...plan, ...withoutRepetition(plan.allocsPlaced) })),
   }),
-  apply: (txn, payload) => {
+  apply: (txn, { plans, nowNs }) => {
     const skippedAllocIDs: string[] = [];
-    for (const plan of payload.plans) {
-      applyPlan(txn, plan, skippedAllocIDs, payload);
-      const evaluation = payload.claimVolumes ? txn.get("evaluations", plan.evalID) : undefined;
+    for (const plan of plans) {
+      applyPlan(txn, plan, skippedAllocIDs, nowNs);
+      const evaluation = txn.uses("claimVolumes") ? txn.get("evaluations", plan.evalID) : undefined;
       if (evaluation) recordVolumeClaims(txn, evaluation.Namespace, evaluation.JobID);
     }
     return { index: txn.index, skippedAllocIDs };
   },
 });
 
-function applyPlan(
-  txn: Txn,
-  plan: PlanPayload,
-  skippedAllocIDs: string[],
-  { nowNs, keepNewerWrites = false, changeGoals }: PlanApplyPayload,
-): void {
+function applyPlan(txn: Txn, plan: PlanPayload, skippedAllocIDs: string[], nowNs: number | undefined): void {
   // The deployment comes first: allocations are counted in it.
   if (plan.deployment) txn.put("deployments", plan.deployment);
-  if (changeGoals) for (const goal of plan.deploymentGoals ?? []) changeGoal(txn, goal);
+  if (txn.uses("changeGoals")) for (const goal of plan.deploymentGoals ?? []) changeGoal(txn, goal);
   for (const update of plan.deploymentUpdates) {
     const current = txn.get("deployments", update.DeploymentID);
     const endedMeanwhile = current && !deploymentActive(current) && current.ModifyIndex > plan.snapshotIndex;
-    if (!(keepNewerWrites && endedMeanwhile)) updateDeploymentStatus(txn, update, nowNs);
+    if (!(txn.uses("keepNewerWrites") && endedMeanwhile)) updateDeploymentStatus(txn, update, nowNs);
   }
   for (const change of plan.allocsUpdated) {
     const existing = txn.get("allocations", change.ID);
     if (existing) putServerSide(txn, { ...existing, ...change, Job: existing.Job });
   }
   for (const { ID, ...own } of plan.allocsPlaced)
-    if (!place(txn, { ID, ...plan.common, ...own }, keepNewerWrites)) skippedAllocIDs.push(ID);
+    if (!place(txn, { ID, ...plan.common, ...own })) skippedAllocIDs.push(ID);
   putEvaluations(txn, plan.evaluations);
 }
 
@@ -133,7 +122,7 @@ function putServerSide(txn: Txn, row: Allocation): void {
 }
 
 /** Places a new allocation, or updates one in place. False if there is no job to refer to. */
-function place(txn: Txn, placed: PlacedAllocation, keepNewerWrites: boolean): boolean {
+function place(txn: Txn, placed: PlacedAllocation): boolean {
   const job = placed.Job
     ? jobOfVersion(txn, placed.Namespace, placed.JobID, placed.Job.Version, placed.Job.CreateIndex)
     : txn.get("jobs", `${placed.Namespace}\0${placed.JobID}`);
@@ -142,7 +131,7 @@ function place(txn: Txn, placed: PlacedAllocation, keepNewerWrites: boolean): bo
   row.Job = job;
   const existing = txn.get("allocations", placed.ID);
   if (existing) keepClientFields(row, existing);
-  if (keepNewerWrites && existing?.DesiredTransition) row.DesiredTransition = existing.DesiredTransition;
+  if (txn.uses("keepNewerWrites") && existing?.DesiredTransition) row.DesiredTransition = existing.DesiredTransition;
   putServerSide(txn, row);
   if (!existing) reserveCSIVolumes(txn, row);
   if (!existing && row.PreviousAllocation) linkPrevious(txn, row.PreviousAllocation, row.ID);

@@ -4,13 +4,12 @@ import { type Evaluation, type Job, jobKey, versionKey } from "../../rows.js";
 import type { Txn } from "../../txn.js";
 import { command } from "../command.js";
 import { putEvaluations } from "./evaluations.js";
-import type { VersionRetention } from "./job-versions.js";
 import { checkEnforceIndex, upsertJob } from "./jobs.js";
 
 /** How many events each group keeps. */
 const EVENTS_PER_GROUP = 20;
 
-export interface JobScalePayload extends VersionRetention {
+export interface JobScalePayload {
   namespace: string;
   jobID: string;
   group: string;
@@ -29,7 +28,6 @@ export interface JobScaleResult {
 
 /** Changes the count of one group, which creates a new job version, and records a scaling event. */
 export const jobScale = command<JobScalePayload, JobScaleResult>({
-  later: { keepStable: 3 },
   apply: (txn, payload) => {
     const { namespace, jobID, group: name, count, event, evaluation, enforceIndex, submitTimeNs } = payload;
     const key = jobKey(namespace, jobID);
@@ -44,7 +42,7 @@ export const jobScale = command<JobScalePayload, JobScaleResult>({
       // Carry the submitted source text over to the new version: only a count differs.
       const submission = txn.get("jobSubmissions", versionKey(namespace, jobID, job.Version));
       const scaled = { ...copyJob(job), TaskGroups, SubmitTime: submitTimeNs };
-      written = upsertJob(txn, scaled, submission, payload.keepStable);
+      written = upsertJob(txn, scaled, submission);
     }
     putEvent(txn, job, name, { ...event, PreviousCount: group.Count, CreateIndex: txn.index });
     if (evaluation) {

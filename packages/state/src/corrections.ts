@@ -1,0 +1,61 @@
+import type { COMMAND_IDS } from "./commands/ids.js";
+
+interface CorrectionRow {
+  /** The first log version whose entries get the correction. */
+  readonly since: number;
+  /**
+   * The entries that get it. A command that another one calls follows the outer entry: `engineWrite` registers a job
+   * without `keepStable`. Servers of the same log version must agree, so a further command needs a row of its own.
+   */
+  readonly commands: readonly (typeof COMMAND_IDS)[keyof typeof COMMAND_IDS][];
+}
+
+/**
+ * Changes to what existing commands do. A stored entry must replay as it was first applied, so a command asks
+ * `txn.uses(name)`, and the entry's log version decides.
+ *
+ * Some servers of log version 6, and all older ones, do not read an entry's version. They read a payload flag with the
+ * correction's name, so the codec writes those flags too, and an entry without a version is applied by its flags.
+ */
+const CORRECTIONS = {
+  /** The newest stable version of a job, which `auto_revert` returns to, is never dropped. */
+  keepStable: { since: 3, commands: ["jobRegister", "jobScale", "deploymentStatusUpdate", "deploymentAllocHealth"] },
+  /** Idle objects, such as a service scaled to 0, prevent a deletion too. */
+  keepWanted: { since: 3, commands: ["namespaceDelete", "nodePoolDelete"] },
+  /** The claims on sticky volumes are stored. */
+  claimVolumes: { since: 3, commands: ["planApply"] },
+  /** A plan does not undo what was written after it was made: a `DesiredTransition`, or a deployment's end. */
+  keepNewerWrites: { since: 3, commands: ["planApply"] },
+  /** A work item with the ID of different work is refused. */
+  checkIDs: { since: 3, commands: ["workSubmit"] },
+  /** A stop is stored as a new version of the job, instead of marking the current one. */
+  asVersion: { since: 4, commands: ["jobDeregister"] },
+  /** A plan's `deploymentGoals` are applied. */
+  changeGoals: { since: 4, commands: ["planApply"] },
+} as const satisfies Record<string, CorrectionRow>;
+
+export type Correction = keyof typeof CORRECTIONS;
+
+const ROWS = Object.entries(CORRECTIONS) as [Correction, CorrectionRow][];
+
+/** The log versions that have introduced corrections. */
+export const CORRECTION_VERSIONS: readonly number[] = ROWS.map(([, { since }]) => since);
+
+/** The corrections that a command can get, each with its log version. */
+export function correctionsOf(command: string): [name: Correction, since: number][] {
+  return ROWS.filter(([, { commands }]) => commands.some((name) => name === command)).map(([name, { since }]) => [
+    name,
+    since,
+  ]);
+}
+
+/** The corrections that an entry gets: by its log version, or by its flags if it has none. */
+export function correctionsInUse(
+  available: readonly (readonly [Correction, number])[],
+  { payload, logVersion }: { readonly payload: unknown; readonly logVersion: number | undefined },
+): Correction[] {
+  const flags = payload as Partial<Record<Correction, boolean>>;
+  return available
+    .filter(([name, since]) => (logVersion === undefined ? flags[name] : logVersion >= since))
+    .map(([name]) => name);
+}
