@@ -175,7 +175,6 @@ export class DeploymentWatcher implements Reconciler {
         StatusDescription: description,
       },
       job,
-      keepStable: true,
       decidedAt: state.index,
       evaluation: deploymentEvaluation(this.#context, deployment),
       nowNs: timestampNs(nowMs),
