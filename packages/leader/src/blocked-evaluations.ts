@@ -2,6 +2,7 @@ import { type Change, jobKey, pluginIDsOf, pluginStateOn } from "@steppe/state";
 import { admittedChildren, unmetReason } from "@steppe/scheduler";
 import {
   clientTerminal,
+  deepEqual,
   EvalStatus,
   EvalTrigger,
   type Evaluation,
@@ -325,10 +326,11 @@ function mayRunOn(evaluation: Evaluation, nodeClass: string): boolean {
   return evaluation.EscapedComputedClass === true || evaluation.ClassEligibility?.[nodeClass] !== false;
 }
 
-/** Whether a ready node offers something that it did not offer before. */
+/** Whether a ready node offers something that it did not offer before. Its class leaves out the `unique.` keys. */
 function changedForPlacement(before: Node, after: Node): boolean {
   return (
     before.ComputedClass !== after.ComputedClass ||
+    !deepEqual([before.Meta, before.Attributes], [after.Meta, after.Attributes]) ||
     before.NodePool !== after.NodePool ||
     before.Datacenter !== after.Datacenter ||
     JSON.stringify([before.NodeResources, before.Drivers, before.HostVolumes]) !==

@@ -89,3 +89,19 @@ test("full passes between all steps of a rollout count no repair", async () => {
   }
   expect(repairs()).toEqual({});
 });
+
+test.each([
+  ["Meta", "meta"],
+  ["Attributes", "attr"],
+] as const)("a unique key in a node's %s wakes a blocked job without a full pass", async (field, prefix) => {
+  start();
+  const job = makeJob({
+    job: { Constraints: [{ LTarget: `\${${prefix}.unique.licence}`, RTarget: "yes", Operand: "=" }] },
+  });
+  leader.register(job);
+  await pass(100);
+  const [node] = leader.state.scan("nodes");
+  leader.addNode({ ...node, [field]: { ...node[field], "unique.licence": "yes" } });
+  await pass(100);
+  expect([leader.live(job).length, repairs()]).toEqual([1, {}]);
+});
