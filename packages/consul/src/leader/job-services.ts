@@ -71,12 +71,10 @@ export class JobServices implements Reconciler {
   }
 
   observe(changes: readonly Change[], queue: LoopQueue): void {
-    // Deleting a catalog node also deletes its services, whose jobs may still be running.
-    const deletesNode = changes.some(({ table, after }) => table === "catalogNodes" && after === undefined);
     for (const change of changes) {
       if (change.table === "serviceRegistrations") this.#registrationChanged(change, queue);
       else if (change.table === "nodes") this.#nodeChanged(change, queue);
-      else if (change.table === "catalogServices" && deletesNode) this.#copyChanged(change, queue);
+      else if (change.table === "catalogServices" || change.table === "catalogChecks") this.#copyChanged(change, queue);
     }
   }
 
@@ -96,6 +94,7 @@ export class JobServices implements Reconciler {
     this.#enqueue(state.byIndex("serviceRegistrations", "byNode", key), queue);
   }
 
+  /** Any client of the catalog can delete or change the copy of a service whose job still runs. */
   #copyChanged({ before, after }: Change<"catalogServices"> | Change<"catalogChecks">, queue: LoopQueue): void {
     for (const row of [before, after]) {
       const key = row && isJobService(row.ServiceID) ? keyOfCopy(row) : undefined;

@@ -68,6 +68,28 @@ test.each([
   },
 );
 
+const CheckID = "_nomad-check-1";
+const onNode = { Node: "n1", Address: "10.0.0.1", SkipNodeUpdate: true };
+
+test.each([
+  ["a deleted service", "deregister", { Node: "n1", ServiceID: ID }],
+  ["a deleted check", "deregister", { Node: "n1", CheckID }],
+  ["a changed service", "register", { ...onNode, Service: { ID, Service: "other", Port: 1 } }],
+  ["a changed check", "register", { ...onNode, Check: { CheckID, Name: "up", ServiceID: ID, Status: "critical" } }],
+])("%s of a running job is restored in the catalog without a full pass", async (_, verb, body) => {
+  await register("passing", {});
+  const { state } = consul.server;
+  const { index } = state;
+  await consul.json("PUT", `/v1/catalog/${verb}`, body);
+  const isRestored = () =>
+    state.get("catalogServices", `n1\0${ID}`)?.ServicePort === 80 &&
+    state.get("catalogChecks", `n1\0${CheckID}`)?.Status === "passing";
+  await until(isRestored, "the service and its check");
+  expect(state.get("catalogChecks", `n1\0${CheckID}`)?.ServiceName).toBe("web");
+  expect(Math.max(state.tableIndex("catalogServices"), state.tableIndex("catalogChecks"))).toBeGreaterThan(index);
+  expect(consul.loops.status().filter(({ repairs }) => repairs > 0)).toEqual([]);
+});
+
 /** Registers services of the mesh as a node agent does. */
 function registerAll(...rows: object[]): void {
   const place = { Namespace: "default", NodeID: NODE, JobID: "web", AllocID: uuid("b"), Address: "10.0.0.1", Port: 80 };
