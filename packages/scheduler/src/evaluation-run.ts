@@ -8,6 +8,7 @@ import {
   clientTerminal,
   type Evaluation,
   EvalStatus,
+  findGroup,
   type Job,
   NodeStatus,
   serverTerminal,
@@ -16,6 +17,8 @@ import {
 } from "@steppe/structs";
 import { SchedulerCache, type SchedulerContext, type SchedulerResult } from "./context.js";
 import { unmetDependencies } from "./reconciliation/dependencies.js";
+import { keptVersions } from "./reconciliation/kept-versions.js";
+import { awaitedQueue } from "./reconciliation/launch-queue.js";
 import { blockedEvaluation, blockedFields, type BlockedInfo, preemptionEvaluation } from "./evaluation-rows.js";
 import { GroupFeasibility } from "./nodes/feasibility.js";
 import { JobPlacements } from "./placement/job-placements.js";
@@ -52,6 +55,7 @@ export class EvaluationRun {
   #placed = 0;
   #unfinished = false;
   readonly #awaitedJobs = new Map<string, readonly AwaitedJob[]>();
+  #keptVersions: ReadonlyMap<string, Job> | undefined;
   readonly #feasibility = new Map<string, GroupFeasibility>();
   readonly #placers = new Map<string, GroupPlacer>();
   /** The remaining quota of the namespace, if it has one. */
@@ -224,12 +228,39 @@ export class EvaluationRun {
     this.queued[group.Name] = (this.queued[group.Name] ?? 0) + 1;
   }
 
-  /** The unmet job dependencies that block the group; empty if there are none or the group has already started. */
+  /** The queue or the unmet dependencies that the group waits for. If there are any, the evaluation is blocked. */
   awaitedJobs(job: Job, group: TaskGroup): readonly AwaitedJob[] {
     let awaitedJobs = this.#awaitedJobs.get(group.Name);
-    if (!awaitedJobs)
-      this.#awaitedJobs.set(group.Name, (awaitedJobs = unmetDependencies(this.view, job, group, this.allocs)));
+    if (!awaitedJobs) {
+      const queue = awaitedQueue(this.view, job, group);
+      awaitedJobs = queue.length > 0 ? queue : unmetDependencies(this.view, job, group, this.allocs);
+      this.#awaitedJobs.set(group.Name, awaitedJobs);
+    }
     return awaitedJobs;
+  }
+
+  /**
+   * Records what the group waits for, and returns whether it must place nothing. A group that keeps an earlier version
+   * waits too, but places that version.
+   */
+  holdsPlacements(job: Job, group: TaskGroup, hasPlacements: boolean): boolean {
+    if (this.keptGroup(group.Name)) return false;
+    const keepsVersion = this.keptVersion(group.Name) !== undefined;
+    const waits = (hasPlacements || keepsVersion) && this.awaitedJobs(job, group).length > 0;
+    return waits && !keepsVersion;
+  }
+
+  /** The earlier version that a group stays on while the job's version waits for its dependencies. */
+  keptVersion(groupName: string): Job | undefined {
+    const job = this.activeJob;
+    if (!job) return undefined;
+    this.#keptVersions ??= keptVersions(this.view, job, this.allocs);
+    return this.#keptVersions.get(groupName);
+  }
+
+  /** The definition of a group that the job no longer has, if the group stays while the job's version waits. */
+  keptGroup(groupName: string): TaskGroup | undefined {
+    return findGroup(this.job, groupName) ? undefined : findGroup(this.keptVersion(groupName), groupName);
   }
 
   /** Builds the result. The evaluation is complete, unless it was a blocked one and still cannot place everything. */

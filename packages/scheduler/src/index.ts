@@ -1,7 +1,8 @@
 export { SchedulerCache, type SchedulerContext, type SchedulerResult } from "./context.js";
 export { constraintHolds, describeConstraint, resolveTarget } from "./nodes/constraints.js";
 export { admittedChildren } from "./reconciliation/launch-queue.js";
-export { unmetReason } from "./reconciliation/dependencies.js";
+export { keptVersions } from "./reconciliation/kept-versions.js";
+export { unmetDependencies, unmetReason } from "./reconciliation/dependencies.js";
 export { parseTimestampMs } from "./timestamps.js";
 export { survivesDisconnect } from "./reconciliation/disconnection.js";
 export { matchesRegex } from "./nodes/patterns.js";

@@ -38,7 +38,7 @@ interface GroupWork {
   readonly allocs: readonly Allocation[];
   readonly lists: ClassifiedAllocations;
   readonly changes: GroupChanges;
-  /** The group waits for other jobs, so nothing is placed. */
+  /** The group waits for other jobs and has no earlier version to keep, so nothing is placed. */
   readonly waitsForJobs: boolean;
 }
 
@@ -49,14 +49,20 @@ export function* scheduleService(run: EvaluationRun): Generator<void, SchedulerR
   for (const update of deployments.cancelled) run.builder.updateDeployment(update);
   const job = run.activeJob;
   const groups = job?.TaskGroups ?? [];
+  const keptGroups: TaskGroup[] = [];
   for (const [name, allocs] of byGroup) {
-    if (findGroup(job, name) === undefined) stopRemovedGroup(run, name, allocs);
+    const kept = run.keptGroup(name);
+    if (kept) keptGroups.push(kept);
+    else if (findGroup(job, name) === undefined) stopRemovedGroup(run, name, allocs);
   }
   if (!job) return run.finish();
 
   const works: GroupWork[] = [];
   for (const group of groups) works.push(yield* reconcile(run, job, group, byGroup.get(group.Name) ?? [], deployments));
   decideDeployment(run, job, works, deployments);
+  // The groups that the job no longer has are no part of its deployment.
+  for (const group of keptGroups)
+    works.push(yield* reconcile(run, job, group, byGroup.get(group.Name) ?? [], deployments));
   for (const work of works) trackPlacements(run, work);
   for (const work of works) applyChanges(run, job, work);
   if (works.some(({ changes, waitsForJobs }) => !waitsForJobs && placesAny(changes))) yield* run.loadNodes();
@@ -81,20 +87,21 @@ function* reconcile(
   { current }: JobDeployments,
 ): Generator<void, GroupWork> {
   run.queued[group.Name] = 0;
+  const keptVersion = run.keptVersion(group.Name);
   const rollout = groupRollout(job, group, current, allocs);
   const lists = yield* classifyAllocations(run.view, job, group, allocs, {
     id: run.evaluation.ID,
     nowMs: run.context.nowMs,
     failedDeploymentID: current?.Status === DeploymentStatus.failed ? current.ID : undefined,
-    keepsVersions: rollout.canarying,
+    keepsVersions: rollout.canarying || keptVersion !== undefined,
   });
   lists.interrupted = applyInterruptions(run, group, lists.interrupted);
   // The reconciler removes canaries from the lists, but they still count as placed on their nodes.
   const present = { ...lists };
-  const changes = yield* reconcileGroup(job, group, lists, rollout, updateClassifier(run, job, group));
+  const changes = yield* reconcileGroup(job, group, lists, rollout, updateClassifier(run, job, group), keptVersion);
   run.builder.countUpdates(group.Name, changes.updates);
   yield;
-  const waitsForJobs = placesAny(changes) && run.awaitedJobs(job, group).length > 0;
+  const waitsForJobs = run.holdsPlacements(job, group, placesAny(changes));
   return { group, allocs, lists: present, changes, waitsForJobs };
 }
 
@@ -159,7 +166,7 @@ function decideDeployment(
     return;
   }
   const begins = works.some(({ group, allocs, changes, waitsForJobs }) => {
-    if (waitsForJobs || changes.skipped === group.Count) return false;
+    if (waitsForJobs || run.keptVersion(group.Name) || changes.skipped === group.Count) return false;
     const changed = changes.inPlace.length + changes.updates.DestructiveUpdate + changes.waiting > 0;
     return beginsDeployment(job, group, allocs, changed);
   });

@@ -53,9 +53,9 @@ interface GroupWork {
   /** How many nodes the deployment has to bring to the new version. `canaries` of them get it first. */
   readonly total: number;
   readonly canaries: number;
-  /** The deployment awaits promotion, is paused or has failed, so the old version stays where it runs. */
+  /** The new version waits, or its deployment is unpromoted, paused or failed, so the old one stays where it runs. */
   readonly keepsOldVersion: boolean;
-  /** The group waits for other jobs, so nothing is placed. */
+  /** The group waits for other jobs and has no earlier version to keep, so nothing is placed. */
   readonly waitsForJobs: boolean;
 }
 
@@ -67,14 +67,22 @@ export function* scheduleSystem(run: EvaluationRun): Generator<void, SchedulerRe
   const groups = job?.TaskGroups.filter(({ Count }) => Count > 0) ?? [];
   const byGroup = groupAllocations(run.allocs);
   for (const { Name } of job?.TaskGroups ?? []) run.queued[Name] = 0;
-  for (const [name, allocs] of byGroup) if (!groups.some(({ Name }) => Name === name)) stopGroup(run, name, allocs);
+  const keptGroups: TaskGroup[] = [];
+  for (const [name, allocs] of byGroup) {
+    const kept = run.keptGroup(name);
+    if (kept) keptGroups.push(kept);
+    else if (!groups.some(({ Name }) => Name === name)) stopGroup(run, name, allocs);
+  }
   if (!job) return run.finish();
   const works: GroupWork[] = [];
   for (const group of groups) works.push(yield* examineGroup(run, job, group, byGroup.get(group.Name) ?? [], current));
   const deploying = current ? continueDeployment(run, works, current) : beginDeployment(run, job, works);
+  // The groups that the job no longer has are no part of its deployment.
+  for (const group of keptGroups)
+    works.push(yield* examineGroup(run, job, group, byGroup.get(group.Name) ?? [], current));
   for (const work of works) stopLeftovers(run, work, deploying);
   for (const { group, existing, updates, work, waitsForJobs } of works) {
-    for (const alloc of existing.inPlace)
+    for (const alloc of run.keptVersion(group.Name) ? [] : existing.inPlace)
       run.builder.updateInPlace(job, alloc, usesDeployments(job, group) ? run.deploymentID : "");
     if (waitsForJobs) {
       run.queued[group.Name] = work.length;
@@ -118,13 +126,15 @@ function* examineGroup(
   const existing = sortSystemAllocations(run, { job, group, allocs, lists, updates });
   const { outdated } = existing;
   yield;
-  const { nodes } = yield* run.loadNodes();
-  const feasibility = run.feasibility(job, group);
+  const keptVersion = run.keptVersion(group.Name);
+  const { nodes } = yield* run.loadNodes(keptVersion ?? job);
+  const feasibility = run.feasibility(keptVersion ?? job, findGroup(keptVersion, group.Name) ?? group);
   const missing = nodes.filter((node) => !existing.taken.has(node.ID) && feasibility.infeasible(node) === null);
   const deployed = existing.current.filter((alloc) => current && alloc.DeploymentID === current.ID);
   const total = deployed.length + existing.inPlace.length + outdated.length + missing.length;
   // An allocation that has left with its node no longer counts against `max_parallel`.
-  const rollout = groupRollout(job, group, current, [...existing.current, ...lists.failed]);
+  const limits = groupRollout(job, group, current, [...existing.current, ...lists.failed]);
+  const rollout = keptVersion ? { ...limits, mayPlace: false, replacements: 0 } : limits;
   const step = nextStep(rollout, { total, deployed, outdated: outdated.length, missing: missing.length });
   const canary = step.canaries > 0;
   const work: NodeWork[] = outdated.slice(0, step.replaced).map((each) => ({ ...each, replaces: true, canary, job }));
@@ -134,12 +144,16 @@ function* examineGroup(
   for (const [index, node] of missing.entries()) {
     const isNewCanary = index < step.addedCanaries;
     // Until the promotion, a further node gets the old version, if that can run there.
-    const version = canary && !isNewCanary ? (outdated[0]?.previous.Job ?? job) : job;
+    const version = keptVersion ?? (canary && !isNewCanary ? (outdated[0]?.previous.Job ?? job) : job);
     if (version !== job && !inPoolAndDatacenters(node, version, closed)) continue;
     work.push({ node, previous: previousOn.get(node.ID) ?? null, replaces: false, canary: isNewCanary, job: version });
   }
   const waiting = outdated.length - step.replaced;
   updates.Ignore += waiting;
+  if (keptVersion) {
+    updates.Ignore += updates.InPlaceUpdate;
+    updates.InPlaceUpdate = 0;
+  }
   return {
     group,
     allocs,
@@ -150,7 +164,7 @@ function* examineGroup(
     total,
     canaries: step.canaries,
     keepsOldVersion: canary || !rollout.mayPlace,
-    waitsForJobs: work.length > 0 && run.awaitedJobs(job, group).length > 0,
+    waitsForJobs: run.holdsPlacements(job, group, work.length > 0),
   };
 }
 
@@ -183,7 +197,7 @@ function beginDeployment(run: EvaluationRun, job: Job, works: readonly GroupWork
   const rolling = works.filter(({ group }) => usesDeployments(job, group));
   const begins = rolling.some(({ group, allocs, existing, total, waitsForJobs }) => {
     const changed = existing.inPlace.length + existing.outdated.length > 0;
-    return total > 0 && !waitsForJobs && beginsDeployment(job, group, allocs, changed);
+    return total > 0 && !waitsForJobs && !run.keptVersion(group.Name) && beginsDeployment(job, group, allocs, changed);
   });
   if (!begins) return false;
   const deployment = newDeployment(job, rolling, run.evaluation, run.context.nowMs, run.context.random);

@@ -1,7 +1,9 @@
 import { describe, expect, test } from "@jest/globals";
+import { seededRandom } from "@steppe/shared";
 import type { Job } from "@steppe/structs";
 
 import { golden, goldenTest, jobInput, shapeOf, TestServer } from "./fixture.js";
+import { addWorker, settle } from "./scheduling.js";
 
 const register = (server: TestServer, id: string, extra = {}, request = {}) =>
   server.ask("PUT", "/v1/jobs", { Job: jobInput(id, extra), ...request });
@@ -69,6 +71,30 @@ describe("registering", () => {
     expect(Groups[0]?.Summary).toMatch(/waits? for job db to be healthy \(the job is not registered\)/);
     const plan = await server.ask("PUT", "/v1/job/web/plan", { Job: jobInput("web", { DependsOn: [{ Job: "db" }] }) });
     expect(plan.json).toMatchObject({ FailedTGAllocs: null, AwaitedJobs: [{ JobID: "db", Condition: "healthy" }] });
+  });
+
+  test("a new version reports that it waits only if it does, and names the version that runs", async () => {
+    const server = new TestServer();
+    const random = seededRandom(3);
+    await addWorker(server, "aaaaaaaa-0000-4000-8000-000000000001");
+    const version = (RELEASE: string, Count: number) => ({
+      DependsOn: [{ Job: "db" }],
+      TaskGroups: [{ Name: "g", Count, Tasks: [{ Name: "t", Driver: "mock_driver", Env: { RELEASE } }] }],
+    });
+    await register(server, "web", { ...version("1", 1), DependsOn: [] });
+    settle(server, random);
+    expect((await register(server, "web", version("1", 2))).text).not.toContain("waits");
+    settle(server, random);
+    expect((await register(server, "web", version("2", 2))).text).toContain(
+      "to be healthy: the job is not registered; version 1 runs until then",
+    );
+    settle(server, random);
+    expect((await server.get("/v1/job/web/why")).text).toContain(
+      "the new version waits for job db to be healthy (the job is not registered); the group stays on version 1",
+    );
+    expect((await server.ask("PUT", "/v1/job/web/scale", { Target: { Group: "g" }, Count: 3 })).status).toBe(200);
+    settle(server, random);
+    expect([...server.state.scan("allocations")].map(({ Job }) => Job.Version)).toEqual([1, 1, 1]);
   });
 
   test("a template that names an unknown function is refused", async () => {

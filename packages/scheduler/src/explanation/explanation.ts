@@ -145,7 +145,7 @@ export function* explain(
       Missing: missing,
       Awaits: awaits,
       Quota: quota,
-      Summary: groupSummary(group, missing, { awaits, quota, survey }),
+      Summary: groupSummary(group, missing, { awaits, quota, survey, keptVersion: run.keptVersion(group.Name) }),
       ...survey,
       SmallestChange: yield* firstThatHelps(view, wanted, evaluation, shared, { group, missing, ideas }),
       Placed: latest(run.allocs, group, evalID, maxNodes)
@@ -185,9 +185,11 @@ interface Obstacles {
   readonly awaits: readonly AwaitedJob[];
   readonly quota: GroupExplanation["Quota"];
   readonly survey: NodeSurvey;
+  readonly keptVersion: Job | undefined;
 }
 
-function groupSummary(group: TaskGroup, missing: number, { awaits, quota, survey }: Obstacles): string {
+function groupSummary(group: TaskGroup, missing: number, { awaits, quota, survey, keptVersion }: Obstacles): string {
+  if (keptVersion) return keptSummary(group, missing, awaits, keptVersion);
   if (awaits.length > 0) return waitSummary(group, missing, awaits);
   if (quota) return `group ${group.Name}: ${missing} would exceed quota ${quota.Name}: ${quota.Exhausted.join(", ")}`;
   return summary(group, missing, survey);
@@ -195,10 +197,20 @@ function groupSummary(group: TaskGroup, missing: number, { awaits, quota, survey
 
 function waitSummary({ Name }: TaskGroup, missing: number, awaits: readonly AwaitedJob[]): string {
   if (awaits[0]?.Condition === QUEUED) return `group ${Name}: waits ${describeAwaited(awaits[0])}`;
+  return `group ${Name}: ${missing} ${missing === 1 ? "waits" : "wait"} for ${describeConditions(awaits)}`;
+}
+
+function keptSummary({ Name }: TaskGroup, missing: number, awaits: readonly AwaitedJob[], { Version }: Job): string {
+  const awaited = awaits.length > 0 ? describeConditions(awaits) : "the dependencies of another group";
+  const unplaced = missing > 0 ? `, of which ${missing} cannot be placed` : "";
+  return `group ${Name}: the new version waits for ${awaited}; the group stays on version ${Version}${unplaced}`;
+}
+
+function describeConditions(awaits: readonly AwaitedJob[]): string {
   const conditions = awaits.map(({ JobID, Group, Condition, Reason }) => {
     return `job ${JobID}${Group === "" ? "" : ` group ${Group}`} to be ${Condition} (${Reason})`;
   });
-  return `group ${Name}: ${missing} ${missing === 1 ? "waits" : "wait"} for ${conditions.join(", and for ")}`;
+  return conditions.join(", and for ");
 }
 
 interface Missing {

@@ -69,7 +69,7 @@ export interface ClassificationScope {
   readonly nowMs: number;
   /** Failed allocations of this failed deployment are not rescheduled. */
   readonly failedDeploymentID?: string | undefined;
-  /** Canaries await promotion, so an old allocation is replaced by its own version, under that version's policy. */
+  /** The new version is unpromoted or waits, so an old allocation is replaced by its own version, under its policy. */
   readonly keepsVersions?: boolean;
 }
 

@@ -4,8 +4,6 @@ import {
   type Allocation,
   AllocDesiredStatus,
   type AwaitedJob,
-  clientTerminal,
-  deepEqual,
   dependenciesOf,
   type Dependency,
   DependencyCondition,
@@ -14,15 +12,16 @@ import {
   type Job,
   JobType,
   type TaskGroup,
+  terminalStatus,
   wasInterrupted,
 } from "@steppe/structs";
 
-import { awaitedQueue } from "./launch-queue.js";
+import { earlierVersions, runningVersion } from "./running-version.js";
+import { needsReplacement } from "./task-changes.js";
 
 /**
- * The unmet dependencies that block a group's placements. Dependencies gate only the start: a group no longer waits
- * once it has an allocation with the same dependencies that is intended to run or has finished. The result depends on
- * the state alone, so every leader computes the same one.
+ * The unmet dependencies for which a group's version waits. Dependencies gate only the start of a version. The result
+ * depends on the state alone, so every leader computes the same one.
  */
 export function unmetDependencies(
   view: ReadView,
@@ -30,10 +29,8 @@ export function unmetDependencies(
   group: TaskGroup,
   allocs: readonly Allocation[],
 ): readonly AwaitedJob[] {
-  const queue = awaitedQueue(view, job, group);
-  if (queue.length > 0) return queue;
   const dependencies = dependenciesOf(job, group.Name);
-  if (dependencies.length === 0 || hasStarted(job, group, dependencies, allocs)) return [];
+  if (dependencies.length === 0 || group.Count === 0 || hasStarted(view, job, group, allocs)) return [];
   return dependencies.flatMap((dependency) => {
     const reason = unmetReason(view, dependency);
     if (reason === undefined) return [];
@@ -42,21 +39,20 @@ export function unmetDependencies(
   });
 }
 
-function hasStarted(
-  job: Job,
-  group: TaskGroup,
-  dependencies: readonly Dependency[],
-  allocs: readonly Allocation[],
-): boolean {
-  return allocs.some(
-    (alloc) =>
-      alloc.TaskGroup === group.Name &&
-      alloc.DesiredStatus === AllocDesiredStatus.run &&
-      alloc.ClientStatus !== AllocClientStatus.lost &&
-      alloc.Job.CreateIndex === job.CreateIndex &&
-      (alloc.Job.Version === job.Version ||
-        (!clientTerminal(alloc) && deepEqual(dependenciesOf(alloc.Job, group.Name), dependencies))),
-  );
+/** Whether the group has had an allocation of this version, or the version only scales, adjusts or reverts it. */
+function hasStarted(view: ReadView, job: Job, group: TaskGroup, allocs: readonly Allocation[]): boolean {
+  const own = allocs.filter((alloc) => alloc.TaskGroup === group.Name && alloc.Job.CreateIndex === job.CreateIndex);
+  if (own.some((alloc) => alloc.Job.Version === job.Version)) return true;
+  return startedVersions(view, job, own).some((version) => !needsReplacement(version, job, group.Name));
+}
+
+/** The versions whose tasks the group may run without waiting. None, if it starts afresh or repeats batch work. */
+function startedVersions(view: ReadView, job: Job, allocs: readonly Allocation[]): Job[] {
+  const running = runningVersion(view, job, allocs);
+  if (!running) return [...new Set(allocs.filter((alloc) => !terminalStatus(alloc)).map((alloc) => alloc.Job))];
+  // The allocations of the version that a revert returns to may have been collected.
+  const stable = earlierVersions(view, job).filter(({ Stable, Version }) => Stable && Version < running.Version);
+  return [...new Set(allocs.map((alloc) => alloc.Job)), ...stable];
 }
 
 /** A human-readable reason why a dependency is not met; undefined if it is met. */

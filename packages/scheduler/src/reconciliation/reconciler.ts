@@ -14,6 +14,7 @@ import type { Rollout } from "./deployments.js";
 import { reconnectWinner } from "./disconnection.js";
 import { NameIndexes, newestByName } from "./names.js";
 import { separateSucceeded } from "./start-first.js";
+import { needsReplacement } from "./task-changes.js";
 import { PLACEMENTS_PER_BATCH } from "../placement-batches.js";
 
 /** Nomad's messages for why an allocation is stopped, shown to the user as `DesiredDescription`. */
@@ -41,7 +42,7 @@ export interface Placement {
   readonly previous: Allocation | null;
   readonly cause: "missing" | "lost" | "migrate" | "reschedule" | "update" | "disconnect" | "canary";
   readonly canary?: boolean;
-  /** An older version to place, when an old allocation is replaced while canaries are unpromoted. */
+  /** An older version to place, while canaries are unpromoted or the new version waits for its dependencies. */
   readonly job?: Job;
 }
 
@@ -117,7 +118,7 @@ export function stopGroup(allocs: readonly Allocation[]): GroupChanges {
 
 /**
  * Compares a group with its allocations. Names stay dense: the lowest indexes are kept, and free ones are given out
- * first.
+ * first. With `keptVersion`, nothing is updated, and the group is filled up with that version.
  */
 export function* reconcileGroup(
   job: Job,
@@ -125,6 +126,7 @@ export function* reconcileGroup(
   lists: ClassifiedAllocations,
   rollout: Rollout,
   classifyUpdate: UpdateClassifier,
+  keptVersion?: Job,
 ): Generator<void, GroupChanges> {
   const changes = noChanges();
   resolveReconnects(lists, changes);
@@ -142,12 +144,16 @@ export function* reconcileGroup(
     kept.filter((alloc) => !migrating.has(alloc) && !lists.awaited.has(alloc)),
     classifyUpdate,
   );
-  const canarying = inCanaryPhase(group, canaries, rollout, outdated.destructive.length);
+  const waits = keptVersion !== undefined;
+  // A deployment that another group begins must plan canaries also for old copies that are only now replaced.
+  const willBeOutdated = waits && needsReplacement(keptVersion, job, group.Name);
+  const canarying = inCanaryPhase(group, canaries, rollout, willBeOutdated ? group.Count : outdated.destructive.length);
   changes.desiredCanaries = canarying ? rollout.canaries : 0;
-  replace(job, group, { lists, replaced, moved, names, keepVersion: canarying }, changes);
-  const missing = rollout.mayPlace && !canarying ? Math.max(group.Count - kept.length - replaced.size, 0) : 0;
+  replace(job, group, { lists, replaced, moved, names, keepVersion: canarying || waits }, changes);
+  const fillsUp = waits || (rollout.mayPlace && !canarying);
+  const missing = fillsUp ? Math.max(group.Count - kept.length - replaced.size, 0) : 0;
   // Added allocations count against `max_parallel`: they try the new version before a working allocation is stopped.
-  const limit = canarying ? 0 : Math.max(rollout.replacements - missing, 0);
+  const limit = canarying || waits ? 0 : Math.max(rollout.replacements - missing, 0);
   const due = outdated.destructive.slice(0, limit);
   const taken = due.length === 0 ? undefined : namesNotOutdated(kept, outdated.destructive);
   for (const previous of due) {
@@ -157,13 +163,16 @@ export function* reconcileGroup(
   }
   changes.skipped = outdated.skipped;
   changes.waiting = outdated.destructive.length - due.length;
-  for (const each of outdated.inPlace) changes.inPlace.push(each);
-  if (canarying) placeCanaries(job, group, { canaries, rollout, outdated: outdated.destructive, names }, changes);
+  if (waits) changes.waiting += outdated.inPlace.length;
+  else for (const each of outdated.inPlace) changes.inPlace.push(each);
+  if (canarying && !waits)
+    placeCanaries(job, group, { canaries, rollout, outdated: outdated.destructive, names }, changes);
   changes.missing = missing;
   changes.nextMissing = () => ({
     name: allocationName(job, group.Name, names.next()),
     previous: null,
     cause: "missing",
+    ...(waits && { job: keptVersion }),
   });
   const staying = new Set([...kept, ...canaries.own]);
   for (const alloc of due) staying.delete(alloc);
@@ -257,7 +266,7 @@ interface Replacements {
   readonly replaced: ReadonlySet<Allocation>;
   readonly moved: readonly Allocation[];
   readonly names: NameIndexes;
-  /** Replacements use their predecessor's version, because the newest one is not promoted yet. */
+  /** Replacements use their predecessor's version, because the newest one is not promoted yet, or waits. */
   readonly keepVersion: boolean;
 }
 

@@ -1,0 +1,40 @@
+import type { ReadView } from "@steppe/state";
+import { type Allocation, findGroup, hasDependencies, type Job } from "@steppe/structs";
+
+import { isOfVersion } from "./classification.js";
+import { unmetDependencies } from "./dependencies.js";
+import { usesDeployments } from "./deployments.js";
+import { runningVersion } from "./running-version.js";
+import { needsReplacement } from "./task-changes.js";
+
+/**
+ * The groups that stay on an earlier version while the job's version waits for its dependencies, each with that
+ * version. Their allocations are not updated, and those that they lack are placed with the earlier version.
+ */
+export function keptVersions(view: ReadView, job: Job, allocs: readonly Allocation[]): ReadonlyMap<string, Job> {
+  const kept = new Map<string, Job>();
+  if (!hasDependencies(job)) return kept;
+  const awaited = job.TaskGroups.flatMap((group) => unmetDependencies(view, job, group, allocs));
+  if (awaited.length === 0) return kept;
+  const hasBegun = allocs.some((alloc) => isOfVersion(alloc, job));
+  for (const name of new Set(allocs.map(({ TaskGroup }) => TaskGroup))) {
+    const own = allocs.filter(({ TaskGroup }) => TaskGroup === name);
+    const running = runningVersion(view, job, own);
+    if (!running) continue;
+    const group = findGroup(job, name);
+    const delayed = awaited.filter(({ TaskGroup }) => needsReplacement(running, job, TaskGroup));
+    const waits = awaited.some(({ TaskGroup }) => TaskGroup === name);
+    // A group that waits may be the successor of a removed one.
+    const awaitsSuccessor = !group && delayed.length > 0;
+    // An update in place would begin a deployment that cannot finish, and a deployment blocks `job scale`. A wait for
+    // a group of the same job holds nothing back, because that group may need the update.
+    const defersDeployment =
+      group !== undefined &&
+      !hasBegun &&
+      usesDeployments(job, group) &&
+      !needsReplacement(running, job, name) &&
+      delayed.some(({ Namespace, JobID }) => JobID !== job.ID || Namespace !== job.Namespace);
+    if (waits || awaitsSuccessor || defersDeployment) kept.set(name, running);
+  }
+  return kept;
+}

@@ -1,0 +1,212 @@
+import { describe, expect, test } from "@jest/globals";
+import { type Allocation, deploymentActive, type Job } from "@steppe/structs";
+
+import { type JobOptions, makeJob, TestState } from "./fixtures.js";
+
+const DependsOn = [{ Job: "schema", Condition: "complete" }];
+
+const site = (release: number, options: JobOptions = {}): Job =>
+  makeJob({ count: 2, task: { Env: { RELEASE: String(release) } }, job: { DependsOn }, ...options });
+
+const groupOf = (Name: string, release: number, fields: object = {}) => ({
+  Name,
+  Count: 1,
+  Tasks: [{ Name: "t", Driver: "raw_exec", Env: { RELEASE: String(release) }, Resources: { CPU: 100, MemoryMB: 64 } }],
+  ...fields,
+});
+
+/** A cluster in which release 1 of a job runs, and the migration for release 2 has not finished. */
+class Release extends TestState {
+  readonly job: Job;
+
+  constructor(first: Job) {
+    super();
+    this.job = first;
+    this.addNode();
+    this.addNode();
+    this.beginMigration(1);
+    this.endMigration("complete");
+    this.run(first);
+    this.becomeHealthy();
+    this.beginMigration(2);
+  }
+
+  run(job: Job) {
+    return this.settle(this.register(job)).evaluation;
+  }
+
+  reevaluate() {
+    return this.settle(this.evaluation(this.job, "node-update")).evaluation;
+  }
+
+  beginMigration(release: number): void {
+    this.run(makeJob({ id: "schema", type: "batch", cpu: 100 + release }));
+  }
+
+  endMigration(status: string): void {
+    for (const alloc of this.liveAllocs(makeJob({ id: "schema" }))) this.report(alloc, status);
+  }
+
+  becomeHealthy(): void {
+    for (const alloc of this.liveAllocs(this.job)) this.report(alloc, "running", true);
+    this.reevaluate();
+  }
+
+  setNodes(status: string, ids = [...this.store.scan("nodes")].map(({ ID }) => ID)): void {
+    for (const nodeID of ids) this.apply("nodeStatusUpdate", { nodeID, status, nowMs: this.nowMs, evaluations: [] });
+  }
+
+  /** The group and release of each allocation that is intended to run. */
+  get releases(): string[] {
+    const releaseOf = ({ Job, TaskGroup }: Allocation) =>
+      `${TaskGroup}${Job.TaskGroups.find(({ Name }) => Name === TaskGroup)?.Tasks[0]?.Env?.["RELEASE"]}`;
+    return this.liveAllocs(this.job).map(releaseOf).sort();
+  }
+
+  get first(): Allocation {
+    return this.liveAllocs(this.job)[0] as Allocation;
+  }
+
+  get isDeploying(): boolean {
+    return [...this.store.scan("deployments")].some(deploymentActive);
+  }
+}
+
+describe("a new version whose dependency is not met", () => {
+  test.each([
+    ["a rolling update", {}, ["g1", "g2"]],
+    ["canaries", { group: { Update: { Canary: 1 } } }, ["g1", "g1", "g2"]],
+    ["an update without a deployment", { group: { Update: { MaxParallel: 0 } } }, ["g2", "g2"]],
+    ["a system job", { type: "system", count: 1, group: { Update: { MaxParallel: 1 } } }, ["g1", "g2"]],
+  ])("holds back %s until it is met", (_name, options, started) => {
+    const state = new Release(site(1, options));
+    const before = state.liveAllocs(state.job);
+    const { AwaitedJobs, BlockedEval } = state.run(site(2, options));
+    expect(AwaitedJobs).toMatchObject([{ JobID: "schema", Reason: "group g: 0 of 1 complete" }]);
+    expect(state.liveAllocs(state.job)).toEqual(before);
+    expect(state.isDeploying).toBe(false);
+    state.endMigration("complete");
+    state.settle(state.store.get("evaluations", BlockedEval ?? "")!);
+    expect(state.releases).toEqual(started);
+  });
+
+  const ENDINGS: Record<string, (state: Release, alloc: Allocation) => unknown> = {
+    lost: (state, { NodeID }) => state.setNodes("down", [NodeID]),
+    exited: (state, alloc) => state.report(alloc, "complete"),
+    drained: (state, { ID }) =>
+      state.apply("allocDesiredTransition", { allocs: { [ID]: { Migrate: true } }, evaluations: [] }),
+    failed: (state, alloc) => {
+      state.report(alloc, "failed");
+      state.nowMs += 3_600_000;
+    },
+  };
+
+  test.each(Object.keys(ENDINGS))("replaces a copy that is %s with the old version", (ending) => {
+    const state = new Release(site(1));
+    state.run(site(2));
+    const ended = state.first;
+    ENDINGS[ending]?.(state, ended);
+    expect(state.reevaluate().AwaitedJobs).toHaveLength(1);
+    expect(state.releases).toEqual(["g1", "g1"]);
+    expect(state.liveAllocs(state.job).map(({ ID }) => ID)).not.toContain(ended.ID);
+  });
+
+  test("brings the old version back after all copies were lost without room", () => {
+    const state = new Release(site(1));
+    state.run(site(2));
+    state.setNodes("down");
+    state.reevaluate();
+    expect(state.releases).toEqual([]);
+    state.addNode();
+    state.reevaluate();
+    expect(state.releases).toEqual(["g1", "g1"]);
+  });
+
+  test("gives a joining node the old version of a system job", () => {
+    const options = { type: "system", count: 1 };
+    const state = new Release(site(1, options));
+    state.run(site(2, options));
+    state.addNode();
+    state.reevaluate();
+    expect(state.releases).toEqual(["g1", "g1", "g1"]);
+  });
+
+  test("scales the old version", () => {
+    const state = new Release(site(1));
+    state.run(site(2, { count: 3 }));
+    expect(state.releases).toEqual(["g1", "g1", "g1"]);
+    state.run(site(2, { count: 1 }));
+    expect(state.releases).toEqual(["g1"]);
+    expect(state.isDeploying).toBe(false);
+  });
+
+  test.each(["service", "system"])("keeps a renamed group of a %s job whole until its successor starts", (type) => {
+    const named = (name: string, release: number) =>
+      makeJob({ type, job: { DependsOn, TaskGroups: [groupOf(name, release)] } });
+    const state = new Release(named("old", 1));
+    const before = state.releases;
+    state.run(named("new", 2));
+    state.report(state.first, "complete");
+    state.reevaluate();
+    expect(state.releases).toEqual(before);
+    state.endMigration("complete");
+    state.reevaluate();
+    expect(state.releases).toEqual(before.map(() => "new2"));
+  });
+
+  test("begins no deployment for an unchanged group, and later deploys both", () => {
+    const both = (release: number) =>
+      makeJob({ job: { TaskGroups: [groupOf("app", release, { DependsOn }), groupOf("cache", 1)] } });
+    const state = new Release(both(1));
+    state.run(both(2));
+    expect([state.releases, state.isDeploying]).toEqual([["app1", "cache1"], false]);
+    state.endMigration("complete");
+    state.reevaluate();
+    expect([state.releases, state.isDeploying]).toEqual([["app2", "cache1"], true]);
+    state.becomeHealthy();
+    expect(state.isDeploying).toBe(false);
+  });
+
+  test("starts nothing after the job was stopped", () => {
+    const state = new Release(site(1));
+    state.run({ ...site(1), Stop: true });
+    expect(state.run(site(1)).AwaitedJobs).toHaveLength(1);
+    expect(state.releases).toEqual([]);
+  });
+
+  test("of a batch job does not repeat the old work", () => {
+    const state = new Release(site(1, { type: "batch" }));
+    state.report(state.first, "complete");
+    state.run(site(2, { type: "batch" }));
+    expect(state.releases).toEqual(["g1"]);
+  });
+});
+
+describe("an unmet dependency does not hold back", () => {
+  test("a revert while the new version waits", () => {
+    const state = new Release(site(1));
+    state.run(site(2));
+    expect(state.run(site(1)).AwaitedJobs).toBeUndefined();
+    expect(state.liveAllocs(state.job).map(({ Job }) => Job.Version)).toEqual([2, 2]);
+  });
+
+  test("a revert to a stable version whose allocations have been collected", () => {
+    const state = new Release(site(1, { count: 1 }));
+    const old = state.first;
+    state.endMigration("complete");
+    state.run(site(2, { count: 1 }));
+    state.apply("evalDelete", { evalIDs: [], allocIDs: [old.ID] });
+    state.beginMigration(3);
+    state.run(site(1, { count: 1 }));
+    expect(state.releases).toEqual(["g1"]);
+  });
+
+  test("the rest of a version that has started", () => {
+    const state = new Release(site(1));
+    state.endMigration("complete");
+    state.run(site(2));
+    state.beginMigration(3);
+    state.becomeHealthy();
+    expect(state.releases).toEqual(["g2", "g2"]);
+  });
+});
