@@ -1,6 +1,6 @@
 export { SchedulerCache, type SchedulerContext, type SchedulerResult } from "./context.js";
 export { constraintHolds, describeConstraint, resolveTarget } from "./nodes/constraints.js";
-export { admittedChildren } from "./reconciliation/launch-queue.js";
+export { admittedChildren, isWaiting, waitingChildren } from "./reconciliation/launch-queue.js";
 export { keptVersions } from "./reconciliation/kept-versions.js";
 export { unmetDependencies, unmetReason } from "./reconciliation/dependencies.js";
 export { parseTimestampMs } from "./timestamps.js";

@@ -4,6 +4,7 @@ import {
   JobActionSchema,
   JobDispatchRequestSchema,
   JobDispatchResponseSchema,
+  JobQueueCancelResponseSchema,
   JobRegisterResponseSchema,
   JobRevertRequestSchema,
   JobScaleRequestSchema,
@@ -50,6 +51,14 @@ export const jobOperationEndpoints = defineEndpoints({
     body: "raw",
     responseSchema: JobDispatchResponseSchema,
     summary: "Runs a parameterized job with the body as its payload.",
+  },
+  cancelJobQueue: {
+    method: "PUT",
+    path: "/v1/job/:id+/queue/cancel",
+    kind: "write",
+    capability: "deregister-job|submit-job",
+    responseSchema: JobQueueCancelResponseSchema,
+    summary: "Stops the children that wait because of the job's `max_running`.",
   },
   revertJob: {
     method: "PUT",

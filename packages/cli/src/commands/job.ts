@@ -99,6 +99,7 @@ export const jobCommands: readonly Command[] = [
       ...DETACH,
       ...VERBOSE,
       purge: flag.switch("delete the job too"),
+      queued: flag.switch("stop only the job's children that wait because of max_running"),
       ...CONFIRM_PREFIX,
       global: flag.switch("in all regions of a multiregion job"),
       "eval-priority": flag.number("the evaluation's priority"),

@@ -24,6 +24,7 @@ async function follow(invocation: Invocation, response: { EvalID: string }, done
 
 export async function stopJob(invocation: Invocation): Promise<number> {
   const { api, flags, out } = invocation;
+  if (flags.switch("queued")) return stopQueued(invocation);
   let worst = 0;
   // After a purge, a repeated ID would be taken for the prefix of another job.
   for (const given of new Set(invocation.args)) {
@@ -41,6 +42,18 @@ export async function stopJob(invocation: Invocation): Promise<number> {
     else worst = Math.max(worst, await followEvaluation(invocation, response));
   }
   return worst;
+}
+
+async function stopQueued(invocation: Invocation): Promise<number> {
+  const { api, flags, out } = invocation;
+  if (flags.switch("purge") || flags.switch("global"))
+    throw errors.invalid({ reason: "-queued cannot be combined with -purge or -global" });
+  for (const given of new Set(invocation.args)) {
+    const name = await targetJob(invocation, given);
+    const { Stopped } = await api.request("cancelJobQueue", byId(name));
+    out.line(`Stopped ${Stopped} waiting job(s) of "${name.ID}"`);
+  }
+  return 0;
 }
 
 export async function jobHistory(invocation: Invocation): Promise<number> {

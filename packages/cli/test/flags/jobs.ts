@@ -205,6 +205,13 @@ async function launches({ steppe }: Stage): Promise<void> {
     "job dispatch batch -meta who=me -verbose -wait",
     new RegExp(`${FULL_ID_IN_QUOTES.source}[^]*has completed`),
   );
+  writeFileSync("queue.hcl", batch("queue", "parameterized { max_running = 1 }").replace("10ms", "1h"));
+  await steppe.ok("job run queue.hcl");
+  const [, admitted] = /Job ID = (\S+)/.exec(await steppe.ok("job dispatch -detach queue"))!;
+  await steppe.ok("job dispatch -detach queue");
+  await steppe.shows("job stop -queued queue", 'Stopped 1 waiting job(s) of "queue"');
+  expect((await steppe.json("job inspect queue")).Job).toMatchObject({ Stop: false });
+  await steppe.ok(`job stop -detach ${admitted}`);
   writeFileSync("cron.hcl", batch("cron", 'periodic { crons = ["0 3 1 1 *"] }'));
   await steppe.ok("job run cron.hcl");
   await steppe.shows("job periodic force -detach cron", EVALUATION_ID);

@@ -23,6 +23,7 @@ import { jobReadHandlers } from "./job-reads.js";
 import { jobStatusHandlers } from "./job-statuses.js";
 import { jobActionHandlers } from "./job-actions.js";
 import { jobLaunchHandlers } from "./job-launches.js";
+import { jobQueueHandlers } from "./job-queues.js";
 import { jobVersionHandlers } from "./job-versions.js";
 import { jobLogHandlers } from "./job-logs.js";
 import { jobHandlers } from "./jobs.js";
@@ -55,6 +56,7 @@ export const handlers: Handlers = {
   ...jobReadHandlers,
   ...jobStatusHandlers,
   ...jobLaunchHandlers,
+  ...jobQueueHandlers,
   ...jobVersionHandlers,
   ...scalingHandlers,
   ...jobParseHandlers,

@@ -32,6 +32,7 @@ import { clusterWarnings } from "./cluster-warnings.js";
 import { consulWarnings } from "./consul-checks.js";
 import { checkVaultUse } from "./vault-checks.js";
 import { errors } from "../errors.js";
+import { closeQueue } from "./job-queues.js";
 import { deregisterInOtherRegions } from "./multiregion.js";
 import { jobEvaluation } from "@steppe/leader";
 import { checkedInput, register } from "./registration.js";
@@ -98,11 +99,13 @@ export const jobHandlers = {
     const fields = priority > 0 ? { Priority: priority } : {};
     const evaluation = needsEvaluation(job) ? jobEvaluation(context, job, EvalTrigger.jobDeregister, fields) : null;
     if (query.bool("no_shutdown_delay")) await skipShutdownDelays(context, job);
+    // Do not purge after a failure in another region, because a retry needs the job's list of regions.
+    const purges = purge && failures.length === 0;
+    if (purges) await closeQueue(context, job);
     const { index, result } = await context.propose("jobDeregister", {
       namespace,
       jobID: job.ID,
-      // Do not purge after a failure in another region, because a retry needs the job's list of regions.
-      purge: purge && failures.length === 0,
+      purge: purges,
       evaluation,
       submitTimeNs: nowNs(context.clock),
     });

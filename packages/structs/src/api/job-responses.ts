@@ -64,6 +64,9 @@ export const JobDispatchResponseSchema = struct("JobDispatchResponse", {
   Index: uint(),
 });
 
+/** `Stopped`: how many waiting children were stopped. */
+export const JobQueueCancelResponseSchema = struct("JobQueueCancelResponse", { Stopped: uint() });
+
 export const JobTagResponseSchema = struct("JobTagResponse", {
   Name: str(),
   Description: str(),
