@@ -1,6 +1,7 @@
 import {
   JobPlanRequestSchema,
   JobPlanResponseSchema,
+  RebalanceCancelResponseSchema,
   RebalancePlanSchema,
   RebalanceRequestSchema,
 } from "@steppe/structs";
@@ -37,5 +38,13 @@ export const planEndpoints = defineEndpoints({
     bodySchema: RebalanceRequestSchema,
     responseTypes: [],
     summary: "Carries out the `Moves` of such a plan.",
+  },
+  cancelRebalance: {
+    method: "DELETE",
+    path: "/v1/jobs/rebalance",
+    kind: "write",
+    capability: "alloc-lifecycle",
+    responseSchema: RebalanceCancelResponseSchema,
+    summary: "Cancels the moves that have not begun, for `job` or for the services of `node_pool`.",
   },
 });

@@ -315,6 +315,7 @@ export const jobCommands: readonly Command[] = [
       "node-pool": flag.text("instead of one job: the services of this pool"),
       yes: flag.switch("carry out the plan without asking"),
       detach: flag.switch("do not wait for the moves"),
+      cancel: flag.switch("cancel the moves that have not begun"),
       ...VERBOSE,
     },
     run: async (invocation) => (await import("../handlers/job-rebalance.js")).rebalance(invocation),

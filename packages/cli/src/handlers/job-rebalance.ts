@@ -11,6 +11,11 @@ export async function rebalance(invocation: Invocation): Promise<number> {
   const { api, out, flags, verbose } = invocation;
   const [job, pool] = [invocation.args[0], flags.text("node-pool")];
   if ((job === undefined) === (pool === undefined)) throw errors.invalid({ reason: "give either a job or -node-pool" });
+  if (flags.switch("cancel")) {
+    const { Cancelled, Begun } = await api.request("cancelRebalance", { query: { job, node_pool: pool } });
+    out.line(`Cancelled ${Cancelled} move(s)${Begun === 0 ? "" : `; ${Begun} had begun, and will finish`}`);
+    return 0;
+  }
   const plan = await api.request("planRebalance", { query: { job, node_pool: pool } });
   for (const { JobID, TaskGroup, Reason } of plan.Skipped)
     out.line(`Group "${TaskGroup}" of ${JobID} stays: ${Reason}`);
@@ -43,6 +48,8 @@ async function waitForMove({ api, out }: Invocation, { AllocID, Name, FromNodeNa
   for (let index = 0; ;) {
     const alloc = await api.request("getAllocation", { id: AllocID, query: { index, wait: "1m" } });
     if (alloc.DesiredStatus !== "run" || !["pending", "running"].includes(alloc.ClientStatus)) break;
+    const { MoveTo, Migrate } = alloc.DesiredTransition ?? {};
+    if (!MoveTo && !Migrate) return out.line(`${Name} stays on ${FromNodeName}: its move was cancelled`);
     index = alloc.ModifyIndex;
   }
   out.line(`${Name} has left ${FromNodeName}`);

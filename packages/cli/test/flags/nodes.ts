@@ -88,6 +88,7 @@ async function rebalancing(stage: Stage): Promise<void> {
   await steppe.ok("node eligibility -enable node-2");
   await steppe.shows("job rebalance -node-pool=default", /crowded\.g\[\d\] +node-1 +node-2 [^]*Nothing was moved/);
   await steppe.adds("job rebalance crowded", "-verbose", UUID);
+  await steppe.shows("job rebalance -cancel crowded", /^Cancelled 0 move\(s\)$/);
   await steppe.shows("job rebalance -yes -detach crowded", /The servers move 1 allocation.*$/);
   await until(
     async () => (await cluster.allocations("crowded")).some(({ NodeName }) => NodeName === "node-2"),

@@ -1,7 +1,16 @@
 import { planRebalance, reasonToStay, REBALANCE_MOVES_MAX } from "@steppe/scheduler";
+import type { ServerContext } from "@steppe/server-context";
 import { EventLoopSlices } from "@steppe/shared";
 import { jobKey, type ReadView } from "@steppe/state";
-import { decode, findGroup, type Job, JobType, RebalanceRequestSchema, terminalStatus } from "@steppe/structs";
+import {
+  type Allocation,
+  decode,
+  findGroup,
+  type Job,
+  JobType,
+  RebalanceRequestSchema,
+  terminalStatus,
+} from "@steppe/structs";
 
 import type { ParsedRequest } from "@steppe/pipeline";
 import { errors } from "../errors.js";
@@ -37,11 +46,41 @@ export const rebalanceHandlers = {
     const { index } = await propose("allocDesiredTransition", { allocs: Object.fromEntries(marks), evaluations: [] });
     return { index };
   },
+
+  cancelRebalance: async (context, request) => {
+    const { state } = context;
+    const moving = jobsOf(state, request)
+      .flatMap(({ Namespace, ID }) => state.byIndex("allocations", "byJob", jobKey(Namespace, ID)))
+      .filter((alloc) => alloc.DesiredTransition?.MoveTo && !terminalStatus(alloc));
+    const planned = moving.filter((alloc) => !alloc.DesiredTransition?.Migrate);
+    await setTargets(context, planned, () => "");
+    // The drainer may have begun a move meanwhile. Without its target, that allocation would stop even without room.
+    const overtaken = planned.filter(({ ID }) => state.get("allocations", ID)?.DesiredTransition?.Migrate);
+    await setTargets(context, overtaken, (alloc) => alloc.DesiredTransition?.MoveTo ?? "");
+    const Cancelled = planned.length - overtaken.length;
+    return { data: { Cancelled, Begun: moving.length - Cancelled }, index: state.index };
+  },
 } satisfies Partial<Handlers>;
 
-/** The job of `?job=`, or the services of `?node_pool=` that the caller may read. @throws 400, 403, 404 */
+/** Writes the allocations' `MoveTo` marks, in entries no larger than that of a plan. */
+async function setTargets(
+  { propose }: Pick<ServerContext, "propose">,
+  allocs: readonly Allocation[],
+  targetOf: (alloc: Allocation) => string,
+): Promise<void> {
+  for (let start = 0; start < allocs.length; start += REBALANCE_MOVES_MAX) {
+    const batch = allocs.slice(start, start + REBALANCE_MOVES_MAX);
+    const marks = Object.fromEntries(batch.map((alloc) => [alloc.ID, { MoveTo: targetOf(alloc) }]));
+    await propose("allocDesiredTransition", { allocs: marks, evaluations: [] });
+  }
+}
+
+/**
+ * The job of `?job=`, or the services of `?node_pool=` for which the caller has the endpoint's capability.
+ * @throws 400, 403, 404
+ */
 function jobsOf(view: ReadView, request: ParsedRequest): Job[] {
-  const { query, namespace, identity } = request;
+  const { query, namespace, identity, endpoint } = request;
   const [id, pool] = [query.get("job"), query.get("node_pool")];
   if (!id === !pool) throw errors.rebalance({ reason: "name either a job or a node pool" });
   if (id) {
@@ -54,6 +93,9 @@ function jobsOf(view: ReadView, request: ParsedRequest): Job[] {
   const jobs = view.scan("jobs", namespace === "*" ? {} : { prefix: `${namespace}\0` });
   return [...jobs].filter(
     (job) =>
-      job.NodePool === pool && job.Type === JobType.service && !job.Stop && identity.allows("read-job", job.Namespace),
+      job.NodePool === pool &&
+      job.Type === JobType.service &&
+      !job.Stop &&
+      identity.allows(endpoint.capability, job.Namespace),
   );
 }

@@ -1,6 +1,6 @@
 import type { Static } from "@sinclair/typebox";
 
-import { always, bool, list, str, struct } from "../schema/builders.js";
+import { always, bool, list, str, struct, uint } from "../schema/builders.js";
 
 const RebalanceMoveSchema = struct("RebalanceMove", {
   AllocID: str(),
@@ -27,3 +27,6 @@ export interface RebalancePlan extends Static<typeof RebalancePlanSchema> {}
 
 /** The moves of a plan. Only `AllocID` and `NodeID` count. An empty `NodeID` cancels a move that has not begun. */
 export const RebalanceRequestSchema = struct("RebalanceRequest", { Moves: always(list(RebalanceMoveSchema), []) });
+
+/** `Cancelled`: how many planned moves were dropped. `Begun`: how many go on, because they have begun. */
+export const RebalanceCancelResponseSchema = struct("RebalanceCancelResponse", { Cancelled: uint(), Begun: uint() });
