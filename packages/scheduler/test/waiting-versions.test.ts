@@ -182,7 +182,7 @@ describe("a new version whose dependency is not met", () => {
   });
 });
 
-describe("an unmet dependency does not hold back", () => {
+describe("a dependency does not hold back", () => {
   test("a revert while the new version waits", () => {
     const state = new Release(site(1));
     state.run(site(2));
@@ -199,6 +199,15 @@ describe("an unmet dependency does not hold back", () => {
     state.beginMigration(3);
     state.run(site(1, { count: 1 }));
     expect(state.releases).toEqual(["g1"]);
+  });
+
+  test("a version whose migration was stopped after it had completed, unless its tasks have changed", () => {
+    const state = new Release(site(1));
+    state.endMigration("complete");
+    state.run({ ...makeJob({ id: "schema", type: "batch", cpu: 102 }), Stop: true });
+    expect(state.evaluate(state.register(site(2))).evaluation.AwaitedJobs).toBeUndefined();
+    state.run({ ...makeJob({ id: "schema", type: "batch", cpu: 103 }), Stop: true });
+    expect(state.reevaluate().AwaitedJobs).toHaveLength(1);
   });
 
   test("the rest of a version that has started", () => {

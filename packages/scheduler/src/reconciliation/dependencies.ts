@@ -68,17 +68,28 @@ export function unmetReason(view: ReadView, dependency: Dependency): string | un
   const groups = named.filter(({ Count }) => Count > 0);
   if (groups.length === 0) return "its count is 0";
   const allocs = view.byIndex("allocations", "byJob", key).filter((alloc) => alloc.Job.CreateIndex === job.CreateIndex);
+  const version = versionBeforeStop(view, job, allocs);
   for (const group of groups) {
     const ofGroup = allocs.filter((alloc) => alloc.TaskGroup === group.Name);
     const wanted = requiredCount(job, group, ofGroup);
     const met = new Set(
       ofGroup
-        .filter((alloc) => meets(alloc, job, Condition))
+        .filter((alloc) => meets(alloc, version, Condition))
         .map(({ Name, NodeID }) => (everyNode(job) ? NodeID : Name)),
     ).size;
     if (wanted === 0 || met < wanted) return `group ${group.Name}: ${met} of ${Math.max(wanted, 1)} ${Condition}`;
   }
   return undefined;
+}
+
+/** A stop is stored as a new version, but does not undo the work that the version before it has completed. */
+function versionBeforeStop(view: ReadView, job: Job, allocs: readonly Allocation[]): Job {
+  if (!job.Stop) return job;
+  // Before log version 4, a stop marked the version that had run.
+  const hasRun = ({ Stop, Version }: Job): boolean => !Stop || allocs.some((alloc) => alloc.Job.Version === Version);
+  const last = [...earlierVersions(view, job), job].findLast(hasRun);
+  // A job can also be registered as stopped, with other tasks.
+  return last && job.TaskGroups.every(({ Name }) => !needsReplacement(last, job, Name)) ? last : job;
 }
 
 const everyNode = (job: Job): boolean => job.Type === JobType.system || job.Type === JobType.sysbatch;
