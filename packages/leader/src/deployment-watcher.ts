@@ -1,9 +1,16 @@
 import { restoredAt } from "@steppe/peers";
 import { MonotonicDeadline, timestampNs } from "@steppe/shared";
-import type { Change } from "@steppe/state";
-import { type Deployment, deploymentActive, DeploymentStatus, DeploymentStatusDescription } from "@steppe/structs";
+import { type Change, jobKey } from "@steppe/state";
+import {
+  type Deployment,
+  deploymentActive,
+  type DeploymentState,
+  DeploymentStatus,
+  DeploymentStatusDescription,
+} from "@steppe/structs";
 import type { DryRuns } from "./dry-runs.js";
 import {
+  changesBudget,
   deploymentEvaluation,
   failedGroups,
   healthChanged,
@@ -63,8 +70,8 @@ export class DeploymentWatcher implements Reconciler {
       if (!deploymentActive(deployment)) continue;
       // The nodes have yet to report what has happened since the snapshot, so a restore counts as a setback.
       this.#track(deployment, deployment.ModifyIndex <= restoredAt(state) ? clock.monotonicMs() : -Infinity);
-      // The previous leader may not have acted on the latest health reports.
-      if (Object.values(deployment.TaskGroups).some((group) => group.HealthyAllocs + group.UnhealthyAllocs > 0))
+      // The previous leader may not have acted on the latest health reports, or on those of an older version's copies.
+      if (deployment.JobVersion > 0 || Object.values(deployment.TaskGroups).some(hasVerdicts))
         queue.enqueue(deployment.ID);
     }
   }
@@ -75,6 +82,7 @@ export class DeploymentWatcher implements Reconciler {
 
   observe(changes: readonly Change[], queue: LoopQueue): void {
     for (const change of changes) {
+      if (change.table === "allocations" && this.#active.size > 0) this.#allocationChanged(change, queue);
       if (change.table !== "deployments") continue;
       const { key, before, after } = change;
       if (!after || !deploymentActive(after)) {
@@ -84,6 +92,15 @@ export class DeploymentWatcher implements Reconciler {
       this.#track(after);
       if (before && healthChanged(before, after)) queue.enqueue(key);
     }
+  }
+
+  #allocationChanged({ before, after }: Change<"allocations">, queue: LoopQueue): void {
+    if (!before || !after) return;
+    const { state } = this.#context;
+    const key = jobKey(after.Namespace, after.JobID);
+    const deployment = state.byIndex("deployments", "byJob", key).find(({ ID }) => this.#active.has(ID));
+    const job = deployment && state.get("jobs", key);
+    if (deployment && job && changesBudget(deployment, job, before, after)) queue.enqueue(deployment.ID);
   }
 
   #track({ ID, TaskGroups }: Deployment, onTrackMs = -Infinity): void {
@@ -196,3 +213,5 @@ export class DeploymentWatcher implements Reconciler {
     });
   }
 }
+
+const hasVerdicts = (group: DeploymentState): boolean => group.HealthyAllocs + group.UnhealthyAllocs > 0;

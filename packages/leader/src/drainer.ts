@@ -1,27 +1,38 @@
 import { MonotonicDeadline } from "@steppe/shared";
-import { parseTimestampMs, succeeds } from "@steppe/scheduler";
+import { availability, DisruptionBudget, parseTimestampMs, succeeds } from "@steppe/scheduler";
 import { type Change, jobKey } from "@steppe/state";
 import {
   type Allocation,
   allowsRescheduling,
   type DesiredTransition,
+  EvalStatus,
   EvalTrigger,
   findGroup,
   JobType,
   nameIndex,
   type Node,
+  nodeReady,
   runsNodePlugin,
   terminalStatus,
 } from "@steppe/structs";
+import type { DisruptionTurns } from "./disruption-turns.js";
 import type { LeaderContext } from "./leader-context.js";
 import { type LoopQueue, type LoopRun, type Pace, type Reconciler, TICK } from "./leader-loop.js";
 import type { PlanApplier } from "./plan-applier.js";
-import { moveAllocations, withoutDelay } from "./rules/move-allocations.js";
+import { moveAllocations, NO_MOVE, withoutDelay } from "./rules/move-allocations.js";
 
 const CHECK_MS = 1000;
 const COALESCE_MS = 50;
 /** How long CSI plugins stay after the deadline, for volumes that are not detached yet. */
 const RELEASE_GRACE_MS = 120_000;
+
+/** What one run decides, in a single step of the event loop. */
+interface Round {
+  /** The marks to write. */
+  readonly marks: Map<Allocation, Partial<DesiredTransition>>;
+  /** By job key and group. */
+  readonly budgets: Map<string, DisruptionBudget>;
+}
 
 /**
  * Empties draining nodes. Service allocations migrate a few at a time, as the group's `migrate` block allows; batch
@@ -29,6 +40,7 @@ const RELEASE_GRACE_MS = 120_000;
  * remaining services migrate and batch work stops. The drain is complete when the node is empty.
  *
  * The moves of a rebalance share that pace. With `start_first`, an allocation stops when its replacement is healthy.
+ * A move that has lost its reason or its target is dropped, unless it has a replacement that lives.
  *
  * Its only key is `TICK`: a job can span several draining nodes, and two runs must never decide on it at once.
  */
@@ -37,6 +49,7 @@ export class Drainer implements Reconciler {
   readonly pace: Pace = { coalesceMs: COALESCE_MS, intervalMs: CHECK_MS };
   readonly #context: LeaderContext;
   readonly #applier: Pick<PlanApplier, "isPlacingOn">;
+  readonly #turns: DisruptionTurns;
   /** The deadline of each draining node. */
   readonly #draining = new Map<string, MonotonicDeadline>();
   /** The allocations that a rebalance moves, or that wait for their replacements. */
@@ -44,7 +57,8 @@ export class Drainer implements Reconciler {
   /** Since when each overdue node has only waited for its CSI volumes to be detached. */
   readonly #releasingSinceMs = new Map<string, number>();
 
-  constructor(context: LeaderContext, applier: Pick<PlanApplier, "isPlacingOn">) {
+  constructor(context: LeaderContext, applier: Pick<PlanApplier, "isPlacingOn">, turns: DisruptionTurns) {
+    this.#turns = turns;
     this.#context = context;
     this.#applier = applier;
   }
@@ -70,7 +84,7 @@ export class Drainer implements Reconciler {
       if (change.table === "nodes") {
         const { key, after } = change;
         this.#track(key, after?.DrainStrategy);
-        if (after?.DrainStrategy) queue.enqueue(TICK);
+        if (after?.DrainStrategy || this.#marked.size > 0) queue.enqueue(TICK);
       } else if (change.table === "allocations") {
         if (change.after && isMarked(change.after)) this.#marked.add(change.key);
         else this.#marked.delete(change.key);
@@ -87,80 +101,88 @@ export class Drainer implements Reconciler {
     this.#draining.set(nodeID, new MonotonicDeadline(this.#context.clock, dueAtMs, strategy.Deadline / 1e6));
   }
 
-  async reconcile(_keys: readonly string[], { signal }: LoopRun): Promise<void> {
-    const moves = new Map<string, Allocation>();
+  async reconcile(_keys: readonly string[], run: LoopRun): Promise<void> {
+    const { state } = this.#context;
+    const round: Round = { marks: new Map(), budgets: new Map() };
+    const empty: string[] = [];
     for (const nodeID of this.#draining.keys()) {
-      const node = this.#context.state.get("nodes", nodeID);
-      if (node?.DrainStrategy) await this.#drain(node, moves);
-      if (signal.aborted) return;
+      const node = state.get("nodes", nodeID);
+      if (node && this.#drain(node, round) === "empty") empty.push(nodeID);
     }
-    this.#advanceMarked(moves);
-    const allocs = [...moves.values()];
-    const trigger = allocs.some(({ NodeID }) => this.#draining.has(NodeID))
-      ? EvalTrigger.nodeDrain
-      : EvalTrigger.allocStop;
-    if (allocs.length > 0) await moveAllocations(this.#context, allocs, trigger, (alloc) => this.#detailsOf(alloc));
+    for (const alloc of [...this.#marked].flatMap((id) => state.get("allocations", id) ?? []))
+      if (!round.marks.has(alloc)) this.#advanceMarked(alloc, round);
+    // Another loop is disrupting these jobs. Its entry starts the next run.
+    const allocs = [...round.marks.keys()].filter((alloc) => !this.#turns.isTaken(keyOf(alloc)));
+    const completions = empty.map((nodeID) => this.#complete(nodeID));
+    if (allocs.length > 0 && !run.signal.aborted) {
+      const isDrain = allocs.some(({ NodeID }) => this.#draining.has(NodeID));
+      const trigger = isDrain ? EvalTrigger.nodeDrain : EvalTrigger.allocStop;
+      const marked = moveAllocations(this.#context, allocs, trigger, (alloc) => round.marks.get(alloc) ?? {});
+      completions.push(this.#turns.hold(allocs.map(keyOf), marked));
+    }
+    await Promise.all(completions);
   }
 
-  /** Starts the next moves of a rebalance, and releases the allocations that need not wait any longer. */
-  #advanceMarked(moves: Map<string, Allocation>): void {
+  /** Starts the next move of a rebalance, releases an allocation that need not wait any longer, or drops its move. */
+  #advanceMarked(alloc: Allocation, round: Round): void {
     const { state } = this.#context;
-    const marked = [...this.#marked].flatMap((id) => state.get("allocations", id) ?? []);
-    /** Groups whose next move has to wait, so that their allocations are not counted again for each mark. */
-    const full = new Set<string>();
-    for (const alloc of marked) {
-      const key = jobKey(alloc.Namespace, alloc.JobID);
-      const { Migrate, StartFirst } = alloc.DesiredTransition ?? {};
-      if (Migrate) {
-        const isReady = (other: Allocation) =>
-          succeeds(other, alloc) && !terminalStatus(other) && countsAsHealthy(other);
-        const isReplaced = StartFirst === true && state.byIndex("allocations", "byJob", key).some(isReady);
-        if (isReplaced || this.#isOverdue(alloc)) moves.set(alloc.ID, alloc);
-      } else if (!full.has(`${key}\0${alloc.TaskGroup}`)) {
-        this.#chooseWithinMaxParallel([alloc], moves);
-        if (!moves.has(alloc.ID)) full.add(`${key}\0${alloc.TaskGroup}`);
-      }
+    const { Migrate, StartFirst, MoveTo } = alloc.DesiredTransition ?? {};
+    if (!Migrate) {
+      const target = state.get("nodes", MoveTo ?? "");
+      if (!target || !nodeReady(target)) round.marks.set(alloc, NO_MOVE);
+      // Unlike a drain, a rebalance has no reason to hurry with a copy that is down.
+      else if (!this.#budgetOf(alloc, round).isDown(alloc)) this.#chooseWithinMaxParallel([alloc], round);
+      return;
     }
+    const successors = state
+      .byIndex("allocations", "byJob", keyOf(alloc))
+      .filter((other) => succeeds(other, alloc) && !terminalStatus(other));
+    const isReplaced = StartFirst === true && successors.some((other) => availability(other) === "serving");
+    if (isReplaced || this.#isOverdue(alloc)) round.marks.set(alloc, withoutDelay(alloc));
+    else if (successors.length === 0 && this.#leadsNowhere(alloc)) round.marks.set(alloc, NO_MOVE);
+  }
+
+  /** For a move without a replacement: whether the scheduler has had its turn, and no drain needs the move. */
+  #leadsNowhere(alloc: Allocation): boolean {
+    if (!alloc.DesiredTransition?.MoveTo && this.#draining.has(alloc.NodeID)) return false;
+    const evaluations = this.#context.state.byIndex("evaluations", "byJob", keyOf(alloc));
+    return !evaluations.some(({ Status, WaitUntil }) => Status === EvalStatus.pending && !WaitUntil);
   }
 
   #isOverdue({ NodeID }: Allocation): boolean {
     return this.#draining.get(NodeID)?.hasPassed === true;
   }
 
+  /** What a new mark has besides `Migrate`. */
   #detailsOf(alloc: Allocation): Partial<DesiredTransition> {
     if (staysStopped(alloc)) return { MigrateDisablePlacement: true };
-    if (alloc.DesiredTransition?.Migrate || this.#isOverdue(alloc)) return withoutDelay(alloc);
+    if (this.#isOverdue(alloc)) return withoutDelay(alloc);
     const startsFirst = findGroup(alloc.Job, alloc.TaskGroup)?.Migrate?.StartFirst === true;
-    return startsFirst && alloc.ClientStatus === "running" ? { StartFirst: true } : {};
+    const { MoveTo } = alloc.DesiredTransition ?? {};
+    return {
+      ...(startsFirst && alloc.ClientStatus === "running" && { StartFirst: true }),
+      // A drain takes any node. A rebalance repeats its target, which a cancellation may be removing just now.
+      ...(MoveTo && { MoveTo: this.#draining.has(alloc.NodeID) ? "" : MoveTo }),
+    };
   }
 
-  async #drain(node: Node, moves: Map<string, Allocation>): Promise<void> {
-    const strategy = node.DrainStrategy;
-    if (!strategy) return;
-    const { state, clock, propose } = this.#context;
-    const left = state.byIndex("allocations", "byNode", node.ID).filter((alloc) => !terminalStatus(alloc));
-    const leaving = strategy.IgnoreSystemJobs ? left.filter((alloc) => !isSystem(alloc)) : left;
-    if (leaving.length === 0) {
-      // A plan that was accepted before the drain began could still place an allocation on this node.
-      if (this.#applier.isPlacingOn(node.ID)) return;
-      await propose("nodeDrain", {
-        nodeID: node.ID,
-        drainStrategy: null,
-        markEligible: false,
-        nowMs: clock.nowMs(),
-        complete: true,
-        decidedAt: state.index,
-      });
-      return;
-    }
+  #drain(node: Node, round: Round): "empty" | "busy" {
+    const left = this.#context.state.byIndex("allocations", "byNode", node.ID).filter((one) => !terminalStatus(one));
+    const leaving = node.DrainStrategy?.IgnoreSystemJobs ? left.filter((alloc) => !isSystem(alloc)) : left;
+    // A plan that was accepted before the drain began could still place an allocation on this node.
+    if (leaving.length === 0) return this.#applier.isPlacingOn(node.ID) ? "busy" : "empty";
     const remaining = this.#withoutNeededPlugins(node, leaving);
-    if (this.#draining.get(node.ID)?.hasPassed) {
-      for (const alloc of remaining) this.#choose(alloc, moves);
-      return;
-    }
     const others = remaining.filter((alloc) => !isSystem(alloc));
-    this.#chooseWithinMaxParallel(others, moves);
-    if (others.length === 0) for (const alloc of remaining) this.#choose(alloc, moves);
+    if (this.#draining.get(node.ID)?.hasPassed || others.length === 0)
+      for (const alloc of remaining) this.#choose(alloc, round);
+    else this.#chooseWithinMaxParallel(others, round);
+    return "busy";
+  }
+
+  #complete(nodeID: string): Promise<unknown> {
+    const { state, clock, propose } = this.#context;
+    const end = { drainStrategy: null, markEligible: false, complete: true };
+    return propose("nodeDrain", { nodeID, ...end, nowMs: clock.nowMs(), decidedAt: state.index });
   }
 
   /** CSI node plugins leave last, when the volumes of the allocations that have left are detached. */
@@ -180,39 +202,35 @@ export class Drainer implements Reconciler {
   }
 
   /** Chooses service allocations up to each group's `max_parallel`. Batch allocations are left to finish. */
-  #chooseWithinMaxParallel(allocs: readonly Allocation[], moves: Map<string, Allocation>): void {
+  #chooseWithinMaxParallel(allocs: readonly Allocation[], round: Round): void {
     // The highest index goes first, as in scaling down, and a canary after its sibling. The order of IDs is random.
     for (const alloc of allocs.toSorted((a, b) => nameIndex(b) - nameIndex(a) || a.CreateIndex - b.CreateIndex)) {
       if (alloc.Job.Type !== JobType.service || alloc.DesiredTransition?.Migrate) continue;
-      const group = findGroup(alloc.Job, alloc.TaskGroup);
-      const maxParallel = group?.Migrate?.MaxParallel ?? 1;
-      // A task in restart back-off serves no traffic, and would hold up the drain until the deadline.
-      if (waitsForRestart(alloc) || this.#unavailableCount(alloc, group?.Count ?? 0, moves) < maxParallel)
-        this.#choose(alloc, moves);
+      const maxParallel = findGroup(alloc.Job, alloc.TaskGroup)?.Migrate?.MaxParallel ?? 1;
+      if (this.#budgetOf(alloc, round).take(alloc, maxParallel)) this.#choose(alloc, round);
     }
   }
 
-  /** How many of the group's allocations are unavailable: migrating, or not yet healthy. */
-  #unavailableCount(sibling: Allocation, count: number, moves: ReadonlyMap<string, Allocation>): number {
+  /** The copies on nodes whose deadline has passed are about to go, whatever the budget says. */
+  #budgetOf(alloc: Allocation, { budgets }: Round): DisruptionBudget {
     const { state } = this.#context;
-    let staying = 0;
-    for (const alloc of state.byIndex("allocations", "byJob", jobKey(sibling.Namespace, sibling.JobID))) {
-      if (
-        alloc.TaskGroup !== sibling.TaskGroup ||
-        terminalStatus(alloc) ||
-        alloc.DesiredTransition?.Migrate ||
-        moves.has(alloc.ID)
-      )
-        continue;
-      if (countsAsHealthy(alloc)) staying++;
+    const key = `${keyOf(alloc)}\0${alloc.TaskGroup}`;
+    let budget = budgets.get(key);
+    if (!budget) {
+      const allocs = state.byIndex("allocations", "byJob", keyOf(alloc));
+      budget = new DisruptionBudget(state.get("jobs", keyOf(alloc)) ?? alloc.Job, alloc.TaskGroup, allocs);
+      for (const one of allocs) if (this.#isOverdue(one)) budget.take(one, Infinity);
+      budgets.set(key, budget);
     }
-    return count - staying;
+    return budget;
   }
 
-  #choose(alloc: Allocation, moves: Map<string, Allocation>): void {
-    if (!alloc.DesiredTransition?.Migrate) moves.set(alloc.ID, alloc);
+  #choose(alloc: Allocation, { marks }: Round): void {
+    if (!alloc.DesiredTransition?.Migrate) marks.set(alloc, this.#detailsOf(alloc));
   }
 }
+
+const keyOf = ({ Namespace, JobID }: Allocation): string => jobKey(Namespace, JobID);
 
 const isMarked = (alloc: Allocation): boolean =>
   Boolean(alloc.DesiredTransition?.StartFirst || alloc.DesiredTransition?.MoveTo) && !terminalStatus(alloc);
@@ -226,13 +244,6 @@ function staysStopped(alloc: Allocation): boolean {
 
 const waitsForRestart = ({ ClientStatus, TaskStates }: Allocation): boolean =>
   ClientStatus === "pending" && Object.values(TaskStates ?? {}).some(({ Restarts }) => Restarts > 0);
-
-/** If the client does not track the allocation's health, running counts as healthy. */
-function countsAsHealthy(alloc: Allocation): boolean {
-  const group = findGroup(alloc.Job, alloc.TaskGroup);
-  const tracksHealth = alloc.Job.Type === JobType.service && group?.Migrate && group.Migrate.HealthCheck !== "manual";
-  return tracksHealth ? alloc.DeploymentStatus?.Healthy === true : alloc.ClientStatus === "running";
-}
 
 function isSystem(alloc: Allocation): boolean {
   return alloc.Job.Type === JobType.system || alloc.Job.Type === JobType.sysbatch;

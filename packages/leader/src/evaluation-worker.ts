@@ -1,11 +1,12 @@
-import { schedule, SchedulerCache, type SchedulerResult, type UsageCache } from "@steppe/scheduler";
+import { schedule, SchedulerCache, type SchedulerResult, StopReason, type UsageCache } from "@steppe/scheduler";
 import { EventLoopSlices, inBackground, timestampNs } from "@steppe/shared";
-import { type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
+import { jobKey, type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
 import { EvalStatus, EvalTrigger, type Evaluation, JobType, nextEvaluation } from "@steppe/structs";
+import { type DisruptionTurns, wasDisrupted } from "./disruption-turns.js";
 import { DELIVERY_LIMIT, type EvaluationBroker } from "./evaluation-broker.js";
 import type { LeaderContext } from "./leader-context.js";
 import type { PendingEvaluations } from "./pending-evaluations.js";
-import type { PlanApplier } from "./plan-applier.js";
+import type { PlanApplier, PlanOutcome } from "./plan-applier.js";
 import type { RoundPacer } from "./round-pacer.js";
 import { newIdAndTime } from "./rules/job-evaluation.js";
 
@@ -26,6 +27,7 @@ export class EvaluationWorker {
   readonly #broker: EvaluationBroker;
   readonly #pending: PendingEvaluations;
   readonly #applier: PlanApplier;
+  readonly #turns: DisruptionTurns;
   readonly #pacer: RoundPacer | undefined;
   readonly #attempts = new Map<string, number>();
   readonly #usages: UsageCache;
@@ -41,6 +43,7 @@ export class EvaluationWorker {
     pending: PendingEvaluations,
     applier: PlanApplier,
     usages: UsageCache,
+    turns: DisruptionTurns,
     pacer?: RoundPacer,
   ) {
     this.#pacer = pacer;
@@ -51,6 +54,7 @@ export class EvaluationWorker {
     this.#broker = broker;
     this.#pending = pending;
     this.#applier = applier;
+    this.#turns = turns;
   }
 
   start(): void {
@@ -93,7 +97,7 @@ export class EvaluationWorker {
       const view = this.#context.state.snapshotView();
       const result = await this.#compute(view, evaluation);
       if (generation !== this.#generation) return;
-      if (result) inBackground(this.#apply(evaluation, result, generation));
+      if (result) inBackground(this.#apply(evaluation, result, view, generation));
       else await this.#retryLater(evaluation);
     }
   }
@@ -116,15 +120,30 @@ export class EvaluationWorker {
     }
   }
 
-  async #apply(evaluation: Evaluation, result: SchedulerResult, generation: number): Promise<void> {
-    const outcome = await this.#applier.apply(result);
+  async #apply(evaluation: Evaluation, result: SchedulerResult, view: ReadView, generation: number): Promise<void> {
+    const outcome = await (replacesCopies(result) ? this.#applyInTurn(result, view) : this.#applier.apply(result));
     if (generation !== this.#generation) return;
+    if (outcome === "outdated") return this.#requeue(evaluation);
     if (outcome === "failed") return this.#retryLater(evaluation);
     if (outcome === "applied") return this.#finish(evaluation);
     const attempts = (this.#attempts.get(evaluation.ID) ?? 0) + 1;
     this.#attempts.set(evaluation.ID, attempts);
     if (attempts >= MAX_PLAN_ATTEMPTS) await this.#block(evaluation);
-    else this.#broker.requeue(this.#context.state.get("evaluations", evaluation.ID) ?? evaluation);
+    else this.#requeue(evaluation);
+  }
+
+  /** The scheduler has counted the unavailable copies in `view`, which a drain or a restart may have outdated. */
+  async #applyInTurn(result: SchedulerResult, view: ReadView): Promise<PlanOutcome | "outdated"> {
+    const { Namespace, JobID } = result.evaluation;
+    const key = jobKey(Namespace, JobID);
+    if (!this.#turns.isTaken(key) && !wasDisrupted(view, this.#context.state, Namespace, JobID))
+      return await this.#turns.hold([key], this.#applier.apply(result));
+    await this.#turns.whenFree(key);
+    return "outdated";
+  }
+
+  #requeue(evaluation: Evaluation): void {
+    this.#broker.requeue(this.#context.state.get("evaluations", evaluation.ID) ?? evaluation);
   }
 
   #finish(evaluation: Evaluation): void {
@@ -181,3 +200,8 @@ export class EvaluationWorker {
     if (generation === this.#generation) this.#finish(evaluation);
   }
 }
+
+const replacesCopies = ({ plan }: SchedulerResult): boolean =>
+  [...(plan?.changed.values() ?? [])].some((changes) =>
+    changes.some(({ DesiredDescription }) => DesiredDescription === StopReason.updating),
+  );

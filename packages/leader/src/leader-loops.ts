@@ -4,6 +4,8 @@ import type { Change } from "@steppe/state";
 import { EvalStatus } from "@steppe/structs";
 import { BlockedEvaluations } from "./blocked-evaluations.js";
 import { DeploymentWatcher } from "./deployment-watcher.js";
+import { DisconnectedNodes } from "./disconnected-nodes.js";
+import { DisruptionTurns } from "./disruption-turns.js";
 import { Drainer } from "./drainer.js";
 import { DryRuns } from "./dry-runs.js";
 import { EvaluationBroker } from "./evaluation-broker.js";
@@ -13,6 +15,7 @@ import { Heartbeats } from "./heartbeats.js";
 import type { LeaderContext } from "./leader-context.js";
 import type { LeaderLoop, LoopStatus } from "./leader-loop.js";
 import { LoopRunner } from "./loop-runner.js";
+import { LostServices } from "./lost-services.js";
 import { PendingEvaluations } from "./pending-evaluations.js";
 import { PeriodicDispatcher } from "./periodic-dispatcher.js";
 import { PlanApplier } from "./plan-applier.js";
@@ -68,7 +71,8 @@ export class LeaderLoops {
     this.applier = new PlanApplier(context, this.#usages);
     const pacer = options.pacesRounds === true ? new RoundPacer(context.clock) : undefined;
     this.#pending = new PendingEvaluations(context, this.broker);
-    this.#worker = new EvaluationWorker(context, this.broker, this.#pending, this.applier, this.#usages, pacer);
+    const turns = new DisruptionTurns();
+    this.#worker = new EvaluationWorker(context, this.broker, this.#pending, this.applier, this.#usages, turns, pacer);
     this.#dryRuns = new DryRuns(context, this.#usages, (key) => this.#willBeEvaluated(key));
     this.blocked = new BlockedEvaluations(context, this.broker, this.#pending, this.#dryRuns);
     this.#stranded = new StrandedAllocations(context, this.#dryRuns);
@@ -77,7 +81,7 @@ export class LeaderLoops {
       options.failoverHeartbeatTTLMs === undefined ? {} : { failoverTTLMs: options.failoverHeartbeatTTLMs },
     );
     this.deploymentWatcher = new DeploymentWatcher(context, this.#dryRuns);
-    this.drainer = new Drainer(context, this.applier);
+    this.drainer = new Drainer(context, this.applier, turns);
     this.periodic = new PeriodicDispatcher(context);
     this.garbageCollector = new GarbageCollector(context, options.garbage);
     this.variableLocks = new VariableLocks(context);
@@ -87,9 +91,11 @@ export class LeaderLoops {
       this.blocked,
       this.heartbeats,
       this.#stranded,
+      new DisconnectedNodes(context),
+      new LostServices(context),
       this.deploymentWatcher,
       this.drainer,
-      new RestartCoordinator(context),
+      new RestartCoordinator(context, turns),
       this.periodic,
       this.garbageCollector,
       new TokenExpiry(context, options.tokenGarbageMs),

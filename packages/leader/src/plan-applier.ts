@@ -1,12 +1,21 @@
-import { type PlanFit, planFits, QuotaBudget, quotaOf, type SchedulerResult, type UsageCache } from "@steppe/scheduler";
+import {
+  overlapping,
+  type PlanFit,
+  planFits,
+  QuotaBudget,
+  quotaOf,
+  type SchedulerResult,
+  type UsageCache,
+} from "@steppe/scheduler";
 import { inBackground, Mutex, SteppeError, timestampNs, yieldToEventLoop } from "@steppe/shared";
-import type { PlanPayload } from "@steppe/state";
+import { jobKey, type PlanPayload } from "@steppe/state";
 import {
   addAmounts,
   type Allocation,
   allocationAmounts,
   type AllocationChange,
   type Evaluation,
+  type Job,
   noAmounts,
   type Plan,
   type QuotaAmounts,
@@ -209,15 +218,9 @@ export class PlanApplier {
     for (let counting = job !== undefined; counting;) {
       counting = false;
       const budget = job && QuotaBudget.of(state, job.Namespace, job.Region);
-      if (!budget) return;
+      if (!job || !budget) return;
       budget.take(this.#inFlight.ofQuota(budget.name));
-      for (const [nodeID, changes] of plan.changed) {
-        if (rejected.has(nodeID)) continue;
-        for (const { ID, DesiredStatus } of changes) {
-          const alloc = DesiredStatus === undefined ? undefined : state.get("allocations", ID);
-          if (alloc) budget.release(alloc);
-        }
-      }
+      for (const alloc of this.#freedBy(plan, job, rejected)) budget.release(alloc);
       for (const [nodeID, proposed] of plan.placed) {
         const amounts = rejected.has(nodeID) ? noAmounts() : this.#freshAmounts(proposed);
         const [reason] = budget.excess(amounts);
@@ -232,6 +235,18 @@ export class PlanApplier {
         counting = true;
       }
     }
+  }
+
+  /** The allocations that the quota no longer counts: those that the plan stops, and those that wait for a successor. */
+  #freedBy(plan: Plan, { Namespace, ID }: Job, rejected: ReadonlySet<string>): Allocation[] {
+    const { state } = this.#context;
+    const accepted = <T>(byNode: ReadonlyMap<string, T[]>): T[] =>
+      [...byNode].flatMap(([nodeID, rows]) => (rejected.has(nodeID) ? [] : rows));
+    const stops = accepted(plan.changed).filter(({ DesiredStatus }) => DesiredStatus !== undefined);
+    const names = new Set(accepted(plan.placed).map(({ Name }) => Name));
+    const leaving = overlapping(state.byIndex("allocations", "byJob", jobKey(Namespace, ID)), names);
+    const ids = new Set([...stops, ...leaving].map((row) => row.ID));
+    return [...ids].flatMap((id) => state.get("allocations", id) ?? []);
   }
 
   /** The quota amounts of the new allocations, excluding in-place updates. */

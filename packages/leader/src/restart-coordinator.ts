@@ -1,9 +1,19 @@
 import { type Change, jobKey, type ReadView } from "@steppe/state";
-import { type Allocation, RollingRestartStatus, terminalStatus } from "@steppe/structs";
+import {
+  type Allocation,
+  EvalTrigger,
+  type Evaluation,
+  type Job,
+  nodeReady,
+  RollingRestartStatus,
+  terminalStatus,
+} from "@steppe/structs";
 
+import type { DisruptionTurns } from "./disruption-turns.js";
 import type { LeaderContext } from "./leader-context.js";
-import type { FullPass, LoopQueue, Pace, Reconciler } from "./leader-loop.js";
-import { newestRequest, nextRestarts, openRequest } from "./rules/rolling-restart.js";
+import type { FullPass, LoopQueue, LoopRun, Pace, Reconciler } from "./leader-loop.js";
+import { jobEvaluation } from "./rules/job-evaluation.js";
+import { newestRequest, nextRestarts, nodesLackingCopy, openRequest } from "./rules/rolling-restart.js";
 
 const COALESCE_MS = 50;
 
@@ -13,13 +23,17 @@ export class RestartCoordinator implements Reconciler {
   readonly pace: Pace = { coalesceMs: COALESCE_MS, batchSize: Infinity };
   readonly fullPass: FullPass = { keys: jobsWithRequests, hasWork: (key) => this.#grantsOf(key).length > 0 };
   readonly #context: LeaderContext;
+  readonly #turns: DisruptionTurns;
   /**
    * The jobs with open requests, each with the groups in which the newest value has proved healthy. A new leader knows
    * none, and so lets a single allocation try again.
    */
   readonly #jobs = new Map<string, Set<string>>();
+  /** The jobs that have had a new request since their last run. */
+  readonly #withNewValue = new Set<string>();
 
-  constructor(context: LeaderContext) {
+  constructor(context: LeaderContext, turns: DisruptionTurns) {
+    this.#turns = turns;
     this.#context = context;
   }
 
@@ -30,11 +44,13 @@ export class RestartCoordinator implements Reconciler {
 
   stop(): void {
     this.#jobs.clear();
+    this.#withNewValue.clear();
   }
 
   observe(changes: readonly Change[], queue: LoopQueue): void {
     for (const change of changes) {
       if (change.table === "jobs" && this.#jobs.has(change.key)) queue.enqueue(change.key);
+      if (change.table === "nodes" && isClosing(change)) for (const key of this.#jobs.keys()) queue.enqueue(key);
       if (change.table !== "allocations" || change.after === undefined) continue;
       const { before, after } = change;
       const key = jobKey(after.Namespace, after.JobID);
@@ -50,15 +66,20 @@ export class RestartCoordinator implements Reconciler {
     const proven = this.#jobs.get(key) ?? new Set();
     proven.delete(TaskGroup);
     this.#jobs.set(key, proven);
+    this.#withNewValue.add(key);
     return key;
   }
 
-  async reconcile(keys: readonly string[]): Promise<void> {
-    const grants = keys
-      .flatMap((key) => this.#grantsOf(key))
-      .map((one) => [one.ID, { RestartGranted: openRequest(one) }] as const);
-    if (grants.length > 0)
-      await this.#context.propose("allocDesiredTransition", { allocs: Object.fromEntries(grants), evaluations: [] });
+  async reconcile(keys: readonly string[], run: LoopRun): Promise<void> {
+    for (const key of keys) if (this.#turns.isTaken(key)) run.enqueue(key);
+    const granted = keys.flatMap((key) => (this.#turns.isTaken(key) ? [] : this.#grantsOf(key)));
+    const renewed = keys.filter((key) => this.#withNewValue.has(key));
+    const evaluations = renewed.flatMap((key) => this.#evaluationFor(key));
+    const allocs = Object.fromEntries(granted.map((one) => [one.ID, { RestartGranted: openRequest(one) }]));
+    const jobs = granted.map(({ Namespace, JobID }) => jobKey(Namespace, JobID));
+    if (granted.length + evaluations.length > 0)
+      await this.#turns.hold(jobs, this.#context.propose("allocDesiredTransition", { allocs, evaluations }));
+    for (const key of renewed) this.#withNewValue.delete(key);
   }
 
   #grantsOf(key: string): Allocation[] {
@@ -68,10 +89,32 @@ export class RestartCoordinator implements Reconciler {
       this.#jobs.delete(key);
       return [];
     }
-    return job.TaskGroups.flatMap(
-      (group) => nextRestarts(job, group, allocs, this.#jobs.get(key)?.has(group.Name) === true).granted,
-    );
+    return job.TaskGroups.flatMap((group) => {
+      const isProven = this.#jobs.get(key)?.has(group.Name) === true;
+      return nextRestarts(job, group, allocs, { isProven, isOpen: this.#isOpen }).granted;
+    });
   }
+
+  /** Nothing else replaces the copies of a system job that an earlier value has made fail, and the others wait for them. */
+  #evaluationFor(key: string): Evaluation[] {
+    const { state } = this.#context;
+    const [job, allocs] = [state.get("jobs", key), state.byIndex("allocations", "byJob", key)];
+    const lacksCopies = (one: Job): boolean =>
+      one.TaskGroups.some(
+        ({ Name }) =>
+          nodesLackingCopy(
+            one,
+            allocs.filter(({ TaskGroup }) => TaskGroup === Name),
+            this.#isOpen,
+          ) > 0,
+      );
+    return job && lacksCopies(job) ? [jobEvaluation(this.#context, job, EvalTrigger.retryFailedAlloc)] : [];
+  }
+
+  readonly #isOpen = (nodeID: string): boolean => {
+    const node = this.#context.state.get("nodes", nodeID);
+    return node !== undefined && nodeReady(node);
+  };
 }
 
 function* jobsWithRequests(view: ReadView): Generator<string | undefined> {
@@ -87,3 +130,7 @@ function becameHealthy(before: Allocation | undefined, after: Allocation): boole
   const { done } = RollingRestartStatus;
   return !terminalStatus(after) && newestRequest(after, done) > newestRequest(before, done);
 }
+
+/** A system job no longer waits for its copy on such a node. */
+const isClosing = ({ before, after }: Change<"nodes">): boolean =>
+  before !== undefined && nodeReady(before) && !(after && nodeReady(after));

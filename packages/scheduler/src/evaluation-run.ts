@@ -28,6 +28,7 @@ import { type PlacementSettings, placementSettings } from "./placement/placement
 import { type Choice, GroupPlacer } from "./placement/placer.js";
 import type { NodeSet } from "./nodes/node-set.js";
 import type { Stop } from "./reconciliation/reconciler.js";
+import { overlapping } from "./reconciliation/start-first.js";
 import { QuotaBudget } from "./nodes/quotas.js";
 import { heldResources } from "./nodes/resources.js";
 import { nextBatchEvaluation, PLACEMENTS_PER_BATCH, TASKS_PER_PLACEMENT } from "./placement-batches.js";
@@ -61,6 +62,8 @@ export class EvaluationRun {
   /** The remaining quota of the namespace, if it has one. */
   readonly #budget: QuotaBudget | undefined;
   #quotaReached = "";
+  /** The names of this plan's placements, if the job has a quota and allocations that move with `start_first`. */
+  readonly #placedNames: Set<string> | undefined;
   /** One preempted allocation for each affected job. */
   readonly #evicted = new Map<string, Allocation>();
   /** By job version: an older one keeps its own datacenters and node pool. */
@@ -80,6 +83,7 @@ export class EvaluationRun {
       oversubscription: this.settings.oversubscription,
     });
     this.#budget = this.job && QuotaBudget.of(view, this.job.Namespace, this.job.Region);
+    if (this.#budget && this.allocs.some((alloc) => alloc.DesiredTransition?.StartFirst)) this.#placedNames = new Set();
     this.usage = new UsageMap(view, this.#budget, context.cache?.usages);
     this.volumes = new VolumeUsage(view, this.job, (alloc) => this.usage.stops(alloc));
     this.placements = new JobPlacements(view);
@@ -155,15 +159,18 @@ export class EvaluationRun {
     }
     this.usage.place(choice.node, heldResources(alloc));
     this.volumes.place(alloc);
+    this.#placedNames?.add(alloc.Name);
     this.#budget?.take(allocationAmounts(alloc));
     this.placements.add(fresh.group.Name, choice.node.ID);
   }
 
   /** Returns the choice, or a failure metric if it would exceed the namespace's quota. */
-  withinQuota(job: Job, group: TaskGroup, choice: Choice): Choice | AllocMetric {
+  withinQuota(job: Job, group: TaskGroup, choice: Choice, name = ""): Choice | AllocMetric {
     if (!this.#budget) return choice;
     const amounts = allocationAmounts(this.builder.resources(job, group, choice));
-    const excess = this.#budget.excess(amounts, choice.victims);
+    const leaving = this.#placedNames ? overlapping(this.allocs, new Set([...this.#placedNames, name])) : [];
+    const freed = [...choice.victims, ...leaving.filter((alloc) => !this.usage.stops(alloc))];
+    const excess = this.#budget.excess(amounts, freed);
     if (excess.length === 0) return choice;
     this.#quotaReached = this.#budget.name;
     return { ...choice.metric, QuotaExhausted: excess };

@@ -1,10 +1,12 @@
 export { SchedulerCache, type SchedulerContext, type SchedulerResult } from "./context.js";
+export { availability, DisruptionBudget, isRestarting } from "./availability.js";
+export { StopReason } from "./reconciliation/reconciler.js";
 export { constraintHolds, describeConstraint, resolveTarget } from "./nodes/constraints.js";
 export { admittedChildren, isWaiting, waitingChildren } from "./reconciliation/launch-queue.js";
 export { keptVersions } from "./reconciliation/kept-versions.js";
 export { unmetDependencies, unmetReason } from "./reconciliation/dependencies.js";
 export { parseTimestampMs } from "./timestamps.js";
-export { survivesDisconnect } from "./reconciliation/disconnection.js";
+export { disconnectPolicy, survivesDisconnect } from "./reconciliation/disconnection.js";
 export { matchesRegex } from "./nodes/patterns.js";
 export {
   explain,
@@ -18,7 +20,7 @@ export { type InFlight, type PlanFit, planFits } from "./plans/plan-fits.js";
 export { QuotaBudget, quotaOf } from "./nodes/quotas.js";
 export { rescheduleDecision } from "./reconciliation/reschedule.js";
 export { planRebalance, reasonToStay, REBALANCE_MOVES_MAX } from "./rebalance.js";
-export { succeeds } from "./reconciliation/start-first.js";
+export { overlapping, succeeds } from "./reconciliation/start-first.js";
 export { schedule } from "./schedule.js";
 export { UsageCache } from "./nodes/usage.js";
 export { changedJob, type WhatIf } from "./explanation/what-if.js";

@@ -213,6 +213,6 @@ function applyChanges(run: EvaluationRun, job: Job, { group, lists, changes }: G
   for (const alloc of changes.inPlace) run.builder.updateInPlace(job, alloc, deploymentID);
   const followUps = new FollowUps(run);
   for (const { alloc, atMs } of changes.later) followUps.request(alloc, atMs, EvalTrigger.allocReschedule);
-  applyDisconnects(run, followUps, changes);
+  applyDisconnects(run, followUps, changes, lists.unknown);
   followUps.create();
 }

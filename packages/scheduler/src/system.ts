@@ -10,6 +10,7 @@ import {
   type Node,
   type TaskGroup,
 } from "@steppe/structs";
+import { DisruptionBudget, dueForReplacement } from "./availability.js";
 import { allocationName } from "./reconciliation/allocation-row.js";
 import { isCanary } from "./reconciliation/canaries.js";
 import { classifyAllocations, needsStop } from "./reconciliation/classification.js";
@@ -137,7 +138,15 @@ function* examineGroup(
   const rollout = keptVersion ? { ...limits, mayPlace: false, replacements: 0 } : limits;
   const step = nextStep(rollout, { total, deployed, outdated: outdated.length, missing: missing.length });
   const canary = step.canaries > 0;
-  const work: NodeWork[] = outdated.slice(0, step.replaced).map((each) => ({ ...each, replaces: true, canary, job }));
+  const copies = [...existing.current, ...existing.inPlace, ...outdated.map(({ previous }) => previous)];
+  const failedOn = new Set(lists.failed.map(({ NodeID }) => NodeID));
+  const lacking = missing.filter(({ ID }) => failedOn.has(ID)).length;
+  const due = dueForReplacement(outdated, ({ previous }) => previous, {
+    budget: () => new DisruptionBudget(job, group.Name, copies, { lacking }),
+    most: rollout.replacements === Infinity ? Infinity : step.replaced,
+    maxParallel: group.Update?.MaxParallel ?? 0,
+  });
+  const work: NodeWork[] = due.map((each) => ({ ...each, replaces: true, canary, job }));
   const predecessors = [...allocs.filter(mayReturn), ...lists.failed, ...lists.migrating];
   const previousOn = new Map(predecessors.map((alloc) => [alloc.NodeID, alloc]));
   const closed = poolsClosedTo(run.view, job.Namespace);
@@ -148,7 +157,7 @@ function* examineGroup(
     if (version !== job && !inPoolAndDatacenters(node, version, closed)) continue;
     work.push({ node, previous: previousOn.get(node.ID) ?? null, replaces: false, canary: isNewCanary, job: version });
   }
-  const waiting = outdated.length - step.replaced;
+  const waiting = outdated.length - due.length;
   updates.Ignore += waiting;
   if (keptVersion) {
     updates.Ignore += updates.InPlaceUpdate;

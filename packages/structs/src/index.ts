@@ -55,6 +55,7 @@ export * from "./objects/status.js";
 export * from "./objects/task-group.js";
 export * from "./api/search.js";
 export * from "./objects/task-parts.js";
+export * from "./objects/report-order.js";
 export * from "./objects/task-state.js";
 export * from "./objects/task.js";
 export { canonicalizeJob } from "./canonicalize/job.js";

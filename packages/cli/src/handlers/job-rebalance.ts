@@ -49,7 +49,8 @@ async function waitForMove({ api, out }: Invocation, { AllocID, Name, FromNodeNa
     const alloc = await api.request("getAllocation", { id: AllocID, query: { index, wait: "1m" } });
     if (alloc.DesiredStatus !== "run" || !["pending", "running"].includes(alloc.ClientStatus)) break;
     const { MoveTo, Migrate } = alloc.DesiredTransition ?? {};
-    if (!MoveTo && !Migrate) return out.line(`${Name} stays on ${FromNodeName}: its move was cancelled`);
+    if (!MoveTo && !Migrate)
+      return out.line(`${Name} stays on ${FromNodeName}: its move was cancelled, or its target does not take it`);
     index = alloc.ModifyIndex;
   }
   out.line(`${Name} has left ${FromNodeName}`);

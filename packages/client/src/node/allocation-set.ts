@@ -115,6 +115,7 @@ export class AllocationSet {
         else created.push(assignment);
       }
       if (runner) this.#syncStatus(runner, assignment);
+      else this.#confirmStop(assignment);
       if (!changed || isFull(assignment)) runner?.confirm();
     }
     const assigned = new Set(assignments.map((assignment) => assignment.ID));
@@ -240,6 +241,17 @@ export class AllocationSet {
       (ClientStatus === AllocClientStatus.lost && !serverTerminal(assignment));
     const lagging = runner.terminal ? !clientTerminal({ ClientStatus }) : isMissed;
     if (lagging && !this.#queue.has(runner.id)) this.#report(runner);
+  }
+
+  /**
+   * The servers wait for the end of an allocation that they have stopped. It has no runner if it was stopped before this
+   * node saw it, or if its record was lost.
+   */
+  #confirmStop(assignment: Assignment): void {
+    const { ID, ClientStatus } = assignment;
+    if (!serverTerminal(assignment) || ClientStatus === undefined || clientTerminal({ ClientStatus })) return;
+    const ClientDescription = "Nothing of it runs on the node";
+    this.#queue.add(ID, () => ({ ID, ClientStatus: AllocClientStatus.complete, ClientDescription, TaskStates: null }));
   }
 
   /** Handles an allocation that the servers no longer list. If it is still running, it is stopped and removed. */

@@ -47,6 +47,29 @@ export function rulesOf(strategy: MigrateStrategy): HealthRules {
   };
 }
 
+const isLongRunning = ({ Lifecycle }: Task): boolean => !Lifecycle?.Hook || Lifecycle.Sidecar;
+
+/**
+ * Identifies the present starts of the long-running tasks. Undefined unless all of them run, and the prestart tasks
+ * have ended.
+ */
+export function startsOfRunningTasks(
+  tasks: readonly Task[],
+  states: ReadonlyMap<string, TaskState>,
+): string | undefined {
+  const starts: string[] = [];
+  for (const task of tasks) {
+    const state = states.get(task.Name);
+    const hook = task.Lifecycle?.Hook;
+    if (!state || hook === "poststop") continue;
+    if (isLongRunning(task)) {
+      if (state.State !== TaskStateName.running) return undefined;
+      starts.push(state.StartedAt ?? "");
+    } else if (hook === "prestart" && state.State !== TaskStateName.dead) return undefined;
+  }
+  return `${starts.join()};`;
+}
+
 /**
  * Watches an allocation until it has been healthy for `min_healthy_time`, or has failed. Healthy means that all
  * long-running tasks run without a restart, the prestart tasks have succeeded, and the service checks pass. The verdict
@@ -95,24 +118,18 @@ export class AllocationHealth {
   /** Call this after every change of a task's state or of a check. */
   observe(states: ReadonlyMap<string, TaskState>): void {
     if (this.#done) return;
-    let settled = true;
-    const starts: string[] = [];
     for (const task of this.#tasks) {
       const state = states.get(task.Name);
-      const hook = task.Lifecycle?.Hook ?? "";
-      if (!state || hook === "poststop") continue;
+      if (!state || task.Lifecycle?.Hook === "poststop") continue;
       if (state.Failed) return this.#finish({ healthy: false, reason: "Unhealthy because of failed task" });
-      const longRunning = hook === "" || task.Lifecycle?.Sidecar === true;
-      if (longRunning && state.State === TaskStateName.dead) {
+      if (isLongRunning(task) && state.State === TaskStateName.dead) {
         return this.#finish({ healthy: false, reason: "Unhealthy because of dead task" });
       }
-      if (longRunning) starts.push(state.StartedAt ?? "");
-      if (longRunning && state.State !== TaskStateName.running) settled = false;
-      if (!longRunning && hook === "prestart" && state.State !== TaskStateName.dead) settled = false;
     }
-    const checked = settled && this.#checksHealthy();
-    this.#missing = settled && !checked ? "checks" : "tasks";
-    this.#count(checked ? `${starts.join()};` : "");
+    const starts = startsOfRunningTasks(this.#tasks, states);
+    const checked = starts !== undefined && this.#checksHealthy();
+    this.#missing = starts !== undefined && !checked ? "checks" : "tasks";
+    this.#count(checked ? starts : "");
   }
 
   stop(): void {

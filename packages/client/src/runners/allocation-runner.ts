@@ -25,6 +25,7 @@ import { AllocationHooks } from "./allocation-hooks.js";
 import { AllocationTasks, type AllocationTasksOptions } from "./allocation-tasks.js";
 import { type ClientStatus, clientStatus } from "./client-status.js";
 import { DeploymentHealth } from "./deployment-health.js";
+import { HealthMonitor } from "./health-monitor.js";
 import { RollingRestarts } from "./rolling-restart.js";
 import { RunLimit } from "./run-limit.js";
 import { TaskRunner } from "./task-runner.js";
@@ -69,6 +70,7 @@ export class AllocationRunner implements AllocationContext {
   readonly #tasks: AllocationTasks;
   readonly #hooks: AllocationHooks;
   readonly #health: DeploymentHealth;
+  readonly #monitor: HealthMonitor;
   readonly #runLimit: RunLimit;
   readonly #rolling: RollingRestarts;
   readonly #abort = new AbortController();
@@ -101,22 +103,27 @@ export class AllocationRunner implements AllocationContext {
       stored,
     });
     const checksHealthy = (): boolean => this.#hooks.healthy;
+    const watched = { owner: this, states: () => this.#tasks.statesForHealth(), checksHealthy, clock };
     this.#health = new DeploymentHealth(stored?.deploymentStatus ?? allocation.DeploymentStatus ?? null, {
-      owner: this,
-      states: () => this.#tasks.statesForHealth(),
-      checksHealthy,
-      onVerdict: () => this.#save(),
-      clock,
+      ...watched,
+      onVerdict: () => this.#onVerdict(),
+    });
+    this.#monitor = new HealthMonitor({
+      ...watched,
+      checkResults: () => this.checkResults(),
+      onChange: () => context.onChange(this),
     });
     this.#runLimit = new RunLimit(clock, stored?.startedAtMs, (limitNs) => this.#timeOut(limitNs));
     this.#rolling = new RollingRestarts(this, clock, checksHealthy);
     this.signal.addEventListener("abort", () => {
       this.#rolling.stop();
       this.#health.stop();
+      this.#monitor.stop();
     });
     // An allocation whose job lacks its group fails at once, and needs no hooks.
     this.#hooks = new AllocationHooks(this.#group ? context.hooks : [], this, context);
     this.#tasks.create();
+    if (this.#group && this.#health.status?.Healthy) this.#monitor.trustRunningTasks();
   }
 
   get allocation(): Allocation {
@@ -220,7 +227,7 @@ export class AllocationRunner implements AllocationContext {
       this.#store();
       if (this.#begun) this.#watchHealth();
     }
-    this.#rolling.observe();
+    this.onHealthChange();
   }
 
   /** Stops the tasks in their order, and runs the poststop tasks. Resolves when all have exited. */
@@ -272,6 +279,7 @@ export class AllocationRunner implements AllocationContext {
   }
 
   onHealthChange(): void {
+    if (this.#group) this.#monitor.observe();
     this.#health.observe();
     this.#rolling.observe();
   }
@@ -287,11 +295,13 @@ export class AllocationRunner implements AllocationContext {
   /** The update that reports the allocation's state to the servers. */
   clientUpdate(): AllocClientUpdate {
     const { status, description } = this.status;
+    const Health = this.signal.aborted ? undefined : this.#monitor.health;
+    const states = [...this.#tasks.states()].map(([name, state]) => [name, { ...state, Health }] as const);
     return {
       ID: this.id,
       ClientStatus: status,
       ClientDescription: description,
-      TaskStates: Object.fromEntries(this.#tasks.states()),
+      TaskStates: Object.fromEntries(states),
       ...(this.#health.status && { DeploymentStatus: this.#health.status }),
       NetworkStatus: this.networkStatus,
       ModifyTime: nowNs(this.#context.clock),
@@ -362,6 +372,13 @@ export class AllocationRunner implements AllocationContext {
     this.#tasks.coordinate();
     this.#begin();
     this.onHealthChange();
+    this.#save();
+  }
+
+  /** One report must have both, because a promotion can follow the verdict at once. */
+  #onVerdict(): void {
+    if (this.#health.status?.Healthy) this.#monitor.trustRunningTasks();
+    this.#monitor.observe();
     this.#save();
   }
 

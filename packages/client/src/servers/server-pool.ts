@@ -1,3 +1,4 @@
+import { setMaxListeners } from "node:events";
 import type { Readable } from "node:stream";
 
 import type { JsonResponse, JsonRequest, JsonTransport } from "@steppe/api";
@@ -228,6 +229,8 @@ export class ServerPool {
     if (signal?.aborted) abort();
     signal?.addEventListener("abort", abort);
     this.#pending.add(pending);
+    // The probes of silent servers overlap, and each listens to the signal.
+    if (heartbeat) setMaxListeners(0, attempt.signal);
     const check = (): void => inBackground(this.#leaveIfSilent(address, attempt.signal));
     const timer = heartbeat && this.#clock.every(heartbeat.slowAfterMs, check, true);
     try {

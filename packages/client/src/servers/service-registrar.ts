@@ -1,6 +1,7 @@
 import { Backoff, type Clock, errorMessage, type Logger, pause, type Random } from "@steppe/shared";
 import type { ServiceKey, ServiceRegistration } from "@steppe/structs";
 
+import { OrderedReports } from "./ordered-reports.js";
 import { hasStatus, type ServerPool } from "./server-pool.js";
 
 /** Changes within this time are sent as one batch. */
@@ -27,12 +28,14 @@ export class ServiceRegistrar {
   readonly #changed = new Set<string>();
   readonly #stop = new AbortController();
   readonly #retry: Backoff;
+  readonly #reports: OrderedReports;
   #sending: Promise<void> | undefined;
   /** The servers may have registrations that this agent does not know of. */
   #mustPrune = false;
 
   constructor(options: { pool: ServerPool; nodeId: string; clock: Clock; random: Random; logger: Logger }) {
     this.#options = options;
+    this.#reports = new OrderedReports(options.pool);
     this.#retry = new Backoff({ minMs: 100, maxMs: 3_000, random: options.random });
   }
 
@@ -101,7 +104,7 @@ export class ServiceRegistrar {
   }
 
   async #put(batch: readonly string[], prunes: boolean): Promise<void> {
-    const { pool, nodeId } = this.#options;
+    const { nodeId } = this.#options;
     const upserts = new Map<string, Known>();
     const deletes = new Map<string, ServiceKey>();
     for (const entry of batch) {
@@ -123,7 +126,10 @@ export class ServiceRegistrar {
     };
     const path = `/v1/node/${nodeId}/services`;
     const { signal } = this.#stop;
-    await pool.request({ method: "PUT", path, body, timeoutMs: REQUEST_TIMEOUT_MS, signal });
+    // A request that fails may still have been applied, so the servers can have either state of each registration.
+    for (const [entry, row] of deletes) this.#accepted.set(entry, { row, text: "" });
+    for (const [entry, { row }] of upserts) this.#accepted.set(entry, { row, text: "" });
+    await this.#reports.send({ path, timeoutMs: REQUEST_TIMEOUT_MS, signal }, body);
     for (const entry of deletes.keys()) this.#accepted.delete(entry);
     for (const [entry, known] of upserts) this.#accepted.set(entry, known);
   }

@@ -1,6 +1,7 @@
 import { Backoff, type Clock, errorMessage, type Logger, pause, type Random } from "@steppe/shared";
 import type { AllocClientUpdate } from "@steppe/structs";
 
+import { OrderedReports } from "./ordered-reports.js";
 import { hasStatus, type ServerPool } from "./server-pool.js";
 
 /** The first change after an idle period is sent after only this short delay. */
@@ -32,11 +33,13 @@ export class UpdateQueue {
   readonly #inFlight = new Set<string>();
   readonly #stop = new AbortController();
   readonly #retry: Backoff;
+  readonly #reports: OrderedReports;
   #sending: Promise<void> | undefined;
   #lastSentMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: UpdateQueueOptions) {
     this.#options = options;
+    this.#reports = new OrderedReports(options.pool);
     this.#retry = new Backoff({ minMs: 100, maxMs: 3_000, random: options.random });
   }
 
@@ -89,7 +92,7 @@ export class UpdateQueue {
 
   /** Sends one batch. Returns the back-off before the next attempt, or 0 if the batch was accepted. */
   async #sendBatch(): Promise<number> {
-    const { pool, nodeId, logger } = this.#options;
+    const { nodeId, logger } = this.#options;
     const batch = [...this.#waiting].slice(0, MAX_BATCH);
     for (const [id] of batch) {
       this.#waiting.delete(id);
@@ -98,14 +101,9 @@ export class UpdateQueue {
     try {
       const updates = batch.map(([, read]) => read()).filter((update) => update !== undefined);
       if (updates.length === 0) return 0;
-      await pool.request({
-        method: "PUT",
-        path: `/v1/node/${nodeId}/allocations`,
-        body: { Allocs: updates },
-        timeoutMs: REQUEST_TIMEOUT_MS,
-        canWait: true,
-        signal: this.#stop.signal,
-      });
+      const path = `/v1/node/${nodeId}/allocations`;
+      const request = { path, timeoutMs: REQUEST_TIMEOUT_MS, canWait: true, signal: this.#stop.signal };
+      await this.#reports.send(request, { Allocs: updates });
       this.#retry.reset();
       return 0;
     } catch (error) {

@@ -1,4 +1,4 @@
-import { parseTimestampMs, rescheduleDecision } from "@steppe/scheduler";
+import { availability, parseTimestampMs, rescheduleDecision } from "@steppe/scheduler";
 import { jobKey, type ReadView } from "@steppe/state";
 import {
   AllocClientStatus,
@@ -9,8 +9,10 @@ import {
   EvalTrigger,
   type Evaluation,
   findGroup,
+  type Job,
   JobType,
   newEvaluation,
+  serverTerminal,
 } from "@steppe/structs";
 
 import { newIdAndTime, type RowSource } from "./job-evaluation.js";
@@ -101,12 +103,24 @@ export function readyToAutoPromote(view: ReadView, deployment: Deployment): bool
 
 export const awaitsPromotion = (group: DeploymentState): boolean => group.DesiredCanaries > 0 && !group.Promoted;
 
-/** How many of a group's canaries are healthy, reachable and not being stopped. */
+/** How many of a group's canaries have become healthy, and still serve. */
 export function healthyCanaries(view: Pick<ReadView, "get">, group: DeploymentState): number {
   return (group.PlacedCanaries ?? []).filter((id) => isHealthy(view.get("allocations", id))).length;
 }
 
-const isHealthy = (alloc: Allocation | undefined): boolean =>
-  alloc?.DeploymentStatus?.Healthy === true &&
-  alloc.DesiredStatus === "run" &&
-  alloc.ClientStatus !== AllocClientStatus.unknown;
+function isHealthy(alloc: Allocation | undefined): boolean {
+  if (alloc?.DeploymentStatus?.Healthy !== true) return false;
+  // An operator can give the verdict before the node has reported anything.
+  const isUnreported = alloc.ClientStatus === AllocClientStatus.pending && !alloc.TaskStates;
+  return isUnreported ? !serverTerminal(alloc) : availability(alloc) === "serving";
+}
+
+/**
+ * Whether a change of an allocation may let the deployment of its job replace a further copy. The deployment's own new
+ * allocations are left out until their verdict, which changes its row.
+ */
+export function changesBudget(deployment: Deployment, job: Job, before: Allocation, after: Allocation): boolean {
+  const isOnTrial = after.DeploymentID === deployment.ID && typeof before.DeploymentStatus?.Healthy !== "boolean";
+  if (serverTerminal(after) || (isOnTrial && after.CreateIndex >= deployment.CreateIndex)) return false;
+  return availability(before, job.JobModifyIndex) !== availability(after, job.JobModifyIndex);
+}

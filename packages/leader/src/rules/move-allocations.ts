@@ -4,7 +4,7 @@ import { type Allocation, type DesiredTransition, type Evaluation, terminalStatu
 
 import { jobEvaluation } from "./job-evaluation.js";
 
-/** Marks allocations for migration, with one evaluation for each of their jobs. `detailsOf` adds to the mark. */
+/** Marks allocations for migration, with one evaluation for each of their jobs. `detailsOf` changes the mark. */
 export async function moveAllocations(
   context: Pick<ServerContext, "clock" | "random" | "propose">,
   allocs: readonly Allocation[],
@@ -28,6 +28,9 @@ export const withoutDelay = ({ DesiredTransition: marks }: Allocation): Partial<
   ...(marks?.StartFirst && { StartFirst: false }),
   ...(marks?.MoveTo && { MoveTo: "" }),
 });
+
+/** Takes back a move whose replacement has not been placed. A mark cannot be set to null again. */
+export const NO_MOVE: Partial<DesiredTransition> = { Migrate: false, StartFirst: false, MoveTo: "" };
 
 /** Sentences about the allocations that keep running although they are to move. */
 export function describeMoves(allocs: readonly Allocation[]): string[] {

@@ -1,3 +1,4 @@
+import { DisruptionBudget, isRestarting } from "@steppe/scheduler";
 import {
   type Allocation,
   type Job,
@@ -8,7 +9,7 @@ import {
   terminalStatus,
 } from "@steppe/structs";
 
-const { waiting, restarting, failed, done } = RollingRestartStatus;
+const { waiting, failed } = RollingRestartStatus;
 
 const restartRequests = (alloc: Allocation | undefined, status: string): RollingRestart[] =>
   Object.values(alloc?.TaskStates ?? {}).flatMap(({ RollingRestart: one }) => (one?.Status === status ? one : []));
@@ -23,19 +24,6 @@ export function openRequest(alloc: Allocation): number {
   return !terminalStatus(alloc) && newest > (alloc.DesiredTransition?.RestartGranted ?? 0) ? newest : 0;
 }
 
-const has = (alloc: Allocation, status: string): boolean => restartRequests(alloc, status).length > 0;
-
-/** Whether a restart has been granted, and the allocation has not become healthy since. */
-const isRestarting = (alloc: Allocation): boolean =>
-  has(alloc, restarting) || has(alloc, failed) || (has(alloc, waiting) && openRequest(alloc) === 0);
-
-function isAvailable(alloc: Allocation): boolean {
-  if (alloc.ClientStatus !== "running" || isRestarting(alloc) || alloc.DesiredTransition?.Migrate) return false;
-  const isJudged = alloc.Job.Type === JobType.service || Boolean(alloc.DeploymentID);
-  // The first verdict on an allocation's health is final, although it can recover with a later value.
-  return !isJudged || alloc.DeploymentStatus?.Healthy === true || has(alloc, done);
-}
-
 export interface RestartRound {
   /** The allocations that may restart now. */
   readonly granted: readonly Allocation[];
@@ -45,24 +33,48 @@ export interface RestartRound {
   readonly reason: string;
 }
 
+interface Knowledge {
+  /** An allocation has become healthy with the new value. */
+  readonly isProven: boolean;
+  /** Whether a node takes new allocations. */
+  readonly isOpen: (nodeID: string) => boolean;
+}
+
+/** How many nodes have only a failed allocation of a system job, which the job's next evaluation replaces. */
+export function nodesLackingCopy(job: Job, allocs: readonly Allocation[], isOpen: Knowledge["isOpen"]): number {
+  if (job.Type !== JobType.system) return 0;
+  const awaitsReplacement = (alloc: Allocation): boolean =>
+    alloc.ClientStatus === "failed" && alloc.DesiredStatus === "run" && !alloc.NextAllocation;
+  const failedOn = allocs.filter((alloc) => awaitsReplacement(alloc) && alloc.Job.Version === job.Version);
+  const supplied = new Set(allocs.filter((alloc) => !terminalStatus(alloc)).map(({ NodeID }) => NodeID));
+  return new Set(failedOn.map(({ NodeID }) => NodeID).filter((id) => !supplied.has(id) && isOpen(id))).size;
+}
+
 /**
- * Decides which allocations of a group restart next. Until one has become healthy with the new value (`isProven`),
+ * Decides which allocations of a group restart next. Until one has become healthy with the new value,
  * only one tries it. Allocations that are down for other reasons count against `max_parallel`.
  */
-export function nextRestarts(job: Job, group: TaskGroup, all: readonly Allocation[], isProven: boolean): RestartRound {
+export function nextRestarts(
+  job: Job,
+  group: TaskGroup,
+  all: readonly Allocation[],
+  { isProven, isOpen }: Knowledge,
+): RestartRound {
   const allocs = all.filter((one) => one.TaskGroup === group.Name && one.Job.CreateIndex === job.CreateIndex);
   const live = allocs.filter((alloc) => !terminalStatus(alloc));
   const asking = live.filter(openRequest).sort((a, b) => a.CreateIndex - b.CreateIndex);
-  const wanted = job.Type === JobType.service ? group.Count : live.length;
-  const down = Math.max(0, wanted - live.filter(isAvailable).length);
+  const budget = new DisruptionBudget(job, group.Name, live, { lacking: nodesLackingCopy(job, allocs, isOpen) });
+  const down = budget.unavailable;
   const busy = live.filter(isRestarting);
   const crashed = down > 0 ? allocs.findLast((one) => one.ClientStatus === "failed" && isRestarting(one)) : undefined;
-  const broken = busy.find((alloc) => has(alloc, failed)) ?? crashed;
-  const room = Math.max(0, (group.Update?.MaxParallel || 1) - down);
-  const limit = broken ? 0 : isProven ? room : Math.min(room, busy.length === 0 ? 1 : 0);
-  // An allocation that is unhealthy anyway loses nothing, and may need the new value to recover.
-  const unhealthy = asking.filter((alloc) => alloc.ClientStatus === "running" && !isAvailable(alloc));
-  const granted = [...unhealthy, ...asking.filter(isAvailable).slice(0, limit)];
+  const broken = busy.find((alloc) => restartRequests(alloc, failed).length > 0) ?? crashed;
+  const granted = asking.filter((alloc) => budget.isDown(alloc));
+  let tries = broken ? 0 : isProven ? Infinity : Number(busy.length === 0);
+  for (const alloc of asking) {
+    if (tries === 0 || budget.isDown(alloc) || !budget.take(alloc, group.Update?.MaxParallel || 1)) continue;
+    granted.push(alloc);
+    tries--;
+  }
   return { granted, waiting: asking.length - granted.length, reason: reasonOf(broken, busy[0], down) };
 }
 
@@ -77,6 +89,6 @@ export const describeRollingRestarts = (job: Job, allocs: readonly Allocation[])
   !allocs.some(openRequest)
     ? []
     : job.TaskGroups.flatMap((group) => {
-        const { waiting: count, reason } = nextRestarts(job, group, allocs, false);
+        const { waiting: count, reason } = nextRestarts(job, group, allocs, { isProven: false, isOpen: () => true });
         return count === 0 ? [] : `group ${group.Name}: ${count} still run with an old value, because ${reason}`;
       });

@@ -60,7 +60,10 @@ export const csiClaimHandlers = {
     await context.raft.readIndex();
     const { state } = context;
     const node = authenticatedNode(state, request);
-    const { AllocID, VolumeID, Mounted } = decode(CSIClaimRequestSchema, request.body ?? {});
+    const { AllocID, VolumeID, Mounted, IsOrphan } = decode(CSIClaimRequestSchema, request.body ?? {});
+    // A late copy of such a request could arrive when the allocation writes to the volume again.
+    const alloc = IsOrphan ? state.get("allocations", AllocID) : undefined;
+    if (alloc && !terminalStatus(alloc)) return writeResult(state.index, {});
     const claims = state
       .byIndex("csiClaims", "byNode", node.ID)
       .filter((claim) => claim.AllocID === AllocID && claim.VolumeID === VolumeID);

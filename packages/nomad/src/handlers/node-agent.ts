@@ -31,6 +31,7 @@ import { errors } from "../errors.js";
 import { parseID } from "./ids.js";
 import { drainStrategyOf } from "./nodes.js";
 import { checkHolder, noteHolder, refuseDuplicate } from "./node-holders.js";
+import { refusalOfReport } from "./report-order.js";
 import { checkIntroduction, newIdentity } from "./node-introductions.js";
 import { withoutVaultFallback } from "./vault-checks.js";
 
@@ -100,7 +101,9 @@ export const nodeAgentHandlers = {
 
   updateNodeAllocations: async (context, request) => {
     const node = authenticatedNode(context.state, request);
-    const { Allocs } = decode(AllocUpdateRequestSchema, request.body ?? {});
+    const { Allocs, Order } = decode(AllocUpdateRequestSchema, request.body ?? {});
+    const refusal = refusalOfReport(context, request, "allocations", Order);
+    if (refusal) return writeResult(context.state.index, refusal);
     const pairs = (Allocs ?? []).flatMap((update) => {
       const alloc = context.state.get("allocations", update.ID);
       // A node agent may update only the allocations of its own node.

@@ -11,6 +11,7 @@ import {
 } from "@steppe/structs";
 
 import type { Handlers } from "./nomad-context.js";
+import { refusalOfReport } from "./report-order.js";
 import { authenticatedNode, requireNamespace } from "./access.js";
 import { writeResult } from "./response-meta.js";
 import { errors } from "../errors.js";
@@ -71,7 +72,9 @@ export const serviceHandlers = {
 
   updateNodeServices: async (context, request) => {
     const node = authenticatedNode(context.state, request);
-    const { Upserts, Deletes, All } = decode(ServiceUpdateRequestSchema, request.body ?? {});
+    const { Upserts, Deletes, All, Order } = decode(ServiceUpdateRequestSchema, request.body ?? {});
+    const refusal = refusalOfReport(context, request, "services", Order);
+    if (refusal) return writeResult(context.state.index, refusal);
     // Accept only services of the node's own allocations. An allocation may have been deleted since the request was
     // sent.
     const upserts = (Upserts ?? []).filter((row) => {

@@ -20,6 +20,7 @@ import {
   type TaskGroup,
   terminalStatus,
 } from "@steppe/structs";
+import { DisruptionBudget } from "../availability.js";
 import { type SchedulerContext, SchedulerCache } from "../context.js";
 import { EvaluationRun } from "../evaluation-run.js";
 import { describeQueue } from "../reconciliation/launch-queue.js";
@@ -162,6 +163,7 @@ export function* explain(
     Notes: [
       ...[describeQueue(view, wanted) ?? []].flat(),
       ...notes(view, wanted),
+      ...budgetNotes(run, wanted),
       ...claimNotes(run, wanted, namesNodes),
       ...csiNotes(view, run.allocs, namesNodes),
     ].slice(0, MAX_NOTES),
@@ -291,6 +293,19 @@ function notes(view: ReadView, job: Job): string[] {
     .filter((alloc) => alloc.ClientStatus === AllocClientStatus.unknown && !terminalStatus(alloc)).length;
   if (unknown > 0) found.push(`${unknown} allocations are on nodes that are disconnected`);
   return found;
+}
+
+/** Notes on groups whose update waits for copies that are not on trial in the deployment itself. */
+function budgetNotes({ view, allocs, deploymentID }: EvaluationRun, job: Job): string[] {
+  if (view.get("deployments", deploymentID)?.Status !== DeploymentStatus.running) return [];
+  return job.TaskGroups.flatMap(({ Name, Update }) => {
+    const live = allocs.filter((alloc) => alloc.TaskGroup === Name && !terminalStatus(alloc));
+    const own = live.filter((alloc) => alloc.DeploymentID === deploymentID);
+    const { unavailable } = new DisruptionBudget(job, Name, live);
+    const waits = own.length < live.length && own.every((alloc) => alloc.DeploymentStatus?.Healthy);
+    if (!waits || !Update?.MaxParallel || unavailable < Update.MaxParallel) return [];
+    return `group ${Name}: the update waits, because ${unavailable} do not serve, and max_parallel is ${Update.MaxParallel}`;
+  });
 }
 
 /** Notes on allocations that wait for the node of their sticky volume, with the command that ends the wait. */

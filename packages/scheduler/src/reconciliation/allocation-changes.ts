@@ -1,4 +1,4 @@
-import { AllocClientStatus, EvalTrigger } from "@steppe/structs";
+import { AllocClientStatus, type Allocation, EvalTrigger } from "@steppe/structs";
 import { clientStatusState, lostAtMs } from "./disconnection.js";
 import type { EvaluationRun } from "../evaluation-run.js";
 import type { FollowUps } from "./follow-ups.js";
@@ -10,6 +10,7 @@ export function applyDisconnects(
   run: EvaluationRun,
   followUps: FollowUps,
   { disconnects, reconnects }: Pick<GroupChanges, "disconnects" | "reconnects">,
+  stillUnknown: readonly Allocation[],
 ): void {
   const { nowMs } = run.context;
   for (const alloc of disconnects) {
@@ -23,6 +24,12 @@ export function applyDisconnects(
     if (atMs < Infinity) followUps.request(alloc, atMs, EvalTrigger.maxDisconnectTimeout);
     const replaceAtMs = replaceDisconnectedAtMs(alloc, nowMs);
     if (replaceAtMs < atMs) followUps.wakeAt(replaceAtMs);
+  }
+  // A timeout's evaluation can run early: it may serve several allocations, or another leader's clock may have set it.
+  for (const alloc of stillUnknown) {
+    const atMs = lostAtMs(alloc, nowMs);
+    const isOwnTimeout = alloc.FollowupEvalID === run.evaluation.ID;
+    if (isOwnTimeout && atMs < Infinity) followUps.request(alloc, Math.ceil(atMs), EvalTrigger.maxDisconnectTimeout);
   }
   for (const alloc of reconnects) {
     const states = [...(alloc.AllocStates ?? []), clientStatusState(alloc.ClientStatus, nowMs)];

@@ -172,7 +172,7 @@ function classifyLive(lists: ClassifiedAllocations, alloc: Allocation, view: Rea
   const status = view.get("nodes", alloc.NodeID)?.Status;
   const disconnected = status === NodeStatus.down || status === NodeStatus.disconnected;
   const unknown = alloc.ClientStatus === AllocClientStatus.unknown;
-  if (status === undefined || (unknown && lostAtMs(alloc, nowMs) <= nowMs)) lists.lost.push(alloc);
+  if (status === undefined || (unknown && Math.floor(lostAtMs(alloc, nowMs)) <= nowMs)) lists.lost.push(alloc);
   else if (unknown) lists.unknown.push(alloc);
   else if (disconnected) classifyDisconnected(lists, alloc, status, nowMs);
   else if (statusSinceMs(alloc, AllocClientStatus.unknown) !== undefined) lists.reconnecting.push(alloc);

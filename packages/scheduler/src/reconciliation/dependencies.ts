@@ -13,9 +13,9 @@ import {
   JobType,
   type TaskGroup,
   terminalStatus,
-  wasInterrupted,
 } from "@steppe/structs";
 
+import { availability } from "../availability.js";
 import { earlierVersions, runningVersion } from "./running-version.js";
 import { needsReplacement } from "./task-changes.js";
 
@@ -104,13 +104,13 @@ function requiredCount(job: Job, group: TaskGroup, allocs: readonly Allocation[]
 
 function meets(alloc: Allocation, job: Job, condition: string): boolean {
   const { ClientStatus, DesiredStatus } = alloc;
+  // An allocation that was stopped reports `complete` too, with its work unfinished.
+  if (DesiredStatus !== AllocDesiredStatus.run) return false;
   // Completion of an older version does not count.
   if (condition === DependencyCondition.complete)
-    return ClientStatus === AllocClientStatus.complete && alloc.Job.Version === job.Version && !wasInterrupted(alloc);
-  if (DesiredStatus !== AllocDesiredStatus.run) return false;
+    return ClientStatus === AllocClientStatus.complete && alloc.Job.Version === job.Version;
   if (condition === DependencyCondition.started)
     return ClientStatus === AllocClientStatus.running || ClientStatus === AllocClientStatus.complete;
-  if (ClientStatus !== AllocClientStatus.running) return false;
-  // Health is tracked only in deployments. Outside of one, running counts as healthy.
-  return alloc.DeploymentID ? alloc.DeploymentStatus?.Healthy === true : true;
+  // Outside a deployment there is no `min_healthy_time` to wait for.
+  return availability(alloc, alloc.DeploymentID ? undefined : Infinity) === "serving";
 }

@@ -1,4 +1,6 @@
-import type { Allocation } from "@steppe/structs";
+import { AllocClientStatus, type Allocation, type Job, nameIndex } from "@steppe/structs";
+
+import { isOfVersion } from "./classification.js";
 
 /** Which name indexes of a group are taken. The lowest free ones are given out first, so that names stay dense. */
 export class NameIndexes {
@@ -29,4 +31,36 @@ export function newestByName(allocs: readonly Allocation[]): ReadonlyMap<string,
   const newest = new Map<string, number>();
   for (const { Name, CreateIndex } of allocs) newest.set(Name, Math.max(newest.get(Name) ?? 0, CreateIndex));
   return newest;
+}
+
+/** The first `count` by name index, one per name before any second of the same name. */
+export function splitByCount(
+  job: Job,
+  allocs: readonly Allocation[],
+  count: number,
+): { kept: Allocation[]; excess: Allocation[] } {
+  const sorted = byName(allocs, job);
+  if (sorted.length <= count) return { kept: sorted, excess: [] };
+  const seen = new Set<string>();
+  const firsts: Allocation[] = [];
+  const duplicates: Allocation[] = [];
+  for (const alloc of sorted) {
+    (seen.has(alloc.Name) ? duplicates : firsts).push(alloc);
+    seen.add(alloc.Name);
+  }
+  const ordered = [...firsts, ...duplicates];
+  return { kept: ordered.slice(0, count), excess: ordered.slice(count) };
+}
+
+/**
+ * Sorts by name index. Among allocations with the same name, the one to keep comes first: one that has not failed, and
+ * then one of the current version.
+ */
+export function byName(allocs: readonly Allocation[], job: Job): Allocation[] {
+  const rankOf = (alloc: Allocation): number =>
+    (alloc.ClientStatus === AllocClientStatus.failed ? 2 : 0) + (isOfVersion(alloc, job) ? 0 : 1);
+  return allocs
+    .map((alloc) => ({ alloc, index: nameIndex(alloc), rank: rankOf(alloc) }))
+    .sort((a, b) => a.index - b.index || a.rank - b.rank || a.alloc.CreateIndex - b.alloc.CreateIndex)
+    .map(({ alloc }) => alloc);
 }

@@ -7,12 +7,13 @@ import {
   nameIndex,
   type TaskGroup,
 } from "@steppe/structs";
+import { DisruptionBudget, dueForReplacement } from "../availability.js";
 import { allocationName } from "./allocation-row.js";
 import { type CanaryGroup, isCanary, separateCanaries } from "./canaries.js";
 import { type ClassifiedAllocations, isOfVersion, needsStop } from "./classification.js";
 import type { Rollout } from "./deployments.js";
 import { reconnectWinner } from "./disconnection.js";
-import { NameIndexes, newestByName } from "./names.js";
+import { byName, NameIndexes, newestByName, splitByCount } from "./names.js";
 import { separateSucceeded } from "./start-first.js";
 import { needsReplacement } from "./task-changes.js";
 import { PLACEMENTS_PER_BATCH } from "../placement-batches.js";
@@ -154,14 +155,27 @@ export function* reconcileGroup(
   const missing = fillsUp ? Math.max(group.Count - kept.length - replaced.size, 0) : 0;
   // Added allocations count against `max_parallel`: they try the new version before a working allocation is stopped.
   const limit = canarying || waits ? 0 : Math.max(rollout.replacements - missing, 0);
-  const due = outdated.destructive.slice(0, limit);
+  const unreachable = new Set([...lists.disconnecting, ...lists.stopping]);
+  const awaitsReschedule = new Set(lists.later.map(({ alloc }) => alloc));
+  const abandoned = outdated.skipped.filter((alloc) => !awaitsReschedule.has(alloc)).length;
+  const due = dueForReplacement(outdated.destructive, (alloc) => alloc, {
+    budget: () =>
+      new DisruptionBudget(
+        job,
+        group.Name,
+        kept.filter((alloc) => !unreachable.has(alloc)),
+        { abandoned },
+      ),
+    most: limit,
+    maxParallel: group.Update?.MaxParallel ?? 0,
+  });
   const taken = due.length === 0 ? undefined : namesNotOutdated(kept, outdated.destructive);
   for (const previous of due) {
     // If the count has grown, an old allocation can outlast the promotion of the canary that has its name.
     const name = taken?.has(previous.Name) ? allocationName(job, group.Name, names.next()) : previous.Name;
     changes.placements.push({ name, previous, cause: "update" });
   }
-  changes.skipped = outdated.skipped;
+  changes.skipped = outdated.skipped.length;
   changes.waiting = outdated.destructive.length - due.length;
   if (waits) changes.waiting += outdated.inPlace.length;
   else for (const each of outdated.inPlace) changes.inPlace.push(each);
@@ -346,38 +360,19 @@ function countUpdates({ kept, replaced, moved, due, missing, lists }: Outcome, c
   updates.Ignore = kept.length - moved.length - changes.inPlace.length - due.length;
 }
 
-/** The first `count` by name index, one per name before any second of the same name. */
-function splitByCount(
-  job: Job,
-  allocs: readonly Allocation[],
-  count: number,
-): { kept: Allocation[]; excess: Allocation[] } {
-  const sorted = byName(allocs, job);
-  if (sorted.length <= count) return { kept: sorted, excess: [] };
-  const seen = new Set<string>();
-  const firsts: Allocation[] = [];
-  const duplicates: Allocation[] = [];
-  for (const alloc of sorted) {
-    (seen.has(alloc.Name) ? duplicates : firsts).push(alloc);
-    seen.add(alloc.Name);
-  }
-  const ordered = [...firsts, ...duplicates];
-  return { kept: ordered.slice(0, count), excess: ordered.slice(count) };
-}
-
 function splitUpdates(
   job: Job,
   kept: readonly Allocation[],
   classifyUpdate: UpdateClassifier,
-): { inPlace: Allocation[]; destructive: Allocation[]; skipped: number } {
-  let skipped = 0;
+): { inPlace: Allocation[]; destructive: Allocation[]; skipped: Allocation[] } {
+  const skipped: Allocation[] = [];
   const inPlace: Allocation[] = [];
   const destructive: Allocation[] = [];
   for (const alloc of kept) {
     if (isOfVersion(alloc, job) || NOT_UPDATABLE.has(alloc.ClientStatus)) continue;
     if (classifyUpdate(alloc) === "destructive") destructive.push(alloc);
     // A failed allocation has no running tasks to update.
-    else if (alloc.ClientStatus === AllocClientStatus.failed) skipped++;
+    else if (alloc.ClientStatus === AllocClientStatus.failed) skipped.push(alloc);
     else inPlace.push(alloc);
   }
   return { inPlace, destructive, skipped };
@@ -389,11 +384,3 @@ const NOT_UPDATABLE: ReadonlySet<string> = new Set([
   AllocClientStatus.lost,
   AllocClientStatus.unknown,
 ]);
-
-/** Sorts by name index. Among allocations with the same name, the current version comes first, so that it is kept. */
-function byName(allocs: readonly Allocation[], job: Job): Allocation[] {
-  const keyed = allocs.map((alloc) => ({ alloc, index: nameIndex(alloc), outdated: Number(!isOfVersion(alloc, job)) }));
-  return keyed
-    .sort((a, b) => a.index - b.index || a.outdated - b.outdated || a.alloc.CreateIndex - b.alloc.CreateIndex)
-    .map(({ alloc }) => alloc);
-}

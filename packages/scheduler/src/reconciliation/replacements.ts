@@ -79,17 +79,22 @@ function* placeOne(
   }
   if (job !== newest) yield* run.loadNodes(job);
   if (running) run.release(previous);
-  const penalized = previous && (MoveTo !== "" || reschedules(placement)) ? penalizedNodes(previous) : NO_PENALTY;
+  const penalized = previous && reschedules(placement) ? penalizedNodes(previous) : NO_PENALTY;
   const chosen = yield* run.placer(job, group).choose({
     penalized,
     preferred: claim || MoveTo ? run.view.get("nodes", claim?.NodeID ?? MoveTo) : preferredNode(run, group, placement),
     index,
   });
-  const outcome = isChoice(chosen) ? run.withinQuota(job, group, chosen) : chosen;
+  const outcome = isChoice(chosen) ? run.withinQuota(job, group, chosen, name) : chosen;
   if (!isChoice(outcome)) {
     run.fail(group, outcome, index, alone);
     if (leaves) run.builder.stop({ alloc: previous, reason: StopReason.migrating });
     else if (running) run.retain(previous);
+    return;
+  }
+  // The drainer drops a move that leads nowhere, or not to its target.
+  if (MoveTo ? outcome.node.ID !== MoveTo : overlaps && outcome.node.ID === previous?.NodeID) {
+    if (running) run.retain(previous);
     return;
   }
   run.place(
@@ -100,8 +105,7 @@ function* placeOne(
       group,
       deploymentID: job === newest && usesDeployments(job, group) ? run.deploymentID : "",
       canary: placement.canary ?? false,
-      // A node agent starts an allocation only after its predecessor on the same node has stopped.
-      previous: overlaps && previous?.NodeID === outcome.node.ID ? null : previous,
+      previous,
       rescheduleTracker: trackerOf(placement, group, run.context.nowMs),
     },
     outcome,

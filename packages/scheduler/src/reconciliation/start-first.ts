@@ -1,4 +1,4 @@
-import { type Allocation, nameIndex, type TaskGroup } from "@steppe/structs";
+import { type Allocation, nameIndex, type TaskGroup, terminalStatus } from "@steppe/structs";
 
 import { isCanary } from "./canaries.js";
 import { allocationLists, type ClassifiedAllocations } from "./classification.js";
@@ -20,4 +20,14 @@ export function separateSucceeded(lists: ClassifiedAllocations, group: TaskGroup
   const succeeded = new Set(leaving.filter((alloc) => others.some((other) => succeeds(other, alloc))));
   lists.migrating = lists.migrating.filter((alloc) => !succeeded.has(alloc));
   return [...succeeded].filter((alloc) => !alloc.DesiredTransition?.StartFirst || nameIndex(alloc) >= group.Count);
+}
+
+/**
+ * The allocations of a job that only wait for their replacements, so that a quota does not count them as well.
+ * `placedNames` are the names of the replacements that are not among `allocs` yet.
+ */
+export function overlapping(allocs: readonly Allocation[], placedNames: ReadonlySet<string>): Allocation[] {
+  const hasSuccessor = (leaving: Allocation): boolean =>
+    placedNames.has(leaving.Name) || allocs.some((other) => succeeds(other, leaving) && !terminalStatus(other));
+  return allocs.filter((alloc) => alloc.DesiredTransition?.StartFirst && !terminalStatus(alloc) && hasSuccessor(alloc));
 }

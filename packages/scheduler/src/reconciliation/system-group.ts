@@ -96,7 +96,7 @@ function reconcileUnreachable(run: EvaluationRun, { job, allocs, lists, updates 
   for (const alloc of allocs)
     if (mayReturn(alloc) && !isOfVersion(alloc, job)) run.stopAbsent({ alloc, reason: StopReason.notNeeded });
   const followUps = new FollowUps(run);
-  applyDisconnects(run, followUps, { disconnects: lists.disconnecting, reconnects: lists.reconnecting });
+  applyDisconnects(run, followUps, { disconnects: lists.disconnecting, reconnects: lists.reconnecting }, lists.unknown);
   followUps.create();
   updates.Disconnect = lists.disconnecting.length;
   updates.Reconnect = lists.reconnecting.length;

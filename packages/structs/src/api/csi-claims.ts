@@ -1,5 +1,5 @@
 // What servers and node agents exchange about an allocation's use of a CSI volume.
-import { any, ptr, str, struct } from "../schema/builders.js";
+import { bool, any, ptr, str, struct } from "../schema/builders.js";
 import type { CSICapacityRangeMessage, CSIVolumeCapabilityMessage } from "./csi-calls.js";
 
 /** One allocation's use of one volume. It determines the staging and target paths, and has no secrets. */
@@ -40,6 +40,8 @@ export const CSIClaimRequestSchema = struct("CSIClaimRequest", {
   VolumeID: str(),
   /** In a release: what the node had mounted, for servers whose restored state has no record of it. */
   Mounted: ptr(struct("CSIMountedVolume", { Namespace: str(), PluginID: str(), ExternalID: str() })),
+  /** In a release: the node has no record of the allocation, so it starts that again if the servers still want it. */
+  IsOrphan: bool(),
 });
 
 /** After `waiting` the node agent repeats the request. After `failed` the allocation fails with the message. */

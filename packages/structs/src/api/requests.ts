@@ -2,7 +2,8 @@ import type { Static } from "@sinclair/typebox";
 import { AllocClientUpdateSchema } from "../objects/allocation.js";
 import { type Job, JobSchema, JobSubmissionSchema } from "../objects/job.js";
 import { NodeSchema } from "../objects/node.js";
-import { any, bool, duration, int, list, map, ptr, str, struct, uint } from "../schema/builders.js";
+import { any, bool, duration, int, list, map, omit, ptr, str, struct, uint } from "../schema/builders.js";
+import { ReportOrderSchema } from "../objects/report-order.js";
 
 /** Body of PUT /v1/jobs and PUT /v1/job/:id. The query's region and namespace override the body's. */
 export const JobRegisterRequestSchema = struct("JobRegisterRequest", {
@@ -124,7 +125,10 @@ export const SchedulerWorkersRequestSchema = struct("AgentUpdateSchedulerWorkerC
 });
 
 /** Body of PUT /v1/node/:id/allocations, from a node agent. */
-export const AllocUpdateRequestSchema = struct("AllocUpdateRequest", { Allocs: list(AllocClientUpdateSchema) });
+export const AllocUpdateRequestSchema = struct("AllocUpdateRequest", {
+  Allocs: list(AllocClientUpdateSchema),
+  Order: omit(ptr(ReportOrderSchema)),
+});
 
 /** Body of PUT /v1/node/:id/identities, from a node agent. */
 export const IdentitiesRequestSchema = struct("IdentitiesRequest", {

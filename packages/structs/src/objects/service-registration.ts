@@ -1,5 +1,6 @@
 import type { Static } from "@sinclair/typebox";
 import { bool, int, list, map, omit, ptr, str, struct, uint } from "../schema/builders.js";
+import { ReportOrderSchema } from "./report-order.js";
 
 /** The latest result of a service's check. `Status` is `passing`, `warning`, `critical` or `pending`. */
 export const RegisteredCheckSchema = struct("RegisteredCheck", {
@@ -62,6 +63,7 @@ export const ServiceUpdateRequestSchema = struct("ServiceUpdateRequest", {
   Deletes: list(ServiceKeySchema),
   /** If set, all of the node's registrations. The servers delete any other, such as one that a restore brought back. */
   All: ptr(struct("ServiceKeys", { Keys: list(ServiceKeySchema) })),
+  Order: omit(ptr(ReportOrderSchema)),
 });
 
 /** Returns an instance for the Nomad API, without the fields that only the Consul catalog shows. */

@@ -62,6 +62,15 @@ const RollingRestartSchema = struct("RollingRestart", {
 });
 export interface RollingRestart extends Static<typeof RollingRestartSchema> {}
 
+/** `starting`: the tasks run and no check fails, but not yet for `min_healthy_time`. `unknown`: a check has no result. */
+export const PresentHealth = {
+  healthy: "healthy",
+  starting: "starting",
+  unhealthy: "unhealthy",
+  unknown: "unknown",
+} as const;
+export type PresentHealth = keyof typeof PresentHealth;
+
 /** The state of one task: `State` is pending, running or dead. Times are RFC 3339 or null. */
 export const TaskStateSchema = struct("TaskState", {
   State: str(),
@@ -73,5 +82,7 @@ export const TaskStateSchema = struct("TaskState", {
   Events: list(TaskEventSchema),
   Paused: str(),
   RollingRestart: extension(ptr(RollingRestartSchema)),
+  /** The `PresentHealth` of the task's allocation while that runs. Servers of every release store a task's state whole. */
+  Health: extension(str()),
 });
 export interface TaskState extends Static<typeof TaskStateSchema> {}

@@ -23,7 +23,8 @@ export function csiVolumeHook(node: VolumeContext): HookProvider {
     forAllocation: (context) => (csiVolumeIds(context).length > 0 ? new VolumeHook(node, context) : undefined),
     sweep: (isLive) => {
       for (const { use } of node.csi.journal.records)
-        if (!isLive(use.AllocID)) inBackground(releaseVolume(node, { AllocID: use.AllocID, VolumeID: use.VolumeID }));
+        if (!isLive(use.AllocID))
+          inBackground(releaseVolume(node, { AllocID: use.AllocID, VolumeID: use.VolumeID, IsOrphan: true }));
       return Promise.resolve();
     },
   };

@@ -13,7 +13,7 @@ const REPORTS_MAX = 3;
  */
 export async function releaseVolume(
   node: VolumeContext,
-  claim: Claim,
+  claim: Claim & { readonly IsOrphan?: boolean },
   onFailure?: (reason: string) => void,
 ): Promise<void> {
   const { csi, clock, random, logger } = node;

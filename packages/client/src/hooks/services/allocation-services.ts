@@ -216,8 +216,10 @@ export class AllocationServices {
   }
 
   #inherit(states: ReadonlyMap<string, TaskState>): void {
+    // Only the servers know of an earlier start if the node has lost its journal.
+    const reported = this.#options.allocation.TaskStates;
     const wasStartedEarlier = (name: string): boolean =>
-      Date.parse(states.get(name)?.StartedAt ?? "") < this.#createdMs;
+      Date.parse(states.get(name)?.StartedAt ?? reported?.[name]?.StartedAt ?? "") < this.#createdMs;
     // The servers remove the services of an allocation that has ended.
     const hasEnded = (): boolean => [...states.values()].every(({ State }) => State === TaskStateName.dead);
     this.#inherited ??= this.#services()

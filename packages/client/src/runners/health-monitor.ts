@@ -1,0 +1,86 @@
+import type { Clock, Timer } from "@steppe/shared";
+import { JobType, PresentHealth, type TaskState } from "@steppe/structs";
+
+import type { AllocationContext } from "../hooks/hook.js";
+import type { CheckResult } from "../tasks/check-result.js";
+import { healthRules, type HealthRules, startsOfRunningTasks } from "./allocation-health.js";
+
+interface HealthMonitorOptions {
+  readonly owner: Pick<AllocationContext, "allocation" | "group">;
+  readonly states: () => ReadonlyMap<string, TaskState>;
+  readonly checksHealthy: () => boolean;
+  readonly checkResults: () => Readonly<Record<string, CheckResult>> | null;
+  readonly onChange: () => void;
+  readonly clock: Clock;
+}
+
+/** Follows the health of an allocation for as long as it runs, unlike the single verdict that a deployment gets. */
+export class HealthMonitor {
+  /** Undefined for batch work, and where the operator judges the health. */
+  health: PresentHealth | undefined;
+  readonly #options: HealthMonitorOptions;
+  /** The task starts that have been healthy for `min_healthy_time`, and have failed no check since. */
+  #provenStarts: string | undefined;
+  #proof: { readonly starts: string; readonly timer: Timer } | undefined;
+  #isStopped = false;
+
+  constructor(options: HealthMonitorOptions) {
+    this.#options = options;
+  }
+
+  /** Call this after every change of the allocation, of a task's state or of a check. */
+  observe(): void {
+    if (this.#isStopped) return;
+    const rules = this.#rules();
+    const starts = rules && startsOfRunningTasks(this.#options.owner.group.Tasks, this.#options.states());
+    const health = rules && (starts === undefined ? PresentHealth.unhealthy : this.#ofRunningTasks(rules, starts));
+    if (health === PresentHealth.unhealthy) this.#provenStarts = undefined;
+    if (health !== PresentHealth.starting || this.#proof?.starts !== starts) this.#cancelProof();
+    if (rules && starts !== undefined && health === PresentHealth.starting) this.#prove(rules, starts);
+    if (health === this.health) return;
+    this.health = health;
+    this.#options.onChange();
+  }
+
+  /** The tasks that run now need no further `min_healthy_time`: a verdict has found them healthy. */
+  trustRunningTasks(): void {
+    this.#provenStarts = startsOfRunningTasks(this.#options.owner.group.Tasks, this.#options.states());
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#cancelProof();
+  }
+
+  #rules(): HealthRules | undefined {
+    const { allocation, group } = this.#options.owner;
+    const rules = healthRules(allocation, group);
+    if (rules || allocation.Job.Type !== JobType.system || group.Update?.HealthCheck === "manual") return rules;
+    return { minHealthyMs: 0, deadlineMs: 0, checks: group.Update?.HealthCheck !== "task_states" };
+  }
+
+  /** A check with a warning is no failure, but does not prove health either. */
+  #ofRunningTasks({ checks }: HealthRules, starts: string): PresentHealth {
+    const { checksHealthy, checkResults } = this.#options;
+    if (checks && !checksHealthy()) {
+      const results = Object.values(checkResults() ?? {}).filter(({ Mode }) => Mode === "healthiness");
+      if (results.some(({ Status }) => Status === "failure")) return PresentHealth.unhealthy;
+      if (results.length === 0 || results.some(({ Status }) => Status === "pending")) return PresentHealth.unknown;
+    }
+    return starts === this.#provenStarts ? PresentHealth.healthy : PresentHealth.starting;
+  }
+
+  #prove({ checks, minHealthyMs }: HealthRules, starts: string): void {
+    if (checks && !this.#options.checksHealthy()) return this.#cancelProof();
+    const onProof = (): void => {
+      this.#provenStarts = starts;
+      this.observe();
+    };
+    this.#proof ??= { starts, timer: this.#options.clock.after(minHealthyMs, onProof, true) };
+  }
+
+  #cancelProof(): void {
+    this.#proof?.timer.clear();
+    this.#proof = undefined;
+  }
+}

@@ -1,0 +1,156 @@
+import {
+  AllocClientStatus,
+  type Allocation,
+  findGroup,
+  type Job,
+  JobType,
+  PresentHealth,
+  RollingRestartStatus,
+  terminalStatus,
+} from "@steppe/structs";
+
+import { isCanary } from "./reconciliation/canaries.js";
+import { splitByCount } from "./reconciliation/names.js";
+
+/** `unknown` may or may not serve. It counts as unavailable, but is not free to be disrupted as `down` is. */
+export type Availability = "serving" | "unknown" | "down";
+
+/**
+ * Whether an allocation serves now. One that was created at `trialIndex` or later must also have been healthy for
+ * `min_healthy_time`. That time delays the next step of what has started it, and not a later version of the job.
+ */
+export function availability(alloc: Allocation, trialIndex = alloc.Job.JobModifyIndex): Availability {
+  if (terminalStatus(alloc) || alloc.ClientStatus === AllocClientStatus.pending) return "down";
+  if (alloc.ClientStatus !== AllocClientStatus.running) return "unknown";
+  const health = healthOf(alloc);
+  if (health === PresentHealth.unhealthy) return "down";
+  if (health === PresentHealth.unknown || isRestarting(alloc)) return "unknown";
+  return health === PresentHealth.healthy || alloc.CreateIndex < trialIndex ? "serving" : "unknown";
+}
+
+/** Whether a rolling restart has been granted, and the allocation has not become healthy since. */
+export function isRestarting({ TaskStates, DesiredTransition }: Allocation): boolean {
+  return Object.values(TaskStates ?? {}).some(({ RollingRestart: restart }) => {
+    if (!restart || restart.Status === RollingRestartStatus.done) return false;
+    const isGranted = restart.Request <= (DesiredTransition?.RestartGranted ?? 0);
+    return isGranted || restart.Status !== RollingRestartStatus.waiting;
+  });
+}
+
+/** Older node agents, hosts of the Controller API and `health_check = "manual"` give only a verdict. */
+function healthOf(alloc: Allocation): string {
+  const states = Object.values(alloc.TaskStates ?? {});
+  if (states.some(({ RollingRestart }) => RollingRestart?.Status === RollingRestartStatus.failed))
+    return PresentHealth.unhealthy;
+  const reported = states.find(({ Health }) => Health)?.Health;
+  if (reported !== undefined) return reported;
+  const hasRecovered = states.some(({ RollingRestart }) => RollingRestart?.Status === RollingRestartStatus.done);
+  const verdict = hasRecovered || alloc.DeploymentStatus?.Healthy;
+  if (typeof verdict === "boolean") return verdict ? PresentHealth.healthy : PresentHealth.unhealthy;
+  const { Migrate } = findGroup(alloc.Job, alloc.TaskGroup) ?? {};
+  const getsVerdict = alloc.DeploymentID || (Migrate && Migrate.HealthCheck !== "manual");
+  return getsVerdict ? PresentHealth.starting : PresentHealth.healthy;
+}
+
+interface Ended {
+  /** How many failed copies of a service will not be replaced. */
+  readonly abandoned?: number;
+  /** How many nodes lack their copy of a system job, because it has failed. */
+  readonly lacking?: number;
+}
+
+/** The copies that count together. */
+interface Pool {
+  readonly wanted: number;
+  readonly serving: Set<Allocation>;
+}
+
+/**
+ * Counts the unavailable copies of one group, for everything that disrupts: deployments, drains, rebalances and rolling
+ * restarts. A copy that is missing, or marked to move, is unavailable. A service's canaries make up for no other copy.
+ */
+export class DisruptionBudget {
+  readonly #job: Job;
+  readonly #copies: Pool;
+  readonly #canaries: Pool;
+
+  /**
+   * `allocs` may include other groups. `ended` corrects the number of wanted copies by those that have failed.
+   */
+  constructor(job: Job, groupName: string, allocs: readonly Allocation[], ended: Ended = {}) {
+    this.#job = job;
+    const live = allocs.filter((alloc) => alloc.TaskGroup === groupName && !terminalStatus(alloc));
+    const canaries = live.filter((alloc) => this.#isApart(alloc));
+    const copies = live.filter((alloc) => !this.#isApart(alloc));
+    this.#canaries = this.#poolOf(canaries, new Set(canaries.map(({ Name }) => Name)).size);
+    if (job.Type === JobType.service) {
+      // A higher count that is not rolled out yet, such as one behind canaries, has lost nothing.
+      const placed = copies.reduce((most, { Job }) => Math.max(most, findGroup(Job, groupName)?.Count ?? 0), 0);
+      this.#copies = this.#poolOf(
+        copies,
+        Math.min(placed, findGroup(job, groupName)?.Count ?? placed) - (ended.abandoned ?? 0),
+      );
+    } else {
+      // A system job goes on without the nodes that are away or being emptied.
+      const present = copies.filter((alloc) => alloc.ClientStatus !== AllocClientStatus.unknown && !isMoving(alloc));
+      this.#copies = this.#poolOf(present, present.length + (ended.lacking ?? 0));
+    }
+  }
+
+  get unavailable(): number {
+    return this.#copies.wanted - this.#copies.serving.size;
+  }
+
+  isServing(alloc: Allocation): boolean {
+    return availability(alloc, this.#job.JobModifyIndex) === "serving";
+  }
+
+  isDown(alloc: Allocation): boolean {
+    return availability(alloc, this.#job.JobModifyIndex) === "down";
+  }
+
+  /** Counts the allocation as disrupted, unless `maxParallel` copies are unavailable already. */
+  take(alloc: Allocation, maxParallel: number): boolean {
+    const own = this.#isApart(alloc) ? this.#canaries : this.#copies;
+    const hasRoom = [own, this.#copies].every(({ wanted, serving }) => wanted - serving.size < maxParallel);
+    // What serves nothing loses nothing, and may need the change to recover.
+    if (!hasRoom && !this.isDown(alloc)) return false;
+    own.serving.delete(alloc);
+    return true;
+  }
+
+  /** The canary of a system job takes the place of an old copy. */
+  #isApart(alloc: Allocation): boolean {
+    return this.#job.Type === JobType.service && isCanary(alloc);
+  }
+
+  /** Copies beyond the count are about to be stopped, so they make up for no other. */
+  #poolOf(allocs: readonly Allocation[], wanted: number): Pool {
+    const staying = allocs.filter((alloc) => !isMoving(alloc));
+    const kept = staying.length > wanted ? splitByCount(this.#job, staying, Math.max(wanted, 0)).kept : staying;
+    return {
+      wanted,
+      serving: new Set(kept.filter((alloc) => this.isServing(alloc))),
+    };
+  }
+}
+
+const isMoving = (alloc: Allocation): boolean => alloc.DesiredTransition?.Migrate === true;
+
+/** Chooses up to `most` outdated copies for a deployment to replace now: first those that are down. */
+export function dueForReplacement<T>(
+  outdated: readonly T[],
+  allocationOf: (item: T) => Allocation,
+  { budget, most, maxParallel }: { budget: () => DisruptionBudget; most: number; maxParallel: number },
+): T[] {
+  if (most === Infinity || most <= 0 || outdated.length === 0) return outdated.slice(0, Math.max(most, 0));
+  const counted = budget();
+  const due = outdated.filter((item) => counted.isDown(allocationOf(item))).slice(0, most);
+  for (const item of outdated) {
+    const alloc = allocationOf(item);
+    // A copy that counts as unavailable does not hold up its own replacement.
+    const limit = maxParallel + (counted.isServing(alloc) ? 0 : 1);
+    if (due.length < most && !counted.isDown(alloc) && counted.take(alloc, limit)) due.push(item);
+  }
+  return due;
+}
