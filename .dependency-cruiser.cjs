@@ -29,7 +29,7 @@ const MAY_IMPORT = {
     "shared raft-ts storage structs state scheduler api linux drivers client hcl peers pipeline access server-context leader nomad consul controller template ui",
   testing: "agent api structs shared",
   cli: "api agent controller shared structs hcl job template",
-  sim: "shared raft-ts storage structs state scheduler peers pipeline access server-context leader",
+  sim: "shared raft-ts storage structs state scheduler peers pipeline access server-context leader api nomad consul drivers client",
 };
 
 const arrows = Object.entries(MAY_IMPORT).map(([name, allowed]) => ({

@@ -4,6 +4,7 @@ import { execFile } from "node:child_process";
 import { mkdirSync, readFileSync, rmSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
+import { pathToFileURL } from "node:url";
 
 import { root } from "../prepare.mjs";
 
@@ -29,9 +30,11 @@ export async function runMutants(mutations, { only, budgetMs = BUDGET_MS }) {
   };
   try {
     // Without a bug nothing may be found, or the table would say nothing.
-    const sound = await hunt(undefined, join(directory, "sound.mjs"), SOUND_MS);
-    if (sound.transcript !== undefined || sound.simulation !== undefined)
-      throw new Error(`Something was found without a mutation: ${JSON.stringify(sound)}`);
+    for (const suite of new Set(chosen.map((mutation) => mutation.suite))) {
+      const sound = await hunt({ suite }, join(directory, "sound.mjs"), SOUND_MS);
+      if (sound.transcript !== undefined || sound.simulation !== undefined)
+        throw new Error(`Something was found without a mutation: ${JSON.stringify(sound)}`);
+    }
     console.log("| mutation | in | transcript | simulator | seconds |\n| --- | --- | --- | --- | --- |");
     await Promise.all(Array.from({ length: Math.min(2, availableParallelism()) }, worker));
   } finally {
@@ -58,7 +61,15 @@ async function hunt(mutation, bundle, budgetMs) {
   await bundleWith(mutation, bundle);
   const own = join(root, "packages/raft-ts/test/transcripts/own");
   const etcd = process.env.RAFT_TRANSCRIPTS ?? join(root, "../shared/raft-transcripts");
-  const args = ["--no-warnings", bundle, own, etcd, String(budgetMs), JSON.stringify(mutation?.directed ?? {})];
+  const args = [
+    "--no-warnings",
+    "--max-semi-space-size=64",
+    bundle,
+    own,
+    etcd,
+    String(budgetMs),
+    JSON.stringify(mutation.directed ?? {}),
+  ];
   return new Promise((resolve) => {
     execFile(process.execPath, args, { timeout: budgetMs * 2 + 60_000, maxBuffer: 1e8 }, (error, stdout, stderr) => {
       const line = stdout.trim().split("\n").at(-1);
@@ -72,13 +83,15 @@ async function hunt(mutation, bundle, budgetMs) {
   });
 }
 
-/** Bundles the hunt with the packages' sources, one of them changed (or none). */
+/** Bundles the hunt with the packages' sources, changed by the mutation, if that has an edit. */
 async function bundleWith(mutation, outfile) {
   const { build } = await import("esbuild");
-  const target = mutation && join(root, mutation.file);
-  const source = mutation && readFileSync(target, "utf8");
-  if (mutation !== undefined && source.split(mutation.before).length !== 2) {
-    throw new Error(`"${mutation.name}" no longer fits ${mutation.file}: correct packages/sim/src/mutations.ts`);
+  const edited = new Map();
+  for (const { file, before, after } of mutation.file === undefined ? [] : [mutation, ...(mutation.also ?? [])]) {
+    const parts = readFileSync(join(root, file), "utf8").split(before);
+    if (parts.length !== 2)
+      throw new Error(`"${mutation.name}" no longer fits ${file}: correct it in packages/sim/src`);
+    edited.set(join(root, file), parts.join(after));
   }
   const plugin = {
     name: "mutation",
@@ -92,13 +105,16 @@ async function bundleWith(mutation, outfile) {
         const found = await resolve(path, { kind, resolveDir, pluginData: RESOLVING });
         return { path: found.path, external: true };
       });
-      onLoad({ filter: /\.ts$/ }, ({ path }) =>
-        path === target ? { contents: source.replace(mutation.before, () => mutation.after), loader: "ts" } : undefined,
-      );
+      onLoad({ filter: /\.ts$/ }, ({ path }) => {
+        const source = edited.get(path) ?? readFileSync(path, "utf8");
+        // Modules find their packages' files from where they are built.
+        const url = pathToFileURL(path.replace("/src/", "/dist/").replace(/ts$/, "js"));
+        return { contents: source.replaceAll("import.meta.url", JSON.stringify(url)), loader: "ts" };
+      });
     },
   };
   await build({
-    entryPoints: [join(root, "scripts/sim/hunt.mjs")],
+    entryPoints: [join(root, "scripts/sim", mutation.suite === "product" ? "hunt-product.mjs" : "hunt.mjs")],
     outfile,
     bundle: true,
     format: "esm",

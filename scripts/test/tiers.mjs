@@ -25,6 +25,7 @@ export const TIERS = {
       "packages/client/test/task-lifecycle.test.ts",
       "packages/sidecar/test/sidecar.test.ts",
       "packages/sim/test/mutations.test.ts",
+      "packages/sim/test/product.test.ts",
       "packages/sim/test/simulation.test.ts",
       "packages/testing/test/examples.test.ts",
       "test/cluster/",

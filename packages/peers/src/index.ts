@@ -36,7 +36,7 @@ export { RaftDriver } from "./raft/driver.js";
 export { raftErrors } from "./raft/errors.js";
 export type { ServerAddress } from "./raft/members.js";
 export { type CompactionLimits, DEFAULT_COMPACTION } from "./raft/compaction.js";
-export { DEFAULT_TIMING } from "./raft/options.js";
+export { DEFAULT_TIMING, type RaftDriverOptions } from "./raft/options.js";
 export {
   readRecoveredCluster,
   type RecoveredCluster,

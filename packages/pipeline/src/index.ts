@@ -72,3 +72,4 @@ export { HttpLimiter, type HttpLimits } from "./limits/http-limiter.js";
 export { HttpHop } from "./regions/http-hop.js";
 export { type RegionCalls, regionCalls } from "./regions/region-calls.js";
 export { RegionForwarder } from "./regions/region-forwarder.js";
+export type { WireRequest, WireResponse } from "./messages/api-message.js";

@@ -10,7 +10,7 @@ interface CommittedEntry {
   readonly term: number;
   readonly data: Buffer;
   readonly result: string;
-  readonly hash: string;
+  readonly hash: string | undefined;
 }
 
 /** The outcome of a write as its client saw it. */
@@ -58,8 +58,11 @@ export class Checker {
   };
 
   readonly #bootstrapCount: number;
+  readonly #hashEvery: number;
 
-  constructor(bootstrapCount: number) {
+  /** A hash costs as much as the state is large, so it can be limited to every `hashEvery`th entry. */
+  constructor(bootstrapCount: number, hashEvery = 1) {
+    this.#hashEvery = hashEvery;
     this.#bootstrapCount = bootstrapCount;
   }
 
@@ -153,7 +156,8 @@ export class Checker {
     state: StateStore,
   ): void {
     const { index, term } = entry;
-    const seen = { term, data: Buffer.from(entry.data), result: outcomeText(result), hash: state.hash() };
+    const hash = index % this.#hashEvery === 0 ? state.hash() : undefined;
+    const seen = { term, data: Buffer.from(entry.data), result: outcomeText(result), hash };
     const known = this.#committed[index];
     if (known === undefined) {
       this.#commit(index, seen);
@@ -173,9 +177,9 @@ export class Checker {
   }
 
   /** Checks a server's state hash after an entry, a snapshot or a restart. */
-  state(server: string, state: StateStore, hash = state.hash()): void {
+  state(server: string, state: StateStore, hash?: string): void {
     const known = this.#committed[state.appliedIndex];
-    if (known !== undefined && known.hash !== hash)
+    if (known?.hash !== undefined && known.hash !== (hash ?? state.hash()))
       throw new Violation(
         "state machine safety",
         `the state of ${server} at entry ${state.appliedIndex} is not that of others`,

@@ -43,6 +43,11 @@ export class SimulatedDisk implements Device {
     };
   }
 
+  /** Deletes a database. No process may have it open. */
+  erase(path: string): void {
+    this.#stored.delete(path);
+  }
+
   /** No write completes for this long. */
   stall(durationMs: number): void {
     this.#stalledUntilMs = this.#world.nowMs + durationMs;

@@ -1,13 +1,20 @@
 import type { SimulationOptions } from "./options.js";
 
-/** A plausible bug, as a source edit that the simulator or the Raft transcripts must detect. */
-export interface Mutation {
-  readonly name: string;
+interface Edit {
   /** Relative to the root of the repository. */
   readonly file: string;
   /** Occurs exactly once in the file. */
   readonly before: string;
   readonly after: string;
+}
+
+/** A plausible bug, as a source edit that the simulator or the Raft transcripts must detect. */
+export interface Mutation extends Edit {
+  readonly name: string;
+  /** Further edits, each in another file, for a bug that two places guard against. */
+  readonly also?: readonly Edit[];
+  /** The simulation of whole clusters looks for it, in place of the transcripts and the simulation of Raft. */
+  readonly suite?: "product";
   /** Options that make the bug more likely to show. Every second seed is run with them. */
   readonly directed?: Partial<SimulationOptions>;
 }

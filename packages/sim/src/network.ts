@@ -10,6 +10,7 @@ export interface Endpoint {
   readonly id: number;
   readonly process: SimulatedProcess;
   readonly handlers: RpcHandlers;
+  readonly accepts: (peer: number) => boolean;
   /** The Raft IDs of the peers that it is connected to. */
   peers: ReadonlySet<number>;
 }
@@ -58,6 +59,12 @@ export class Network {
     return (this.#cuts.get(`${from}>${to}`) ?? 0) > this.world.nowMs;
   }
 
+  /** False if one of two running servers refuses the other. */
+  isAccepted(from: number, to: number): boolean {
+    const [sender, receiver] = [this.endpoint(from), this.endpoint(to)];
+    return receiver === undefined || (receiver.accepts(from) && sender?.accepts(to) !== false);
+  }
+
   /** Sends a single message. Returns false if the sender can tell at once that it will not arrive. */
   send(from: number, to: number, deliver: (endpoint: Endpoint) => void): boolean {
     const { faults, random } = this;
@@ -75,7 +82,7 @@ export class Network {
   #deliver(from: number, to: number, delayMs: number, deliver: (endpoint: Endpoint) => void): void {
     this.world.after(delayMs, () => {
       const endpoint = this.endpoint(to);
-      if (endpoint === undefined || this.isCut(from, to)) return;
+      if (endpoint === undefined || this.isCut(from, to) || !endpoint.accepts(from)) return;
       endpoint.process.after(0, () => {
         if (this.#endpoints.get(to) === endpoint) deliver(endpoint);
       });
@@ -87,7 +94,8 @@ export class Network {
     await from.sleep(exponentialHop(this.random, this.faults));
     const endpoint = this.endpoint(to);
     const broken = this.faults.chance(this.random, this.faults.options.snapshotBreakPercent);
-    if (endpoint === undefined || broken || this.isCut(fromId, to) || this.isCut(to, fromId))
+    const isCut = this.isCut(fromId, to) || this.isCut(to, fromId);
+    if (endpoint === undefined || broken || isCut || !this.isAccepted(fromId, to))
       throw new Error("the connection is lost");
     return endpoint;
   }

@@ -95,12 +95,7 @@ export class Operator {
     await this.#request(leader, () => leader.driver!.removePeer(server.address.id));
     // The removal was applied, so it is final. The process may keep running for a while.
     if (server.diskCorrupt) server.retired = true;
-    else {
-      world.after(this.#random.next() * 10_000, () => {
-        server.crash("killed");
-        server.retired = true;
-      });
-    }
+    else world.after(this.#random.next() * 10_000, () => server.retire());
   }
 
   /** Runs a request in the leader's process. Rejects if the leader dies, rejects the request, or times out. */

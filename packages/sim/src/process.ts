@@ -10,7 +10,8 @@ export interface MachineClock {
   wallOffsetMs: number;
 }
 
-const EPOCH_MS = Date.UTC(2026, 0, 1);
+/** The time of day at which every run begins. */
+export const EPOCH_MS = Date.UTC(2026, 0, 1);
 /** After a pause, the events that became due run in random order within this time. */
 const WAKE_UP_MS = 2;
 

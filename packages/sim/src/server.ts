@@ -7,10 +7,10 @@ import {
   LeaderCalls,
   makeRequest,
 } from "@steppe/pipeline";
-import { errorMessage, type Logger, type Random, SteppeError } from "@steppe/shared";
-import { RaftDriver, raftIdOf, type ServerAddress } from "@steppe/peers";
+import { type Clock, errorMessage, type Logger, type Random, SteppeError } from "@steppe/shared";
+import { RaftDriver, type RaftDriverOptions, raftIdOf, type ServerAddress } from "@steppe/peers";
 import { encodeCommand, StateStore } from "@steppe/state";
-import { type LogStore, openLogStore, openRowStore } from "@steppe/storage";
+import { type LogStore, openLogStore, openRowStore, type RowStore } from "@steppe/storage";
 
 import type { Checker } from "./checker.js";
 import { type CrashKind, SimulatedDisk } from "./disk.js";
@@ -35,10 +35,30 @@ const INSTALL_WRITES = 8;
 export interface Environment {
   readonly world: World;
   readonly network: Network;
-  readonly checker: Checker;
+  /** For servers that are added from now on. */
+  checker: Checker;
   readonly faults: Faults;
   /** All servers, including crashed and removed ones. */
   readonly servers: () => readonly SimulatedServer[];
+  /** Prepares what a server runs on top of Raft. Resolves with undefined if the process is to exit instead. */
+  readonly loadProgram?: (server: SimulatedServer, opened: OpenedServer) => Promise<ServerProgram | undefined>;
+}
+
+/** A process that has loaded its disk, and has not started Raft yet. */
+export interface OpenedServer {
+  readonly process: SimulatedProcess;
+  readonly log: LogStore;
+  readonly rows: RowStore;
+  readonly state: StateStore;
+  readonly stateMachine: ObservedStateMachine;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+export interface ServerProgram extends Pick<RaftDriverOptions, "timing" | "onRequest"> {
+  readonly accepts: (peer: number) => boolean;
+  /** Called before the driver starts. */
+  attach(driver: RaftDriver): void;
 }
 
 export interface ClientRequest {
@@ -71,7 +91,11 @@ export class SimulatedServer {
   readonly raftId: number;
   readonly disk: SimulatedDisk;
   readonly machine: MachineClock;
+  /** Servers that a recovery with a peers file has parted have different histories, each with its own checker. */
+  checker: Checker;
   readonly #environment: Environment;
+  readonly #isInitial: boolean;
+  #initial: readonly ServerAddress[] | undefined;
   readonly #random: Random;
   #process: SimulatedProcess | undefined;
   #running: Running | undefined;
@@ -89,6 +113,8 @@ export class SimulatedServer {
     const { world, faults } = environment;
     this.#random = world.randomFor(`server ${number}`);
     this.#environment = environment;
+    this.checker = environment.checker;
+    this.#isInitial = number <= faults.options.servers;
     this.address = { id: this.#random.uuid(), name: `s${number}`, address: `10.0.0.${number}:4647` };
     this.raftId = raftIdOf(this.address.id);
     this.disk = new SimulatedDisk(world, world.randomFor(`disk ${number}`), faults);
@@ -139,7 +165,9 @@ export class SimulatedServer {
   }
 
   async #boot(process: SimulatedProcess): Promise<void> {
-    const { checker, network, world } = this.#environment;
+    const { network, world, loadProgram } = this.#environment;
+    const { checker } = this;
+    const bootstrap = this.#bootstrapServers();
     const open = this.disk.opener(process);
     const log = await openLogStore("raft", { open, memoryBytes: LOG_MEMORY_BYTES });
     // A server that opens its log successfully claims that nothing is missing, even on a damaged disk.
@@ -149,13 +177,18 @@ export class SimulatedServer {
     await state.load();
     checker.state(this.name, state);
     const clock = process.clock();
+    const stateMachine = new ObservedStateMachine(this.name, state, checker);
+    const opened = { process, log, rows, state, stateMachine, clock, logger: this.#logger() };
+    const program = loadProgram && (await loadProgram(this, opened));
+    if (loadProgram && !program) return this.#end(process, "killed");
     const driver = new RaftDriver({
       id: this.address.id,
       log,
-      stateMachine: new ObservedStateMachine(this.name, state, checker),
+      stateMachine,
       syncState: () => rows.sync(),
-      transport: new SimulatedTransport(this.raftId, process, network, checker),
-      onRequest: () => ({ status: 501, headers: {}, body: "" }),
+      transport: new SimulatedTransport(this.raftId, process, network, checker, program?.accepts),
+      onRequest: program?.onRequest ?? (() => ({ status: 501, headers: {}, body: "" })),
+      ...(program?.timing && { timing: program.timing }),
       clock,
       random: world.randomFor(`driver ${this.name} ${world.steps}`),
       logger: this.#logger(),
@@ -175,7 +208,8 @@ export class SimulatedServer {
       logger: this.#logger(),
     };
     const leaderContext = this.#environment.faults.options.nodes > 0 ? runLeaderLoops(driver, parts) : undefined;
-    await driver.start(this.#bootstrapServers());
+    program?.attach(driver);
+    await driver.start(bootstrap);
     const calls = new LeaderCalls((request) => this.#callLeader(process, driver, request), driver, clock);
     const consistency = new Consistency({ raft: driver, calls, clock, leaderWaitMs: LEADER_WAIT_MS });
     if (process.alive) this.#running = { process, driver, state, log, consistency, leaderContext };
@@ -186,8 +220,10 @@ export class SimulatedServer {
   /** The bootstrap servers, if this server is one of them. */
   #bootstrapServers(): readonly ServerAddress[] | undefined {
     const { servers, faults } = this.#environment;
-    const initial = servers().slice(0, faults.options.servers);
-    return initial.includes(this) ? initial.map(({ address }) => address) : undefined;
+    if (!this.#isInitial) return undefined;
+    return (this.#initial ??= servers()
+      .slice(0, faults.options.servers)
+      .map(({ address }) => address));
   }
 
   /** Kills the process, or cuts the machine's power. */
@@ -198,6 +234,12 @@ export class SimulatedServer {
     this.#end(process, kind);
     // Peers notice a dead process because its port closes. A machine without power just stops responding.
     if (kind === "killed") this.#environment.network.processExited(this.raftId);
+  }
+
+  /** Switches the machine off for good. */
+  retire(): void {
+    this.crash("killed");
+    this.retired = true;
   }
 
   /** Shuts the process down gracefully. */
@@ -256,7 +298,7 @@ export class SimulatedServer {
     const running = this.#running;
     if (running === undefined) return;
     const { driver, log, state } = running;
-    const { checker } = this.#environment;
+    const { checker } = this;
     // During a snapshot installation the log lags behind the state.
     if (state.appliedIndex !== this.#observedIndex && log.pendingRestore === undefined) {
       this.#observedIndex = state.appliedIndex;
@@ -286,7 +328,7 @@ export class SimulatedServer {
     if (lastIndex === last && log.term(last) === term) return;
     const appended = last < lastIndex && last >= log.firstIndex() && log.term(last) === term;
     this.#observedLog = { last: lastIndex, term: log.term(lastIndex) };
-    this.#environment.checker.stored(this.name, log, appended ? last + 1 : log.firstIndex());
+    this.checker.stored(this.name, log, appended ? last + 1 : log.firstIndex());
   }
 
   /** Cuts the power between the writes of a snapshot installation, which must be recoverable at every point. */

@@ -15,9 +15,18 @@ export class SimulatedTransport implements RaftTransport {
   readonly #process: SimulatedProcess;
   readonly #network: Network;
   readonly #checker: Checker;
+  readonly #accepts: (from: number) => boolean;
   #endpoint: Endpoint | undefined;
 
-  constructor(id: number, process: SimulatedProcess, network: Network, checker: Checker) {
+  /** `accepts` stands for the hello frames, with which a server can refuse a peer. */
+  constructor(
+    id: number,
+    process: SimulatedProcess,
+    network: Network,
+    checker: Checker,
+    accepts: (from: number) => boolean = () => true,
+  ) {
+    this.#accepts = accepts;
     this.#id = id;
     this.#process = process;
     this.#network = network;
@@ -25,7 +34,7 @@ export class SimulatedTransport implements RaftTransport {
   }
 
   start(handlers: RpcHandlers): Promise<void> {
-    this.#endpoint = { id: this.#id, process: this.#process, handlers, peers: new Set() };
+    this.#endpoint = { id: this.#id, process: this.#process, handlers, accepts: this.#accepts, peers: new Set() };
     this.#network.attach(this.#endpoint);
     return Promise.resolve();
   }
@@ -40,6 +49,7 @@ export class SimulatedTransport implements RaftTransport {
     const bytes = encodeMessage(message).subarray(FRAME_PAYLOAD);
     const arrives =
       endpoint.peers.has(message.to) &&
+      this.#network.isAccepted(this.#id, message.to) &&
       this.#network.send(this.#id, message.to, (peer) => peer.handlers.onMessage(decodeMessage(bytes)));
     if (!arrives) endpoint.handlers.onUnreachable(message.to);
   }

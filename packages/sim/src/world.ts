@@ -1,10 +1,14 @@
-import { type Random, seededRandom, type Timer } from "@steppe/shared";
+import { type Clock, onBackgroundError, type Random, seededRandom, systemClock, type Timer } from "@steppe/shared";
 
 import { EventQueue } from "./event-queue.js";
 import { Violation } from "./violation.js";
 
 /** How many trace lines are kept. */
 const TRACE_LINES = 60;
+/** More events than this at one instant are a loop that never waits. */
+const EVENTS_AT_ONCE_MAX = 20_000;
+/** A shorter delay could be lost in rounding, and a timer that waits for a rest of time would never get there. */
+const DELAY_MIN_MS = 1e-6;
 
 /**
  * Virtual time and the single event queue. An event runs, then all promise callbacks that it triggers, then the checks,
@@ -16,6 +20,7 @@ export class World {
   readonly #trace: string[] = [];
   readonly #onTrace: ((line: string) => void) | undefined;
   #failure: Violation | undefined;
+  #captured: string[] | undefined;
   nowMs = 0;
   steps = 0;
 
@@ -36,7 +41,7 @@ export class World {
 
   /** Schedules an event of the world itself; those of a server go through its `SimulatedProcess`. */
   after(delayMs: number, fn: () => void): Timer {
-    const event = this.#queue.push(this.nowMs + Math.max(0, delayMs), fn);
+    const event = this.#queue.push(this.nowMs + (delayMs > 0 ? Math.max(DELAY_MIN_MS, delayMs) : 0), fn);
     return { clear: () => (event.fn = undefined) };
   }
 
@@ -50,8 +55,17 @@ export class World {
 
   trace(text: string): void {
     const line = `${(this.nowMs / 1000).toFixed(4).padStart(9)} s  ${text}`;
+    this.#captured?.push(text);
     this.#onTrace?.(line);
     if (this.#trace.push(line) > TRACE_LINES) this.#trace.shift();
+  }
+
+  /** The texts that `fn` adds to the trace. */
+  tracesOf(fn: () => void): string[] {
+    const captured: string[] = (this.#captured = []);
+    fn();
+    this.#captured = undefined;
+    return captured;
   }
 
   /** The last lines of the trace. */
@@ -59,12 +73,30 @@ export class World {
     return this.#trace;
   }
 
+  /**
+   * Does `work` with `clock` in place of the system's. Time slices use the system's clock everywhere, because they
+   * belong to the thread and not to one server. An error of background work fails the run.
+   */
+  async withSystemClock<T>(clock: Clock, work: () => Promise<T>): Promise<T> {
+    const real = { ...systemClock };
+    Object.assign(systemClock, clock);
+    onBackgroundError((error) => this.fail(error));
+    try {
+      return await work();
+    } finally {
+      Object.assign(systemClock, real);
+      onBackgroundError(undefined);
+    }
+  }
+
   /** Runs until `done` returns true or `untilMs` is reached. Throws the first Violation. */
   async run(untilMs: number, check: () => void, done: () => boolean = () => false): Promise<void> {
-    while (this.nowMs < untilMs && !done()) {
+    for (let atOnce = 0; this.nowMs < untilMs && !done();) {
       const event = this.#queue.pop();
       if (event === undefined) throw new Violation("liveness", "nothing will ever happen any more");
       if (event.fn === undefined) continue;
+      atOnce = event.atMs === this.nowMs ? atOnce + 1 : 0;
+      if (atOnce > EVENTS_AT_ONCE_MAX) throw new Violation("liveness", "a loop runs without ever waiting");
       this.nowMs = event.atMs;
       this.steps++;
       try {

@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 
 import { describe, expect, test } from "@jest/globals";
 
-import { mutations } from "../src/index.js";
+import { mutations, productMutations } from "../src/index.js";
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 
@@ -18,6 +18,14 @@ describe("the mutation suite", () => {
       expect({ name, places }).toEqual({ name, places: 1 });
       expect(after).not.toBe(before);
     }
+  });
+
+  test("each edit of a bug of the whole product fits the sources in one place", () => {
+    for (const bug of productMutations)
+      for (const { file, before } of [bug, ...(bug.also ?? [])]) {
+        const places = readFileSync(join(root, file), "utf8").split(before).length - 1;
+        expect({ name: bug.name, places }).toEqual({ name: bug.name, places: 1 });
+      }
   });
 
   test("bugs that are sown are found", async () => {

@@ -1,0 +1,106 @@
+import { NodeIdentities, OidcRequests, type ServerKeys, WorkloadIdentities } from "@steppe/access";
+import { catalogLoops } from "@steppe/consul";
+import { AbandonedRestores, CSIClaimDriver, KeyringManager, LeaderLoops, LogVersions } from "@steppe/leader";
+import type { NomadContext } from "@steppe/nomad";
+import type { Members, Propose, RaftDriver, ServerAddress } from "@steppe/peers";
+import { type NodeAgents, SERVER_SETTINGS } from "@steppe/server-context";
+import type { Clock, Logger, Random } from "@steppe/shared";
+import type { StateStore } from "@steppe/state";
+
+import { SimulatedKeyring } from "./keys.js";
+
+export const REGION = "global";
+
+/** Short enough that a node goes down, and the loops make their full passes, several times in a run. */
+const SETTINGS = SERVER_SETTINGS.settle({ min_heartbeat_ttl: "3s", heartbeat_grace: "2s" });
+const FAILOVER_HEARTBEAT_TTL_MS = 12_000;
+const FULL_PASS_INTERVAL_MS = 15_000;
+
+export interface ContextParts {
+  readonly address: ServerAddress;
+  readonly state: StateStore;
+  readonly raft: RaftDriver;
+  readonly propose: Propose;
+  readonly members: Members & { logVersionOf(id: string): number | undefined };
+  readonly nodeAgents: NodeAgents;
+  readonly keys: ServerKeys;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+}
+
+export const httpAddressOf = ({ address }: ServerAddress): string => address.replace(/\d+$/, "4646");
+
+/** The context of the real handlers, and the real loops, of a server without ACLs in a region of its own. */
+export function makeContext(parts: ContextParts): { context: NomadContext; loops: LeaderLoops } {
+  const { address, state, raft, members, clock, random } = parts;
+  const keyring = new SimulatedKeyring(state, parts.keys);
+  const lifetimeMaxMs = SETTINGS.root_key_rotation_threshold;
+  const signing = { view: state, keyring, clock, random, region: REGION, issuer: "", lifetimeMaxMs };
+  const context: NomadContext = {
+    ...parts,
+    config: {
+      ...address,
+      region: REGION,
+      datacenter: "dc1",
+      version: "simulated",
+      httpAddress: httpAddressOf(address),
+      rpcAddress: address.address,
+      settings: SETTINGS,
+      introduction: { enforcement: "none", defaultTTLMs: 0, maxTTLMs: 0 },
+      consulApiEnabled: true,
+      vaultEnabled: false,
+      agent: {},
+    },
+    metrics: { increment: ignore, gauge: ignore, sample: ignore, summary: absent, prometheus: absent },
+    duties: {
+      heartbeat: (nodeID) => loops.heartbeats.beat(nodeID),
+      timeForLockMs: (namespace, path) => loops.variableLocks.timeForLockMs(namespace, path),
+      renewLock: (namespace, path) => loops.variableLocks.renew(namespace, path),
+      collectGarbage: () => loops.garbageCollector.collect(true),
+      schedulerKinds: () => loops.broker.kinds,
+      loopErrors: absent,
+      setSchedulerKinds: (kinds) => loops.broker.setKinds(kinds),
+    },
+    operations: {
+      removePeer: (id) => raft.removePeer(id),
+      transferLeadership: (id) => raft.transferLeadership(id),
+      serverHealth: absent,
+      forwardToLeader: absent,
+      archiveDirectory: "",
+    },
+    acl: {
+      enabled: false,
+      minExpirationMs: 0,
+      maxExpirationMs: 0,
+      authoritativeRegion: "",
+      takeBootstrapReset: absent,
+    },
+    oidcRequests: new OidcRequests(clock),
+    regions: { call: absent, names: () => [REGION] },
+    keyring,
+    identities: new WorkloadIdentities(signing, { aud: [], ttl: 0, extra_claims: {} }),
+    nodeIdentities: new NodeIdentities(signing),
+    events: undefined,
+    agent: new Proxy({} as NomadContext["agent"], { get: absent }),
+  };
+  const loops = new LeaderLoops(context, {
+    pacesRounds: true,
+    failoverHeartbeatTTLMs: FAILOVER_HEARTBEAT_TTL_MS,
+    fullPassIntervalMs: FULL_PASS_INTERVAL_MS,
+    more: [
+      new KeyringManager(context),
+      new CSIClaimDriver(context),
+      new AbandonedRestores(context),
+      ...catalogLoops(context),
+      new LogVersions(context, raft, members),
+    ],
+  });
+  return { context, loops };
+}
+
+const ignore = (): void => undefined;
+
+function absent(): never {
+  throw new Error("a simulated server has no such part");
+}

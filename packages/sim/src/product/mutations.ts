@@ -1,0 +1,136 @@
+import type { Mutation } from "../mutations.js";
+
+const AVAILABILITY = "packages/scheduler/src/availability.ts";
+const RECONCILIATION = "packages/scheduler/src/reconciliation";
+const DRAINER = "packages/leader/src/drainer.ts";
+const CLIENT = "packages/client/src";
+const PEERS = "packages/peers/src";
+
+const REPORTED_HEALTH = "if (reported !== undefined) return reported;";
+const OWN_NODE = "if (MoveTo ? outcome.node.ID !== MoveTo : overlaps && outcome.node.ID === previous?.NodeID) {";
+
+/** Bugs of the whole product, which the simulation of whole clusters must find from seeds alone. */
+const bugs: readonly Omit<Mutation, "suite">[] = [
+  {
+    name: "copies that await a new verdict restart at once",
+    file: AVAILABILITY,
+    before: REPORTED_HEALTH,
+    after: `if (alloc.DeploymentID && !alloc.DeploymentStatus) return "unhealthy"; ${REPORTED_HEALTH}`,
+  },
+  {
+    name: "a missed healthy_deadline counts for ever",
+    file: AVAILABILITY,
+    before: REPORTED_HEALTH,
+    after: `if (alloc.DeploymentStatus?.Healthy === false) return "unhealthy"; ${REPORTED_HEALTH}`,
+  },
+  {
+    name: "a value that does not render stops the task",
+    file: `${CLIENT}/hooks/templates/hook.ts`,
+    before: "if (!failure) return waiting;",
+    after: `if (!failure) return waiting;
+      if (this.#context.running) this.#context.applyChangeMode({ mode: "restart", reason: "", delayMs: 0 });`,
+  },
+  {
+    name: "a purge starts the whole queue",
+    file: `${RECONCILIATION}/launch-queue.ts`,
+    before: " ?? lastInQueue(view, parentKey);",
+    after: ";",
+    also: [
+      { file: "packages/nomad/src/handlers/jobs.ts", before: "if (purges) await closeQueue(context, job);", after: "" },
+    ],
+  },
+  {
+    name: "a cancelled drain leaves its marks",
+    file: DRAINER,
+    before: "successors.length === 0 && this.#leadsNowhere(alloc)",
+    after: "MoveTo && successors.length === 0 && this.#leadsNowhere(alloc)",
+    also: [
+      {
+        file: `${RECONCILIATION}/replacements.ts`,
+        before: OWN_NODE,
+        after: "if (MoveTo && outcome.node.ID !== MoveTo) {",
+      },
+    ],
+  },
+  {
+    name: "a port is given out while its holder stops",
+    file: `${CLIENT}/hooks/previous-allocation/hook.ts`,
+    before: "if (!held) break;",
+    after: "if (!held || held.holder) break;",
+  },
+  {
+    name: "a quota counts the copy that start_first replaces",
+    file: `${RECONCILIATION}/start-first.ts`,
+    before: "placedNames.has(leaving.Name) ||",
+    after: "",
+  },
+  {
+    name: "a rebalance restarts a copy where it is",
+    file: `${RECONCILIATION}/replacements.ts`,
+    before: OWN_NODE,
+    after: "if (!MoveTo && overlaps && outcome.node.ID === previous?.NodeID) {",
+    also: [{ file: DRAINER, before: "if (!target || !nodeReady(target))", after: "if (!target)" }],
+  },
+  {
+    name: "a new version skips its dependencies",
+    file: `${RECONCILIATION}/dependencies.ts`,
+    before: "own).some((version) => !needsReplacement(version, job, group.Name))",
+    after: "own).length > 0",
+  },
+  {
+    name: "new metadata wakes no blocked evaluation",
+    file: "packages/leader/src/blocked-evaluations.ts",
+    before: "!deepEqual([before.Meta, before.Attributes], [after.Meta, after.Attributes]) ||",
+    after: "",
+  },
+  {
+    name: "a service that a client deregisters stays away",
+    file: "packages/consul/src/leader/job-services.ts",
+    before: "if (key !== undefined && this.#rowOf(key)) queue.enqueue(key);",
+    after: "",
+  },
+  {
+    name: "an older release opens newer data",
+    file: `${PEERS}/membership/data-format.ts`,
+    before: "await directory.raiseFormat(3);",
+    after: "await directory.raiseFormat(2);",
+  },
+  {
+    name: "servers that peers.json left out come back",
+    file: `${PEERS}/raft/peers-file.ts`,
+    before: "if (recovery.wasLeftOut === true || ![...voters, ...learners].every(isListed))",
+    after: "if (recovery.wasLeftOut === true)",
+  },
+  {
+    name: "nodes report nothing again after a restore",
+    file: `${CLIENT}/node/follow-servers.ts`,
+    before: "services.resendAll();\n      allocations.reportAll();",
+    after: "",
+  },
+  {
+    name: "a write's index omits the offset of a restore",
+    file: `${PEERS}/raft/propose.ts`,
+    before: "index: index + state.index - state.appliedIndex,",
+    after: "index,",
+  },
+  {
+    name: "the CSI loop acts without readIndex",
+    file: "packages/leader/src/csi/claim-driver.ts",
+    before: "await raft.readIndex();",
+    after: "",
+  },
+  {
+    name: "a deployment ignores copies that are down",
+    file: AVAILABILITY,
+    before: "counted.take(alloc, limit)",
+    after: "counted.take(alloc, Infinity)",
+  },
+  {
+    name: "rolling restarts ignore copies that are down",
+    file: "packages/leader/src/rules/rolling-restart.ts",
+    before: "!budget.take(alloc, group.Update?.MaxParallel || 1)",
+    after: "granted.length + busy.length >= (group.Update?.MaxParallel || 1)",
+  },
+];
+
+export const productMutations: readonly Mutation[] = bugs.map((bug) => ({ ...bug, suite: "product" }));

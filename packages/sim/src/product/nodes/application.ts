@@ -1,0 +1,61 @@
+import type { ExitResult, TaskConfig } from "@steppe/drivers";
+
+/** A value with which the application runs, but fails its check. */
+export const BAD_VALUE = "bad";
+/** The template of every simulated job writes this file. */
+export const CONFIG_FILE = "local/config";
+
+/** One start of a task. Its environment says how it behaves: see `steps/jobs.ts`. */
+export class Application {
+  readonly allocationId: string;
+  /** The allocation's name, such as `web.app[2]`. */
+  readonly name: string;
+  readonly namespace: string;
+  readonly jobID: string;
+  readonly nodeName: string;
+  readonly release: string;
+  readonly ports: readonly number[];
+  readonly volumes: readonly string[];
+  /** What its configuration file had when it started. */
+  readonly value: string | undefined;
+  readonly env: TaskConfig["env"];
+  readonly exited: Promise<ExitResult>;
+  exit: ExitResult | undefined;
+  isWarm = false;
+  isStopping = false;
+  /** A fault makes it fail its check for a while. */
+  isSick = false;
+  #resolve: (exit: ExitResult) => void = () => undefined;
+
+  constructor(task: TaskConfig, value: string | undefined) {
+    this.env = task.env;
+    this.allocationId = task.allocationId;
+    this.name = this.env["NOMAD_ALLOC_NAME"] ?? "";
+    this.namespace = task.namespace;
+    this.jobID = task.jobID;
+    this.nodeName = task.nodeName;
+    this.release = this.env["RELEASE"] ?? "";
+    this.ports = task.ports.map(({ hostPort }) => hostPort);
+    this.volumes = task.mounts.map(({ hostPath }) => hostPath);
+    this.value = value;
+    this.exited = new Promise((resolve) => (this.#resolve = resolve));
+  }
+
+  get isRunning(): boolean {
+    return this.exit === undefined;
+  }
+
+  /** Whether it would handle a request now. */
+  get isServing(): boolean {
+    const isSound = this.env["BUG"] !== "unhealthy" && this.value !== BAD_VALUE && !this.isSick;
+    return this.isRunning && !this.isStopping && this.isWarm && isSound;
+  }
+
+  milliseconds(variable: "WARM_UP_MS" | "RUN_MS" | "STOP_MS"): number {
+    return Number(this.env[variable] ?? 0);
+  }
+
+  end(exitCode: number, signal = 0): void {
+    this.#resolve((this.exit ??= { exitCode, signal, oomKilled: false }));
+  }
+}

@@ -1,0 +1,80 @@
+import { PassThrough } from "node:stream";
+
+import type { Driver, ExecProcess, TaskConfig, TaskHandle } from "@steppe/drivers";
+
+import type { SimulatedProcess } from "../../process.js";
+import type { Application } from "./application.js";
+
+/** What the driver needs of its machine. */
+export interface Kernel {
+  /** Every start since the machine was new, in order. */
+  readonly applications: readonly Application[];
+  launch(task: TaskConfig): Application;
+  /** Sends the kill signal. */
+  terminate(application: Application, timeoutMs: number): void;
+  /** Whether the application's exit code is still known, which a reboot prevents. */
+  remembers(application: Application): boolean;
+}
+
+const START_MS = 30;
+const NO_OUTPUT = new PassThrough();
+
+/** Runs simulated applications in the name of `raw_exec`. They outlive the agent, as processes do. */
+export class SimulatedDriver implements Driver {
+  readonly name = "raw_exec";
+  readonly defaultKillSignal = "SIGINT";
+  readonly inheritsHostVariables = false;
+  readonly #kernel: Kernel;
+  readonly #agent: SimulatedProcess;
+
+  constructor(kernel: Kernel, agent: SimulatedProcess) {
+    this.#kernel = kernel;
+    this.#agent = agent;
+  }
+
+  fingerprint(): ReturnType<Driver["fingerprint"]> {
+    return Promise.resolve({ detected: true, healthy: true, description: "Healthy", attributes: {} });
+  }
+
+  needsDirectories(): boolean {
+    return false;
+  }
+
+  async start(task: TaskConfig): Promise<TaskHandle> {
+    await this.#agent.sleep(START_MS);
+    const application = this.#kernel.launch(task);
+    // The agent can die before it has recorded the start.
+    await this.#agent.sleep(START_MS);
+    return this.#handleOf(application, false);
+  }
+
+  async recover(_state: unknown, { allocationId }: TaskConfig): Promise<TaskHandle | undefined> {
+    await this.#agent.sleep(START_MS);
+    const latest = this.#kernel.applications.findLast((one) => one.allocationId === allocationId);
+    return latest && this.#kernel.remembers(latest) ? this.#handleOf(latest, !latest.isRunning) : undefined;
+  }
+
+  #handleOf(application: Application, hadExited: boolean): TaskHandle {
+    const wait = () => application.exited.then((exit) => this.#agent.sleep(1).then(() => exit));
+    return {
+      state: { pid: this.#kernel.applications.indexOf(application) },
+      hadExited,
+      wait,
+      kill: async (_signal, timeoutMs) => {
+        if (this.#agent.alive) this.#kernel.terminate(application, timeoutMs);
+        await wait();
+      },
+      signal: () => Promise.resolve(),
+      usage: () => Promise.resolve(undefined),
+      exec: () => Promise.resolve(healthCheck(application)),
+      detach: () => undefined,
+    };
+  }
+}
+
+/** The only command that simulated jobs run is their check. Streams of its own would be most of its cost. */
+function healthCheck({ isServing }: Application): ExecProcess {
+  const silent = Object.create(NO_OUTPUT, { on: { value: () => silent }, end: { value: () => silent } }) as PassThrough;
+  const exited = Promise.resolve(isServing ? 0 : 2);
+  return { stdin: silent, stdout: silent, stderr: undefined, exited, resize: () => Promise.resolve(), kill: () => {} };
+}

@@ -1,0 +1,171 @@
+import type { StoredAllocation } from "@steppe/client";
+import type { TaskConfig } from "@steppe/drivers";
+import type { Random } from "@steppe/shared";
+import type { CSIVolumeUse } from "@steppe/structs";
+
+import { SimulatedProcess } from "../../process.js";
+import type { World } from "../../world.js";
+import type { Story } from "../story/story.js";
+import { Application } from "./application.js";
+import type { Kernel } from "./driver.js";
+import type { NodeSettings } from "./node-row.js";
+
+const CRASH_AFTER_MS = 400;
+const SIGKILL = 9;
+
+/** Watches the applications of all machines. */
+export interface ApplicationObserver {
+  /** Called before the application is among its machine's. */
+  onLaunch(application: Application, machine: Machine): void;
+  /** Called before the agent's kill signal takes effect. */
+  onTerminate(application: Application, machine: Machine): void;
+  /** Called before an application may stop serving. */
+  beforeChange(): void;
+}
+
+/** The operating system and the disk of one node. Its agent comes and goes. */
+export class Machine implements Kernel {
+  readonly name: string;
+  readonly address: string;
+  readonly random: Random;
+  readonly applications: Application[] = [];
+  /** The data directory. */
+  settings: NodeSettings;
+  readonly journal = new Map<string, StoredAllocation>();
+  /** The allocations that an agent has removed from the journal. After a restore, the servers may assign them again. */
+  readonly collected = new Set<string>();
+  /** The rendered file of each allocation. */
+  readonly files = new Map<string, string>();
+  /** The journal of CSI mounts, by allocation. */
+  readonly volumeUses = new Map<string, CSIVolumeUse>();
+  /** These two are in memory. */
+  readonly records = new Map<string, string>();
+  readonly mounted = new Set<string>();
+  isCutOff = false;
+  /** The timers of the applications; undefined while the machine is off. */
+  #boot: SimulatedProcess | undefined;
+  /** How many of the applications are of earlier boots. */
+  #forgotten = 0;
+  #journalFrom = 0;
+  readonly #world: World;
+  readonly #story: Story;
+  readonly #observer: ApplicationObserver;
+
+  constructor(number: number, world: World, story: Story, observer: ApplicationObserver) {
+    this.name = `n${number}`;
+    this.address = `10.0.1.${number}`;
+    this.random = world.randomFor(`machine ${number}`);
+    this.#world = world;
+    this.#story = story;
+    this.#observer = observer;
+    this.settings = this.#newSettings();
+  }
+
+  get isOn(): boolean {
+    return this.#boot !== undefined;
+  }
+
+  get running(): Application[] {
+    return this.applications.filter(({ isRunning }) => isRunning);
+  }
+
+  newProcess(): SimulatedProcess {
+    return new SimulatedProcess(this.#world, { rate: 1, wallOffsetMs: 0 }, this.random);
+  }
+
+  powerOn(): void {
+    this.#boot ??= this.newProcess();
+  }
+
+  powerOff(): void {
+    this.#observer.beforeChange();
+    this.#boot?.kill();
+    this.#boot = undefined;
+    for (const application of this.running) application.end(137, SIGKILL);
+    this.#forgotten = this.applications.length;
+    this.records.clear();
+    this.mounted.clear();
+    for (const [id, entry] of this.journal) this.journal.set(id, { ...entry, doubt: "reboot" });
+  }
+
+  /** With it goes the proof that a task has finished. */
+  loseJournal(): void {
+    this.journal.clear();
+    this.#journalFrom = this.applications.length;
+  }
+
+  /** Whether an agent can know how the application has ended. */
+  hasRecordOf(application: Application): boolean {
+    if (this.collected.has(application.allocationId)) return false;
+    return this.applications.indexOf(application) >= Math.max(this.#forgotten, this.#journalFrom);
+  }
+
+  /** Replaces the disk of a machine that is off, which makes it another node. */
+  eraseDisk(): void {
+    for (const stored of [this.journal, this.files, this.volumeUses]) stored.clear();
+    this.settings = this.#newSettings();
+  }
+
+  launch(task: TaskConfig): Application {
+    const application = new Application(task, this.files.get(task.allocationId));
+    const value = application.value === undefined ? "" : `, value ${application.value}`;
+    this.#tell(application, `starts (release ${application.release}${value})`);
+    this.#observer.onLaunch(application, this);
+    this.applications.push(application);
+    this.#boot?.after(application.milliseconds("WARM_UP_MS"), () => (application.isWarm = true));
+    const runMs = application.milliseconds("RUN_MS");
+    if (application.env["BUG"] === "crash") this.#boot?.after(CRASH_AFTER_MS, () => this.crash(application));
+    else if (runMs > 0) this.#boot?.after(runMs, () => this.#finish(application));
+    return application;
+  }
+
+  terminate(application: Application, timeoutMs: number): void {
+    if (!application.isRunning) return;
+    if (!application.isStopping) this.#tell(application, "is stopped");
+    this.#observer.beforeChange();
+    this.#observer.onTerminate(application, this);
+    application.isStopping = true;
+    this.#boot?.after(Math.min(timeoutMs, application.milliseconds("STOP_MS")), () => application.end(130, 2));
+  }
+
+  remembers(application: Application): boolean {
+    return this.applications.indexOf(application) >= this.#forgotten;
+  }
+
+  crash(application: Application): void {
+    if (!application.isRunning) return;
+    this.#observer.beforeChange();
+    this.#tell(application, "crashes");
+    application.end(1);
+  }
+
+  sicken(application: Application, durationMs: number): void {
+    this.#observer.beforeChange();
+    this.#tell(application, `fails its check for ${(durationMs / 1000).toFixed(0)} s`);
+    application.isSick = true;
+    this.#boot?.after(durationMs, () => (application.isSick = false));
+  }
+
+  /** Kills the applications that an agent has no record of. */
+  killUnknown(isKnown: (allocationId: string) => boolean): void {
+    this.#observer.beforeChange();
+    for (const application of this.running.filter(({ allocationId }) => !isKnown(allocationId))) {
+      this.#tell(application, "is killed, because its agent has no record of it");
+      application.end(137, SIGKILL);
+    }
+  }
+
+  #finish(application: Application): void {
+    if (!application.isRunning || application.isStopping) return;
+    this.#tell(application, "finishes");
+    application.end(0);
+  }
+
+  #tell({ name, allocationId, jobID }: Application, text: string): void {
+    this.#story.tell(`  ${name} ${allocationId.slice(0, 4)} on ${this.name} ${text}`, jobID);
+  }
+
+  #newSettings(): NodeSettings {
+    return { id: this.random.uuid(), secret: this.random.uuid(), meta: {}, hostVolumes: new Map() };
+  }
+}

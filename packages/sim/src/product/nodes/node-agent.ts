@@ -1,0 +1,161 @@
+import * as path from "node:path";
+
+import { nodeInstance } from "@steppe/api";
+import {
+  AllocationDirectory,
+  AllocationSet,
+  type Connection,
+  connectOver,
+  csiVolumeHook,
+  DisconnectGuard,
+  followServers,
+  previousAllocationHook,
+  servicesHook,
+  templatesHook,
+  type TemplateStorage,
+  type VolumeContext,
+} from "@steppe/client";
+import { type Clock, inBackground, type Logger } from "@steppe/shared";
+import type { Node } from "@steppe/structs";
+
+import type { SimulatedProcess } from "../../process.js";
+import { SimulatedHttpClient } from "../cluster/http-client.js";
+import { httpAddressOf, REGION } from "../cluster/server-context.js";
+import type { Servers } from "../cluster/servers.js";
+import { SimulatedJournal, simulatedRecords } from "./agent-disk.js";
+import { SimulatedDriver } from "./driver.js";
+import type { Machine } from "./machine.js";
+import { simulatedMounts } from "./mounts.js";
+import { describeNode } from "./node-row.js";
+import type { StorageSystem } from "./storage-system.js";
+
+const DIRECTORIES = { allocationsDirectory: "/simulated/alloc", driversDirectory: "/simulated/drivers" };
+const WRITE_MS = 1;
+
+/**
+ * One process of a node agent. Its registration, its reports, its runners, and its hooks for predecessors, volumes,
+ * templates and services are the real ones. Its driver and its files are simulated.
+ */
+export class SimulatedNodeAgent {
+  readonly process: SimulatedProcess;
+  readonly allocations: AllocationSet;
+  readonly csi: VolumeContext["csi"];
+  readonly instanceId: string;
+  readonly #machine: Machine;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #journal: SimulatedJournal;
+  readonly #connection: Connection;
+  #row: Node;
+
+  constructor(machine: Machine, servers: Servers, storage: StorageSystem) {
+    const { random, settings } = machine;
+    const process = (this.process = machine.newProcess());
+    const clock = (this.#clock = process.clock());
+    const logger = (this.#logger = loggerOf(machine, servers));
+    this.#machine = machine;
+    const [location, unique] = [settings.id.slice(0, 8), random.uuid().slice(0, 8)];
+    this.instanceId = nodeInstance({ startedMs: clock.nowMs(), location, random: unique });
+    this.#row = describeNode(machine.name, machine.address, settings);
+    this.#journal = new SimulatedJournal(machine, process);
+    this.csi = simulatedMounts(machine, process, storage);
+    const common = { node: () => this.#row, clock, random, logger };
+    const { pool, services, queue } = (this.#connection = this.#connect(servers));
+    const hookContext: VolumeContext = {
+      ...common,
+      config: {},
+      pool,
+      csi: this.csi,
+      registerServices: (id, rows, stale) => services.set(id, rows, stale),
+      consul: undefined,
+      sockaddr: undefined,
+    };
+    const context = {
+      ...common,
+      ...DIRECTORIES,
+      region: REGION,
+      drivers: new Map([["raw_exec", new SimulatedDriver(machine, process)]]),
+      hooks: [
+        previousAllocationHook(hookContext),
+        csiVolumeHook(hookContext),
+        templatesHook(hookContext, ({ task }) => this.#templateStorage(path.basename(path.dirname(task)))),
+        servicesHook(hookContext),
+      ],
+      maxKillTimeoutMs: 30_000,
+      hostVariables: {},
+      servicesSent: () => services.drain(5000),
+      rotator: { add: () => undefined, remove: () => undefined },
+      store: this.#journal,
+      records: simulatedRecords(machine.records, process),
+      directoryOf: (allocationId: string) => new DirectoryWithoutFiles({ ...DIRECTORIES, allocationId }),
+    };
+    this.allocations = new AllocationSet({ context, queue, keepTerminal: 3, onDiskFull: () => undefined });
+  }
+
+  async start(): Promise<void> {
+    const { allocations } = this;
+    const { registration } = this.#connection;
+    const sources = { clock: this.#clock, random: this.#machine.random, logger: this.#logger };
+    const watch = followServers({ ...sources, ...this.#connection, nodeId: this.#row.ID, allocations });
+    await allocations.restore(this.#journal.entries(), ({ isKnown }) =>
+      Promise.resolve(this.#machine.killUnknown((id) => isKnown(id, "app"))),
+    );
+    registration.start();
+    const silentMs = (): number | undefined => registration.lastContactMs;
+    new DisconnectGuard({ ...sources, allocations: () => allocations.values(), silentMs }).start();
+    inBackground(registration.ready.then(() => watch.start()));
+  }
+
+  /** Call this after a change of the machine's settings. */
+  fingerprintAgain(): void {
+    this.#row = describeNode(this.#machine.name, this.#machine.address, this.#machine.settings);
+    this.#connection.registration.renew();
+  }
+
+  #connect(servers: Servers): Connection {
+    const machine = this.#machine;
+    const { random, settings } = machine;
+    const [clock, logger] = [this.#clock, this.#logger];
+    const transport = new SimulatedHttpClient(servers, this.process, random, () => machine.isCutOff);
+    const done = (): Promise<void> => Promise.resolve();
+    const refuse = (reason: string): Promise<void> => Promise.resolve(logger.error(`is refused: ${reason}`));
+    return connectOver(
+      { servers: () => servers.all.map(({ address }) => httpAddressOf(address)), clock, random, logger },
+      {
+        identity: { nodeId: settings.id, secretId: settings.secret },
+        node: () => this.#row,
+        transport,
+        queries: transport,
+        wireClock: clock,
+        proof: { credentials: () => ({}), renewalRequest: () => ({}), accept: done },
+        cluster: { headers: () => ({}), conflict: undefined, accepted: done, refused: () => undefined },
+        instance: { id: this.instanceId, refusal: undefined, refuse },
+      },
+    );
+  }
+
+  #templateStorage(allocationId: string): TemplateStorage {
+    const { files } = this.#machine;
+    return {
+      source: ({ EmbeddedTmpl }) => Promise.resolve(EmbeddedTmpl),
+      current: () => Promise.resolve(files.get(allocationId)),
+      exists: () => files.has(allocationId),
+      write: (_template, text) => this.process.sleep(WRITE_MS).then(() => void files.set(allocationId, text)),
+      readable: (name) => name,
+    };
+  }
+}
+
+class DirectoryWithoutFiles extends AllocationDirectory {
+  override destroy(): Promise<void> {
+    return Promise.resolve();
+  }
+}
+
+/** An agent with a sound disk logs an error only for a bug of its own. */
+function loggerOf({ name }: Machine, { environment: { world } }: Servers): Logger {
+  const line = (text: string, fields: Record<string, unknown> = {}): string =>
+    `${name} ${text} ${JSON.stringify(fields, (_key, value: unknown) => (value instanceof Error ? value.stack : value))}`;
+  const trace = (text: string, fields?: Record<string, unknown>): void => world.trace(line(text, fields));
+  return { debug: () => undefined, info: trace, warn: trace, error: (text, fields) => world.fail(line(text, fields)) };
+}

@@ -1,0 +1,52 @@
+import { computedClass } from "@steppe/client";
+import { CSI_NO_VOLUME_LIMIT, decode, type Node, NODE_FEATURES, NodeSchema } from "@steppe/structs";
+
+import { CSI_PLUGIN } from "./storage-system.js";
+
+/** What a machine's data directory says about its node. */
+export interface NodeSettings {
+  readonly id: string;
+  readonly secret: string;
+  meta: Readonly<Record<string, string>>;
+  /** The names of its dynamic host volumes, by ID. */
+  readonly hostVolumes: Map<string, string>;
+}
+
+/** The row that an agent's fingerprint would give. Every node runs the CSI plugin in both of its roles. */
+export function describeNode(name: string, address: string, { id, secret, meta, hostVolumes }: NodeSettings): Node {
+  const plugin = { PluginID: CSI_PLUGIN, Healthy: true, RequiresControllerPlugin: true };
+  const ControllerInfo = { SupportsAttachDetach: true, SupportsCreateDelete: true };
+  const volumes = [...hostVolumes].map(([ID, Name]) => [Name, { ID, Name, Path: `/volumes/${ID}` }] as const);
+  const row = decode(NodeSchema, {
+    ID: id,
+    SecretID: secret,
+    Name: name,
+    Datacenter: "dc1",
+    NodePool: "default",
+    HTTPAddr: `${address}:4646`,
+    Meta: meta,
+    Attributes: {
+      "kernel.name": "linux",
+      "nomad.version": "1.10.5",
+      "nomad.service_discovery": "true",
+      "consul.version": "1.21.0",
+      "driver.raw_exec": "1",
+      "unique.network.ip-address": address,
+      "plugins.host_volume.mkdir.version": "0.0.1",
+      "steppe.features": NODE_FEATURES.join(","),
+    },
+    Drivers: { raw_exec: { Detected: true, Healthy: true } },
+    NodeResources: {
+      Cpu: { CpuShares: 8000, TotalCpuCores: 2, ReservableCpuCores: [0, 1] },
+      Memory: { MemoryMB: 8192 },
+      Disk: { DiskMB: 100_000 },
+      NodeNetworks: [{ Mode: "host", Addresses: [{ Family: "ipv4", Alias: "default", Address: address }] }],
+      MinDynamicPort: 20_000,
+      MaxDynamicPort: 32_000,
+    },
+    HostVolumes: Object.fromEntries(volumes),
+    CSIControllerPlugins: { [CSI_PLUGIN]: { ...plugin, ControllerInfo } },
+    CSINodePlugins: { [CSI_PLUGIN]: { ...plugin, NodeInfo: { ID: name, MaxVolumes: CSI_NO_VOLUME_LIMIT } } },
+  });
+  return { ...row, ComputedClass: computedClass(row) };
+}

@@ -1,0 +1,103 @@
+import { NODE_INSTANCE_PATH } from "@steppe/api";
+import type { ApiRequest, ApiResponse } from "@steppe/pipeline";
+import type { NodeAgents } from "@steppe/server-context";
+import { inBackground, SteppeError } from "@steppe/shared";
+import { CSI_NODE_PATHS, type CSIControllerCall, type CSIVolumeUse, type Node } from "@steppe/structs";
+
+import type { World } from "../../world.js";
+import type { Servers } from "../cluster/servers.js";
+import type { Story } from "../story/story.js";
+import type { Application } from "./application.js";
+import { type ApplicationObserver, Machine } from "./machine.js";
+import { SimulatedNodeAgent } from "./node-agent.js";
+import { StorageSystem } from "./storage-system.js";
+
+const CALL_MS = 200;
+
+interface NodesOptions {
+  readonly count: number;
+  readonly world: World;
+  readonly story: Story;
+  readonly observer: ApplicationObserver;
+  readonly servers: () => Servers;
+}
+
+/** The machines that run jobs, their agents, and the routes through which servers call those. */
+export class Nodes implements NodeAgents {
+  readonly machines: readonly Machine[];
+  readonly storage: StorageSystem;
+  readonly #agents = new Map<Machine, SimulatedNodeAgent>();
+  readonly #options: NodesOptions;
+
+  constructor(options: NodesOptions) {
+    const { count, world, story, observer } = options;
+    this.#options = options;
+    this.machines = Array.from({ length: count }, (_, index) => new Machine(index + 1, world, story, observer));
+    this.storage = new StorageSystem(story, () => this.running);
+  }
+
+  get running(): Application[] {
+    return this.machines.flatMap((machine) => machine.running);
+  }
+
+  agentOn(machine: Machine): SimulatedNodeAgent | undefined {
+    return this.#agents.get(machine);
+  }
+
+  /** Undefined for the node of a disk that was erased. */
+  machineOf(nodeID: string): Machine | undefined {
+    return this.machines.find(({ settings }) => settings.id === nodeID);
+  }
+
+  /** Does nothing if the machine is off, or has an agent. */
+  startAgent(machine: Machine): void {
+    if (!machine.isOn || this.#agents.has(machine)) return;
+    const agent = new SimulatedNodeAgent(machine, this.#options.servers(), this.storage);
+    this.#agents.set(machine, agent);
+    inBackground(agent.start());
+  }
+
+  killAgent(machine: Machine): void {
+    this.#agents.get(machine)?.process.kill();
+    this.#agents.delete(machine);
+  }
+
+  boot(machine: Machine): void {
+    machine.powerOn();
+    this.startAgent(machine);
+  }
+
+  powerOff(machine: Machine): void {
+    this.killAgent(machine);
+    machine.powerOff();
+  }
+
+  async serve(node: Node, request: ApiRequest): Promise<ApiResponse> {
+    const machine = this.machineOf(node.ID);
+    const agent = machine && this.#agents.get(machine);
+    if (!machine || !agent || machine.isCutOff)
+      throw new SteppeError("nodeUnreachable", `${node.Name} is unreachable`, 502);
+    await new Promise<void>((resolve) => this.#options.world.after(CALL_MS, resolve));
+    if (!agent.process.alive) throw new SteppeError("unknownOutcome", `the connection to ${node.Name} is lost`, 502);
+    const body: unknown = JSON.parse(request.body?.toString() ?? "null");
+    return { status: 200, headers: {}, body: JSON.stringify(this.#respond(machine, agent, request.path, body)) };
+  }
+
+  #respond(machine: Machine, agent: SimulatedNodeAgent, path: string, body: unknown): unknown {
+    if (path === NODE_INSTANCE_PATH) return agent.instanceId;
+    if (path === CSI_NODE_PATHS.controller) return this.storage.call(body as CSIControllerCall);
+    if (path === CSI_NODE_PATHS.release) {
+      const { AllocID } = body as CSIVolumeUse;
+      if (agent.allocations.get(AllocID)?.terminal === false)
+        return { Error: { Code: "FAILED_PRECONDITION", Message: "the allocation still runs" } };
+      machine.mounted.delete(AllocID);
+      machine.volumeUses.delete(AllocID);
+      return { Response: {} };
+    }
+    const { ID, Name } = body as { ID: string; Name: string };
+    if (path.endsWith("host-volume-delete")) machine.settings.hostVolumes.delete(ID);
+    else machine.settings.hostVolumes.set(ID, Name);
+    agent.fingerprintAgain();
+    return { HostPath: `/volumes/${ID}`, CapacityBytes: 0 };
+  }
+}

@@ -1,0 +1,155 @@
+import { jobEvaluation } from "@steppe/leader";
+import { schedule } from "@steppe/scheduler";
+import { seededRandom } from "@steppe/shared";
+import { jobKey, type ReadView, SCHEDULER_CONFIG_KEY } from "@steppe/state";
+import { type Allocation, deploymentActive, type Job, needsEvaluation } from "@steppe/structs";
+
+import { EPOCH_MS } from "../../process.js";
+import type { Application } from "../nodes/application.js";
+import type { Nodes } from "../nodes/nodes.js";
+import { type CommittedState, describe, isLive } from "./committed-state.js";
+
+/** Something that is not as it should be yet. It breaks a promise if it lasts. */
+export interface Unsettled {
+  readonly rule: string;
+  readonly text: string;
+  readonly job?: string;
+}
+
+export interface Cluster {
+  readonly state: CommittedState;
+  readonly nodes: Nodes;
+  /** The allocations whose registration an operator has deleted. As with Nomad, it does not return by itself. */
+  readonly deregistered: ReadonlySet<string>;
+}
+
+/** What must end by itself once the faults have ended, whatever the operators have left behind. */
+export function* unsettled(cluster: Cluster): Generator<Unsettled> {
+  yield* wrongAllocations(cluster);
+  yield* wrongServices(cluster);
+  yield* wrongVolumes(cluster);
+  yield* unfinishedWork(cluster);
+}
+
+function* wrongAllocations({ state: { view }, nodes }: Cluster): Generator<Unsettled> {
+  const rule = "the servers know what runs";
+  for (const { name, settings } of nodes.machines)
+    if (view.get("nodes", settings.id)?.Status !== "ready") yield { rule, text: `node ${name} is not ready` };
+  for (const { allocationId, name, nodeName, jobID: job } of nodes.running) {
+    const alloc = view.get("allocations", allocationId);
+    const status = alloc ? `${alloc.ClientStatus}, and want it to ${alloc.DesiredStatus}` : "unknown";
+    if (alloc?.ClientStatus !== "running" || alloc.DesiredStatus !== "run")
+      yield { rule, text: `${name} runs on ${nodeName}, but the servers have it as ${status}`, job };
+  }
+  const running = new Set(nodes.running.map(({ allocationId }) => allocationId));
+  for (const alloc of view.scan("allocations")) {
+    const { ID, ClientStatus, JobID: job } = alloc;
+    if (ClientStatus === "running" && !running.has(ID))
+      yield { rule, text: `the servers have ${describe(alloc)} as running, but it has no process`, job };
+    if (ClientStatus === "pending" && alloc.DesiredStatus !== "run")
+      yield { rule, text: `${describe(alloc)} was stopped, but is still pending`, job };
+  }
+}
+
+function* wrongServices({ state: { view }, nodes, deregistered }: Cluster): Generator<Unsettled> {
+  const rule = "the catalog is what serves";
+  const services = nodes.running.filter(({ env }) => env["SERVICE"] !== undefined);
+  const registrations = [...view.scan("serviceRegistrations")];
+  const catalog = [...view.scan("catalogServices")].filter(({ ServiceID }) => ServiceID.startsWith("_nomad-task-"));
+  for (const { allocationId, name, nodeName, isServing, jobID: job } of services) {
+    const isRegistered = registrations.some(({ AllocID }) => AllocID === allocationId);
+    if (!isRegistered && deregistered.has(allocationId)) continue;
+    const instance = catalog.find(({ ServiceID }) => ServiceID.includes(allocationId));
+    const checks = view
+      .byIndex("catalogChecks", "byNode", nodeName)
+      .filter((one) => one.ServiceID === instance?.ServiceID);
+    if (!instance || !isRegistered) yield { rule, text: `${name} runs on ${nodeName}, but is not in the catalog`, job };
+    else if (checks[0]?.Status !== (isServing ? "passing" : "critical"))
+      yield { rule, text: `${name} ${isServing ? "serves" : "is broken"}, but its check is ${checks[0]?.Status}`, job };
+  }
+  const isRunning = (id: string): boolean => services.some(({ allocationId }) => id.includes(allocationId));
+  for (const id of [...registrations.map(({ ID }) => ID), ...catalog.map(({ ServiceID }) => ServiceID)])
+    if (!isRunning(id)) yield { rule, text: `${id} is registered, but does not run` };
+}
+
+function* wrongVolumes({ state: { view }, nodes }: Cluster): Generator<Unsettled> {
+  const [rule, job] = ["volumes are released", "db"];
+  const claims = [...view.scan("csiClaims")];
+  for (const attachment of nodes.storage.attachments)
+    if (!claims.some(({ ExternalID, ExternalNodeID }) => attachment === `${ExternalID} on ${ExternalNodeID}`))
+      yield { rule, text: `the disk ${attachment} is attached without a claim`, job };
+  for (const { AllocID, AllocName, NodeID, Step } of claims) {
+    const alloc = view.get("allocations", AllocID);
+    // Only an operator knows that the node of an erased disk will not return.
+    if (nodes.machineOf(NodeID) && !(alloc && isLive(alloc)))
+      yield { rule, text: `the claim of ${AllocName} is ${Step}, although it has ended`, job };
+  }
+}
+
+function* unfinishedWork({ state, nodes }: Cluster): Generator<Unsettled> {
+  const rule = "what can go on, goes on";
+  const { view } = state;
+  const nowMs = EPOCH_MS + state.nowMs;
+  for (const { Status, WaitUntil, JobID: job } of view.scan("evaluations"))
+    if (Status === "pending" && !(Date.parse(WaitUntil ?? "") > nowMs))
+      yield { rule, text: `an evaluation of ${job} is pending`, job };
+  if (view.count("restoreParts") > 0) yield { rule, text: "the parts of a restore are still stored" };
+  for (const { ID, Name, DrainStrategy } of view.scan("nodes"))
+    if (DrainStrategy && !view.byIndex("allocations", "byNode", ID).some(isLive))
+      yield { rule, text: `node ${Name} is empty, but still drains` };
+  for (const job of view.scan("jobs")) {
+    const text = nextStepOf(view, job, nodes.running, nowMs);
+    if (text !== undefined) yield { rule, text, job: job.ID };
+  }
+}
+
+/** What the servers could do for the job now, and have not done. */
+function nextStepOf(view: ReadView, job: Job, running: readonly Application[], nowMs: number): string | undefined {
+  const key = jobKey(job.Namespace, job.ID);
+  const allocs = view.byIndex("allocations", "byJob", key);
+  const live = allocs.filter(isLive);
+  const applicationOf = ({ ID }: Allocation) => running.find(({ allocationId }) => allocationId === ID);
+  const deployment = view.byIndex("deployments", "byJob", key).find(deploymentActive);
+  const [progress] = Object.values(deployment?.TaskGroups ?? {});
+  const awaitsPromotion = progress && progress.DesiredCanaries > 0 && !progress.Promoted && !progress.AutoPromote;
+  const lacksRoom = view.byIndex("evaluations", "byJob", key).some(({ Status }) => Status === "blocked");
+  if (deployment?.Status === "running" && progress?.PlacedAllocs && !awaitsPromotion && !lacksRoom)
+    return `the deployment of version ${deployment.JobVersion} of ${job.ID} neither succeeds nor fails`;
+  const copies = new Set(live.filter((alloc) => !alloc.DeploymentStatus?.Canary).map(({ Name }) => Name)).size;
+  const hasAll = job.Type === "system" || copies >= (job.TaskGroups[0]?.Count ?? 0);
+  const isWhole = hasAll && live.every((alloc) => applicationOf(alloc)?.isServing);
+  for (const alloc of isWhole && job.Type !== "batch" ? live : []) {
+    const { Migrate, MoveTo, StartFirst } = alloc.DesiredTransition ?? {};
+    const isDraining = Boolean(view.get("nodes", alloc.NodeID)?.DrainStrategy);
+    if (
+      alloc.TaskStates?.["app"]?.RollingRestart?.Status === "waiting" &&
+      !live.some((one) => one.DesiredTransition?.Migrate)
+    )
+      return `${describe(alloc)} waits for its restart, although all copies serve`;
+    if ((Migrate || MoveTo) && !(StartFirst && isDraining)) return `${describe(alloc)} stays marked for a move`;
+    if (isDraining && job.Type === "service" && !live.some((one) => one.DesiredTransition?.Migrate))
+      return `${describe(alloc)} does not leave its draining node, although all copies serve`;
+  }
+  // A system job replaces a failed allocation at its next evaluation, and not before.
+  if (!needsEvaluation(job) || (job.Type === "system" && allocs.some(({ ClientStatus }) => ClientStatus === "failed")))
+    return undefined;
+  return plannedStep(view, job, nowMs);
+}
+
+/** Runs the scheduler without applying its plan. */
+function plannedStep(view: ReadView, job: Job, nowMs: number): string | undefined {
+  const random = seededRandom(1);
+  const evaluation = jobEvaluation({ clock: { nowMs: () => nowMs }, random }, job, "node-update");
+  const steps = schedule(view, evaluation, {
+    nowMs,
+    random,
+    config: view.get("schedulerConfig", SCHEDULER_CONFIG_KEY),
+  });
+  let step = steps.next();
+  while (!step.done) step = steps.next();
+  const { plan } = step.value;
+  const [placed] = [...(plan?.placed.values() ?? [])].flat();
+  if (placed) return `an evaluation of ${job.ID} would place or update ${placed.Name}, but there is none`;
+  const stops = [...(plan?.changed.values() ?? [])].flat().some(({ DesiredStatus }) => DesiredStatus !== undefined);
+  return stops || plan?.deploymentUpdates.length ? `an evaluation of ${job.ID} would stop something` : undefined;
+}

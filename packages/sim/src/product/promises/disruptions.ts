@@ -1,0 +1,164 @@
+import { type Change, jobKey } from "@steppe/state";
+import { type Allocation, type Job, nodeReady } from "@steppe/structs";
+
+import { EPOCH_MS } from "../../process.js";
+import type { Application } from "../nodes/application.js";
+import type { Machine } from "../nodes/machine.js";
+import type { Nodes } from "../nodes/nodes.js";
+import type { Story } from "../story/story.js";
+import { type CommittedState, describe, isLive } from "./committed-state.js";
+
+type Cause = "a deployment" | "a drain or a rebalance" | "a rolling restart";
+
+/** When a copy was last up and last down, by what it really did or by what its node had reported. */
+interface Health {
+  upMs: number;
+  downMs: number;
+  /** The application that a granted restart is about to end. */
+  doomed?: Application | undefined;
+}
+
+/**
+ * Checks that a group never loses more copies than its job allows. It shares no code with the product's count, and
+ * gives the leader the benefit of every doubt: a copy is missing only if it does not serve and the leader knew that.
+ */
+export class DisruptionPromises {
+  /** The allocations that an operator has stopped by hand. */
+  readonly stoppedByHand = new Set<string>();
+  readonly #state: CommittedState;
+  readonly #nodes: Nodes;
+  readonly #story: Story;
+  readonly #health = new Map<string, Health>();
+  /** Allocations that the servers have told to stop, or have forgotten. */
+  readonly #dismissed = new Set<string>();
+  /** When each node's drain was last past its deadline, and each job's count last raised. */
+  readonly #overdueMs = new Map<string, number>();
+  readonly #grownMs = new Map<string, number>();
+
+  constructor(state: CommittedState, nodes: Nodes, story: Story) {
+    this.#state = state;
+    this.#nodes = nodes;
+    this.#story = story;
+  }
+
+  /** Call this before and after every change of the state, and before an application stops serving. */
+  sample(): void {
+    const { view, nowMs } = this.#state;
+    const running = new Map(this.#nodes.running.map((application) => [application.allocationId, application]));
+    for (const alloc of view.scan("allocations")) {
+      if (!isLive(alloc)) continue;
+      const health = this.#healthOf(alloc);
+      const application = running.get(alloc.ID);
+      const isServing = application?.isServing === true;
+      const restart = alloc.TaskStates?.["app"]?.RollingRestart;
+      const isDone = restart?.Status === "done" && restart.Request >= (alloc.DesiredTransition?.RestartGranted ?? 0);
+      if (isDone || (isServing && application !== health.doomed)) health.doomed = undefined;
+      const checks = view.byIndex("serviceRegistrations", "byAlloc", alloc.ID).flatMap(({ Checks }) => Checks ?? []);
+      const isReachable = view.get("nodes", alloc.NodeID)?.Status === "ready";
+      const seemsUp = alloc.ClientStatus === "running" && checks.every(({ Status }) => Status !== "critical");
+      if (isServing || (seemsUp && isReachable)) health.upMs = nowMs;
+      if (!isServing || !seemsUp || restart?.Status === "restarting" || restart?.Status === "failed")
+        health.downMs = nowMs;
+    }
+    for (const { ID, DrainStrategy: drain } of view.scan("nodes"))
+      if (
+        drain &&
+        (drain.Deadline < 0 || (drain.Deadline > 0 && Date.parse(drain.ForceDeadline) <= EPOCH_MS + nowMs + 50))
+      )
+        this.#overdueMs.set(ID, nowMs);
+  }
+
+  onRestore(): void {
+    this.#health.clear();
+    for (const { allocationId } of this.#nodes.running) {
+      const alloc = this.#state.view.get("allocations", allocationId);
+      if (!alloc || !isLive(alloc)) this.#dismissed.add(allocationId);
+    }
+  }
+
+  onCommit(changes: readonly Change[]): void {
+    const disrupted: [Allocation, Cause][] = [];
+    for (const change of changes) {
+      if (change.table === "jobs" && countOf(change.after) > countOf(change.before))
+        this.#grownMs.set(change.key, this.#state.nowMs);
+      if (change.table !== "allocations") continue;
+      const { key, before, after } = change;
+      if (!after || !isLive(after)) this.#dismissed.add(key);
+      const cause = before && after && isLive(before) ? this.#causeOf(before, after) : undefined;
+      if (!after || !cause) continue;
+      const health = this.#healthOf(after);
+      if (!this.#state.isRecent(health.downMs) && !after.DeploymentStatus?.Canary) disrupted.push([after, cause]);
+      if (cause === "a rolling restart")
+        health.doomed = this.#nodes.running.find(({ allocationId }) => allocationId === key);
+    }
+    for (const [alloc, cause] of disrupted) this.#checkBudget(alloc, cause);
+  }
+
+  /** A node agent stops an application that serves only if the servers have told it to. */
+  onTerminate(application: Application, machine: Machine): void {
+    const { allocationId, name, jobID } = application;
+    if (!application.isServing || this.#dismissed.has(allocationId)) return;
+    const runner = this.#nodes.agentOn(machine)?.allocations.get(allocationId);
+    if (runner?.tasks.get("app")?.state.RollingRestart?.Status === "restarting") return;
+    if (!this.#state.view.get("allocations", allocationId)) return;
+    this.#story.broken("a copy stops only when it may", `${machine.name} has stopped ${name} by itself`, jobID);
+  }
+
+  #causeOf(before: Allocation, after: Allocation): Cause | undefined {
+    if (after.DesiredDescription?.includes("is being updated")) return "a deployment";
+    if ((after.DesiredTransition?.RestartGranted ?? 0) > (before.DesiredTransition?.RestartGranted ?? 0))
+      return "a rolling restart";
+    const isForced = this.stoppedByHand.has(after.ID) || this.#state.isRecent(this.#overdueMs.get(after.NodeID));
+    const isMoved = isLeaving(after) && !isLeaving(before) && after.Job.Type === "service";
+    return isMoved && !isForced ? "a drain or a rebalance" : undefined;
+  }
+
+  #checkBudget(alloc: Allocation, cause: Cause): void {
+    const { view } = this.#state;
+    const key = jobKey(alloc.Namespace, alloc.JobID);
+    const job = view.get("jobs", key);
+    const group = job?.TaskGroups[0];
+    if (!job || !group || job.Stop || job.CreateIndex !== alloc.Job.CreateIndex) return;
+    if (this.#state.isRecent(this.#grownMs.get(key))) return;
+    const limit = (cause === "a drain or a rebalance" ? group.Migrate : group.Update)?.MaxParallel;
+    if (!limit) return;
+    const copies = view.byIndex("allocations", "byJob", key).filter((one) => isLive(one) && !isLeaving(one));
+    const isUp = (one: Allocation): boolean => {
+      const { upMs, doomed } = this.#healthOf(one);
+      return !doomed && this.#state.isRecent(upMs);
+    };
+    const isSystem = job.Type === "system";
+    const up = copies.filter((one) => isUp(one) && (isSystem || !one.DeploymentStatus?.Canary));
+    const upCount = new Set(up.map((one) => (isSystem ? one.NodeID : one.Name))).size;
+    const isNew = (one: Allocation): boolean =>
+      !one.PreviousAllocation && this.#state.isRecent(one.CreateTime / 1e6 - EPOCH_MS);
+    // A system job goes on without the nodes that are away or closed.
+    const isOpen = ({ NodeID }: Allocation): boolean => {
+      const node = view.get("nodes", NodeID);
+      return node !== undefined && nodeReady(node);
+    };
+    const expected = copies.filter(
+      (one) => isUp(one) || (!isNew(one) && isOpen(one) && one.ClientStatus !== "unknown"),
+    );
+    // Copies that wait behind canaries or a failed deployment were never there.
+    const rolledOut = Math.max(
+      ...[alloc, ...copies].map((one) => (one.DeploymentStatus?.Canary ? 0 : countOf(one.Job))),
+    );
+    const wanted = isSystem ? new Set(expected.map((one) => one.NodeID)).size : Math.min(group.Count, rolledOut);
+    if (wanted - upCount <= limit) return;
+    const text = `${cause} takes ${describe(alloc)} down, which leaves ${upCount} of ${wanted}, with max_parallel = ${limit}`;
+    this.#story.broken("a group keeps its copies", text, job.ID);
+  }
+
+  /** An allocation that is seen for the first time may just have been in either state. */
+  #healthOf({ ID, ClientStatus }: Allocation): Health {
+    const { nowMs } = this.#state;
+    const health = this.#health.get(ID) ?? { upMs: ClientStatus === "running" ? nowMs : -Infinity, downMs: nowMs };
+    this.#health.set(ID, health);
+    return health;
+  }
+}
+
+const isLeaving = ({ DesiredTransition: marks }: Allocation): boolean => marks?.Migrate === true && !marks.StartFirst;
+
+const countOf = (job: Job | undefined): number => job?.TaskGroups[0]?.Count ?? 0;

@@ -1,0 +1,29 @@
+import type { Application } from "../nodes/application.js";
+import type { Machine } from "../nodes/machine.js";
+import type { Nodes } from "../nodes/nodes.js";
+
+/** The promise that the start of this application would break, and how. */
+export function launchProblem(
+  application: Application,
+  machine: Machine,
+  nodes: Nodes,
+): { rule: string; text: string } | undefined {
+  const { name, allocationId, ports, volumes } = application;
+  const earlier = machine.applications.filter((other) => other.allocationId === allocationId);
+  if (earlier.some(({ isRunning }) => isRunning))
+    return { rule: "a task has one process", text: `${name} runs twice on ${machine.name}` };
+  if (earlier.some((other) => other.exit?.exitCode === 0 && machine.hasRecordOf(other)))
+    return { rule: "work runs once", text: `${name} has finished, and starts again` };
+  const listener = machine.running.find((other) => other.ports.some((port) => ports.includes(port)));
+  if (listener) return { rule: "a port has one listener", text: `${name} starts while ${listener.name} has its port` };
+  const writer = nodes.running.find((other) => other.volumes.some((disk) => volumes.includes(disk)));
+  if (writer)
+    return {
+      rule: "a volume has one writer",
+      text: `${name} starts on ${machine.name} while ${writer.name} writes on ${writer.nodeName}`,
+    };
+  const missing = volumes.find((disk) => !nodes.storage.isAttached(disk, machine.name));
+  if (missing !== undefined)
+    return { rule: "a volume stays with its writer", text: `${name} starts without ${missing}, which is not attached` };
+  return undefined;
+}

@@ -1,0 +1,59 @@
+import type { Change, StateStore } from "@steppe/state";
+
+import type { Application } from "../nodes/application.js";
+import type { ApplicationObserver, Machine } from "../nodes/machine.js";
+import type { Nodes } from "../nodes/nodes.js";
+import type { Story } from "../story/story.js";
+import type { CommittedState } from "./committed-state.js";
+import { DisruptionPromises } from "./disruptions.js";
+import { launchProblem } from "./launches.js";
+import { PlacementPromises } from "./placements.js";
+
+/** Checks the manual's promises at every committed entry, and at every start and stop of an application. */
+export class Promises implements ApplicationObserver {
+  readonly disruptions: DisruptionPromises;
+  readonly placements: PlacementPromises;
+  readonly #state: CommittedState;
+  readonly #nodes: Nodes;
+  readonly #story: Story;
+
+  constructor(state: CommittedState, nodes: Nodes, story: Story) {
+    this.#state = state;
+    this.#nodes = nodes;
+    this.#story = story;
+    this.disruptions = new DisruptionPromises(state, nodes, story);
+    this.placements = new PlacementPromises(state, story);
+  }
+
+  /** `changes` is undefined if the whole state was replaced. */
+  onCommit(store: StateStore, changes: readonly Change[] | undefined): void {
+    this.disruptions.sample();
+    this.#state.view = store.snapshotView();
+    for (const promises of [this.disruptions, this.placements])
+      if (changes) promises.onCommit(changes);
+      else promises.onRestore();
+    for (const change of changes ?? []) this.#tell(change);
+  }
+
+  onLaunch(application: Application, machine: Machine): void {
+    const problem = launchProblem(application, machine, this.#nodes);
+    if (problem) this.#story.broken(problem.rule, problem.text, application.jobID);
+  }
+
+  onTerminate(application: Application, machine: Machine): void {
+    this.disruptions.onTerminate(application, machine);
+  }
+
+  beforeChange(): void {
+    this.disruptions.sample();
+  }
+
+  #tell(change: Change): void {
+    if (change.table === "nodes" && change.before && change.after && change.before.Status !== change.after.Status)
+      this.#story.tell(`  node ${change.after.Name} is ${change.after.Status}`);
+    if (change.table === "deployments" && change.after && change.before?.Status !== change.after.Status) {
+      const { JobID, JobVersion, StatusDescription } = change.after;
+      this.#story.tell(`  ${JobID}, version ${JobVersion}: ${StatusDescription}`, JobID);
+    }
+  }
+}

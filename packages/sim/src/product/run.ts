@@ -1,0 +1,130 @@
+import { inBackground, must } from "@steppe/shared";
+import type { CommandName } from "@steppe/state";
+
+import { Faults } from "../faults.js";
+import { faultNames, type SimulationOptions, standardOptions } from "../options.js";
+import { SimulatedProcess } from "../process.js";
+import { Violation } from "../violation.js";
+import { World } from "../world.js";
+import { Servers } from "./cluster/servers.js";
+import type { ApplicationObserver } from "./nodes/machine.js";
+import { Nodes } from "./nodes/nodes.js";
+import { CommittedState } from "./promises/committed-state.js";
+import { Promises } from "./promises/promises.js";
+import { JOB_KINDS } from "./steps/jobs.js";
+import { saveSnapshot } from "./steps/operator-steps.js";
+import { submitFirstRelease } from "./steps/preparation.js";
+import { recover } from "./steps/recovery.js";
+import { Scenario } from "./steps/scenario.js";
+import { drawScript, type Script, STEPS } from "./steps/script.js";
+import { Story } from "./story/story.js";
+
+const POLL_MS = 500;
+/** The time between the jobs' first submission and the first step. */
+const WARM_UP_MS = 4000;
+/** No run takes this long, unless it hangs. */
+const RUN_MAX_MS = 900_000;
+
+export interface ProductResult {
+  /** Undefined if every promise was kept. */
+  readonly violation: Violation | undefined;
+  /** What happened, in a user's words. */
+  readonly story: readonly string[];
+  /** In virtual time. */
+  readonly seconds: number;
+  readonly steps: number;
+  readonly commands: ReadonlySet<CommandName>;
+  readonly taskStarts: number;
+}
+
+/** Runs a script on a whole cluster. A broken promise is returned in the result, not thrown. */
+export async function simulateProduct(script: Script, onTrace?: (line: string) => void): Promise<ProductResult> {
+  const world = new World(script.seed, onTrace);
+  const clock = new SimulatedProcess(world, { rate: 1, wallOffsetMs: 0 }, world.randomFor("thread")).clock();
+  return await world.withSystemClock(clock, async () => {
+    const scenario = assemble(world, script);
+    const { servers, story, nodes } = scenario.parts;
+    let isOver = false;
+    let violation: Violation | undefined;
+    inBackground(play(scenario, script).then(() => (isOver = true)));
+    try {
+      await world.run(
+        RUN_MAX_MS,
+        () => servers.observe(),
+        () => isOver,
+      );
+      if (!isOver) throw new Violation("liveness", "the run does not end");
+    } catch (error) {
+      if (!(error instanceof Violation)) throw error;
+      violation = error;
+    }
+    const taskStarts = nodes.machines.reduce((sum, { applications }) => sum + applications.length, 0);
+    const counts = { seconds: world.nowMs / 1000, steps: world.steps, commands: servers.commands, taskStarts };
+    return { violation, story: story.linesFor(violation), ...counts };
+  });
+}
+
+/** The steps bring all faults, apart from a few lost and repeated messages between the servers. */
+function serverOptions({ servers }: Script): SimulationOptions {
+  const none = Object.fromEntries(faultNames.map((name) => [name, 0]));
+  return { ...standardOptions, ...none, servers, lossPercent: 0.5, duplicatePercent: 0.5, pauseMs: 8000 };
+}
+
+function assemble(world: World, script: Script): Scenario {
+  const story = new Story(world);
+  const state = new CommittedState(world);
+  const observer: ApplicationObserver = {
+    onLaunch: (application, machine) => promises.onLaunch(application, machine),
+    onTerminate: (application, machine) => promises.onTerminate(application, machine),
+    beforeChange: () => promises.beforeChange(),
+  };
+  const nodes = new Nodes({ count: script.nodes, world, story, observer, servers: () => servers });
+  const promises: Promises = new Promises(state, nodes, story);
+  const servers: Servers = new Servers({
+    world,
+    story,
+    logVersion: script.logVersion,
+    nodeAgents: nodes,
+    faults: new Faults(serverOptions(script)),
+    onCommit: (store, changes) => promises.onCommit(store, changes),
+  });
+  const names = new Set([...drawScript(script.seed, 0).jobs, ...script.jobs]);
+  const chosenJobs = [...names].map((name) => must(JOB_KINDS[name], `no job ${name}`)(world.randomFor(`job ${name}`)));
+  const jobs = chosenJobs.filter(({ id }) => script.jobs.includes(id));
+  return new Scenario({ world, story, servers, nodes, state, promises, chosenJobs, jobs });
+}
+
+async function play(scenario: Scenario, script: Script): Promise<void> {
+  const { world, story, servers, nodes, jobs } = scenario.parts;
+  story.tell(`${script.servers} servers (log version ${script.logVersion}) and ${script.nodes} nodes start`);
+  for (const server of servers.all) server.start();
+  for (const machine of nodes.machines) nodes.boot(machine);
+  inBackground(watchLoops(scenario));
+  while (scenario.view.count("nodes") < script.nodes || scenario.view.count("rootKeys") === 0)
+    await scenario.sleep(POLL_MS);
+  await Promise.all(jobs.map((job) => submitFirstRelease(scenario, job)));
+  await scenario.sleep(world.randomFor("first snapshot").next() * WARM_UP_MS);
+  if (script.steps.some(({ name }) => /restore/i.test(name))) await saveSnapshot(scenario);
+  await scenario.sleep(WARM_UP_MS / 2);
+  for (const { number, atMs, name } of script.steps) {
+    const step = must(STEPS[name], `no step ${name}`);
+    const random = world.randomFor(`step ${number}`);
+    inBackground(scenario.sleep(atMs).then(() => step(scenario, random, number)));
+  }
+  await scenario.sleep((script.steps.at(-1)?.atMs ?? 0) + 2 * POLL_MS);
+  await recover(scenario);
+}
+
+/** A full pass that finds work proves that its loop has missed an event. */
+async function watchLoops(scenario: Scenario): Promise<never> {
+  const { servers, story } = scenario.parts;
+  for (;;) {
+    await scenario.sleep(POLL_MS);
+    for (const { name, repairs, lastRepairedKey } of servers.programOf(servers.leader)?.parts?.loops.status() ?? [])
+      if (repairs > 0)
+        story.broken(
+          "no event is missed",
+          `only the full pass of ${name} has found work for ${JSON.stringify(lastRepairedKey)}`,
+        );
+  }
+}

@@ -1,0 +1,159 @@
+import { inBackground, type Random } from "@steppe/shared";
+import { LOG_VERSION } from "@steppe/state";
+
+import { Nemesis } from "../../nemesis.js";
+import type { SimulatedServer } from "../../server.js";
+import { FORMAT_3_LOG_VERSION, isAllUpgraded } from "../cluster/servers.js";
+import { chance, pick, seconds } from "./choices.js";
+import { onMachine } from "./operator-steps.js";
+import type { Scenario, Step } from "./scenario.js";
+
+/** A fault of the servers or their network, as the simulation of Raft has it. */
+const ofNemesis =
+  (inject: (nemesis: Nemesis, random: Random) => void): Step =>
+  ({ parts: { servers, state, story, world } }, random) => {
+    state.noteServerFault();
+    for (const line of world.tracesOf(() => inject(new Nemesis(servers.environment, servers.operator), random)))
+      story.tell(line);
+  };
+
+/** A fault of a random server, which is the leader more often than not. */
+const onServer =
+  (inject: (scenario: Scenario, server: SimulatedServer, random: Random) => void): Step =>
+  (scenario, random) => {
+    const { servers, state } = scenario.parts;
+    const any = pick(random, servers.all);
+    const server = chance(random, 0.4) ? (servers.leader ?? any) : any;
+    state.noteServerFault();
+    if (server) inject(scenario, server, random);
+  };
+
+/** Replaces a server's release, and starts it again. */
+export function install(scenario: Scenario, server: SimulatedServer, logVersion: number): void {
+  const { servers, story } = scenario.parts;
+  const installation = servers.installationOf(server);
+  if (installation.logVersion === logVersion) return;
+  const verb = logVersion > installation.logVersion ? "is upgraded" : "is started with an older release";
+  story.tell(`${server.name} ${verb} (log version ${logVersion})`);
+  server.crash("killed");
+  installation.logVersion = logVersion;
+  scenario.later(0.3, () => server.start());
+}
+
+const CLAIM_WRITES = ["csiClaimAttach", "csiClaimRelease"] as const;
+
+const isOnlyAtStart = (command: string): boolean => /^(meta|rootKey|noop|mesh|quota|namespace|csiVolume)/.test(command);
+
+/** What happens to machines and processes. Every fault ends by itself. */
+export const FAULT_STEPS: Readonly<Record<string, Step>> = {
+  crashTask: onMachine((_scenario, machine, random) => {
+    const application = pick(random, machine.running);
+    if (application) machine.crash(application);
+  }),
+  failCheck: onMachine((_scenario, machine, random) => {
+    const application = pick(
+      random,
+      machine.running.filter(({ env }) => env["SERVICE"] !== undefined),
+    );
+    if (application) machine.sicken(application, seconds(random, 15) * 1000);
+  }),
+  restartAgent: onMachine((scenario, machine, random) => {
+    const { nodes, story } = scenario.parts;
+    const downSeconds = chance(random, 0.7) ? 1 : seconds(random, 15);
+    story.tell(`the agent of ${machine.name} is away for ${downSeconds} s`);
+    nodes.killAgent(machine);
+    scenario.later(downSeconds, () => nodes.startAgent(machine));
+  }),
+  loseJournal: onMachine((scenario, machine) => {
+    const { nodes, story } = scenario.parts;
+    story.tell(`the agent of ${machine.name} restarts without its journal`);
+    nodes.killAgent(machine);
+    machine.loseJournal();
+    scenario.later(1, () => nodes.startAgent(machine));
+  }),
+  reboot: onMachine((scenario, machine, random) => {
+    const { nodes, story } = scenario.parts;
+    const downSeconds = seconds(random, 15);
+    story.tell(`${machine.name} is off for ${downSeconds} s`);
+    nodes.powerOff(machine);
+    scenario.later(downSeconds, () => nodes.boot(machine));
+  }),
+  replaceDisk: onMachine((scenario, machine, random) => {
+    const { nodes, story } = scenario.parts;
+    story.tell(`${machine.name} loses its disk, and returns as a new node`);
+    nodes.powerOff(machine);
+    machine.eraseDisk();
+    scenario.later(seconds(random, 10), () => nodes.boot(machine));
+  }),
+  silenceNode: onMachine((scenario, machine, random) => {
+    const silentSeconds = seconds(random, 20);
+    scenario.parts.story.tell(`${machine.name} is cut off for ${silentSeconds} s`);
+    machine.isCutOff = true;
+    scenario.later(silentSeconds, () => (machine.isCutOff = false));
+  }),
+  stallStorage: (scenario, random) => {
+    const { nodes, story } = scenario.parts;
+    const downSeconds = seconds(random, 6);
+    story.tell(`the storage system does not answer for ${downSeconds} s`, "db");
+    nodes.storage.isAvailable = false;
+    scenario.later(downSeconds, () => (nodes.storage.isAvailable = true));
+  },
+
+  killServer: ofNemesis((nemesis, random) => nemesis.crash(random, chance(random, 0.5) ? "killed" : "powerLoss")),
+  restartServer: ofNemesis((nemesis, random) => nemesis.restart(random)),
+  blackout: ofNemesis((nemesis, random) => nemesis.blackout(random)),
+  pauseServer: ofNemesis((nemesis, random) => nemesis.pause(random)),
+  // A fault at a random moment rarely falls between a decision and what follows from it.
+  interruptWrite: (scenario, random) => {
+    const { servers, state, story } = scenario.parts;
+    const usual = [...servers.commands].filter((one) => !isOnlyAtStart(one)).sort();
+    // Claims are rare among the writes, and the only ones whose effect lies outside the cluster.
+    const name = pick(random, servers.commands.has("csiClaimAttach") && chance(random, 0.7) ? CLAIM_WRITES : usual);
+    const [delayMs, downSeconds, isKill] = [random.next() * 3, 3 + seconds(random, 5), chance(random, 0.25)];
+    const interrupt = (leader: SimulatedServer): void => {
+      if (scenario.haveFaultsEnded) return;
+      story.tell(`${leader.name} ${isKill ? "is killed" : "pauses"} for ${downSeconds} s, as it writes ${name}`);
+      state.noteServerFault();
+      if (!isKill) return leader.process?.pause(downSeconds * 1000);
+      leader.crash("killed");
+      scenario.later(downSeconds, () => leader.start());
+    };
+    if (name) servers.atNextProposal.set(name, (leader) => scenario.later(delayMs / 1000, () => interrupt(leader)));
+  },
+  isolateServer: ofNemesis((nemesis, random) => nemesis.isolate(random)),
+  transferLeadership: ofNemesis(({ operator }) => operator.transfer()),
+  changeServers: ofNemesis(({ operator }) => operator.change()),
+  loseServerState: onServer((scenario, server, random) => {
+    const { servers, story } = scenario.parts;
+    const hasState = (other: SimulatedServer): boolean => (other.state?.appliedIndex ?? 0) > 0;
+    if ((servers.leader?.driver?.configuration().length ?? 0) < 3 || !servers.all.every(hasState)) return;
+    story.tell(`${server.name} restarts without its state`);
+    server.crash("powerLoss");
+    server.disk.erase("state");
+    scenario.later(seconds(random, 3), () => server.start());
+  }),
+  upgradeServer: onServer((scenario, server) => install(scenario, server, LOG_VERSION)),
+  rollBackServer: onServer((scenario, server, random) => {
+    if (!isAllUpgraded(scenario.view)) return;
+    install(scenario, server, FORMAT_3_LOG_VERSION - 1);
+    scenario.later(seconds(random, 8), () => install(scenario, server, LOG_VERSION));
+  }),
+  loseSite: onServer((scenario, survivor, random) => {
+    const { servers, story } = scenario.parts;
+    const others = servers.all.filter((server) => server !== survivor);
+    const isSettled = !servers.operator.busy && !servers.operator.pending && servers.leftOut.length === 0;
+    if (others.length === 0 || !isSettled || !servers.hasRootKey(survivor)) return;
+    story.tell(`all servers but ${survivor.name} are lost, which continues alone with peers.json`);
+    for (const server of servers.all) server.crash("powerLoss");
+    servers.leaveOutAllBut(survivor);
+    scenario.later(1, () => survivor.start());
+    const bringBack = async (): Promise<void> => {
+      await scenario.sleep(seconds(random, 10) * 1000 + 2000);
+      story.tell("the lost servers return");
+      for (const server of others) server.start();
+      await scenario.sleep(8000);
+      for (const server of others) server.retire();
+    };
+    inBackground(bringBack());
+  }),
+};

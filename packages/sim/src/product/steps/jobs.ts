@@ -1,0 +1,199 @@
+import type { Random } from "@steppe/shared";
+
+import { CONFIG_FILE } from "../nodes/application.js";
+import { chance, oneOf } from "./choices.js";
+
+const SECOND = 1e9;
+export const MEMORY_MB = 100;
+export const QUOTA_NAMESPACE = "finance";
+export const DISK = "data";
+export const HOST_VOLUME = "scratch";
+
+/** What differs between two versions of a job. */
+export interface Release {
+  readonly name: string;
+  readonly bug?: "crash" | "unhealthy" | undefined;
+  /** Another tag of its service is an update in place. */
+  readonly tag?: string;
+  readonly count?: number;
+}
+
+/** A job of this run. Its settings stay the same in all versions. */
+export interface SimulatedJob {
+  readonly id: string;
+  readonly namespace: string;
+  readonly type: "service" | "system" | "batch";
+  readonly count: number;
+  /** The most copies that the nodes, the quota and the volumes have room for, with one node drained. */
+  readonly countMax: number;
+  readonly hasTemplate?: boolean;
+  readonly launches?: "dispatch" | "periodic";
+  /** The job that must be complete first. */
+  readonly needs?: SimulatedJob;
+  /** Its settings, as a job file has them. */
+  readonly summary: string;
+  specification(release: Release): object;
+}
+
+interface Parts {
+  readonly job?: object;
+  readonly group?: object;
+  readonly task?: object;
+  readonly env?: Readonly<Record<string, string>>;
+}
+
+const HEALTH = { MinHealthyTime: SECOND, HealthyDeadline: 8 * SECOND };
+const RESTART = { Attempts: 1, Delay: SECOND, Interval: 30 * SECOND, Mode: "fail" };
+const RESCHEDULE = { Unlimited: true, Delay: 5 * SECOND, DelayFunction: "constant" };
+
+function specificationOf(job: Omit<SimulatedJob, "specification">, release: Release, parts: Parts): object {
+  const { id, type } = job;
+  const check = { Name: "ready", Type: "script", Command: "check", Interval: SECOND, Timeout: SECOND };
+  const template = {
+    EmbeddedTmpl: `{{ with nomadVar "nomad/jobs/${id}" }}{{ (.config.Value | parseJSON).value }}{{ end }}`,
+    DestPath: CONFIG_FILE,
+    ChangeMode: "rolling",
+  };
+  const task = {
+    Name: "app",
+    Driver: "raw_exec",
+    Config: { command: "application" },
+    Env: { RELEASE: release.name, BUG: release.bug ?? "", ...(type !== "batch" && { SERVICE: id }), ...parts.env },
+    LogConfig: { Disabled: true },
+    Resources: { CPU: 100, MemoryMB: MEMORY_MB },
+    Services: type === "batch" ? null : [{ Name: id, Tags: [release.tag ?? "a"], Checks: [check] }],
+    Templates: job.hasTemplate ? [template] : null,
+    ...parts.task,
+  };
+  const group = {
+    Name: "app",
+    Count: release.count ?? job.count,
+    RestartPolicy: RESTART,
+    ...(type !== "system" && { ReschedulePolicy: RESCHEDULE }),
+    Tasks: [task],
+    ...parts.group,
+  };
+  return { ID: id, Namespace: job.namespace, Type: type, Datacenters: ["*"], TaskGroups: [group], ...parts.job };
+}
+
+function define(given: Partial<SimulatedJob> & Pick<SimulatedJob, "id" | "summary">, parts: Parts): SimulatedJob {
+  const job = { namespace: "default", type: "service" as const, count: 1, countMax: 1, ...given };
+  return { ...job, specification: (release) => specificationOf(job, release, parts) };
+}
+
+interface ServiceShape extends Partial<SimulatedJob> {
+  readonly id: string;
+  readonly startFirst?: boolean;
+  readonly mayHaveCanaries?: boolean;
+}
+
+/** A service with random settings for updates, drains and disconnects. */
+function service(random: Random, shape: ServiceShape, parts: Parts = {}): SimulatedJob {
+  const [update, migrate] = [oneOf(random, 1, 1, 2), oneOf(random, 1, 1, 2)];
+  const canary = chance(random, 0.3) && shape.mayHaveCanaries ? 1 : 0;
+  const [autoPromote, autoRevert] = [chance(random, 0.5) && canary > 0, chance(random, 0.4)];
+  const startFirst = chance(random, 0.4) ? shape.startFirst !== false : shape.startFirst === true;
+  const survivesDisconnect = chance(random, 0.25);
+  const env = { WARM_UP_MS: oneOf(random, "100", "1500"), STOP_MS: oneOf(random, "10", "10", "2000") };
+  const settings = [
+    `update.max_parallel = ${update}`,
+    `migrate.max_parallel = ${migrate}`,
+    canary > 0 && "canary = 1",
+    autoPromote && "auto_promote",
+    autoRevert && "auto_revert",
+    startFirst && "start_first",
+    survivesDisconnect && "lost_after = 15s",
+    shape.hasTemplate && 'change_mode = "rolling"',
+    shape.summary,
+  ];
+  const group = {
+    Update: {
+      ...HEALTH,
+      MaxParallel: update,
+      ProgressDeadline: 15 * SECOND,
+      Canary: canary,
+      AutoPromote: autoPromote,
+      AutoRevert: autoRevert,
+    },
+    Migrate: { ...HEALTH, MaxParallel: migrate, ...(startFirst && { StartFirst: true }) },
+    ...(survivesDisconnect && { Disconnect: { LostAfter: 15 * SECOND } }),
+    ...parts.group,
+  };
+  return define({ ...shape, summary: settings.filter(Boolean).join(", ") }, { ...parts, group, env });
+}
+
+const batch = (given: Partial<SimulatedJob> & { id: string; summary: string }, runMs: number, job = {}) =>
+  define({ ...given, type: "batch" }, { job, env: { RUN_MS: String(runMs), STOP_MS: "10" } });
+
+const STATIC_PORT = { Networks: [{ ReservedPorts: [{ Label: "http", Value: 80 }] }] };
+const mounting = (request: object): Parts => ({
+  group: { Volumes: { data: { Name: "data", ...request } } },
+  task: { VolumeMounts: "Sticky" in request ? null : [{ Volume: "data", Destination: "/data" }] },
+});
+const SINGLE_WRITER = { AccessMode: "single-node-writer", AttachmentMode: "file-system" };
+
+/** The kinds of jobs. Each run has a few of them. */
+export const JOB_KINDS: Readonly<Record<string, (random: Random) => SimulatedJob>> = {
+  web: (random) =>
+    service(random, { id: "web", count: oneOf(random, 3, 4), countMax: 5, hasTemplate: true, mayHaveCanaries: true }),
+  edge: (random) =>
+    service(random, { id: "edge", countMax: 2, startFirst: true, summary: "a static port" }, { group: STATIC_PORT }),
+  db: (random) =>
+    service(
+      random,
+      { id: "db", startFirst: false, summary: "a CSI volume" },
+      mounting({ Type: "csi", Source: DISK, ...SINGLE_WRITER }),
+    ),
+  cache: (random) =>
+    service(
+      random,
+      { id: "cache", startFirst: false, summary: "a sticky host volume" },
+      mounting({ Type: "host", Source: HOST_VOLUME, Sticky: true, ...SINGLE_WRITER }),
+    ),
+  billing: (random) =>
+    service(random, {
+      id: "billing",
+      namespace: QUOTA_NAMESPACE,
+      count: 2,
+      countMax: 2,
+      startFirst: true,
+      summary: "a quota that is used up",
+    }),
+  licensed: (random) =>
+    service(
+      random,
+      { id: "licensed", countMax: 2, summary: "a constraint on meta.unique.licence" },
+      { job: { Constraints: [{ LTarget: "${meta.unique.licence}", Operand: "is_set" }] } },
+    ),
+  api: (random) => {
+    const needs = batch({ id: "api-migration", summary: "batch" }, 2000);
+    return service(
+      random,
+      { id: "api", count: 2, countMax: 3, needs, mayHaveCanaries: true, summary: "depends_on api-migration" },
+      { job: { DependsOn: [{ Job: needs.id, Condition: "complete" }] } },
+    );
+  },
+  shipper: () =>
+    define(
+      {
+        id: "shipper",
+        type: "system",
+        hasTemplate: true,
+        summary: 'system, max_parallel = 1, change_mode = "rolling"',
+      },
+      { group: { Update: { ...HEALTH, MaxParallel: 1, ProgressDeadline: 15 * SECOND } }, env: { WARM_UP_MS: "300" } },
+    ),
+  worker: () =>
+    batch({ id: "worker", launches: "dispatch", summary: "parameterized, max_running = 2" }, 2500, {
+      ParameterizedJob: { MaxRunning: 2 },
+      Meta: { limit: "2" },
+    }),
+  report: (random) =>
+    batch(
+      { id: "report", launches: "periodic", summary: "every 10 s, prohibit_overlap" },
+      oneOf(random, 1000, 12_000),
+      {
+        Periodic: { Enabled: true, SpecType: "cron", Spec: "*/10 * * * * * *", ProhibitOverlap: true },
+      },
+    ),
+};

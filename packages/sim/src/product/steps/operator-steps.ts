@@ -1,0 +1,140 @@
+import { restoreOpenArchive } from "@steppe/leader";
+import { errorMessage, type Random } from "@steppe/shared";
+import { DEFAULT_SCHEDULER_CONFIG } from "@steppe/structs";
+
+import type { Machine } from "../nodes/machine.js";
+import { chance, oneOf, pick, seconds } from "./choices.js";
+import * as commands from "./commands.js";
+import { DISK } from "./jobs.js";
+import type { Command, Scenario, Step } from "./scenario.js";
+
+/** Half of the time it is a node that runs something, because most of the others do not matter. */
+export function pickMachine({ parts: { nodes } }: Scenario, random: Random): Machine | undefined {
+  const busy = nodes.machines.filter(({ running }) => running.length > 0);
+  return pick(random, chance(random, 0.5) && busy.length > 0 ? busy : nodes.machines);
+}
+
+export const onMachine =
+  (act: (scenario: Scenario, machine: Machine, random: Random) => Promise<unknown> | void): Step =>
+  (scenario, random) => {
+    const machine = pickMachine(scenario, random);
+    return machine && act(scenario, machine, random);
+  };
+
+const setEligibility = ({ name, settings }: Machine, Eligibility: string): Command => ({
+  text: `node eligibility ${Eligibility === "eligible" ? "-enable" : "-disable"} ${name}`,
+  path: `/v1/node/${settings.id}/eligibility`,
+  body: { Eligibility },
+});
+
+const remove = (text: string, path: string, job?: string): Command => ({ text, method: "DELETE", path, job });
+
+/** Sends commands one after the other, until one fails. */
+async function sendAll(scenario: Scenario, all: readonly Command[]): Promise<void> {
+  for (const command of all) if (!(await scenario.send(command))) return;
+}
+
+export async function saveSnapshot(scenario: Scenario): Promise<void> {
+  const { servers, world, story } = scenario.parts;
+  const state = servers.leader?.state;
+  if (!state) return;
+  story.tell("$ operator snapshot save");
+  const [saved, chunks] = [state.snapshotChunks(), [] as Buffer[]];
+  for await (const chunk of saved) chunks.push(Buffer.from(chunk));
+  scenario.snapshots.push({ savedMs: world.nowMs, index: saved.index, chunks });
+}
+
+/** An archive is a file, so the restore begins after it was unpacked. `isInterrupted`: the last read of it fails. */
+async function restoreSnapshot(scenario: Scenario, random: Random, isInterrupted: boolean): Promise<void> {
+  const { servers, story } = scenario.parts;
+  const snapshot = chance(random, 0.7) ? scenario.snapshots.at(-1) : pick(random, scenario.snapshots);
+  const program = servers.programOf(servers.leader);
+  if (!snapshot || !program?.parts) return;
+  const { savedMs, index, chunks } = snapshot;
+  const { process } = program.opened;
+  story.tell(`$ operator snapshot restore (the one of ${(savedMs / 1000).toFixed(1)} s)`);
+  let reads = 0;
+  async function* state(): AsyncGenerator<Buffer> {
+    await process.sleep(5);
+    yield* chunks;
+    if (++reads === 3 && isInterrupted) throw new Error("the archive cannot be read");
+  }
+  const archive = { metadata: { Index: index, Size: Buffer.concat(chunks).length }, state };
+  const restored = restoreOpenArchive(program.parts.context, random.uuid(), archive, { keys: [], force: false });
+  await scenario
+    .awaitOutcome(restored)
+    .catch((error: unknown) => story.tell(`  the restore fails: ${errorMessage(error)}`));
+}
+
+/** What operators do with nodes, volumes and the cluster. */
+export const OPERATOR_STEPS: Readonly<Record<string, Step>> = {
+  drain: onMachine((scenario, machine, random) =>
+    scenario.send(commands.drain(machine, oneOf(random, 0, 0, 20, 4, -1))),
+  ),
+  drainAndCancel: onMachine(async (scenario, machine, random) => {
+    await scenario.send(commands.drain(machine, 60));
+    await scenario.sleep(random.next() * 4000);
+    if (!scenario.haveFaultsEnded) await scenario.send(commands.cancelDrain(machine));
+  }),
+  cancelDrain: (scenario, random) => {
+    const isClosed = ({ settings }: Machine): boolean =>
+      scenario.view.get("nodes", settings.id)?.SchedulingEligibility === "ineligible";
+    const machine = pick(random, scenario.parts.nodes.machines.filter(isClosed));
+    return machine && scenario.send(commands.cancelDrain(machine));
+  },
+  cordon: async (scenario, random) => {
+    const machine = pick(random, scenario.parts.nodes.machines);
+    if (!machine || !(await scenario.send(setEligibility(machine, "ineligible")))) return;
+    await scenario.sleep(seconds(random, 20) * 1000);
+    if (!scenario.haveFaultsEnded) await scenario.send(setEligibility(machine, "eligible"));
+  },
+  applyLicence: onMachine((scenario, machine) => commands.setLicence(scenario, machine)),
+  purgeNode: (scenario, random) => {
+    const node = pick(
+      random,
+      [...scenario.view.scan("nodes")].filter(({ Status }) => Status !== "ready"),
+    );
+    return node && scenario.send({ text: `node purge ${node.Name}`, path: `/v1/node/${node.ID}/purge` });
+  },
+  detachVolume: (scenario) => {
+    const { nodes } = scenario.parts;
+    // The operator must know that the machine is off, as the manual says.
+    const claim = [...scenario.view.scan("csiClaims")].find(({ NodeID }) => !nodes.machineOf(NodeID));
+    return claim && scenario.send(commands.detachDisk(DISK, claim.NodeID, claim.ExternalNodeID));
+  },
+  releaseStickyVolume: (scenario) => {
+    const [claim] = scenario.view.scan("volumeClaims");
+    return claim && scenario.send(commands.deleteVolumeClaim(claim.ID));
+  },
+  trySpareDisk: (scenario, _random, number) =>
+    sendAll(scenario, [
+      commands.createDisk(`spare-${number}`),
+      remove(`volume delete spare-${number}`, `/v1/volume/csi/spare-${number}/delete`, "db"),
+    ]),
+  trySpareHostVolume: onMachine(async (scenario, machine) => {
+    const made = await scenario.send<{ Volume: { ID: string } }>(commands.createHostVolume("spare", machine));
+    if (made) await scenario.send(remove("volume delete spare", `/v1/volume/host/${made.Volume.ID}`, "cache"));
+  }),
+  trySpareNamespace: (scenario) =>
+    sendAll(scenario, [
+      ...commands.createNamespace("spare"),
+      remove("namespace delete spare", "/v1/namespace/spare", "billing"),
+      remove("quota delete spare", "/v1/quota/spare", "billing"),
+      { text: "node pool apply spare", path: "/v1/node/pool/spare", body: { Name: "spare" }, job: "billing" },
+      remove("node pool delete spare", "/v1/node/pool/spare", "billing"),
+    ]),
+  changeAlgorithm: (scenario, random) => {
+    const SchedulerAlgorithm = oneOf(random, "spread", "binpack");
+    const body = { ...DEFAULT_SCHEDULER_CONFIG, SchedulerAlgorithm };
+    const text = `operator scheduler set-config -scheduler-algorithm ${SchedulerAlgorithm}`;
+    return scenario.send({ text, path: "/v1/operator/scheduler/configuration", body });
+  },
+  collectGarbage: (scenario) =>
+    sendAll(scenario, [
+      { text: "system gc", path: "/v1/system/gc" },
+      { text: "system reconcile summaries", path: "/v1/system/reconcile/summaries" },
+    ]),
+  saveSnapshot,
+  restoreSnapshot: (scenario, random) => restoreSnapshot(scenario, random, false),
+  failToRestore: (scenario, random) => restoreSnapshot(scenario, random, true),
+};

@@ -1,0 +1,31 @@
+import { chance } from "./choices.js";
+import * as commands from "./commands.js";
+import { DISK, HOST_VOLUME, QUOTA_NAMESPACE, type SimulatedJob } from "./jobs.js";
+import type { Command, Scenario } from "./scenario.js";
+
+/** The commands that create what is missing of a job's namespace and volumes. */
+export function missingPrerequisites({ view, parts }: Scenario, job: SimulatedJob): Command[] {
+  if (job.namespace === QUOTA_NAMESPACE && !view.get("namespaces", QUOTA_NAMESPACE))
+    return commands.createNamespace(QUOTA_NAMESPACE);
+  if (job.id === "db" && ![...view.scan("csiVolumes")].some(({ ID }) => ID === DISK))
+    return [commands.createDisk(DISK)];
+  if (job.id !== "cache") return [];
+  const has = (nodeID: string): boolean =>
+    view.byIndex("hostVolumes", "byNode", nodeID).some(({ Name }) => Name === HOST_VOLUME);
+  const lacking = parts.nodes.machines.filter(({ settings }) => !has(settings.id));
+  return lacking.map((machine) => commands.createHostVolume(HOST_VOLUME, machine));
+}
+
+/** Submits a job for the first time. Older servers refuse some features, so any command may fail. */
+export async function submitFirstRelease(scenario: Scenario, job: SimulatedJob): Promise<void> {
+  const random = scenario.parts.world.randomFor(`first release of ${job.id}`);
+  for (const command of missingPrerequisites(scenario, job)) await scenario.send(command);
+  if (job.hasTemplate) await scenario.send(commands.putVariable(job, commands.valueOf("v0")));
+  for (const one of job.needs ? [job.needs, job] : [job])
+    await scenario.send(commands.runJob(scenario, one, { name: "r0" }));
+  // A database that is late, for example: the copies miss their deadline, and serve afterwards.
+  if (job.id !== "web" || !chance(random, 1 / 6)) return;
+  await scenario.sleep(500);
+  for (const machine of scenario.parts.nodes.machines)
+    for (const application of machine.running) if (application.jobID === job.id) machine.sicken(application, 9000);
+}

@@ -1,0 +1,148 @@
+import { inBackground } from "@steppe/shared";
+import { jobKey, LOG_VERSION } from "@steppe/state";
+import { deploymentActive } from "@steppe/structs";
+
+import type { Application } from "../nodes/application.js";
+import { isLive } from "../promises/committed-state.js";
+import { type Unsettled, unsettled } from "../promises/convergence.js";
+import * as commands from "./commands.js";
+import { install } from "./fault-steps.js";
+import { DISK, type SimulatedJob } from "./jobs.js";
+import { missingPrerequisites } from "./preparation.js";
+import type { Scenario } from "./scenario.js";
+
+const POLL_MS = 700;
+/** Longer than a failed deployment, a lost node and a long queue need together. */
+const SETTLE_MS = 120_000;
+const LAST_RELEASE = "last";
+
+/**
+ * The end of every run. First the cluster must converge by itself. Then the operators correct what they have broken,
+ * and a new release, a new value and a drain must each succeed completely.
+ */
+export async function recover(scenario: Scenario): Promise<void> {
+  const { story, jobs, nodes } = scenario.parts;
+  await endFaults(scenario);
+  await waitUntilSettled(scenario);
+  story.tell("the operators correct what they have broken");
+  await correct(scenario);
+  await waitUntilSettled(
+    scenario,
+    "a job can always be updated",
+    (application) => application.release === LAST_RELEASE,
+  );
+  const withTemplates = jobs.filter(({ hasTemplate }) => hasTemplate);
+  for (const job of withTemplates) await scenario.insist(commands.putVariable(job, commands.valueOf("newest")));
+  // The node of a sticky volume cannot be left.
+  const machine = nodes.machines.find(
+    ({ running }) => running.length > 0 && !running.some(({ jobID }) => jobID === "cache"),
+  );
+  if (machine) await scenario.insist(commands.drain(machine, 0));
+  await waitUntilSettled(
+    scenario,
+    "a drain and a new value reach every copy",
+    ({ nodeName, value = "newest" }) => nodeName !== machine?.name && value === "newest",
+  );
+}
+
+async function endFaults(scenario: Scenario): Promise<void> {
+  const { servers, nodes, story } = scenario.parts;
+  story.tell("the faults end");
+  servers.environment.faults.quiet = true;
+  servers.environment.network.heal();
+  nodes.storage.isAvailable = true;
+  for (const machine of nodes.machines) {
+    machine.isCutOff = false;
+    for (const application of machine.running) application.isSick = false;
+    nodes.boot(machine);
+  }
+  for (const server of servers.all) {
+    server.process?.resume();
+    install(scenario, server, LOG_VERSION);
+  }
+  do await scenario.sleep(POLL_MS);
+  while (scenario.commandsUnderWay > 0);
+}
+
+async function correct(scenario: Scenario): Promise<void> {
+  const { nodes, jobs } = scenario.parts;
+  for (const machine of nodes.machines) {
+    if (scenario.view.get("nodes", machine.settings.id)?.SchedulingEligibility !== "eligible")
+      await scenario.insist(commands.cancelDrain(machine));
+    if (jobs.some(({ id }) => id === "licensed")) commands.setLicence(scenario, machine);
+  }
+  for (const job of jobs) {
+    for (const command of missingPrerequisites(scenario, job)) await scenario.insist(command);
+    if (job.hasTemplate) await scenario.insist(commands.putVariable(job, commands.valueOf("good")));
+    for (const one of job.needs ? [job.needs, job] : [job])
+      await scenario.insist(commands.runJob(scenario, one, { name: LAST_RELEASE }));
+  }
+}
+
+/** Does what only an operator may do: promote, and give up the volumes of nodes that will not return. */
+function assist(scenario: Scenario): void {
+  const { view, parts } = scenario;
+  for (const { ID, JobID, TaskGroups, Status } of view.scan("deployments")) {
+    const isReady = ({ DesiredCanaries, HealthyAllocs, Promoted, AutoPromote }: (typeof TaskGroups)[string]): boolean =>
+      DesiredCanaries > 0 && HealthyAllocs >= DesiredCanaries && !Promoted && !AutoPromote;
+    if (Status === "running" && Object.values(TaskGroups).some(isReady))
+      inBackground(scenario.send(commands.promote(ID, JobID)));
+  }
+  for (const { NodeID, ExternalNodeID, Step } of view.scan("csiClaims"))
+    if (!parts.nodes.machineOf(NodeID) && Step === "attached")
+      inBackground(scenario.send(commands.detachDisk(DISK, NodeID, ExternalNodeID)));
+  for (const { ID, NodeID, Released } of view.scan("volumeClaims"))
+    if (!parts.nodes.machineOf(NodeID) && !Released) inBackground(scenario.send(commands.deleteVolumeClaim(ID)));
+}
+
+/** With a `rule`, every service must also have all its copies, each of them serving and `isRight`. */
+async function waitUntilSettled(
+  scenario: Scenario,
+  rule?: string,
+  isRight: (application: Application) => boolean = () => true,
+): Promise<void> {
+  const { world, story, servers, jobs } = scenario.parts;
+  const firstProblem = (): Unsettled | undefined => {
+    for (const job of rule === undefined ? [] : jobs) {
+      const text = imperfectionOf(scenario, job, isRight);
+      if (text !== undefined) return { rule: rule ?? "", text, job: job.id };
+    }
+    if (!servers.leader || servers.operator.pending) return { rule: "liveness", text: "the servers do not recover" };
+    for (const problem of unsettled({ ...scenario.parts, deregistered: scenario.deregistered })) return problem;
+    return undefined;
+  };
+  for (const untilMs = world.nowMs + SETTLE_MS; ;) {
+    for (const server of servers.all) server.start();
+    if (servers.operator.pending) servers.operator.change();
+    if (rule !== undefined) assist(scenario);
+    await scenario.sleep(POLL_MS);
+    const problem = firstProblem();
+    if (!problem) return;
+    if (world.nowMs < untilMs) continue;
+    story.broken(problem.rule, `after ${SETTLE_MS / 1000} s, ${problem.text}`, problem.job);
+    return;
+  }
+}
+
+function imperfectionOf(
+  { view, parts: { nodes } }: Scenario,
+  { id, namespace, type, count }: SimulatedJob,
+  isRight: (application: Application) => boolean,
+): string | undefined {
+  const key = jobKey(namespace, id);
+  if (type === "batch") {
+    const waiting = view.byIndex("jobs", "byParent", key).find(({ Status }) => Status === "pending");
+    return waiting && `${waiting.ID} has not started`;
+  }
+  const copies = nodes.running.filter(({ jobID }) => jobID === id);
+  const right = copies.filter((application) => application.isServing && isRight(application));
+  const eligible = [...view.scan("nodes")].filter(
+    (node) => node.Status === "ready" && node.SchedulingEligibility === "eligible",
+  );
+  const wanted = type === "system" ? eligible.length : count;
+  if (right.length !== wanted || copies.length !== wanted)
+    return `${copies.length} copies of ${id} run, and ${right.length} of ${wanted} are as they should be`;
+  if (view.byIndex("allocations", "byJob", key).filter(isLive).length !== wanted)
+    return `${id} has further allocations`;
+  return view.byIndex("deployments", "byJob", key).some(deploymentActive) ? `${id} is still being deployed` : undefined;
+}

@@ -1,0 +1,129 @@
+import type { JsonRequest } from "@steppe/api";
+import { errorMessage, inBackground, type Random } from "@steppe/shared";
+import type { ReadView } from "@steppe/state";
+
+import { SimulatedProcess } from "../../process.js";
+import type { World } from "../../world.js";
+import { SimulatedHttpClient } from "../cluster/http-client.js";
+import { httpAddressOf } from "../cluster/server-context.js";
+import type { Servers } from "../cluster/servers.js";
+import type { Nodes } from "../nodes/nodes.js";
+import type { CommittedState } from "../promises/committed-state.js";
+import type { Promises } from "../promises/promises.js";
+import type { Story } from "../story/story.js";
+import { pick } from "./choices.js";
+import type { Release, SimulatedJob } from "./jobs.js";
+
+const TIMEOUT_MS = 10_000;
+const OUTCOME_MS = 30_000;
+const RETRY_MS = 500;
+
+export interface ScenarioParts {
+  readonly world: World;
+  readonly story: Story;
+  readonly servers: Servers;
+  readonly nodes: Nodes;
+  readonly state: CommittedState;
+  readonly promises: Promises;
+  /** The jobs that the seed has chosen, and those of them that this run has. */
+  readonly chosenJobs: readonly SimulatedJob[];
+  readonly jobs: readonly SimulatedJob[];
+}
+
+/** A request, and the command with which an operator would send it. */
+export interface Command extends Pick<JsonRequest, "path" | "body"> {
+  readonly text: string;
+  readonly method?: JsonRequest["method"];
+  readonly job?: string | undefined;
+}
+
+/** One thing that can happen at any moment. It draws all its choices from `random`, which no other step uses. */
+export type Step = (scenario: Scenario, random: Random, number: number) => Promise<unknown> | void;
+
+/** The cluster as operators and faults act on it. */
+export class Scenario {
+  readonly parts: ScenarioParts;
+  /** What the operators have last submitted, by job. */
+  readonly releases = new Map<string, Release>();
+  readonly snapshots: { readonly savedMs: number; readonly index: number; readonly chunks: Buffer[] }[] = [];
+  /** The allocations whose registration an operator has deleted. */
+  readonly deregistered = new Set<string>();
+  /** How many commands wait for their response. */
+  commandsUnderWay = 0;
+  readonly #process: SimulatedProcess;
+  readonly #random: Random;
+  readonly #client: SimulatedHttpClient;
+
+  constructor(parts: ScenarioParts) {
+    this.parts = parts;
+    this.#random = parts.world.randomFor("operators");
+    this.#process = new SimulatedProcess(parts.world, { rate: 1, wallOffsetMs: 0 }, this.#random);
+    this.#client = new SimulatedHttpClient(parts.servers, this.#process, this.#random);
+  }
+
+  get view(): ReadView {
+    return this.parts.state.view;
+  }
+
+  /** From then on, only the fixed end of the run gives commands. */
+  get haveFaultsEnded(): boolean {
+    return this.parts.servers.environment.faults.quiet;
+  }
+
+  sleep(delayMs: number): Promise<void> {
+    return this.#process.sleep(delayMs);
+  }
+
+  /** Ends a fault after this time. */
+  later(delaySeconds: number, fn: () => void): void {
+    inBackground(this.sleep(delaySeconds * 1000).then(fn));
+  }
+
+  /** The choice does not depend on which jobs a shrunk run has left out. */
+  pickJob(random: Random, fits: (job: SimulatedJob) => unknown = () => true): SimulatedJob | undefined {
+    const job = pick(random, this.parts.chosenJobs.filter(fits));
+    return job && this.parts.jobs.includes(job) ? job : undefined;
+  }
+
+  /** The end of the run waits for this, unless its server dies and it never settles. */
+  awaitOutcome<T>(command: Promise<T>): Promise<T> {
+    this.commandsUnderWay++;
+    inBackground(
+      Promise.race([Promise.allSettled([command]), this.sleep(OUTCOME_MS)]).then(() => this.commandsUnderWay--),
+    );
+    return command;
+  }
+
+  /** Sends a command once. Resolves with undefined if it fails, which any command may. */
+  async send<T = object>(command: Command): Promise<T | undefined> {
+    const { story } = this.parts;
+    story.tell(`$ ${command.text}`, command.job);
+    try {
+      return await this.awaitOutcome(this.request<T>(command));
+    } catch (error) {
+      story.tell(`  ${command.text} fails: ${errorMessage(error).replace(/\s+/g, " ").slice(0, 160)}`, command.job);
+      return undefined;
+    }
+  }
+
+  /** Repeats a command until it succeeds, or has failed `attempts` times. */
+  async insist(command: Command, attempts = 40): Promise<void> {
+    const { story } = this.parts;
+    story.tell(`$ ${command.text}`, command.job);
+    for (let left = attempts; ; await this.sleep(RETRY_MS)) {
+      try {
+        return void (await this.request(command));
+      } catch (error) {
+        if (--left === 0)
+          return story.broken("commands succeed", `${command.text}: ${errorMessage(error)}`, command.job);
+      }
+    }
+  }
+
+  async request<T>({ method = "PUT", path, body }: Omit<Command, "text">): Promise<T> {
+    const { all } = this.parts.servers;
+    const server = pick(this.#random, all.some(({ driver }) => driver) ? all.filter(({ driver }) => driver) : all);
+    const address = server ? httpAddressOf(server.address) : "";
+    return (await this.#client.request<T>({ method, path, body, address, timeoutMs: TIMEOUT_MS })).data ?? ({} as T);
+  }
+}
