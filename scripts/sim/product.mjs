@@ -7,6 +7,7 @@ import {
   simulateProduct,
   STEPS,
 } from "../../packages/sim/dist/index.js";
+import { seededRandom } from "../../packages/shared/dist/index.js";
 import { clearLine, progress } from "./progress.mjs";
 
 const SHRINK_MS = 60_000;
@@ -15,7 +16,14 @@ const STORY_HEAD = 70;
 const STORY_TAIL = 15;
 
 export function list() {
-  console.log(`Jobs:  ${Object.keys(JOB_KINDS).join(", ")}\n\nSteps: ${Object.keys(STEPS).join(", ")}`);
+  console.log("Jobs, with settings that a seed may give them:\n");
+  for (const [name, define] of Object.entries(JOB_KINDS))
+    console.log(`  ${name.padEnd(10)}${define(seededRandom(1)).summary}`);
+  console.log(
+    `\nSteps:\n\n${Object.keys(STEPS)
+      .join(", ")
+      .replace(/(.{1,100})(?: |$)/g, "  $1\n")}`,
+  );
 }
 
 export async function replay(seed, changes, { quiet, trace }) {
@@ -46,7 +54,7 @@ export async function runMany(first, number, changes, { "keep-going": keepsGoing
   }
   clearLine();
   const outcome = total.failed === 0 ? "every promise was kept" : `${total.failed} failed`;
-  const work = `${(total.seconds / 3600).toFixed(1)} h of virtual time, ${total.taskStarts} task starts, ${total.commands.size} commands`;
+  const work = `${(total.seconds / 60).toFixed(0)} min of virtual time, ${total.taskStarts} task starts, ${total.commands.size} commands`;
   console.log(
     `${number} seeds from ${first}: ${outcome} (${work}, in ${((performance.now() - beganMs) / 1000).toFixed(0)} s)`,
   );

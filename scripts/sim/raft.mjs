@@ -16,7 +16,7 @@ export function readOptions(text) {
   for (const part of text.split(",").filter((one) => one !== "")) {
     const [name, value] = part.split("=");
     if (!optionNames.includes(name) || !Number.isFinite(Number(value))) {
-      console.error(`There is no option ${part}: --list shows them.`);
+      console.error(`There is no option ${part}: --raft --list shows them.`);
       process.exit(1);
     }
     found[name] = Number(value);

@@ -1,5 +1,13 @@
 import { afterEach, beforeEach, describe, expect, test } from "@jest/globals";
-import { type Allocation, decode, type Job, type Node, QuotaSpecSchema, TaskStateSchema } from "@steppe/structs";
+import {
+  type Allocation,
+  decode,
+  type Deployment,
+  type Job,
+  type Node,
+  QuotaSpecSchema,
+  TaskStateSchema,
+} from "@steppe/structs";
 
 import { ManualClock } from "../../shared/test/manual-clock.js";
 import { LeaderLoops } from "../src/leader-loops.js";
@@ -138,6 +146,43 @@ describe("a deployment", () => {
     land();
     await settle();
     expect(old.filter((one) => current(one).DesiredStatus === "stop")).toEqual([last]);
+  });
+});
+
+describe("after a failed deployment", () => {
+  const fail = () => {
+    const [{ ID: DeploymentID }] = [...leader.state.scan("deployments")].filter(
+      ({ Status }) => Status === "running",
+    ) as [Deployment];
+    const update = { DeploymentID, Status: "failed", StatusDescription: "" };
+    leader.applyNow("deploymentStatusUpdate", { update, job: null, evaluation: null } as never);
+  };
+
+  test("a copy that ran before it is still rescheduled", async () => {
+    const group = { ReschedulePolicy: { Unlimited: true, Delay: 5e9, DelayFunction: "constant" } };
+    leader.addNode();
+    const [old] = await run(web({ count: 1, group }));
+    leader.register(web({ count: 2, group }));
+    await settle();
+    fail();
+    leader.report(leader.live(web()), "failed");
+    leader.register(web({ count: 2, group }));
+    for (let second = 0; second < 6; second++) await settle();
+    expect(leader.live(web()).map(({ PreviousAllocation }) => PreviousAllocation)).toEqual([old!.ID]);
+  });
+
+  test("a copy that a drain has stopped without room comes back when there is room", async () => {
+    const node = leader.addNode();
+    leader.register(web({ count: 1 }));
+    await settle();
+    fail();
+    report(leader.live(web()), "healthy");
+    setDrain(node, DRAIN);
+    await settle();
+    expect(leader.live(web())).toEqual([]);
+    const other = leader.addNode();
+    await settle();
+    expect(leader.live(web()).map(({ NodeID }) => NodeID)).toEqual([other.ID]);
   });
 });
 

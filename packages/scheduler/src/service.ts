@@ -92,7 +92,7 @@ function* reconcile(
   const lists = yield* classifyAllocations(run.view, job, group, allocs, {
     id: run.evaluation.ID,
     nowMs: run.context.nowMs,
-    failedDeploymentID: current?.Status === DeploymentStatus.failed ? current.ID : undefined,
+    failedDeployment: current?.Status === DeploymentStatus.failed ? current : undefined,
     keepsVersions: rollout.canarying || keptVersion !== undefined,
   });
   lists.interrupted = applyInterruptions(run, group, lists.interrupted);

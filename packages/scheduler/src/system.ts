@@ -122,7 +122,7 @@ function* examineGroup(
   const lists = yield* classifyAllocations(run.view, job, group, allocs, {
     id: run.evaluation.ID,
     nowMs: run.context.nowMs,
-    failedDeploymentID: current?.Status === DeploymentStatus.failed ? current.ID : undefined,
+    failedDeployment: current?.Status === DeploymentStatus.failed ? current : undefined,
   });
   const existing = sortSystemAllocations(run, { job, group, allocs, lists, updates });
   const { outdated } = existing;

@@ -52,7 +52,7 @@ export const mutations: readonly Mutation[] = [
   {
     name: "plans are checked side by side",
     file: "packages/leader/src/plan-applier.ts",
-    before: "this.#lastCheck.then(",
+    before: "this.#checks.run(",
     after: "Promise.resolve().then(",
     directed: { nodes: 70, clients: 1 },
   },

@@ -34,8 +34,8 @@ function printGroup({ out, verbose }: Invocation, group: Group): void {
   );
   for (const { AllocID, Message } of group.Problems ?? [])
     out.line(`Allocation ${idText(AllocID, verbose)}: ${Message}`);
-  if (group.Missing === 0) return;
   for (const line of waitLines(group.Awaits)) out.line(line);
+  if (group.Missing === 0) return;
   const fitting = group.Fitting === 0 ? "none fits" : group.Fitting === 1 ? "1 fits" : `${group.Fitting} fit`;
   out.line(`Of ${group.Nodes} ${group.Nodes === 1 ? "node" : "nodes"} ${fitting}.`);
   if (group.Filters.length > 0) {

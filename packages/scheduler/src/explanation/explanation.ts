@@ -295,16 +295,26 @@ function notes(view: ReadView, job: Job): string[] {
   return found;
 }
 
-/** Notes on groups whose update waits for copies that are not on trial in the deployment itself. */
+/** Notes on groups whose drain or update waits for unavailable copies. A deployment's own note covers those on trial. */
 function budgetNotes({ view, allocs, deploymentID }: EvaluationRun, job: Job): string[] {
-  if (view.get("deployments", deploymentID)?.Status !== DeploymentStatus.running) return [];
-  return job.TaskGroups.flatMap(({ Name, Update }) => {
+  const isDeploying = view.get("deployments", deploymentID)?.Status === DeploymentStatus.running;
+  return job.TaskGroups.flatMap(({ Name, Update, Migrate }) => {
     const live = allocs.filter((alloc) => alloc.TaskGroup === Name && !terminalStatus(alloc));
-    const own = live.filter((alloc) => alloc.DeploymentID === deploymentID);
     const { unavailable } = new DisruptionBudget(job, Name, live);
-    const waits = own.length < live.length && own.every((alloc) => alloc.DeploymentStatus?.Healthy);
-    if (!waits || !Update?.MaxParallel || unavailable < Update.MaxParallel) return [];
-    return `group ${Name}: the update waits, because ${unavailable} do not serve, and max_parallel is ${Update.MaxParallel}`;
+    const note = (what: string, limit = 0): string[] =>
+      limit > 0 && unavailable >= limit
+        ? [
+            `group ${Name}: ${what} waits, because ${unavailable} of its copies are unavailable, and max_parallel is ${limit}`,
+          ]
+        : [];
+    const own = live.filter((alloc) => alloc.DeploymentID === deploymentID);
+    const hasUpdate = isDeploying && own.length < live.length && own.every((alloc) => alloc.DeploymentStatus?.Healthy);
+    const staying = live.filter((alloc) => job.Type === JobType.service && !alloc.DesiredTransition?.Migrate);
+    const hasDrain = staying.some(({ NodeID }) => view.get("nodes", NodeID)?.DrainStrategy);
+    return [
+      ...(hasUpdate ? note("the update", Update?.MaxParallel) : []),
+      ...(hasDrain ? note("a drain", Migrate?.MaxParallel) : []),
+    ];
   });
 }
 
@@ -331,6 +341,8 @@ function deploymentNote({ ID, Status, StatusDescription, TaskGroups }: Deploymen
   if (deploymentActive({ Status }) && unpromoted) return `deployment ${ID} waits for its canaries to be promoted`;
   if (Status === DeploymentStatus.failed)
     return `deployment ${ID} has failed (${StatusDescription}): it makes no more changes`;
+  if (Status === DeploymentStatus.running && Object.values(TaskGroups).some((group) => group.UnhealthyAllocs > 0))
+    return `deployment ${ID} has unhealthy allocations, and fails unless they are replaced: \`steppe deployment fail\` ends it now`;
   if (Status === DeploymentStatus.running) return `deployment ${ID} continues when allocations become healthy`;
   return deploymentActive({ Status }) ? `deployment ${ID} is ${Status}: it places nothing` : undefined;
 }

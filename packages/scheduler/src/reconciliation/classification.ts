@@ -2,6 +2,7 @@ import type { ReadView } from "@steppe/state";
 import {
   AllocClientStatus,
   type Allocation,
+  type Deployment,
   type Job,
   JobType,
   NodeStatus,
@@ -43,6 +44,8 @@ export interface ClassifiedAllocations {
   reconnecting: Allocation[];
   /** Lost, but its client may not have stopped it yet. Keeps its slot until then. */
   stopping: Allocation[];
+  /** Stopped by a drain or lost, at a time when there was no room for a replacement. */
+  displaced: Allocation[];
   /** Allocations from `failed` and `stopping` that need a follow-up evaluation at `atMs`. */
   later: { alloc: Allocation; atMs: number }[];
   /** Allocations from `disconnecting` and `unknown` that are not replaced, or not yet. */
@@ -67,8 +70,8 @@ export const allocationLists = [
 export interface ClassificationScope {
   readonly id: string;
   readonly nowMs: number;
-  /** Failed allocations of this failed deployment are not rescheduled. */
-  readonly failedDeploymentID?: string | undefined;
+  /** The allocations that this failed deployment has tried in vain are not rescheduled. */
+  readonly failedDeployment?: Pick<Deployment, "ID" | "CreateIndex"> | undefined;
   /** The new version is unpromoted or waits, so an old allocation is replaced by its own version, under its policy. */
   readonly keepsVersions?: boolean;
 }
@@ -88,6 +91,7 @@ function noAllocations(): ClassifiedAllocations {
     unknown: [],
     reconnecting: [],
     stopping: [],
+    displaced: [],
     later: [],
     awaited: new Set(),
   };
@@ -111,6 +115,7 @@ export function* classifyAllocations(
       lists.interrupted.push(alloc);
       continue;
     }
+    if (isDisplaced(alloc)) lists.displaced.push(alloc);
     switch (alloc.ClientStatus) {
       case AllocClientStatus.complete:
         if (batch && !serverTerminal(alloc)) lists.done.push(alloc);
@@ -130,6 +135,12 @@ export function* classifyAllocations(
   return lists;
 }
 
+const isDisplaced = (alloc: Allocation): boolean =>
+  serverTerminal(alloc) &&
+  !alloc.NextAllocation &&
+  !alloc.DeploymentStatus?.Canary &&
+  (wasInterrupted(alloc) || alloc.ClientStatus === AllocClientStatus.lost);
+
 /** Whether a batch allocation is stopped, by a drain or with a request to reschedule, and is not replaced. */
 function staysStopped(alloc: Allocation, group: TaskGroup, { nowMs }: ClassificationScope): boolean {
   const { Migrate, MigrateDisablePlacement, Reschedule } = alloc.DesiredTransition ?? {};
@@ -146,7 +157,13 @@ function classifyFailed(
   group: TaskGroup,
   scope: ClassificationScope,
 ): void {
-  const over = alloc.DeploymentID !== undefined && alloc.DeploymentID === scope.failedDeploymentID;
+  const { failedDeployment } = scope;
+  // An allocation that ran before the deployment, or that it found healthy, is no proof against the version.
+  const over =
+    failedDeployment !== undefined &&
+    alloc.DeploymentID === failedDeployment.ID &&
+    alloc.CreateIndex >= failedDeployment.CreateIndex &&
+    alloc.DeploymentStatus?.Healthy !== true;
   const policy = scope.keepsVersions ? ownReschedulePolicy(alloc) : group.ReschedulePolicy;
   const decision =
     over && !alloc.DesiredTransition?.ForceReschedule

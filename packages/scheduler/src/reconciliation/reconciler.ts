@@ -137,6 +137,9 @@ export function* reconcileGroup(
   stopLost([...lists.lost, ...lists.stopping, ...canaries.lost], changes);
   for (const alloc of canaries.disconnecting) changes.disconnects.push(alloc);
   const { kept, replaced, names } = yield* keepAndReplace(job, group, lists, changes);
+  // A halted deployment adds no copies, but one that only lacked room comes back.
+  const isHalted = keptVersion === undefined && (!rollout.mayPlace || rollout.canarying);
+  if (isHalted) for (const alloc of displacedWithSlot(lists, [...kept, ...replaced], group)) replaced.add(alloc);
   yield;
   const migrating = new Set(lists.migrating);
   const moved = kept.filter((alloc) => migrating.has(alloc));
@@ -193,6 +196,20 @@ export function* reconcileGroup(
   for (const each of lists.later.filter(({ alloc }) => staying.has(alloc))) changes.later.push(each);
   countUpdates({ kept, replaced, moved, due, missing, lists }, changes);
   return changes;
+}
+
+/** The newest displaced allocation of each name that the group lacks. */
+function displacedWithSlot(
+  lists: ClassifiedAllocations,
+  present: readonly Allocation[],
+  group: TaskGroup,
+): Allocation[] {
+  const taken = new Set(present.map(({ Name }) => Name));
+  const newest = newestByName(lists.displaced);
+  return lists.displaced
+    .filter((alloc) => !taken.has(alloc.Name) && nameIndex(alloc) < group.Count)
+    .filter(({ Name, CreateIndex }) => newest.get(Name) === CreateIndex)
+    .slice(0, Math.max(group.Count - present.length, 0));
 }
 
 function namesNotOutdated(kept: readonly Allocation[], outdated: readonly Allocation[]): Set<string> {
@@ -290,7 +307,7 @@ function replace(
   { lists, replaced, moved, names, keepVersion }: Replacements,
   changes: GroupChanges,
 ): void {
-  const lost = new Set(lists.lost);
+  const lost = new Set([...lists.lost, ...lists.displaced]);
   const rescheduled = new Set(lists.rescheduled);
   const version = (previous: Allocation): { job?: Job } =>
     keepVersion && !isOfVersion(previous, job) ? { job: previous.Job } : {};
