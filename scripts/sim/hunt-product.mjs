@@ -1,12 +1,16 @@
-// The entry of a bundle: looks for a planted bug in whole clusters, from seed 1 on, and prints what found it as one line
-// of JSON. mutants.mjs bundles it, with the bug in it.
+// The entry of a bundle: looks for a planted bug in whole clusters, from seed 1 on, and prints what found it as one
+// line of JSON. mutants.mjs bundles it, with the bug in it.
 import { scriptOf, simulateProduct } from "@steppe/sim";
 
 const budgetMs = Number(process.argv[4]);
+const { needs = [] } = JSON.parse(process.argv[5]);
 const beganMs = performance.now();
 let simulation;
 for (let seed = 1; simulation === undefined && performance.now() - beganMs < budgetMs; seed++) {
-  const { violation } = await simulateProduct(scriptOf(seed));
+  const script = scriptOf(seed);
+  const contents = [...script.jobs, ...script.steps.map(({ name }) => name)];
+  if (!needs.every((name) => contents.includes(name))) continue;
+  const { violation } = await simulateProduct(script);
   if (violation !== undefined) simulation = `seed ${seed}: ${violation.rule}`;
 }
 process.stdout.write(`${JSON.stringify({ simulation, seconds: (performance.now() - beganMs) / 1000 })}\n`);

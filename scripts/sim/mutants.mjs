@@ -68,7 +68,7 @@ async function hunt(mutation, bundle, budgetMs) {
     own,
     etcd,
     String(budgetMs),
-    JSON.stringify(mutation.directed ?? {}),
+    JSON.stringify(mutation.needs ? { needs: mutation.needs } : (mutation.directed ?? {})),
   ];
   return new Promise((resolve) => {
     execFile(process.execPath, args, { timeout: budgetMs * 2 + 60_000, maxBuffer: 1e8 }, (error, stdout, stderr) => {

@@ -34,3 +34,7 @@ export const HOOKS: readonly HookFactory[] = [
   templatesHook,
   servicesHook,
 ];
+
+// These need no operating system, so the simulator's node agents run them too.
+export { csiVolumeHook, previousAllocationHook, servicesHook, templatesHook };
+export type { TemplateStorage } from "./hooks/templates/template-files.js";

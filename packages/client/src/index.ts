@@ -11,12 +11,14 @@ export { VAULT_SETTINGS } from "./config/vault-settings.js";
 // The parts that need no operating system, of which the simulator assembles its node agents.
 export { AllocationDirectory } from "./directory/allocation-directory.js";
 export { computedClass } from "./fingerprint/computed-class.js";
-export { csiVolumeHook } from "./hooks/csi/hook.js";
+export {
+  csiVolumeHook,
+  previousAllocationHook,
+  servicesHook,
+  templatesHook,
+  type TemplateStorage,
+} from "./hook-list.js";
 export type { VolumeContext } from "./hooks/node-context.js";
-export { previousAllocationHook } from "./hooks/previous-allocation/hook.js";
-export { servicesHook } from "./hooks/services/hook.js";
-export { templatesHook } from "./hooks/templates/hook.js";
-export type { TemplateStorage } from "./hooks/templates/template-files.js";
 export { AllocationSet } from "./node/allocation-set.js";
 export { DisconnectGuard } from "./node/disconnect-guard.js";
 export { followServers } from "./node/follow-servers.js";

@@ -42,7 +42,7 @@ export class DisconnectedNodes implements Reconciler {
     });
   }
 
-  /** Infinity while the scheduler waits for an allocation. One that was stopped is waited for until its `lost_after`. */
+  /** Infinity while the scheduler waits for an allocation. A stopped one is waited for until its `lost_after`. */
   #remainingMs(nodeID: string): number {
     const { state, clock } = this.#context;
     const node = state.get("nodes", nodeID);

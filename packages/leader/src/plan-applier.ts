@@ -237,7 +237,7 @@ export class PlanApplier {
     }
   }
 
-  /** The allocations that the quota no longer counts: those that the plan stops, and those that wait for a successor. */
+  /** The allocations that the quota leaves out: those that the plan stops, and those that wait for a successor. */
   #freedBy(plan: Plan, { Namespace, ID }: Job, rejected: ReadonlySet<string>): Allocation[] {
     const { state } = this.#context;
     const accepted = <T>(byNode: ReadonlyMap<string, T[]>): T[] =>

@@ -95,7 +95,7 @@ export class RestartCoordinator implements Reconciler {
     });
   }
 
-  /** Nothing else replaces the copies of a system job that an earlier value has made fail, and the others wait for them. */
+  /** Nothing else replaces the copies of a system job that have failed on an earlier value. The others wait. */
   #evaluationFor(key: string): Evaluation[] {
     const { state } = this.#context;
     const [job, allocs] = [state.get("jobs", key), state.byIndex("allocations", "byJob", key)];

@@ -15,6 +15,8 @@ export interface Mutation extends Edit {
   readonly also?: readonly Edit[];
   /** The simulation of whole clusters looks for it, in place of the transcripts and the simulation of Raft. */
   readonly suite?: "product";
+  /** For that suite: the jobs and steps without which a seed cannot show the bug. Skipping those only saves time. */
+  readonly needs?: readonly string[];
   /** Options that make the bug more likely to show. Every second seed is run with them. */
   readonly directed?: Partial<SimulationOptions>;
 }

@@ -101,7 +101,7 @@ function send<T>(open: Open, request: JsonRequest): Promise<JsonResponse<T>> {
           try {
             resolve(readJsonResponse(request, incoming.statusCode ?? 0, incoming.headers, Buffer.concat(chunks)));
           } catch (error) {
-            reject(error as SteppeError);
+            reject(error instanceof Error ? error : new Error(String(error)));
           }
         }),
       );

@@ -244,8 +244,8 @@ export class AllocationSet {
   }
 
   /**
-   * The servers wait for the end of an allocation that they have stopped. It has no runner if it was stopped before this
-   * node saw it, or if its record was lost.
+   * The servers wait for the end of an allocation that they have stopped. It has no runner if it was stopped before
+   * this node saw it, or if its record was lost.
    */
   #confirmStop(assignment: Assignment): void {
     const { ID, ClientStatus } = assignment;

@@ -295,7 +295,7 @@ function notes(view: ReadView, job: Job): string[] {
   return found;
 }
 
-/** Notes on groups whose drain or update waits for unavailable copies. A deployment's own note covers those on trial. */
+/** Notes on groups whose drain or update waits for unavailable copies, other than a deployment's newest. */
 function budgetNotes({ view, allocs, deploymentID }: EvaluationRun, job: Job): string[] {
   const isDeploying = view.get("deployments", deploymentID)?.Status === DeploymentStatus.running;
   return job.TaskGroups.flatMap(({ Name, Update, Migrate }) => {

@@ -158,17 +158,8 @@ export function* reconcileGroup(
   const missing = fillsUp ? Math.max(group.Count - kept.length - replaced.size, 0) : 0;
   // Added allocations count against `max_parallel`: they try the new version before a working allocation is stopped.
   const limit = canarying || waits ? 0 : Math.max(rollout.replacements - missing, 0);
-  const unreachable = new Set([...lists.disconnecting, ...lists.stopping]);
-  const awaitsReschedule = new Set(lists.later.map(({ alloc }) => alloc));
-  const abandoned = outdated.skipped.filter((alloc) => !awaitsReschedule.has(alloc)).length;
   const due = dueForReplacement(outdated.destructive, (alloc) => alloc, {
-    budget: () =>
-      new DisruptionBudget(
-        job,
-        group.Name,
-        kept.filter((alloc) => !unreachable.has(alloc)),
-        { abandoned },
-      ),
+    budget: () => budgetOf(job, group, lists, kept, outdated.skipped),
     most: limit,
     maxParallel: group.Update?.MaxParallel ?? 0,
   });
@@ -196,6 +187,21 @@ export function* reconcileGroup(
   for (const each of lists.later.filter(({ alloc }) => staying.has(alloc))) changes.later.push(each);
   countUpdates({ kept, replaced, moved, due, missing, lists }, changes);
   return changes;
+}
+
+/** `skipped` are the failed allocations that the new version leaves as they are. */
+function budgetOf(
+  job: Job,
+  group: TaskGroup,
+  lists: ClassifiedAllocations,
+  kept: readonly Allocation[],
+  skipped: readonly Allocation[],
+): DisruptionBudget {
+  const unreachable = new Set([...lists.disconnecting, ...lists.stopping]);
+  const awaitsReschedule = new Set(lists.later.map(({ alloc }) => alloc));
+  const abandoned = skipped.filter((alloc) => !awaitsReschedule.has(alloc)).length;
+  const reachable = kept.filter((alloc) => !unreachable.has(alloc));
+  return new DisruptionBudget(job, group.Name, reachable, { abandoned });
 }
 
 /** The newest displaced allocation of each name that the group lacks. */

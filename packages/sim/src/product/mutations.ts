@@ -32,6 +32,7 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
   },
   {
     name: "a purge starts the whole queue",
+    needs: ["worker"],
     file: `${RECONCILIATION}/launch-queue.ts`,
     before: " ?? lastInQueue(view, parentKey);",
     after: ";",
@@ -41,6 +42,7 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
   },
   {
     name: "a cancelled drain leaves its marks",
+    needs: ["licensed"],
     file: DRAINER,
     before: "successors.length === 0 && this.#leadsNowhere(alloc)",
     after: "MoveTo && successors.length === 0 && this.#leadsNowhere(alloc)",
@@ -66,6 +68,7 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
   },
   {
     name: "a rebalance restarts a copy where it is",
+    needs: ["rebalance", "cordon"],
     file: `${RECONCILIATION}/replacements.ts`,
     before: OWN_NODE,
     after: "if (!MoveTo && overlaps && outcome.node.ID === previous?.NodeID) {",
@@ -79,6 +82,7 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
   },
   {
     name: "new metadata wakes no blocked evaluation",
+    needs: ["licensed"],
     file: "packages/leader/src/blocked-evaluations.ts",
     before: "!deepEqual([before.Meta, before.Attributes], [after.Meta, after.Attributes]) ||",
     after: "",
@@ -115,6 +119,7 @@ const bugs: readonly Omit<Mutation, "suite">[] = [
   },
   {
     name: "the CSI loop acts without readIndex",
+    needs: ["db"],
     file: "packages/leader/src/csi/claim-driver.ts",
     before: "await raft.readIndex();",
     after: "",

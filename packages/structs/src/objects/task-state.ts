@@ -62,7 +62,7 @@ const RollingRestartSchema = struct("RollingRestart", {
 });
 export interface RollingRestart extends Static<typeof RollingRestartSchema> {}
 
-/** `starting`: the tasks run and no check fails, but not yet for `min_healthy_time`. `unknown`: a check has no result. */
+/** `starting`: tasks run and no check fails, but not yet for `min_healthy_time`. `unknown`: a check has no result. */
 export const PresentHealth = {
   healthy: "healthy",
   starting: "starting",
@@ -82,7 +82,7 @@ export const TaskStateSchema = struct("TaskState", {
   Events: list(TaskEventSchema),
   Paused: str(),
   RollingRestart: extension(ptr(RollingRestartSchema)),
-  /** The `PresentHealth` of the task's allocation while that runs. Servers of every release store a task's state whole. */
+  /** The `PresentHealth` of the task's running allocation. Servers of every release store a task's state whole. */
   Health: extension(str()),
 });
 export interface TaskState extends Static<typeof TaskStateSchema> {}

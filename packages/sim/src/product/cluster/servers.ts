@@ -191,7 +191,12 @@ export class Servers {
   #memberOf(server: SimulatedServer): Member {
     const { id, name, address } = server.address;
     return {
-      ...{ id, name: `${name}.${REGION}`, region: REGION, datacenter: "dc1", build: "simulated", expect: 0 },
+      id,
+      name: `${name}.${REGION}`,
+      region: REGION,
+      datacenter: "dc1",
+      build: "simulated",
+      expect: 0,
       serfAddress: address,
       rpcAddress: address,
       httpAddress: httpAddressOf(server.address),

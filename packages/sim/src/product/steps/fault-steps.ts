@@ -44,6 +44,39 @@ const CLAIM_WRITES = ["csiClaimAttach", "csiClaimRelease"] as const;
 
 const isOnlyAtStart = (command: string): boolean => /^(meta|rootKey|noop|mesh|quota|namespace|csiVolume)/.test(command);
 
+/** Longer than a call to a plugin. */
+const OUTAGE_MS = 400;
+
+/** A fault at a random moment rarely falls between a decision and what follows from it, so this waits for a write. */
+const interruptWrite: Step = (scenario, random) => {
+  const { servers, nodes, state, story } = scenario.parts;
+  const usual = [...servers.commands].filter((one) => !isOnlyAtStart(one)).sort();
+  // Claims are rare among the writes, and the only ones whose effect lies outside the cluster.
+  const name = pick(random, servers.commands.has("csiClaimAttach") && chance(random, 0.7) ? CLAIM_WRITES : usual);
+  const [delayMs, downSeconds, isKill] = [random.next() * 3, 3 + seconds(random, 5), chance(random, 0.25)];
+  // An outage of the leader's site: its calls to the storage fail, and then it is frozen and hears nothing.
+  const isOutage = chance(random, 0.5) && !isKill;
+  const interrupt = (leader: SimulatedServer): void => {
+    if (isOutage) nodes.storage.isAvailable = true;
+    if (scenario.haveFaultsEnded) return;
+    const what = isKill ? "is killed" : isOutage ? "is paused and isolated" : "is paused";
+    story.tell(`${leader.name} ${what} for ${downSeconds} s, as it writes ${name}`);
+    state.noteServerFault();
+    for (const { raftId } of isOutage ? servers.all.filter((other) => other !== leader) : []) {
+      servers.environment.network.cut(raftId, leader.raftId, downSeconds * 1000);
+      servers.environment.network.cut(leader.raftId, raftId, downSeconds * 1000);
+    }
+    if (!isKill) return leader.process?.pause(downSeconds * 1000);
+    leader.crash("killed");
+    scenario.later(downSeconds, () => leader.start());
+  };
+  if (!name) return;
+  servers.atNextProposal.set(name, (leader) => {
+    if (isOutage) nodes.storage.isAvailable = false;
+    scenario.later((isOutage ? OUTAGE_MS : delayMs) / 1000, () => interrupt(leader));
+  });
+};
+
 /** What happens to machines and processes. Every fault ends by itself. */
 export const FAULT_STEPS: Readonly<Record<string, Step>> = {
   crashTask: onMachine((_scenario, machine, random) => {
@@ -103,23 +136,7 @@ export const FAULT_STEPS: Readonly<Record<string, Step>> = {
   restartServer: ofNemesis((nemesis, random) => nemesis.restart(random)),
   blackout: ofNemesis((nemesis, random) => nemesis.blackout(random)),
   pauseServer: ofNemesis((nemesis, random) => nemesis.pause(random)),
-  // A fault at a random moment rarely falls between a decision and what follows from it.
-  interruptWrite: (scenario, random) => {
-    const { servers, state, story } = scenario.parts;
-    const usual = [...servers.commands].filter((one) => !isOnlyAtStart(one)).sort();
-    // Claims are rare among the writes, and the only ones whose effect lies outside the cluster.
-    const name = pick(random, servers.commands.has("csiClaimAttach") && chance(random, 0.7) ? CLAIM_WRITES : usual);
-    const [delayMs, downSeconds, isKill] = [random.next() * 3, 3 + seconds(random, 5), chance(random, 0.25)];
-    const interrupt = (leader: SimulatedServer): void => {
-      if (scenario.haveFaultsEnded) return;
-      story.tell(`${leader.name} ${isKill ? "is killed" : "pauses"} for ${downSeconds} s, as it writes ${name}`);
-      state.noteServerFault();
-      if (!isKill) return leader.process?.pause(downSeconds * 1000);
-      leader.crash("killed");
-      scenario.later(downSeconds, () => leader.start());
-    };
-    if (name) servers.atNextProposal.set(name, (leader) => scenario.later(delayMs / 1000, () => interrupt(leader)));
-  },
+  interruptWrite,
   isolateServer: ofNemesis((nemesis, random) => nemesis.isolate(random)),
   transferLeadership: ofNemesis(({ operator }) => operator.transfer()),
   changeServers: ofNemesis(({ operator }) => operator.change()),
