@@ -108,7 +108,8 @@ export class KeyQueue implements LoopQueue {
     const { signal, loop } = this;
     if (signal === undefined || loop.fullPass === undefined) return;
     for (const key of loop.fullPass.keys(view)) {
-      if (key !== undefined && !this.has(key)) {
+      // At the start, a running key belongs to an aborted run, which will not do its work.
+      if (key !== undefined && !(counts && this.has(key))) {
         this.#checkedKey = key;
         const hasWork = yield* this.#check(key, loop.fullPass);
         if (hasWork && !signal.aborted && this.#checkedKey === key) this.#repair(key, counts);
