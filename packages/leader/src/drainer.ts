@@ -5,7 +5,6 @@ import {
   type Allocation,
   allowsRescheduling,
   type DesiredTransition,
-  EvalStatus,
   EvalTrigger,
   findGroup,
   JobType,
@@ -19,6 +18,7 @@ import type { DisruptionTurns } from "./disruption-turns.js";
 import type { LeaderContext } from "./leader-context.js";
 import { type LoopQueue, type LoopRun, type Pace, type Reconciler, TICK } from "./leader-loop.js";
 import type { PlanApplier } from "./plan-applier.js";
+import { hasDueEvaluation } from "./rules/due-evaluation.js";
 import { moveAllocations, NO_MOVE, withoutDelay } from "./rules/move-allocations.js";
 
 const CHECK_MS = 1000;
@@ -145,8 +145,7 @@ export class Drainer implements Reconciler {
   /** For a move without a replacement: whether the scheduler has had its turn, and no drain needs the move. */
   #leadsNowhere(alloc: Allocation): boolean {
     if (!alloc.DesiredTransition?.MoveTo && this.#draining.has(alloc.NodeID)) return false;
-    const evaluations = this.#context.state.byIndex("evaluations", "byJob", keyOf(alloc));
-    return !evaluations.some(({ Status, WaitUntil }) => Status === EvalStatus.pending && !WaitUntil);
+    return !hasDueEvaluation(this.#context.state, keyOf(alloc));
   }
 
   #isOverdue({ NodeID }: Allocation): boolean {

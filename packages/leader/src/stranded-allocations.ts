@@ -1,16 +1,9 @@
 import { type Change, jobKey, type ReadView } from "@steppe/state";
-import {
-  AllocClientStatus,
-  EvalStatus,
-  EvalTrigger,
-  type Job,
-  type Node,
-  NodeStatus,
-  terminalStatus,
-} from "@steppe/structs";
+import { AllocClientStatus, EvalTrigger, type Job, type Node, NodeStatus, terminalStatus } from "@steppe/structs";
 import type { DryRuns } from "./dry-runs.js";
 import type { LeaderContext } from "./leader-context.js";
 import type { FullPass, LoopQueue, LoopRun, Pace, Reconciler } from "./leader-loop.js";
+import { hasDueEvaluation } from "./rules/due-evaluation.js";
 import { jobEvaluation } from "./rules/job-evaluation.js";
 
 /** Usually long enough for the evaluations created by the node's status change to finish. */
@@ -51,10 +44,8 @@ export class StrandedAllocations implements Reconciler {
   async reconcile([nodeID = ""]: readonly string[], run: LoopRun): Promise<void> {
     const { state, propose } = this.#context;
     const jobs = this.#strandedJobs(nodeID);
-    const isBeingEvaluated = (key: string): boolean =>
-      state.byIndex("evaluations", "byJob", key).some((row) => row.Status === EvalStatus.pending && !row.WaitUntil);
     const evaluations = [...jobs]
-      .filter(([key]) => !isBeingEvaluated(key))
+      .filter(([key]) => !hasDueEvaluation(state, key))
       .map(([, job]) => jobEvaluation(this.#context, job, EvalTrigger.nodeUpdate, { NodeID: nodeID }));
     // A pending evaluation may have been computed before the node changed.
     if (evaluations.length < jobs.size) run.enqueue(nodeID, CHECK_AFTER_MS);
