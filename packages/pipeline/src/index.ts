@@ -2,6 +2,7 @@ export { AuditLog } from "./audit/audit-log.js";
 export type { AuditSettings } from "./audit/settings.js";
 export {
   type AccessControl,
+  ANONYMOUS_ACCESSOR_ID,
   DISABLED_TOKEN,
   type Identity,
   type IdentityVerifier,
@@ -38,6 +39,7 @@ export {
   type CustomList,
   type ReadResult,
   type StreamResult,
+  type WriteHandler,
   type WriteResult,
 } from "./dispatch/handler.js";
 export { createEmbeddedMiddleware, type Middleware } from "./server/api-middleware.js";

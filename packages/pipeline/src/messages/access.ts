@@ -93,6 +93,9 @@ export function placeholderToken(given: Pick<AclToken, "AccessorID" | "SecretID"
   });
 }
 
+/** The accessor ID of the token that represents callers without a token while ACLs are on. */
+export const ANONYMOUS_ACCESSOR_ID = "anonymous";
+
 /** The token of every caller while ACLs are off. */
 export const DISABLED_TOKEN = placeholderToken({
   AccessorID: "acls-disabled",

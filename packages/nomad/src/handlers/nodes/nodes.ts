@@ -1,4 +1,4 @@
-import { NS_PER_MS } from "@steppe/shared";
+import { mutexesOf, NS_PER_MS } from "@steppe/shared";
 import { formatTimestamp } from "@steppe/state";
 import {
   type Allocation,
@@ -17,7 +17,7 @@ import {
 
 import type { ServerContext } from "@steppe/server-context";
 import type { Handlers } from "../nomad-context.js";
-import { httpErrors, listSource, customList, type Query } from "@steppe/pipeline";
+import { httpErrors, listSource, customList, type Query, type WriteHandler } from "@steppe/pipeline";
 import { nodeEvaluations } from "@steppe/leader";
 import { errors } from "../../errors.js";
 import { allocView } from "../allocations/allocations.js";
@@ -68,7 +68,7 @@ export const nodeHandlers = {
     });
   },
 
-  setNodeEligibility: async (context, { params, body }) => {
+  setNodeEligibility: oneAtATime(async (context, { params, body }) => {
     const { Eligibility: eligibility } = decode(NodeEligibilityRequestSchema, body ?? {});
     if (eligibility !== NodeEligibility.eligible && eligibility !== NodeEligibility.ineligible) {
       throw errors.invalidEligibility({ eligibility });
@@ -84,9 +84,9 @@ export const nodeHandlers = {
       evaluations,
     });
     return nodeResponse(index, 0, evaluations);
-  },
+  }),
 
-  drainNode: async (context, { params, body }) => {
+  drainNode: oneAtATime(async (context, { params, body }) => {
     const { DrainSpec: spec, MarkEligible: markEligible, Meta: meta } = decode(NodeDrainRequestSchema, body ?? {});
     const node = existingNode(context, params.id);
     const nowMs = context.clock.nowMs();
@@ -102,7 +102,7 @@ export const nodeHandlers = {
       evaluations,
     });
     return nodeResponse(index, index, evaluations);
-  },
+  }),
 
   evaluateNode: async (context, { params }) => {
     const node = existingNode(context, params.id);
@@ -121,6 +121,15 @@ export const nodeHandlers = {
     return { data: { ...nodeUpdateResponse(context, index, evaluations, ""), NodeModifyIndex: index }, index };
   },
 } satisfies Partial<Handlers>;
+
+/**
+ * Runs the changes of one node's drain and eligibility in order. Otherwise a node could become eligible behind a drain
+ * that is proposed but not yet applied, and would take new work as soon as it is empty.
+ */
+function oneAtATime(handler: WriteHandler<"id", ServerContext>): WriteHandler<"id", ServerContext> {
+  return (context, request) =>
+    mutexesOf(context.state).run(`node ${request.params.id.toLowerCase()}`, () => handler(context, request));
+}
 
 /** Parses a flag that adds fields to the node list. @throws 400 with Nomad's text for this list */
 function fieldFlag(query: Query, name: string): boolean {
