@@ -2,6 +2,7 @@ import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { afterEach, beforeEach, expect, test } from "@jest/globals";
+import { CSI_NODE_PATHS } from "@steppe/structs";
 
 import { until } from "../until.js";
 import { Processes } from "./processes.js";
@@ -90,6 +91,13 @@ test("a node does not obey the servers that were left out, also if they have not
   writeFileSync(file, JSON.stringify({ ...config, client: { ...config.client, servers } }));
   cluster.start("node");
   await until(() => cluster.log("node").includes("which left this server out"), "the refusal");
+  // Nor do their calls reach a CSI plugin.
+  const { dataDir, http } = cluster.agent("node");
+  const [secret, former] = ["secret-id", "former-cluster-ids"].map((name) =>
+    readFileSync(join(dataDir, "client", name), "utf8"),
+  );
+  const call = { method: "PUT", headers: { "x-steppe-node-secret": secret }, body: "{}" };
+  expect((await fetch(`http://${http}${CSI_NODE_PATHS.controller}?cluster=${former}`, call)).status).toBe(421);
   expect([livingPids(cluster, "old"), livingPids(cluster, "new")]).toEqual(pids);
 });
 

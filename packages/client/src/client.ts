@@ -276,7 +276,8 @@ class NodeAgent implements Client {
     const allocations = new AllocationSet({ context, queue, keepTerminal: settings.gc_max_allocs, onDiskFull });
     const watch = followServers({ ...this.#options, ...contact, nodeId: identity.nodeId, allocations });
     const shared = { config, allocations, allocationsDirectory, clock, logger };
-    const http = makeNodeApi({ ...shared, node, metadata, proof, volumes, hooks, instanceId: contact.instance.id });
+    const records = { proof, instanceId: contact.instance.id, cluster: contact.cluster };
+    const http = makeNodeApi({ ...shared, ...records, node, metadata, volumes, hooks });
     const monitors = createMonitors({ ...nodeContext, ...shared, registration, hooks, node });
     return { ...contact, ...state, identity, node, consul, hooks, rotator, watch, allocations, ...http, ...monitors };
   }

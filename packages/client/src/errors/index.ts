@@ -33,6 +33,7 @@ export const errors = defineErrors({
   badBody: { message: "The request body is not the expected JSON: {reason}", status: 400 },
   unknownAllocation: { message: 'Unknown allocation "{id}"', status: 404 },
   unknownPath: { message: "Invalid method", status: 404 },
+  serverLeftOut: { message: "the calling server was left out when the cluster was recovered", status: 421 },
   wrongMethod: { message: "Invalid method", status: 405 },
   fileMissing: { message: "must provide a file name", status: 400 },
   pathEscapes: { message: "Path escapes the alloc directory", status: 400 },

@@ -9,6 +9,7 @@ import type { HookProvider } from "../hooks/hook.js";
 import type { AllocationSet } from "../node/allocation-set.js";
 import type { NodeMetadata } from "../node/node-metadata.js";
 import type { AllocationRunner } from "../runners/allocation-runner.js";
+import type { ClusterBinding } from "../servers/cluster-binding.js";
 import type { NodeProof } from "../servers/node-proof.js";
 import type { HostStatistics } from "../usage/host-statistics.js";
 import { type Gauge, nodeGauges } from "../usage/node-gauges.js";
@@ -38,6 +39,7 @@ export interface NodeApiOptions {
   readonly metadata: NodeMetadata;
   readonly proof: NodeProof;
   readonly instanceId: string;
+  readonly cluster: Pick<ClusterBinding, "isFormer">;
   readonly host: HostStatistics;
   readonly volumes: HostVolumes;
   readonly hooks: readonly HookProvider[];
@@ -128,7 +130,8 @@ export class NodeApi {
     if (match === undefined) throw errors.unknownPath();
     const name = match.route.methods.get(request.method)?.name;
     if (name === undefined) throw errors.wrongMethod();
-    const { hooks, allocations } = this.#options;
+    const { hooks, allocations, cluster } = this.#options;
+    if (cluster.isFormer(request.query.get("cluster") ?? "")) throw errors.serverLeftOut();
     const hookCall = hooks.map(({ calls }) => calls?.[name]).find(Boolean);
     if (hookCall) return jsonResponse(await hookCall(request, (id) => allocations.get(id)));
     const id = match.params["id"]?.toLowerCase();

@@ -55,6 +55,11 @@ export class ClusterBinding {
     return this.#conflict;
   }
 
+  /** Whether the servers of this Raft cluster were left out of a recovery. */
+  isFormer(clusterId: string): boolean {
+    return isUUID(clusterId) && this.#formerIds.includes(clusterId);
+  }
+
   headers(): Record<string, string> {
     const { nodeId, hasAllocations } = this.#options;
     const former = this.#formerIds === "" ? {} : { [NODE_FORMER_CLUSTERS_HEADER]: this.#formerIds };

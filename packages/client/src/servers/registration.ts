@@ -46,7 +46,7 @@ export interface RegistrationListeners {
 /** What the agent stores about its node, its cluster and its own process. */
 export interface OwnRecords {
   readonly proof: Pick<NodeProof, "credentials" | "renewalRequest" | "accept">;
-  readonly cluster: Pick<ClusterBinding, "headers" | "conflict" | "accepted" | "refused">;
+  readonly cluster: Pick<ClusterBinding, "headers" | "isFormer" | "conflict" | "accepted" | "refused">;
   readonly instance: Pick<AgentInstance, "id" | "refusal" | "refuse">;
 }
 

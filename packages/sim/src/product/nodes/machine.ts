@@ -38,6 +38,8 @@ export class Machine implements Kernel {
   readonly files = new Map<string, string>();
   /** The journal of CSI mounts, by allocation. */
   readonly volumeUses = new Map<string, CSIVolumeUse>();
+  /** On the disk: the Raft clusters that a recovery has ended. */
+  formerClusters: readonly string[] = [];
   /** These two are in memory. */
   readonly records = new Map<string, string>();
   readonly mounted = new Set<string>();

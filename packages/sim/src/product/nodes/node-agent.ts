@@ -128,7 +128,13 @@ export class SimulatedNodeAgent {
         queries: transport,
         wireClock: clock,
         proof: { credentials: () => ({}), renewalRequest: () => ({}), accept: done },
-        cluster: { headers: () => ({}), conflict: undefined, accepted: done, refused: () => undefined },
+        cluster: {
+          headers: () => ({}),
+          conflict: undefined,
+          isFormer: (id) => machine.formerClusters.includes(id),
+          accepted: (_id, former = []) => Promise.resolve(void (machine.formerClusters = former)),
+          refused: () => undefined,
+        },
         instance: { id: this.instanceId, refusal: undefined, refuse },
       },
     );

@@ -79,6 +79,8 @@ export class Nodes implements NodeAgents {
       throw new SteppeError("nodeUnreachable", `${node.Name} is unreachable`, 502);
     await new Promise<void>((resolve) => this.#options.world.after(CALL_MS, resolve));
     if (!agent.process.alive) throw new SteppeError("unknownOutcome", `the connection to ${node.Name} is lost`, 502);
+    if (machine.formerClusters.includes(request.query.get("cluster") ?? ""))
+      return { status: 421, headers: {}, body: "the server was left out" };
     const body: unknown = JSON.parse(request.body?.toString() ?? "null");
     return { status: 200, headers: {}, body: JSON.stringify(this.#respond(machine, agent, request.path, body)) };
   }
